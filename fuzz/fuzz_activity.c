@@ -10,7 +10,7 @@ static enum err merge(struct bytes answer)
     struct ranking ranking = { .limit = 3 };
     buffer_string(&answers, bytes_of_text("a:1"));
     buffer_string(&answers, answer);
-    const enum err err = activity_merge(&user_anybody, SAMPLE_REQUESTS, fence_copy(1, buffer_view(&answers)), &ranking);
+    const enum err err = activity_merge(&user_default, SAMPLE_REQUESTS, fence_copy(1, buffer_view(&answers)), &ranking);
     REQUIRE(ranking_sort(&ranking) == ERR_OK);
     for (uint32_t i = 1; i < ranking.count; i++) REQUIRE(ranking.rows[i - 1]->score >= ranking.rows[i]->score);
     ranking_release(&ranking);

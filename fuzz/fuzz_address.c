@@ -32,7 +32,7 @@ static void check_endpoint(struct bytes text, const struct endpoint *e)
     REQUIRE(e->port == port_of(text));
     REQUIRE(endpoint_parse(bytes_of_text(e->text), &again) == ERR_OK);
     REQUIRE(strcmp(again.host, e->host) == 0);
-    REQUIRE(!(endpoint_is_loopback(e) && endpoint_is_anywhere(e)));
+    REQUIRE(!(endpoint_is_loopback(e) && endpoint_is_wildcard(e)));
 }
 
 /* Once a prefix has decided the protocol, more bytes never change the result. */

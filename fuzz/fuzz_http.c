@@ -68,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct world whole, split;
     if (size < 2) return 0;
-    const struct access *access = data[0] == HOW_UNAUTHENTICATED ? access_play() : NULL;
+    const struct access *access = data[0] == HOW_UNAUTHENTICATED ? access_stub_new() : NULL;
     struct bytes input = bytes_of(data + 1, size - 1);
     struct outcome a = { 0 }, b = { 0 };
     world_start(&whole, access);

@@ -42,8 +42,8 @@ static enum err note_record(void *context, uint8_t kind, struct bytes record)
 {
     struct outcome *outcome = context;
     char expected[64];
-    if (kind == JOURNAL_AHEAD) return ERR_OK;
-    if (kind == JOURNAL_HOLE) {
+    if (kind == JOURNAL_SIZE_HINT) return ERR_OK;
+    if (kind == JOURNAL_CORRUPT_RANGE) {
         outcome->corrupt_ranges++;
         outcome->may_skip = true;
         return ERR_OK;
@@ -101,27 +101,27 @@ static void replace_bytes(struct script *s, const char *name, bool is_forgery)
     struct bytes with = reader_bytes(&s->in, reader_u8(&s->in));
     struct bytes now = disk_has(s->disk, name) ? disk_content(s->disk, name) : bytes_of(NULL, 0);
     uint64_t len = now.len > at + with.len ? now.len : at + with.len;
-    uint8_t *bytes = calloc(1, len + SEGMENT_HEAD_BYTES);
+    uint8_t *bytes = calloc(1, len + SEGMENT_HEADER_BYTES);
     REQUIRE(bytes);
     if (now.len > 0) memcpy(bytes, now.ptr, now.len);
     if (with.len > 0) memcpy(bytes + at, with.ptr, with.len);
-    struct segment_head header;
+    struct segment_header header;
     uint64_t magic = name[0] == 's' ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC;
-    if (is_forgery && len >= SEGMENT_HEAD_BYTES) {
+    if (is_forgery && len >= SEGMENT_HEADER_BYTES) {
         memcpy(bytes, &magic, 8);
         uint64_t sum = XXH3_64bits_withSeed(bytes, 64, magic);
         memcpy(bytes + 64, &sum, 8);
         s->is_forged = true;
     }
-    if (is_forgery && segment_get_head(bytes_of(bytes, len), magic, &header) == ERR_OK) {
+    if (is_forgery && segment_get_header(bytes_of(bytes, len), magic, &header) == ERR_OK) {
         struct buffer blocks = { 0 };
         for (uint64_t i = 0; i < 3; i++) {
             uint8_t kind = reader_u8(&s->in), size = reader_u8(&s->in); /* read first: argument order is unspecified */
             REQUIRE(segment_append(&blocks, kind, reader_bytes(&s->in, size)) == ERR_OK);
         }
-        segment_seal(blocks.ptr, blocks.len, &header.place, SEGMENT_HEAD_BYTES, name[0] == 's' ? 1 : header.first_block,
-                     reader_u8(&s->in));
-        if (len >= SEGMENT_HEAD_BYTES + blocks.len) memcpy(bytes + SEGMENT_HEAD_BYTES, blocks.ptr, blocks.len);
+        segment_seal(blocks.ptr, blocks.len, &header.file_id, SEGMENT_HEADER_BYTES,
+                     name[0] == 's' ? 1 : header.first_block, reader_u8(&s->in));
+        if (len >= SEGMENT_HEADER_BYTES + blocks.len) memcpy(bytes + SEGMENT_HEADER_BYTES, blocks.ptr, blocks.len);
         buffer_release(&blocks);
     }
     disk_put(s->disk, name, bytes_of(bytes, len));

@@ -2,23 +2,23 @@
 /* An unauthenticated peer in the challenge-response handshake. The first byte selects which side dials, whether the
  * session is channel-bound, and how the rest is split. The replies must not depend on the split, and the peer is
  * admitted exactly if it sends what a holder of the secret would. The input is also parsed as a secrets file. */
-#include "access/proof.h"
+#include "access/peer_auth.h"
 
 #include "fuzz/harness.h"
 
 #define SECRET "the secret of a cluster"
 
 struct side {
-    struct proof proof;
+    struct peer_auth proof;
     struct buffer sent;
 };
 
 static void side_begin(struct side *s, const struct secrets *secrets, bool dials, bool is_bound, struct bytes random)
 {
-    static const uint8_t session[PROOF_RANDOM_BYTES] = "of both";
+    static const uint8_t session[PEER_AUTH_RANDOM_BYTES] = "of both";
     s->sent = (struct buffer){ 0 };
-    proof_begin(&s->proof, secrets, dials, random.ptr, &s->sent);
-    if (is_bound) proof_bind(&s->proof, session);
+    peer_auth_begin(&s->proof, secrets, dials, random.ptr, &s->sent);
+    if (is_bound) peer_auth_bind(&s->proof, session);
 }
 
 /* Returns how many bytes it consumed. */
@@ -31,7 +31,7 @@ static size_t feed(struct side *s, struct bytes input, uint8_t how, enum err *re
     while (*ret_err == ERR_PARTIAL && at < input.len) {
         struct bytes part = fence_copy(1, bytes_of(input.ptr + at, cuts_next(&cuts) - at));
         const size_t len = part.len;
-        *ret_err = proof_take(&s->proof, &part, &s->sent);
+        *ret_err = peer_auth_receive(&s->proof, &part, &s->sent);
         REQUIRE(part.len == 0 || *ret_err != ERR_PARTIAL);
         at += len - part.len;
     }
@@ -42,12 +42,13 @@ static size_t feed(struct side *s, struct bytes input, uint8_t how, enum err *re
  * then accept us too. */
 static bool is_authentic(const struct secrets *secrets, const struct side *us, bool is_bound, struct bytes input)
 {
-    const size_t mark = us->proof.dials ? 0 : PROOF_MARK_BYTES, all = mark + PROOF_RANDOM_BYTES + SIGNATURE_BYTES;
+    const size_t mark = us->proof.dials ? 0 : PEER_AUTH_MAGIC_BYTES,
+                 all = mark + PEER_AUTH_RANDOM_BYTES + SIGNATURE_BYTES;
     struct side honest;
     if (input.len < all) return false;
     struct bytes sent = buffer_view(&us->sent);
-    side_begin(&honest, secrets, !us->proof.dials, is_bound, bytes_of(input.ptr + mark, PROOF_RANDOM_BYTES));
-    const enum err err = proof_take(&honest.proof, &sent, &honest.sent);
+    side_begin(&honest, secrets, !us->proof.dials, is_bound, bytes_of(input.ptr + mark, PEER_AUTH_RANDOM_BYTES));
+    const enum err err = peer_auth_receive(&honest.proof, &sent, &honest.sent);
     const bool is_same = bytes_equal(buffer_view(&honest.sent), bytes_of(input.ptr, all));
     REQUIRE(!is_same || (err == ERR_OK && sent.len == 0));
     buffer_release(&honest.sent);
@@ -56,14 +57,14 @@ static bool is_authentic(const struct secrets *secrets, const struct side *us, b
 
 static void check_handshake(const struct secrets *secrets, uint8_t how, struct bytes input)
 {
-    static const uint8_t own[PROOF_RANDOM_BYTES] = "nobody can guess these";
+    static const uint8_t own[PEER_AUTH_RANDOM_BYTES] = "nobody can guess these";
     const bool dials = how & 1, is_bound = how & 2;
     struct side whole, cut;
     enum err cut_err;
     side_begin(&whole, secrets, dials, is_bound, bytes_of(own, sizeof own));
     side_begin(&cut, secrets, dials, is_bound, bytes_of(own, sizeof own));
     struct bytes rest = fence_copy(0, input);
-    const enum err err = proof_take(&whole.proof, &rest, &whole.sent);
+    const enum err err = peer_auth_receive(&whole.proof, &rest, &whole.sent);
     const size_t taken = feed(&cut, input, how >> 2, &cut_err);
     REQUIRE(err == cut_err && (err == ERR_INVALID || taken == input.len - rest.len));
     REQUIRE(bytes_equal(buffer_view(&whole.sent), buffer_view(&cut.sent)));

@@ -201,17 +201,17 @@ static enum err count_ours(struct process *p, int64_t delta)
 static void check_file(bool is_snapshot, struct bytes content)
 {
     struct bytes file = fence_copy(1, content), record;
-    struct segment_head header;
+    struct segment_header header;
     struct segment_block block;
-    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return;
-    size_t at = SEGMENT_HEAD_BYTES;
-    while (segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.place, at, &block)) {
+    if (segment_get_header(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return;
+    size_t at = SEGMENT_HEADER_BYTES;
+    while (segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.file_id, at, &block)) {
         if (!segment_get_record(bytes_of(file.ptr + at, file.len - at), &block, &record)) break;
         at += SEGMENT_BLOCK_BYTES + record.len;
         REQUIRE(at <= file.len);
     }
-    uint64_t promised = segment_synced(file, SEGMENT_HEAD_BYTES, &header.place);
-    REQUIRE(promised == 0 || file.len >= SEGMENT_HEAD_BYTES + SEGMENT_BLOCK_BYTES);
+    uint64_t promised = segment_synced(file, SEGMENT_HEADER_BYTES, &header.file_id);
+    REQUIRE(promised == 0 || file.len >= SEGMENT_HEADER_BYTES + SEGMENT_BLOCK_BYTES);
 }
 
 static struct disk *disk_from(struct bytes input)
@@ -368,7 +368,7 @@ static void generate_directory(struct random *random, struct buffer *out)
     disk_free(p.disk);
 }
 
-static void vary_header(struct random *random, struct segment_head *header)
+static void vary_header(struct random *random, struct segment_header *header)
 {
     uint64_t small = random_below(random, 12);
     /* Just above the limit, or far enough below it that it is never reached. */
@@ -384,10 +384,10 @@ static void vary_header(struct random *random, struct segment_head *header)
         header->synced = small;
         break;
     case 3:
-        header->place.number = small;
+        header->file_id.number = small;
         break;
     case 4:
-        if (small < 2) memset(header->place.id.bytes, small == 0 ? 0 : 0x77, sizeof header->place.id.bytes);
+        if (small < 2) memset(header->file_id.id.bytes, small == 0 ? 0 : 0x77, sizeof header->file_id.id.bytes);
         break;
     default:
         break;
@@ -420,14 +420,14 @@ static void vary_record(struct random *random, uint8_t kind, struct bytes record
 /* Parses a file, mutates it and recomputes its checksums. Returns false if its header is invalid. */
 static bool vary_file(struct random *random, bool is_snapshot, struct bytes file, struct buffer *out)
 {
-    struct segment_head header;
-    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return false;
-    const struct place place = header.place;
+    struct segment_header header;
+    if (segment_get_header(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return false;
+    const struct file_id place = header.file_id;
     struct buffer blocks = { 0 };
     struct segment_block block;
     struct bytes record;
     uint64_t first = 0, synced = 0;
-    size_t at = SEGMENT_HEAD_BYTES;
+    size_t at = SEGMENT_HEADER_BYTES;
     while (segment_get_block(bytes_of(file.ptr + at, file.len - at), &place, at, &block)) {
         if (!segment_get_record(bytes_of(file.ptr + at, file.len - at), &block, &record)) break;
         if (first == 0) first = block.number;
@@ -438,11 +438,11 @@ static bool vary_file(struct random *random, bool is_snapshot, struct bytes file
     vary_header(random, &header);
     if (random_below(random, 16) == 0) first = random_below(random, 12);
     if (random_below(random, 16) == 0) synced = random_below(random, 12);
-    uint8_t *into = buffer_reserve(out, SEGMENT_HEAD_BYTES);
+    uint8_t *into = buffer_reserve(out, SEGMENT_HEADER_BYTES);
     REQUIRE(into);
-    segment_put_head(into, &header);
-    out->len += SEGMENT_HEAD_BYTES;
-    segment_seal(blocks.ptr, blocks.len, &header.place, SEGMENT_HEAD_BYTES, first, synced);
+    segment_put_header(into, &header);
+    out->len += SEGMENT_HEADER_BYTES;
+    segment_seal(blocks.ptr, blocks.len, &header.file_id, SEGMENT_HEADER_BYTES, first, synced);
     buffer_bytes(out, buffer_view(&blocks));
     for (uint64_t zeros = is_snapshot ? 0 : random_below(random, 80); zeros > 0; zeros--) buffer_u8(out, 0);
     buffer_release(&blocks);

@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct twin whole, split;
     if (size == 0) return 0;
     struct bytes input = bytes_of(data + 1, size - 1);
-    const struct access *access = data[0] == HOW_UNAUTHENTICATED ? access_play() : NULL;
+    const struct access *access = data[0] == HOW_UNAUTHENTICATED ? access_stub_new() : NULL;
     twin_init(&whole, access);
     twin_init(&split, access);
     twin_feed(&whole, input, input.len);

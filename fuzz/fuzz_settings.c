@@ -62,14 +62,14 @@ static void check_help(void)
 /* Whether both clients and peers must authenticate. */
 static bool both_log_in(const struct settings *s)
 {
-    return (s->users_file[0] || s->tls_clients == TLS_DEMANDS_ONE) && (s->peer_secret_file[0] || s->tls_ca[0]);
+    return (s->users_file[0] || s->tls_clients == TLS_VERIFY_REQUIRED) && (s->peer_secret_file[0] || s->tls_ca[0]);
 }
 
 static void check_settings(const struct settings *s)
 {
     struct endpoint peer;
-    if (s->wish == SETTINGS_HELP) check_help();
-    if (s->wish != SETTINGS_SERVE) return;
+    if (s->action == SETTINGS_HELP) check_help();
+    if (s->action != SETTINGS_SERVE) return;
     check_endpoint(&s->node);
     check_endpoint(&s->listen);
     REQUIRE(s->insecure || endpoint_is_loopback(&s->listen) || both_log_in(s));
@@ -91,8 +91,8 @@ static void check_settings(const struct settings *s)
 /* The suggestion for a misspelled variable must be a valid variable. */
 static void check_suggestion(const char *variable)
 {
-    const char *suggestion = settings_meant(variable);
-    REQUIRE(!suggestion || (strcmp(suggestion, variable) != 0 && !settings_meant(suggestion)));
+    const char *suggestion = settings_suggest_variable(variable);
+    REQUIRE(!suggestion || (strcmp(suggestion, variable) != 0 && !settings_suggest_variable(suggestion)));
 }
 
 /* The same input has no changes. Without the variables or flags, the result may be an error. */
@@ -101,7 +101,7 @@ static void check_rereading(const struct settings *s, char **environment)
     struct buffer names = { 0 };
     struct client_settings client;
     char error[SETTINGS_ERROR_BYTES];
-    if (s->wish != SETTINGS_SERVE) return;
+    if (s->action != SETTINGS_SERVE) return;
     REQUIRE(settings_list_changed(s, environment, &names, error) == ERR_OK && names.len == 0);
     if (settings_list_changed(s, NULL, &names, error) != ERR_OK) check_line(error);
     buffer_release(&names);

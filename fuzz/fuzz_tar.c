@@ -22,13 +22,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     uint8_t header[TAR_BLOCK_BYTES];
     struct tar_file file, again;
-    const enum err err = tar_get_head(fence_copy(0, header_of(data, size, header)).ptr, &file);
+    const enum err err = tar_get_header(fence_copy(0, header_of(data, size, header)).ptr, &file);
     REQUIRE(err == ERR_OK || err == ERR_STALE || err == ERR_INVALID || err == ERR_CORRUPT);
     if (err != ERR_OK) return 0;
     const uint64_t padded = tar_padded(file.bytes);
     REQUIRE(padded >= file.bytes && padded - file.bytes < TAR_BLOCK_BYTES && padded % TAR_BLOCK_BYTES == 0);
-    tar_put_head(&file, header);
-    REQUIRE(tar_get_head(header, &again) == ERR_OK);
+    tar_put_header(&file, header);
+    REQUIRE(tar_get_header(header, &again) == ERR_OK);
     REQUIRE(strcmp(again.name, file.name) == 0);
     REQUIRE(again.bytes == file.bytes && again.changed_s == file.changed_s);
     return 0;

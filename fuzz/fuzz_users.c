@@ -68,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes text = fence_copy(0, bytes_of(data, size));
     struct users *users = NULL;
-    struct users_complaint wrong = { 0 };
+    struct users_diagnostic wrong = { 0 };
     check_reader(text);
     enum err err = users_parse(text, &users, &wrong);
     if (err == ERR_OK) {

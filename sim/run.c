@@ -366,7 +366,7 @@ static void check_memory(struct run *r)
     }
     uint64_t most =
         nodes * (NODE_BYTES_MAX + nodes * (LINK_BYTES_MAX + ids * SIM_ID_BYTES_MAX) + entries * POSITION_BYTES_MAX);
-    uint64_t beside = mem_held() - r->memory_before - counters;
+    uint64_t beside = mem_allocated() - r->memory_before - counters;
     s->tally->checks[CHECK_MEMORY_BOUNDED]++;
     if (beside > most)
         oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes beside the counters, at most %llu", (unsigned long long)beside,
@@ -383,11 +383,11 @@ static void check_control(struct run *r)
     measure_idle_traffic(s, &first);
     /* A redundant transfer may still be running over a slow link, but it must end. */
     for (uint32_t i = 0; i < LATE_WINDOWS_MAX && first > most; i++) measure_idle_traffic(s, &first);
-    uint64_t memory = mem_held();
+    uint64_t memory = mem_allocated();
     measure_idle_traffic(s, &second);
-    if (mem_held() > memory + nodes * IDLE_GROWTH_BYTES_MAX)
+    if (mem_allocated() > memory + nodes * IDLE_GROWTH_BYTES_MAX)
         oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes more after an idle period",
-                    (unsigned long long)(mem_held() - memory));
+                    (unsigned long long)(mem_allocated() - memory));
     s->tally->checks[CHECK_CONTROL_CONSTANT]++;
     if (second > most || second > first + first / 2 + 1000 * nodes)
         oracle_fail(s, 0, "CONTROL_CONSTANT", "%llu bytes of idle traffic, then %llu, at most %llu",
@@ -571,7 +571,7 @@ bool run_has_ttls(uint64_t seed, uint32_t nodes)
 
 void run_seed(const struct run_options *options)
 {
-    struct run r = { .options = *options, .memory_before = mem_held() };
+    struct run r = { .options = *options, .memory_before = mem_allocated() };
     draw_all(&r);
     if (options->tally->prints_trace) print_parameters(&r);
     if (run_draw(&r, 2) == 0) r.hot_percent = 50;
@@ -592,7 +592,7 @@ void run_seed(const struct run_options *options)
     r.sim->tally->runs++;
     r.sim->tally->excused += r.sim->is_unresolvable || r.sim->guessed > 0;
     sim_free(r.sim);
-    REQUIRE(mem_held() == r.memory_before);
+    REQUIRE(mem_allocated() == r.memory_before);
 }
 
 /* Like the clients of other runs, but at a fixed rate: 100 increments per second on each node, all simultaneous. */

@@ -37,7 +37,7 @@ SEEDS = "1..200"  # from so many on every scenario runs as well
 
 PARSERS = {
     "src/access/lines.c": ["users"],
-    "src/access/proof.c": ["proof"],
+    "src/access/peer_auth.c": ["proof"],
     "src/access/users.c": ["users"],
     "src/cli/meters/event_reader.c": ["event_file"],
     "src/cli/meters/event_time.c": ["event_file"],

@@ -456,16 +456,13 @@ MUTANTS = (
         "snapshot_replaces_too_early",
         "the old segments go after the snapshot has its name",
         "src/journal/snapshot.c",
-        """\
-    enum err err = write_footer(s);
-    if (err == ERR_OK) err = set_aside(j, s->place.number);
-""",
-        """\
-    enum err err = write_footer(s);
-    for (uint32_t i = 0; err == ERR_OK && i < j->segments_count && j->segments[i].number < s->place.number; i++)
-        err = remove_numbered(j, NAME_SEGMENT, j->segments[i].number);
-    if (err == ERR_OK) err = set_aside(j, s->place.number);
-"""),
+        "    enum err err = write_footer(s);\n"
+        "    if (err == ERR_OK) err = set_aside(j, s->file_id.number);\n",
+        "    enum err err = write_footer(s);\n"
+        "    for (uint32_t i = 0; err == ERR_OK && i < j->segments_count && j->segments[i].number < s->file_id.nu"
+        "mber; i++)\n"
+        "        err = remove_numbered(j, NAME_SEGMENT, j->segments[i].number);\n"
+        "    if (err == ERR_OK) err = set_aside(j, s->file_id.number);\n"),
     Mutant(
         "snapshot_is_not_synced",
         "a snapshot is synced before it gets its name",
@@ -490,7 +487,7 @@ MUTANTS = (
         "promised_tail_is_cut",
         "a bad block that a later one says was synced is damage, not a torn tail",
         "src/journal/recovery_segment.c",
-        "    return s->promised >= r->expected;\n",
+        "    return s->last_synced >= r->expected;\n",
         "    return false;\n",
         always=("BIT_FLIP", "KILL", "START")),
 

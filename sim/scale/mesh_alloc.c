@@ -40,7 +40,7 @@ void mem_free(void *memory)
 }
 
 /* No allocation failures are injected here. */
-void mem_forgive(void) {}
+void mem_tolerate_failure(void) {}
 
 uint64_t mesh_memory_bytes(void)
 {

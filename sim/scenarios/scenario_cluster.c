@@ -304,8 +304,8 @@ void scenario_long_absence(uint64_t seed, struct tally *tally)
     for (uint32_t hour = 0; hour < 100; hour++) {
         scenario_add_many(s, hour % 4, "c", 100);
         sim_run_ms(s, 3600000);
-        if (hour == 10) early = mem_held();
-        late = mem_held();
+        if (hour == 10) early = mem_allocated();
+        late = mem_allocated();
     }
     /* Allows for each replica's backlog positions and for array doubling. */
     scenario_expect(s, late < early + 90u * 100u * 4u * 2u * 16u, "memory does not grow with the absence");

@@ -178,11 +178,11 @@ void scenario_corrupt_copies(uint64_t seed, struct tally *tally)
 static bool corrupt_record(struct disk *disk, const char *name, enum record_kind kind)
 {
     const struct bytes file = disk_content(disk, name);
-    struct segment_head header;
+    struct segment_header header;
     struct segment_block block;
-    if (segment_get_head(file, SEGMENT_MAGIC, &header) != ERR_OK) return false;
-    for (uint64_t at = SEGMENT_HEAD_BYTES;
-         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.place, at, &block);
+    if (segment_get_header(file, SEGMENT_MAGIC, &header) != ERR_OK) return false;
+    for (uint64_t at = SEGMENT_HEADER_BYTES;
+         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.file_id, at, &block);
          at += SEGMENT_BLOCK_BYTES + block.record_bytes) {
         if (block.kind != kind) continue;
         disk_flip_bit(disk, name, at + SEGMENT_BLOCK_BYTES, 0);

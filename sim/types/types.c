@@ -195,7 +195,7 @@ static void run_round(struct types *t, enum types_rounds kind)
 void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally)
 {
     struct types t = {
-        .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true, .memory_before = mem_held() }
+        .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true, .memory_before = mem_allocated() }
     };
     random_init(&t.run.random, seed * 32452843 + 7);
     cluster_draw(&t.run, NODES_MIN + (draw(&t, 4) == 0), &t.client);
@@ -219,5 +219,5 @@ void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally)
     commands_end(&t.run);
     traffic_free(t.traffic);
     sim_free(s);
-    REQUIRE(mem_held() == t.run.memory_before);
+    REQUIRE(mem_allocated() == t.run.memory_before);
 }

@@ -262,12 +262,12 @@ static uint64_t aim_at_record(struct run *r, struct bytes file, bool is_snapshot
 {
     uint64_t last[SEGMENT_KIND_FOOTER + 1], kinds[SEGMENT_KIND_FOOTER + 1] = { 0 };
     uint32_t count = 0;
-    struct segment_head header;
+    struct segment_header header;
     struct segment_block block;
-    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK)
+    if (segment_get_header(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK)
         return otherwise;
-    for (uint64_t at = SEGMENT_HEAD_BYTES;
-         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.place, at, &block);
+    for (uint64_t at = SEGMENT_HEADER_BYTES;
+         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.file_id, at, &block);
          at += SEGMENT_BLOCK_BYTES + block.record_bytes) {
         uint32_t i = 0;
         while (i < count && kinds[i] != block.kind) i++;

@@ -86,7 +86,7 @@ static enum err replay_record(void *context, uint8_t kind, struct bytes record)
     struct replay *r = context;
     const bool is_block = kind == RECORD_OWN || kind == RECORD_PEER;
     enum err err = node_recover(r->node, kind, record);
-    if (kind == JOURNAL_HOLE) r->repeats = false; /* later records are set aside, not merged */
+    if (kind == JOURNAL_CORRUPT_RANGE) r->repeats = false; /* later records are set aside, not merged */
     if (err != ERR_OK || !r->repeats) return err;
     if (is_block && r->kind != 0) err = node_recover(r->node, r->kind, buffer_view(&r->before));
     r->kind = is_block ? kind : 0;
@@ -123,11 +123,11 @@ enum err machine_start(struct sim *s, uint32_t node)
     apply_restore_marker(m);
     if (m->is_file_copy) node_was_copied(m->node);
     m->is_file_copy = false;
-    s->options.catches_up |= report.holes > 0 && s->options.has_gc; /* an entry may have lost its reset */
-    if (report.holes > 0 && !s->corruptions)
-        oracle_fail(s, node, "RECOVERED", "a corrupt range in %s at %llu", report.hole[0].file,
-                    (unsigned long long)report.hole[0].offset);
-    oracle_check_corruption(s, node, report.holes);
+    s->options.catches_up |= report.corrupt_count > 0 && s->options.has_gc; /* an entry may have lost its reset */
+    if (report.corrupt_count > 0 && !s->corruptions)
+        oracle_fail(s, node, "RECOVERED", "a corrupt range in %s at %llu", report.corrupt_ranges[0].file,
+                    (unsigned long long)report.corrupt_ranges[0].offset);
+    oracle_check_corruption(s, node, report.corrupt_count);
     oracle_query_start(s, node);
     m->up = true;
     m->paused = m->has_left = false;

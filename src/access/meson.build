@@ -2,7 +2,7 @@
 access_sources = files(
   'lines.c',
   'password.c',
-  'proof.c',
+  'peer_auth.c',
   'rules.c',
   'secrets.c',
   'users.c',

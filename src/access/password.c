@@ -31,8 +31,8 @@ bool secret_is_equal(struct bytes a, struct bytes b)
     return difference == 0;
 }
 
-/* Cuts what is before the next dollar, or the end, off the front. False: it is empty or has other characters than crypt
- * writes. */
+/* Removes the next dollar-separated part from the text. False: it is empty or has characters outside crypt's
+ * alphabet. */
 static bool part_take(struct bytes *text, struct bytes *ret_part)
 {
     static const char digits[] = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -55,39 +55,39 @@ bool password_is_hash(struct bytes text)
            digest.len == DIGEST_CHARACTERS;
 }
 
-static bool is_possible(struct bytes password)
+static bool is_well_formed(struct bytes password)
 {
     return password.len > 0 && password.len <= PASSWORD_BYTES_MAX && !memchr(password.ptr, 0, password.len);
 }
 
-/* Hashes as `setting` says, which may be a hash. ERR_NOMEM: it could not be done. */
+/* `setting` gives the method and salt, and may be a whole hash. Any failure is ERR_NOMEM. */
 static enum err hash(struct bytes password, const char *setting, char ret_hash[PASSWORD_HASH_BYTES])
 {
     struct crypt_data *data = mem_alloc_zero(1, sizeof *data);
     char text[PASSWORD_BYTES_MAX + 1] = "";
     if (!data) return ERR_NOMEM;
     memcpy(text, password.ptr, password.len);
-    const char *made = crypt_rn(text, setting, data, sizeof *data);
-    if (made) memcpy(ret_hash, made, strlen(made) + 1);
+    const char *computed = crypt_rn(text, setting, data, sizeof *data);
+    if (computed) memcpy(ret_hash, computed, strlen(computed) + 1);
     secret_wipe(text, sizeof text);
     secret_wipe(data, sizeof *data);
     mem_free(data);
-    return made ? ERR_OK : ERR_NOMEM;
+    return computed ? ERR_OK : ERR_NOMEM;
 }
 
-bool password_is_right(struct bytes password, const char *wanted)
+bool password_verify(struct bytes password, const char *wanted)
 {
-    char made[PASSWORD_HASH_BYTES];
-    if (!is_possible(password) || hash(password, wanted, made) != ERR_OK) return false;
-    const bool is_right = secret_is_equal(bytes_of_text(made), bytes_of_text(wanted));
-    secret_wipe(made, sizeof made);
+    char computed[PASSWORD_HASH_BYTES];
+    if (!is_well_formed(password) || hash(password, wanted, computed) != ERR_OK) return false;
+    const bool is_right = secret_is_equal(bytes_of_text(computed), bytes_of_text(wanted));
+    secret_wipe(computed, sizeof computed);
     return is_right;
 }
 
 enum err password_hash(struct bytes password, const uint8_t *salt, char ret_hash[PASSWORD_HASH_BYTES])
 {
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-    if (!is_possible(password)) return ERR_INVALID;
+    if (!is_well_formed(password)) return ERR_INVALID;
     if (!crypt_gensalt_rn(METHOD, 0, (const char *)salt, PASSWORD_SALT_BYTES, setting, sizeof setting))
         return ERR_NOMEM;
     return hash(password, setting, ret_hash);
@@ -97,9 +97,9 @@ enum err password_hash_quickly(struct bytes password, const char *salted, char r
 {
     struct bytes rest = bytes_of_text(salted), part, salt = { 0 };
     char setting[64];
-    if (!is_possible(password)) return ERR_INVALID;
+    if (!is_well_formed(password)) return ERR_INVALID;
     rest = bytes_of(rest.ptr + sizeof METHOD - 1, rest.len - (sizeof METHOD - 1));
-    REQUIRE(part_take(&rest, &part) && part_take(&rest, &salt)); /* password_is_hash has said so */
+    REQUIRE(part_take(&rest, &part) && part_take(&rest, &salt)); /* checked by password_is_hash */
     (void)snprintf(setting, sizeof setting, "$6$rounds=1000$%.*s$", salt.len < 16 ? (int)salt.len : 16,
                    (const char *)salt.ptr);
     return hash(password, setting, ret_hash);

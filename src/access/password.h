@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* password: hashes by yescrypt, and memory that forgets. */
+/* password: yescrypt hashing, and wiping secrets from memory. */
 #ifndef QUIPU_ACCESS_PASSWORD_H
 #define QUIPU_ACCESS_PASSWORD_H
 
@@ -8,27 +8,25 @@
 
 #include <stdbool.h>
 
-#define PASSWORD_BYTES_MAX 511u /* more is none's; nor is one with a NUL byte, behind which crypt would not look */
+#define PASSWORD_BYTES_MAX 511u /* a password with a NUL is invalid too, since crypt stops there */
 #define PASSWORD_SALT_BYTES 16u
 #define PASSWORD_HASH_BYTES 384u /* with its NUL */
 
-/* By its form: $y$, parameters, salt and hash. */
+/* Checks only the syntax: $y$, parameters, salt and hash. */
 bool password_is_hash(struct bytes text);
-/* Takes tens of milliseconds, whatever the password is. */
-bool password_is_right(struct bytes password, const char *hash);
-/* salt: PASSWORD_SALT_BYTES that nobody can guess. ERR_INVALID: the password is empty or none that could be right. */
+/* Takes tens of milliseconds, whether or not the password matches. */
+bool password_verify(struct bytes password, const char *hash);
+/* salt: PASSWORD_SALT_BYTES unpredictable bytes. ERR_INVALID: the password is empty, too long or contains a NUL. */
 MUST_USE enum err password_hash(struct bytes password, const uint8_t *salt, char ret_hash[PASSWORD_HASH_BYTES]);
 
-/* A hash that takes a thousandth of the time: for memory, never for a disk. salted: a hash, whose salt it takes.
- * ERR_NOMEM.
- */
+/* About a thousand times faster, so never store the result on disk. Reuses the salt of the hash `salted`. ERR_NOMEM. */
 MUST_USE enum err password_hash_quickly(struct bytes password, const char *salted, char ret_hash[PASSWORD_HASH_BYTES]);
 
-/* Overwrites it with zeros, also when nobody will read them. NULL with a length of 0 is fine. */
+/* Zeroes memory in a way that the compiler cannot optimize out. NULL with a length of 0 is fine. */
 void secret_wipe(const void *secret, size_t len);
-/* Takes the same time wherever they differ. */
+/* Constant-time comparison. */
 bool secret_is_equal(struct bytes a, struct bytes b);
-/* As secret_wipe, with all the memory that it has, and releases it. */
+/* Wipes the buffer's whole capacity and releases it. */
 void secret_release(struct buffer *secret);
 
 #endif

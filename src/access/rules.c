@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "access/rules.h"
 
-const struct user user_anybody = { .name = "default", .role = ROLE_ADMIN, .has_all_names = true, .hash = "" };
+const struct user user_default = { .name = "default", .role = ROLE_ADMIN, .has_all_names = true, .hash = "" };
 
 bool user_may(const struct user *user, enum right right)
 {

@@ -90,15 +90,15 @@ void secrets_free(struct secrets *s)
 
 /* Reloading */
 
-void secrets_replace(struct secrets *s, struct secrets *fresh)
+void secrets_replace(struct secrets *s, struct secrets *replacement)
 {
     spinlock_take(&s->lock);
     const struct keyring old = s->ring;
-    s->ring = fresh->ring;
+    s->ring = replacement->ring;
     atomic_fetch_add(&s->generation, 1);
     spinlock_give(&s->lock);
-    fresh->ring = old;
-    secrets_free(fresh);
+    replacement->ring = old;
+    secrets_free(replacement);
 }
 
 uint32_t secrets_generation(const struct secrets *s)

@@ -27,8 +27,8 @@ struct secrets;
 MUST_USE enum err secrets_parse(struct bytes text, struct secrets **ret_secrets, const char **ret_reason);
 void secrets_free(struct secrets *s); /* NULL is fine */
 
-/* Moves the contents of fresh into s, and frees fresh. */
-void secrets_replace(struct secrets *s, struct secrets *fresh);
+/* Moves the contents of replacement into s, and frees replacement. */
+void secrets_replace(struct secrets *s, struct secrets *replacement);
 /* Changes with each replacement. */
 uint32_t secrets_generation(const struct secrets *s);
 

@@ -24,7 +24,7 @@ static inline bool token_in_login(struct bytes name, struct bytes password, stru
                                   struct bytes *ret_password)
 {
     return token_split(password, ret_name, ret_password) &&
-           (bytes_equal(name, *ret_name) || bytes_equal(name, bytes_of_text(user_anybody.name)));
+           (bytes_equal(name, *ret_name) || bytes_equal(name, bytes_of_text(user_default.name)));
 }
 
 #endif

@@ -10,16 +10,16 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-/* Of the password that was right last, by a quick hash: after a restart thousands of clients come back at once. */
-struct memory {
+/* A fast hash of the last verified password, because thousands of clients reconnect at once after a restart. */
+struct login_cache {
     struct spinlock lock;
-    char hash[PASSWORD_HASH_BYTES]; /* empty: there was none */
+    char hash[PASSWORD_HASH_BYTES]; /* empty: no login yet */
 };
 
 /* One allocation per user. */
 struct account {
     struct user user;
-    struct memory memory;
+    struct login_cache login_cache;
     struct account *next_revoked;
     struct bytes prefixes[USER_PREFIXES_MAX];
     char line[]; /* the user's strings point into this copy */
@@ -39,7 +39,7 @@ static bool is_blank(uint8_t c)
     return c == ' ' || c == '\t';
 }
 
-/* The next field, empty at the end of the line. It ends with a NUL: there is room behind every one. */
+/* Removes the next field, which is empty at the end of the line, and NUL-terminates it in place. */
 static struct bytes field_take(struct bytes *line)
 {
     size_t from = 0, to;
@@ -75,7 +75,7 @@ static struct bytes unquoted(struct bytes text)
     return is_enclosed ? bytes_of(text.ptr + 1, text.len - 2) : text;
 }
 
-/* These return what is wrong, or NULL. */
+/* These return an error message, or NULL. */
 
 static const char *read_name(const struct users *u, struct bytes field, struct user *user)
 {
@@ -122,8 +122,8 @@ static const char *read_prefixes(struct bytes field, struct account *account)
     for (size_t from = 0, at = 0; at <= field.len; at++) {
         if (at < field.len && field.ptr[at] != ',') continue;
         const struct bytes prefix = unquoted(bytes_of(field.ptr + from, at - from));
-        const char *wrong = check_prefix(prefix);
-        if (wrong) return wrong;
+        const char *error = check_prefix(prefix);
+        if (error) return error;
         if (user->prefixes_count == USER_PREFIXES_MAX) return "there are more than 64 prefixes";
         account->prefixes[user->prefixes_count++] = prefix;
         from = at + 1;
@@ -142,13 +142,13 @@ static const char *read_line(const struct users *u, struct account *account)
     if (fields[3].len == 0) return "there are fewer than four fields: name, role, prefixes or *, hash";
     if (fields[4].len > 0 && fields[4].ptr[0] != '#')
         return "there are more than four fields: name, role, prefixes or *, hash";
-    const char *wrong = read_name(u, fields[0], &account->user);
-    if (!wrong) wrong = read_role(fields[1], &account->user);
-    if (!wrong) wrong = read_prefixes(fields[2], account);
-    if (!wrong && !password_is_hash(fields[3]))
-        wrong = "the last field is not a yescrypt hash ($y$...); create one with quipu hash-password";
+    const char *error = read_name(u, fields[0], &account->user);
+    if (!error) error = read_role(fields[1], &account->user);
+    if (!error) error = read_prefixes(fields[2], account);
+    if (!error && !password_is_hash(fields[3]))
+        error = "the last field is not a yescrypt hash ($y$...); create one with quipu hash-password";
     account->user.hash = (const char *)fields[3].ptr;
-    return wrong;
+    return error;
 }
 
 static bool contains(struct bytes text, const char *part)
@@ -195,36 +195,36 @@ static enum err add_account(struct users *u, struct bytes line, const char **ret
     return ERR_OK;
 }
 
-static enum err add_accounts(struct users *u, struct bytes text, struct users_complaint *complaint)
+static enum err add_accounts(struct users *u, struct bytes text, struct users_diagnostic *diagnostic)
 {
     struct line line;
     size_t count = 0;
     for (struct bytes rest = text; lines_next(&rest, &line);) count += line.kind == LINE_VALUE;
-    if (count == 0) complaint->reason = "the file defines no user; add at least one";
-    if (lines_are_utf16(text)) complaint->reason = LINES_UTF16_ERROR;
-    if (complaint->reason) return ERR_INVALID;
+    if (count == 0) diagnostic->reason = "the file defines no user; add at least one";
+    if (lines_are_utf16(text)) diagnostic->reason = LINES_UTF16_ERROR;
+    if (diagnostic->reason) return ERR_INVALID;
     u->list = mem_alloc_zero(count, sizeof(struct account *));
     enum err err = u->list ? ERR_OK : ERR_NOMEM;
-    struct users_complaint warning = { 0 };
+    struct users_diagnostic warning = { 0 };
     while (err == ERR_OK && lines_next(&text, &line)) {
-        complaint->line++;
+        diagnostic->line++;
         if (line.kind != LINE_VALUE) continue;
-        err = add_account(u, line.text, &complaint->reason);
+        err = add_account(u, line.text, &diagnostic->reason);
         if (err == ERR_OK && !warning.reason)
-            warning = (struct users_complaint){ complaint->line, warning_for(&u->list[u->count - 1]->user) };
+            warning = (struct users_diagnostic){ diagnostic->line, warning_for(&u->list[u->count - 1]->user) };
     }
-    if (err == ERR_OK) *complaint = warning;
+    if (err == ERR_OK) *diagnostic = warning;
     return err;
 }
 
-enum err users_parse(struct bytes text, struct users **ret_users, struct users_complaint *ret_complaint)
+enum err users_parse(struct bytes text, struct users **ret_users, struct users_diagnostic *ret_diagnostic)
 {
     struct users *u = mem_alloc_zero(1, sizeof *u);
     if (!u) return ERR_NOMEM;
-    *ret_complaint = (struct users_complaint){ 0 };
-    const enum err err = add_accounts(u, text, ret_complaint);
+    *ret_diagnostic = (struct users_diagnostic){ 0 };
+    const enum err err = add_accounts(u, text, ret_diagnostic);
     if (err == ERR_INVALID && lines_are_cr_only(text))
-        *ret_complaint = (struct users_complaint){ .reason = LINES_CR_ERROR };
+        *ret_diagnostic = (struct users_diagnostic){ .reason = LINES_CR_ERROR };
     if (err == ERR_OK)
         *ret_users = u;
     else
@@ -262,12 +262,12 @@ static bool is_unchanged(const struct user *a, const struct user *b)
     return true;
 }
 
-uint32_t users_replace(struct users *u, struct users *fresh)
+uint32_t users_replace(struct users *u, struct users *replacement)
 {
     struct account **old = u->list;
     uint32_t revoked = 0;
     for (uint32_t i = 0; i < u->count; i++) {
-        struct account **slot = slot_of(fresh, bytes_of_text(old[i]->user.name));
+        struct account **slot = slot_of(replacement, bytes_of_text(old[i]->user.name));
         if (slot && is_unchanged(&old[i]->user, &(*slot)->user)) {
             mem_free(*slot);
             *slot = old[i];
@@ -279,11 +279,11 @@ uint32_t users_replace(struct users *u, struct users *fresh)
         revoked++;
     }
     spinlock_take(&u->lock);
-    u->list = fresh->list;
-    u->count = fresh->count;
+    u->list = replacement->list;
+    u->count = replacement->count;
     spinlock_give(&u->lock);
     mem_free(old);
-    mem_free(fresh);
+    mem_free(replacement);
     return revoked;
 }
 
@@ -322,10 +322,10 @@ const struct user *users_find(const struct users *u, struct bytes name)
     return exists ? &account->user : NULL;
 }
 
-static void remember(struct memory *m, const struct user *user, struct bytes password)
+static void cache_login(struct login_cache *m, const struct user *user, struct bytes password)
 {
     char hash[PASSWORD_HASH_BYTES];
-    if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return; /* the next login takes long, too */
+    if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return; /* the next login is slow too */
     spinlock_take(&m->lock);
     memcpy(m->hash, hash, strlen(hash) + 1);
     spinlock_give(&m->lock);
@@ -336,21 +336,21 @@ const struct user *users_log_in(const struct users *u, struct bytes name, struct
     bool exists;
     struct account *account = find_or_first(u, name, &exists);
     const struct user *user = &account->user;
-    if (!password_is_right(password, user->hash) || !exists) return NULL;
-    remember(&account->memory, user, password);
+    if (!password_verify(password, user->hash) || !exists) return NULL;
+    cache_login(&account->login_cache, user, password);
     return user;
 }
 
-const struct user *users_recall(const struct users *u, struct bytes name, struct bytes password)
+const struct user *users_log_in_cached(const struct users *u, struct bytes name, struct bytes password)
 {
     bool exists;
     struct account *account = find_or_first(u, name, &exists);
     const struct user *user = &account->user;
-    struct memory *m = &account->memory;
-    char known[PASSWORD_HASH_BYTES], hash[PASSWORD_HASH_BYTES];
+    struct login_cache *m = &account->login_cache;
+    char cached[PASSWORD_HASH_BYTES], hash[PASSWORD_HASH_BYTES];
     if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return NULL;
     spinlock_take(&m->lock);
-    memcpy(known, m->hash, sizeof known);
+    memcpy(cached, m->hash, sizeof cached);
     spinlock_give(&m->lock);
-    return exists && secret_is_equal(bytes_of_text(known), bytes_of_text(hash)) ? user : NULL;
+    return exists && secret_is_equal(bytes_of_text(cached), bytes_of_text(hash)) ? user : NULL;
 }

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Read on every request and written by tests alone, before any thread starts. */
+/* Read on every allocation; written only by tests, before any thread starts. */
 static struct {
-    bool on, forgiven;
+    bool on, tolerated;
     uint64_t nth, requests;
 } plan;
 
@@ -17,44 +17,44 @@ static bool plan_fails(void)
 }
 
 #ifdef QUIPU_FORCE
-/* Each piece has its size in front of it, and stays aligned for anything. */
+/* Each allocation is prefixed with its size, padded to keep maximum alignment. */
 #define SIZE_BYTES 16u
-static uint64_t held;
+static uint64_t allocated;
 
-static void *piece_note(uint8_t *piece, size_t bytes)
+static void *track_allocation(uint8_t *piece, size_t bytes)
 {
     if (!piece) return NULL;
     memcpy(piece, &bytes, sizeof bytes);
-    held += bytes;
+    allocated += bytes;
     return piece + SIZE_BYTES;
 }
 
-static uint8_t *piece_of(void *memory)
+static uint8_t *untrack_allocation(void *memory)
 {
     size_t bytes;
     if (!memory) return NULL;
     uint8_t *piece = (uint8_t *)memory - SIZE_BYTES;
     memcpy(&bytes, piece, sizeof bytes);
-    held -= bytes;
+    allocated -= bytes;
     return piece;
 }
 
-uint64_t mem_held(void)
+uint64_t mem_allocated(void)
 {
-    return held;
+    return allocated;
 }
 
 void *mem_alloc(size_t bytes)
 {
     if (plan_fails() || bytes > SIZE_MAX - SIZE_BYTES) return NULL;
-    return piece_note(malloc(SIZE_BYTES + bytes), bytes);
+    return track_allocation(malloc(SIZE_BYTES + bytes), bytes);
 }
 
 void *mem_alloc_zero(size_t count, size_t size)
 {
     size_t bytes;
     if (plan_fails() || __builtin_mul_overflow(count, size, &bytes) || bytes > SIZE_MAX - SIZE_BYTES) return NULL;
-    return piece_note(calloc(1, SIZE_BYTES + bytes), bytes);
+    return track_allocation(calloc(1, SIZE_BYTES + bytes), bytes);
 }
 
 void *mem_resize(void *memory, size_t bytes)
@@ -64,13 +64,13 @@ void *mem_resize(void *memory, size_t bytes)
     if (memory) memcpy(&before, (uint8_t *)memory - SIZE_BYTES, sizeof before);
     uint8_t *piece = realloc(memory ? (uint8_t *)memory - SIZE_BYTES : NULL, SIZE_BYTES + bytes);
     if (!piece) return NULL;
-    held -= before;
-    return piece_note(piece, bytes);
+    allocated -= before;
+    return track_allocation(piece, bytes);
 }
 
 void mem_free(void *memory)
 {
-    free(piece_of(memory));
+    free(untrack_allocation(memory));
 }
 #else
 void *mem_alloc(size_t bytes)
@@ -99,17 +99,17 @@ void mem_fail_at(uint64_t nth)
     plan.on = nth > 0;
     plan.nth = nth;
     plan.requests = 0;
-    if (plan.on) plan.forgiven = false;
+    if (plan.on) plan.tolerated = false;
 }
 
-void mem_forgive(void)
+void mem_tolerate_failure(void)
 {
-    if (plan.on) plan.forgiven = true;
+    if (plan.on) plan.tolerated = true;
 }
 
-bool mem_was_forgiven(void)
+bool mem_failure_was_tolerated(void)
 {
-    return plan.forgiven;
+    return plan.tolerated;
 }
 
 uint64_t mem_requests(void)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* alloc: the only way the core gets memory, so that a test can let the nth request fail, for every n.
- * A NULL return is an error the caller handles (ERR_NOMEM); nothing here ends the process. */
+/* alloc: the core's only allocator, so that tests can fail the nth allocation, for every n. Callers handle a NULL
+ * return as ERR_NOMEM; nothing here ends the process. */
 #ifndef QUIPU_BASE_ALLOC_H
 #define QUIPU_BASE_ALLOC_H
 
@@ -16,18 +16,18 @@ MUST_USE void *mem_alloc_zero(size_t count, size_t size);
 MUST_USE void *mem_resize(void *memory, size_t bytes);
 void mem_free(void *memory); /* NULL is fine */
 
-/* Tests only: the nth request from now on fails (1 is the next), once; 0 switches this off. Not for threads. */
+/* Tests only: fails the nth allocation from now (1 is the next), once; 0 disables this. Not thread-safe. */
 void mem_fail_at(uint64_t nth);
-/* After a failure: the caller does without, and nobody is told. */
-void mem_forgive(void);
-/* True if the request that was to fail was forgiven. */
-bool mem_was_forgiven(void);
+/* Records that the caller continues after a failed allocation without reporting an error. */
+void mem_tolerate_failure(void);
+/* Whether the injected failure was tolerated. */
+bool mem_failure_was_tolerated(void);
 /* Requests made since mem_fail_at was last called with a value above 0. */
 uint64_t mem_requests(void);
 
 #ifdef QUIPU_FORCE
-/* The simulator's build counts: bytes asked for and not given back. Not for threads. */
-uint64_t mem_held(void);
+/* Simulator build only: the bytes currently allocated. Not thread-safe. */
+uint64_t mem_allocated(void);
 #endif
 
 #endif

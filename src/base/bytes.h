@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bytes: a borrowed view, a cursor that reads one, and an owned buffer that is written to.
+/* bytes: a borrowed view, a reader over one, and an owned growable buffer.
  *
- * Reader and buffer remember the first failure and go quiet: code reads or writes a whole record and asks once at
- * the end (reader_end, buffer_end). All integers are little-endian. A varint is LEB128 in its shortest form; anything
- * longer is damage. A signed number is a zigzag varint of up to 128 bits. */
+ * Failures of a reader or buffer are sticky, so code reads or writes a whole record and checks once at the end
+ * (reader_end, buffer_end). All integers are little-endian. A varint is LEB128 in its shortest form; a longer one is
+ * corrupt. A signed number is a zigzag varint of up to 128 bits. */
 #ifndef QUIPU_BASE_BYTES_H
 #define QUIPU_BASE_BYTES_H
 
@@ -18,7 +18,7 @@
 __extension__ typedef __int128 int128;
 __extension__ typedef unsigned __int128 uint128;
 
-/* A view: whoever holds it never frees it. */
+/* Borrowed: the holder never frees it. */
 struct bytes {
     const uint8_t *ptr;
     size_t len;
@@ -36,14 +36,14 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
 {
     return a.len == b.len && (a.len == 0 || memcmp(a.ptr, b.ptr, a.len) == 0);
 }
-/* The same but for the case of ASCII letters; lower is in lower case. */
+/* Compares ignoring ASCII case; `lower` must be in lower case. */
 bool bytes_equal_folded(struct bytes text, const char *lower);
 
-/* The digits of a number that 64 bits may not hold; returns where in text they begin. */
+/* Formats a 128-bit integer in decimal, and returns the start of the number within text. */
 #define INT128_TEXT_BYTES 41
 const char *int128_text(int128 value, char text[INT128_TEXT_BYTES]);
 
-/* 128 random bits that name a replica for ever; all zero means none. */
+/* 128 random bits that permanently identify a replica; all zero means none. */
 struct id128 {
     uint8_t bytes[16];
 };
@@ -65,7 +65,7 @@ struct reader {
 };
 
 void reader_init(struct reader *r, struct bytes input);
-size_t reader_left(const struct reader *r); /* 0 after a failure, so a loop until the end does end */
+size_t reader_left(const struct reader *r); /* 0 after a failure, so that read loops terminate */
 /* The next len bytes, or NULL after a failure or if there are fewer. */
 static inline const uint8_t *reader_take(struct reader *r, size_t len)
 {
@@ -79,7 +79,7 @@ static inline uint64_t reader_fixed(struct reader *r, size_t len)
     const uint8_t *taken = reader_take(r, len);
     return taken ? little_endian_load(taken, len) : 0;
 }
-/* After a failure each of these returns 0 or an empty view and moves nothing. */
+/* After a failure each of these returns 0 or an empty view and does not advance. */
 static inline uint8_t reader_u8(struct reader *r)
 {
     return (uint8_t)reader_fixed(r, 1);
@@ -105,16 +105,16 @@ struct bytes reader_string(struct reader *r, size_t len_max);
 /* ERR_CORRUPT if anything failed or bytes are left over. */
 MUST_USE enum err reader_end(const struct reader *r);
 
-/* An owned, growing run of bytes. Zero-initialised is empty and valid. */
+/* An owned, growable byte array. Zero-initialized is empty and valid. */
 struct buffer {
     uint8_t *ptr;
     size_t len, cap;
-    bool failed; /* out of memory at some point: contents are not to be used */
+    bool failed; /* an allocation failed: do not use the contents */
 };
 
 void buffer_release(struct buffer *b);
-void buffer_clear(struct buffer *b); /* keeps the memory, forgets a failure */
-/* Room for len more bytes, to be filled by the caller, who then adds to b->len; NULL if there is no memory. */
+void buffer_clear(struct buffer *b); /* keeps the memory, clears `failed` */
+/* Reserves len more bytes, which the caller fills and adds to b->len. NULL: out of memory. */
 MUST_USE uint8_t *buffer_reserve(struct buffer *b, size_t len);
 void buffer_u8(struct buffer *b, uint8_t value);
 void buffer_u16(struct buffer *b, uint16_t value);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* err: the one list of error codes, and what to do about a broken promise.
+/* err: error codes and assertions.
  *
- * Broken input (from a client, a peer, a disk) is an error code. Broken logic of ours is REQUIRE, which stays on in
- * release builds: a node that no longer knows what it is doing must not go on counting. */
+ * Bad input from a client, peer or disk yields an error code. A bug fails a REQUIRE, which stays enabled in release
+ * builds: a node with inconsistent state must not keep counting. */
 #ifndef QUIPU_BASE_ERR_H
 #define QUIPU_BASE_ERR_H
 

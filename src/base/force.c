@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Part of the simulator's build of the core only. */
+/* Compiled only into the simulator's build of the core. */
 #include "base/force.h"
 
 #include <stddef.h>
 
 force_observer *force_observes;
-static force_decider *decides;
+static force_decider *installed_decider;
 
-bool force_strikes(enum force force)
+bool force_triggers(enum force force)
 {
-    return decides && decides(force);
+    return installed_decider && installed_decider(force);
 }
 
 void force_decide_by(force_decider *decider)
 {
-    decides = decider;
+    installed_decider = decider;
 }

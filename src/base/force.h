@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* force: rare branches, taken on purpose. In the product FORCE(NAME) is constant false and costs nothing. The simulator
- * builds the core with -DQUIPU_FORCE and decides at each place, by chance, whether the branch is taken now. A switch
- * is one line at its place and never does what could not happen without it. */
+/* force: fault injection for rare branches. In production FORCE(NAME) is constant false and costs nothing. The
+ * simulator builds the core with -DQUIPU_FORCE and decides randomly at each site whether to take the branch. A site is
+ * one line, and only triggers behaviour that could also occur without it. */
 #ifndef QUIPU_BASE_FORCE_H
 #define QUIPU_BASE_FORCE_H
 
@@ -40,10 +40,10 @@ struct shard;
 typedef void force_observer(struct shard *s, uint32_t number, bool is_done);
 extern force_observer *force_observes; /* NULL: none */
 #define OBSERVE(s, number, is_done) (force_observes ? force_observes(s, number, is_done) : (void)0)
-bool force_strikes(enum force force);
+bool force_triggers(enum force force);
 typedef bool force_decider(enum force force);
 void force_decide_by(force_decider *decider); /* NULL: never */
-#define FORCE(name) force_strikes(FORCE_##name)
+#define FORCE(name) force_triggers(FORCE_##name)
 #else
 #define OBSERVE(s, number, is_done) ((void)0)
 #define FORCE(name) false

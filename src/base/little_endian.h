@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* little_endian: integers as they stand in a record, their low byte first; `len` of it, up to 8. */
+/* little_endian: loads and stores integers of `len` bytes, up to 8, with the low byte first. */
 #ifndef QUIPU_BASE_LITTLE_ENDIAN_H
 #define QUIPU_BASE_LITTLE_ENDIAN_H
 
@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* To the order of bytes in a record, and back; its first bytes are then the low ones on every machine. */
+/* Converts between host and little-endian byte order, in either direction. */
 static inline uint64_t little_endian(uint64_t value)
 {
     return __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ ? value : __builtin_bswap64(value);

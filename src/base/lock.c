@@ -4,8 +4,8 @@
 #include <stdbool.h>
 #include <threads.h>
 
-#define SPINS_MAX 100 /* some microseconds: longer than any section, so the holder is likely to be asleep */
-#define YIELDS_MAX 2  /* Linux may come back from each at once, until the holder has a better claim to the core */
+#define SPINS_MAX 100 /* longer than any critical section, so the holder was probably preempted */
+#define YIELDS_MAX 2  /* Linux may return from a yield at once, without running the holder */
 #define SLEEP_NS 20000
 
 static inline void core_pause(void)
@@ -20,7 +20,7 @@ static inline void core_pause(void)
 void spinlock_wait(struct spinlock *l)
 {
     for (unsigned spins = 0;; spins++) {
-        /* Looking first keeps the line shared among those who wait. */
+        /* Reading first keeps the cache line shared among the waiters. */
         bool looks_free = atomic_load_explicit(&l->held, memory_order_relaxed) == 0;
         if (looks_free && atomic_exchange_explicit(&l->held, 1, memory_order_acquire) == 0) return;
         if (spins < SPINS_MAX) {
@@ -28,8 +28,8 @@ void spinlock_wait(struct spinlock *l)
         } else if (spins < SPINS_MAX + YIELDS_MAX) {
             thrd_yield();
         } else {
-            (void)thrd_sleep(&(struct timespec){ .tv_nsec = SLEEP_NS }, NULL); /* cut short it is as good */
-            spins = 0; /* who takes it again and again leaves only short gaps */
+            (void)thrd_sleep(&(struct timespec){ .tv_nsec = SLEEP_NS }, NULL); /* waking early is harmless */
+            spins = 0; /* a holder that keeps retaking the lock leaves only short gaps */
         }
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lock: a spin lock for sections of at most some microseconds. It spins, then leaves the core to a holder that was
- * put to sleep: by a yield, and if that does not help by a short sleep. */
+/* lock: a spin lock for critical sections of a few microseconds at most. A waiter spins, then yields, then sleeps
+ * briefly, so that a preempted holder can run. */
 #ifndef QUIPU_BASE_LOCK_H
 #define QUIPU_BASE_LOCK_H
 
@@ -12,7 +12,7 @@ struct spinlock {
 
 void spinlock_wait(struct spinlock *l); /* the slow path */
 
-/* Between two sections of a long job, without the lock: lasts until a sleeping waiter has had its chance. */
+/* Call between two sections of a long job, without the lock. Sleeps long enough for a sleeping waiter to take it. */
 void spinlock_pause(void);
 
 static inline void spinlock_take(struct spinlock *l)

@@ -36,8 +36,8 @@ uint64_t random_u64(struct random *r)
     return result;
 }
 
-/* The high half of a product is nearly uniform; draws whose low half is in the uneven rest, which is below `below`, are
- * drawn again. */
+/* Multiply-shift with rejection: the product's high half is uniform once draws whose low half is under 2^64 mod `below`
+ * are rejected. */
 uint64_t random_below(struct random *r, uint64_t below)
 {
     REQUIRE(below > 0);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* random: a small seeded generator (xoshiro256**, Blackman and Vigna). The core gets its seed from outside, so a
- * run can be repeated. Not for secrets; ids and nonces are drawn by the shell and come in as events. */
+/* random: a small seeded generator (xoshiro256**, Blackman and Vigna). The core gets its seed from outside, so runs are
+ * reproducible. Not for secrets; the server generates replica and incarnation IDs and passes them in as events. */
 #ifndef QUIPU_BASE_RANDOM_H
 #define QUIPU_BASE_RANDOM_H
 

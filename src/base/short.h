@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* short: memcmp and memcpy where the length is mostly that of a counter's name. Two or three words that overlap
- * cover it, which takes less than the call of the C library would. No byte beyond `len` is touched. */
+/* short: memcmp and memcpy for typical key lengths. Two or three overlapping words cover such a key, which is faster
+ * than a libc call. No byte beyond `len` is accessed. */
 #ifndef QUIPU_BASE_SHORT_H
 #define QUIPU_BASE_SHORT_H
 
@@ -17,7 +17,7 @@ static inline bool short_equal(const uint8_t *a, const uint8_t *b, size_t len)
             (little_endian_load(a + last, 8) ^ little_endian_load(b + last, 8))) == 0;
 }
 
-/* Returns where the copy ends. */
+/* Returns the end of the copy. */
 static inline uint8_t *short_copy(uint8_t *to, const uint8_t *from, size_t len)
 {
     if (len < 8 || len > 16) return (uint8_t *)memcpy(to, from, len) + len;

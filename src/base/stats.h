@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* stats: counts of what happened, one set per thread so that counting costs no shared cache line; a reader adds the
- * sets up. Each set is written by its own thread only. */
+/* stats: event counters. Each thread writes only its own set, which avoids shared cache lines; readers sum the sets. */
 #ifndef QUIPU_BASE_STATS_H
 #define QUIPU_BASE_STATS_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* varint: 64-bit numbers as LEB128, straight to and from memory, for paths that have made sure of their room before.
- * All others use the reader and the buffer of bytes.h, which write the same bytes. */
+/* varint: LEB128 for 64-bit numbers, directly in memory, for hot paths that have already checked their bounds. Other
+ * code uses the reader and buffer of bytes.h, which have the same encoding. */
 #ifndef QUIPU_BASE_VARINT_H
 #define QUIPU_BASE_VARINT_H
 
@@ -19,7 +19,7 @@ static inline int64_t unzigzag(uint64_t value)
     return (int64_t)(value >> 1 ^ (0 - (value & 1)));
 }
 
-/* In its shortest form. Returns where it ends. */
+/* Writes the shortest form and returns its end. */
 static inline uint8_t *varint_put(uint8_t *to, uint64_t value)
 {
     for (; value >= 0x80; value >>= 7) *to++ = (uint8_t)(value | 0x80);
@@ -27,7 +27,7 @@ static inline uint8_t *varint_put(uint8_t *to, uint64_t value)
     return to;
 }
 
-/* Of bytes that this process wrote: nothing is checked. */
+/* Unchecked: only for bytes that this process wrote. */
 static inline uint64_t varint_get_trusted(const uint8_t **at)
 {
     uint64_t value = *(*at)++;
@@ -40,8 +40,8 @@ static inline uint64_t varint_get_trusted(const uint8_t **at)
     }
 }
 
-/* Of bytes from outside: one of up to 63 bits in its shortest form, which ends before `end`. False for any other, sound
- * or not; *at has not moved then. */
+/* For untrusted input: reads a value of up to 63 bits in its shortest form that ends before `end`. For anything else,
+ * even a valid larger value, returns false and leaves *at unchanged. */
 static inline bool varint_get(const uint8_t **at, const uint8_t *end, uint64_t *ret_value)
 {
     uint64_t value = 0;

@@ -160,7 +160,7 @@ static enum err send_all(struct exchange *x, struct bytes rest)
 /* What TLS has for the node. */
 static enum err send_coded(struct exchange *x)
 {
-    struct buffer *coded = tls_coded(x->tls);
+    struct buffer *coded = tls_output(x->tls);
     const enum err err = send_all(x, buffer_view(coded));
     buffer_clear(coded);
     return err;
@@ -278,7 +278,7 @@ static enum err exchange_secure(struct exchange *x)
 {
     const struct endpoint *node = x->call->node;
     const struct tls_options options = {
-        .keys = x->call->caller->tls, .begins = true, .demand = TLS_DEMANDS_ONE, .host = node->host
+        .keys = x->call->caller->tls, .is_client = true, .demand = TLS_VERIFY_REQUIRED, .host = node->host
     };
     uint8_t input[READ_BYTES];
     struct bytes came = { 0 };

@@ -146,7 +146,7 @@ static enum err resolve_tls(struct options *o, const struct client_settings *con
     o->tls_files = (struct tls_files){ .cert = cert.value ? cert.value : "",
                                        .key = key.value ? key.value : "",
                                        .ca = ca.value ? ca.value : config->tls_ca,
-                                       .believes_system = true };
+                                       .trusts_system = true };
     return ERR_OK;
 }
 

@@ -10,7 +10,7 @@
 #include "cli/transfer/arguments.h"
 #include "config/settings.h"
 #include "config/users_file.h"
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 #include "os/text.h"
 #include "server/serve.h"
 
@@ -216,18 +216,18 @@ static int serve(const struct settings *settings, const struct output *out)
 {
     struct users *users = NULL;
     struct secrets *secrets = NULL;
-    struct tls_door *tls = NULL;
+    struct tls_context *tls = NULL;
     char file_error[USERS_FILE_ERROR_BYTES], tls_error[TLS_KEYS_ERROR_BYTES];
     int status = EXIT_USAGE;
     log_setup(settings->log_format, settings->log_level);
     if (users_file_read(settings, &users, file_error) != ERR_OK ||
         secrets_file_read(settings, &secrets, file_error) != ERR_OK)
         output_complain(out, "%s", file_error);
-    else if (tls_door_open(settings, &tls, tls_error) != ERR_OK)
+    else if (tls_context_open(settings, &tls, tls_error) != ERR_OK)
         output_complain(out, "%s", tls_error);
     else
         status = serve_run(settings, &(struct guards){ users, tls, secrets });
-    tls_door_close(tls);
+    tls_context_close(tls);
     secrets_free(secrets);
     users_free(users);
     return status;
@@ -243,9 +243,9 @@ static int verb_serve(const struct options *o, struct output *out)
         return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;
     }
     int status = EXIT_OK;
-    if (settings.wish == SETTINGS_HELP)
+    if (settings.action == SETTINGS_HELP)
         help_subcommand(&out->text, verb_find("serve"));
-    else if (settings.wish == SETTINGS_VERSION)
+    else if (settings.action == SETTINGS_VERSION)
         show_version(out);
     else
         status = serve(&settings, out);

@@ -113,7 +113,7 @@ void recent_trim(struct recent *r, uint64_t seq, uint32_t kept)
     uint32_t cap = r->cap;
     if (cap / SPARE_TIMES_MAX <= r->count) return;
     while (cap > CAP_MIN && cap / 4 >= r->count) cap /= 2;
-    if (resize(r, cap) != ERR_OK) mem_forgive(); /* they are as good where they are */
+    if (resize(r, cap) != ERR_OK) mem_tolerate_failure(); /* they are as good where they are */
 }
 
 uint32_t recent_count_live(const struct recent *r, uint64_t from, uint64_t to)

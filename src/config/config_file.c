@@ -59,7 +59,7 @@ static const char *read_line(struct config_reader *r, struct bytes text)
     /* After a blank, a colon may begin the value: "listen :8000". */
     const bool is_colon =
         next.len > 0 && next.ptr[0] == ':' && (next.ptr == rest.ptr || next.len == 1 || isblank(next.ptr[1]));
-    r->is_bare = without_comment(rest).len == 0;
+    r->is_name_only = without_comment(rest).len == 0;
     return read_value(r, is_colon || (next.len > 0 && next.ptr[0] == '=') ? after(next, 1) : rest);
 }
 

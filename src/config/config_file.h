@@ -15,7 +15,7 @@ struct config_reader {
     struct bytes rest;
     uint32_t line;            /* of the current setting or error, from 1 */
     struct bytes name, value; /* point into the text */
-    bool is_bare;             /* the line holds only a name */
+    bool is_name_only;        /* the line holds only a name */
     const char *error;
 };
 

@@ -13,12 +13,13 @@
 #include <xxhash.h>
 
 /* --port replaces the port of an address from a weaker source. */
-static enum err apply_port(struct settings *s, const struct words *w, enum row_id id)
+static enum err apply_port(struct settings *s, const struct raw_settings *w, enum row_id id)
 {
     struct endpoint *e = id == ROW_NODE_ID ? &s->node : &s->listen;
     const enum source source = w->items[ROW_PORT].source;
     if (s->port == 0 || s->port == e->port || source < w->items[id].source) return ERR_OK;
-    if (source == w->items[id].source) return words_reject(w, id, "conflicts with --port", "the same port, or none");
+    if (source == w->items[id].source)
+        return raw_settings_reject(w, id, "conflicts with --port", "the same port, or none");
     struct typed_address address;
     const struct bytes host = bytes_of(e->text, (size_t)(strrchr(e->text, ':') - e->text));
     REQUIRE(spelling_address(host, s->port, &address) == ERR_OK);
@@ -26,7 +27,7 @@ static enum err apply_port(struct settings *s, const struct words *w, enum row_i
     return ERR_OK;
 }
 
-static enum err settings_apply(struct settings *s, const struct words *w)
+static enum err settings_apply(struct settings *s, const struct raw_settings *w)
 {
     for (unsigned i = 0; i < ROW_COUNT; i++) {
         const struct row *row = &settings_rows[i];
@@ -34,14 +35,14 @@ static enum err settings_apply(struct settings *s, const struct words *w)
         if (!value || !row->parse) continue;
         enum err err = row->parse(row, bytes_of_text(value), s);
         if (err == ERR_NOMEM) return err;
-        if (err != ERR_OK) return words_reject(w, (enum row_id)i, "is invalid", row->allowed);
+        if (err != ERR_OK) return raw_settings_reject(w, (enum row_id)i, "is invalid", row->allowed);
         if (i == ROW_NODE_ID || i == ROW_LISTEN) err = apply_port(s, w, (enum row_id)i);
         if (err != ERR_OK) return err;
     }
     return ERR_OK;
 }
 
-static void settings_complete(struct settings *s, const struct words *w)
+static void settings_complete(struct settings *s, const struct raw_settings *w)
 {
     if (!w->items[ROW_LISTEN].value) s->listen = s->node;
     if (!w->items[ROW_DATA_DIR].value) {
@@ -60,61 +61,61 @@ static void settings_complete(struct settings *s, const struct words *w)
     }
 }
 
-/* Clients log in or show a certificate, and peers show one or know the secret. */
+/* Whether both clients (login or certificate) and peers (certificate or secret) must authenticate. */
 static bool has_authentication(const struct settings *s)
 {
     const bool peers = s->tls_ca[0] || s->peer_secret_file[0];
-    return peers && (s->users_file[0] || s->tls_clients == TLS_DEMANDS_ONE);
+    return peers && (s->users_file[0] || s->tls_clients == TLS_VERIFY_REQUIRED);
 }
 
-static enum err check_listen(const struct settings *s, const struct words *w)
+static enum err check_listen(const struct settings *s, const struct raw_settings *w)
 {
     if (endpoint_is_loopback(&s->listen)) return ERR_OK;
     if (endpoint_is_loopback(&s->node)) {
-        return words_reject(w, ROW_LISTEN, "is not a loopback address, but the node ID is",
-                            "a loopback address, or a node ID (--node-id) that other nodes can reach");
+        return raw_settings_reject(w, ROW_LISTEN, "is not a loopback address, but the node ID is",
+                                   "a loopback address, or a node ID (--node-id) that other nodes can reach");
     }
     if (s->insecure || has_authentication(s)) return ERR_OK;
-    return words_reject(
+    return raw_settings_reject(
         w, w->items[ROW_LISTEN].source != SOURCE_DEFAULT ? ROW_LISTEN : ROW_NODE_ID,
         s->users_file[0] ? "would accept remote peers without authentication"
                          : "would accept remote connections without authentication",
         "a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
 }
 
-static enum err check_routing(const struct settings *s, const struct words *w)
+static enum err check_routing(const struct settings *s, const struct raw_settings *w)
 {
     if (!s->is_cluster_mode || !s->sentinel[0]) return ERR_OK;
-    return words_reject(w, ROW_SENTINEL, "conflicts with --cluster-mode", "only one of the two");
+    return raw_settings_reject(w, ROW_SENTINEL, "conflicts with --cluster-mode", "only one of the two");
 }
 
-static enum err check_tls(const struct settings *s, const struct words *w)
+static enum err check_tls(const struct settings *s, const struct raw_settings *w)
 {
     if (s->tls_cert[0] && !s->tls_key[0])
-        return words_reject(w, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
+        return raw_settings_reject(w, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
     if (s->tls_key[0] && !s->tls_cert[0])
-        return words_reject(w, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
+        return raw_settings_reject(w, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
     if (s->tls_ca[0] && !s->tls_cert[0])
-        return words_reject(w, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
+        return raw_settings_reject(w, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
     if (s->tls_only && !s->tls_cert[0])
-        return words_reject(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
+        return raw_settings_reject(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
     if (s->tls_url && !s->tls_cert[0])
-        return words_reject(w, (enum row_id)(s->tls_url - settings_rows), "asks for TLS",
-                            "only together with --tls-cert");
-    if (s->tls_clients != TLS_DEMANDS_NOTHING && !s->tls_ca[0])
-        return words_reject(w, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
+        return raw_settings_reject(w, (enum row_id)(s->tls_url - settings_rows), "asks for TLS",
+                                   "only together with --tls-cert");
+    if (s->tls_clients != TLS_VERIFY_NONE && !s->tls_ca[0])
+        return raw_settings_reject(w, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
     return ERR_OK;
 }
 
-static enum err check_discover(const struct settings *s, const struct words *w)
+static enum err check_discover(const struct settings *s, const struct raw_settings *w)
 {
     if (s->discover != DISCOVER_LAN || !endpoint_is_loopback(&s->listen)) return ERR_OK;
-    return words_reject(w, ROW_DISCOVER, "would announce a node that others cannot reach",
-                        "loopback, off, or a non-loopback node ID and bind address");
+    return raw_settings_reject(w, ROW_DISCOVER, "would announce a node that others cannot reach",
+                               "loopback, off, or a non-loopback node ID and bind address");
 }
 
-/* Two numbers that must stand in an order: blames one that the user gave. */
-static enum err check_order(const struct words *w, enum row_id low, enum row_id high, bool in_order,
+/* Rejects two settings that are out of order, naming one that the user set. */
+static enum err check_order(const struct raw_settings *w, enum row_id low, enum row_id high, bool in_order,
                             const char *relation_low, const char *relation_high)
 {
     if (in_order) return ERR_OK;
@@ -123,10 +124,10 @@ static enum err check_order(const struct words *w, enum row_id low, enum row_id 
     char allowed[96];
     snprintf(allowed, sizeof allowed, "%s %s (%s)", blame_high ? relation_high : relation_low, w->items[other].value,
              w->items[other].name);
-    return words_reject(w, blamed, "conflicts with another setting", allowed);
+    return raw_settings_reject(w, blamed, "conflicts with another setting", allowed);
 }
 
-static enum err check_retention(const struct settings *s, const struct words *w)
+static enum err check_retention(const struct settings *s, const struct raw_settings *w)
 {
     enum err err = check_order(w, ROW_METER_MINUTES, ROW_METER_DAYS, s->meter_minutes_ms <= s->meter_days_ms, "at most",
                                "at least");
@@ -138,7 +139,7 @@ static enum err check_retention(const struct settings *s, const struct words *w)
                        "at least");
 }
 
-static enum err settings_check(const struct settings *s, const struct words *w)
+static enum err settings_check(const struct settings *s, const struct raw_settings *w)
 {
     enum err err = check_tls(s, w);
     if (err == ERR_OK) err = check_routing(s, w);
@@ -156,7 +157,7 @@ static enum err settings_check(const struct settings *s, const struct words *w)
     return err;
 }
 
-static struct settings_origin origin_of(const struct words *w, int argc, char **argv)
+static struct settings_origin origin_of(const struct raw_settings *w, int argc, char **argv)
 {
     struct settings_origin origin = { .argc = argc, .argv = argv, .config_file = w->items[ROW_CONFIG].value };
     for (size_t i = 0; i < ROW_COUNT; i++) {
@@ -169,20 +170,20 @@ static struct settings_origin origin_of(const struct words *w, int argc, char **
 enum err settings_parse(int argc, char **argv, char **environment, struct settings *ret_settings,
                         char ret_error[SETTINGS_ERROR_BYTES])
 {
-    struct words words = { .wish = SETTINGS_SERVE, .ret_error = ret_error };
+    struct raw_settings raw = { .action = SETTINGS_SERVE, .ret_error = ret_error };
     struct settings s = { 0 };
     ret_error[0] = '\0';
-    enum err err = words_collect(&words, argc, argv, environment);
-    if (err == ERR_OK && words.wish == SETTINGS_SERVE) {
-        err = settings_apply(&s, &words);
-        settings_complete(&s, &words);
-        if (err == ERR_OK) err = settings_check(&s, &words);
-        s.origin = origin_of(&words, argc, argv);
+    enum err err = raw_settings_collect(&raw, argc, argv, environment);
+    if (err == ERR_OK && raw.action == SETTINGS_SERVE) {
+        err = settings_apply(&s, &raw);
+        settings_complete(&s, &raw);
+        if (err == ERR_OK) err = settings_check(&s, &raw);
+        s.origin = origin_of(&raw, argc, argv);
     }
-    buffer_release(&words.file);
+    buffer_release(&raw.file);
     if (err == ERR_OK) {
-        s.wish = words.wish;
-        s.overridden = words.overridden;
+        s.action = raw.action;
+        s.overridden = raw.overridden;
         *ret_settings = s;
         return ERR_OK;
     }
@@ -202,14 +203,14 @@ void settings_release(struct settings *s)
 enum err settings_list_changed(const struct settings *s, char **environment, struct buffer *names,
                                char ret_error[SETTINGS_ERROR_BYTES])
 {
-    struct settings fresh;
-    const enum err err = settings_parse(s->origin.argc, s->origin.argv, environment, &fresh, ret_error);
+    struct settings reloaded;
+    const enum err err = settings_parse(s->origin.argc, s->origin.argv, environment, &reloaded, ret_error);
     if (err != ERR_OK) return err;
     for (size_t i = 0; i < ROW_COUNT; i++) {
-        if (fresh.origin.value_hashes[i] == s->origin.value_hashes[i]) continue;
+        if (reloaded.origin.value_hashes[i] == s->origin.value_hashes[i]) continue;
         buffer_printf(names, "%s%s", names->len > 0 ? ", " : "", settings_rows[i].flag + strlen("--"));
     }
-    settings_release(&fresh);
+    settings_release(&reloaded);
     if (names->failed) snprintf(ret_error, SETTINGS_ERROR_BYTES, "%s", err_text(ERR_NOMEM));
     return buffer_end(names);
 }
@@ -218,18 +219,17 @@ enum err settings_read_for_client(const char *config_file, struct client_setting
                                   char ret_error[SETTINGS_ERROR_BYTES])
 {
     char flag[] = "--config", *argv[] = { flag, (char *)(uintptr_t)config_file };
-    struct words words = { .wish = SETTINGS_SERVE, .ret_error = ret_error };
+    struct raw_settings raw = { .action = SETTINGS_SERVE, .ret_error = ret_error };
     struct settings s = { 0 };
     snprintf(ret_error, SETTINGS_ERROR_BYTES, "%s", err_text(ERR_NOMEM)); /* other errors replace it */
-    enum err err = words_collect(&words, 2, argv, NULL);
-    if (err == ERR_OK) err = settings_apply(&s, &words);
+    enum err err = raw_settings_collect(&raw, 2, argv, NULL);
+    if (err == ERR_OK) err = settings_apply(&s, &raw);
     if (err == ERR_OK) {
-        const bool has_only_listen =
-            words.items[ROW_NODE_ID].source == SOURCE_DEFAULT && endpoint_is_loopback(&s.listen);
+        const bool has_only_listen = raw.items[ROW_NODE_ID].source == SOURCE_DEFAULT && endpoint_is_loopback(&s.listen);
         *ret_client = (struct client_settings){ .node = has_only_listen ? s.listen : s.node, .has_tls = s.tls_cert[0] };
         memcpy(ret_client->tls_ca, s.tls_ca, sizeof s.tls_ca);
     }
-    buffer_release(&words.file);
+    buffer_release(&raw.file);
     settings_release(&s);
     return err;
 }

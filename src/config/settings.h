@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* settings: what the user wants of `quipu serve`, from flags, variables and a config file, checked as a whole before
- * anything is opened. One table (settings_rows.c) is the parser and the help text. */
+/* settings: the configuration of `quipu serve`, from flags, variables and a config file, validated as a whole before
+ * anything is opened. One table (settings_rows.c) drives both the parser and the help text. */
 #ifndef QUIPU_SERVER_SETTINGS_H
 #define QUIPU_SERVER_SETTINGS_H
 
@@ -22,8 +22,8 @@
 
 enum discover { DISCOVER_OFF, DISCOVER_LOOPBACK, DISCOVER_LAN };
 
-/* What the command line asked for. */
-enum settings_wish { SETTINGS_SERVE, SETTINGS_HELP, SETTINGS_VERSION };
+/* The action that the command line requests. */
+enum settings_action { SETTINGS_SERVE, SETTINGS_HELP, SETTINGS_VERSION };
 
 /* What settings_list_changed needs to parse the settings again and compare them. */
 struct settings_origin {
@@ -34,15 +34,15 @@ struct settings_origin {
 };
 
 struct settings {
-    enum settings_wish wish; /* anything but SERVE: the rest is not filled in */
-    struct endpoint node;    /* node.text is the node id */
+    enum settings_action action; /* unless SERVE, the other fields are not set */
+    struct endpoint node;        /* node.text is the node id */
     struct endpoint listen;
     uint16_t port;             /* --port, or 0; already applied to node and listen */
     const struct row *tls_url; /* a setting that was given an https:// or rediss:// URL, or NULL */
     char **peers;              /* each a host:port; no duplicates, without the node itself */
     uint32_t peers_count;
     char data_dir[DATA_DIR_BYTES_MAX]; /* empty with data_dir_none */
-    bool data_dir_none;                /* then durability_sync is false, whatever was asked for */
+    bool data_dir_none;                /* forces durability_sync to false */
     bool durability_sync;
     enum consistency consistency;
     char region[REGION_BYTES]; /* empty: none was named */
@@ -55,7 +55,7 @@ struct settings {
     uint64_t meter_minutes_ms, meter_hours_ms, meter_days_ms, meter_ids_ms; /* retention */
     bool ignores_id_header, is_id_header_strict;                            /* --idempotency-key */
     uint64_t max_client_memory; /* for the buffers of all clients together */
-    bool reclaims;              /* what deleted counters leave behind goes */
+    bool reclaims;              /* garbage-collect tombstones */
     uint64_t retire_deleted_after_ms;
     uint32_t outage_grace_ms;        /* 0: absent members are always waited for */
     uint64_t forget_after_ms;        /* 0: members are never removed automatically */
@@ -72,9 +72,9 @@ struct settings {
     char users_file[DATA_DIR_BYTES_MAX];                                 /* empty: there are no users */
     char peer_secret_file[DATA_DIR_BYTES_MAX];                           /* empty: peers need no secret */
     char tls_cert[DATA_DIR_BYTES_MAX], tls_key[DATA_DIR_BYTES_MAX];      /* both empty: no TLS */
-    char tls_ca[DATA_DIR_BYTES_MAX];                                     /* empty: nobody is looked at */
+    char tls_ca[DATA_DIR_BYTES_MAX];                                     /* empty: no verification */
     bool tls_only;                                                       /* plaintext connections are refused */
-    enum tls_demand tls_clients;                                         /* what certificate they have to have */
+    enum tls_demand tls_clients;                                         /* client certificate policy */
     char allow_origin[ALLOWED_BYTES_MAX], allow_host[ALLOWED_BYTES_MAX]; /* as in struct site */
     enum log_format log_format;
     enum log_level log_level;
@@ -105,8 +105,8 @@ struct client_settings {
 MUST_USE enum err settings_read_for_client(const char *config_file, struct client_settings *ret_client,
                                            char ret_error[SETTINGS_ERROR_BYTES]);
 
-/* Of a variable, NAME=value, that is no setting and looks like one: the one that was probably meant. Else NULL. */
-const char *settings_meant(const char *variable);
+/* For a variable (NAME=value) that looks like a misspelled setting, returns the probable setting. Otherwise NULL. */
+const char *settings_suggest_variable(const char *variable);
 
 /* Logs a warning for each repeated list flag, such as --peers, whose earlier value was dropped. */
 void settings_warn_overridden(const struct settings *s);

@@ -25,7 +25,7 @@ static enum err parse_address(const struct row *row, struct bytes value, uint16_
 static enum err parse_node(const struct row *row, struct bytes value, struct settings *s)
 {
     const enum err err = parse_address(row, value, s->port ? s->port : PORT_DEFAULT, s, &s->node);
-    return endpoint_is_anywhere(&s->node) ? ERR_INVALID : err;
+    return endpoint_is_wildcard(&s->node) ? ERR_INVALID : err;
 }
 
 static enum err parse_listen(const struct row *row, struct bytes value, struct settings *s)
@@ -38,11 +38,11 @@ static enum err parse_listen(const struct row *row, struct bytes value, struct s
     return parse_address(row, value, s->node.port, s, &s->listen);
 }
 
-/* Adds one peer; the node itself and what is there already count as there. */
+/* Adds one peer, skipping duplicates and the node itself. */
 static enum err peers_add(const struct row *row, struct settings *s, struct bytes item)
 {
     struct endpoint peer;
-    if (parse_address(row, item, s->node.port, s, &peer) != ERR_OK || endpoint_is_anywhere(&peer)) return ERR_INVALID;
+    if (parse_address(row, item, s->node.port, s, &peer) != ERR_OK || endpoint_is_wildcard(&peer)) return ERR_INVALID;
     item = bytes_of_text(peer.text);
     if (strcmp(peer.text, s->node.text) == 0) return ERR_OK;
     for (uint32_t i = 0; i < s->peers_count; i++) {
@@ -161,7 +161,7 @@ static enum err parse_cluster(const struct row *row, struct bytes value, struct 
     return ERR_OK;
 }
 
-/* Which of the names in `allowed` ("sync, async") the value is. Any spelling of a boolean matches any other. */
+/* Finds the value's index in `allowed` ("sync, async"). All spellings of a boolean are equivalent. */
 static enum err choice(const struct row *row, struct bytes value, unsigned *ret_index)
 {
     bool wanted, offered;
@@ -291,7 +291,7 @@ static enum err parse_log_level(const struct row *row, struct bytes value, struc
 
 static enum err parse_tls_client_auth(const struct row *row, struct bytes value, struct settings *s)
 {
-    static const enum tls_demand demands[] = { TLS_DEMANDS_NOTHING, TLS_DEMANDS_TRUTH, TLS_DEMANDS_ONE };
+    static const enum tls_demand demands[] = { TLS_VERIFY_NONE, TLS_VERIFY_OPTIONAL, TLS_VERIFY_REQUIRED };
     unsigned index = 0;
     enum err err = choice(row, value, &index);
     s->tls_clients = demands[index];
@@ -323,7 +323,7 @@ static enum err number(const struct row *row, struct bytes value, int64_t *ret_n
     return *ret_number < row->min || *ret_number > row->max ? ERR_INVALID : ERR_OK;
 }
 
-/* A number's place among the settings; its row bounds it well inside the type. */
+/* Defines the parser of a numeric setting. The row's bounds keep the value within the field's type. */
 #define NUMBER_PARSER(name, type)                                                                                      \
     static enum err parse_##name(const struct row *row, struct bytes value, struct settings *s)                        \
     {                                                                                                                  \

@@ -11,7 +11,7 @@
 
 #define WORKERS_MAX 64
 
-/* In the order of the help's groups, and of parsing: the list of peers leaves out the node itself. */
+/* In the order of the help's groups, which is also the parsing order: --peers needs the node ID to omit it. */
 enum row_id {
     ROW_CONFIG,
     ROW_PORT,
@@ -66,13 +66,13 @@ enum row_id {
 };
 
 struct row;
-/* ERR_INVALID: not understood; ERR_NOMEM. */
+/* ERR_INVALID: malformed value; ERR_NOMEM. */
 typedef enum err row_parse(const struct row *row, struct bytes value, struct settings *s);
 
 struct row {
     const char *flag, *variable;
     const char *value_name; /* for the help; "BYTES" and "MS" also allow units. NULL: a switch */
-    const char *fallback;   /* what holds without a word; NULL: worked out from the others, or nothing */
+    const char *fallback;   /* the default; NULL: none, or derived from other settings */
     const char *allowed, *help;
     row_parse *parse; /* NULL: only settings_sources.c uses the value */
     int64_t min, max; /* of a number */

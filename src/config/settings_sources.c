@@ -15,8 +15,8 @@
 #define PREFIX "QUIPU_" /* of variables */
 
 /* Always ERR_INVALID. */
-static enum err fail(const struct words *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static enum err fail(const struct words *w, const char *format, ...)
+static enum err fail(const struct raw_settings *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static enum err fail(const struct raw_settings *w, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -26,7 +26,7 @@ static enum err fail(const struct words *w, const char *format, ...)
 }
 
 /* Prefixes the message with its place in the config file, unless line is 0. */
-static enum err at_line(const struct words *w, uint32_t line, enum err err)
+static enum err at_line(const struct raw_settings *w, uint32_t line, enum err err)
 {
     char path[PATH_SHOWN_BYTES], message[SETTINGS_ERROR_BYTES];
     if (line == 0 || err != ERR_INVALID) return err;
@@ -35,38 +35,38 @@ static enum err at_line(const struct words *w, uint32_t line, enum err err)
     return fail(w, "%s, line %u: %s", path, line, message);
 }
 
-static void words_set(struct words *w, size_t id, struct word word)
+static void set_value(struct raw_settings *w, size_t id, struct raw_setting word)
 {
-    const struct word *before = &w->items[id];
+    const struct raw_setting *before = &w->items[id];
     if (before->source > word.source) return;
     if (before->source == word.source && strcmp(before->value, word.value) != 0) w->overridden |= UINT64_C(1) << id;
     w->items[id] = word;
 }
 
-enum err words_reject(const struct words *w, enum row_id id, const char *complaint, const char *allowed)
+enum err raw_settings_reject(const struct raw_settings *w, enum row_id id, const char *problem, const char *allowed)
 {
     char shown[VALUE_SHOWN_BYTES];
     spelling_show(w->items[id].value, shown, sizeof shown);
     return at_line(w, w->items[id].line,
-                   fail(w, "%s: \"%s\" %s; allowed: %s", w->items[id].name, shown, complaint, allowed));
+                   fail(w, "%s: \"%s\" %s; allowed: %s", w->items[id].name, shown, problem, allowed));
 }
 
-static void words_from_environment(struct words *w, char **environment)
+static void read_environment(struct raw_settings *w, char **environment)
 {
     for (size_t i = 0; i < ROW_COUNT; i++) {
         const struct row *row = &settings_rows[i];
         size_t len = strlen(row->variable);
-        w->items[i] = (struct word){ row->flag, row->fallback, SOURCE_DEFAULT, 0 };
+        w->items[i] = (struct raw_setting){ row->flag, row->fallback, SOURCE_DEFAULT, 0 };
         for (char **at = environment; at && *at; at++) {
             if (strncmp(*at, row->variable, len) != 0 || (*at)[len] != '=') continue;
-            if ((*at)[len + 1] == '\0') break; /* empty counts as unset; and no peers is what that means for peers */
-            w->items[i] = (struct word){ row->variable, *at + len + 1, SOURCE_ENVIRONMENT, 0 };
+            if ((*at)[len + 1] == '\0') break; /* empty counts as unset, which for PEERS also means none */
+            w->items[i] = (struct raw_setting){ row->variable, *at + len + 1, SOURCE_ENVIRONMENT, 0 };
             break;
         }
     }
 }
 
-static enum err fail_unknown(const struct words *w, struct bytes flag, enum source source)
+static enum err fail_unknown(const struct raw_settings *w, struct bytes flag, enum source source)
 {
     const char *names[ROW_COUNT];
     char shown[VALUE_SHOWN_BYTES], name[VALUE_SHOWN_BYTES];
@@ -79,13 +79,13 @@ static enum err fail_unknown(const struct words *w, struct bytes flag, enum sour
     return fail(w, "%s: unknown setting; see quipu serve --help", shown);
 }
 
-static bool is_wish(const char *word, const char *name, const char *letter)
+static bool is_flag(const char *word, const char *name, const char *letter)
 {
     return strcmp(word, name) == 0 || strcmp(word, letter) == 0;
 }
 
-/* Takes the flag at argv[at], with its value if that is a word of its own. */
-static enum err words_take(struct words *w, int argc, char **argv, int at, int *ret_next)
+/* Consumes the flag at argv[at], and its value if that is a separate argument. */
+static enum err take_flag(struct raw_settings *w, int argc, char **argv, int at, int *ret_next)
 {
     const char *word = argv[at], *equals = strchr(word, '=');
     struct bytes name = bytes_of(word, equals ? (size_t)(equals - word) : strlen(word));
@@ -100,33 +100,33 @@ static enum err words_take(struct words *w, int argc, char **argv, int at, int *
         return fail(w, "%s: a value is missing; allowed: %s", row->flag, row->allowed);
     }
     const char *value = equals ? equals + 1 : takes_next ? argv[at + 1] : "1";
-    words_set(w, id, (struct word){ row->flag, value, SOURCE_FLAG, 0 });
+    set_value(w, id, (struct raw_setting){ row->flag, value, SOURCE_FLAG, 0 });
     *ret_next = at + (takes_next ? 2 : 1);
     return ERR_OK;
 }
 
-static enum err words_from_flags(struct words *w, int argc, char **argv)
+static enum err read_flags(struct raw_settings *w, int argc, char **argv)
 {
     enum err err = ERR_OK;
     for (int at = 0; at < argc && err == ERR_OK;) {
         char shown[VALUE_SHOWN_BYTES];
-        if (is_wish(argv[at], "--help", "-h")) {
-            w->wish = SETTINGS_HELP;
+        if (is_flag(argv[at], "--help", "-h")) {
+            w->action = SETTINGS_HELP;
             return ERR_OK;
         }
-        if (is_wish(argv[at], "--version", "-V")) {
-            w->wish = SETTINGS_VERSION;
+        if (is_flag(argv[at], "--version", "-V")) {
+            w->action = SETTINGS_VERSION;
             return ERR_OK;
         }
         text_show(bytes_of_text(argv[at]), shown, sizeof shown);
         if (argv[at][0] != '-')
             return fail(w, "\"%s\": unexpected argument; serve accepts only flags, which start with --", shown);
-        err = words_take(w, argc, argv, at, &at);
+        err = take_flag(w, argc, argv, at, &at);
     }
     return err;
 }
 
-static enum err words_from_line(struct words *w, const struct config_reader *r)
+static enum err read_line(struct raw_settings *w, const struct config_reader *r)
 {
     size_t id = 0;
     while (id < ROW_COUNT && !config_name_is(r->name, settings_rows[id].flag) &&
@@ -136,13 +136,14 @@ static enum err words_from_line(struct words *w, const struct config_reader *r)
     if (id == ROW_CONFIG) return fail(w, "a config file cannot name another one");
     const struct row *row = &settings_rows[id];
     const char *name = row->flag + strlen("--");
-    if (r->is_bare && row->value_name) return fail(w, "%s: a value is missing; allowed: %s", name, row->allowed);
+    if (r->is_name_only && row->value_name) return fail(w, "%s: a value is missing; allowed: %s", name, row->allowed);
     w->file.ptr[r->value.ptr + r->value.len - w->file.ptr] = '\0';
-    words_set(w, id, (struct word){ name, r->is_bare ? "1" : (const char *)r->value.ptr, SOURCE_FILE, r->line });
+    set_value(w, id,
+              (struct raw_setting){ name, r->is_name_only ? "1" : (const char *)r->value.ptr, SOURCE_FILE, r->line });
     return ERR_OK;
 }
 
-static enum err words_from_file(struct words *w, const char *path)
+static enum err read_file(struct raw_settings *w, const char *path)
 {
     char shown[PATH_SHOWN_BYTES];
     text_show(bytes_of_text(path), shown, sizeof shown);
@@ -151,41 +152,41 @@ static enum err words_from_file(struct words *w, const char *path)
         return fail(w, "config file %s: %s", shown, err == ERR_IO ? strerror(errno) : "larger than 1 MiB");
     if (err != ERR_OK || !buffer_reserve(&w->file, 1)) return ERR_NOMEM; /* for the last value's NUL */
     struct config_reader r = { .rest = buffer_view(&w->file) };
-    while (err == ERR_OK && (err = config_next(&r)) == ERR_OK) err = words_from_line(w, &r);
+    while (err == ERR_OK && (err = config_next(&r)) == ERR_OK) err = read_line(w, &r);
     if (r.error) err = fail(w, "%s", r.error);
     return err == ERR_STALE ? ERR_OK : at_line(w, r.line, err);
 }
 
-enum err words_collect(struct words *w, int argc, char **argv, char **environment)
+enum err raw_settings_collect(struct raw_settings *w, int argc, char **argv, char **environment)
 {
-    words_from_environment(w, environment);
-    const enum err err = words_from_flags(w, argc, argv);
+    read_environment(w, environment);
+    const enum err err = read_flags(w, argc, argv);
     const char *path = w->items[ROW_CONFIG].value;
-    return err == ERR_OK && w->wish == SETTINGS_SERVE && path ? words_from_file(w, path) : err;
+    return err == ERR_OK && w->action == SETTINGS_SERVE && path ? read_file(w, path) : err;
 }
 
-/* Without what all begin with, which says nothing; NODE_ID and PEERS do not have it, and are easily given it. */
-static const char *bare(const char *variable)
+/* Strips the common prefix for comparison. NODE_ID and PEERS lack it, but users easily add it. */
+static const char *without_prefix(const char *variable)
 {
     return strncmp(variable, PREFIX, sizeof PREFIX - 1) == 0 ? variable + sizeof PREFIX - 1 : variable;
 }
 
-const char *settings_meant(const char *variable)
+const char *settings_suggest_variable(const char *variable)
 {
-    static const char *const of_clients[] = { "NODE", "USER", "PASSWORD_FILE", "TOKEN_FILE", "TLS" };
+    static const char *const client_variables[] = { "NODE", "USER", "PASSWORD_FILE", "TOKEN_FILE", "TLS" };
     const char *names[ROW_COUNT];
     char name[VALUE_SHOWN_BYTES];
     const size_t len = strcspn(variable, "=");
-    if (bare(variable) == variable || len >= sizeof name) return NULL;
+    if (without_prefix(variable) == variable || len >= sizeof name) return NULL;
     memcpy(name, variable, len);
     name[len] = '\0';
-    for (size_t i = 0; i < sizeof of_clients / sizeof *of_clients; i++)
-        if (strcmp(bare(name), of_clients[i]) == 0) return NULL;
+    for (size_t i = 0; i < sizeof client_variables / sizeof *client_variables; i++)
+        if (strcmp(without_prefix(name), client_variables[i]) == 0) return NULL;
     for (size_t i = 0; i < ROW_COUNT; i++) {
         if (strcmp(name, settings_rows[i].variable) == 0) return NULL;
-        names[i] = bare(settings_rows[i].variable);
+        names[i] = without_prefix(settings_rows[i].variable);
     }
-    const char *nearest = text_nearest(bare(name), names, ROW_COUNT);
+    const char *nearest = text_nearest(without_prefix(name), names, ROW_COUNT);
     for (size_t i = 0; i < ROW_COUNT; i++)
         if (names[i] == nearest) return settings_rows[i].variable;
     return NULL;

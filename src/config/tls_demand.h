@@ -2,11 +2,11 @@
 #ifndef QUIPU_CONFIG_TLS_DEMAND_H
 #define QUIPU_CONFIG_TLS_DEMAND_H
 
-/* Which certificate the other side has to have, from an authority of our keys. */
+/* Whether the other side must present a certificate issued by a configured CA. */
 enum tls_demand {
-    TLS_DEMANDS_NOTHING,
-    TLS_DEMANDS_TRUTH, /* none, or a good one */
-    TLS_DEMANDS_ONE,
+    TLS_VERIFY_NONE,
+    TLS_VERIFY_OPTIONAL, /* verified if presented */
+    TLS_VERIFY_REQUIRED,
 };
 
 #endif

@@ -42,7 +42,7 @@ enum err file_read_whole(const char *path, size_t bytes_max, struct buffer *ret_
     return err;
 }
 
-/* Text is to be wiped. */
+/* The caller wipes the text. */
 static enum err read_for(const char *what, const char *path, struct buffer *text,
                          char ret_error[USERS_FILE_ERROR_BYTES])
 {
@@ -75,20 +75,20 @@ enum err users_file_read(const struct settings *settings, struct users **ret_use
 {
     const char *path = settings->users_file;
     struct buffer text = { 0 };
-    struct users_complaint wrong = { 0 };
+    struct users_diagnostic diagnostic = { 0 };
     *ret_users = NULL;
     if (path[0] == '\0') return ERR_OK;
     enum err err = read_for("users", path, &text, ret_error);
     if (err != ERR_OK) return err;
-    err = users_parse(buffer_view(&text), ret_users, &wrong);
+    err = users_parse(buffer_view(&text), ret_users, &diagnostic);
     secret_release(&text);
-    if (err == ERR_OK && wrong.reason)
-        log_line(LOG_WARN, "users file %s, line %" PRIu32 ": %s", path, wrong.line, wrong.reason);
-    if (err == ERR_INVALID && wrong.line > 0)
-        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "users file %s, line %" PRIu32 ": %s", path, wrong.line,
-                       wrong.reason);
+    if (err == ERR_OK && diagnostic.reason)
+        log_line(LOG_WARN, "users file %s, line %" PRIu32 ": %s", path, diagnostic.line, diagnostic.reason);
+    if (err == ERR_INVALID && diagnostic.line > 0)
+        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "users file %s, line %" PRIu32 ": %s", path, diagnostic.line,
+                       diagnostic.reason);
     else if (err != ERR_OK)
         (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "users file %s: %s", path,
-                       err == ERR_INVALID ? wrong.reason : err_text(err));
+                       err == ERR_INVALID ? diagnostic.reason : err_text(err));
     return err;
 }

@@ -3,23 +3,23 @@
 #ifndef QUIPU_SERVER_USERS_FILE_H
 #define QUIPU_SERVER_USERS_FILE_H
 
-#include "access/proof.h"
+#include "access/peer_auth.h"
 #include "access/users.h"
 #include "config/settings.h"
 
 #define USERS_FILE_BYTES_MAX (16u << 20)
 #define USERS_FILE_ERROR_BYTES 4096
 
-/* An error has one line in ret_error, which names the file and the line in it. *ret_users is NULL if the settings name
- * no file. */
+/* On error, ret_error holds one line that names the file and line number. *ret_users is NULL if no file is
+ * configured. */
 MUST_USE enum err users_file_read(const struct settings *settings, struct users **ret_users,
                                   char ret_error[USERS_FILE_ERROR_BYTES]);
 
-/* The same of the secrets. */
+/* Likewise for the peer secrets. */
 MUST_USE enum err secrets_file_read(const struct settings *settings, struct secrets **ret_secrets,
                                     char ret_error[USERS_FILE_ERROR_BYTES]);
 
-/* All of a file, or of a pipe. ERR_IO with errno; ERR_TOO_LONG; ERR_NOMEM. The caller wipes it. */
+/* Reads a whole file or pipe; the caller wipes the text. ERR_IO with errno; ERR_TOO_LONG; ERR_NOMEM. */
 MUST_USE enum err file_read_whole(const char *path, size_t bytes_max, struct buffer *ret_text);
 
 #endif

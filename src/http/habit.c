@@ -24,7 +24,7 @@ void habit_note(struct habit *h, struct bytes head, const struct request *reques
     buffer_clear(&h->head);
     buffer_bytes(&h->head, head);
     if (h->head.failed) {
-        mem_forgive(); /* it does without */
+        mem_tolerate_failure(); /* it does without */
         buffer_clear(&h->head);
         return;
     }

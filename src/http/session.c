@@ -74,7 +74,7 @@ struct http_session *http_session_new(const struct service *service, const struc
                                            .peer = peer,
                                            .blocked = { .wake = wake, .wake_context = context } };
     command_seed_tickets(&s->context);
-    if (!service->site->access) command_set_user(&s->context, &user_anybody);
+    if (!service->site->access) command_set_user(&s->context, &user_default);
     request_init(&s->request);
     head_scan_init(&s->scan);
     return s;

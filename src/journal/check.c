@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The invariants of journal.h, as far as they show in memory. */
+/* Checks those invariants of journal.h that are visible in memory. */
 #include "journal/state.h"
 
 static const char *check_segments(const struct journal *j)
@@ -8,7 +8,7 @@ static const char *check_segments(const struct journal *j)
         if (j->segments[i - 1].number >= j->segments[i].number) return "segment numbers rise";
     }
     const struct segment_info *active = journal_active(j);
-    if (active->bytes < SEGMENT_HEAD_BYTES) return "the active segment has a header";
+    if (active->bytes < SEGMENT_HEADER_BYTES) return "the active segment has a header";
     if (active->bytes > j->active_room) return "(5) blocks stay within the reserved space";
     if (active->first_block > j->block_synced + 1) return "(3) every earlier segment is synced";
     if (j->marker > active->number) return "(7) the marker does not lead the segments";

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How a segment comes to be: journal_reserve makes a spare, a file full of zeros. When the active segment has no room
- * for what is to be written, it is synced, the spare gets its head and its name, and becomes the active one. Neither
- * the head nor the blocks behind it are synced at that moment, so a crash can leave a named segment without a head;
- * what is known then is that all segments before it are whole, because they were synced before it got its name. */
+/* Segment rotation: journal_reserve preallocates a zero-filled spare. When a write does not fit, the active segment is
+ * synced, and the spare gets its header and name and becomes active. Neither that header nor the following blocks are
+ * synced yet, so a crash can leave a named segment without a header. All earlier segments are then complete, because
+ * they were synced before the rename. */
 #include "journal/journal.h"
 
 #include "base/alloc.h"
@@ -12,7 +12,7 @@
 #include "journal/recovery.h"
 #include "journal/state.h"
 
-#define PENDING_BYTES_KEPT (1u << 20) /* more than this is given back after a write */
+#define PENDING_BYTES_KEPT (1u << 20) /* a larger buffer is freed after a write */
 
 /* Opening and closing */
 
@@ -23,12 +23,12 @@ static enum err journal_new(const struct journal_options *options, struct journa
     j->storage = options->storage;
     j->id = options->id;
     j->segment_bytes = options->segment_bytes > 0 ? options->segment_bytes : JOURNAL_SEGMENT_BYTES;
-    REQUIRE(j->segment_bytes >= SEGMENT_HEAD_BYTES + SEGMENT_BLOCK_BYTES);
+    REQUIRE(j->segment_bytes >= SEGMENT_HEADER_BYTES + SEGMENT_BLOCK_BYTES);
     *ret_journal = j;
     return ERR_OK;
 }
 
-/* (5) Out of room, or out of memory for the file's handle: the journal is full, which is a state and not a failure. */
+/* (5) Without disk space, or memory for the file handle, the journal is full. That is a state, not a failure. */
 static enum err reserve_if_possible(struct journal *j)
 {
     enum err err = journal_reserve(j);
@@ -63,26 +63,26 @@ void journal_close(struct journal *j)
     mem_free(j);
 }
 
-/* Room */
+/* Preallocation */
 
 static const char *spare_name(bool is_b)
 {
     return is_b ? NAME_SPARE_B : NAME_SPARE_A;
 }
 
-/* Where its head will have it, a spare bears the journal's id: without that no block can be known, and all heads there
- * are may be the one of the only segment. */
+/* Writes the journal ID at its position in the future header. No block can be verified without the ID, and the only
+ * other copy may be in the header of the only segment. */
 static enum err spare_mark(const struct journal *j, struct storage_file *file)
 {
     enum err err = j->storage.ops->write(file, SEGMENT_ID_AT, bytes_of(j->id.bytes, sizeof j->id.bytes));
     return err == ERR_OK ? j->storage.ops->sync(file) : err;
 }
 
-/* Makes a spare of that size. One that was too small goes only afterwards, so that ERR_FULL changes nothing. */
+/* Creates a spare of this size. A smaller one is removed only afterwards, so that ERR_FULL changes nothing. */
 static enum err spare_make(struct journal *j, uint64_t room)
 {
     struct storage_file *file = NULL;
-    enum err err = storage_create_anew(&j->storage, spare_name(!j->spare_is_b), room, &file);
+    enum err err = storage_recreate(&j->storage, spare_name(!j->spare_is_b), room, &file);
     if (err != ERR_OK) return err;
     err = spare_mark(j, file);
     if (err != ERR_OK) {
@@ -110,16 +110,16 @@ enum err journal_reserve(struct journal *j)
     return spare_make(j, j->room_wanted > j->segment_bytes ? j->room_wanted : j->segment_bytes);
 }
 
-/* Gives the spare the head and the name of the segment after the active one. Until the name is there, nothing is. */
-static enum err spare_name_it(struct journal *j, uint64_t number)
+/* Gives the spare the header and name of the next segment. The rename is the commit point. */
+static enum err spare_publish(struct journal *j, uint64_t number)
 {
-    struct segment_head head = {
-        .place = { SEGMENT_MAGIC, j->id, number },
+    struct segment_header header = {
+        .file_id = { SEGMENT_MAGIC, j->id, number },
         .first_block = j->block_written + 1,
         .synced = j->block_written,
     };
-    uint8_t bytes[SEGMENT_HEAD_BYTES];
-    segment_put_head(bytes, &head);
+    uint8_t bytes[SEGMENT_HEADER_BYTES];
+    segment_put_header(bytes, &header);
     enum err err = j->storage.ops->write(j->spare, 0, bytes_of(bytes, sizeof bytes));
     if (err != ERR_OK) return err;
     char name[STORAGE_NAME_MAX];
@@ -137,29 +137,30 @@ static void retire_active(struct journal *j)
     j->active = NULL;
 }
 
-/* An empty segment has a head that no sync of blocks has covered. */
+/* An empty segment's header has not been synced along with any block. */
 static enum err sync_before_next(struct journal *j)
 {
-    bool is_empty = journal_active(j)->bytes == SEGMENT_HEAD_BYTES;
+    bool is_empty = journal_active(j)->bytes == SEGMENT_HEADER_BYTES;
     return is_empty ? j->storage.ops->sync(j->active) : journal_sync(j);
 }
 
-/* Makes a segment with room for so many bytes of blocks the active one. */
+/* Rotates to a new segment with space for this many bytes of blocks. */
 static enum err journal_advance(struct journal *j, uint64_t bytes)
 {
     uint64_t number = journal_active(j)->number + 1;
-    j->room_wanted = SEGMENT_HEAD_BYTES + bytes;
+    j->room_wanted = SEGMENT_HEADER_BYTES + bytes;
     enum err err = journal_reserve_info(j, 1);
     if (err == ERR_OK) err = journal_reserve(j);
     if (err == ERR_OK) err = sync_before_next(j); /* (3) */
-    if (err == ERR_OK) err = spare_name_it(j, number);
+    if (err == ERR_OK) err = spare_publish(j, number);
     if (err != ERR_OK) return err;
     retire_active(j);
     j->active = j->spare;
     j->active_room = j->spare_room;
     j->spare = NULL;
     j->room_wanted = 0;
-    j->segments[j->segments_count++] = (struct segment_info){ number, j->block_written + 1, SEGMENT_HEAD_BYTES, false };
+    j->segments[j->segments_count++] =
+        (struct segment_info){ number, j->block_written + 1, SEGMENT_HEADER_BYTES, false };
     CHECK_INVARIANTS(journal_check(j));
     return reserve_if_possible(j);
 }
@@ -178,19 +179,19 @@ bool journal_fits(const struct journal *j)
     return j->pending.len <= j->active_room - journal_active(j)->bytes;
 }
 
-/* The blocks of one write are never split over two segments: all are in, or none is and the call can be repeated. */
+/* A write never spans two segments: it writes all blocks, or none and can be retried. */
 enum err journal_write(struct journal *j)
 {
     size_t len = j->pending.len;
     if (len == 0) return ERR_OK;
-    bool is_forced = journal_active(j)->bytes > SEGMENT_HEAD_BYTES && FORCE(ROTATE_NOW);
+    bool is_forced = journal_active(j)->bytes > SEGMENT_HEADER_BYTES && FORCE(ROTATE_NOW);
     if (!journal_fits(j) || is_forced) {
         enum err err = journal_advance(j, len);
         if (err != ERR_OK) return err;
     }
     struct segment_info *active = journal_active(j);
-    struct place place = { SEGMENT_MAGIC, j->id, active->number };
-    uint64_t next = segment_seal(j->pending.ptr, len, &place, active->bytes, j->block_written + 1, j->block_synced);
+    struct file_id file_id = { SEGMENT_MAGIC, j->id, active->number };
+    uint64_t next = segment_seal(j->pending.ptr, len, &file_id, active->bytes, j->block_written + 1, j->block_synced);
     enum err err = j->storage.ops->write(j->active, active->bytes, buffer_view(&j->pending));
     if (err != ERR_OK) return err;
     active->bytes += len;
@@ -233,8 +234,8 @@ enum err journal_rotate(struct journal *j, uint64_t *ret_segment)
     enum err err = journal_write(j);
     if (err != ERR_OK) return err;
     const struct segment_info *active = journal_active(j);
-    /* An empty one will do, unless a snapshot stands before it: the next needs a number of its own. */
-    bool is_empty = active->bytes == SEGMENT_HEAD_BYTES;
+    /* An empty segment is reused unless a snapshot precedes it, because each snapshot needs its own number. */
+    bool is_empty = active->bytes == SEGMENT_HEADER_BYTES;
     if (!is_empty || active->number == j->snapshot) err = journal_advance(j, 0);
     if (err == ERR_OK) *ret_segment = journal_active(j)->number;
     return err;

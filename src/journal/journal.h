@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* journal: records made durable in segments of checksummed blocks, and brought back at start.
+/* journal: the write-ahead log. It stores records in segments of checksummed blocks and replays them at startup.
  *
- * Records carry absolute state, so replaying them in any order and any number of times gives the same state. The
- * journal does not look into them: a kind and bytes go in, the same come out.
- *  (1) Blocks are numbered without a gap across segments; a checksum covers journal id, segment, position, number,
- *      kind, length and content, so that a block is valid only where it was written.
- *  (2) Each block says up to which block everything was known to be synced when it was written. A bad block is a torn
- *      tail if no valid later block says that it had been synced: it and all after it are cut. Else it is damage: data
- *      that was promised is gone. (Under `async` several blocks may be in flight, and a power loss can keep a later
- *      one and lose an earlier one; without this mark that would look like damage.)
+ * Records carry absolute state, so replaying them in any order and any number of times gives the same state. To the
+ * journal, a record is a kind and opaque bytes.
+ *  (1) Blocks are numbered without gaps across segments. A checksum covers journal ID, segment, position, number, kind,
+ *      length and content, so a block is valid only where it was written.
+ *  (2) Each block records the last block known to be synced when it was written. An invalid block is a torn tail unless
+ *      a valid later block says that it was synced; it and all later blocks are truncated. Otherwise it is corrupt:
+ *      durable data is lost. (Under `async` several blocks may be in flight, and a power loss can keep a later one and
+ *      lose an earlier one. Without this field that would look like corruption.)
  *  (3) A segment is synced before the next one gets its first block.
- *  (4) What was recovered may be in the page cache only, so the last segment is copied to a new one, synced, before
- *      anything recovered counts as durable.
- *  (5) Room for the next segment is reserved ahead. When that fails the journal is full: what fits is still taken.
- *  (6) Damage is a hole, and what is sound on either side of it is kept. A damaged file is left as it is and read again
- *      at each start, with the same outcome, until a snapshot stands in the place of all that was before it; then it
- *      is kept under another name, for whoever wants to look at it.
- *  (7) A marker file names the newest segment, so a missing last segment is a hole too (marker.h).
+ *  (4) Recovered data may be in the page cache only, so the last segment is copied to a new one and synced before any
+ *      of it counts as durable.
+ *  (5) The next segment is preallocated. If that fails the journal is full, but still accepts writes that fit.
+ *  (6) Valid data on both sides of a corrupt range is kept. A corrupt file is left unchanged and reread at each
+ *      startup, with the same result, until a snapshot replaces it. It is then renamed and kept for inspection.
+ *  (7) A marker file names the newest segment, so a missing last segment is detected as corruption too (marker.h).
  *
- * For one thread at a time, mostly the journal thread, except where noted. No file, no clock: see storage.h. */
+ * One thread at a time, usually the writer thread, except where noted. It uses no clock, and files only via
+ * storage.h. */
 #ifndef QUIPU_JOURNAL_JOURNAL_H
 #define QUIPU_JOURNAL_JOURNAL_H
 
@@ -37,59 +37,57 @@ struct journal;
 
 struct journal_options {
     struct storage storage;
-    struct id128 id;        /* random; names this journal if the directory holds none yet */
+    struct id128 id;        /* random; used only if the directory holds no journal yet */
     uint32_t segment_bytes; /* 0: JOURNAL_SEGMENT_BYTES */
 };
 
-/* Called for each record at recovery, snapshot first, then segments in order. An error ends the recovery with it.
- * With the kind JOURNAL_HOLE it is no record: what comes next stands behind a hole, and `record` is a text that says
- * where that is. Before the first record of a damaged snapshot there is one with no text: its holes are still to come,
- * but what its first records say of the rest is not true.
- * With JOURNAL_AHEAD it is none either: a sound snapshot comes next, and `record` is how many bytes that is about, as a
- * 64-bit number. */
-#define JOURNAL_HOLE 0u
-#define JOURNAL_AHEAD 255u
+/* Called for each record during recovery: the snapshot first, then the segments in order. An error aborts recovery. Two
+ * kinds are notices instead of records:
+ *  - JOURNAL_CORRUPT_RANGE: a corrupt range precedes the next record, and `record` is a text with its location. One
+ *    with an empty text precedes a corrupt snapshot, whose first records overstate what the rest contains.
+ *  - JOURNAL_SIZE_HINT: a valid snapshot follows, and `record` is its approximate size in bytes, as a 64-bit number. */
+#define JOURNAL_CORRUPT_RANGE 0u
+#define JOURNAL_SIZE_HINT 255u
 typedef enum err journal_sink(void *context, uint8_t kind, struct bytes record);
 
-/* Where something that was promised could not be read. */
-struct journal_hole {
+/* A range of durable data that could not be read. */
+struct journal_corrupt_range {
     char file[STORAGE_NAME_MAX];
     uint64_t offset;
-    uint64_t bytes; /* up to what is sound again, or to the end; 0: it is not here any more, as when a file is gone */
+    uint64_t bytes; /* to the next valid block or the end; 0: the data is missing, e.g. a deleted file */
 };
 
-#define JOURNAL_HOLES_MAX 16u
+#define JOURNAL_CORRUPT_RANGES_MAX 16u
 
-/* What recovery found, for the log and for the one line that a refusal prints. */
+/* The result of recovery, for the log and the startup error message. */
 struct journal_report {
-    bool fresh;              /* there was no journal: an empty one was made */
-    uint64_t records, bytes; /* handed to the sink */
-    uint64_t snapshot;       /* segment number the snapshot stands before; 0 if none */
-    uint64_t torn_bytes;     /* cut from the tail */
-    uint64_t holes;          /* how many there are; the first of them are in `hole` */
-    struct journal_hole hole[JOURNAL_HOLES_MAX];
-    char file[STORAGE_NAME_MAX]; /* on error: where */
-    uint64_t offset;             /* on error: at which byte */
+    bool is_new;             /* there was no journal, so an empty one was created */
+    uint64_t records, bytes; /* passed to the sink */
+    uint64_t snapshot;       /* the segment that follows the snapshot; 0: no snapshot */
+    uint64_t torn_bytes;     /* truncated from the tail */
+    uint64_t corrupt_count;  /* the total; only the first ones are listed */
+    struct journal_corrupt_range corrupt_ranges[JOURNAL_CORRUPT_RANGES_MAX];
+    char file[STORAGE_NAME_MAX]; /* on error: the file */
+    uint64_t offset;             /* on error: the position */
 };
 
-/* Recovers what is there and opens for appending; nothing is changed in the directory if it fails.
- * Damage is in the report and no error. ERR_CORRUPT: files of another journal are among them, or a record that the sink
- * does not understand. ERR_NEWER: made by a later version. ERR_FULL, ERR_IO, ERR_NOMEM. */
+/* Recovers the journal and opens it for appending. A failure leaves the directory unchanged. Corruption is reported and
+ * is not an error. ERR_CORRUPT: a file belongs to another journal, or the sink rejected a record. ERR_NEWER: written by
+ * a later version. ERR_FULL, ERR_IO, ERR_NOMEM. */
 MUST_USE enum err journal_open(const struct journal_options *options, journal_sink *sink, void *context,
                                struct journal **ret_journal, struct journal_report *ret_report);
 void journal_close(struct journal *j); /* syncs nothing; NULL is fine */
 
-/* Adds a record to what the next journal_write writes. The record is copied. kind is 1 to 127. ERR_NOMEM,
- * ERR_TOO_LONG. */
+/* Copies a record into the batch for the next journal_write. kind is 1 to 127. ERR_NOMEM, ERR_TOO_LONG. */
 MUST_USE enum err journal_append(struct journal *j, uint8_t kind, struct bytes record);
-/* Writes all appended records, with one write where they fit. ERR_FULL: nothing was written, the records are kept, call
- * again when there is room. ERR_IO: end the process. */
+/* Writes all appended records, in one write if they fit. ERR_FULL: nothing was written and the records are kept; retry
+ * when there is space. ERR_IO is fatal. */
 MUST_USE enum err journal_write(struct journal *j);
-/* They fit into the active segment: journal_write is one write to a file, and waits for no disk. */
+/* Whether the appended records fit in the active segment, so that journal_write is one write and needs no sync. */
 bool journal_fits(const struct journal *j);
-/* Everything written before the call is durable. journal_sync_begin and _end are its two halves for a sync on another
- * thread: begin (journal thread) says what to sync, sync that file there, end (journal thread) notes the result. At
- * most one at a time; while it is under way journal_write goes on, and a rotation in it waits for nothing. */
+/* Makes all earlier writes durable. To sync on another thread, call journal_sync_begin on the writer thread, sync the
+ * returned file elsewhere, then call journal_sync_end on the writer thread. At most one such sync runs at a time.
+ * Meanwhile journal_write continues, and a rotation does not wait for it. */
 MUST_USE enum err journal_sync(struct journal *j);
 struct journal_sync {
     struct storage_file *file;
@@ -98,27 +96,27 @@ struct journal_sync {
 bool journal_sync_begin(struct journal *j, struct journal_sync *ret_sync); /* false: nothing to sync */
 void journal_sync_end(struct journal *j, const struct journal_sync *sync);
 
-/* True when no room could be reserved for the next segment. journal_reserve tries again; ERR_FULL if still not. */
+/* Whether preallocating the next segment failed. journal_reserve retries, and returns ERR_FULL if it fails again. */
 bool journal_is_full(const struct journal *j);
 MUST_USE enum err journal_reserve(struct journal *j);
 
-/* Bytes in segments since the last snapshot, and of that snapshot. */
+/* The size of the segments since the last snapshot, and of that snapshot. */
 uint64_t journal_bytes(const struct journal *j);
 uint64_t journal_snapshot_bytes(const struct journal *j);
 
-/* Names the files that a recovery would read now, in that order. A damaged one may have its other name by now. written:
- * how much of the file is; JOURNAL_WHOLE but for the last, to which more is written at any time. */
+/* Visits the files that recovery would read now, in order. A corrupt one may already have its second name. written: the
+ * bytes in use; JOURNAL_WHOLE except for the last file, which may grow at any time. */
 #define JOURNAL_WHOLE UINT64_MAX
-typedef void journal_file_visitor(void *context, const char *name, const char *name_damaged, uint64_t written);
+typedef void journal_file_visitor(void *context, const char *name, const char *name_corrupt, uint64_t written);
 void journal_files(const struct journal *j, journal_file_visitor *visitor, void *context);
-bool journal_reads(const char *name); /* whether a recovery reads files of this name */
+bool journal_reads(const char *name); /* whether recovery reads files with this name */
 
-/* --- Snapshots: fuzzy, written in slices while others go on ---
- * journal_rotate: what is appended from now on goes to a new segment, whose number is returned. When all that was
- * appended before is in the keyspace, snapshot_begin may start the walk: the snapshot stands before that segment.
- * snapshot_finish syncs it and gives it its name; snapshot_free removes what it replaces. What was written while the
- * walk went on may be in it, so that has to be synced before (journal_sync, whose failure is the journal's): else a
- * power cut could keep entries of a block and lose the block that claims them. */
+/* Snapshots are fuzzy: they are written in slices while writes continue.
+ * journal_rotate directs later appends to a new segment and returns its number. Once all earlier records are in the
+ * keyspace, snapshot_begin starts the scan for a snapshot that precedes that segment. snapshot_finish syncs and renames
+ * it; snapshot_free removes the files that it replaces. The snapshot may include writes made during the scan, so call
+ * journal_sync before finishing (its failure is a journal failure). Otherwise a power loss could keep a block's entries
+ * but lose the block that advances the version vector over them. */
 MUST_USE enum err journal_rotate(struct journal *j, uint64_t *ret_segment);
 
 struct keyspace;
@@ -135,17 +133,17 @@ struct snapshot_options {
 };
 
 MUST_USE enum err snapshot_begin(const struct snapshot_options *options, struct snapshot **ret_snapshot);
-/* A record of the caller's, before the first step. It stands at both ends, where no one damage reaches it. */
+/* Adds a caller's record, before the first step. It is stored at both ends, to survive any single corrupt range. */
 MUST_USE enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record);
 MUST_USE enum err snapshot_finish(struct snapshot *s);
-void snapshot_free(struct snapshot *s); /* removes it unfinished, or what it has replaced; NULL is fine */
-/* What takes long may be done by another thread, while the journal's own goes on and leaves the snapshot alone. A step
- * walks cells_max cells further. After an error of step or sync the snapshot is given up; the journal is still sound.
- * Syncing and removing here are optional, and leave snapshot_finish and snapshot_free little to do. */
+void snapshot_free(struct snapshot *s); /* removes it if unfinished, else the replaced files; NULL is fine */
+/* The slow parts may run on another thread, while the journal's thread continues and does not touch the snapshot. A
+ * step scans cells_max more cells. If a step or sync fails, the snapshot is abandoned and the journal stays valid.
+ * Syncing and removing here are optional, and shorten snapshot_finish and snapshot_free. */
 MUST_USE enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done);
 uint64_t snapshot_unsynced_bytes(const struct snapshot *s);
 MUST_USE enum err snapshot_sync(struct snapshot *s);
-bool snapshot_remove_next(struct snapshot *s); /* a file that it has replaced; false: not to be called again */
-bool snapshot_next_replaced(const struct snapshot *s, char ret_name[STORAGE_NAME_MAX]); /* which; false: none is left */
+bool snapshot_remove_next(struct snapshot *s); /* removes one replaced file; false: do not call again */
+bool snapshot_next_replaced(const struct snapshot *s, char ret_name[STORAGE_NAME_MAX]); /* false: none is left */
 
 #endif

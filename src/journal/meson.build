@@ -3,7 +3,7 @@ journal_sources = files(
   'check.c',
   'journal.c',
   'marker.c',
-  'nowhere.c',
+  'null_storage.c',
   'recovery.c',
   'recovery_begin.c',
   'recovery_io.c',

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The segment to go on with. Without a hole: what held of the last one, under a number of its own, and synced. With
- * one: the last stays, since what is in it is to be read again, and an empty one follows it. */
+/* Prepares the active segment. Without corruption it is a synced copy of the last segment's valid part, under a new
+ * number. With corruption the last segment stays, to be reread at the next startup, and an empty one follows it. */
 #include "journal/recovery.h"
 
 #define PAGE_BYTES 4096u
 
-static struct segment_head begin_head(const struct recovery *r, uint64_t number, uint64_t replaces)
+static struct segment_header begin_header(const struct recovery *r, uint64_t number, uint64_t replaces)
 {
-    return (struct segment_head){
-        .place = { SEGMENT_MAGIC, r->j->id, number },
-        .first_block = r->is_damaged ? r->expected : r->first_block,
+    return (struct segment_header){
+        .file_id = { SEGMENT_MAGIC, r->j->id, number },
+        .first_block = r->is_corrupt ? r->expected : r->first_block,
         .replaces = replaces,
         .synced = r->expected - 1,
     };
@@ -18,13 +18,13 @@ static struct segment_head begin_head(const struct recovery *r, uint64_t number,
 static enum err begin_copy(struct recovery *r, uint64_t number)
 {
     struct journal *j = r->j;
-    struct segment_head head = begin_head(r, number, r->replaces);
-    uint8_t *blocks = r->image.ptr + SEGMENT_HEAD_BYTES;
-    segment_put_head(r->image.ptr, &head);
-    uint64_t next = segment_seal(blocks, r->image_good - SEGMENT_HEAD_BYTES, &head.place, SEGMENT_HEAD_BYTES,
-                                 r->first_block, head.synced);
+    struct segment_header header = begin_header(r, number, r->replaces);
+    uint8_t *blocks = r->image.ptr + SEGMENT_HEADER_BYTES;
+    segment_put_header(r->image.ptr, &header);
+    uint64_t next = segment_seal(blocks, r->image_valid - SEGMENT_HEADER_BYTES, &header.file_id, SEGMENT_HEADER_BYTES,
+                                 r->first_block, header.synced);
     REQUIRE(next == r->expected);
-    enum err err = j->storage.ops->write(j->active, 0, bytes_of(r->image.ptr, r->image_good));
+    enum err err = j->storage.ops->write(j->active, 0, bytes_of(r->image.ptr, r->image_valid));
     if (err == ERR_OK) err = j->storage.ops->sync(j->active); /* (4) in journal.h */
     if (err != ERR_OK) return err;
     char name[STORAGE_NAME_MAX];
@@ -32,8 +32,8 @@ static enum err begin_copy(struct recovery *r, uint64_t number)
     return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
 }
 
-/* A full copy-on-write file system may refuse to overwrite. That is harmless when no byte changes: the sync alone has
- * to do. A write of one page is refused whole, never in part. */
+/* A full copy-on-write file system may refuse to overwrite. That is harmless when no byte changes, and the sync alone
+ * must then suffice. A one-page write is never refused in part. */
 static enum err rewrite_unchanged(const struct journal *j, struct bytes image)
 {
     enum err err = ERR_OK;
@@ -44,8 +44,8 @@ static enum err rewrite_unchanged(const struct journal *j, struct bytes image)
     return err == ERR_FULL ? ERR_OK : err;
 }
 
-/* Writes the same bytes over the last segment, which puts them on disk just as a copy would, and zeros over the torn
- * ones. A crash in between leaves at each place what was there or what holds. */
+/* Rewrites the last segment in place, which makes it durable like a copy, and zeroes the torn tail. A crash leaves each
+ * byte with either its old or its final value. */
 static enum err write_over_last(struct recovery *r)
 {
     struct journal *j = r->j;
@@ -53,40 +53,39 @@ static enum err write_over_last(struct recovery *r)
     enum err err = j->storage.ops->open(j->storage.disk, r->last->name, &j->active, &room);
     if (err != ERR_OK) return err;
     if (r->last_is_rotation) {
-        struct segment_head head = begin_head(r, r->last->number, 0);
-        segment_put_head(r->image.ptr, &head);
-        r->image_good = SEGMENT_HEAD_BYTES;
+        struct segment_header header = begin_header(r, r->last->number, 0);
+        segment_put_header(r->image.ptr, &header);
+        r->image_valid = SEGMENT_HEADER_BYTES;
     }
-    size_t used = recovery_image_used(r, r->image_good);
-    if (!r->tail_is_damaged) memset(r->image.ptr + r->image_good, 0, used - r->image_good);
+    size_t used = recovery_image_used(r, r->image_valid);
+    if (!r->tail_is_corrupt) memset(r->image.ptr + r->image_valid, 0, used - r->image_valid);
     const struct bytes image = bytes_of(r->image.ptr, used);
-    const bool is_unchanged = used == r->image_good && !r->last_is_rotation;
+    const bool is_unchanged = used == r->image_valid && !r->last_is_rotation;
     err = is_unchanged ? rewrite_unchanged(j, image) : j->storage.ops->write(j->active, 0, image);
     if (err == ERR_OK) err = j->storage.ops->sync(j->active);
     j->active_room = room;
     return err;
 }
 
-/* A node whose disk is full must be able to start: then the last segment stays the last. */
+/* A node must be able to start on a full disk, so the last segment stays active. */
 static enum err begin_in_place(struct recovery *r)
 {
-    if (!r->last || r->image.len < SEGMENT_HEAD_BYTES) return ERR_FULL;
+    if (!r->last || r->image.len < SEGMENT_HEADER_BYTES) return ERR_FULL;
     enum err err = write_over_last(r);
     r->last->is_stale = false;
     return err;
 }
 
-/* The segment's number goes to *ret_number. */
-static enum err begin_sound(struct recovery *r, uint64_t *ret_number)
+static enum err begin_valid(struct recovery *r, uint64_t *ret_number)
 {
     struct journal *j = r->j;
-    if (r->image_good == 0) { /* nothing holds, not even a head */
-        if (r->image.len < SEGMENT_HEAD_BYTES && !buffer_reserve(&r->image, SEGMENT_HEAD_BYTES)) return ERR_NOMEM;
-        r->image_good = SEGMENT_HEAD_BYTES;
+    if (r->image_valid == 0) { /* not even the header is valid */
+        if (r->image.len < SEGMENT_HEADER_BYTES && !buffer_reserve(&r->image, SEGMENT_HEADER_BYTES)) return ERR_NOMEM;
+        r->image_valid = SEGMENT_HEADER_BYTES;
     }
-    if (r->last) r->last->is_stale = true; /* this is about to take its place */
-    j->active_room = r->image_good > j->segment_bytes ? r->image_good : j->segment_bytes;
-    enum err err = storage_create_anew(&j->storage, NAME_SEGMENT_NEW, j->active_room, &j->active);
+    if (r->last) r->last->is_stale = true; /* the new segment replaces it */
+    j->active_room = r->image_valid > j->segment_bytes ? r->image_valid : j->segment_bytes;
+    enum err err = storage_recreate(&j->storage, NAME_SEGMENT_NEW, j->active_room, &j->active);
     if (err == ERR_FULL) {
         *ret_number = r->last ? r->last->number : 0;
         return begin_in_place(r);
@@ -98,18 +97,18 @@ static enum err begin_sound(struct recovery *r, uint64_t *ret_number)
     return err;
 }
 
-static bool last_may_go_on(const struct recovery *r)
+static bool last_is_appendable(const struct recovery *r)
 {
-    return r->last && !r->last->is_aside && !r->tail_is_damaged && (r->last->has_head || r->last_is_rotation);
+    return r->last && !r->last->is_aside && !r->tail_is_corrupt && (r->last->has_header || r->last_is_rotation);
 }
 
-/* An empty segment, in a file that was made for it. */
+/* Writes an empty segment to the preallocated file. */
 static enum err begin_empty(const struct recovery *r, uint64_t number, struct storage_file *file)
 {
     struct journal *j = r->j;
-    struct segment_head head = begin_head(r, number, 0);
-    uint8_t bytes[SEGMENT_HEAD_BYTES];
-    segment_put_head(bytes, &head);
+    struct segment_header header = begin_header(r, number, 0);
+    uint8_t bytes[SEGMENT_HEADER_BYTES];
+    segment_put_header(bytes, &header);
     enum err err = j->storage.ops->write(file, 0, bytes_of(bytes, sizeof bytes));
     if (err == ERR_OK) err = j->storage.ops->sync(file);
     if (err != ERR_OK) return err;
@@ -118,49 +117,50 @@ static enum err begin_empty(const struct recovery *r, uint64_t number, struct st
     return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
 }
 
-/* What shows that there is a hole may have stood in the torn tail, and no segment will stand behind this one. So its
- * head says that all of it was promised. */
-static enum err promise_last(struct recovery *r)
+/* The evidence of corruption may have been in the torn tail, and no segment will follow this one. Its header therefore
+ * declares all its blocks synced. */
+static enum err mark_last_synced(struct recovery *r)
 {
     struct journal *j = r->j;
-    if (!r->last->has_head) return ERR_OK; /* it has got a new one */
-    struct segment_head head = r->last->head;
-    head.synced = r->expected - 1;
-    segment_put_head(r->image.ptr, &head);
-    enum err err = j->storage.ops->write(j->active, 0, bytes_of(r->image.ptr, SEGMENT_HEAD_BYTES));
+    if (!r->last->has_header) return ERR_OK; /* write_over_last wrote a new one */
+    struct segment_header header = r->last->header;
+    header.synced = r->expected - 1;
+    segment_put_header(r->image.ptr, &header);
+    enum err err = j->storage.ops->write(j->active, 0, bytes_of(r->image.ptr, SEGMENT_HEADER_BYTES));
     return err == ERR_OK ? j->storage.ops->sync(j->active) : err;
 }
 
-/* The last segment, whether it is to go on or not, then the empty one, unless there is no room for it: file is NULL. */
+/* Rewrites the last segment, then adds the empty one. file is NULL if there is no space for that. */
 static enum err begin_segments(struct recovery *r, struct storage_file *file)
 {
     struct journal *j = r->j;
     const uint64_t number = r->number_max + 1;
-    enum err err = r->last && r->image.len >= SEGMENT_HEAD_BYTES ? write_over_last(r) : ERR_OK;
-    if (err != ERR_OK) return recovery_blame(r, r->last->name, 0, err);
+    enum err err = r->last && r->image.len >= SEGMENT_HEADER_BYTES ? write_over_last(r) : ERR_OK;
+    if (err != ERR_OK) return recovery_fail_at(r, r->last->name, 0, err);
     if (r->last) {
-        bool is_damaged = r->last->is_damaged && !r->last->is_aside;
+        bool is_corrupt = r->last->is_corrupt && !r->last->is_aside;
         j->segments[j->segments_count++] =
-            (struct segment_info){ r->last->number, r->first_block, r->image_good, is_damaged };
+            (struct segment_info){ r->last->number, r->first_block, r->image_valid, is_corrupt };
     }
-    if (!file) return promise_last(r);
+    if (!file) return mark_last_synced(r);
     err = begin_empty(r, number, file);
-    if (err != ERR_OK) return recovery_blame(r, NAME_SEGMENT_NEW, 0, err);
+    if (err != ERR_OK) return recovery_fail_at(r, NAME_SEGMENT_NEW, 0, err);
     j->storage.ops->close(j->active);
     j->active = file;
     j->active_room = j->segment_bytes;
-    j->segments[j->segments_count++] = (struct segment_info){ number, r->expected, SEGMENT_HEAD_BYTES, false };
+    j->segments[j->segments_count++] = (struct segment_info){ number, r->expected, SEGMENT_HEADER_BYTES, false };
     return ERR_OK;
 }
 
-/* Goes on behind a hole, in a new segment or, if there is no room for it, in the last one. Whether that can be is known
- * before anything changes. There is room for two more in j->segments. */
-static enum err begin_behind_hole(struct recovery *r)
+/* Continues after corruption in a new segment or, on a full disk, in the last one. Whether that is possible is decided
+ * before anything changes. j->segments must have room for two more. */
+static enum err begin_after_corruption(struct recovery *r)
 {
     struct journal *j = r->j;
     struct storage_file *file = NULL;
-    enum err err = storage_create_anew(&j->storage, NAME_SEGMENT_NEW, j->segment_bytes, &file);
-    if (err != ERR_OK && (err != ERR_FULL || !last_may_go_on(r))) return recovery_blame(r, NAME_SEGMENT_NEW, 0, err);
+    enum err err = storage_recreate(&j->storage, NAME_SEGMENT_NEW, j->segment_bytes, &file);
+    if (err != ERR_OK && (err != ERR_FULL || !last_is_appendable(r)))
+        return recovery_fail_at(r, NAME_SEGMENT_NEW, 0, err);
     err = begin_segments(r, file);
     if (err == ERR_OK || !file) return err;
     j->storage.ops->close(file);
@@ -174,10 +174,10 @@ enum err recovery_begin(struct recovery *r)
     enum err err = journal_reserve_info(j, 2);
     if (err != ERR_OK) return err;
     uint64_t number = 0;
-    err = r->is_damaged ? begin_behind_hole(r) : begin_sound(r, &number);
-    if (err != ERR_OK) return r->is_damaged ? err : recovery_blame(r, NAME_SEGMENT_NEW, 0, err);
-    if (!r->is_damaged)
-        j->segments[j->segments_count++] = (struct segment_info){ number, r->first_block, r->image_good, false };
+    err = r->is_corrupt ? begin_after_corruption(r) : begin_valid(r, &number);
+    if (err != ERR_OK) return r->is_corrupt ? err : recovery_fail_at(r, NAME_SEGMENT_NEW, 0, err);
+    if (!r->is_corrupt)
+        j->segments[j->segments_count++] = (struct segment_info){ number, r->first_block, r->image_valid, false };
     j->block_written = j->block_synced = r->expected - 1;
     return ERR_OK;
 }

@@ -6,46 +6,46 @@
 
 #include <inttypes.h>
 
-enum err recovery_blame(struct recovery *r, const char *name, uint64_t offset, enum err err)
+enum err recovery_fail_at(struct recovery *r, const char *name, uint64_t offset, enum err err)
 {
     memcpy(r->report->file, name, strlen(name) + 1);
     r->report->offset = offset;
     return err;
 }
 
-enum err recovery_hand_over(struct recovery *r, uint8_t kind, struct bytes record)
+enum err recovery_deliver(struct recovery *r, uint8_t kind, struct bytes record)
 {
     r->report->records++;
     r->report->bytes += record.len;
     return r->sink(r->context, kind, record);
 }
 
-enum err recovery_announce(struct recovery *r)
+enum err recovery_announce_corruption(struct recovery *r)
 {
-    r->is_damaged = true;
-    return r->sink(r->context, JOURNAL_HOLE, bytes_of(NULL, 0));
+    r->is_corrupt = true;
+    return r->sink(r->context, JOURNAL_CORRUPT_RANGE, bytes_of(NULL, 0));
 }
 
-enum err recovery_foretell(struct recovery *r, uint64_t bytes)
+enum err recovery_announce_size(struct recovery *r, uint64_t bytes)
 {
     uint8_t record[sizeof bytes];
     little_endian_store(record, bytes, sizeof bytes);
-    return r->sink(r->context, JOURNAL_AHEAD, bytes_of(record, sizeof record));
+    return r->sink(r->context, JOURNAL_SIZE_HINT, bytes_of(record, sizeof record));
 }
 
-enum err recovery_hole(struct recovery *r, const char *name, uint64_t offset, uint64_t bytes)
+enum err recovery_report_corrupt(struct recovery *r, const char *name, uint64_t offset, uint64_t bytes)
 {
-    if (r->report->holes < JOURNAL_HOLES_MAX) {
-        struct journal_hole *hole = &r->report->hole[r->report->holes];
-        *hole = (struct journal_hole){ .offset = offset, .bytes = bytes };
-        memcpy(hole->file, name, strlen(name) + 1);
+    if (r->report->corrupt_count < JOURNAL_CORRUPT_RANGES_MAX) {
+        struct journal_corrupt_range *range = &r->report->corrupt_ranges[r->report->corrupt_count];
+        *range = (struct journal_corrupt_range){ .offset = offset, .bytes = bytes };
+        memcpy(range->file, name, strlen(name) + 1);
     }
-    r->report->holes++;
-    r->is_damaged = true;
+    r->report->corrupt_count++;
+    r->is_corrupt = true;
     struct buffer where = { 0 };
     buffer_printf(&where, "%s at byte %" PRIu64, name, offset);
     enum err err = buffer_end(&where);
-    if (err == ERR_OK) err = r->sink(r->context, JOURNAL_HOLE, buffer_view(&where));
+    if (err == ERR_OK) err = r->sink(r->context, JOURNAL_CORRUPT_RANGE, buffer_view(&where));
     buffer_release(&where);
     return err;
 }
@@ -57,12 +57,12 @@ enum err recovery_read_image(struct recovery *r, const char *name, uint64_t byte
     uint64_t bytes = 0;
     buffer_clear(&r->image);
     enum err err = storage->ops->open(storage->disk, name, &file, &bytes);
-    if (err != ERR_OK) return recovery_blame(r, name, 0, err);
+    if (err != ERR_OK) return recovery_fail_at(r, name, 0, err);
     if (bytes > bytes_max) bytes = bytes_max;
     uint8_t *into = bytes <= SIZE_MAX ? buffer_reserve(&r->image, (size_t)bytes) : NULL;
     err = into ? storage->ops->read(file, 0, into, bytes) : ERR_NOMEM;
     storage->ops->close(file);
-    if (err != ERR_OK) return recovery_blame(r, name, 0, err);
+    if (err != ERR_OK) return recovery_fail_at(r, name, 0, err);
     r->image.len = (size_t)bytes;
     return ERR_OK;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A snapshot may be larger than memory has to spare, so it is read through a window that moves along the file. It was
- * synced before it got its name: whatever is not right in it is damage. What the first records of a snapshot claim
- * rests on all the others, so it is read twice: is it whole, and only then, what is in it. */
+/* A snapshot may not fit in free memory, so it is read through a sliding window. It was synced before it was named, so
+ * anything invalid in it is corruption. Its first records are only true if all others are intact, so it is read twice:
+ * first to verify it, then to deliver its records. */
 #include "journal/recovery.h"
 
 #define WINDOW_BYTES (1u << 20)
@@ -9,29 +9,29 @@
 struct window {
     struct recovery *r;
     struct found *f;
-    struct place place;
+    struct file_id file_id;
     struct storage_file *file;
     uint64_t file_bytes;
     uint64_t start; /* of the buffer's bytes, in the file */
     struct buffer buffer;
     uint64_t at, number; /* of the next block */
-    bool is_judging;     /* nothing is handed over */
+    bool is_verifying;   /* first pass: the sink gets nothing */
 };
 
-/* The file's bytes from `at` on, at least len of them. ERR_CORRUPT if the file ends before. */
+/* Returns at least len bytes of the file from `at`. ERR_CORRUPT if the file is too short. */
 static enum err window_move(struct window *w, uint64_t at, uint64_t len, struct bytes *ret_here)
 {
     if (at > w->file_bytes || len > w->file_bytes - at) return ERR_CORRUPT;
     if (at < w->start || at + len > w->start + w->buffer.len) {
-        uint64_t want = len > WINDOW_BYTES ? len : WINDOW_BYTES;
-        if (want > w->file_bytes - at) want = w->file_bytes - at;
+        uint64_t read_len = len > WINDOW_BYTES ? len : WINDOW_BYTES;
+        if (read_len > w->file_bytes - at) read_len = w->file_bytes - at;
         buffer_clear(&w->buffer);
-        uint8_t *into = buffer_reserve(&w->buffer, (size_t)want);
+        uint8_t *into = buffer_reserve(&w->buffer, (size_t)read_len);
         if (!into) return ERR_NOMEM;
-        enum err err = w->r->j->storage.ops->read(w->file, at, into, want);
+        enum err err = w->r->j->storage.ops->read(w->file, at, into, read_len);
         if (err != ERR_OK) return err;
         w->start = at;
-        w->buffer.len = (size_t)want;
+        w->buffer.len = (size_t)read_len;
     }
     size_t skip = (size_t)(at - w->start);
     *ret_here = bytes_of(w->buffer.ptr + skip, w->buffer.len - skip);
@@ -43,13 +43,13 @@ static enum err read_block(struct window *w, uint64_t at, struct segment_block *
     struct bytes here;
     enum err err = window_move(w, at, SEGMENT_BLOCK_BYTES, &here);
     if (err != ERR_OK) return err;
-    if (!segment_get_block(here, &w->place, at, ret_block)) return ERR_CORRUPT;
+    if (!segment_get_block(here, &w->file_id, at, ret_block)) return ERR_CORRUPT;
     err = window_move(w, at, SEGMENT_BLOCK_BYTES + (uint64_t)ret_block->record_bytes, &here);
     if (err != ERR_OK) return err;
     return segment_get_record(here, ret_block, ret_record) ? ERR_OK : ERR_CORRUPT;
 }
 
-/* Up to the footer, which is the end of the file. ERR_CORRUPT: w->at is where something else stands. */
+/* Reads up to the footer, which must end the file. After ERR_CORRUPT, w->at is the offset of the invalid data. */
 static enum err read_run(struct window *w)
 {
     for (;;) {
@@ -60,17 +60,17 @@ static enum err read_run(struct window *w)
         if (block.number != w->number) return ERR_CORRUPT;
         if (block.kind == SEGMENT_KIND_FOOTER) {
             w->at += SEGMENT_BLOCK_BYTES + record.len;
-            if (block.synced < SEGMENT_NUMBER_MAX) w->r->promised = block.synced;
+            if (block.synced < SEGMENT_NUMBER_MAX) w->r->last_synced = block.synced;
             return record.len == 0 && w->at == w->file_bytes ? ERR_OK : ERR_CORRUPT;
         }
-        if (!w->is_judging) err = recovery_hand_over(w->r, block.kind, record);
-        if (err != ERR_OK) return recovery_blame(w->r, w->f->name, w->at, err);
+        if (!w->is_verifying) err = recovery_deliver(w->r, block.kind, record);
+        if (err != ERR_OK) return recovery_fail_at(w->r, w->f->name, w->at, err);
         w->at += SEGMENT_BLOCK_BYTES + record.len;
         w->number++;
     }
 }
 
-/* The next sound block, wherever it is. ERR_NOT_FOUND. */
+/* Searches the rest of the file for the next valid block. ERR_NOT_FOUND. */
 static enum err find_block(struct window *w, uint64_t *ret_at, uint64_t *ret_number)
 {
     uint64_t at = w->at;
@@ -80,7 +80,7 @@ static enum err find_block(struct window *w, uint64_t *ret_at, uint64_t *ret_num
         size_t skip;
         enum err err = window_move(w, at, SEGMENT_BLOCK_BYTES, &here);
         if (err != ERR_OK) return err;
-        if (!segment_find_head(here, at, &w->place, w->number, &skip, &block)) {
+        if (!segment_find_header(here, at, &w->file_id, w->number, &skip, &block)) {
             at += here.len - SEGMENT_BLOCK_BYTES + 1;
             continue;
         }
@@ -97,18 +97,18 @@ static enum err find_block(struct window *w, uint64_t *ret_at, uint64_t *ret_num
     return ERR_NOT_FOUND;
 }
 
-/* Hands over whatever is sound. */
+/* Passes every valid block to the sink. */
 static enum err salvage(struct window *w)
 {
     for (;;) {
         enum err err = read_run(w);
-        if (err != ERR_CORRUPT || w->r->report->file[0]) return err; /* the sink's own is final */
+        if (err != ERR_CORRUPT || w->r->report->file[0]) return err; /* an error from the sink is final */
         uint64_t next = 0, number = 0;
         err = find_block(w, &next, &number);
         if (err != ERR_OK && err != ERR_NOT_FOUND) return err;
         bool is_end = err == ERR_NOT_FOUND;
         if (is_end) next = w->file_bytes;
-        err = recovery_hole(w->r, w->f->name, w->at, next - w->at);
+        err = recovery_report_corrupt(w->r, w->f->name, w->at, next - w->at);
         if (err != ERR_OK || is_end) return err;
         w->at = next;
         w->number = number;
@@ -117,40 +117,40 @@ static enum err salvage(struct window *w)
 
 static void window_rewind(struct window *w)
 {
-    w->at = w->f->has_head ? SEGMENT_HEAD_BYTES : 0;
+    w->at = w->f->has_header ? SEGMENT_HEADER_BYTES : 0;
     w->number = 1;
 }
 
 static enum err read_all(struct window *w)
 {
     window_rewind(w);
-    w->is_judging = true;
-    enum err err = w->f->has_head ? read_run(w) : ERR_CORRUPT;
-    bool is_damaged = err == ERR_CORRUPT;
-    if (err != ERR_OK && !is_damaged) return err;
+    w->is_verifying = true;
+    enum err err = w->f->has_header ? read_run(w) : ERR_CORRUPT;
+    bool is_corrupt = err == ERR_CORRUPT;
+    if (err != ERR_OK && !is_corrupt) return err;
     window_rewind(w);
-    w->is_judging = false;
-    w->f->is_damaged = is_damaged;
-    err = is_damaged ? recovery_announce(w->r) : recovery_foretell(w->r, w->file_bytes);
+    w->is_verifying = false;
+    w->f->is_corrupt = is_corrupt;
+    err = is_corrupt ? recovery_announce_corruption(w->r) : recovery_announce_size(w->r, w->file_bytes);
     if (err != ERR_OK) return err;
-    return is_damaged ? salvage(w) : read_run(w);
+    return is_corrupt ? salvage(w) : read_run(w);
 }
 
 enum err recovery_read_snapshot(struct recovery *r, struct found *snapshot)
 {
     struct journal *j = r->j;
-    struct window w = { .r = r, .f = snapshot, .place = { SEGMENT_SNAPSHOT_MAGIC, j->id, snapshot->number } };
+    struct window w = { .r = r, .f = snapshot, .file_id = { SEGMENT_SNAPSHOT_MAGIC, j->id, snapshot->number } };
     enum err err = j->storage.ops->open(j->storage.disk, snapshot->name, &w.file, &w.file_bytes);
-    if (err != ERR_OK) return recovery_blame(r, snapshot->name, 0, err);
+    if (err != ERR_OK) return recovery_fail_at(r, snapshot->name, 0, err);
     err = read_all(&w);
     buffer_release(&w.buffer);
     j->storage.ops->close(w.file);
-    if (err != ERR_OK) return r->report->file[0] ? err : recovery_blame(r, snapshot->name, w.at, err);
-    r->expected = snapshot->has_head ? snapshot->head.first_block : 0;
+    if (err != ERR_OK) return r->report->file[0] ? err : recovery_fail_at(r, snapshot->name, w.at, err);
+    r->expected = snapshot->has_header ? snapshot->header.first_block : 0;
     r->before = snapshot;
     r->before_end = w.file_bytes;
     r->report->snapshot = j->snapshot = snapshot->number;
     j->snapshot_bytes = w.file_bytes;
-    j->snapshot_is_damaged = snapshot->is_damaged && !snapshot->is_aside;
+    j->snapshot_is_corrupt = snapshot->is_corrupt && !snapshot->is_aside;
     return ERR_OK;
 }

@@ -7,7 +7,7 @@
 #include <xxhash.h>
 
 #define SUM_BYTES 8u
-#define PLACE_BYTES (16u + 8u + 8u)
+#define POSITION_BYTES (16u + 8u + 8u)
 
 static void store_u32(uint8_t *at, uint32_t value)
 {
@@ -24,61 +24,61 @@ static uint64_t load_u64(const uint8_t *at)
     return little_endian_load(at, sizeof(uint64_t));
 }
 
-/* The head of a file */
+/* File header */
 
-void segment_put_head(uint8_t *into, const struct segment_head *head)
+void segment_put_header(uint8_t *into, const struct segment_header *header)
 {
-    store_u64(into, head->place.magic);
+    store_u64(into, header->file_id.magic);
     store_u32(into + 8, JOURNAL_VERSION);
     store_u32(into + 12, 0);
-    memcpy(into + SEGMENT_ID_AT, head->place.id.bytes, sizeof head->place.id.bytes);
-    store_u64(into + 32, head->place.number);
-    store_u64(into + 40, head->first_block);
-    store_u64(into + 48, head->replaces);
-    store_u64(into + 56, head->synced);
-    store_u64(into + 64, XXH3_64bits_withSeed(into, 64, head->place.magic));
+    memcpy(into + SEGMENT_ID_AT, header->file_id.id.bytes, sizeof header->file_id.id.bytes);
+    store_u64(into + 32, header->file_id.number);
+    store_u64(into + 40, header->first_block);
+    store_u64(into + 48, header->replaces);
+    store_u64(into + 56, header->synced);
+    store_u64(into + 64, XXH3_64bits_withSeed(into, 64, header->file_id.magic));
 }
 
-static bool head_is_sane(const struct segment_head *head)
+static bool header_is_sane(const struct segment_header *header)
 {
-    uint64_t number = head->place.number;
+    uint64_t number = header->file_id.number;
     if (number == 0 || number > SEGMENT_FOUND_MAX) return false;
-    if (head->first_block == 0 || head->first_block > SEGMENT_FOUND_MAX) return false;
-    if (id128_is_zero(&head->place.id)) return false;
-    return head->replaces < number && head->synced < SEGMENT_NUMBER_MAX;
+    if (header->first_block == 0 || header->first_block > SEGMENT_FOUND_MAX) return false;
+    if (id128_is_zero(&header->file_id.id)) return false;
+    return header->replaces < number && header->synced < SEGMENT_NUMBER_MAX;
 }
 
-enum err segment_get_head(struct bytes file, uint64_t magic, struct segment_head *ret_head)
+enum err segment_get_header(struct bytes file, uint64_t magic, struct segment_header *ret_header)
 {
-    if (file.len < SEGMENT_HEAD_BYTES) return ERR_CORRUPT;
+    if (file.len < SEGMENT_HEADER_BYTES) return ERR_CORRUPT;
     struct reader r;
-    reader_init(&r, bytes_of(file.ptr, SEGMENT_HEAD_BYTES));
-    struct segment_head head = { .place.magic = reader_u64(&r) };
+    reader_init(&r, bytes_of(file.ptr, SEGMENT_HEADER_BYTES));
+    struct segment_header header = { .file_id.magic = reader_u64(&r) };
     uint32_t version = reader_u32(&r);
     uint32_t zero = reader_u32(&r);
-    head.place.id = reader_id(&r);
-    head.place.number = reader_u64(&r);
-    head.first_block = reader_u64(&r);
-    head.replaces = reader_u64(&r);
-    head.synced = reader_u64(&r);
+    header.file_id.id = reader_id(&r);
+    header.file_id.number = reader_u64(&r);
+    header.first_block = reader_u64(&r);
+    header.replaces = reader_u64(&r);
+    header.synced = reader_u64(&r);
     uint64_t sum = reader_u64(&r);
-    if (head.place.magic != magic || sum != XXH3_64bits_withSeed(file.ptr, 64, magic)) return ERR_CORRUPT;
+    if (header.file_id.magic != magic || sum != XXH3_64bits_withSeed(file.ptr, 64, magic)) return ERR_CORRUPT;
     if (version > JOURNAL_VERSION) return ERR_NEWER;
-    if (version != JOURNAL_VERSION || zero != 0 || !head_is_sane(&head)) return ERR_CORRUPT;
-    *ret_head = head;
+    if (version != JOURNAL_VERSION || zero != 0 || !header_is_sane(&header)) return ERR_CORRUPT;
+    *ret_header = header;
     return ERR_OK;
 }
 
 /* Blocks */
 
-static uint64_t block_sum(const uint8_t *block, const struct place *place, uint64_t offset)
+static uint64_t block_sum(const uint8_t *block, const struct file_id *file_id, uint64_t offset)
 {
-    uint8_t covered[PLACE_BYTES + SEGMENT_BLOCK_BYTES - SUM_BYTES];
-    memcpy(covered, place->id.bytes, sizeof place->id.bytes);
-    store_u64(covered + 16, place->number);
+    uint8_t covered[POSITION_BYTES + SEGMENT_BLOCK_BYTES - SUM_BYTES];
+    memcpy(covered, file_id->id.bytes, sizeof file_id->id.bytes);
+    store_u64(covered + 16, file_id->number);
     store_u64(covered + 24, offset);
-    memcpy(covered + PLACE_BYTES, block + SUM_BYTES, SEGMENT_BLOCK_BYTES - SUM_BYTES);
-    return XXH3_64bits_withSeed(covered, sizeof covered, place->magic);
+    memcpy(covered + POSITION_BYTES, block + SUM_BYTES, SEGMENT_BLOCK_BYTES - SUM_BYTES);
+    return XXH3_64bits_withSeed(covered, sizeof covered, file_id->magic);
 }
 
 enum err segment_append(struct buffer *out, uint8_t kind, struct bytes record)
@@ -86,7 +86,7 @@ enum err segment_append(struct buffer *out, uint8_t kind, struct bytes record)
     REQUIRE(record.len <= JOURNAL_RECORD_BYTES_MAX);
     uint8_t *block = buffer_reserve(out, SEGMENT_BLOCK_BYTES + record.len);
     if (!block) {
-        out->failed = false; /* what was in there before is whole */
+        out->failed = false; /* the earlier contents are intact */
         return ERR_NOMEM;
     }
     memset(block, 0, SEGMENT_BLOCK_BYTES);
@@ -110,25 +110,26 @@ static struct segment_block block_fields(const uint8_t *block)
     return fields;
 }
 
-uint64_t segment_seal(uint8_t *blocks, size_t len, const struct place *place, uint64_t offset, uint64_t number_first,
-                      uint64_t synced)
+uint64_t segment_seal(uint8_t *blocks, size_t len, const struct file_id *file_id, uint64_t offset,
+                      uint64_t number_first, uint64_t synced)
 {
     uint64_t number = number_first;
     for (size_t at = 0; at < len; number++) {
         uint8_t *block = blocks + at;
         store_u64(block + 8, number);
         store_u64(block + 16, synced);
-        store_u64(block, block_sum(block, place, offset + at));
+        store_u64(block, block_sum(block, file_id, offset + at));
         at += SEGMENT_BLOCK_BYTES + block_fields(block).record_bytes;
         REQUIRE(at <= len);
     }
     return number;
 }
 
-bool segment_get_block(struct bytes here, const struct place *place, uint64_t offset, struct segment_block *ret_block)
+bool segment_get_block(struct bytes here, const struct file_id *file_id, uint64_t offset,
+                       struct segment_block *ret_block)
 {
     if (here.len < SEGMENT_BLOCK_BYTES) return false;
-    if (load_u64(here.ptr) != block_sum(here.ptr, place, offset)) return false;
+    if (load_u64(here.ptr) != block_sum(here.ptr, file_id, offset)) return false;
     struct segment_block block = block_fields(here.ptr);
     bool padded = here.ptr[37] == 0 && here.ptr[38] == 0 && here.ptr[39] == 0;
     if (!padded || block.kind == 0 || block.kind > SEGMENT_KIND_FOOTER) return false;
@@ -146,33 +147,33 @@ bool segment_get_record(struct bytes here, const struct segment_block *block, st
     return true;
 }
 
-/* What can be seen without a checksum: hardly anything but a head passes, so that a search hashes almost nowhere. */
-static bool may_be_head(const uint8_t *at, uint64_t number_min)
+/* A cheap filter that little but a header passes, so that a search rarely computes a checksum. */
+static bool may_be_header(const uint8_t *at, uint64_t number_min)
 {
     if (at[36] == 0 || at[36] > SEGMENT_KIND_FOOTER || at[37] != 0 || at[38] != 0 || at[39] != 0) return false;
     uint64_t number = load_u64(at + 8);
     return number >= number_min && number < SEGMENT_NUMBER_MAX;
 }
 
-bool segment_find_head(struct bytes here, uint64_t offset, const struct place *place, uint64_t number_min,
-                       size_t *ret_skip, struct segment_block *ret_block)
+bool segment_find_header(struct bytes here, uint64_t offset, const struct file_id *file_id, uint64_t number_min,
+                         size_t *ret_skip, struct segment_block *ret_block)
 {
     for (size_t at = 0; at + SEGMENT_BLOCK_BYTES <= here.len; at++) {
-        if (!may_be_head(here.ptr + at, number_min)) continue;
-        if (!segment_get_block(bytes_of(here.ptr + at, here.len - at), place, offset + at, ret_block)) continue;
+        if (!may_be_header(here.ptr + at, number_min)) continue;
+        if (!segment_get_block(bytes_of(here.ptr + at, here.len - at), file_id, offset + at, ret_block)) continue;
         *ret_skip = at;
         return true;
     }
     return false;
 }
 
-uint64_t segment_synced(struct bytes file, size_t from, const struct place *place)
+uint64_t segment_synced(struct bytes file, size_t from, const struct file_id *file_id)
 {
     uint64_t synced = 0;
     size_t skip;
     struct segment_block block;
     while (from < file.len &&
-           segment_find_head(bytes_of(file.ptr + from, file.len - from), from, place, 1, &skip, &block)) {
+           segment_find_header(bytes_of(file.ptr + from, file.len - from), from, file_id, 1, &skip, &block)) {
         if (block.synced > synced && block.synced < SEGMENT_NUMBER_MAX) synced = block.synced;
         from += skip + SEGMENT_BLOCK_BYTES;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A snapshot is written under a name that means nothing, ends with a footer, and is synced before it gets its own name.
- * That rename is the moment at which it counts; whatever fails before it changes nothing for the journal. */
+/* A snapshot is written under a temporary name, ends with a footer, and is synced before it is renamed. The rename is
+ * the commit point: an earlier failure does not affect the journal. */
 #include "journal/journal.h"
 
 #include "base/alloc.h"
@@ -10,7 +10,7 @@
 #include "keyspace/ops/snapshot_blocks.h"
 #include "keyspace/receipts/batch.h"
 
-/* Blocks are handed over when they reach this size, so one with a longest name still fits in 64 KiB. */
+/* Blocks are emitted at this size, so that one with a key of maximum length still fits in 64 KiB. */
 #define ENTRIES_BYTES (62u << 10)
 
 struct snapshot {
@@ -18,15 +18,15 @@ struct snapshot {
     struct collector *collector;
     struct receipt_scan receipts;
     struct storage_file *file;
-    struct place place;
+    struct file_id file_id;
     uint64_t first_block; /* of the segment */
     struct buffer pending;
-    struct buffer again;    /* the caller's records, for the end */
+    struct buffer trailer;  /* the caller's records, repeated at the end */
     uint64_t bytes, blocks; /* written */
     uint64_t synced_bytes;
     bool is_walked, is_finished;
     struct {
-        uint64_t snapshot, segment; /* 0: none; the first */
+        uint64_t snapshot, segment; /* 0: no snapshot; the first segment */
         uint32_t segments;
     } replaced;
 };
@@ -42,11 +42,11 @@ static const struct segment_info *find_segment(const struct journal *j, uint64_t
 static enum err begin_file(struct snapshot *s)
 {
     const struct storage *storage = &s->options.journal->storage;
-    uint8_t head[SEGMENT_HEAD_BYTES];
-    segment_put_head(head, &(struct segment_head){ .place = s->place, .first_block = s->first_block });
-    enum err err = storage_create_anew(storage, NAME_SNAPSHOT_NEW, 0, &s->file);
-    if (err == ERR_OK) err = storage->ops->write(s->file, 0, bytes_of(head, sizeof head));
-    s->bytes = SEGMENT_HEAD_BYTES;
+    uint8_t header[SEGMENT_HEADER_BYTES];
+    segment_put_header(header, &(struct segment_header){ .file_id = s->file_id, .first_block = s->first_block });
+    enum err err = storage_recreate(storage, NAME_SNAPSHOT_NEW, 0, &s->file);
+    if (err == ERR_OK) err = storage->ops->write(s->file, 0, bytes_of(header, sizeof header));
+    s->bytes = SEGMENT_HEADER_BYTES;
     return err;
 }
 
@@ -58,8 +58,8 @@ static enum err remove_numbered(const struct journal *j, const char *prefix, uin
     return err == ERR_NOT_FOUND ? ERR_OK : err;
 }
 
-/* Removes what the newest snapshot has replaced. What cannot be removed now is tried again with the next snapshot, and
- * that is not begun before it is gone: so leftovers do not pile up. */
+/* Removes the files that the newest snapshot replaced. A failed removal is retried before the next snapshot, which does
+ * not start until it succeeds, so leftovers cannot pile up. */
 static enum err remove_replaced(struct journal *j)
 {
     enum err err = ERR_OK;
@@ -87,7 +87,7 @@ enum err snapshot_begin(const struct snapshot_options *options, struct snapshot 
     struct snapshot *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return ERR_NOMEM;
     s->options = *options;
-    s->place = (struct place){ SEGMENT_SNAPSHOT_MAGIC, j->id, segment->number };
+    s->file_id = (struct file_id){ SEGMENT_SNAPSHOT_MAGIC, j->id, segment->number };
     s->first_block = segment->first_block;
     j->snapshot_under_way = true;
     err = collector_new(options->keyspace, options->replicas, ENTRIES_BYTES, &s->collector);
@@ -109,7 +109,7 @@ static enum err append_to(struct buffer *blocks, uint8_t kind, struct bytes reco
 enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record)
 {
     const enum err err = append_to(&s->pending, kind, record);
-    return err == ERR_OK ? append_to(&s->again, kind, record) : err;
+    return err == ERR_OK ? append_to(&s->trailer, kind, record) : err;
 }
 
 static enum err take_block(void *context, uint32_t replica, struct bytes block)
@@ -133,11 +133,11 @@ static enum err take_receipts(struct snapshot *s, uint32_t count_max)
     return err;
 }
 
-/* synced: the block of the segments up to which all is on disk; 0: nothing is said of that. */
+/* synced: the last journal block that is on disk, or 0 to declare none. */
 static enum err write_pending(struct snapshot *s, uint64_t synced)
 {
     if (s->pending.len == 0) return ERR_OK;
-    uint64_t next = segment_seal(s->pending.ptr, s->pending.len, &s->place, s->bytes, s->blocks + 1, synced);
+    uint64_t next = segment_seal(s->pending.ptr, s->pending.len, &s->file_id, s->bytes, s->blocks + 1, synced);
     enum err err = s->options.journal->storage.ops->write(s->file, s->bytes, buffer_view(&s->pending));
     if (err != ERR_OK) return err;
     s->bytes += s->pending.len;
@@ -159,21 +159,22 @@ enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done)
     return ERR_OK;
 }
 
-/* The walk may have met what any block until now has brought. So none of these can be a torn tail any more. */
+/* The scan may have seen entries of any block so far, so the footer declares them all synced: none may be truncated as
+ * a torn tail. */
 static enum err write_footer(struct snapshot *s)
 {
-    buffer_bytes(&s->pending, buffer_view(&s->again));
+    buffer_bytes(&s->pending, buffer_view(&s->trailer));
     enum err err = buffer_end(&s->pending);
     if (err == ERR_OK) err = segment_append(&s->pending, SEGMENT_KIND_FOOTER, bytes_of(NULL, 0));
     if (err == ERR_OK) err = write_pending(s, s->options.journal->block_synced);
     return err == ERR_OK ? snapshot_sync(s) : err;
 }
 
-static enum err give_name(struct snapshot *s)
+static enum err publish(struct snapshot *s)
 {
     const struct storage *storage = &s->options.journal->storage;
     char name[STORAGE_NAME_MAX];
-    name_of(NAME_SNAPSHOT, s->place.number, name);
+    name_of(NAME_SNAPSHOT, s->file_id.number, name);
     return storage->ops->rename(storage->disk, NAME_SNAPSHOT_NEW, name);
 }
 
@@ -198,15 +199,15 @@ static enum err rename_aside(const struct journal *j, const char *prefix, const 
     return err == ERR_NOT_FOUND ? ERR_OK : err;
 }
 
-/* Damaged files that this snapshot is about to replace get the names under which they stay. A recovery reads them
- * under these just the same as long as there is no newer snapshot, so an end between the two steps changes nothing. */
+/* Renames the corrupt files that this snapshot will replace, to keep them. Until a newer snapshot exists recovery also
+ * reads them under the new names, so a crash between the two steps is harmless. */
 static enum err set_aside(struct journal *j, uint64_t below)
 {
     enum err err = ERR_OK;
-    if (j->snapshot_is_damaged) err = rename_aside(j, NAME_SNAPSHOT, NAME_ASIDE_SNAPSHOT, j->snapshot);
+    if (j->snapshot_is_corrupt) err = rename_aside(j, NAME_SNAPSHOT, NAME_ASIDE_SNAPSHOT, j->snapshot);
     for (uint32_t i = 0; err == ERR_OK && i < j->segments_count; i++) {
         const struct segment_info *info = &j->segments[i];
-        if (info->is_damaged && info->number < below)
+        if (info->is_corrupt && info->number < below)
             err = rename_aside(j, NAME_SEGMENT, NAME_ASIDE_SEGMENT, info->number);
     }
     return err;
@@ -218,13 +219,13 @@ enum err snapshot_finish(struct snapshot *s)
     struct journal *j = s->options.journal;
     REQUIRE(j->block_synced == j->block_written);
     enum err err = write_footer(s);
-    if (err == ERR_OK) err = set_aside(j, s->place.number);
-    if (err == ERR_OK) err = give_name(s);
+    if (err == ERR_OK) err = set_aside(j, s->file_id.number);
+    if (err == ERR_OK) err = publish(s);
     if (err != ERR_OK) return err;
     s->is_finished = true;
-    j->snapshot_is_damaged = false;
+    j->snapshot_is_corrupt = false;
     j->snapshot_replaced = j->snapshot;
-    j->snapshot = s->place.number;
+    j->snapshot = s->file_id.number;
     j->snapshot_bytes = s->bytes;
     s->replaced.snapshot = j->snapshot_replaced;
     s->replaced.segment = j->segments[0].number;
@@ -242,7 +243,7 @@ bool snapshot_next_replaced(const struct snapshot *s, char ret_name[STORAGE_NAME
     return s->replaced.snapshot > 0 || s->replaced.segments > 0;
 }
 
-/* Does what it can: snapshot_free finds out what is gone, and what is not. */
+/* Best effort: snapshot_free checks which files remain. */
 bool snapshot_remove_next(struct snapshot *s)
 {
     char name[STORAGE_NAME_MAX];
@@ -267,11 +268,11 @@ void snapshot_free(struct snapshot *s)
         if (!s->is_finished) storage_discard(&j->storage, NAME_SNAPSHOT_NEW);
     }
     const enum err err = s->is_finished ? remove_replaced(j) : ERR_OK;
-    (void)err; /* it stands, whatever became of the files that it replaces; they go before the next one begins */
+    (void)err; /* the snapshot is valid regardless; removal is retried before the next one */
     j->snapshot_under_way = false;
     CHECK_INVARIANTS(journal_check(j));
     collector_free(s->collector);
     buffer_release(&s->pending);
-    buffer_release(&s->again);
+    buffer_release(&s->trailer);
     mem_free(s);
 }

@@ -26,8 +26,8 @@ bool name_number(const char *name, const char *prefix, uint64_t *ret_number)
     return true;
 }
 
-enum err storage_create_anew(const struct storage *storage, const char *name, uint64_t reserve,
-                             struct storage_file **ret_file)
+enum err storage_recreate(const struct storage *storage, const char *name, uint64_t reserve,
+                          struct storage_file **ret_file)
 {
     enum err err = storage->ops->remove(storage->disk, name);
     if (err != ERR_OK && err != ERR_NOT_FOUND) return err;
@@ -37,7 +37,7 @@ enum err storage_create_anew(const struct storage *storage, const char *name, ui
 void storage_discard(const struct storage *storage, const char *name)
 {
     enum err err = storage->ops->remove(storage->disk, name);
-    (void)err; /* the failure before this one is what the caller reports */
+    (void)err; /* the caller reports the earlier failure */
 }
 
 enum err journal_reserve_info(struct journal *j, uint32_t more)

@@ -6,11 +6,11 @@
 #include "journal/journal.h"
 #include "journal/segment.h"
 
-/* Names: "journal-" or "snapshot-" and 16 hex digits are part of the journal; the rest is work in progress, which means
- * nothing to a recovery and is removed after it. */
+/* File names. "journal-" or "snapshot-" with 16 hex digits is part of the journal. Temporary files and spares hold no
+ * records, and recovery removes them. */
 #define NAME_SEGMENT "journal-"
 #define NAME_SNAPSHOT "snapshot-"
-#define NAME_ASIDE_SEGMENT "damaged-journal-" /* what damaged files become once a snapshot has replaced them */
+#define NAME_ASIDE_SEGMENT "damaged-journal-" /* corrupt files, once a snapshot has replaced them */
 #define NAME_ASIDE_SNAPSHOT "damaged-snapshot-"
 #define NAME_MARKER "last-segment-" /* see marker.h */
 #define NAME_SEGMENT_NEW "journal.tmp"
@@ -22,22 +22,22 @@ void name_of(const char *prefix, uint64_t number, char ret_name[STORAGE_NAME_MAX
 /* False if the name is not exactly prefix and 16 lower-case hex digits. */
 bool name_number(const char *name, const char *prefix, uint64_t *ret_number);
 
-/* Makes a file under a name of work in progress; one that is left over from an attempt before goes first. */
-MUST_USE enum err storage_create_anew(const struct storage *storage, const char *name, uint64_t reserve,
-                                      struct storage_file **ret_file);
-/* Removes work in progress after a failure. Should that fail as well, storage_create_anew or the next start does it. */
+/* Creates a temporary file, first removing any leftover from an earlier attempt. */
+MUST_USE enum err storage_recreate(const struct storage *storage, const char *name, uint64_t reserve,
+                                   struct storage_file **ret_file);
+/* Removes a temporary file after a failure. If that fails too, storage_recreate or the next startup removes it. */
 void storage_discard(const struct storage *storage, const char *name);
 
 struct segment_info {
     uint64_t number, first_block, bytes;
-    bool is_damaged; /* and to be kept for the operator */
+    bool is_corrupt; /* and to be kept for the operator */
 };
 
 struct journal {
     struct storage storage;
     struct id128 id;
     uint64_t segment_bytes;
-    struct segment_info *segments; /* rising; the last is active, those before `snapshot` are to be removed */
+    struct segment_info *segments; /* ascending; the last is active, those before `snapshot` are obsolete */
     uint32_t segments_count, segments_cap;
     struct storage_file *active;
     uint64_t active_room;
@@ -52,7 +52,7 @@ struct journal {
     uint64_t marker; /* the number in the name of the marker file; 0: there is none */
     uint64_t snapshot, snapshot_bytes;
     uint64_t snapshot_replaced; /* still to be removed; 0: none */
-    bool snapshot_under_way, snapshot_is_damaged;
+    bool snapshot_under_way, snapshot_is_corrupt;
 };
 
 static inline struct segment_info *journal_active(const struct journal *j)
@@ -62,7 +62,7 @@ static inline struct segment_info *journal_active(const struct journal *j)
 
 const char *journal_check(const struct journal *j); /* see base/invariant.h */
 
-/* Room in memory for so many more segment_info. */
+/* Grows j->segments to hold this many more. */
 MUST_USE enum err journal_reserve_info(struct journal *j, uint32_t more);
 
 #endif

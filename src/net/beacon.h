@@ -11,14 +11,14 @@
 #define BEACON_BYTES_MAX 1024
 
 struct beacon {
-    uint64_t nonce; /* of the sender's boot, not 0 */
+    uint64_t incarnation_id; /* the sender's; not 0 */
     struct bytes cluster, node;
 };
 
 /* ERR_NOMEM */
 MUST_USE enum err beacon_encode(const struct beacon *beacon, struct buffer *out);
-/* The views point into datagram; node is a well-formed host:port. ERR_CORRUPT for anything that beacon_encode does not
- * make of a node's settings. */
+/* The views point into datagram; node is a well-formed host:port. ERR_CORRUPT for anything that beacon_encode cannot
+ * produce from valid settings. */
 MUST_USE enum err beacon_decode(struct bytes datagram, struct beacon *ret_beacon);
 
 #endif

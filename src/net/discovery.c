@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every node of a machine binds the same port of 127.255.255.255 (SO_REUSEADDR lets them share it, and a broadcast
- * reaches them all). Bound to that address, the socket hears broadcasts on loopback and nothing else; bound to the
- * address of a group, multicasts to that. Networks come and go (a container's, a cable), so each announcement looks
- * which there are, and joins the group on them.
+/* All nodes on a machine bind the same port of 127.255.255.255 (SO_REUSEADDR lets them share it, and a broadcast
+ * reaches them all). The socket receives only datagrams for its bound address: loopback broadcasts, or the group's
+ * multicasts. Interfaces come and go, so each announcement lists them and joins the group on each.
  *
- * A node announces itself three times within its first half second, since others may start at the same moment, then
- * every two seconds. When it hears one that it does not know it announces itself again, so that the newcomer need not
- * wait. Nothing is answered to a sender directly.
+ * A node announces itself three times in its first half second, since others may start at the same moment, then every
+ * two seconds. It also announces itself when it sees a new node, so that the newcomer need not wait. It never replies
+ * to a sender directly.
  *
- * What strangers can cost: ANNOUNCE_GAP_MS bounds what they make this node send, the table what they make it remember,
- * and TELLS_PER_S how many addresses they make it contact. */
+ * Against abuse, ANNOUNCE_GAP_MS bounds the send rate, the table bounds memory, and REPORTS_PER_S bounds the addresses
+ * that the node contacts. */
 #include "net/discovery.h"
 
 #include "base/alloc.h"
@@ -26,42 +25,42 @@
 #define GROUP_ADDRESS "239.77.45.1"
 #define PERIOD_MS 2000
 #define PERIOD_JITTER_PERCENT 20
-#define ANSWER_MS_MIN 5 /* several answer the same newcomer: not all at the same instant */
+#define ANSWER_MS_MIN 5 /* jitter, since several nodes answer the same newcomer */
 #define ANSWER_MS_SPREAD 45
 #define ANNOUNCE_GAP_MS 100
-#define TELL_AGAIN_MS 5000
-#define TELLS_PER_S 100
+#define REPORT_AGAIN_MS 5000
+#define REPORTS_PER_S 100
 #define FORGET_MS 30000
-#define HEARD_COUNT_MAX 256
+#define SENDERS_MAX 256
 
 /* After the first announcement; then PERIOD_MS. */
 static const uint64_t first_gaps_ms[] = { 200, 300 };
 
-struct heard {
+struct sender {
     char node[ADDRESS_BYTES_MAX];
-    uint64_t nonce, heard_at_ms, told_at_ms;
+    uint64_t incarnation_id, received_at_ms, reported_at_ms;
 };
 
 struct discovery {
     uv_loop_t *loop;
     uv_udp_t socket;
     uv_timer_t timer;
-    uint32_t handles;             /* on the loop */
-    struct sockaddr_in everybody; /* where announcements go */
+    uint32_t handles;               /* on the loop */
+    struct sockaddr_in destination; /* destination of announcements */
     bool is_lan;
-    struct in_addr only; /* of several networks that of this address; 0.0.0.0: all */
+    struct in_addr only; /* use only this address's network; 0.0.0.0: all */
     struct random random;
     char node[ADDRESS_BYTES_MAX];
     char *cluster;
     const struct secrets *secrets; /* NULL: none */
-    uint64_t nonce, announced_at_ms, announced_count, bad_count;
-    uint64_t tells_second; /* the second that tells_count is about */
-    uint32_t tells_count;
+    uint64_t incarnation_id, announced_at_ms, announced_count, bad_count;
+    uint64_t reports_second; /* the second that reports_count covers */
+    uint32_t reports_count;
     struct buffer announcement; /* ours; with secrets it ends in a signature */
     discovery_found *found;
     void *context;
-    uint32_t heard_count;
-    struct heard heard[HEARD_COUNT_MAX];
+    uint32_t senders_count;
+    struct sender senders[SENDERS_MAX];
     char input[BEACON_BYTES_MAX];
 };
 
@@ -72,7 +71,7 @@ static void announce_within(struct discovery *d, uint64_t delay_ms)
 {
     if (uv_is_active((uv_handle_t *)&d->timer) && uv_timer_get_due_in(&d->timer) <= delay_ms) return;
     int set = uv_timer_start(&d->timer, announce_due, delay_ms, 0);
-    REQUIRE(set == 0); /* only a closing timer refuses, and that one hears nothing any more */
+    REQUIRE(set == 0); /* fails only for a closing timer, and nothing is received by then */
 }
 
 static uint64_t gap_after_ms(struct discovery *d)
@@ -82,7 +81,7 @@ static uint64_t gap_after_ms(struct discovery *d)
     return random_jitter(&d->random, PERIOD_MS, PERIOD_JITTER_PERCENT);
 }
 
-/* One that gets lost is made good by the next. */
+/* A lost datagram is not retried; the next announcement replaces it. */
 static void send_once(struct discovery *d)
 {
     if (d->secrets) { /* signed each time, because the secrets can be reloaded */
@@ -90,7 +89,7 @@ static void send_once(struct discovery *d)
         secrets_sign(d->secrets, bytes_of(d->announcement.ptr, len), d->announcement.ptr + len);
     }
     uv_buf_t datagram = uv_buf_init((char *)d->announcement.ptr, (unsigned)d->announcement.len);
-    int sent = uv_udp_try_send(&d->socket, &datagram, 1, (const struct sockaddr *)&d->everybody);
+    int sent = uv_udp_try_send(&d->socket, &datagram, 1, (const struct sockaddr *)&d->destination);
     if (sent < 0) log_line(LOG_DEBUG, "discovery: sending failed: %s", loop_strerror(sent));
 }
 
@@ -101,7 +100,7 @@ static bool is_wanted(const struct discovery *d, const uv_interface_address_t *n
     return d->only.s_addr == 0 || d->only.s_addr == address->s_addr;
 }
 
-/* On each network, which hears others from then on. */
+/* Joins the multicast group and announces on each network. */
 static void send_to_networks(struct discovery *d)
 {
     uv_interface_address_t *networks;
@@ -115,7 +114,7 @@ static void send_to_networks(struct discovery *d)
         if (!is_wanted(d, &networks[i])) continue;
         err = uv_ip4_name(&networks[i].address.address4, address, sizeof address);
         if (!err) err = uv_udp_set_membership(&d->socket, GROUP_ADDRESS, address, UV_JOIN_GROUP);
-        if (err == UV_EADDRINUSE) err = 0; /* it has joined there */
+        if (err == UV_EADDRINUSE) err = 0; /* already joined */
         if (!err) err = uv_udp_set_multicast_interface(&d->socket, address);
         if (err)
             log_line(LOG_DEBUG, "discovery: cannot use multicast on %s: %s", networks[i].name, loop_strerror(err));
@@ -149,75 +148,75 @@ static void announce_to_newcomer(struct discovery *d)
     announce_within(d, delay_ms);
 }
 
-static struct heard *heard_find(struct discovery *d, struct bytes node)
+static struct sender *sender_find(struct discovery *d, struct bytes node)
 {
-    for (uint32_t i = 0; i < d->heard_count; i++) {
-        if (bytes_equal(bytes_of_text(d->heard[i].node), node)) return &d->heard[i];
+    for (uint32_t i = 0; i < d->senders_count; i++) {
+        if (bytes_equal(bytes_of_text(d->senders[i].node), node)) return &d->senders[i];
     }
     return NULL;
 }
 
-/* A place for one more; when all are taken, that of the one silent for longest, if it is silent. */
-static struct heard *heard_add(struct discovery *d, struct bytes node, uint64_t now_ms)
+/* Adds a sender. If the table is full, evicts the one silent for longest, or returns NULL if none has timed out. */
+static struct sender *sender_add(struct discovery *d, struct bytes node, uint64_t now_ms)
 {
-    struct heard *h = &d->heard[0];
-    if (d->heard_count < HEARD_COUNT_MAX) {
-        h = &d->heard[d->heard_count++];
+    struct sender *h = &d->senders[0];
+    if (d->senders_count < SENDERS_MAX) {
+        h = &d->senders[d->senders_count++];
     } else {
-        for (uint32_t i = 1; i < HEARD_COUNT_MAX; i++) {
-            if (d->heard[i].heard_at_ms < h->heard_at_ms) h = &d->heard[i];
+        for (uint32_t i = 1; i < SENDERS_MAX; i++) {
+            if (d->senders[i].received_at_ms < h->received_at_ms) h = &d->senders[i];
         }
-        if (now_ms - h->heard_at_ms < FORGET_MS) return NULL;
+        if (now_ms - h->received_at_ms < FORGET_MS) return NULL;
     }
     REQUIRE(node.len < sizeof h->node);
-    *h = (struct heard){ 0 };
+    *h = (struct sender){ 0 };
     memcpy(h->node, node.ptr, node.len);
     return h;
 }
 
-static bool tells_allow(struct discovery *d, uint64_t now_ms)
+static bool report_is_allowed(struct discovery *d, uint64_t now_ms)
 {
-    if (now_ms / 1000 != d->tells_second) {
-        d->tells_second = now_ms / 1000;
-        d->tells_count = 0;
+    if (now_ms / 1000 != d->reports_second) {
+        d->reports_second = now_ms / 1000;
+        d->reports_count = 0;
     }
-    return d->tells_count++ < TELLS_PER_S;
+    return d->reports_count++ < REPORTS_PER_S;
 }
 
-static void hear(struct discovery *d, const struct beacon *beacon)
+static void handle_beacon(struct discovery *d, const struct beacon *beacon)
 {
-    if (!bytes_equal(beacon->cluster, bytes_of_text(d->cluster)) || beacon->nonce == d->nonce) return;
+    if (!bytes_equal(beacon->cluster, bytes_of_text(d->cluster)) || beacon->incarnation_id == d->incarnation_id) return;
     if (bytes_equal(beacon->node, bytes_of_text(d->node))) {
         log_line(LOG_WARN, "discovery: another process also announces the node ID %s; give each node its own --node-id",
                  d->node);
         return;
     }
     uint64_t now_ms = uv_now(d->loop);
-    struct heard *h = heard_find(d, beacon->node);
-    if (!h) h = heard_add(d, beacon->node, now_ms);
+    struct sender *h = sender_find(d, beacon->node);
+    if (!h) h = sender_add(d, beacon->node, now_ms);
     if (!h) {
-        log_line(LOG_WARN, "discovery: more than %d nodes announce themselves; ignoring %.*s", HEARD_COUNT_MAX,
+        log_line(LOG_WARN, "discovery: more than %d nodes announce themselves; ignoring %.*s", SENDERS_MAX,
                  (int)beacon->node.len, (const char *)beacon->node.ptr);
         return;
     }
-    if (h->nonce != beacon->nonce) announce_to_newcomer(d);
-    h->nonce = beacon->nonce;
-    h->heard_at_ms = now_ms;
-    if (h->told_at_ms > 0 && now_ms - h->told_at_ms < TELL_AGAIN_MS) return;
-    if (!tells_allow(d, now_ms)) return;
-    h->told_at_ms = now_ms > 0 ? now_ms : 1;
+    if (h->incarnation_id != beacon->incarnation_id) announce_to_newcomer(d);
+    h->incarnation_id = beacon->incarnation_id;
+    h->received_at_ms = now_ms;
+    if (h->reported_at_ms > 0 && now_ms - h->reported_at_ms < REPORT_AGAIN_MS) return;
+    if (!report_is_allowed(d, now_ms)) return;
+    h->reported_at_ms = now_ms > 0 ? now_ms : 1;
     d->found(d->context, h->node);
 }
 
-/* ERR_INVALID: sound, and of somebody who does not know the secret. */
+/* ERR_INVALID: well-formed, but not signed with a known secret. */
 static enum err read_datagram(const struct discovery *d, struct bytes datagram, struct beacon *ret_beacon)
 {
     if (!d->secrets) return beacon_decode(datagram, ret_beacon);
     const size_t len = datagram.len > SIGNATURE_BYTES ? datagram.len - SIGNATURE_BYTES : 0;
-    const struct bytes said = bytes_of(datagram.ptr, len);
-    if (beacon_decode(said, ret_beacon) != ERR_OK)
+    const struct bytes payload = bytes_of(datagram.ptr, len);
+    if (beacon_decode(payload, ret_beacon) != ERR_OK)
         return beacon_decode(datagram, ret_beacon) == ERR_OK ? ERR_INVALID : ERR_CORRUPT;
-    return secrets_have_signed(d->secrets, said, datagram.ptr + len) ? ERR_OK : ERR_INVALID;
+    return secrets_have_signed(d->secrets, payload, datagram.ptr + len) ? ERR_OK : ERR_INVALID;
 }
 
 static void refuse(struct discovery *d, enum err err, struct bytes datagram, const struct beacon *beacon)
@@ -230,14 +229,14 @@ static void refuse(struct discovery *d, enum err err, struct bytes datagram, con
                  (const char *)beacon->node.ptr);
 }
 
-static void input_wanted(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     (void)suggested;
     struct discovery *d = handle->data;
     *ret_buf = uv_buf_init(d->input, sizeof d->input);
 }
 
-static void input_came(uv_udp_t *socket, ssize_t len, const uv_buf_t *buf, const struct sockaddr *from, unsigned flags)
+static void on_receive(uv_udp_t *socket, ssize_t len, const uv_buf_t *buf, const struct sockaddr *from, unsigned flags)
 {
     struct discovery *d = socket->data;
     struct beacon beacon;
@@ -249,7 +248,7 @@ static void input_came(uv_udp_t *socket, ssize_t len, const uv_buf_t *buf, const
     const struct bytes datagram = bytes_of(buf->base, (size_t)len);
     const enum err err = flags & UV_UDP_PARTIAL ? ERR_CORRUPT : read_datagram(d, datagram, &beacon);
     if (err == ERR_OK)
-        hear(d, &beacon);
+        handle_beacon(d, &beacon);
     else
         refuse(d, err, datagram, &beacon);
 }
@@ -259,7 +258,7 @@ uint64_t discovery_bad_count(const struct discovery *d)
     return d ? d->bad_count : 0;
 }
 
-/* Birth and death */
+/* Starting and stopping */
 
 static void discovery_free(struct discovery *d)
 {
@@ -296,15 +295,15 @@ static struct discovery *discovery_new(uv_loop_t *loop, const struct discovery_o
     size_t node_len = strlen(options->node), cluster_len = strlen(options->cluster);
     struct discovery *d = mem_alloc_zero(1, sizeof *d);
     if (!d) return NULL;
-    REQUIRE(node_len < sizeof d->node && options->nonce != 0);
+    REQUIRE(node_len < sizeof d->node && options->incarnation_id != 0);
     d->loop = loop;
-    d->nonce = options->nonce;
+    d->incarnation_id = options->incarnation_id;
     d->secrets = options->secrets;
     d->found = found;
     d->context = context;
     memcpy(d->node, options->node, node_len);
     random_init(&d->random, options->random_seed);
-    struct beacon self = { options->nonce, bytes_of_text(options->cluster), bytes_of_text(options->node) };
+    struct beacon self = { options->incarnation_id, bytes_of_text(options->cluster), bytes_of_text(options->node) };
     d->cluster = mem_alloc_zero(cluster_len + 1, 1);
     if (!d->cluster || make_announcement(d, &self) != ERR_OK) {
         discovery_free(d);
@@ -314,15 +313,15 @@ static struct discovery *discovery_new(uv_loop_t *loop, const struct discovery_o
     return d;
 }
 
-/* lan: as in the options. A name, or an address of IPv6, stands for no network in particular. */
+/* lan: as in the options. A host name or IPv6 address selects all networks. */
 static int socket_open(struct discovery *d, const char *lan, uint16_t port)
 {
     d->is_lan = lan != NULL;
     if (!lan || uv_inet_pton(AF_INET, lan, &d->only) != 0) d->only.s_addr = 0;
-    int err = uv_ip4_addr(lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, port, &d->everybody);
-    if (!err) err = uv_udp_bind(&d->socket, (const struct sockaddr *)&d->everybody, UV_UDP_REUSEADDR);
+    int err = uv_ip4_addr(lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, port, &d->destination);
+    if (!err) err = uv_udp_bind(&d->socket, (const struct sockaddr *)&d->destination, UV_UDP_REUSEADDR);
     if (!err && !lan) err = uv_udp_set_broadcast(&d->socket, 1);
-    if (!err) err = uv_udp_recv_start(&d->socket, input_wanted, input_came);
+    if (!err) err = uv_udp_recv_start(&d->socket, on_alloc, on_receive);
     return err;
 }
 

@@ -14,7 +14,7 @@
 static struct tcp_link *find(struct links *l, link_id id)
 {
     for (struct tcp_link *k = l->all; k; k = k->next)
-        if (k->id == id) return k; /* members are few hundred at most */
+        if (k->id == id) return k; /* there are a few hundred members at most */
     return NULL;
 }
 
@@ -41,7 +41,7 @@ void tcp_link_report(struct tcp_link *k, struct event *event)
     k->links->options.event(k->links->options.context, event);
 }
 
-/* The end */
+/* Teardown */
 
 static void tcp_link_forget(struct tcp_link *k)
 {
@@ -50,22 +50,22 @@ static void tcp_link_forget(struct tcp_link *k)
     if (k->next) k->next->prev = k->prev;
     if (l->all == k) l->all = k->next;
     tls_free(k->tls);
-    buffer_release(&k->coded);
+    buffer_release(&k->ciphertext);
     mem_free(k);
 }
 
-/* Tells whoever stops the links when the last one has been reported down; lookups are not waited for. */
+/* Calls `stopped` once the last link has been reported down, without waiting for DNS lookups. */
 static void stop_advance(struct links *l)
 {
-    if (!l->stopped || l->is_stopped_told || l->count > 0) return;
-    l->is_stopped_told = true;
+    if (!l->stopped || l->is_stop_reported || l->count > 0) return;
+    l->is_stop_reported = true;
     l->stopped(l->options.context);
 }
 
-static void tell_down(struct tcp_link *k)
+static void report_down(struct tcp_link *k)
 {
-    if (k->is_down_told) return;
-    k->is_down_told = true;
+    if (k->is_down_reported) return;
+    k->is_down_reported = true;
     struct event event = { .kind = EVENT_LINK_DOWN };
     event.as.link.reason = k->has_reason ? k->reason : NULL;
     event.as.link.failure = k->failure;
@@ -81,7 +81,7 @@ void tcp_link_advance_end(struct tcp_link *k)
 {
     struct links *l = k->links;
     if (k->handles > 0) return;
-    tell_down(k);
+    report_down(k);
     if (!k->is_looking_up) tcp_link_forget(k);
     stop_advance(l);
 }
@@ -93,20 +93,21 @@ void tcp_link_handle_closed(uv_handle_t *handle)
     tcp_link_advance_end(k);
 }
 
-static void stranger_note(struct tcp_link *k, bool is_stranger)
+static void set_unauthenticated(struct tcp_link *k, bool is_unauthenticated)
 {
     struct links *l = k->links;
-    if (k->is_stranger == is_stranger) return;
-    k->is_stranger = is_stranger;
-    if (is_stranger) {
-        REQUIRE(l->strangers_count < LINK_STRANGERS_MAX);
-        l->strangers[l->strangers_count++] = k;
+    if (k->is_unauthenticated == is_unauthenticated) return;
+    k->is_unauthenticated = is_unauthenticated;
+    if (is_unauthenticated) {
+        REQUIRE(l->unauthenticated_count < LINK_UNAUTHENTICATED_MAX);
+        l->unauthenticated[l->unauthenticated_count++] = k;
         return;
     }
     uint32_t at = 0;
-    while (l->strangers[at] != k) at++;
-    l->strangers_count--;
-    memmove(&l->strangers[at], &l->strangers[at + 1], (l->strangers_count - at) * sizeof *l->strangers);
+    while (l->unauthenticated[at] != k) at++;
+    l->unauthenticated_count--;
+    memmove(&l->unauthenticated[at], &l->unauthenticated[at + 1],
+            (l->unauthenticated_count - at) * sizeof *l->unauthenticated);
 }
 
 static void unflush(struct tcp_link *k)
@@ -123,19 +124,19 @@ void tcp_link_end(struct tcp_link *k, const char *reason)
     if (k->state == LINK_ENDED) return;
     bool has_socket = k->state != LINK_RESOLVING;
     k->state = LINK_ENDED;
-    stranger_note(k, false);
+    set_unauthenticated(k, false);
     k->has_reason = reason != NULL;
     if (reason) (void)snprintf(k->reason, sizeof k->reason, "%s", reason);
     unflush(k);
     if (k->addresses) uv_freeaddrinfo(k->addresses);
     k->addresses = NULL;
-    if (k->is_looking_up) (void)uv_cancel((uv_req_t *)&k->lookup); /* if it has begun, it is waited for */
+    if (k->is_looking_up) (void)uv_cancel((uv_req_t *)&k->lookup); /* a running lookup must be awaited */
     if (!k->is_writing) tcp_queue_release(&k->queue);
     uv_close((uv_handle_t *)&k->timer, tcp_link_handle_closed);
     if (has_socket && !uv_is_closing((uv_handle_t *)&k->tcp)) uv_close((uv_handle_t *)&k->tcp, tcp_link_handle_closed);
 }
 
-/* Calls of the replica thread */
+/* Calls from the node thread */
 
 enum err links_new(const struct links_options *options, struct links **ret_links)
 {
@@ -171,8 +172,8 @@ void tcp_link_up(struct tcp_link *k)
 {
     k->state = LINK_UP;
     k->is_known = true;
-    if (k->links->options.secrets) stranger_note(k, false);
-    (void)uv_tcp_nodelay(&k->tcp, 1); /* fails only on a socket that is broken already; reading tells */
+    if (k->links->options.secrets) set_unauthenticated(k, false);
+    (void)uv_tcp_nodelay(&k->tcp, 1); /* fails only on a broken socket, which the next read reports */
     struct event event = { .kind = EVENT_LINK_UP };
     event.as.link.address = k->address[0] ? k->address : NULL;
     tcp_link_report(k, &event);
@@ -183,7 +184,7 @@ void tcp_link_up(struct tcp_link *k)
         tcp_link_read_stop(k);
 }
 
-/* 0 if the system does not tell. */
+/* 0 if the peer's address is unavailable. */
 static uint64_t network_of(int fd)
 {
     struct sockaddr_storage address = { 0 };
@@ -195,36 +196,37 @@ static uint64_t network_of(int fd)
     return network;
 }
 
-/* The oldest from where most are: whoever sends many keeps out none but his own. */
-static struct tcp_link *least_welcome(const struct links *l)
+/* The oldest unauthenticated link of the network that has the most, so that a flood only evicts its own connections. */
+static struct tcp_link *eviction_victim(const struct links *l)
 {
     struct tcp_link *found = NULL;
     uint32_t most = 0;
-    for (uint32_t i = 0; i < l->strangers_count; i++) {
+    for (uint32_t i = 0; i < l->unauthenticated_count; i++) {
         uint32_t alike = 0;
-        for (uint32_t j = i; j < l->strangers_count; j++) alike += l->strangers[j]->network == l->strangers[i]->network;
-        if (alike > most) found = l->strangers[i];
+        for (uint32_t j = i; j < l->unauthenticated_count; j++)
+            alike += l->unauthenticated[j]->network == l->unauthenticated[i]->network;
+        if (alike > most) found = l->unauthenticated[i];
         if (alike > most) most = alike;
     }
     return found;
 }
 
-/* A handshake that came in is answered as soon as its first frame is read, most often in links_accept; before that a
- * secret takes two round trips. Who does not send a whole one must not keep others out: one such link makes way. The
- * core hears of it at once, since it counts them too, and many may come in one turn. */
-static void strangers_make_room(struct links *l)
+/* An incoming handshake is answered once its first frame is read, usually in links_accept; with a secret,
+ * authentication first takes two round trips. Incomplete handshakes must not lock out other peers, so one is evicted.
+ * The core is notified at once, because it also counts them and many may arrive in one loop iteration. */
+static void evict_unauthenticated(struct links *l)
 {
-    if (l->stopped || l->strangers_count < LINK_STRANGERS_MAX) return;
-    struct tcp_link *k = least_welcome(l);
+    if (l->stopped || l->unauthenticated_count < LINK_UNAUTHENTICATED_MAX) return;
+    struct tcp_link *k = eviction_victim(l);
     log_event(LOG_WARN, "too many pending peer handshakes: closing one from {peer}", log_kind("link_refused"),
               log_text("peer", k->address));
     tcp_link_end(k, "handshake not completed");
-    tell_down(k);
+    report_down(k);
 }
 
 void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, const char *address)
 {
-    strangers_make_room(l);
+    evict_unauthenticated(l);
     bool has_room = !l->stopped && l->count < LINKS_MAX;
     struct tcp_link *k = has_room ? tcp_link_new(l, l->id_last + 2) : NULL;
     if (!k) {
@@ -241,14 +243,14 @@ void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, 
     (void)snprintf(k->address, sizeof k->address, "%s", address);
     k->state = LINK_UP;
     k->network = network_of(fd);
-    stranger_note(k, true);
+    set_unauthenticated(k, true);
     int status = uv_tcp_open(&k->tcp, fd);
     if (status != 0) (void)close(fd);
     if (status != 0)
         tcp_link_end(k, loop_strerror(status));
     else
-        tcp_link_begin_proof(k);
-    tcp_link_hear(k, first);
+        tcp_link_begin_auth(k);
+    tcp_link_receive(k, first);
 }
 
 enum err links_send(struct links *l, link_id id, struct shared *bytes)
@@ -258,7 +260,7 @@ enum err links_send(struct links *l, link_id id, struct shared *bytes)
         shared_drop(bytes);
         return ERR_OK;
     }
-    stranger_note(k, false);
+    set_unauthenticated(k, false);
     enum err err = tcp_queue_add(&k->queue, bytes);
     if (err != ERR_OK) {
         shared_drop(bytes);
@@ -285,11 +287,11 @@ void links_close(struct links *l, link_id id)
         return;
     }
     k->state = LINK_CLOSING;
-    stranger_note(k, false);
+    set_unauthenticated(k, false);
     uv_update_time(l->options.loop);
     REQUIRE(uv_timer_start(&k->timer, on_close_time, LINK_CLOSE_MS, 0) == 0);
-    tcp_link_read_start(k); /* what comes now is thrown away; its end is waited for */
-    if (!k->is_unflushed && k->state == LINK_CLOSING) tcp_link_said_all(k);
+    tcp_link_read_start(k); /* discards input until the peer's EOF */
+    if (!k->is_unflushed && k->state == LINK_CLOSING) tcp_link_shutdown_if_drained(k);
 }
 
 void links_flush(struct links *l)
@@ -299,7 +301,7 @@ void links_flush(struct links *l)
         l->unflushed = k->next_unflushed;
         k->is_unflushed = false;
         tcp_link_write_start(k);
-        if (k->state == LINK_CLOSING) tcp_link_said_all(k);
+        if (k->state == LINK_CLOSING) tcp_link_shutdown_if_drained(k);
     }
 }
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* links: cluster/link.h over TCP, on the replica thread's loop; only that thread calls anything here.
+/* links: implements cluster/link.h over TCP. Only the node thread calls these functions.
  *
- * Calls never report: what comes of them is reported from the loop, by `event`, so that the actions of one step are
- * carried out as a whole. Each link ends with exactly one EVENT_LINK_DOWN, after which its number is unknown here; a
- * call for an unknown number does nothing, since the core may speak to a link whose end it has not heard of yet. */
+ * Results are reported later from the loop through `event`, so that all actions of a step are applied together. Each
+ * link ends with exactly one EVENT_LINK_DOWN, after which its ID is unknown here. A call for an unknown ID does
+ * nothing, since the core may use a link before it learns that the link is down. */
 #ifndef QUIPU_SERVER_LINKS_H
 #define QUIPU_SERVER_LINKS_H
 
-#include "access/proof.h"
-#include "net/tls_door.h"
+#include "access/peer_auth.h"
+#include "net/tls_context.h"
 #include "node/node.h"
 
 #include <uv.h>
@@ -21,27 +21,27 @@ struct links_options {
     void (*event)(void *context, struct event *event);
     void *context;
     uint64_t random_seed;
-    struct tls_door *tls;          /* links that are begun here speak TLS; NULL: they do not */
-    const struct secrets *secrets; /* before anything else both sides show that they know one; NULL: they need not */
+    struct tls_context *tls;       /* for outgoing links; NULL: plaintext */
+    const struct secrets *secrets; /* for mutual authentication before any traffic; NULL: none */
 };
 
 MUST_USE enum err links_new(const struct links_options *options, struct links **ret_links);
-void links_free(struct links *l); /* links_stop has reported; NULL is fine */
+void links_free(struct links *l); /* only after links_stop has completed; NULL is fine */
 
 MUST_USE enum err links_connect(struct links *l, link_id id, const char *address);
-/* A socket that came in, its greeting read; `first` is what came behind that. Takes over fd and tls (NULL: it speaks
- * without). Reports at once. */
+/* Adopts an incoming socket whose greeting has been read; `first` holds the bytes after it. Takes ownership of fd and
+ * tls (NULL: plaintext). Reports synchronously. */
 void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, const char *address);
-/* Takes over one hold on bytes. They leave with links_flush. */
+/* Takes over one reference to bytes. links_flush sends them. */
 MUST_USE enum err links_send(struct links *l, link_id id, struct shared *bytes);
 void links_close(struct links *l, link_id id);
 
-/* Starts writing what was queued since the last call: once for all actions of a turn. */
+/* Starts writing the data queued since the last call. Call it once after a batch of actions. */
 void links_flush(struct links *l);
-/* How much is read from links. */
+/* Sets the backpressure on reading from links. */
 void links_set_intake(struct links *l, enum intake intake);
 
-/* Closes all, with the time that links_close gives; stopped is called when none is left, at once if there is none. */
+/* Closes all links as links_close does, and calls stopped when none is left, which may be at once. */
 void links_stop(struct links *l, void (*stopped)(void *context));
 
 #endif

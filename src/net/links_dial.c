@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From host:port to a connected socket: a name is looked up in libuv's pool, then its addresses are tried in turn,
- * beginning at a random one, each with a socket of its own; then comes the greeting, over TLS after a handshake. */
+/* Dialing: a name is resolved in libuv's pool, then its addresses are tried in turn from a random one, each with a new
+ * socket. The greeting follows, after the TLS handshake if there is one. */
 #include "net/links_private.h"
 
 #include "base/alloc.h"
@@ -14,7 +14,7 @@
 
 static void try_address(struct tcp_link *k);
 
-/* The address did not work: the next one, or the end. */
+/* Tries the next address, or ends the link if none is left. */
 static void give_up_address(struct tcp_link *k, int error)
 {
     k->last_error = error;
@@ -45,13 +45,13 @@ static void drop_attempt(struct tcp_link *k, int error)
     if (!uv_is_closing((uv_handle_t *)&k->tcp)) uv_close((uv_handle_t *)&k->tcp, on_attempt_closed);
 }
 
-static void on_connect_time(uv_timer_t *timer)
+static void on_connect_timeout(uv_timer_t *timer)
 {
     drop_attempt(timer->data, UV_ETIMEDOUT);
 }
 
-/* The first bytes into an empty socket buffer: the kernel takes them all. */
-static int say(struct tcp_link *k, struct bytes bytes)
+/* Synchronous write for the first few bytes, which always fit in the empty socket buffer. */
+static int write_now(struct tcp_link *k, struct bytes bytes)
 {
     uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.ptr, (unsigned)bytes.len);
     int wrote = bytes.len > 0 ? uv_try_write((uv_stream_t *)&k->tcp, &buf, 1) : 0;
@@ -59,38 +59,38 @@ static int say(struct tcp_link *k, struct bytes bytes)
     return (unsigned)wrote == bytes.len ? 0 : UV_EIO;
 }
 
-static int say_coded(struct tcp_link *k)
+static int write_tls_output(struct tcp_link *k)
 {
-    const int status = say(k, buffer_view(tls_coded(k->tls)));
-    buffer_clear(tls_coded(k->tls));
+    const int status = write_now(k, buffer_view(tls_output(k->tls)));
+    buffer_clear(tls_output(k->tls));
     return status;
 }
 
 static int begin_securing(struct tcp_link *k)
 {
     k->state = LINK_SECURING;
-    if (tls_door_dial(k->links->options.tls, &k->tls) != ERR_OK) return UV_ENOMEM;
+    if (tls_context_dial(k->links->options.tls, &k->tls) != ERR_OK) return UV_ENOMEM;
     if (tls_take(k->tls, bytes_of(NULL, 0), &k->links->plain) != ERR_OK) return UV_ENOMEM;
     tcp_link_read_start(k);
-    return say_coded(k);
+    return write_tls_output(k);
 }
 
-static int say_plain(struct tcp_link *k, struct bytes bytes)
+static int send_plaintext(struct tcp_link *k, struct bytes bytes)
 {
-    if (!k->tls) return say(k, bytes);
-    return tls_put(k->tls, bytes) == ERR_OK ? say_coded(k) : UV_ENOMEM;
+    if (!k->tls) return write_now(k, bytes);
+    return tls_put(k->tls, bytes) == ERR_OK ? write_tls_output(k) : UV_ENOMEM;
 }
 
 static void greet(struct tcp_link *k)
 {
-    const int status = say_plain(k, bytes_of(LINK_GREETING, LINK_GREETING_BYTES));
+    const int status = send_plaintext(k, bytes_of(LINK_GREETING, LINK_GREETING_BYTES));
     if (status != 0)
         drop_attempt(k, status);
     else
-        tcp_link_begin_proof(k);
+        tcp_link_begin_auth(k);
 }
 
-/* The secret */
+/* Authentication */
 
 static void come_up(struct tcp_link *k)
 {
@@ -100,72 +100,72 @@ static void come_up(struct tcp_link *k)
     tcp_link_up(k);
 }
 
-/* Its part of the proof, which may be nothing yet. */
-static void say_proof(struct tcp_link *k, struct buffer *said)
+/* Sends and releases this side's authentication message, which may be empty. */
+static void send_auth(struct tcp_link *k, struct buffer *message)
 {
-    const int status = said->failed ? UV_ENOMEM : said->len > 0 ? say_plain(k, buffer_view(said)) : 0;
-    buffer_release(said);
+    const int status = message->failed ? UV_ENOMEM : message->len > 0 ? send_plaintext(k, buffer_view(message)) : 0;
+    buffer_release(message);
     if (status != 0) tcp_link_end(k, loop_strerror(status));
 }
 
-static void on_proof_time(uv_timer_t *timer)
+static void on_auth_timeout(uv_timer_t *timer)
 {
     tcp_link_end(timer->data, "peer authentication timed out");
 }
 
-void tcp_link_begin_proof(struct tcp_link *k)
+void tcp_link_begin_auth(struct tcp_link *k)
 {
     const struct links *l = k->links;
     const struct id128 halves[] = { entropy_id(), entropy_id() };
-    uint8_t random[PROOF_RANDOM_BYTES], binding[TLS_BINDING_BYTES];
-    struct buffer said = { 0 };
+    uint8_t random[PEER_AUTH_RANDOM_BYTES], binding[TLS_BINDING_BYTES];
+    struct buffer message = { 0 };
     if (!l->options.secrets) {
         come_up(k);
         return;
     }
     _Static_assert(sizeof halves == sizeof random, "two ids are as much as a proof wants");
-    _Static_assert(TLS_BINDING_BYTES == PROOF_RANDOM_BYTES, "a binding is as much as a proof takes");
+    _Static_assert(TLS_BINDING_BYTES == PEER_AUTH_RANDOM_BYTES, "a binding is as much as a proof takes");
     if (k->tls && tls_binding(k->tls, binding) != ERR_OK) {
         tcp_link_end(k, "TLS: channel binding is unavailable");
         return;
     }
     memcpy(random, halves, sizeof random);
-    k->state = LINK_PROVING;
-    proof_begin(&k->proof, l->options.secrets, k->address[0] == '\0', random, &said);
-    k->proof.signs_verbatim = k->signs_verbatim;
-    if (k->tls) proof_bind(&k->proof, binding);
+    k->state = LINK_AUTHENTICATING;
+    peer_auth_begin(&k->auth, l->options.secrets, k->address[0] == '\0', random, &message);
+    k->auth.signs_verbatim = k->signs_verbatim;
+    if (k->tls) peer_auth_bind(&k->auth, binding);
     uv_update_time(l->options.loop);
-    REQUIRE(uv_timer_start(&k->timer, on_proof_time, LINK_CONNECT_MS, 0) == 0);
+    REQUIRE(uv_timer_start(&k->timer, on_auth_timeout, LINK_CONNECT_MS, 0) == 0);
     tcp_link_read_start(k);
-    say_proof(k, &said);
+    send_auth(k, &message);
 }
 
-void tcp_link_say_refusal(struct tcp_link *k)
+void tcp_link_send_refusal(struct tcp_link *k)
 {
     struct shared *frame = refusal_frame(SECRET_MISMATCH);
-    if (frame) (void)say_plain(k, bytes_of(frame->ptr, frame->len)); /* the link ends either way */
+    if (frame) (void)send_plaintext(k, bytes_of(frame->ptr, frame->len)); /* the link ends either way */
     shared_drop(frame);
 }
 
-struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said)
+struct bytes tcp_link_receive_auth(struct tcp_link *k, struct bytes input)
 {
-    const struct bytes first = said;
+    const struct bytes first = input;
     struct buffer answer = { 0 };
-    const enum err err = proof_take(&k->proof, &said, &answer);
-    say_proof(k, &answer);
+    const enum err err = peer_auth_receive(&k->auth, &input, &answer);
+    send_auth(k, &answer);
     if (err == ERR_INVALID) {
-        if (refusal_is_understood(first)) tcp_link_say_refusal(k);
+        if (refusal_is_understood(first)) tcp_link_send_refusal(k);
         k->failure = LINK_FAILURE_REJECTED;
         tcp_link_end(k, SECRET_MISMATCH);
     }
-    if (err == ERR_OK && k->state == LINK_PROVING) come_up(k);
-    return said;
+    if (err == ERR_OK && k->state == LINK_AUTHENTICATING) come_up(k);
+    return input;
 }
 
-bool tcp_link_retry_proof(struct tcp_link *k)
+bool tcp_link_retry_auth(struct tcp_link *k)
 {
-    if (k->state != LINK_PROVING || !k->proof.dials || k->signs_verbatim) return false;
-    if (!secrets_have_verbatim(k->proof.secrets)) return false;
+    if (k->state != LINK_AUTHENTICATING || !k->auth.dials || k->signs_verbatim) return false;
+    if (!secrets_have_verbatim(k->auth.secrets)) return false;
     k->signs_verbatim = true;
     k->addresses_tried--; /* the same address again */
     drop_attempt(k, UV_ECONNRESET);
@@ -183,13 +183,13 @@ static void on_connected(uv_connect_t *connect, int status)
     if (status != 0 && k->state != LINK_ENDED) drop_attempt(k, status);
 }
 
-void tcp_link_go_on_securing(struct tcp_link *k)
+void tcp_link_continue_tls(struct tcp_link *k)
 {
     if (tls_is_ready(k->tls)) {
         greet(k);
         return;
     }
-    const int status = say_coded(k); /* also an alert, after which the link ends */
+    const int status = write_tls_output(k); /* may be an alert, after which the link ends */
     if (status != 0) drop_attempt(k, status);
 }
 
@@ -208,7 +208,7 @@ static void try_address(struct tcp_link *k)
     k->tcp.data = k;
     k->connect.data = k;
     k->is_reading = false;
-    tls_free(k->tls); /* of the address before */
+    tls_free(k->tls); /* the previous attempt's session */
     k->tls = NULL;
     k->handles++;
     k->state = LINK_CONNECTING;
@@ -218,7 +218,7 @@ static void try_address(struct tcp_link *k)
         return;
     }
     uv_update_time(l->options.loop);
-    REQUIRE(uv_timer_start(&k->timer, on_connect_time, LINK_CONNECT_MS, 0) == 0);
+    REQUIRE(uv_timer_start(&k->timer, on_connect_timeout, LINK_CONNECT_MS, 0) == 0);
 }
 
 static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)

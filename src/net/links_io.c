@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bytes over a link. One uv_write is under way at a time, of what fits into a step; what it took is told, the rest
- * follows. For TLS a step is encrypted into one buffer first. */
+/* Link I/O. One uv_write of bounded size runs at a time, and its completion is reported to the core. With TLS, each
+ * write is first encrypted into one buffer. */
 #include "net/links_private.h"
 
 #include "base/alloc.h"
@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-#define CODED_BYTES_KEPT (64u << 10) /* of a link's buffer, between two steps */
+#define CIPHERTEXT_BYTES_KEPT (64u << 10) /* a larger buffer is freed after each write */
 
 /* The queue */
 
@@ -56,23 +56,23 @@ void tcp_queue_release(struct tcp_queue *q)
 
 /* Writing */
 
-/* Its memory serves the next step, unless TLS has begun another buffer for something of its own. */
-static void coded_give_back(struct tcp_link *k)
+/* Returns the buffer to the TLS session for reuse, unless the session has already started another. */
+static void recycle_ciphertext(struct tcp_link *k)
 {
     if (!k->tls) return;
-    buffer_clear(&k->coded);
-    if (tls_coded(k->tls)->ptr || k->coded.cap > CODED_BYTES_KEPT)
-        buffer_release(&k->coded);
+    buffer_clear(&k->ciphertext);
+    if (tls_output(k->tls)->ptr || k->ciphertext.cap > CIPHERTEXT_BYTES_KEPT)
+        buffer_release(&k->ciphertext);
     else
-        *tls_coded(k->tls) = k->coded;
-    k->coded = (struct buffer){ 0 };
+        *tls_output(k->tls) = k->ciphertext;
+    k->ciphertext = (struct buffer){ 0 };
 }
 
 static void on_written(uv_write_t *write, int status)
 {
     struct tcp_link *k = write->data;
     k->is_writing = false;
-    coded_give_back(k);
+    recycle_ciphertext(k);
     if (k->state == LINK_ENDED) {
         tcp_queue_release(&k->queue);
         return;
@@ -83,28 +83,28 @@ static void on_written(uv_write_t *write, int status)
     }
     queue_take(&k->queue, k->writing_bytes);
     struct event event = { .kind = EVENT_LINK_SENT };
-    const size_t sent = event.as.link.sent = k->writing_bytes; /* as the core counts: plain */
+    const size_t sent = event.as.link.sent = k->writing_bytes; /* the core counts plaintext bytes */
     tcp_link_write_start(k);
-    if (k->state == LINK_CLOSING) tcp_link_said_all(k);
+    if (k->state == LINK_CLOSING) tcp_link_shutdown_if_drained(k);
     if (sent > 0 && (k->state == LINK_UP || k->state == LINK_CLOSING)) tcp_link_report(k, &event);
 }
 
-/* Makes one buffer of them, with what TLS itself has to say in front. */
-static enum err encode(struct tcp_link *k, uv_buf_t *bufs, uint32_t *count)
+/* Encrypts the buffers into one, after any pending TLS control records. */
+static enum err encrypt_buffers(struct tcp_link *k, uv_buf_t *bufs, uint32_t *count)
 {
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < *count && err == ERR_OK; i++) err = tls_put(k->tls, bytes_of(bufs[i].base, bufs[i].len));
     if (err != ERR_OK) return err;
-    k->coded = *tls_coded(k->tls);
-    *tls_coded(k->tls) = (struct buffer){ 0 };
-    bufs[0] = uv_buf_init((char *)k->coded.ptr, (unsigned)k->coded.len);
+    k->ciphertext = *tls_output(k->tls);
+    *tls_output(k->tls) = (struct buffer){ 0 };
+    bufs[0] = uv_buf_init((char *)k->ciphertext.ptr, (unsigned)k->ciphertext.len);
     *count = 1;
     return ERR_OK;
 }
 
 void tcp_link_write_start(struct tcp_link *k)
 {
-    const bool has_something = k->queue.count > 0 || (k->tls && tls_coded(k->tls)->len > 0);
+    const bool has_something = k->queue.count > 0 || (k->tls && tls_output(k->tls)->len > 0);
     if (k->is_writing || !has_something) return;
     uv_buf_t bufs[LINK_WRITE_BUFS_MAX];
     uint32_t count = 0;
@@ -117,7 +117,7 @@ void tcp_link_write_start(struct tcp_link *k)
         total += len;
         skip = 0;
     }
-    if (k->tls && encode(k, bufs, &count) != ERR_OK) {
+    if (k->tls && encrypt_buffers(k, bufs, &count) != ERR_OK) {
         tcp_link_end(k, tls_reason(k->tls));
         return;
     }
@@ -134,13 +134,13 @@ void tcp_link_write_start(struct tcp_link *k)
 static void on_shut_down(uv_shutdown_t *shutdown, int status)
 {
     (void)shutdown;
-    (void)status; /* the other side's end, or the time, ends the link */
+    (void)status; /* the peer's EOF or the timeout ends the link */
 }
 
-void tcp_link_said_all(struct tcp_link *k)
+void tcp_link_shutdown_if_drained(struct tcp_link *k)
 {
-    if (k->queue.count > 0 || k->is_writing || k->has_said_end) return;
-    k->has_said_end = true;
+    if (k->queue.count > 0 || k->is_writing || k->has_shut_down) return;
+    k->has_shut_down = true;
     int status = uv_shutdown(&k->shutdown, (uv_stream_t *)&k->tcp, on_shut_down);
     if (status != 0) tcp_link_end(k, NULL);
 }
@@ -154,43 +154,43 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
     *ret_buf = uv_buf_init((char *)k->links->read_buffer, LINK_READ_BYTES);
 }
 
-/* The first thing that it says. To the core that would be bytes that are no frame. */
-static bool wants_secret(struct tcp_link *k, struct bytes said)
+/* Whether the peer's first bytes start an authentication, which the core would see as an invalid frame. */
+static bool wants_secret(struct tcp_link *k, struct bytes input)
 {
-    const bool is_first = !k->has_heard && said.len > 0;
-    k->has_heard |= is_first;
-    return is_first && k->state == LINK_UP && proof_is_begun(said);
+    const bool is_first = !k->has_received && input.len > 0;
+    k->has_received |= is_first;
+    return is_first && k->state == LINK_UP && peer_auth_has_magic(input);
 }
 
-void tcp_link_hear(struct tcp_link *k, struct bytes said)
+void tcp_link_receive(struct tcp_link *k, struct bytes input)
 {
-    if (wants_secret(k, said)) {
+    if (wants_secret(k, input)) {
         log_event(LOG_WARN, "link from {peer} refused: the peer uses a secret, but this node has no --peer-secret-file",
                   log_kind("link_refused"), log_text("peer", k->address));
-        tcp_link_say_refusal(k);
+        tcp_link_send_refusal(k);
         tcp_link_end(k, "no secret");
         return;
     }
-    if (k->state == LINK_PROVING && said.len > 0) said = tcp_link_prove(k, said);
-    if (k->state != LINK_UP || said.len == 0) return;
-    if (k->links->options.secrets && !proof_is_current(&k->proof)) {
+    if (k->state == LINK_AUTHENTICATING && input.len > 0) input = tcp_link_receive_auth(k, input);
+    if (k->state != LINK_UP || input.len == 0) return;
+    if (k->links->options.secrets && !peer_auth_is_current(&k->auth)) {
         tcp_link_end(k, "the secret that authenticated this link was removed");
         return;
     }
     struct event event = { .kind = EVENT_LINK_BYTES };
-    event.as.link.bytes = said;
+    event.as.link.bytes = input;
     tcp_link_report(k, &event);
 }
 
-static void hear_coded(struct tcp_link *k, struct bytes coded)
+static void receive_ciphertext(struct tcp_link *k, struct bytes ciphertext)
 {
     struct buffer *plain = &k->links->plain;
     char reason[LINK_REASON_BYTES];
-    const enum err err = tls_take(k->tls, coded, plain);
-    if (k->state == LINK_SECURING) tcp_link_go_on_securing(k);
+    const enum err err = tls_take(k->tls, ciphertext, plain);
+    if (k->state == LINK_SECURING) tcp_link_continue_tls(k);
     if (err == ERR_OK) {
-        tcp_link_hear(k, buffer_view(plain));
-        if (k->state == LINK_UP) tcp_link_write_start(k); /* answers of TLS itself */
+        tcp_link_receive(k, buffer_view(plain));
+        if (k->state == LINK_UP) tcp_link_write_start(k); /* TLS control records */
     } else {
         (void)snprintf(reason, sizeof reason, "TLS: %s", tls_reason(k->tls));
         k->failure = LINK_FAILURE_REJECTED;
@@ -204,20 +204,20 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct tcp_link *k = stream->data;
     if (got == 0 || k->state == LINK_ENDED) return;
     if (got < 0) {
-        if (tcp_link_retry_proof(k)) return;
-        if (k->state == LINK_PROVING && k->proof.step > 0) k->failure = LINK_FAILURE_REJECTED;
+        if (tcp_link_retry_auth(k)) return;
+        if (k->state == LINK_AUTHENTICATING && k->auth.step > 0) k->failure = LINK_FAILURE_REJECTED;
         bool was_asked = k->state == LINK_CLOSING;
         tcp_link_end(k, was_asked       ? NULL
                         : got == UV_EOF ? "closed by the peer; see its log for the reason"
                                         : loop_strerror((int)got));
         return;
     }
-    const struct bytes came = bytes_of(buf->base, (size_t)got);
+    const struct bytes received = bytes_of(buf->base, (size_t)got);
     if (k->state == LINK_CLOSING) return;
     if (k->tls)
-        hear_coded(k, came);
+        receive_ciphertext(k, received);
     else
-        tcp_link_hear(k, came);
+        tcp_link_receive(k, received);
     if (k->state == LINK_UP && k->links->intake == INTAKE_ONE_READ) tcp_link_read_stop(k);
 }
 

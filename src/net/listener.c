@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Out of file descriptors: a descriptor kept in reserve is given up to accept the connection and close it, so that the
- * client hears of it and the socket is not reported ready for ever; without even that, accepting pauses for a moment.
- */
+/* When file descriptors run out, a reserved one is released to accept and close the connection. The client then gets an
+ * error, and the socket does not stay readable forever. If that fails too, accepting pauses briefly. */
 #include "net/listener.h"
 
 #include "base/alloc.h"
@@ -16,9 +15,9 @@
 #include <unistd.h>
 
 #define BACKLOG 4096
-#define ACCEPTS_PER_TURN 64
+#define ACCEPTS_PER_ITERATION 64
 #define PAUSE_MS 100
-#define FULL_PAUSE_MS 10 /* others are on their way out */
+#define FULL_PAUSE_MS 10 /* until closing connections make room */
 
 struct listening {
     struct listener *listener;
@@ -70,13 +69,13 @@ static bool is_bound_already(const struct listener *l, const struct addrinfo *ad
     return false;
 }
 
-/* An address that this machine does not have is passed over if another one of the host's works. */
+/* An address that this machine lacks is skipped, provided that another of the host's addresses works. */
 static bool is_absent(int error)
 {
     return error == EADDRNOTAVAIL || error == EAFNOSUPPORT || error == EPROTONOSUPPORT;
 }
 
-/* 0, or errno of what forbids the start. */
+/* Returns 0, or the errno that prevents startup. */
 static int bind_all(struct listener *l, const struct addrinfo *addresses)
 {
     int passed_over = EADDRNOTAVAIL;
@@ -120,7 +119,7 @@ static enum err listen_on(struct listener *l, const struct endpoint *endpoint, c
     }
     int error = bind_all(l, addresses);
     freeaddrinfo(addresses);
-    if (error == 0 && endpoint_is_anywhere(endpoint)) add_ipv4_wildcard(l, endpoint->port);
+    if (error == 0 && endpoint_is_wildcard(endpoint)) add_ipv4_wildcard(l, endpoint->port);
     if (error == 0) return ERR_OK;
     (void)snprintf(ret_error, LISTENER_ERROR_BYTES, "cannot listen on %s: %s", endpoint->text,
                    error == EADDRINUSE ? "the port is in use by another process" : loop_strerror(-error));
@@ -231,7 +230,7 @@ static bool accept_one(struct listener *l, int listening_fd)
     if (errno == EAGAIN || errno == EWOULDBLOCK) return false;
     if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
         return out_of_descriptors(l, listening_fd, errno);
-    return true; /* a connection that was given up before it was accepted, or an interruption */
+    return true; /* an aborted connection, or EINTR */
 }
 
 static void on_readable(uv_poll_t *poll, int status, int events)
@@ -239,10 +238,10 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     struct listening *s = poll->data;
-    for (uint32_t i = 0; i < ACCEPTS_PER_TURN && accept_one(s->listener, s->fd);) i++;
+    for (uint32_t i = 0; i < ACCEPTS_PER_ITERATION && accept_one(s->listener, s->fd);) i++;
 }
 
-/* Life */
+/* Starting and stopping */
 
 enum err listener_start(struct listener *l, uv_loop_t *loop, listener_has_room *has_room, listener_accepted *accepted,
                         void *context)

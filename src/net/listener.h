@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* listener: the sockets of the one port, on the main thread's loop. A host name binds every address it stands for;
+/* listener: the listening sockets of the node's port, on the main thread's loop. A host name binds all its addresses;
  * [::] binds 0.0.0.0 as well. */
 #ifndef QUIPU_SERVER_LISTENER_H
 #define QUIPU_SERVER_LISTENER_H
@@ -16,13 +16,13 @@
 
 struct listener;
 
-/* While it says no, who comes waits in the kernel. */
+/* While this returns false, new connections wait in the kernel's backlog. */
 typedef bool listener_has_room(void *context);
 /* Takes over fd. */
 typedef void listener_accepted(void *context, int fd, const struct sockaddr_storage *from);
 
-/* Binds and listens; what connects waits in the kernel until listener_start. ERR_IO with one line in ret_error: the
- * port is taken, or no address of the host can be bound. ERR_NOMEM. */
+/* Binds and listens; connections wait in the backlog until listener_start. ERR_IO with one line in ret_error: the port
+ * is taken, or no address of the host can be bound. ERR_NOMEM. */
 MUST_USE enum err listener_open(const struct endpoint *endpoint, struct listener **ret_listener,
                                 char ret_error[LISTENER_ERROR_BYTES]);
 /* The non-blocking sockets, for accepting before listener_start. Returns their number. */

@@ -9,6 +9,6 @@ net_sources = files(
   'names.c',
   'sniff.c',
   'tls.c',
-  'tls_door.c',
+  'tls_context.c',
   'tls_keys.c',
 )

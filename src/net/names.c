@@ -11,7 +11,7 @@ static bool is_stopped(const struct names *n)
     return uv_is_closing((const uv_handle_t *)&n->timer);
 }
 
-/* An address of IPv4 and one of IPv6 are the same machine, as a rule. */
+/* One IPv4 and one IPv6 address usually belong to the same machine. */
 static bool is_one_of_many(const struct addrinfo *which, const struct addrinfo *all)
 {
     uint32_t alike = 0;
@@ -19,7 +19,7 @@ static bool is_one_of_many(const struct addrinfo *which, const struct addrinfo *
     return alike > 1;
 }
 
-static void tell(const struct names *n, const struct addrinfo *all, uint16_t port)
+static void report_addresses(const struct names *n, const struct addrinfo *all, uint16_t port)
 {
     for (const struct addrinfo *a = all; a; a = a->ai_next) {
         char host[64], address[80];
@@ -36,9 +36,9 @@ static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *
     struct names *n = lookup->data;
     struct endpoint endpoint;
     n->is_looking_up = false;
-    const bool is_told = status == 0 && !is_stopped(n);
-    if (is_told && endpoint_parse(bytes_of_text(n->peers[n->next - 1]), &endpoint) == ERR_OK)
-        tell(n, addresses, endpoint.port);
+    const bool should_report = status == 0 && !is_stopped(n);
+    if (should_report && endpoint_parse(bytes_of_text(n->peers[n->next - 1]), &endpoint) == ERR_OK)
+        report_addresses(n, addresses, endpoint.port);
     uv_freeaddrinfo(addresses); /* NULL is fine */
     if (!is_stopped(n)) look_up_next(n);
 }
@@ -57,7 +57,7 @@ static bool is_name(const struct endpoint *endpoint)
            uv_inet_pton(AF_INET6, endpoint->host, &address) != 0;
 }
 
-/* One that cannot be looked up now is next time. */
+/* A failed lookup is retried in the next period. */
 static void look_up_next(struct names *n)
 {
     const struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
@@ -83,5 +83,5 @@ void names_start(struct names *n, uv_loop_t *loop, char *const *peers, uint32_t 
 void names_stop(struct names *n)
 {
     uv_close((uv_handle_t *)&n->timer, NULL);
-    if (n->is_looking_up) (void)uv_cancel((uv_req_t *)&n->lookup); /* if it has begun, it is waited for */
+    if (n->is_looking_up) (void)uv_cancel((uv_req_t *)&n->lookup); /* a running lookup must be awaited */
 }

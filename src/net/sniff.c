@@ -5,13 +5,14 @@
 
 #define TLS_HANDSHAKE 0x16
 
-/* What HTTP begins with; one of HTTP_TARGET_STARTS follows. PRI is the preface of HTTP/2, for http to refuse. */
+/* An HTTP request starts with one of these and one of HTTP_TARGET_STARTS. PRI is the HTTP/2 preface, which the HTTP
+ * layer refuses. */
 static const char *const http_methods[] = {
     "GET ", "HEAD ", "POST ", "PUT ", "DELETE ", "OPTIONS ", "PATCH ", "TRACE ", "CONNECT ", "PRI ",
 };
 #define HTTP_TARGET_STARTS "/*h"
 
-/* Whether text is at the front of first, or, where first is shorter, could still become so (SNIFF_MORE). */
+/* when_matched if `first` starts with text; SNIFF_MORE if it is a proper prefix of text; else SNIFF_RESP. */
 static enum sniff match(struct bytes first, const char *text, size_t len, enum sniff when_matched)
 {
     size_t shorter = first.len < len ? first.len : len;

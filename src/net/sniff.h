@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sniff: which protocol a connection speaks, told by its first bytes. */
+/* sniff: detects a connection's protocol from its first bytes. */
 #ifndef QUIPU_SERVER_SNIFF_H
 #define QUIPU_SERVER_SNIFF_H
 

@@ -10,8 +10,8 @@
 #include <gnutls/x509.h>
 #include <stdio.h>
 
-/* That lead to nothing: of a handshake, most of all the other side's certificates, or a record that is not whole yet.
- * GnuTLS would keep up to 16 MiB of a message that does not end. */
+/* Limits input that yields no plaintext: a handshake, mostly the peer's certificates, or an incomplete record. GnuTLS
+ * would buffer up to 16 MiB of an unfinished message. */
 #define SILENT_BYTES_MAX (64u << 10)
 #define REASON_BYTES 256
 #define HOST_BYTES 256
@@ -20,22 +20,22 @@ struct tls {
     gnutls_session_t session;
     struct tls_keys *keys;
     enum tls_demand demand;
-    struct bytes in;     /* while tls_take runs: what GnuTLS has not taken yet */
-    bool has_hungered;   /* GnuTLS asked for more than that */
-    size_t silent_bytes; /* taken since the other side has said something, or shaken hands */
-    struct buffer coded;
-    bool begins, is_ready, has_ended, has_said_end, is_broken;
+    struct bytes in;     /* during tls_take: input that GnuTLS has not read yet */
+    bool needs_input;    /* GnuTLS ran out of input */
+    size_t silent_bytes; /* input since the last plaintext or the handshake's end */
+    struct buffer output;
+    bool is_client, is_ready, has_ended, has_sent_close, is_broken;
     char host[HOST_BYTES]; /* empty: any */
     char reason[REASON_BYTES];
 };
 
-/* The two ends of GnuTLS */
+/* GnuTLS transport callbacks */
 
 static ssize_t on_pull(gnutls_transport_ptr_t context, void *to, size_t len)
 {
     struct tls *t = context;
     if (t->in.len == 0) {
-        t->has_hungered = true;
+        t->needs_input = true;
         gnutls_transport_set_errno(t->session, EAGAIN);
         return -1;
     }
@@ -55,13 +55,13 @@ static int on_pull_timeout(gnutls_transport_ptr_t context, unsigned ms)
 static ssize_t on_push(gnutls_transport_ptr_t context, const void *from, size_t len)
 {
     struct tls *t = context;
-    buffer_bytes(&t->coded, bytes_of(from, len));
-    if (!t->coded.failed) return (ssize_t)len;
+    buffer_bytes(&t->output, bytes_of(from, len));
+    if (!t->output.failed) return (ssize_t)len;
     gnutls_transport_set_errno(t->session, ENOMEM);
     return -1;
 }
 
-/* Life */
+/* Setup */
 
 static bool is_address(const char *host)
 {
@@ -71,16 +71,16 @@ static bool is_address(const char *host)
 
 static int session_init(struct tls *t, const struct tls_options *o)
 {
-    const unsigned side = o->begins ? GNUTLS_CLIENT : GNUTLS_SERVER;
+    const unsigned side = o->is_client ? GNUTLS_CLIENT : GNUTLS_SERVER;
     int status = gnutls_init(&t->session, side | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_NO_TICKETS);
     if (status < 0) return status;
     gnutls_transport_set_ptr(t->session, t);
     gnutls_transport_set_pull_function(t->session, on_pull);
     gnutls_transport_set_pull_timeout_function(t->session, on_pull_timeout);
     gnutls_transport_set_push_function(t->session, on_push);
-    gnutls_handshake_set_timeout(t->session, 0); /* whoever has the clock sees to that */
+    gnutls_handshake_set_timeout(t->session, 0); /* the caller enforces timeouts */
     gnutls_handshake_set_max_packet_length(t->session, SILENT_BYTES_MAX);
-    if (o->asks) gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_REQUEST);
+    if (o->requests_certificate) gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_REQUEST);
     status = gnutls_priority_set(t->session, tls_keys_priorities(t->keys));
     if (status >= 0) status = gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, tls_keys_credentials(t->keys));
     if (status >= 0 && t->host[0] && !is_address(t->host))
@@ -94,7 +94,7 @@ enum err tls_new(const struct tls_options *options, struct tls **ret_tls)
     if (!t) return ERR_NOMEM;
     t->keys = tls_keys_hold(options->keys);
     t->demand = options->demand;
-    t->begins = options->begins;
+    t->is_client = options->is_client;
     if (options->host) {
         REQUIRE(strlen(options->host) < sizeof t->host);
         memcpy(t->host, options->host, strlen(options->host) + 1);
@@ -112,7 +112,7 @@ void tls_free(struct tls *t)
     if (!t) return;
     if (t->session) gnutls_deinit(t->session);
     tls_keys_drop(t->keys);
-    buffer_release(&t->coded);
+    buffer_release(&t->output);
     mem_free(t);
 }
 
@@ -124,23 +124,23 @@ static enum err fail(struct tls *t, const char *reason)
     (void)snprintf(t->reason, sizeof t->reason, "%s", reason);
     size_t len = strlen(t->reason);
     while (len > 0 && t->reason[len - 1] == ' ') t->reason[--len] = '\0';
-    return t->coded.failed ? ERR_NOMEM : ERR_CORRUPT;
+    return t->output.failed ? ERR_NOMEM : ERR_CORRUPT;
 }
 
 static enum err fail_status(struct tls *t, int status)
 {
-    const bool was_told = status == GNUTLS_E_FATAL_ALERT_RECEIVED;
-    const char *alert = was_told ? gnutls_alert_get_name(gnutls_alert_get(t->session)) : NULL;
-    char told[REASON_BYTES];
-    if (!was_told) (void)gnutls_alert_send_appropriate(t->session, status); /* at worst it hears nothing */
-    (void)snprintf(told, sizeof told, "received alert: %s", alert ? alert : "unknown error");
-    return fail(t, was_told ? told : gnutls_strerror(status));
+    const bool is_alert = status == GNUTLS_E_FATAL_ALERT_RECEIVED;
+    const char *alert = is_alert ? gnutls_alert_get_name(gnutls_alert_get(t->session)) : NULL;
+    char message[REASON_BYTES];
+    if (!is_alert) (void)gnutls_alert_send_appropriate(t->session, status); /* best effort */
+    (void)snprintf(message, sizeof message, "received alert: %s", alert ? alert : "unknown error");
+    return fail(t, is_alert ? message : gnutls_strerror(status));
 }
 
 /* Certificates */
 
-/* 0 and the status, or GnuTLS's error, which says that there is none. */
-static int look_at_certificate(struct tls *t, const char *purpose, unsigned *ret_status)
+/* Returns 0 with the verification status, or a GnuTLS error if there is no certificate. */
+static int verify_certificate(struct tls *t, const char *purpose, unsigned *ret_status)
 {
     gnutls_typed_vdata_st wanted[2];
     unsigned count = 0;
@@ -155,7 +155,7 @@ static int look_at_certificate(struct tls *t, const char *purpose, unsigned *ret
 static enum err refuse_certificate(struct tls *t, gnutls_alert_description_t alert, unsigned status)
 {
     gnutls_datum_t text = { 0 };
-    (void)gnutls_alert_send(t->session, GNUTLS_AL_FATAL, alert); /* at worst it hears nothing */
+    (void)gnutls_alert_send(t->session, GNUTLS_AL_FATAL, alert); /* best effort */
     if (alert == GNUTLS_A_CERTIFICATE_REQUIRED) return fail(t, "no certificate was presented");
     if (gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text, 0) < 0)
         return fail(t, "the certificate is not trusted");
@@ -167,11 +167,11 @@ static enum err refuse_certificate(struct tls *t, gnutls_alert_description_t ale
 static enum err check_demand(struct tls *t)
 {
     unsigned status = 0, count = 0;
-    if (t->demand == TLS_DEMANDS_NOTHING) return ERR_OK;
+    if (t->demand == TLS_VERIFY_NONE) return ERR_OK;
     const bool has_one = gnutls_certificate_get_peers(t->session, &count) && count > 0;
     if (!has_one)
-        return t->demand == TLS_DEMANDS_TRUTH ? ERR_OK : refuse_certificate(t, GNUTLS_A_CERTIFICATE_REQUIRED, 0);
-    const int error = look_at_certificate(t, t->begins ? GNUTLS_KP_TLS_WWW_SERVER : NULL, &status);
+        return t->demand == TLS_VERIFY_OPTIONAL ? ERR_OK : refuse_certificate(t, GNUTLS_A_CERTIFICATE_REQUIRED, 0);
+    const int error = verify_certificate(t, t->is_client ? GNUTLS_KP_TLS_WWW_SERVER : NULL, &status);
     if (error < 0) return fail_status(t, error);
     return status == 0 ? ERR_OK : refuse_certificate(t, GNUTLS_A_BAD_CERTIFICATE, status);
 }
@@ -179,7 +179,7 @@ static enum err check_demand(struct tls *t)
 bool tls_is_server(struct tls *t)
 {
     unsigned status = 0;
-    return t->is_ready && look_at_certificate(t, GNUTLS_KP_TLS_WWW_SERVER, &status) == 0 && status == 0;
+    return t->is_ready && verify_certificate(t, GNUTLS_KP_TLS_WWW_SERVER, &status) == 0 && status == 0;
 }
 
 bool tls_lacks_key_usage(const struct tls *t)
@@ -196,26 +196,26 @@ bool tls_lacks_key_usage(const struct tls *t)
     return lacks;
 }
 
-/* Bytes */
+/* Data */
 
 /* ERR_PARTIAL: more input is needed. */
-static enum err shake_hands(struct tls *t)
+static enum err handshake(struct tls *t)
 {
     for (;;) {
-        t->has_hungered = false;
+        t->needs_input = false;
         const int status = gnutls_handshake(t->session);
         if (status == 0) break;
-        const bool goes_on =
+        const bool can_continue =
             status == GNUTLS_E_AGAIN || status == GNUTLS_E_INTERRUPTED || status == GNUTLS_E_WARNING_ALERT_RECEIVED;
-        if (!goes_on) return fail_status(t, status);
-        if (t->has_hungered) return ERR_PARTIAL;
+        if (!can_continue) return fail_status(t, status);
+        if (t->needs_input) return ERR_PARTIAL;
     }
     const enum err err = check_demand(t);
     t->is_ready = err == ERR_OK;
     return err;
 }
 
-/* GnuTLS's own copy may be a secret, too. */
+/* Wipes GnuTLS's copy, which may contain a secret. */
 static enum err take_packet(struct tls *t, gnutls_packet_t packet, struct buffer *plain)
 {
     gnutls_datum_t data = { 0 };
@@ -228,11 +228,11 @@ static enum err take_packet(struct tls *t, gnutls_packet_t packet, struct buffer
     return ERR_NOMEM;
 }
 
-/* ERR_PARTIAL: that was all. */
+/* ERR_PARTIAL: no more records. */
 static enum err take_record(struct tls *t, struct buffer *plain)
 {
     gnutls_packet_t packet = NULL;
-    t->has_hungered = false;
+    t->needs_input = false;
     const ssize_t got = gnutls_record_recv_packet(t->session, &packet);
     if (packet) return take_packet(t, packet, plain);
     if (got == 0) {
@@ -243,31 +243,32 @@ static enum err take_record(struct tls *t, struct buffer *plain)
         (void)gnutls_alert_send(t->session, GNUTLS_AL_FATAL, GNUTLS_A_NO_RENEGOTIATION);
         return fail(t, "renegotiation is not supported");
     }
-    const bool goes_on = got == GNUTLS_E_AGAIN || got == GNUTLS_E_INTERRUPTED || got == GNUTLS_E_WARNING_ALERT_RECEIVED;
-    if (!goes_on) return fail_status(t, (int)got);
-    return t->has_hungered ? ERR_PARTIAL : ERR_OK; /* news of the session itself; there may be more behind it */
+    const bool can_continue =
+        got == GNUTLS_E_AGAIN || got == GNUTLS_E_INTERRUPTED || got == GNUTLS_E_WARNING_ALERT_RECEIVED;
+    if (!can_continue) return fail_status(t, (int)got);
+    return t->needs_input ? ERR_PARTIAL : ERR_OK; /* a control record; more may follow */
 }
 
-/* Whether nothing has come of too many bytes. */
-static bool is_at_length(struct tls *t, size_t taken, bool was_said)
+/* Whether too much input has yielded no progress. */
+static bool exceeds_silent_limit(struct tls *t, size_t taken, bool has_progress)
 {
-    t->silent_bytes = was_said ? 0 : t->silent_bytes + taken;
+    t->silent_bytes = has_progress ? 0 : t->silent_bytes + taken;
     return t->silent_bytes > SILENT_BYTES_MAX;
 }
 
-enum err tls_take(struct tls *t, struct bytes coded, struct buffer *plain)
+enum err tls_take(struct tls *t, struct bytes ciphertext, struct buffer *plain)
 {
     const bool was_ready = t->is_ready;
     const size_t plain_before = plain->len;
     if (t->is_broken) return ERR_CORRUPT;
-    t->in = coded;
-    enum err err = t->is_ready ? ERR_OK : shake_hands(t);
+    t->in = ciphertext;
+    enum err err = t->is_ready ? ERR_OK : handshake(t);
     while (err == ERR_OK) err = t->has_ended ? ERR_PARTIAL : take_record(t, plain);
-    t->in = bytes_of(NULL, 0); /* what comes behind the end is nothing */
-    if (t->coded.failed) return fail(t, err_text(ERR_NOMEM));
+    t->in = bytes_of(NULL, 0); /* input after close_notify is ignored */
+    if (t->output.failed) return fail(t, err_text(ERR_NOMEM));
     if (err != ERR_PARTIAL) return err;
-    const bool was_said = plain->len > plain_before || t->is_ready != was_ready;
-    return is_at_length(t, coded.len, was_said) ? fail(t, "message too long") : ERR_OK;
+    const bool has_progress = plain->len > plain_before || t->is_ready != was_ready;
+    return exceeds_silent_limit(t, ciphertext.len, has_progress) ? fail(t, "message too long") : ERR_OK;
 }
 
 enum err tls_put(struct tls *t, struct bytes plain)
@@ -284,14 +285,14 @@ enum err tls_put(struct tls *t, struct bytes plain)
 
 void tls_end(struct tls *t)
 {
-    if (!t->is_ready || t->is_broken || t->has_said_end) return;
-    t->has_said_end = true;
-    (void)gnutls_bye(t->session, GNUTLS_SHUT_WR); /* goes to memory; a lack of that shows in tls_coded */
+    if (!t->is_ready || t->is_broken || t->has_sent_close) return;
+    t->has_sent_close = true;
+    (void)gnutls_bye(t->session, GNUTLS_SHUT_WR); /* only an allocation can fail, which shows in tls_output */
 }
 
-struct buffer *tls_coded(struct tls *t)
+struct buffer *tls_output(struct tls *t)
 {
-    return &t->coded;
+    return &t->output;
 }
 
 bool tls_is_ready(const struct tls *t)

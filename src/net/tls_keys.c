@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PEM_BYTES_MAX (4u << 20) /* the authorities of a system are some hundred KiB */
+#define PEM_BYTES_MAX (4u << 20) /* a system trust store has a few hundred KiB */
 #define PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 
 struct tls_keys {
@@ -105,7 +105,7 @@ enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys
         err = ERR_NOMEM;
     if (err == ERR_OK && files->cert[0]) err = add_pair(keys, files, ret_error);
     if (err == ERR_OK && files->ca[0]) err = add_authorities(keys, files, ret_error);
-    if (err == ERR_OK && !files->ca[0] && files->believes_system &&
+    if (err == ERR_OK && !files->ca[0] && files->trusts_system &&
         gnutls_certificate_set_x509_system_trust(keys->credentials) <= 0) {
         (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES,
                        "the system trust store has no CA certificates; install the package ca-certificates, or use %s",
@@ -133,7 +133,7 @@ void tls_keys_drop(struct tls_keys *keys)
     mem_free(keys);
 }
 
-static time_t end_of(const gnutls_datum_t *der)
+static time_t expiry_of(const gnutls_datum_t *der)
 {
     gnutls_x509_crt_t cert;
     if (gnutls_x509_crt_init(&cert) < 0) return -1;
@@ -143,12 +143,12 @@ static time_t end_of(const gnutls_datum_t *der)
     return end;
 }
 
-time_t tls_keys_end(const struct tls_keys *keys)
+time_t tls_keys_expiry(const struct tls_keys *keys)
 {
     time_t first = -1;
     gnutls_datum_t der;
     for (unsigned i = 0; gnutls_certificate_get_crt_raw(keys->credentials, 0, i, &der) >= 0; i++) {
-        const time_t end = end_of(&der);
+        const time_t end = expiry_of(&der);
         if (end >= 0 && (first < 0 || end < first)) first = end;
     }
     return first;

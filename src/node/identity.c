@@ -220,10 +220,10 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
     struct node *n = node;
     REQUIRE(!n->started);
     switch (kind) {
-    case JOURNAL_HOLE:
+    case JOURNAL_CORRUPT_RANGE:
         salvage_hole(n, record);
         return ERR_OK;
-    case JOURNAL_AHEAD:
+    case JOURNAL_SIZE_HINT:
         return recover_ahead(n, record);
     case RECORD_IDENTITY:
         return recover_identity(n, record);

@@ -5,6 +5,6 @@
 #define QUIPU_NODE_JOURNAL_H
 
 #include "journal/journal.h"
-#include "journal/nowhere.h"
+#include "journal/null_storage.h"
 
 #endif

@@ -31,7 +31,7 @@ static uint64_t room_with(uint64_t reusable_bytes)
     if (pread(statm, text, sizeof text - 1, 0) <= 0) return 0;
     const uint64_t used = strtoull(text, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE) + MARGIN_BYTES;
     const uint64_t cap = address_space_cap();
-    if (cap == 0) return UINT64_MAX; /* it has been lifted since */
+    if (cap == 0) return UINT64_MAX; /* the cap was lifted */
     return cap + reusable_bytes > used ? cap + reusable_bytes - used : 0;
 }
 
@@ -40,7 +40,7 @@ uint64_t address_space_room(void)
     return room_with(0);
 }
 
-/* Returns the bytes that jemalloc keeps mapped for reuse even then. Arena 4096 stands for all. */
+/* Purges jemalloc, and returns the bytes that it still keeps mapped for reuse. Arena 4096 means all arenas. */
 static uint64_t purge_allocator(void)
 {
     uint64_t epoch = 1;

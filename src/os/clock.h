@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* clock: the two clocks of the process. Everything is timed by the monotonic one; that goes on while the machine is
- * suspended, or the wall clock would seem to jump by so much, which is not believed at once (skew.h). */
+/* clock: the monotonic and the wall clock. All timing uses the monotonic one. It includes time spent suspended;
+ * otherwise a resume would look like a wall clock jump, which is not trusted at once (skew.h). */
 #ifndef QUIPU_SERVER_CLOCK_H
 #define QUIPU_SERVER_CLOCK_H
 

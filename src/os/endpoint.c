@@ -26,14 +26,14 @@ static bool label_is_valid(struct bytes label)
     return true;
 }
 
-/* A name whose last label begins with a digit is read as an address by the resolver, in forms as old as "127.1" or
- * "0x7f000001"; only the usual form is let through, so that what is checked is what is bound. */
+/* The resolver reads a name whose last label begins with a digit as an address, even in legacy forms such as "127.1" or
+ * "0x7f000001". Only dotted quads are accepted, so that the address that is checked is the one that is bound. */
 static bool host_is_name_or_ipv4(const char *host)
 {
     struct in_addr address;
     if (inet_pton(AF_INET, host, &address) == 1) return true;
     struct bytes rest = bytes_of_text(host), label = { 0 };
-    if (rest.len > 1 && rest.ptr[rest.len - 1] == '.') rest.len--; /* the root, said aloud */
+    if (rest.len > 1 && rest.ptr[rest.len - 1] == '.') rest.len--; /* a fully qualified name */
     for (bool last = false; !last;) {
         const uint8_t *dot = rest.len > 0 ? memchr(rest.ptr, '.', rest.len) : NULL;
         last = !dot;
@@ -95,7 +95,7 @@ bool endpoint_is_loopback(const struct endpoint *e)
     return inet_pton(AF_INET6, e->host, &v6) == 1 && IN6_IS_ADDR_LOOPBACK(&v6);
 }
 
-bool endpoint_is_anywhere(const struct endpoint *e)
+bool endpoint_is_wildcard(const struct endpoint *e)
 {
     struct in_addr v4;
     struct in6_addr v6;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* endpoint: where somebody listens, as people write it: "localhost:8000", "10.0.0.1:8000", "[::1]:8000". Nothing is
- * resolved here. */
+/* endpoint: parses a host and port such as "localhost:8000", "10.0.0.1:8000" or "[::1]:8000", without resolving it. */
 #ifndef QUIPU_SERVER_ENDPOINT_H
 #define QUIPU_SERVER_ENDPOINT_H
 
@@ -22,9 +21,9 @@ struct endpoint {
 /* Strict: a host name of letters, digits, '-', '_' and '.', an IPv4 address, or an IPv6 address in brackets; then a
  * decimal port. ERR_INVALID for anything else. */
 MUST_USE enum err endpoint_parse(struct bytes text, struct endpoint *ret_endpoint);
-/* Only what is loopback for sure: localhost and names below it, 127.0.0.0/8, ::1. */
+/* Only hosts that are certainly loopback: localhost and its subdomains, 127.0.0.0/8, ::1. */
 bool endpoint_is_loopback(const struct endpoint *e);
 /* 0.0.0.0 or [::]: can be bound, cannot be reached. */
-bool endpoint_is_anywhere(const struct endpoint *e);
+bool endpoint_is_wildcard(const struct endpoint *e);
 
 #endif

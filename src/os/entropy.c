@@ -7,7 +7,7 @@
 static void fill(void *into, size_t len)
 {
     ssize_t got;
-    do got = getrandom(into, len, 0); /* so few bytes come whole or not at all */
+    do got = getrandom(into, len, 0); /* a request this small is never partial */
     while (got < 0 && errno == EINTR);
     REQUIRE(got == (ssize_t)len);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* entropy: the system's randomness, for what the core asks of the outside: seeds, nonces, ids. */
+/* entropy: system randomness for the seeds and IDs that the core needs. */
 #ifndef QUIPU_SERVER_ENTROPY_H
 #define QUIPU_SERVER_ENTROPY_H
 

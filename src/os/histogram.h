@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* histogram: how often a duration fell where, in steps of a quarter of an octave (19 % at most). One thread adds, any
- * thread reads. */
+/* histogram: durations in logarithmic buckets, four per power of two. One thread adds, any thread reads. */
 #ifndef QUIPU_SERVER_HISTOGRAM_H
 #define QUIPU_SERVER_HISTOGRAM_H
 
 #include <stdatomic.h>
 #include <stdint.h>
 
-#define HISTOGRAM_STEPS 160 /* to 2^40 microseconds */
+#define HISTOGRAM_BUCKETS 160 /* to 2^40 microseconds */
 
 struct histogram {
-    atomic_uint_fast64_t counts[HISTOGRAM_STEPS];
+    atomic_uint_fast64_t counts[HISTOGRAM_BUCKETS];
 };
 
 void histogram_add(struct histogram *h, uint64_t us);
-/* The upper end of the step in which that part of all is reached; 0 if there is none. */
+/* The upper bound of the bucket that contains the percentile; 0 if the histogram is empty. */
 uint64_t histogram_percentile(const struct histogram *h, double percent);
 
 #endif

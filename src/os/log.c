@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A line is built on the stack and written with one call, so lines of several threads do not mix and no memory is
- * asked for. A line that does not fit is cut between characters, and stays valid JSON. */
+/* A line is built on the stack and written with one call, so lines of different threads do not interleave and nothing
+ * is allocated. An overlong line is truncated between characters, and stays valid JSON. */
 #include "os/log.h"
 
 #include "os/text.h"
@@ -24,9 +24,9 @@
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 static enum log_format format_now = LOG_TEXT;
 static enum log_level level_now = LOG_INFO;
-static _Atomic(struct log_site *) sites_listed; /* those that ever kept lines back; none ever leaves */
+static _Atomic(struct log_site *) sites_listed; /* sites that ever suppressed a line; append-only */
 static atomic_bool is_ending;
-static _Thread_local bool has_last_word;
+static _Thread_local bool is_fatal_thread;
 
 void log_setup(enum log_format format, enum log_level level)
 {
@@ -39,9 +39,9 @@ bool log_wants(enum log_level level)
     return level <= level_now;
 }
 
-void log_take_last_word(void)
+void log_begin_fatal(void)
 {
-    has_last_word = true;
+    is_fatal_thread = true;
     atomic_store(&is_ending, true);
 }
 
@@ -49,15 +49,15 @@ void log_take_last_word(void)
 
 struct line {
     char text[LOG_LINE_BYTES_MAX];
-    size_t len, limit; /* limit: how far the part that is being written may go */
-    bool cut;          /* something did not fit, and nothing follows it */
+    size_t len, limit; /* limit: the maximum length while writing the current part */
+    bool is_truncated; /* something did not fit; later appends are ignored */
 };
 
-/* All of it or nothing. */
+/* Appends all of the text or none. */
 static void line_put(struct line *l, const char *text, size_t len)
 {
-    l->cut = l->cut || len > l->limit - l->len;
-    if (l->cut) return;
+    l->is_truncated = l->is_truncated || len > l->limit - l->len;
+    if (l->is_truncated) return;
     memcpy(l->text + l->len, text, len);
     l->len += len;
 }
@@ -70,7 +70,7 @@ static void line_text(struct line *l, const char *text)
 static void line_json(struct line *l, struct bytes text)
 {
     line_text(l, "\"");
-    while (text.len > 0 && !l->cut) {
+    while (text.len > 0 && !l->is_truncated) {
         size_t shown = text_shown_bytes(text), taken = shown > 0 ? shown : 1;
         char escaped[8];
         if (*text.ptr == '"' || *text.ptr == '\\') {
@@ -78,7 +78,7 @@ static void line_json(struct line *l, struct bytes text)
         } else if (shown > 0) {
             line_put(l, (const char *)text.ptr, shown);
         } else {
-            /* One byte of no character: what it was cannot be said in JSON, unless it is ASCII. */
+            /* JSON cannot represent a stray non-ASCII byte, so it becomes U+FFFD. */
             snprintf(escaped, sizeof escaped, "\\u%04x", *text.ptr < 0x80 ? *text.ptr : 0xfffd);
             line_text(l, escaped);
         }
@@ -89,7 +89,7 @@ static void line_json(struct line *l, struct bytes text)
 
 static void line_shown(struct line *l, struct bytes text, bool quoted)
 {
-    while (text.len > 0 && !l->cut) {
+    while (text.len > 0 && !l->is_truncated) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
         bool is_quote = quoted && *text.ptr == '"', is_backslash = !quoted && *text.ptr == '\\';
         size_t len = text_show_next(&text, shown);
@@ -109,7 +109,7 @@ static void line_value(struct line *l, struct bytes text)
     if (quoted) line_text(l, "\"");
 }
 
-/* A field that does not fit whole is left out, with those behind it. */
+/* A field that does not fit is omitted, along with all later ones. */
 static void line_field(struct line *l, const struct log_field *f)
 {
     bool json = format_now == LOG_JSON;
@@ -126,7 +126,7 @@ static void line_field(struct line *l, const struct log_field *f)
     } else {
         line_value(l, f->text);
     }
-    if (l->cut) l->len = before;
+    if (l->is_truncated) l->len = before;
 }
 
 static void line_time(struct line *l)
@@ -141,7 +141,7 @@ static void line_time(struct line *l)
     line_text(l, whole);
 }
 
-static void line_head(struct line *l, enum log_level level, struct bytes message)
+static void line_header(struct line *l, enum log_level level, struct bytes message)
 {
     bool json = format_now == LOG_JSON;
     l->limit = MESSAGE_BYTES_MAX;
@@ -153,25 +153,25 @@ static void line_head(struct line *l, enum log_level level, struct bytes message
         line_text(l, "\",\"message\":");
         line_json(l, message);
     } else {
-        line_text(l, strlen(level_names[level]) == 4 ? "  " : " "); /* messages stand in one column */
+        line_text(l, strlen(level_names[level]) == 4 ? "  " : " "); /* aligns the messages */
         line_shown(l, message, false);
     }
     l->limit = sizeof l->text - LINE_END_BYTES;
-    if (l->cut) {
-        l->cut = false;
+    if (l->is_truncated) {
+        l->is_truncated = false;
         line_text(l, json ? "...\"" : "...");
     }
 }
 
-/* A terminal has room when it has some, and the rest of a line would wait there. Opened anew it need not; -1: it is
- * none, or another user's. */
+/* A terminal polls as writable even if only part of a line fits, and the write would block, so it is reopened as
+ * non-blocking. -1: standard error is no terminal, or belongs to another user. */
 static int terminal_open(void)
 {
     const int flags = O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     return isatty(STDERR_FILENO) ? open("/proc/self/fd/2", flags) : -1;
 }
 
-/* How much of it there was room for. */
+/* Returns the bytes written. */
 static size_t write_some(int fd, const char *text, size_t len)
 {
     size_t at = 0;
@@ -184,28 +184,28 @@ static size_t write_some(int fd, const char *text, size_t len)
     return at;
 }
 
-/* False: the disk is full, or whoever reads the log is behind, and all who wait for this thread would wait for him. He
- * gets a moment, but not at each line. Or another thread has the last word. */
+/* False: the disk is full, the log's reader is too slow, or another thread is logging a fatal error. Waiting for the
+ * reader would stall this thread's clients, so it waits briefly, and not at all while the reader stays behind. */
 static bool line_write(const struct line *l)
 {
-    static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER; /* or another line takes the room that was seen */
-    static bool is_behind, is_cut;
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* keeps the poll result valid until the write */
+    static bool is_behind, is_partial;
     const int errno_before = errno;
-    (void)pthread_mutex_lock(&turn); /* cannot fail */
-    if (atomic_load(&is_ending) && !has_last_word) {
-        (void)pthread_mutex_unlock(&turn);
+    (void)pthread_mutex_lock(&mutex); /* cannot fail */
+    if (atomic_load(&is_ending) && !is_fatal_thread) {
+        (void)pthread_mutex_unlock(&mutex);
         return false;
     }
     const int terminal = terminal_open();
     struct pollfd reader = { .fd = terminal >= 0 ? terminal : STDERR_FILENO, .events = POLLOUT };
     bool has_room = poll(&reader, 1, is_behind ? 0 : READER_MS) > 0;
-    if (has_room && is_cut) has_room = write_some(reader.fd, "\n", 1) == 1;
+    if (has_room && is_partial) has_room = write_some(reader.fd, "\n", 1) == 1;
     const size_t written = has_room ? write_some(reader.fd, l->text, l->len) : 0;
-    if (has_room) is_cut = written > 0 && written < l->len;
+    if (has_room) is_partial = written > 0 && written < l->len;
     const bool is_written = written == l->len;
     is_behind = !is_written;
     if (terminal >= 0) (void)close(terminal);
-    (void)pthread_mutex_unlock(&turn);
+    (void)pthread_mutex_unlock(&mutex);
     errno = errno_before;
     return is_written;
 }
@@ -246,15 +246,15 @@ static bool write_line(enum log_level level, struct bytes message, const struct 
 {
     struct line line = { .len = 0 }, expanded = { .limit = MESSAGE_BYTES_MAX };
     const uint64_t used = line_expand(&expanded, message, fields, count);
-    line_head(&line, level, bytes_of(expanded.text, expanded.len));
-    for (size_t i = 0; i < count && !line.cut; i++) {
+    line_header(&line, level, bytes_of(expanded.text, expanded.len));
+    for (size_t i = 0; i < count && !line.is_truncated; i++) {
         if (format_now == LOG_JSON || !(fields[i].is_json_only || used >> i & 1)) line_field(&line, &fields[i]);
     }
-    if (suppressed > 0 && !line.cut) {
+    if (suppressed > 0 && !line.is_truncated) {
         struct log_field field = log_number("suppressed", (int64_t)suppressed);
         line_field(&line, &field);
     }
-    line.cut = false;
+    line.is_truncated = false;
     line.limit = sizeof line.text;
     line_text(&line, format_now == LOG_JSON ? "}\n" : "\n");
     return line_write(&line);
@@ -289,7 +289,7 @@ static void site_list(struct log_site *s)
     while (!atomic_compare_exchange_weak(&sites_listed, &s->next, s)) continue;
 }
 
-static void site_keep_back(struct log_site *s, uint64_t lines)
+static void site_suppress(struct log_site *s, uint64_t lines)
 {
     spinlock_take(&s->lock);
     s->suppressed += lines;
@@ -297,7 +297,7 @@ static void site_keep_back(struct log_site *s, uint64_t lines)
     spinlock_give(&s->lock);
 }
 
-/* Whether the site may write a line now; then also how many it kept back since the last. */
+/* Takes a token if there is one, and then also returns the number of lines suppressed since the last. */
 static bool site_take(struct log_site *s, uint64_t *ret_suppressed)
 {
     uint64_t now_ms = monotonic_ms();
@@ -316,7 +316,7 @@ static bool site_take(struct log_site *s, uint64_t *ret_suppressed)
     return may;
 }
 
-void log_tell_suppressed(void)
+void log_report_suppressed(void)
 {
     for (struct log_site *s = atomic_load(&sites_listed); s; s = s->next) {
         spinlock_take(&s->lock);
@@ -328,7 +328,7 @@ void log_tell_suppressed(void)
         const char *place = s->place ? s->place : "one source", *slash = strrchr(place, '/');
         snprintf(message, sizeof message, "%" PRIu64 " more lines from %s were suppressed", suppressed,
                  slash ? slash + 1 : place);
-        if (!write_line(LOG_WARN, bytes_of_text(message), NULL, 0, 0)) site_keep_back(s, suppressed);
+        if (!write_line(LOG_WARN, bytes_of_text(message), NULL, 0, 0)) site_suppress(s, suppressed);
     }
 }
 
@@ -336,12 +336,12 @@ void log_line_at(struct log_site *site, enum log_level level, const char *format
 {
     uint64_t suppressed = 0;
     if (!log_wants(level) || !site_take(site, &suppressed)) return;
-    char message[MESSAGE_BYTES_MAX]; /* what this cuts would not have fitted the line */
+    char message[MESSAGE_BYTES_MAX]; /* a longer message would not fit in the line anyway */
     va_list args;
     va_start(args, format);
     vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    if (!write_line(level, bytes_of_text(message), NULL, 0, suppressed)) site_keep_back(site, suppressed + 1);
+    if (!write_line(level, bytes_of_text(message), NULL, 0, suppressed)) site_suppress(site, suppressed + 1);
 }
 
 void log_event_at(struct log_site *site, enum log_level level, const char *message, const struct log_field *fields,
@@ -350,5 +350,5 @@ void log_event_at(struct log_site *site, enum log_level level, const char *messa
     uint64_t suppressed = 0;
     if (!log_wants(level) || !site_take(site, &suppressed)) return;
     if (!write_line(level, bytes_of_text(message), fields, fields_count, suppressed))
-        site_keep_back(site, suppressed + 1);
+        site_suppress(site, suppressed + 1);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* log: lines for the operator on standard error, as text or JSON, each with one write. Any thread.
+/* log: writes text or JSON lines to standard error, each with one write. Thread-safe.
  *
- * What strangers send can make a line but cannot flood the log or forge one: each call site has a budget (a burst of
- * LOG_BURST lines, then LOG_LINES_PER_S a second), what it kept back is counted and said, and whatever is not printable
- * is escaped. Nor does anybody wait for who reads the log: what he has no room for is kept back as well. */
+ * Untrusted input can neither flood the log nor forge a line. Each call site is rate-limited (a burst of LOG_BURST
+ * lines, then LOG_LINES_PER_S a second), suppressed lines are counted and reported, and unprintable bytes are escaped.
+ * Lines are also suppressed if the log's reader is too slow, so that it cannot block the caller. */
 #ifndef QUIPU_SERVER_LOG_H
 #define QUIPU_SERVER_LOG_H
 
@@ -20,16 +20,16 @@
 enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG };
 enum log_format { LOG_TEXT, LOG_JSON };
 
-/* Once, before there are threads; until then text at info. */
+/* Call once, before any thread starts. The default is text at level info. */
 void log_setup(enum log_format format, enum log_level level);
 bool log_wants(enum log_level level);
 
-/* The budget of one place in the code. Zero-initialised is full; lives as long as the process. */
+/* The rate limiter of one call site. Zero-initialized is a full bucket. It must have static lifetime. */
 struct log_site {
     struct spinlock lock;
     uint64_t filled_at_ms; /* monotonic; 0: never used */
     uint32_t tokens;
-    uint64_t suppressed; /* since the last line that came through */
+    uint64_t suppressed; /* since the last line that was written */
     const char *place;   /* file:line, for the summary */
     struct log_site *next;
     bool listed;
@@ -43,7 +43,7 @@ struct log_field {
     int64_t number;
 };
 
-/* For a site that several kinds of lines share, each kind with a budget of its own: hand in its own static site. */
+/* For a call site that logs several kinds of lines: pass a separate static site to limit each kind separately. */
 void log_line_at(struct log_site *site, enum log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 void log_event_at(struct log_site *site, enum log_level level, const char *message, const struct log_field *fields,
@@ -64,7 +64,7 @@ void log_event_at(struct log_site *site, enum log_level level, const char *messa
     } while (0)
 
 /* log_event(LOG_INFO, "listening on {address}", log_kind("listening"), log_text("address", text))
- * {key} in the message stands for that field. JSON has every field; text appends those that the message lacks. */
+ * {key} in the message is replaced by that field. JSON has every field; text appends those that the message lacks. */
 #define log_event(level, message, ...)                                                                                 \
     do {                                                                                                               \
         static struct log_site log_site_here = LOG_SITE_INIT;                                                          \
@@ -96,11 +96,11 @@ static inline struct log_field log_kind(const char *name)
     return log_json_only(log_text("event", name));
 }
 
-/* One line for each site that has kept lines back and is quiet by now. Call it every few seconds, and at the end. */
-void log_tell_suppressed(void);
+/* Logs a summary for each site with unreported suppressed lines. Call it every few seconds, and before exiting. */
+void log_report_suppressed(void);
 
-/* This thread is about to say why the process ends. From now on other threads' lines are kept back, so that the reason
- * is where an operator looks for it: in the last line. */
-void log_take_last_word(void);
+/* Call before logging a fatal error. Other threads' lines are suppressed from now on, so that the reason is the last
+ * line of the log. */
+void log_begin_fatal(void);
 
 #endif

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <string.h>
 
-/* Where fields are in the head, and how long. Numbers are octal digits with a NUL or a space behind them. */
+/* Field offsets and lengths in the header. Numbers are octal, terminated by a NUL or a space. */
 enum {
     MODE_AT = 100,
     OWNER_AT = 108,
@@ -21,7 +21,7 @@ enum {
 };
 
 #define LONG_MAX_OCTAL ((UINT64_C(1) << 33) - 1) /* 11 digits: 8 GiB */
-#define BINARY 0x80u                             /* the first byte of a larger one, as GNU tar and others write it */
+#define BINARY 0x80u                             /* first byte of a larger number, as in GNU tar */
 
 uint64_t tar_padded(uint64_t bytes)
 {
@@ -40,25 +40,25 @@ static void put_number(uint8_t *field, size_t len, uint64_t value)
 }
 
 /* The sum of all bytes, with its own field as if it were spaces. */
-static uint32_t sum_of(const uint8_t head[TAR_BLOCK_BYTES])
+static uint32_t sum_of(const uint8_t header[TAR_BLOCK_BYTES])
 {
     uint32_t sum = 0;
-    for (size_t i = 0; i < TAR_BLOCK_BYTES; i++) sum += i >= SUM_AT && i < SUM_AT + SHORT_BYTES ? ' ' : head[i];
+    for (size_t i = 0; i < TAR_BLOCK_BYTES; i++) sum += i >= SUM_AT && i < SUM_AT + SHORT_BYTES ? ' ' : header[i];
     return sum;
 }
 
-void tar_put_head(const struct tar_file *file, uint8_t ret_head[TAR_BLOCK_BYTES])
+void tar_put_header(const struct tar_file *file, uint8_t ret_header[TAR_BLOCK_BYTES])
 {
-    memset(ret_head, 0, TAR_BLOCK_BYTES);
-    memcpy(ret_head, file->name, strlen(file->name));
-    put_number(ret_head + MODE_AT, SHORT_BYTES, 0600);
-    put_number(ret_head + OWNER_AT, SHORT_BYTES, 0);
-    put_number(ret_head + GROUP_AT, SHORT_BYTES, 0);
-    put_number(ret_head + SIZE_AT, LONG_BYTES, file->bytes);
-    put_number(ret_head + CHANGED_AT, LONG_BYTES, file->changed_s);
-    ret_head[KIND_AT] = '0';
-    memcpy(ret_head + MAGIC_AT, "ustar\00000", 8);
-    put_number(ret_head + SUM_AT, SHORT_BYTES, sum_of(ret_head));
+    memset(ret_header, 0, TAR_BLOCK_BYTES);
+    memcpy(ret_header, file->name, strlen(file->name));
+    put_number(ret_header + MODE_AT, SHORT_BYTES, 0600);
+    put_number(ret_header + OWNER_AT, SHORT_BYTES, 0);
+    put_number(ret_header + GROUP_AT, SHORT_BYTES, 0);
+    put_number(ret_header + SIZE_AT, LONG_BYTES, file->bytes);
+    put_number(ret_header + CHANGED_AT, LONG_BYTES, file->changed_s);
+    ret_header[KIND_AT] = '0';
+    memcpy(ret_header + MAGIC_AT, "ustar\00000", 8);
+    put_number(ret_header + SUM_AT, SHORT_BYTES, sum_of(ret_header));
 }
 
 static bool get_number(const uint8_t *field, size_t len, uint64_t *ret_value)
@@ -79,18 +79,18 @@ static bool get_number(const uint8_t *field, size_t len, uint64_t *ret_value)
     return at == len || field[at] == ' ' || field[at] == '\0';
 }
 
-enum err tar_get_head(const uint8_t head[TAR_BLOCK_BYTES], struct tar_file *ret_file)
+enum err tar_get_header(const uint8_t header[TAR_BLOCK_BYTES], struct tar_file *ret_file)
 {
     static const uint8_t zeros[TAR_BLOCK_BYTES];
     struct tar_file file = { .name = "" };
     uint64_t sum;
-    if (memcmp(head, zeros, sizeof zeros) == 0) return ERR_STALE;
-    if (!get_number(head + SUM_AT, SHORT_BYTES, &sum) || sum != sum_of(head)) return ERR_CORRUPT;
-    if (!get_number(head + SIZE_AT, LONG_BYTES, &file.bytes)) return ERR_CORRUPT;
-    if (!get_number(head + CHANGED_AT, LONG_BYTES, &file.changed_s)) return ERR_CORRUPT;
-    memcpy(file.name, head, TAR_NAME_BYTES_MAX);
+    if (memcmp(header, zeros, sizeof zeros) == 0) return ERR_STALE;
+    if (!get_number(header + SUM_AT, SHORT_BYTES, &sum) || sum != sum_of(header)) return ERR_CORRUPT;
+    if (!get_number(header + SIZE_AT, LONG_BYTES, &file.bytes)) return ERR_CORRUPT;
+    if (!get_number(header + CHANGED_AT, LONG_BYTES, &file.changed_s)) return ERR_CORRUPT;
+    memcpy(file.name, header, TAR_NAME_BYTES_MAX);
     *ret_file = file;
-    const bool is_plain = head[KIND_AT] == '0' || head[KIND_AT] == '\0';
-    const bool has_prefix = memcmp(head + MAGIC_AT, "ustar\0", 6) == 0 && head[PREFIX_AT] != '\0';
+    const bool is_plain = header[KIND_AT] == '0' || header[KIND_AT] == '\0';
+    const bool has_prefix = memcmp(header + MAGIC_AT, "ustar\0", 6) == 0 && header[PREFIX_AT] != '\0';
     return is_plain && !has_prefix ? ERR_OK : ERR_INVALID;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tar: the bytes between the files of a tar archive (POSIX ustar): a head of one block before each, zeros behind it up
- * to a whole block, and two blocks of zeros at the end. Plain files with plain names, and nothing else. */
+/* tar: the framing of a POSIX ustar archive: a one-block header before each file, zero padding to a whole block, and
+ * two zero blocks at the end. It supports only regular files with short names. */
 #ifndef QUIPU_SERVER_TAR_H
 #define QUIPU_SERVER_TAR_H
 
@@ -19,8 +19,8 @@ struct tar_file {
 
 /* The size of a file in whole blocks. */
 uint64_t tar_padded(uint64_t bytes);
-void tar_put_head(const struct tar_file *file, uint8_t ret_head[TAR_BLOCK_BYTES]);
-/* ERR_STALE: it is the end of the archive. ERR_INVALID: sound, but no plain file. ERR_CORRUPT. */
-MUST_USE enum err tar_get_head(const uint8_t head[TAR_BLOCK_BYTES], struct tar_file *ret_file);
+void tar_put_header(const struct tar_file *file, uint8_t ret_header[TAR_BLOCK_BYTES]);
+/* ERR_STALE: the end of the archive. ERR_INVALID: a valid header, but not of a plain file. ERR_CORRUPT. */
+MUST_USE enum err tar_get_header(const uint8_t header[TAR_BLOCK_BYTES], struct tar_file *ret_file);
 
 #endif

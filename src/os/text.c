@@ -5,7 +5,7 @@
 
 #define WORD_BYTES_MAX 40
 
-/* The code point at the front and its length; 0 for what is not UTF-8 in its shortest form. */
+/* Decodes the first code point and returns its length; 0 for invalid or overlong UTF-8. */
 static size_t utf8_take(struct bytes text, uint32_t *ret_point)
 {
     static const uint32_t smallest[] = { 0, 0, 0x80, 0x800, 0x10000 };
@@ -62,19 +62,19 @@ size_t text_show_next(struct bytes *rest, char ret_shown[TEXT_CHARACTER_BYTES_MA
 
 void text_show(struct bytes text, char *ret_shown, size_t cap)
 {
-    static const char cut[] = "...";
-    REQUIRE(cap >= TEXT_CHARACTER_BYTES_MAX + sizeof cut);
-    size_t len = 0, cut_at = 0; /* cut_at: the last place where "..." still fits */
+    static const char ellipsis[] = "...";
+    REQUIRE(cap >= TEXT_CHARACTER_BYTES_MAX + sizeof ellipsis);
+    size_t len = 0, ellipsis_at = 0; /* cut_at: the last place where "..." still fits */
     while (text.len > 0) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
         size_t more = text_show_next(&text, shown);
         if (len + more >= cap) {
-            memcpy(ret_shown + cut_at, cut, sizeof cut);
+            memcpy(ret_shown + ellipsis_at, ellipsis, sizeof ellipsis);
             return;
         }
         memcpy(ret_shown + len, shown, more);
         len += more;
-        if (len + sizeof cut <= cap) cut_at = len;
+        if (len + sizeof ellipsis <= cap) ellipsis_at = len;
     }
     ret_shown[len] = '\0';
 }
@@ -85,7 +85,7 @@ static int hex_of(uint8_t byte)
     return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : byte >= 'A' && byte <= 'F' ? byte - 'A' + 10 : -1;
 }
 
-/* What follows a backslash, taken off the front of *rest; -1: that stands behind none. */
+/* Consumes the escape sequence after a backslash and returns its byte; -1 if it is invalid. */
 static int escaped_take(struct bytes *rest)
 {
     const bool is_backslash = rest->len >= 1 && rest->ptr[0] == '\\', is_hex = rest->len >= 3 && rest->ptr[0] == 'x';
@@ -115,7 +115,7 @@ static size_t least(size_t a, size_t b)
     return a < b ? a : b;
 }
 
-/* Insertions, deletions and changes that make b of a (Levenshtein), one row of the table at a time. */
+/* Levenshtein distance, computed one row at a time. */
 static size_t edit_distance(const char *a, size_t a_len, const char *b, size_t b_len)
 {
     size_t row[WORD_BYTES_MAX + 1];

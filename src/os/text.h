@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* text: strangers' bytes made fit to be shown, and words that were nearly right. */
+/* text: escapes untrusted bytes for display, and suggests corrections for misspelled words. */
 #ifndef QUIPU_SERVER_TEXT_H
 #define QUIPU_SERVER_TEXT_H
 
@@ -9,23 +9,22 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Bytes of the character at the front of text if it is valid UTF-8 that can be shown; 0 for control characters (C1 and
- * those that turn the writing direction among them), for what is not UTF-8, and for empty text. */
+/* The length of the first character if it is printable UTF-8. 0 for control characters (including C1 and bidirectional
+ * controls), invalid UTF-8 and empty text. */
 size_t text_shown_bytes(struct bytes text);
 
 #define TEXT_CHARACTER_BYTES_MAX 4
-/* Takes one character off the front of *rest, which must not be empty, and writes it as it is to be shown: itself, \\
- * for a backslash, or \xHH for one byte that cannot be shown. Returns the bytes written, without a NUL. */
+/* Removes one character from *rest, which must not be empty, and writes its escaped form: the character itself, \\ for
+ * a backslash, or \xHH for one unprintable byte. Returns the bytes written, without a NUL. */
 size_t text_show_next(struct bytes *rest, char ret_shown[TEXT_CHARACTER_BYTES_MAX]);
 
-/* Shows text in at most cap bytes with the NUL; what does not fit is replaced by "...". cap is at least 8. */
+/* Escapes text into at most cap bytes including the NUL, truncating with "...". cap is at least 8. */
 void text_show(struct bytes text, char *ret_shown, size_t cap);
 
-/* The text of which text_show_next has made what is shown. False: nothing is shown so, or it has more than cap bytes.
- */
+/* Reverses the escaping of text_show_next. False: an invalid escape, or the result exceeds cap bytes. */
 MUST_USE bool text_read_shown(struct bytes shown, uint8_t *ret_text, size_t cap, size_t *ret_len);
 
-/* The one of count names that word was most probably meant to be; NULL if none is near. */
+/* The name that is closest to a misspelled word; NULL if none is close. */
 const char *text_nearest(const char *word, const char *const *names, size_t count);
 
 #endif

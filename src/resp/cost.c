@@ -130,7 +130,7 @@ static struct write_cost estimate_cost(struct resp_session *s, request_lister *l
     e = (struct estimate){ .session = s, .is_exact = true, .filter_bits = e.items * FILTER_BITS_PER_ITEM };
     if (e.filter_bits >= FILTER_ITEMS_MIN * FILTER_BITS_PER_ITEM) {
         e.filter = mem_alloc_zero(e.filter_bits / 8, 1);
-        if (!e.filter) mem_forgive(); /* the estimate is then too high */
+        if (!e.filter) mem_tolerate_failure(); /* the estimate is then too high */
     }
     list(s, requests, &e);
     mem_free(e.filter);

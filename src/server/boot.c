@@ -13,14 +13,14 @@
 #include <string.h>
 #include <uv.h>
 
-#define SHARDS_PER_WORKER 8 /* the fewer, the more a commit finds under each lock */
+#define SHARDS_PER_WORKER 8 /* fewer shards let a commit collect more per lock */
 #define SHARDS_MIN 16
 #define SHARDS_MAX 4096
 
 static enum err open_directory(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
 {
     if (s->data_dir_none) {
-        b->storage = nowhere_storage();
+        b->storage = null_storage();
         return ERR_OK;
     }
     errno = 0;
@@ -36,7 +36,7 @@ static enum err open_directory(const struct settings *s, struct boot *b, char re
     return err;
 }
 
-static void look_for_unfinished(void *context, const char *name, uint64_t bytes)
+static void find_unfinished(void *context, const char *name, uint64_t bytes)
 {
     const size_t len = strlen(name), end = sizeof FILES_UNFINISHED - 1;
     (void)bytes;
@@ -44,20 +44,20 @@ static void look_for_unfinished(void *context, const char *name, uint64_t bytes)
         (void)snprintf(context, STORAGE_NAME_MAX, "%s", name);
 }
 
-/* What a restore has named already could look like all there is, or like nothing. */
+/* An interrupted restore could otherwise look like a complete journal, or an empty one. */
 static enum err refuse_unfinished(const struct settings *s, const struct boot *b, char ret_error[BOOT_ERROR_BYTES])
 {
     char name[STORAGE_NAME_MAX] = "";
     if (s->data_dir_none) return ERR_OK;
-    const enum err err = b->storage.ops->list(b->storage.disk, look_for_unfinished, name);
-    if (err != ERR_OK || !name[0]) return ERR_OK; /* the journal will say what is wrong */
+    const enum err err = b->storage.ops->list(b->storage.disk, find_unfinished, name);
+    if (err != ERR_OK || !name[0]) return ERR_OK; /* opening the journal reports any error */
     (void)snprintf(ret_error, BOOT_ERROR_BYTES,
                    "data directory %s: %s: incomplete restore; empty the directory and restore again", s->data_dir,
                    name);
     return ERR_CORRUPT;
 }
 
-/* Enough that workers seldom meet in one. */
+/* Enough shards that workers rarely contend. */
 static uint32_t shards_for(uint32_t workers)
 {
     uint32_t shards = SHARDS_MIN;
@@ -67,7 +67,7 @@ static uint32_t shards_for(uint32_t workers)
 
 static enum err make_node(const struct settings *s, struct stats *stats, struct boot *b)
 {
-    b->nonce = entropy_u64();
+    b->incarnation_id = entropy_u64();
     struct node_options options = {
         .name = s->node.text,
         .cluster = s->cluster,
@@ -90,7 +90,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .shards = shards_for(s->workers),
         .hash_seed = entropy_u64(),
         .random_seed = entropy_u64(),
-        .nonce = b->nonce,
+        .nonce = b->incarnation_id,
         .replica = entropy_id(),
         .stats = stats,
     };
@@ -100,17 +100,18 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
     return err;
 }
 
-static void log_holes(const struct settings *s, const struct journal_report *report)
+static void log_corrupt_ranges(const struct settings *s, const struct journal_report *report)
 {
     char text[INSPECT_TEXT_BYTES];
-    for (uint64_t i = 0; i < report->holes && i < JOURNAL_HOLES_MAX; i++) {
-        inspect_hole_text(&report->hole[i], text);
+    for (uint64_t i = 0; i < report->corrupt_count && i < JOURNAL_CORRUPT_RANGES_MAX; i++) {
+        inspect_corruption_text(&report->corrupt_ranges[i], text);
         log_event(LOG_ERROR, "{path}: {detail}; the file is kept", log_kind("journal_corrupt"),
                   log_text("path", s->data_dir), log_text("detail", text));
     }
-    if (report->holes > JOURNAL_HOLES_MAX)
+    if (report->corrupt_count > JOURNAL_CORRUPT_RANGES_MAX)
         log_event(LOG_ERROR, "{path}: damaged: {ranges} more corrupt ranges", log_kind("journal_corrupt"),
-                  log_text("path", s->data_dir), log_number("ranges", (int64_t)(report->holes - JOURNAL_HOLES_MAX)));
+                  log_text("path", s->data_dir),
+                  log_number("ranges", (int64_t)(report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX)));
 }
 
 static enum err recover(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
@@ -126,20 +127,20 @@ static enum err recover(const struct settings *s, struct boot *b, char ret_error
         return err;
     }
     if (s->data_dir_none) return ERR_OK;
-    log_holes(s, &report);
+    log_corrupt_ranges(s, &report);
     if (report.torn_bytes > 0)
         log_event(LOG_WARN, "{path}: truncated an incomplete write of {bytes} bytes", log_kind("journal_truncated"),
                   log_text("path", s->data_dir), log_number("bytes", (int64_t)report.torn_bytes));
     log_event(LOG_INFO, "{path}: {state}, {records} records of {bytes} bytes in {duration_ms} ms",
               log_kind("journal_opened"), log_text("path", s->data_dir),
-              log_text("state", report.fresh ? "new" : "recovered"), log_number("records", (int64_t)report.records),
+              log_text("state", report.is_new ? "new" : "recovered"), log_number("records", (int64_t)report.records),
               log_number("bytes", (int64_t)report.bytes),
               log_number("duration_ms", (int64_t)((uv_hrtime() - began_ns) / 1000000)));
     return ERR_OK;
 }
 
 /* `quipu restore` leaves a marker file, named after the backup's replica id and last sequence number. */
-static void look_for_restored(void *node, const char *name, uint64_t bytes)
+static void find_restore_marker(void *node, const char *name, uint64_t bytes)
 {
     struct id128 replica;
     (void)bytes;
@@ -153,9 +154,9 @@ static void look_for_restored(void *node, const char *name, uint64_t bytes)
     node_was_restored(node, &replica, strtoull(at + 1, NULL, 10));
 }
 
-static enum err judge_restored(const struct boot *b)
+static enum err detect_restore(const struct boot *b)
 {
-    return b->storage.ops->list(b->storage.disk, look_for_restored, b->node);
+    return b->storage.ops->list(b->storage.disk, find_restore_marker, b->node);
 }
 
 static enum err detect_copy(const struct settings *s, const struct boot *b, char ret_error[BOOT_ERROR_BYTES])
@@ -199,7 +200,7 @@ enum err boot_open(const struct settings *settings, struct stats *stats, struct 
         (void)snprintf(ret_error, BOOT_ERROR_BYTES, "cannot start: %s", err_text(err));
     } else {
         err = recover(settings, &b, ret_error);
-        if (err == ERR_OK && b.files) err = judge_restored(&b);
+        if (err == ERR_OK && b.files) err = detect_restore(&b);
         if (err == ERR_OK && b.files) err = detect_copy(settings, &b, ret_error);
     }
     if (err != ERR_OK) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* boot: from settings to a recovered node and an open journal, before there are threads. */
+/* boot: opens the journal and recovers the node, before the node and worker threads start. */
 #ifndef QUIPU_SERVER_BOOT_H
 #define QUIPU_SERVER_BOOT_H
 
@@ -15,11 +15,11 @@ struct boot {
     struct storage storage;
     struct journal *journal;
     struct node *node;
-    uint64_t nonce; /* of this boot */
+    uint64_t incarnation_id;
 };
 
-/* ERR_OK, or an error with one line in ret_error; then nothing on disk was changed, except that an empty directory may
- * have been made. stats outlives the node. */
+/* On error, ret_error holds one line, and the disk is unchanged except that an empty directory may have been created.
+ * stats must outlive the node. */
 MUST_USE enum err boot_open(const struct settings *settings, struct stats *stats, struct boot *ret_boot,
                             char ret_error[BOOT_ERROR_BYTES]);
 /* Zero-initialised is fine. */

@@ -17,12 +17,12 @@
 #define VIEW_PERIOD_MS 250
 #define USAGE_PERIOD_MS 2000
 #define INLINE_STEPS_MAX 4
-/* That connected. Each may cost an earlier one its place (links.c), which is to be read from before that happens, and
- * whatever strangers do, heartbeats and commits have their turn. */
-#define PEERS_A_TURN_MAX 32
+/* Peer connections accepted per loop iteration. Each may evict an earlier one (links.c), which should get a read first,
+ * and a flood of connections must not starve heartbeats and commits. */
+#define PEERS_PER_ITERATION_MAX 32
 #define PEERS_WAITING_MAX 1024 /* each has an open file */
 
-/* A thing that must not be merged with another: a seed, a peer that connected, an order, a wait for peers. */
+/* An inbox message that cannot be coalesced: a seed, a peer connection, an admin request or a wait for peers. */
 struct post {
     struct post *next;
     int fd;             /* -1: no peer */
@@ -33,7 +33,7 @@ struct post {
     uint8_t first[];
 };
 
-/* What others have for the node. Under the lock, but for the marks, which may be looked at without. */
+/* Input from other threads. Guarded by `lock`, except for the atomics. */
 struct inbox {
     uv_mutex_t lock;
     struct post *first, **last;
@@ -55,7 +55,7 @@ struct node_thread {
     /* The node thread only. */
     struct links *links;
     struct names names;
-    struct post *posts, **posts_last; /* out of the inbox, and not taken yet */
+    struct post *posts, **posts_last; /* taken from the inbox, not yet handled */
     bool is_stop_asked;
     uint64_t measure_at_ms;
     struct views views;
@@ -73,10 +73,10 @@ struct node_thread {
 
 static _Noreturn void node_thread_die(const char *what, enum err err)
 {
-    log_take_last_word();
+    log_begin_fatal();
     log_event(LOG_ERROR, "fatal error, exiting: {operation}: {detail}", log_kind("fatal"), log_text("operation", what),
               log_text("detail", err_text(err)));
-    _exit(1); /* what was not answered yet never is; what was answered is in the journal */
+    _exit(1); /* all acknowledged writes are in the journal */
 }
 
 /* Actions and events */
@@ -140,7 +140,7 @@ static bool is_for_journal(const struct action *a)
     return a->kind == ACTION_APPEND || a->kind == ACTION_ROTATE || a->kind == ACTION_SNAPSHOT;
 }
 
-/* An inline step leaves to the node thread what is not for the journal. */
+/* An inline step runs only the journal actions, and leaves the rest to the node thread. */
 static void carry_out_all(struct node_thread *nt)
 {
     uint32_t left = 0;
@@ -155,7 +155,7 @@ static void carry_out_all(struct node_thread *nt)
         action_release(a);
     }
     nt->actions.count = left;
-    /* The node takes writes again when the disk has room again, also while the process drains. */
+    /* The node accepts writes again when disk space returns, so the refusal is renewed while the process drains. */
     struct keyspace *keyspace = node_keyspace(nt->node);
     if (nt->is_refusing && keyspace_writes_refused(keyspace) != ERR_CLOSED)
         keyspace_refuse_writes(keyspace, ERR_CLOSED);
@@ -185,14 +185,14 @@ static void report_usage(struct node_thread *nt)
 static void publish_view(struct node_thread *nt)
 {
     report_usage(nt);
-    const struct view *fresh = NULL;
-    uint64_t version = node_view_version(nt->node), ticket = views_wanted(&nt->views);
-    if (node_view(nt->node, clock_ms(), &fresh) != ERR_OK) {
+    const struct view *latest = NULL;
+    uint64_t version = node_view_version(nt->node), ticket = views_last_ticket(&nt->views);
+    if (node_view(nt->node, clock_ms(), &latest) != ERR_OK) {
         log_line(LOG_WARN, "cannot update the cluster status: out of memory");
         return;
     }
-    views_replace(&nt->views, fresh, ticket);
-    nt->options.published(nt->options.context, fresh);
+    views_replace(&nt->views, latest, ticket);
+    nt->options.published(nt->options.context, latest);
     nt->view_version = version;
 }
 
@@ -214,14 +214,14 @@ const struct view *node_thread_view(struct node_thread *nt)
 
 void node_thread_refresh_view(struct node_thread *nt)
 {
-    uint64_t ticket = views_want(&nt->views);
+    uint64_t ticket = views_request(&nt->views);
     loop_wake(&nt->async);
     views_wait(&nt->views, ticket);
 }
 
-/* News: what the journal has done, and counters that changed */
+/* Pending work: journal progress and dirty counters */
 
-static void step_news(struct node_thread *nt)
+static void step_pending(struct node_thread *nt)
 {
     struct event events[FLUSH_EVENTS_MAX];
     const bool is_dirty = atomic_exchange(&nt->inbox.dirty, false);
@@ -232,7 +232,7 @@ static void step_news(struct node_thread *nt)
 }
 
 /* After releasing the node lock, and after setting a flag: (2). */
-static bool has_news(struct node_thread *nt)
+static bool has_pending(struct node_thread *nt)
 {
     atomic_thread_fence(memory_order_seq_cst);
     const struct inbox *in = &nt->inbox;
@@ -246,10 +246,10 @@ static bool expedite(struct node_thread *nt)
     return flush_expedite(writer_queue(nt->writer), nt->urgent_append);
 }
 
-/* Steps the node on the calling thread. The node thread has priority, and takes over if news keeps arriving. */
+/* Steps the node on the calling thread. The node thread has priority, and takes over if work keeps arriving. */
 static void step_inline(struct node_thread *nt, enum flush_role role)
 {
-    for (uint32_t i = 0; has_news(nt); i++) {
+    for (uint32_t i = 0; has_pending(nt); i++) {
         if (i == INLINE_STEPS_MAX) {
             loop_wake(&nt->async);
             return;
@@ -257,7 +257,7 @@ static void step_inline(struct node_thread *nt, enum flush_role role)
         if (atomic_load(&nt->is_lock_wanted) || uv_mutex_trylock(&nt->lock) != 0) return;
         nt->is_inline = true;
         nt->has_submitted = false;
-        step_news(nt);
+        step_pending(nt);
         nt->is_inline = false;
         const bool has_submitted = nt->has_submitted;
         const bool is_thread_wanted = nt->actions.count > 0 || node_wake_at_ms(nt->node) < nt->wake_armed_ms ||
@@ -291,13 +291,13 @@ static void node_lock(struct node_thread *nt)
     atomic_store(&nt->is_lock_wanted, true); /* a mutex is not fair, and heartbeats must not wait */
     uv_mutex_lock(&nt->lock);
     atomic_store(&nt->is_lock_wanted, false);
-    carry_out_all(nt); /* what inline steps have left */
+    carry_out_all(nt); /* actions left by inline steps */
 }
 
 static void node_unlock(struct node_thread *nt)
 {
     nt->options.changed(nt->options.context);
-    if (node_view_version(nt->node) != nt->view_version || views_is_wanted(&nt->views)) publish_view(nt);
+    if (node_view_version(nt->node) != nt->view_version || views_has_request(&nt->views)) publish_view(nt);
     arm_wake(nt);
     writer_hurry(nt->writer, node_awaits_snapshot(nt->node));
     if (expedite(nt)) writer_wake(nt->writer);
@@ -305,7 +305,7 @@ static void node_unlock(struct node_thread *nt)
     uv_mutex_unlock(&nt->lock);
     links_flush(nt->links);
     links_set_intake(nt->links, intake);
-    if (has_news(nt)) loop_wake(&nt->async); /* from the loop, so that links and timers get their turn as well */
+    if (has_pending(nt)) loop_wake(&nt->async); /* via the loop, so that links and timers are not starved */
 }
 
 static void on_wake(uv_timer_t *timer)
@@ -325,7 +325,7 @@ static void on_event(void *context, struct event *event)
     node_unlock(nt);
 }
 
-static void on_named(void *context, const char *address)
+static void on_resolved(void *context, const char *address)
 {
     struct event event = { .kind = EVENT_SEED };
     event.as.seed.address = address;
@@ -337,7 +337,7 @@ static void on_named(void *context, const char *address)
 
 static void take_posts(struct node_thread *nt, bool takes_all)
 {
-    for (uint32_t peers = 0; nt->posts && (takes_all || peers < PEERS_A_TURN_MAX);) {
+    for (uint32_t peers = 0; nt->posts && (takes_all || peers < PEERS_PER_ITERATION_MAX);) {
         struct post *post = nt->posts;
         const bool is_peer = post->fd >= 0;
         nt->posts = post->next;
@@ -363,7 +363,7 @@ static void handles_close(struct node_thread *nt)
     names_stop(&nt->names);
 }
 
-static void take_wishes(struct node_thread *nt, bool refuse_writes, bool stop)
+static void handle_shutdown(struct node_thread *nt, bool refuse_writes, bool stop)
 {
     if (refuse_writes && !nt->is_refusing) {
         nt->is_refusing = true;
@@ -389,9 +389,9 @@ static void on_async(uv_async_t *async)
     bool refuse_writes = in->refuse_writes, stop = in->stop, asked_to_quit = in->quit;
     uv_mutex_unlock(&in->lock);
     node_lock(nt);
-    step_news(nt);
+    step_pending(nt);
     take_posts(nt, asked_to_quit);
-    take_wishes(nt, refuse_writes, stop);
+    handle_shutdown(nt, refuse_writes, stop);
     if (asked_to_quit) {
         handles_close(nt);
         uv_mutex_unlock(&nt->lock);
@@ -400,7 +400,7 @@ static void on_async(uv_async_t *async)
     }
 }
 
-/* Life */
+/* Starting and stopping */
 
 static void run(void *context)
 {
@@ -415,7 +415,7 @@ static enum err loop_init(struct node_thread *nt)
     REQUIRE(uv_timer_init(&nt->loop, &nt->wake) == 0);
     REQUIRE(uv_timer_init(&nt->loop, &nt->view_timer) == 0);
     REQUIRE(uv_timer_start(&nt->view_timer, on_view_timer, VIEW_PERIOD_MS, VIEW_PERIOD_MS) == 0);
-    names_start(&nt->names, &nt->loop, nt->options.peers, nt->options.peers_count, on_named, nt);
+    names_start(&nt->names, &nt->loop, nt->options.peers, nt->options.peers_count, on_resolved, nt);
     nt->wake.data = nt;
     nt->view_timer.data = nt;
     return ERR_OK;
@@ -470,7 +470,7 @@ enum err node_thread_start(struct node_thread *nt, struct writer *writer)
     enum err err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
     if (err != ERR_OK) return err;
     node_lock(nt);
-    step_news(nt);
+    step_pending(nt);
     node_unlock(nt);
     if (uv_thread_create(&nt->thread, run, nt) != 0) return ERR_NOMEM;
     nt->is_started = true;
@@ -581,10 +581,10 @@ enum err node_thread_seed(struct node_thread *nt, const char *address, bool from
     return ERR_OK;
 }
 
-enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name,
-                           struct node_request *request)
+enum err node_thread_admin_request(struct node_thread *nt, enum order_kind kind, struct bytes name,
+                                   struct node_request *request)
 {
-    /* What is longer, or holds a NUL, is no member's name. */
+    /* A name that is too long or contains a NUL cannot be a member's. */
     const bool is_name = name.len > 0 && name.len < ADDRESS_BYTES_MAX && !memchr(name.ptr, '\0', name.len);
     struct post *post = post_new("", is_name || kind == ORDER_QUERY ? name : bytes_of(NULL, 0));
     if (!post) return ERR_NOMEM;
@@ -605,7 +605,7 @@ enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted
     return ERR_OK;
 }
 
-static void note_wish(struct node_thread *nt, bool *which)
+static void set_inbox_flag(struct node_thread *nt, bool *which)
 {
     uv_mutex_lock(&nt->inbox.lock);
     *which = true;
@@ -615,17 +615,17 @@ static void note_wish(struct node_thread *nt, bool *which)
 
 void node_thread_refuse_writes(struct node_thread *nt)
 {
-    note_wish(nt, &nt->inbox.refuse_writes);
+    set_inbox_flag(nt, &nt->inbox.refuse_writes);
 }
 
 void node_thread_stop(struct node_thread *nt)
 {
-    note_wish(nt, &nt->inbox.stop);
+    set_inbox_flag(nt, &nt->inbox.stop);
 }
 
 void node_thread_quit(struct node_thread *nt)
 {
-    note_wish(nt, &nt->inbox.quit);
+    set_inbox_flag(nt, &nt->inbox.quit);
 }
 
 void node_thread_join(struct node_thread *nt)

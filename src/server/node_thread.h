@@ -12,21 +12,21 @@
 #ifndef QUIPU_SERVER_NODE_THREAD_H
 #define QUIPU_SERVER_NODE_THREAD_H
 
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 #include "node/node.h"
 #include "server/disk/writer.h"
 
 struct node_thread;
 
 struct node_thread_options {
-    struct node *node;    /* recovered, not started; the node thread's from node_thread_start to node_thread_quit */
-    struct tls_door *tls; /* both as in struct links_options */
+    struct node *node; /* recovered, not started; owned by the thread from node_thread_start to node_thread_quit */
+    struct tls_context *tls; /* both as in struct links_options */
     const struct secrets *secrets;
     uint64_t random_seed;
-    char *const *peers; /* of the settings */
+    char *const *peers; /* from the settings */
     uint32_t peers_count;
     /* On the node thread. */
-    void (*stopped)(void *context); /* all is durable, the peers know, links are closed; also when the node left */
+    void (*stopped)(void *context); /* all is durable, peers are notified, links are closed; also after a leave */
     void (*ended)(void *context);   /* the thread is about to end */
     void (*measure)(void *context, struct member_usage *ret_usage);
     void (*published)(void *context, const struct view *view);
@@ -43,37 +43,37 @@ void node_thread_free(struct node_thread *nt);
 /* --- Any thread, from start to quit --- */
 
 /* Some counter has uncommitted changes. The first wakes the node thread; the second commits inline if it can, and may
- * have raised the gate when it returns. */
+ * have advanced the commit watermark when it returns. */
 void node_thread_note_dirty(struct node_thread *nt);
 void node_thread_commit(struct node_thread *nt, enum flush_role role);
 /* `progress` of struct writer_options. */
 void node_thread_note_progress(void *node_thread, enum flush_role role);
-/* A peer that connected; takes over fd and tls (NULL: it speaks without). */
+/* Hands over an incoming peer connection, with ownership of fd and tls (NULL: plaintext). */
 void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address);
 /* ERR_NOMEM. */
 MUST_USE enum err node_thread_seed(struct node_thread *nt, const char *address, bool from_discovery);
-/* `done` is called exactly once, on the node thread and before that ends, with ACTION_ORDERED or ACTION_ACKED. The
- * request must stay valid until then. After ERR_NOMEM it is not called. */
+/* `done` is called exactly once, on the node thread before it ends, with ACTION_ORDERED or ACTION_ACKED. The request
+ * must stay valid until then. After ERR_NOMEM it is not called. */
 struct node_request {
     void (*done)(struct node_request *request, const struct action *result);
 };
 /* The name need not be a member's. */
-MUST_USE enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name,
-                                    struct node_request *request);
+MUST_USE enum err node_thread_admin_request(struct node_thread *nt, enum order_kind kind, struct bytes name,
+                                            struct node_request *request);
 /* Waits for peers to acknowledge writes. A second call from the same thread, with NULL for `wanted`, ends the wait. */
 MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted,
                                   struct node_request *request);
 /* Refuses writes from now on. */
 void node_thread_refuse_writes(struct node_thread *nt);
-/* Says goodbye and makes all durable; `stopped` is called. */
+/* Notifies the peers and syncs the journal, then calls `stopped`. */
 void node_thread_stop(struct node_thread *nt);
 /* Ends the thread. node_thread_join waits for it. */
 void node_thread_quit(struct node_thread *nt);
 void node_thread_join(struct node_thread *nt);
 
-/* The view of this moment, held for the caller. */
+/* Returns a reference to the current view, which the caller drops. */
 const struct view *node_thread_view(struct node_thread *nt);
-/* Any other thread, which waits: from now on node_thread_view gives nothing older than this call. */
+/* Blocks until the node thread has published a view that is newer than this call. Not for the node thread itself. */
 void node_thread_refresh_view(struct node_thread *nt);
 
 #endif

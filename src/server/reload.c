@@ -2,7 +2,7 @@
 #include "server/reload.h"
 
 #include "config/users_file.h"
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 #include "os/log.h"
 
 #include <stdio.h>
@@ -21,13 +21,13 @@ static bool is_rereadable(const char *path, char ret_error[USERS_FILE_ERROR_BYTE
 static bool reload_users(const struct settings *settings, struct users *users)
 {
     char error[USERS_FILE_ERROR_BYTES];
-    struct users *fresh = NULL;
-    if (!is_rereadable(settings->users_file, error) || users_file_read(settings, &fresh, error) != ERR_OK) {
+    struct users *reloaded = NULL;
+    if (!is_rereadable(settings->users_file, error) || users_file_read(settings, &reloaded, error) != ERR_OK) {
         log_event(LOG_ERROR, "SIGHUP: the old users are kept: {detail}", log_kind("reload_failed"),
                   log_text("detail", error));
         return false;
     }
-    const uint32_t revoked = users_replace(users, fresh);
+    const uint32_t revoked = users_replace(users, reloaded);
     log_event(LOG_INFO, "SIGHUP: users reloaded", log_kind("reloaded"), log_number("removed_or_changed", revoked));
     return revoked > 0;
 }
@@ -35,20 +35,20 @@ static bool reload_users(const struct settings *settings, struct users *users)
 static void reload_secrets(const struct settings *settings, struct secrets *secrets)
 {
     char error[USERS_FILE_ERROR_BYTES];
-    struct secrets *fresh = NULL;
-    if (!is_rereadable(settings->peer_secret_file, error) || secrets_file_read(settings, &fresh, error) != ERR_OK) {
+    struct secrets *reloaded = NULL;
+    if (!is_rereadable(settings->peer_secret_file, error) || secrets_file_read(settings, &reloaded, error) != ERR_OK) {
         log_event(LOG_ERROR, "SIGHUP: the old peer secrets are kept: {detail}", log_kind("reload_failed"),
                   log_text("detail", error));
         return;
     }
-    secrets_replace(secrets, fresh);
+    secrets_replace(secrets, reloaded);
     log_event(LOG_INFO, "SIGHUP: peer secrets reloaded", log_kind("reloaded"));
 }
 
-static void reload_certificates(struct tls_door *tls)
+static void reload_certificates(struct tls_context *tls)
 {
     char error[TLS_KEYS_ERROR_BYTES];
-    if (tls_door_renew(tls, error) == ERR_OK)
+    if (tls_context_reload(tls, error) == ERR_OK)
         log_event(LOG_INFO, "SIGHUP: certificates reloaded for new connections", log_kind("reloaded"));
     else
         log_event(LOG_ERROR, "SIGHUP: the old certificates are kept: {detail}", log_kind("reload_failed"),

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The main thread: it opens everything, accepts connections, hears signals, and takes everything apart in this order:
+/* The main thread opens everything, accepts connections, handles signals, and shuts down in this order:
  *
- *   RUNNING    SIGTERM, SIGINT or SHUTDOWN, or the node has left: no more connections, no more writes
- *   FINISHING  each worker answers what has come and closes its connections (10 s at most)
- *   STOPPING   the node says goodbye and makes all durable, the links are flushed and closed
- *   ENDING     the journal thread ends, then the workers (it wakes them), then the node thread (it tells that one)
+ *     RUNNING    until SIGTERM, SIGINT, SHUTDOWN or a completed leave; then connections and writes are refused
+ *     FINISHING  each worker answers the requests it has received and closes its connections (10 s at most)
+ *     STOPPING   the node notifies its peers and syncs the journal; the links are flushed and closed
+ *     ENDING     the writer thread exits, then the workers and the node thread, both of which it wakes
  *
- * Threads report by counting up and waking the main loop, which looks at the counts. The first signal takes the signals
- * from that loop, so that the second one ends the process whatever the main thread does. SHUTDOWN and leave are no
- * signals: who manages services sends one right behind the command that stops them. */
+ * Threads report by updating an atomic and waking the main loop. The first signal moves signal handling out of that
+ * loop, so that a second one ends the process even if the main thread is blocked. SHUTDOWN and leave do not count as a
+ * first signal, because service managers send one right after their stop command. */
 #include "server/serve.h"
 
 #include "base/alloc.h"
@@ -26,7 +26,7 @@
 #include "server/reload.h"
 #include "server/service.h"
 #include "server/startup.h"
-#include "server/worker/stand_in.h"
+#include "server/worker/standby.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -38,12 +38,12 @@
 #define STOP_MS 10000
 #define END_MS 2000
 #define HOUSEKEEPING_MS 5000
-#define HOLD_MS 200 /* a peer that is there tells the time within some 10 */
-/* libuv's own 4 would not do: lookups that hang take half of them and passwords two (LOGINS_AT_ONCE), and snapshots
- * have to find one at any time. */
+#define HOLD_MS 200 /* a live peer reports its clock within tens of ms */
+/* libuv's default of 4 is too few: hanging DNS lookups can take half and logins two (LOGINS_AT_ONCE), and other work
+ * must always find a free thread. */
 #define POOL_THREADS "16"
-/* Descriptors that connections of clients must leave to others: the journal's files, backups, what loops and lookups
- * need; each worker's; links with peers, of which few processes have as many. */
+/* Descriptors that clients may not use: for journal files, backups, loops and lookups; per worker; and for peer links,
+ * more than most clusters need. */
 #define DESCRIPTORS_OWN 60
 #define DESCRIPTORS_OF_WORKER 4
 #define DESCRIPTORS_OF_PEERS 256
@@ -62,16 +62,16 @@ struct serve {
     uv_signal_t sigterm, sigint, sighup;
     uv_timer_t housekeeping, deadline;
     enum serve_phase phase;
-    bool heeds_sighup;
+    bool handles_sighup;
     uint32_t worker_next;
-    uint64_t hold_until_ms; /* who comes until then may have to wait */
+    uint64_t hold_until_ms; /* accepting may be delayed until then */
     int status;
-    /* Reports. */
+    /* Reported by other threads. */
     atomic_uint workers_finished;
-    atomic_bool replica_has_stopped, replica_has_ended;
+    atomic_bool node_has_stopped, node_has_ended;
 };
 
-/* What the threads call */
+/* Callbacks from other threads */
 
 static void report_worker_finished(void *context)
 {
@@ -80,25 +80,25 @@ static void report_worker_finished(void *context)
     loop_wake(&s->report);
 }
 
-static void report_replica_stopped(void *context)
+static void report_node_stopped(void *context)
 {
     struct serve *s = context;
-    atomic_store(&s->replica_has_stopped, true);
+    atomic_store(&s->node_has_stopped, true);
     loop_wake(&s->report);
 }
 
-static void report_replica_ended(void *context)
+static void report_node_ended(void *context)
 {
     struct serve *s = context;
-    atomic_store(&s->replica_has_ended, true);
+    atomic_store(&s->node_has_ended, true);
     loop_wake(&s->report);
 }
 
-/* Whoever put something into the feed. */
+/* Called by any thread that has added to the change feed. */
 static void report_changed(void *context)
 {
     struct serve *s = context;
-    for (uint32_t i = 0; i < s->server.workers_count; i++) worker_ring(s->server.workers[i]);
+    for (uint32_t i = 0; i < s->server.workers_count; i++) worker_notify(s->server.workers[i]);
 }
 
 static void measure_usage(void *context, struct member_usage *ret_usage)
@@ -115,11 +115,11 @@ static void report_view(void *context, const struct view *view)
 
 /* Connections */
 
-/* The workers close silent ones for those that come; here one may be ahead of them. */
+/* Workers close silent connections to make room, but accepting can outpace them. */
 static bool has_room(void *context)
 {
     struct serve *s = context;
-    /* INCR and then EXPIRE, which is refused until a peer has told the time, would leave a counter that never ends. */
+    /* EXPIRE is refused until a peer has confirmed the clock, so INCR then EXPIRE would leave a key without TTL. */
     if (uv_now(&s->loop) < s->hold_until_ms && keyspace_deadlines_refused(s->server.keyspace)) return false;
     return atomic_load(&s->server.traffic.open) < s->server.traffic.open_max;
 }
@@ -152,18 +152,18 @@ static void on_found(void *context, const char *node)
         log_line(LOG_WARN, "cannot contact discovered node %s: out of memory", node);
 }
 
-/* The end */
+/* Shutdown */
 
-static _Noreturn void exit_undone(int status)
+static _Noreturn void exit_without_cleanup(int status)
 {
-    log_tell_suppressed();
+    log_report_suppressed();
     _exit(status);
 }
 
 static _Noreturn void serve_die(const char *why)
 {
-    log_tell_suppressed();
-    log_take_last_word();
+    log_report_suppressed();
+    log_begin_fatal();
     log_event(LOG_ERROR, "{detail}", log_kind("fatal"), log_text("detail", why));
     _exit(1);
 }
@@ -171,7 +171,7 @@ static _Noreturn void serve_die(const char *why)
 static void on_deadline(uv_timer_t *timer)
 {
     struct serve *s = timer->data;
-    if (s->phase == SERVE_ENDING) exit_undone(s->status); /* all is durable; a name's lookup hangs */
+    if (s->phase == SERVE_ENDING) exit_without_cleanup(s->status); /* all is durable; a DNS lookup hangs */
     serve_die("shutdown timed out before all writes were durable");
 }
 
@@ -190,7 +190,7 @@ static void finish(struct serve *s)
     discovery_stop(s->discovery);
     s->discovery = NULL;
     keyspace_refuse_writes(node_keyspace(s->boot.node), ERR_CLOSED);
-    node_thread_refuse_writes(server->node_thread); /* and it stays so */
+    node_thread_refuse_writes(server->node_thread); /* keeps the refusal in force */
     for (uint32_t i = 0; i < server->workers_count; i++) worker_finish(server->workers[i], clock_ms() + FINISH_MS);
     deadline_set(s, FINISH_MS + STOP_MS); /* a worker may wait for a disk */
 }
@@ -203,8 +203,8 @@ static void on_alarm(int signal_number)
     _exit(status_at_end);
 }
 
-/* All that was answered is durable. A thread may have work in the pool that waits for a disk all the same, like the
- * sync of a snapshot; and while this one waits for it, the loop has no timers. */
+/* All acknowledged writes are durable by now. A thread may still be blocked on the disk, for example in a snapshot's
+ * sync, and the loop's timers cannot fire while this thread joins it, hence the alarm. */
 static void end(struct serve *s)
 {
     struct server *server = &s->server;
@@ -227,9 +227,9 @@ static void on_second_signal(int signal_number)
     _exit(128 + signal_number);
 }
 
-/* The next one ends the process whatever this thread does. The system would not do that for the first process of a
- * container. */
-static void signals_take_away(struct serve *s)
+/* Makes the next signal end the process even if this thread is blocked. The default action would not do that for PID 1
+ * of a container. */
+static void arm_second_signal(struct serve *s)
 {
     (void)uv_signal_stop(&s->sigterm); /* always 0 */
     (void)uv_signal_stop(&s->sigint);
@@ -250,7 +250,7 @@ static void handles_close(struct serve *s)
 static void on_report(uv_async_t *async)
 {
     struct serve *s = async->data;
-    const bool has_left = atomic_load(&s->replica_has_stopped);
+    const bool has_left = atomic_load(&s->node_has_stopped);
     if (s->phase == SERVE_RUNNING && (has_left || atomic_load(&s->server.is_stop_asked))) {
         log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
                   log_text("detail", has_left ? "this node has left the cluster" : "SHUTDOWN"));
@@ -261,8 +261,8 @@ static void on_report(uv_async_t *async)
         node_thread_stop(s->server.node_thread);
         deadline_set(s, STOP_MS);
     }
-    if (s->phase == SERVE_STOPPING && atomic_load(&s->replica_has_stopped)) end(s);
-    if (s->phase == SERVE_ENDING && atomic_load(&s->replica_has_ended)) {
+    if (s->phase == SERVE_STOPPING && atomic_load(&s->node_has_stopped)) end(s);
+    if (s->phase == SERVE_ENDING && atomic_load(&s->node_has_ended)) {
         s->phase = SERVE_ENDED;
         node_thread_join(s->server.node_thread);
         handles_close(s);
@@ -272,16 +272,16 @@ static void on_report(uv_async_t *async)
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct serve *s = signal->data;
-    signals_take_away(s);
+    arm_second_signal(s);
     if (s->phase != SERVE_RUNNING) return;
     log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
               log_text("detail", number == SIGTERM ? "SIGTERM" : "SIGINT"));
     finish(s);
 }
 
-static void remind(const struct serve *s)
+static void warn_certificate_expiry(const struct serve *s)
 {
-    if (s->server.tls) tls_door_remind(s->server.tls, (time_t)(clock_wall_us() / 1000000));
+    if (s->server.tls) tls_context_warn_expiry(s->server.tls, (time_t)(clock_wall_us() / 1000000));
 }
 
 static void on_sighup(uv_signal_t *signal, int number)
@@ -290,34 +290,34 @@ static void on_sighup(uv_signal_t *signal, int number)
     struct serve *s = signal->data;
     if (s->phase != SERVE_RUNNING) return;
     if (reload_files(s->server.settings, s->guards)) server_service_ops.end_killed(&s->server);
-    remind(s);
+    warn_certificate_expiry(s);
 }
 
 static void on_housekeeping(uv_timer_t *timer)
 {
-    remind(timer->data);
-    log_tell_suppressed();
+    warn_certificate_expiry(timer->data);
+    log_report_suppressed();
 }
 
-/* The start */
+/* Startup */
 
-/* Recovery can be left at any point, and nothing was answered yet: a signal during the start ends the process well. */
+/* Recovery is safe to interrupt and nothing is acknowledged yet, so a signal during startup is a clean exit. */
 static void on_early_signal(int signal_number)
 {
     (void)signal_number;
     _exit(0);
 }
 
-/* A service that is told to reload must not end of it: nobody would start it again, as that is no failure to systemd.
- * Closing the terminal still ends a node that has no files to reload. */
-static bool sighup_is_heeded(const struct guards *guards)
+/* SIGHUP must not end a service: systemd does not count that as a failure and would not restart it. Closing the
+ * terminal still ends a node that has no files to reload. */
+static bool should_handle_sighup(const struct guards *guards)
 {
     const int terminal = reload_has_files(guards) ? -1 : open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC);
     if (terminal >= 0) (void)close(terminal);
     return terminal < 0;
 }
 
-/* One that comes during the start waits until it can be heeded: whoever renews certificates does not look first. */
+/* Defers a SIGHUP during startup until it can be handled, since certificate renewal may send one at any time. */
 static void sighup_hold(bool holds)
 {
     sigset_t hangup;
@@ -325,30 +325,31 @@ static void sighup_hold(bool holds)
     REQUIRE(pthread_sigmask(holds ? SIG_BLOCK : SIG_UNBLOCK, &hangup, NULL) == 0);
 }
 
-/* A flag that is none ends the start. A variable may be there for somebody else: Kubernetes makes some of its own. */
-static void doubt_variables(void)
+/* An unknown flag is fatal, but an unknown variable only gets a warning: Kubernetes sets some of its own. */
+static void warn_unknown_variables(void)
 {
     for (char **at = environ; at && *at; at++) {
-        const char *meant = settings_meant(*at);
-        if (meant)
-            log_line(LOG_WARN, "ignoring unknown variable %.*s; did you mean %s?", (int)strcspn(*at, "="), *at, meant);
+        const char *suggestion = settings_suggest_variable(*at);
+        if (suggestion)
+            log_line(LOG_WARN, "ignoring unknown variable %.*s; did you mean %s?", (int)strcspn(*at, "="), *at,
+                     suggestion);
     }
 }
 
 static void process_setup(void)
 {
-    (void)signal(SIGTERM, on_early_signal); /* until the main loop listens for them; these two cannot fail */
+    (void)signal(SIGTERM, on_early_signal); /* until the main loop takes over; these two cannot fail */
     (void)signal(SIGINT, on_early_signal);
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)signal(SIGXFSZ, SIG_IGN);                      /* a file at its limit is a full disk */
-    (void)setenv("UV_THREADPOOL_SIZE", POOL_THREADS, 0); /* without memory it is smaller */
+    (void)signal(SIGXFSZ, SIG_IGN);                      /* the file size limit acts as a full disk */
+    (void)setenv("UV_THREADPOOL_SIZE", POOL_THREADS, 0); /* on failure the pool is just smaller */
 }
 
-/* Takes all the descriptors that the process may have. */
+/* Raises the open file limit to the hard limit, and returns it. */
 static uint64_t raise_descriptors(void)
 {
     struct rlimit limit, raised;
-    REQUIRE(getrlimit(RLIMIT_NOFILE, &limit) == 0); /* it fails with other arguments only */
+    REQUIRE(getrlimit(RLIMIT_NOFILE, &limit) == 0); /* fails only for invalid arguments */
     raised = limit;
     raised.rlim_cur = raised.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &raised) == 0) return raised.rlim_cur;
@@ -356,7 +357,7 @@ static uint64_t raise_descriptors(void)
     return limit.rlim_cur;
 }
 
-/* Strangers could else take what the next file of the journal needs, and have writes refused. */
+/* Otherwise clients could use up the descriptor for the next journal file, and writes would be refused. */
 static void limit_clients(struct server *server, uint64_t descriptors)
 {
     const uint64_t part = descriptors / DESCRIPTORS_OF_PEERS_PART;
@@ -400,8 +401,8 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .random_seed = entropy_u64(),
         .peers = server->settings->peers,
         .peers_count = server->settings->peers_count,
-        .stopped = report_replica_stopped,
-        .ended = report_replica_ended,
+        .stopped = report_node_stopped,
+        .ended = report_node_ended,
         .measure = measure_usage,
         .published = report_view,
         .changed = report_changed,
@@ -418,7 +419,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .files = s->boot.files,
         .latency = &server->resp->latency,
         .directory = s->boot.files ? server->settings->data_dir : NULL,
-        .gate = &server->gate,
+        .watermark = &server->watermark,
         .progress = node_thread_note_progress,
         .context = server->node_thread,
     };
@@ -474,23 +475,24 @@ static enum err make_threads(struct serve *s)
     if (err == ERR_OK) err = sample_init(&server->sample);
     if (err == ERR_OK) node_answer_queries(s->boot.node, server_answer_query, server);
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
-    if (err == ERR_OK) err = serving_new(wanted, &server->serving);
-    if (err == ERR_OK && server->settings->durability_sync) err = stand_in_new(&server->stand_in);
+    if (err == ERR_OK) err = big_reader_lock_new(wanted, &server->big_reader_lock);
+    if (err == ERR_OK && server->settings->durability_sync) err = standby_new(&server->standby);
     if (err == ERR_OK) err = make_node_thread_and_writer(s);
     server->workers = mem_alloc_zero(wanted, sizeof(struct worker *));
-    server->gate.waiters = aligned_alloc(_Alignof(struct gate_waiter), wanted * sizeof(struct gate_waiter));
-    if (!server->workers || !server->gate.waiters) err = ERR_NOMEM;
+    server->watermark.waiters =
+        aligned_alloc(_Alignof(struct watermark_waiter), wanted * sizeof(struct watermark_waiter));
+    if (!server->workers || !server->watermark.waiters) err = ERR_NOMEM;
     while (err == ERR_OK && server->workers_count < wanted) {
         err = make_worker(s, server->workers_count);
         if (err == ERR_OK) server->workers_count++;
     }
-    server->gate.waiters_count = server->workers_count;
+    server->watermark.waiters_count = server->workers_count;
     return err;
 }
 
 /* Under a cap, a node without a memory limit would store until its own allocations fail. Half of the room is left for
  * the growth of existing keys, and for clients. */
-static void heed_address_space(struct keyspace *keyspace)
+static void apply_address_space_cap(struct keyspace *keyspace)
 {
     if (!address_space_watch()) return;
     keyspace_cap_memory(keyspace, address_space_has_room);
@@ -509,7 +511,7 @@ static enum err start_threads(struct serve *s)
     enum err err = writer_start(server->writer);
     if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
-    if (err == ERR_OK) heed_address_space(server->keyspace);
+    if (err == ERR_OK) apply_address_space_cap(server->keyspace);
     return err;
 }
 
@@ -523,7 +525,7 @@ static void start_discovery(struct serve *s)
         .secrets = s->server.secrets,
         .lan = settings->discover == DISCOVER_LAN ? settings->listen.host : NULL,
         .port = settings->discover_port,
-        .nonce = s->boot.nonce,
+        .incarnation_id = s->boot.incarnation_id,
         .random_seed = entropy_u64(),
     };
     if (discovery_start(&s->loop, &options, on_found, s, &s->discovery) != ERR_OK)
@@ -544,8 +546,8 @@ static enum err start(struct serve *s)
 {
     REQUIRE(uv_signal_start(&s->sigterm, on_signal, SIGTERM) == 0);
     REQUIRE(uv_signal_start(&s->sigint, on_signal, SIGINT) == 0);
-    if (s->heeds_sighup) REQUIRE(uv_signal_start(&s->sighup, on_sighup, SIGHUP) == 0);
-    if (s->heeds_sighup) sighup_hold(false);
+    if (s->handles_sighup) REQUIRE(uv_signal_start(&s->sighup, on_sighup, SIGHUP) == 0);
+    if (s->handles_sighup) sighup_hold(false);
     REQUIRE(uv_timer_start(&s->housekeeping, on_housekeeping, 0, HOUSEKEEPING_MS) == 0);
     enum err err = start_threads(s);
     uv_update_time(&s->loop);
@@ -568,9 +570,9 @@ static void release(struct serve *s)
     mem_free(server->workers);
     logins_free(server->logins);
     resp_shared_free(server->resp);
-    stand_in_free(server->stand_in);
-    serving_free(server->serving);
-    free(server->gate.waiters);
+    standby_free(server->standby);
+    big_reader_lock_free(server->big_reader_lock);
+    free(server->watermark.waiters);
     writer_free(server->writer);
     node_thread_free(server->node_thread);
     sample_release(&server->sample);
@@ -578,7 +580,7 @@ static void release(struct serve *s)
     listener_free(s->listener);
 }
 
-/* From an open port and a recovered node on. */
+/* Runs the server, once the port is bound and the node is recovered. */
 static void run(struct serve *s)
 {
     s->status = 1;
@@ -609,13 +611,13 @@ int serve_run(const struct settings *settings, const struct guards *guards)
     s.server.started_ms = clock_ms();
     s.server.started_at_s = clock_wall_us() / 1000000;
     settings_warn_overridden(settings);
-    doubt_variables();
+    warn_unknown_variables();
     process_setup();
     limit_clients(&s.server, raise_descriptors());
-    s.heeds_sighup = sighup_is_heeded(guards);
-    if (s.heeds_sighup) sighup_hold(true);
+    s.handles_sighup = should_handle_sighup(guards);
+    if (s.handles_sighup) sighup_hold(true);
     char error[BOOT_ERROR_BYTES];
-    /* The port first: who does not get it must not touch the data of the process that has it. */
+    /* Bind first: a process that loses the port must not touch the data of the one that has it. */
     enum err err = listener_open(&settings->listen, &s.listener, error);
     if (err == ERR_OK) {
         struct startup *startup = startup_begin(s.listener, s.server.tls, s.server.traffic.clients_max);
@@ -628,7 +630,7 @@ int serve_run(const struct settings *settings, const struct guards *guards)
         run(&s);
     }
     release(&s);
-    log_tell_suppressed();
+    log_report_suppressed();
     if (err == ERR_OK && s.status == 0) log_event(LOG_INFO, "stopped", log_kind("stopped"));
     return s.status;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* serve: the whole life of `quipu serve`, on the calling thread. */
+/* serve: runs `quipu serve` from startup to shutdown, on the calling thread. */
 #ifndef QUIPU_SERVER_SERVE_H
 #define QUIPU_SERVER_SERVE_H
 
@@ -7,14 +7,14 @@
 
 struct settings;
 struct secrets;
-struct tls_door;
+struct tls_context;
 struct users;
 
-/* Whom the node serves, and how. All of it outlives serve_run, and SIGHUP reloads it. */
+/* The node's credentials. They must outlive serve_run, and SIGHUP reloads them. */
 struct guards {
-    struct users *users;     /* NULL: nobody has to log in */
-    struct tls_door *tls;    /* NULL: nobody can speak TLS */
-    struct secrets *secrets; /* NULL: peers need to know none */
+    struct users *users;     /* NULL: no login is required */
+    struct tls_context *tls; /* NULL: no TLS */
+    struct secrets *secrets; /* NULL: peers need no secret */
 };
 
 /* Returns the exit status: 0 after SIGTERM or SIGINT, once everything is durable; 1 after a line in the log.

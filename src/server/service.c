@@ -11,7 +11,7 @@
 #include "server/ops/loading_wait.h"
 #include "server/ops/metrics.h"
 #include "server/ops/node_call.h"
-#include "server/worker/turns.h"
+#include "server/worker/scheduler.h"
 #include "server/worker/verifier.h"
 #include "server/worker/waker.h"
 
@@ -35,7 +35,7 @@ static enum err service_join(void *server, struct bytes address)
     return err == ERR_OK ? node_thread_seed(s->node_thread, endpoint.text, false) : err;
 }
 
-/* 0 where the system does not tell. */
+/* 0 if it is unavailable. */
 static uint64_t resident_bytes(void)
 {
     char text[128];
@@ -127,7 +127,7 @@ static uint64_t service_stat(void *server, enum stats_item stat)
 static void *service_verify(void *worker, verify_done *done, void *context)
 {
     struct verify_request *request = NULL;
-    if (verifier_ask(worker_verifier(worker), done, context, &request) != ERR_OK) return NULL;
+    if (verifier_request(worker_verifier(worker), done, context, &request) != ERR_OK) return NULL;
     return request;
 }
 
@@ -137,10 +137,10 @@ static uint64_t service_wall_us(void *server)
     return clock_wall_us();
 }
 
-static void *service_turns(void *worker, void (*turn)(void *context), void *context)
+static void *service_schedule(void *worker, void (*run_slice)(void *context), void *context)
 {
-    struct taker *taker = NULL;
-    return turns_join(worker_turns(worker), turn, context, &taker) == ERR_OK ? taker : NULL;
+    struct scheduler_task *task = NULL;
+    return scheduler_add(worker_scheduler(worker), run_slice, context, &task) == ERR_OK ? task : NULL;
 }
 
 static void *service_await_clear(void *worker, const atomic_bool *flag, uint32_t timeout_ms,
@@ -198,15 +198,15 @@ const struct service_ops server_service_ops = {
     .verify_cancel = verifier_cancel,
     .wall_us = service_wall_us,
     .read_zone = zone_file_read,
-    .order = node_call_order,
+    .order = node_call_admin_request,
     .order_cancel = node_call_cancel,
     .query = node_call_query,
     .ack = node_call_ack,
     .ack_cancel = node_call_cancel,
     .await_clear = service_await_clear,
     .await_clear_cancel = loading_wait_cancel,
-    .turns = service_turns,
-    .turns_end = turns_leave,
+    .turns = service_schedule,
+    .turns_end = scheduler_remove,
     .backup = backup_begin,
     .backup_next = backup_next,
     .backup_end = backup_end,
@@ -214,7 +214,7 @@ const struct service_ops server_service_ops = {
     .waker_new = waker_new,
     .waker_wake = waker_wake,
     .waker_free = waker_free,
-    .alone = worker_serve_alone,
+    .alone = worker_set_exclusive,
     .commit = service_commit,
     .stop = service_stop,
     .end_killed = service_end_killed,

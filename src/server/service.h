@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service: command/service.h for the sessions of this process. `server` in its calls is a struct server, `worker` a
+/* service: implements command/service.h for this process. In its calls, `server` is a struct server and `worker` a
  * struct worker. Any thread. */
 #ifndef QUIPU_SERVER_SERVICE_H
 #define QUIPU_SERVER_SERVICE_H
@@ -16,7 +16,7 @@
 #include "server/worker/logins.h"
 #include "server/worker/worker.h"
 
-/* The threads of the process and what they share. Made and taken apart by serve.c; does not change in between. */
+/* The threads of the process and their shared state. serve.c sets it up and tears it down; it is fixed in between. */
 struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
@@ -25,32 +25,32 @@ struct server {
     struct node_thread *node_thread;
     struct writer *writer;
     const struct files *files; /* the data directory; NULL without one */
-    atomic_uint backups;       /* under way */
+    atomic_uint backups;       /* running */
     struct worker **workers;
     uint32_t workers_count;
     struct balance balance;
-    struct gate gate;
+    struct commit_watermark watermark;
     struct traffic traffic;
     struct resp_shared *resp;
     struct sample sample;
     struct key_claims claims;
     struct site site;
-    struct tls_door *tls;          /* NULL: the settings name no certificate */
-    const struct secrets *secrets; /* of peers; NULL: they need none */
-    struct access access;          /* without users: not in use */
-    struct logins *logins;         /* NULL then */
-    struct serving *serving;
-    struct stand_in *stand_in;           /* NULL under `async` */
+    struct tls_context *tls;       /* NULL: no certificate is configured */
+    const struct secrets *secrets; /* NULL: peers need no secret */
+    struct access access;          /* unused without users */
+    struct logins *logins;         /* NULL without users */
+    struct big_reader_lock *big_reader_lock;
+    struct standby *standby;             /* NULL under `async` */
     struct stats node_stats, main_stats; /* of node_step, and of the main thread */
     uint64_t started_ms, started_at_s;
-    atomic_bool is_stop_asked; /* by a client; the main thread looks when report is sent */
+    atomic_bool is_stop_asked; /* by a client, which then wakes the main thread through `report` */
     uv_async_t *report;
 };
 
 extern const struct service_ops server_service_ops;
 void server_usage(const struct server *s, struct member_usage *ret_usage);
 query_responder server_answer_query;
-/* What sessions use to log clients in. */
+/* The login interface for sessions. */
 struct access server_access(const struct users *users);
 
 #endif

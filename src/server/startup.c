@@ -24,7 +24,7 @@ struct startup_client {
 
 struct startup {
     uv_thread_t thread;
-    struct tls_door *tls;
+    struct tls_context *tls;
     int stop_fd;
     int listen_fds[LISTENER_SOCKETS_MAX];
     uint32_t listen_count;
@@ -51,7 +51,7 @@ static void client_accept(struct startup *s, int listen_fd)
     if (s->count == s->count_max) client_close(s, 0); /* idle clients must not lock probes out */
     const int fd = accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd >= 0)
-        s->clients[s->count++] = (struct startup_client){ .fd = fd, .session.door = s->tls };
+        s->clients[s->count++] = (struct startup_client){ .fd = fd, .session.tls_context = s->tls };
     else
         (void)stops_within(s, RETRY_MS); /* do not spin when descriptors run out */
 }
@@ -113,7 +113,7 @@ static void run(void *context)
     while (s->count > 0) client_close(s, s->count - 1);
 }
 
-struct startup *startup_begin(const struct listener *listener, struct tls_door *tls, uint32_t clients_max)
+struct startup *startup_begin(const struct listener *listener, struct tls_context *tls, uint32_t clients_max)
 {
     struct startup *s = mem_alloc_zero(1, sizeof *s);
     if (s) {

@@ -7,12 +7,12 @@
 #define QUIPU_SERVER_STARTUP_H
 
 #include "net/listener.h"
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 
 struct startup;
 
 /* The listener is open but not started; tls may be NULL. Logs a warning and returns NULL if the thread cannot start. */
-struct startup *startup_begin(const struct listener *listener, struct tls_door *tls, uint32_t clients_max);
+struct startup *startup_begin(const struct listener *listener, struct tls_context *tls, uint32_t clients_max);
 /* Stops accepting, gives clients 100 ms to finish their first request, and closes their connections. Accepts NULL. */
 void startup_end(struct startup *s);
 

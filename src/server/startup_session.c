@@ -74,7 +74,7 @@ static void reply(struct startup_session *s)
         if (s->protocol == SNIFF_MORE) return;
         head_scan_init(&s->head);
     }
-    if (s->protocol == SNIFF_PEER || s->protocol == SNIFF_TLS || !tls_door_lets_client(s->door, s->tls))
+    if (s->protocol == SNIFF_PEER || s->protocol == SNIFF_TLS || !tls_context_admits_client(s->tls_context, s->tls))
         s->is_done = true;
     else if (s->protocol == SNIFF_HTTP)
         reply_http(s);
@@ -87,8 +87,8 @@ static enum err take_input(struct startup_session *s, struct bytes input)
 {
     if (s->in.cap == 0) {
         if (!buffer_reserve(&s->in, INPUT_BYTES)) return ERR_NOMEM;
-        const bool is_tls = s->door && sniff_protocol(input) == SNIFF_TLS;
-        if (is_tls && tls_door_accept(s->door, &s->tls) != ERR_OK) return ERR_NOMEM;
+        const bool is_tls = s->tls_context && sniff_protocol(input) == SNIFF_TLS;
+        if (is_tls && tls_context_accept(s->tls_context, &s->tls) != ERR_OK) return ERR_NOMEM;
     }
     if (s->tls) return tls_take(s->tls, input, &s->in);
     buffer_bytes(&s->in, input);
@@ -112,7 +112,7 @@ void startup_session_feed(struct startup_session *s, struct bytes input)
 
 struct buffer *startup_session_output(struct startup_session *s)
 {
-    return s->tls ? tls_coded(s->tls) : &s->out;
+    return s->tls ? tls_output(s->tls) : &s->out;
 }
 
 void startup_session_release(struct startup_session *s)

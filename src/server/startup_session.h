@@ -6,14 +6,14 @@
 
 #include "http/grammar.h"
 #include "net/sniff.h"
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 #include "resp/parser.h"
 
 #define STARTUP_READ_BYTES (16u << 10)
 
-/* Zero-initialize it and set door. */
+/* Zero-initialize it and set tls_context. */
 struct startup_session {
-    struct tls_door *door; /* NULL without a certificate */
+    struct tls_context *tls_context; /* NULL without a certificate */
     bool has_replied;
     bool is_done; /* send the remaining output, then disconnect; further input is discarded */
 

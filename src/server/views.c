@@ -16,11 +16,11 @@ void views_release(struct views *v)
     uv_mutex_destroy(&v->lock);
 }
 
-void views_replace(struct views *v, const struct view *fresh, uint64_t ticket)
+void views_replace(struct views *v, const struct view *latest, uint64_t ticket)
 {
     uv_mutex_lock(&v->lock);
     const struct view *old = v->current;
-    v->current = fresh;
+    v->current = latest;
     v->served = ticket;
     uv_cond_broadcast(&v->is_replaced);
     uv_mutex_unlock(&v->lock);
@@ -35,10 +35,10 @@ const struct view *views_hold(struct views *v)
     return view;
 }
 
-uint64_t views_want(struct views *v)
+uint64_t views_request(struct views *v)
 {
     uv_mutex_lock(&v->lock);
-    uint64_t ticket = ++v->wanted;
+    uint64_t ticket = ++v->requested;
     uv_mutex_unlock(&v->lock);
     return ticket;
 }
@@ -52,18 +52,18 @@ void views_wait(struct views *v, uint64_t ticket)
     uv_mutex_unlock(&v->lock);
 }
 
-uint64_t views_wanted(struct views *v)
+uint64_t views_last_ticket(struct views *v)
 {
     uv_mutex_lock(&v->lock);
-    uint64_t ticket = v->wanted;
+    uint64_t ticket = v->requested;
     uv_mutex_unlock(&v->lock);
     return ticket;
 }
 
-bool views_is_wanted(struct views *v)
+bool views_has_request(struct views *v)
 {
     uv_mutex_lock(&v->lock);
-    bool is_wanted = v->served < v->wanted;
+    bool is_wanted = v->served < v->requested;
     uv_mutex_unlock(&v->lock);
     return is_wanted;
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A wall clock that is wrong, loaded with LD_PRELOAD: it is ahead by as many seconds as the file QUIPU_CLOCK_FILE says
- * at that moment. A second number there: for so long the machine was suspended. CLOCK_MONOTONIC stays as it is. */
+/* An LD_PRELOAD shim that skews the wall clock by the seconds in the file QUIPU_CLOCK_FILE, reread on each call. A
+ * second number there simulates a suspend of that length. CLOCK_MONOTONIC is unchanged. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
-static void add_told(clockid_t clock, struct timespec *now)
+static void add_offset(clockid_t clock, struct timespec *now)
 {
     char text[48] = { 0 }, *end;
     const char *path = getenv("QUIPU_CLOCK_FILE");
@@ -23,6 +23,6 @@ static void add_told(clockid_t clock, struct timespec *now)
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int status = (int)syscall(SYS_clock_gettime, clock, now);
-    if (status == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_BOOTTIME)) add_told(clock, now);
+    if (status == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_BOOTTIME)) add_offset(clock, now);
     return status;
 }

@@ -1,29 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A layer between a node and its disk, loaded with LD_PRELOAD. It writes down, in the order in which things happened,
- * what the process did to one directory, so that a test can work out afterwards what a power loss would have left of
- * it (test/process/power.py does, and knows this format). It can also make that disk fail.
+/* An LD_PRELOAD shim between a node and its disk. It logs, in order, every operation on one directory, so that a test
+ * can compute what a power loss would have left (test/process/power.py reads this format). It can also inject disk
+ * faults.
  *
- *   QUIPU_POWER_DIR     the directory to watch; files in it, not below
- *   QUIPU_POWER_LOG     where to write it down; a kill leaves whole records and at most one torn one, at the end
- *   QUIPU_POWER_FAULTS  a directory whose files are switches, looked at before each call:
- *                         no-sync   fsync and fdatasync do nothing and say that all is well
- *                         eio-sync  fsync and fdatasync fail with EIO
- *                         stuck     writing waits as long as another process holds a lock (flock) on this
- *                         stuck-snapshot  the same for fdatasync of an unfinished snapshot. Each such call is a line
- *                                   in the file `struck` before it waits
- *                         full      growing a file, and writing past its end, fails with ENOSPC
- *                         nth       holds "KIND CALL N": of the calls of that name since it appeared, on the directory
- *                                   or a file in it, the Nth fails. KIND is EIO or ENOSPC, with a + behind it for all
- *                                   from the Nth on, or SHORT: the Nth write takes half. CALL is create, reserve
- *                                   (posix_fallocate), resize, write, sync, rename or unlink. "COUNT any 0" lets
- *                                   all pass. Each call that failed, or was counted, is a line in the file `struck`
+ *     QUIPU_POWER_DIR     the directory to watch, without subdirectories
+ *     QUIPU_POWER_LOG     the log; a kill leaves at most one torn record, at the end
+ *     QUIPU_POWER_FAULTS  a directory whose files are switches, checked before each call:
+ *       no-sync         fsync and fdatasync succeed without doing anything
+ *       eio-sync        fsync and fdatasync fail with EIO
+ *       stuck           writes block while another process holds an flock on this file
+ *       stuck-snapshot  likewise for fdatasync of an unfinished snapshot; each such call first adds a line to the
+ *                       file `struck`
+ *       full            growing a file, or writing past its end, fails with ENOSPC
+ *       nth             holds "KIND CALL N": the Nth such call on the directory or its files since the switch
+ *                       appeared fails. KIND is EIO or ENOSPC, with a + for all calls from the Nth on, or SHORT
+ *                       for a half write. CALL is create, reserve (posix_fallocate), resize, write, sync, rename
+ *                       or unlink. "COUNT any 0" fails nothing. Each failed or counted call adds a line to `struck`
  *
- * What makes the record honest:
- *  (1) A write is noted after it was done, a sync when it begins and again when it has ended well. So a sync covers
- *      exactly the writes noted before its beginning, and nothing counts as synced that the process was not told.
- *  (2) A file is known by its inode, which a rename does not change. Names last when the directory was synced.
- *  (3) The log is opened for appending and each record is one call, so records of several threads do not mix. */
-/* Both names of each call, open and open64, are made here, so the headers must not turn one into the other. */
+ * The log is accurate because:
+ *  (1) A write is logged after it completes, and a sync both when it begins and when it succeeds. A sync thus covers
+ *      exactly the writes logged before its start, and only syncs that succeeded count.
+ *  (2) Files are identified by inode, which survives a rename. Names are durable once the directory is synced.
+ *  (3) Each record is one call on an O_APPEND descriptor, so records of different threads do not interleave. */
+/* This file defines both open and open64 and so on, so the headers must not alias one to the other. */
 #undef _FILE_OFFSET_BITS
 
 #include <dirent.h>
@@ -60,7 +59,7 @@ enum op {
     OP_SYNC_END,   /* as above */
 };
 
-/* 32 bytes, then `len` bytes of names or data. Little-endian, as the machines are that run this. */
+/* 32 bytes, then `len` bytes of names or data. Host byte order, assumed to be little-endian. */
 struct record {
     uint32_t magic, op;
     uint64_t inode, offset, len;
@@ -82,7 +81,7 @@ static struct {
 
 static const char *watched_path, *faults_path;
 static int log_fd = -1;
-static _Atomic uint64_t inodes[FDS_MAX]; /* of what is open: 0 for what is not watched */
+static _Atomic uint64_t inodes[FDS_MAX]; /* by descriptor; 0: not watched */
 static _Atomic uint64_t sync_next = 1;
 static pthread_once_t setup_once = PTHREAD_ONCE_INIT;
 
@@ -99,7 +98,7 @@ static void *find(const char *name)
     return found;
 }
 
-/* A function pointer out of a data pointer, which POSIX promises to work and C does not. */
+/* Converts a data pointer to a function pointer, which POSIX allows and ISO C does not. */
 #define FIND(member, name)                                                                                             \
     do {                                                                                                               \
         void *found = find(name);                                                                                      \
@@ -133,7 +132,7 @@ static void ready(void)
     if (pthread_once(&setup_once, setup) != 0) abort();
 }
 
-/* --- what is watched, and what is broken */
+/* Watched files and faults */
 
 static bool is_watched_directory(int fd)
 {
@@ -170,7 +169,7 @@ static bool fault_read(const char *fault, char *ret_text, size_t cap)
     return true;
 }
 
-static void tell_struck(const char *call)
+static void record_fault(const char *call)
 {
     char path[4096], line[32];
     snprintf(path, sizeof path, "%s/struck", faults_path);
@@ -182,7 +181,7 @@ static void tell_struck(const char *call)
 
 #define TAKE_HALF (-1)
 
-/* What the switch `nth` has for this call: 0 for nothing, an error number, or TAKE_HALF. */
+/* The effect of the switch `nth` on this call: 0 for none, an error number, or TAKE_HALF. */
 static int nth_verdict(const char *call)
 {
     static _Atomic unsigned long calls;
@@ -198,7 +197,7 @@ static int nth_verdict(const char *call)
     if (!counts && strcmp(call, name) != 0) return 0;
     unsigned long number = atomic_fetch_add(&calls, 1) + 1;
     bool is_struck = kind[strlen(kind) - 1] == '+' ? number >= nth : number == nth;
-    if (is_struck || counts) tell_struck(call);
+    if (is_struck || counts) record_fault(call);
     if (!is_struck) return 0;
     if (strcmp(kind, "SHORT") == 0) return TAKE_HALF;
     return strncmp(kind, "EIO", 3) == 0 ? EIO : ENOSPC;
@@ -212,7 +211,7 @@ static bool is_nth(const char *call)
     return verdict > 0;
 }
 
-/* Calls must not disturb errno of those around them. */
+/* Appends a record to the log, preserving errno. */
 static void note(enum op op, uint64_t inode, uint64_t offset, const void *data, size_t len)
 {
     int error = errno;
@@ -222,7 +221,7 @@ static void note(enum op op, uint64_t inode, uint64_t offset, const void *data, 
     errno = error;
 }
 
-/* --- names */
+/* Directory operations */
 
 static void note_open(int directory, const char *name, int fd, bool is_new)
 {
@@ -332,7 +331,7 @@ EXPORT int unlinkat(int directory, const char *name, int flags)
     return result;
 }
 
-/* --- contents */
+/* File contents */
 
 static bool would_grow(int fd, uint64_t end)
 {
@@ -439,7 +438,7 @@ EXPORT int ftruncate64(int fd, off_t len)
     return ftruncate_noted(fd, len);
 }
 
-/* Returns an error number, as its real one. */
+/* Returns an error number, like posix_fallocate. */
 static int fallocate_noted(int fd, off_t offset, off_t len)
 {
     ready();
@@ -461,7 +460,7 @@ EXPORT int posix_fallocate64(int fd, off_t offset, off_t len)
     return fallocate_noted(fd, offset, len);
 }
 
-/* --- durability */
+/* Syncs */
 
 static bool is_unfinished_snapshot(int fd)
 {
@@ -493,7 +492,7 @@ EXPORT int fdatasync(int fd)
 {
     ready();
     if (inode_of(fd) != 0 && is_broken("stuck-snapshot") && is_unfinished_snapshot(fd)) {
-        tell_struck("stuck-snapshot");
+        record_fault("stuck-snapshot");
         wait_while_stuck("stuck-snapshot");
     }
     return sync_noted(fd, real.fdatasync);

@@ -60,7 +60,7 @@ static inline uint64_t each_allocation_fails(enum err (*story)(void *context), v
         enum err err = story(context);
         uint64_t requests = mem_requests();
         mem_fail_at(0);
-        assert_err(err, requests >= nth && !mem_was_forgiven() ? ERR_NOMEM : ERR_OK);
+        assert_err(err, requests >= nth && !mem_failure_was_tolerated() ? ERR_NOMEM : ERR_OK);
         if (requests < nth) return requests;
     }
 }

@@ -34,7 +34,7 @@ static bool looks_right(struct taking *t, struct bytes part)
     if (len == 0) return true;
     memcpy(t->head + t->head_bytes, part.ptr, len);
     t->head_bytes += len;
-    return t->head_bytes < sizeof t->head || (tar_get_head(t->head, &file) == ERR_OK && journal_reads(file.name));
+    return t->head_bytes < sizeof t->head || (tar_get_header(t->head, &file) == ERR_OK && journal_reads(file.name));
 }
 
 static bool take_part(void *context, struct bytes part)

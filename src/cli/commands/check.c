@@ -36,21 +36,22 @@ static void put_contents(struct output *out, const char *directory, const struct
 void contents_put_holes(struct output *out, const struct journal_report *report)
 {
     char text[INSPECT_TEXT_BYTES];
-    for (uint64_t i = 0; i < report->holes && i < JOURNAL_HOLES_MAX; i++) {
-        inspect_hole_text(&report->hole[i], text);
+    for (uint64_t i = 0; i < report->corrupt_count && i < JOURNAL_CORRUPT_RANGES_MAX; i++) {
+        inspect_corruption_text(&report->corrupt_ranges[i], text);
         buffer_printf(&out->text, "%s\n", text);
     }
-    if (report->holes > JOURNAL_HOLES_MAX)
-        buffer_printf(&out->text, "damaged: %" PRIu64 " more corrupt range%s\n", report->holes - JOURNAL_HOLES_MAX,
-                      output_plural(report->holes - JOURNAL_HOLES_MAX));
+    if (report->corrupt_count > JOURNAL_CORRUPT_RANGES_MAX)
+        buffer_printf(&out->text, "damaged: %" PRIu64 " more corrupt range%s\n",
+                      report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX,
+                      output_plural(report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX));
 }
 
 void contents_put_json(struct output *out, const struct contents *contents, const char *warning)
 {
     const struct journal_report *report = &contents->journal;
     json_t *holes = json_array();
-    for (uint64_t i = 0; i < report->holes && i < JOURNAL_HOLES_MAX; i++) {
-        const struct journal_hole *hole = &report->hole[i];
+    for (uint64_t i = 0; i < report->corrupt_count && i < JOURNAL_CORRUPT_RANGES_MAX; i++) {
+        const struct journal_corrupt_range *hole = &report->corrupt_ranges[i];
         json_t *item = json_pack("{s:s,s:I,s:I}", "file", hole->file, "offset", (json_int_t)hole->offset, "bytes",
                                  (json_int_t)hole->bytes);
         if (json_array_append_new(holes, item) != 0) out->text.failed = true;
@@ -58,7 +59,7 @@ void contents_put_json(struct output *out, const struct contents *contents, cons
     json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:O,s:s*}", "cluster", contents->cluster, "counters",
                             (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
                             (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
-                            (json_int_t)report->holes, "holes", holes, "warning", warning);
+                            (json_int_t)report->corrupt_count, "holes", holes, "warning", warning);
     if (all)
         output_json(out, all);
     else
@@ -73,14 +74,14 @@ int verb_check(const struct options *o, struct output *out)
     struct files *files = NULL;
     struct contents contents;
     errno = 0;
-    enum err err = files_open_to_look(directory, &files);
+    enum err err = files_open_read_only(directory, &files);
     if (err != ERR_OK) {
         const char *what = err == ERR_LOCKED ? "in use by a running node; stop the node first" : NULL;
         output_complain(out, "%s: %s", directory, what ? what : errno != 0 ? strerror(errno) : err_text(err));
         return EXIT_FAILED;
     }
     err = inspect(files, &contents);
-    int status = contents.journal.holes > 0 ? EXIT_FAILED : EXIT_OK;
+    int status = contents.journal.corrupt_count > 0 ? EXIT_FAILED : EXIT_OK;
     if (err != ERR_OK) {
         status = contents_complain(out, directory, files, &contents, err);
     } else if (o->json) {

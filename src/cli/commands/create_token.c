@@ -49,7 +49,7 @@ static bool fail(const struct output *out, const char *path, enum err err)
 static struct users *parse(const struct output *out, const char *path, const struct buffer *text, bool warns)
 {
     struct users *users = NULL;
-    struct users_complaint complaint = { 0 };
+    struct users_diagnostic complaint = { 0 };
     const enum err err = text->failed ? ERR_NOMEM : users_parse(buffer_view(text), &users, &complaint);
     if (err == ERR_INVALID)
         output_complain(out, "%s is unchanged; line %u: %s", path, complaint.line > 0 ? complaint.line : 1,

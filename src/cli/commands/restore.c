@@ -138,7 +138,7 @@ static bool restore_files(struct restoring *r)
     for (;;) {
         struct tar_file file;
         if (!read_exactly(r, TAR_BLOCK_BYTES)) return false;
-        enum err err = tar_get_head(r->part, &file);
+        enum err err = tar_get_header(r->part, &file);
         if (err == ERR_STALE) break;
         if (err == ERR_CORRUPT)
             return fail_archive(r, TAR_BLOCK_BYTES,
@@ -238,7 +238,7 @@ static void put_outcome(const struct restoring *r, struct output *out, const str
 /* A backup never ends in an unfinished write: what looks like one is damage. */
 static int tell(const struct restoring *r, struct output *out, const struct contents *contents)
 {
-    const bool is_whole = contents->journal.holes == 0 && contents->journal.torn_bytes == 0;
+    const bool is_whole = contents->journal.corrupt_count == 0 && contents->journal.torn_bytes == 0;
     const char *warning = contents->counters > 0 ? UNDRAINED_WARNING : NULL;
     if (out->json)
         contents_put_json(out, contents, warning);

@@ -86,7 +86,7 @@ static bool read_credentials(struct migration *m)
     char error[TLS_KEYS_ERROR_BYTES];
     const char *ca = m->arguments->tls_ca;
     const struct tls_files files = {
-        .cert = "", .key = "", .ca = ca ? ca : "", .believes_system = true, .ca_option = "--source-tls-ca"
+        .cert = "", .key = "", .ca = ca ? ca : "", .trusts_system = true, .ca_option = "--source-tls-ca"
     };
     if ((m->url.uses_tls || ca) && tls_keys_read(&files, &m->caller.tls, error) != ERR_OK) {
         output_complain(m->out, "%s", error);

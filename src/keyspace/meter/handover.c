@@ -91,7 +91,7 @@ bool handover_step(struct keyspace *k, struct handover *h)
         if (is_first_slice) has_more = find_meter(k->receipts, h, &w.work);
         if (h->name_len == 0) continue;
         const enum err err = visit_meter(k, h, is_first_slice, &w);
-        if (err == ERR_NOMEM) mem_forgive();
+        if (err == ERR_NOMEM) mem_tolerate_failure();
         if (err != ERR_OK && err != ERR_PARTIAL) h->stored_ms = 0;
         if (err != ERR_PARTIAL) h->name_len = 0;
     }

@@ -233,7 +233,7 @@ static bool visit_collection(struct keyspace *k, struct shard *s, struct meter_s
     if (meter_see(&v.key, &seen) != ERR_OK || !seen.exists) return true;
     const enum err err = visit_meter(&v);
     *work -= v.work;
-    if (err == ERR_NOMEM) mem_forgive();
+    if (err == ERR_NOMEM) mem_tolerate_failure();
     sweep->has_more |= err != ERR_OK && err != ERR_PARTIAL;
     return err != ERR_PARTIAL;
 }

@@ -231,7 +231,7 @@ static bool split_child(struct order_tree *t, struct order_node **parent, uint32
     if (!high) return false;
     node_insert(high, 0, item_at(b->child, half), half);
     b->child->count = (uint16_t)half;
-    if (!node_fit(t, &b->child, half)) mem_forgive();
+    if (!node_fit(t, &b->child, half)) mem_tolerate_failure();
     const struct branch added = branch_to(high);
     b->count -= added.count;
     node_insert(*parent, at + 1, &added, 1);
@@ -280,7 +280,7 @@ static bool merge_children(struct order_tree *t, struct order_node *parent, uint
     const uint32_t count = low->child->count + high->child->count;
     if (count > MERGED_ITEMS_MAX) return false;
     if (!node_fit(t, &low->child, count)) {
-        mem_forgive();
+        mem_tolerate_failure();
         return false;
     }
     node_insert(low->child, low->child->count, high->child->entries, high->child->count);
@@ -292,7 +292,7 @@ static bool merge_children(struct order_tree *t, struct order_node *parent, uint
 
 static void shrink(struct order_tree *t, struct order_node **link)
 {
-    if ((*link)->cap > (*link)->count + 3 * GROWTH && !node_fit(t, link, (*link)->count)) mem_forgive();
+    if ((*link)->cap > (*link)->count + 3 * GROWTH && !node_fit(t, link, (*link)->count)) mem_tolerate_failure();
 }
 
 static void child_lost_item(struct order_tree *t, struct order_node *parent, uint32_t at)

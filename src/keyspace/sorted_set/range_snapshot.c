@@ -53,7 +53,7 @@ void range_snapshots_forget(const struct key_index *x, const struct collection *
     for (struct range_snapshot *snapshot = x->snapshots; snapshot; snapshot = snapshot->next) {
         if (snapshot->collection != collection_number(x, h) || is_freed(snapshot, number)) continue;
         if (cell_set_add(&snapshot->freed, number) == ERR_OK) continue;
-        mem_forgive();
+        mem_tolerate_failure();
         snapshot->has_failed = true;
     }
 }

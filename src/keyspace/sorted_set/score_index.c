@@ -193,7 +193,7 @@ static enum err follow(struct shard *s, struct collection *h, uint32_t number, s
 
 static void score_index_follow(struct shard *s, uint32_t number, struct reader_view by)
 {
-    if (follow(s, collection_of(s, shard_cell(s, number)), number, by) != ERR_OK) mem_forgive();
+    if (follow(s, collection_of(s, shard_cell(s, number)), number, by) != ERR_OK) mem_tolerate_failure();
 }
 
 static void score_index_invalidate(struct shard *s, struct collection *h)

@@ -48,7 +48,7 @@ static void row_serialize(struct older *o, struct older_row *row)
     if (!o->room) o->room = mem_alloc(sizeof *o->room);
     uint8_t *copy = o->room ? mem_alloc(len) : NULL;
     if (!copy) {
-        mem_forgive();
+        mem_tolerate_failure();
         return;
     }
     older_unmake(row);

@@ -68,7 +68,7 @@ static void enter_groups(const struct shard *s, struct collection *h, struct cel
 {
     cell_set_generation(member, groups_enter(&h->groups, member_type(member), s->keyspace->replicas, view, change));
     if (!change->is_out_of_memory) return;
-    mem_forgive();
+    mem_tolerate_failure();
     h->is_ungrouped = true;
 }
 

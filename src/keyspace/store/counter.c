@@ -192,7 +192,7 @@ __attribute__((flatten)) bool shard_join_plain(struct keyspace *k, struct shard 
     uint64_t old_seq;
     if (!entry_is_plain(entry) || !shard_is_plain(k, s)) return false;
     const enum err err = shard_join_count(s, number, &(struct share){ replica, *entry }, &old_seq);
-    if (err == ERR_NOMEM) mem_forgive();
+    if (err == ERR_NOMEM) mem_tolerate_failure();
     if (err != ERR_OK) return false;
     replicas_note_entry(k->replicas, replica, old_seq, entry->seq);
     shard_arrange(k, s);

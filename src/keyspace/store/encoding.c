@@ -198,7 +198,7 @@ void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
     struct full *f = c->full;
     if (f->own != FULL_OWN_UNKNOWN && f->shares[f->own].entry.seq == 0) shard_disown(s, c); /* it was never written */
     const enum err err = cell_serialize(s, number, c);
-    if (err == ERR_NOMEM) mem_forgive();
+    if (err == ERR_NOMEM) mem_tolerate_failure();
     if (err != ERR_OK) return;
     const bool may_compact = f->count == 1 && !f->shares[0].entry.extras;
     s->heap_bytes -= full_bytes(f);

@@ -50,7 +50,7 @@ static bool collection_expire(struct shard *s, uint32_t number, struct reader_vi
     for (--*budget; h->is_sweeping && *budget > 0; --*budget) {
         const uint32_t member = cell_set_next(&h->members, h->sweep);
         if (member > 0 && sweep_member(s, h, member) != ERR_OK) {
-            mem_forgive();
+            mem_tolerate_failure();
             return false;
         }
         h->sweep = member;

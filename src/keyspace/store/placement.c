@@ -69,6 +69,6 @@ static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t 
 void shard_arrange(const struct keyspace *k, struct shard *s)
 {
     if (s->arena.fragmented == 0) return;
-    if (arena_compact(&s->arena, shard_move_strings, s) != ERR_OK) mem_forgive();
+    if (arena_compact(&s->arena, shard_move_strings, s) != ERR_OK) mem_tolerate_failure();
     held_weigh(k, s);
 }

@@ -133,7 +133,7 @@ bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, stru
     const bool was_serialized = cell_is_serialized(c);
     if ((cell_times(s, c).until_ms == EXPIRY_NEVER && ends_reserve(keyspace_ends(k, s)) != ERR_OK) ||
         shard_expand(s, number) != ERR_OK) {
-        mem_forgive();
+        mem_tolerate_failure();
         return false;
     }
     const struct weight before = full_weight(c->full);

@@ -124,7 +124,7 @@ static uint64_t seconds_since(uint64_t then_ms, uint64_t now_ms)
 static const char *name_of_user(struct client *c)
 {
     const struct user *user = atomic_load(&c->user);
-    return user ? user->name : user_anybody.name;
+    return user ? user->name : user_default.name;
 }
 
 /* The fields that libraries read as numbers are all there, also those that are always 0 here. */
@@ -265,7 +265,7 @@ static bool read_filter(struct resp_session *s, struct bytes name, struct bytes 
     } else if (arg_is(name, "user")) {
         const struct access *access = s->service->resp->access;
         who->user = value;
-        if (bytes_equal(value, bytes_of_text(user_anybody.name))) return true;
+        if (bytes_equal(value, bytes_of_text(user_default.name))) return true;
         if (access && users_find(access->users, value)) return true;
         reply_errorf(&s->reply, "ERR No such user '%.*s'", reply_shown(value, 128), (const char *)value.ptr);
         return false;

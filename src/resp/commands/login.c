@@ -21,7 +21,7 @@ static void set_user(struct resp_session *s, const struct user *user)
 
 void login_begin(struct resp_session *s)
 {
-    set_user(s, s->service->resp->access ? NULL : &user_anybody);
+    set_user(s, s->service->resp->access ? NULL : &user_default);
 }
 
 bool resp_session_is_stranger(const struct resp_session *s)
@@ -107,14 +107,14 @@ static void auth_finish(struct resp_session *s)
 /* Where there are no users everybody is `default`, who needs no password. False after an error reply. */
 static bool is_default(struct resp_session *s, struct bytes name)
 {
-    if (bytes_equal(name, bytes_of_text(user_anybody.name))) return true;
+    if (bytes_equal(name, bytes_of_text(user_default.name))) return true;
     reply_error(&s->reply, wrong_pass);
     return false;
 }
 
 void command_auth(struct resp_session *s, const struct request *q)
 {
-    const struct bytes name = q->argc == 2 ? bytes_of_text(user_anybody.name) : request_arg(q, 1);
+    const struct bytes name = q->argc == 2 ? bytes_of_text(user_default.name) : request_arg(q, 1);
     if (q->argc > 3) {
         reply_syntax_error(s);
     } else if (s->service->resp->access) {

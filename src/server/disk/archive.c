@@ -19,8 +19,8 @@ struct archive {
     uint32_t count, cap;
     enum err err; /* of the visitor, which cannot return one */
     uint64_t now_s, bytes;
-    uint32_t current; /* the part that is read, */
-    uint64_t at;      /* and where in it, from its head on */
+    uint32_t current; /* the part being read */
+    uint64_t at;      /* offset from the start of its header */
 };
 
 static enum err err_of(int error)
@@ -29,7 +29,7 @@ static enum err err_of(int error)
     return error == ENOMEM ? ERR_NOMEM : ERR_IO;
 }
 
-static enum err add(struct archive *a, const char *name, const char *name_damaged, uint64_t written)
+static enum err add(struct archive *a, const char *name, const char *name_corrupt, uint64_t written)
 {
     if (a->count == a->cap) {
         const uint32_t cap = a->cap > 0 ? 2 * a->cap : 16;
@@ -40,7 +40,7 @@ static enum err add(struct archive *a, const char *name, const char *name_damage
     }
     struct archive_part part = { .file.changed_s = a->now_s };
     part.fd = files_descriptor(a->files, name, &part.file.bytes);
-    if (part.fd == -ENOENT) part.fd = files_descriptor(a->files, name = name_damaged, &part.file.bytes);
+    if (part.fd == -ENOENT) part.fd = files_descriptor(a->files, name = name_corrupt, &part.file.bytes);
     if (part.fd < 0) return err_of(-part.fd);
     part.written = written < part.file.bytes ? written : part.file.bytes;
     memcpy(part.file.name, name, strlen(name) + 1);
@@ -49,10 +49,10 @@ static enum err add(struct archive *a, const char *name, const char *name_damage
     return ERR_OK;
 }
 
-static void visit(void *context, const char *name, const char *name_damaged, uint64_t written)
+static void visit(void *context, const char *name, const char *name_corrupt, uint64_t written)
 {
     struct archive *a = context;
-    if (a->err == ERR_OK) a->err = add(a, name, name_damaged, written);
+    if (a->err == ERR_OK) a->err = add(a, name, name_corrupt, written);
 }
 
 enum err archive_open(struct writer *writer, const struct files *files, uint64_t now_s, struct archive **ret_archive)
@@ -64,7 +64,7 @@ enum err archive_open(struct writer *writer, const struct files *files, uint64_t
     a->bytes = TAR_END_BYTES;
     writer_files(writer, visit, a);
     enum err err = a->err;
-    /* All but the last were synced before there was another. */
+    /* All other files were synced before the last one was started. */
     if (err == ERR_OK && a->count > 0 && fdatasync(a->parts[a->count - 1].fd) != 0) err = err_of(errno);
     if (err == ERR_OK)
         *ret_archive = a;
@@ -96,16 +96,16 @@ static size_t fitting(size_t len, uint64_t left)
     return left < len ? (size_t)left : len;
 }
 
-/* Of the current part; returns how much that was, 0 after an error. */
+/* Reads from the current part. Returns the bytes read, or 0 after an error. */
 static size_t read_some(struct archive *a, uint8_t *into, size_t len, enum err *ret_err)
 {
     const struct archive_part *part = &a->parts[a->current];
     const uint64_t content_end = TAR_BLOCK_BYTES + part->written;
     if (a->at < TAR_BLOCK_BYTES) {
-        uint8_t head[TAR_BLOCK_BYTES];
-        tar_put_head(&part->file, head);
+        uint8_t header[TAR_BLOCK_BYTES];
+        tar_put_header(&part->file, header);
         len = fitting(len, TAR_BLOCK_BYTES - a->at);
-        memcpy(into, head + a->at, len);
+        memcpy(into, header + a->at, len);
     } else if (a->at < content_end) {
         len = fitting(len, content_end - a->at);
         *ret_err = read_exactly(part->fd, a->at - TAR_BLOCK_BYTES, into, len);
@@ -116,7 +116,7 @@ static size_t read_some(struct archive *a, uint8_t *into, size_t len, enum err *
     return *ret_err == ERR_OK ? len : 0;
 }
 
-/* A file that was removed meanwhile takes room on the disk until it is closed. */
+/* Closes the file early, since a deleted file occupies disk space while it is open. */
 static void end_part(struct archive *a)
 {
     struct archive_part *part = &a->parts[a->current++];

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* archive: the files of a journal as they were at one moment, as the bytes of a tar archive, read from its start to its
- * end. The files are open all that time, so they may be renamed and removed meanwhile.
+/* archive: streams a point-in-time copy of the journal files as a tar archive. The files stay open, so they may be
+ * renamed or removed meanwhile.
  *
- * Of the last segment only what was written at that moment is read; the rest of its room is zeros, as it was then.
- * Used by one thread at a time, which may have to wait for the disk. */
+ * The last segment is read only as far as it was written at that time, and padded with zeros to its full size. One
+ * thread at a time; calls may block on the disk. */
 #ifndef QUIPU_SERVER_ARCHIVE_H
 #define QUIPU_SERVER_ARCHIVE_H
 
@@ -13,12 +13,12 @@
 
 struct archive;
 
-/* All that is in it is on disk when this returns: what another process makes of it never knows more than that disk.
- * ERR_FULL: no more open files. ERR_IO, ERR_NOMEM. */
+/* Syncs the contents, so that a node restored from them is never ahead of this disk. ERR_FULL: out of file descriptors.
+ * ERR_IO, ERR_NOMEM. */
 MUST_USE enum err archive_open(struct writer *writer, const struct files *files, uint64_t now_s,
                                struct archive **ret_archive);
-uint64_t archive_bytes(const struct archive *a); /* in all */
-/* The next bytes, *len of them at most; *len becomes 0 at the end. ERR_IO: the rest is not to be had. */
+uint64_t archive_bytes(const struct archive *a); /* total size */
+/* Reads at most *len bytes and sets *len to their number, 0 at the end. After ERR_IO the rest is unreadable. */
 MUST_USE enum err archive_read(struct archive *a, uint8_t *into, size_t *len);
 void archive_close(struct archive *a); /* NULL is fine */
 

@@ -20,20 +20,20 @@
 #define LOCK_NAME "lock"
 #define DIRECTORY_MODE 0700
 #define FILE_MODE 0600
-#define WRITE_BYTES_MAX (64u << 20) /* in one call, well below what the kernel cuts off */
+#define WRITE_BYTES_MAX (64u << 20) /* per call, well below the kernel's limit */
 #define FREE_BYTES_MIN (64u << 20)
 #define MAGIC_ZFS 0x2fc12fc1u
 #define MAGIC_BCACHEFS 0xca451a4eu
 
 struct files {
-    int directory, lock; /* lock: -1 if there is none to take, which only who looks finds so */
-    bool is_look;
+    int directory, lock; /* lock: -1 if a read-only open found no lock file */
+    bool is_read_only;
     atomic_int last_error;
 };
 
 struct storage_file {
     struct files *files;
-    int fd;         /* -1: to be forgotten */
+    int fd;         /* -1: writes are discarded */
     uint64_t bytes; /* its length */
 };
 
@@ -58,11 +58,11 @@ static enum err err_of_open(int error)
     }
 }
 
-/* The name of a new directory lasts once its parent is on disk. */
+/* A new directory is durable only once its parent is synced. */
 static int sync_parent(int directory)
 {
     int parent = openat(directory, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (parent < 0) return errno == EACCES ? 0 : -1; /* one that we may not read we cannot sync */
+    if (parent < 0) return errno == EACCES ? 0 : -1; /* an unreadable parent cannot be synced */
     int result = fsync(parent);
     int error = errno;
     close(parent);
@@ -82,8 +82,8 @@ static int open_directory(const char *path)
     return -1;
 }
 
-/* What root makes in the directory of a service (a restore, a start by hand) is to be of use to that service, too. Who
- * may not give files away does not; and one with another name is somebody else's. */
+/* Files that root creates in a service's directory (by a restore or a manual start) must be usable by that service. A
+ * failed chown is ignored, and a file with another hard link is not ours to give away. */
 void files_give_to_owner(int directory, int fd)
 {
     struct stat folder, file;
@@ -93,7 +93,7 @@ void files_give_to_owner(int directory, int fd)
     (void)result;
 }
 
-/* -1 with errno; ENOENT: there is none, and it is not made where flags do not say so. */
+/* Returns -1 with errno. ENOENT: there is no lock file, and flags lack O_CREAT. */
 static int take_lock(int directory, int flags, int how)
 {
     int lock = openat(directory, LOCK_NAME, flags | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
@@ -110,11 +110,11 @@ static int take_lock(int directory, int flags, int how)
 }
 
 /* Takes over the directory. */
-static enum err files_new(int directory, bool is_look, struct files **ret_files)
+static enum err files_new(int directory, bool is_read_only, struct files **ret_files)
 {
     if (directory < 0) return err_of_open(errno);
-    int lock = is_look ? take_lock(directory, O_RDONLY, LOCK_SH) : take_lock(directory, O_RDWR | O_CREAT, LOCK_EX);
-    int error = lock >= 0 || (is_look && errno == ENOENT) ? 0 : errno;
+    int lock = is_read_only ? take_lock(directory, O_RDONLY, LOCK_SH) : take_lock(directory, O_RDWR | O_CREAT, LOCK_EX);
+    int error = lock >= 0 || (is_read_only && errno == ENOENT) ? 0 : errno;
     struct files *f = error == 0 ? mem_alloc_zero(1, sizeof *f) : NULL;
     if (!f) {
         if (lock >= 0) close(lock);
@@ -124,7 +124,7 @@ static enum err files_new(int directory, bool is_look, struct files **ret_files)
     }
     f->directory = directory;
     f->lock = lock;
-    f->is_look = is_look;
+    f->is_read_only = is_read_only;
     *ret_files = f;
     return ERR_OK;
 }
@@ -134,7 +134,7 @@ enum err files_open(const char *path, struct files **ret_files)
     return files_new(open_directory(path), false, ret_files);
 }
 
-enum err files_open_to_look(const char *path, struct files **ret_files)
+enum err files_open_read_only(const char *path, struct files **ret_files)
 {
     return files_new(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), true, ret_files);
 }
@@ -164,7 +164,7 @@ bool files_are_copy_on_write(const struct files *f)
     return type == BTRFS_SUPER_MAGIC || type == MAGIC_ZFS || type == MAGIC_BCACHEFS;
 }
 
-/* If the file system cannot say, writes go on, and report the fault themselves. */
+/* If the free space is unknown, writes proceed and report any error themselves. */
 bool files_space_is_low(void *disk)
 {
     const struct files *f = disk;
@@ -193,7 +193,7 @@ static enum err files_fail(struct files *f, int error)
     }
 }
 
-/* Where a failure means that nothing is known any more. */
+/* For failures that leave the state unknown. */
 static enum err files_fail_hard(struct files *f, int error)
 {
     (void)files_fail(f, error);
@@ -269,7 +269,7 @@ static int reserve_room(int fd, uint64_t bytes)
     return error;
 }
 
-/* Without a descriptor nothing was begun, and there will be some again: connections take them, and end. */
+/* Running out of descriptors changes nothing and is temporary, since connections close, so it counts as ERR_FULL. */
 static enum err create_fail(struct files *f, int error)
 {
     const enum err err = files_fail(f, error);
@@ -294,7 +294,7 @@ static enum err files_create(void *disk, const char *name, uint64_t reserve, str
 static enum err files_open_file(void *disk, const char *name, struct storage_file **ret_file, uint64_t *ret_bytes)
 {
     struct files *f = disk;
-    int fd = openat(f->directory, name, (f->is_look ? O_RDONLY : O_RDWR) | O_CLOEXEC | O_NOFOLLOW);
+    int fd = openat(f->directory, name, (f->is_read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0) return files_fail(f, errno);
     struct stat about;
     enum err err = fstat(fd, &about) == 0 ? ERR_OK : files_fail_hard(f, errno);
@@ -319,7 +319,7 @@ static enum err files_read(struct storage_file *file, uint64_t offset, uint8_t *
     return ERR_OK;
 }
 
-/* ERR_FULL promises that nothing changed. What made the file longer can be taken back. */
+/* ERR_FULL guarantees that nothing changed, so a partial append is undone by truncation. */
 static enum err write_fail(struct storage_file *file, uint64_t offset, size_t done, int error)
 {
     bool is_undone = done == 0 || (offset >= file->bytes && ftruncate(file->fd, (off_t)file->bytes) == 0);
@@ -329,8 +329,8 @@ static enum err write_fail(struct storage_file *file, uint64_t offset, size_t do
 static enum err files_write(struct storage_file *file, uint64_t offset, struct bytes bytes)
 {
     for (size_t done = 0; done < bytes.len;) {
-        size_t want = bytes.len - done < WRITE_BYTES_MAX ? bytes.len - done : WRITE_BYTES_MAX;
-        ssize_t n = pwrite(file->fd, bytes.ptr + done, want, (off_t)(offset + done));
+        size_t chunk = bytes.len - done < WRITE_BYTES_MAX ? bytes.len - done : WRITE_BYTES_MAX;
+        ssize_t n = pwrite(file->fd, bytes.ptr + done, chunk, (off_t)(offset + done));
         if (n < 0 && errno == EINTR) continue;
         if (n <= 0) return write_fail(file, offset, done, n < 0 ? errno : EIO);
         done += (size_t)n;
@@ -365,33 +365,33 @@ static enum err files_remove(void *disk, const char *name)
     return sync_directory(f);
 }
 
-/* What changes something, for who only looks */
+/* No-op writes for read-only mode */
 
-static enum err look_create(void *disk, const char *name, uint64_t reserve, struct storage_file **ret_file)
+static enum err noop_create(void *disk, const char *name, uint64_t reserve, struct storage_file **ret_file)
 {
     (void)name;
     return file_new(disk, -1, reserve, ret_file);
 }
 
-static enum err look_write(struct storage_file *file, uint64_t offset, struct bytes bytes)
+static enum err noop_write(struct storage_file *file, uint64_t offset, struct bytes bytes)
 {
     (void)file, (void)offset, (void)bytes;
     return ERR_OK;
 }
 
-static enum err look_sync(struct storage_file *file)
+static enum err noop_sync(struct storage_file *file)
 {
     (void)file;
     return ERR_OK;
 }
 
-static enum err look_rename(void *disk, const char *from, const char *to)
+static enum err noop_rename(void *disk, const char *from, const char *to)
 {
     (void)disk, (void)from, (void)to;
     return ERR_OK;
 }
 
-static enum err look_remove(void *disk, const char *name)
+static enum err noop_remove(void *disk, const char *name)
 {
     (void)disk, (void)name;
     return ERR_OK;
@@ -413,18 +413,18 @@ struct storage files_storage(struct files *f)
     return (struct storage){ &ops, f };
 }
 
-struct storage files_storage_to_look(struct files *f)
+struct storage files_storage_read_only(struct files *f)
 {
     static const struct storage_ops ops = {
         .list = files_list,
-        .create = look_create,
+        .create = noop_create,
         .open = files_open_file,
         .read = files_read,
-        .write = look_write,
-        .sync = look_sync,
+        .write = noop_write,
+        .sync = noop_sync,
         .close = files_close_file,
-        .rename = look_rename,
-        .remove = look_remove,
+        .rename = noop_rename,
+        .remove = noop_remove,
     };
     return (struct storage){ &ops, f };
 }

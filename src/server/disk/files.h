@@ -1,40 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* files: journal/storage.h on a directory of the file system, which belongs to one process at a time.
+/* files: implements journal/storage.h on a directory, which one process at a time locks.
  *
- * Room is reserved with posix_fallocate, and every change to the directory is followed by an fsync of it, so that the
- * promises of storage.h hold on any Linux file system that keeps its own. ENOSPC, EDQUOT and a reached limit on file
- * size are ERR_FULL, as long as nothing was written; a sync never is. The process must ignore SIGXFSZ. */
+ * Space is reserved with posix_fallocate and every directory change is followed by an fsync, so the guarantees of
+ * storage.h hold on any conforming Linux file system. ENOSPC, EDQUOT and the file size limit yield ERR_FULL if nothing
+ * was written, but never from a sync. The process must ignore SIGXFSZ. */
 #ifndef QUIPU_SERVER_FILES_H
 #define QUIPU_SERVER_FILES_H
 
 #include "journal/storage.h"
 
-/* An empty file in what was restored: this, the id of the replica that others may have written on since, a hyphen, and
- * up to which seq it was restored. */
+/* An empty marker file in a restored directory. Its name is this prefix, the replica ID (under which the original may
+ * have written more since), a hyphen, and the last restored seq. */
 #define FILES_RESTORED "restored-"
-/* Behind the names of files that `quipu restore` has not finished. */
+/* Suffix of files that `quipu restore` has not finished. */
 #define FILES_UNFINISHED ".restore"
 
 struct files;
 
-/* Makes the directory (mode 0700, its parent must exist) if it is not there, and locks it. ERR_LOCKED: another process
- * has it. ERR_NOT_FOUND: no parent. ERR_INVALID: not a directory. ERR_FULL, ERR_IO, ERR_NOMEM. errno is as the system
- * left it. */
+/* Creates the directory if needed (mode 0700; the parent must exist) and locks it. ERR_LOCKED: in use by another
+ * process. ERR_NOT_FOUND: no parent. ERR_INVALID: not a directory. ERR_FULL, ERR_IO, ERR_NOMEM. errno has the cause. */
 MUST_USE enum err files_open(const char *path, struct files **ret_files);
-/* Opens a directory that is there, and that no node has, without changing anything: for files_storage_to_look alone. */
-MUST_USE enum err files_open_to_look(const char *path, struct files **ret_files);
-/* Gives up the lock; open files must be closed before. NULL is fine. */
+/* Opens an existing directory that no node is using, without changing it. Only for files_storage_read_only. */
+MUST_USE enum err files_open_read_only(const char *path, struct files **ret_files);
+/* Releases the lock. Close all files first. NULL is fine. */
 void files_close(struct files *f);
 struct storage files_storage(struct files *f);
-/* The same, but what it is told to make, write, rename or remove succeeds and is forgotten. */
-struct storage files_storage_to_look(struct files *f);
-/* Any thread: a descriptor to read a file with, and its length. Below 0: an error of libuv. */
+/* The same, but creates, writes, renames and removals succeed without any effect. */
+struct storage files_storage_read_only(struct files *f);
+/* Any thread. Opens a file for reading and returns its descriptor and size, or a negative libuv error. */
 int files_descriptor(const struct files *f, const char *name, uint64_t *ret_bytes);
 /* True on btrfs, ZFS and bcachefs, where overwriting reserved space can need new blocks. */
 bool files_are_copy_on_write(const struct files *f);
 /* Less than 64 MiB is free. disk is that of files_storage. */
 bool files_space_is_low(void *disk);
-/* The descriptor of the directory, which stays its own. */
+/* The directory's descriptor; the caller must not close it. */
 int files_directory(const struct files *f);
 /* If root created the file, passes it to the owner of the directory. */
 void files_give_to_owner(int directory, int fd);

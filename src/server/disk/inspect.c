@@ -12,22 +12,22 @@
 
 static enum err read_journal(struct files *files, journal_sink *sink, void *context, struct journal_report *ret_report)
 {
-    const struct journal_options options = { .storage = files_storage_to_look(files), .id = entropy_id() };
+    const struct journal_options options = { .storage = files_storage_read_only(files), .id = entropy_id() };
     struct journal *journal = NULL;
     enum err err = journal_open(&options, sink, context, &journal, ret_report);
     journal_close(journal);
     return err;
 }
 
-/* A node takes the records of its own cluster only. So whose they are is asked first, and the record that says so ends
- * that: with ERR_EXISTS. */
+/* A node accepts only its own cluster's records, so a first pass finds the cluster name. It stops at the identity
+ * record by returning ERR_EXISTS. */
 static enum err find_cluster(void *context, uint8_t kind, struct bytes record)
 {
     struct contents *contents = context;
     struct reader r;
     if (kind != RECORD_IDENTITY) return ERR_OK;
     reader_init(&r, record);
-    (void)reader_u8(&r); /* version and replica: the node will judge them */
+    (void)reader_u8(&r); /* version and replica ID, which the node validates later */
     (void)reader_id(&r);
     const struct bytes cluster = reader_string(&r, sizeof contents->cluster - 1);
     if (r.failed || cluster.len == 0) return ERR_OK;
@@ -62,7 +62,7 @@ enum err inspect(struct files *files, struct contents *ret_contents)
     struct actions actions = { 0 };
     *ret_contents = (struct contents){ 0 };
     enum err err = read_journal(files, find_cluster, ret_contents, &ret_contents->journal);
-    if (err == ERR_OK && ret_contents->journal.fresh) return ERR_NOT_FOUND;
+    if (err == ERR_OK && ret_contents->journal.is_new) return ERR_NOT_FOUND;
     if (err != ERR_OK && err != ERR_EXISTS) return err;
     err = make_node(ret_contents, &stats, &node);
     if (err == ERR_OK) err = read_journal(files, node_recover, node, &ret_contents->journal);
@@ -80,11 +80,12 @@ enum err inspect(struct files *files, struct contents *ret_contents)
     return err;
 }
 
-void inspect_hole_text(const struct journal_hole *hole, char ret_text[INSPECT_TEXT_BYTES])
+void inspect_corruption_text(const struct journal_corrupt_range *range, char ret_text[INSPECT_TEXT_BYTES])
 {
     char what[64] = "the data after this point is missing";
-    if (hole->bytes > 0) (void)snprintf(what, sizeof what, "%" PRIu64 " bytes cannot be read", hole->bytes);
-    (void)snprintf(ret_text, INSPECT_TEXT_BYTES, "damaged: %s at byte %" PRIu64 ": %s", hole->file, hole->offset, what);
+    if (range->bytes > 0) (void)snprintf(what, sizeof what, "%" PRIu64 " bytes cannot be read", range->bytes);
+    (void)snprintf(ret_text, INSPECT_TEXT_BYTES, "damaged: %s at byte %" PRIu64 ": %s", range->file, range->offset,
+                   what);
 }
 
 void inspect_refusal_text(const struct files *files, const struct journal_report *report, enum err err,

@@ -4,8 +4,8 @@ server_sources += files(
   'files.c',
   'inspect.c',
   'origin.c',
-  'pace.c',
-  'remains.c',
+  'throttle.c',
+  'slow_delete.c',
   'snapshotter.c',
   'writer.c',
 )

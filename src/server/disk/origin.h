@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* origin: tells a data directory from a file-by-file copy of it, without asking a peer.
+/* origin: detects a file-by-file copy of a data directory, without asking a peer.
  *
  * Each start replaces the file `origin` with one that holds its own creation time, or its inode number where the file
  * system records no such time. Copying preserves neither. A snapshot of the whole volume is not detected. */

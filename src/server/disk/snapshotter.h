@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* snapshotter: the two slow stages of a snapshot, throttled by pace.h. Neither needs the journal lock. */
+/* snapshotter: the two slow stages of a snapshot, paced by throttle.h. Neither needs the journal lock. */
 #ifndef QUIPU_SERVER_SNAPSHOTTER_H
 #define QUIPU_SERVER_SNAPSHOTTER_H
 

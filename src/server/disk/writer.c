@@ -41,7 +41,7 @@ static void exit_on_error(const struct writer *w, const char *what, enum err err
 {
     if (err == ERR_OK) return;
     const int number = w->options.files ? files_last_error(w->options.files) : 0;
-    log_take_last_word();
+    log_begin_fatal();
     log_event(LOG_ERROR, "fatal journal error in {path}, exiting: {operation}: {detail}", log_kind("fatal"),
               log_text("path", w->options.directory ? w->options.directory : "memory"), log_text("operation", what),
               log_text("detail", number != 0 ? loop_strerror(-number) : err_text(err)));
@@ -79,7 +79,8 @@ static void complete_sync(struct writer *w)
     durations_add(&w->sync_durations, us, 1);
     if (w->options.latency && latency_is_spike(w->options.latency, us))
         latency_record(w->options.latency, is_async ? LATENCY_BACKGROUND_FSYNC : LATENCY_FSYNC, clock_wall_us(), us);
-    if (!is_async) atomic_store_explicit(&w->options.gate->is_quick, us < GATE_STAND_US, memory_order_relaxed);
+    if (!is_async)
+        atomic_store_explicit(&w->options.watermark->is_quick, us < WATERMARK_BLOCK_US, memory_order_relaxed);
 }
 
 static void complete_snapshot(struct writer *w)
@@ -99,7 +100,7 @@ static void acknowledge(struct writer *w, uint64_t commit)
 {
     if (w->commit_began_us > 0) durations_add(&w->commit_durations, clock_us() - w->commit_began_us, 1);
     w->commit_began_us = 0;
-    gate_raise(w->options.gate, commit);
+    watermark_advance(w->options.watermark, commit);
 }
 
 /* The only route to the disk, for every thread. False: nothing was done. */
@@ -120,7 +121,7 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     if (task == FLUSH_SNAPSHOT && w->flush.snapshot) complete_snapshot(w);
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t commit = flush_acknowledged(&state);
-    if (commit > gate_released(w->options.gate)) acknowledge(w, commit);
+    if (commit > watermark_released(w->options.watermark)) acknowledge(w, commit);
     uv_mutex_unlock(&w->journal_lock);
     if (!has_worked) return false;
     writer_wake(w);

@@ -2,13 +2,13 @@
 /* writer: the threads and the journal lock around node/flush.h. The writer thread, the snapshot thread and, under
  * `async`, the sync thread run the same loop: sleep until flush_policy has a task for the role, do it, report it.
  *
- *  (1) The gate is raised before the node is told, so replies never wait for the node lock.
+ *  (1) The commit watermark advances before the node is notified, so replies never wait for the node lock.
  *  (2) A failed write or sync ends the process at once. */
 #ifndef QUIPU_SERVER_WRITER_H
 #define QUIPU_SERVER_WRITER_H
 
 #include "node/flush.h"
-#include "server/disk/gate.h"
+#include "server/disk/commit_watermark.h"
 
 struct files;
 struct latency;
@@ -18,7 +18,7 @@ struct writer_options {
     struct flush_options flush; /* the writer supplies `stats` */
     const struct files *files;  /* both NULL without a data directory */
     const char *directory;
-    struct gate *gate;
+    struct commit_watermark *watermark;
     struct latency *latency; /* records slow syncs; may be NULL */
     /* flush_events may have something. Called on the thread of that role, with no lock held. */
     void (*progress)(void *context, enum flush_role role);

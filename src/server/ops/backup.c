@@ -11,18 +11,18 @@ struct backup {
     uv_loop_t *loop;
     struct server *server;
     uv_work_t work;
-    /* The pool's while is_working, else the loop's. */
+    /* Owned by the pool while is_working, otherwise by the loop. */
     struct archive *archive;
-    bool is_counted; /* among the server's backups */
-    struct backup_news news;
-    uint8_t *part; /* BACKUP_PART_BYTES, for those that are made and not for those that are refused */
-    /* The loop's. */
-    backup_told *told;
+    bool is_counted; /* in server->backups */
+    struct backup_news progress;
+    uint8_t *part; /* BACKUP_PART_BYTES; not allocated for a refused backup */
+    /* Loop only. */
+    backup_told *callback;
     void *context;
     bool is_working, is_over;
 };
 
-/* The pool */
+/* In the pool */
 
 static enum err open_archive(struct backup *b)
 {
@@ -33,23 +33,23 @@ static enum err open_archive(struct backup *b)
     b->part = mem_alloc(BACKUP_PART_BYTES);
     if (!b->part) return ERR_NOMEM;
     enum err err = archive_open(s->writer, s->files, clock_wall_us() / 1000000, &b->archive);
-    if (err == ERR_OK) b->news.bytes = archive_bytes(b->archive);
+    if (err == ERR_OK) b->progress.bytes = archive_bytes(b->archive);
     return err;
 }
 
 static void in_pool_open(uv_work_t *work)
 {
     struct backup *b = work->data;
-    b->news.err = open_archive(b);
+    b->progress.err = open_archive(b);
 }
 
 static void in_pool_read(uv_work_t *work)
 {
     struct backup *b = work->data;
     size_t len = BACKUP_PART_BYTES;
-    b->news.err = archive_read(b->archive, b->part, &len);
-    if (b->news.err != ERR_OK) log_line(LOG_ERROR, "backup aborted: cannot read a journal file");
-    b->news.part = bytes_of(b->part, b->news.err == ERR_OK ? len : 0);
+    b->progress.err = archive_read(b->archive, b->part, &len);
+    if (b->progress.err != ERR_OK) log_line(LOG_ERROR, "backup aborted: cannot read a journal file");
+    b->progress.part = bytes_of(b->part, b->progress.err == ERR_OK ? len : 0);
 }
 
 static void in_pool_close(uv_work_t *work)
@@ -60,17 +60,17 @@ static void in_pool_close(uv_work_t *work)
     if (b->is_counted) atomic_fetch_sub(&b->server->backups, 1);
 }
 
-/* The loop */
+/* On the loop */
 
 static void work_begin(struct backup *b, uv_work_cb work, uv_after_work_cb after)
 {
     b->is_working = true;
-    REQUIRE(uv_queue_work(b->loop, &b->work, work, after) == 0); /* it refuses only work without a call */
+    REQUIRE(uv_queue_work(b->loop, &b->work, work, after) == 0); /* fails only without a callback */
 }
 
 static void after_close(uv_work_t *work, int status)
 {
-    REQUIRE(status == 0); /* nobody calls uv_cancel on it */
+    REQUIRE(status == 0); /* never cancelled */
     mem_free(work->data);
 }
 
@@ -82,17 +82,17 @@ static void after_step(uv_work_t *work, int status)
     if (b->is_over)
         work_begin(b, in_pool_close, after_close);
     else
-        b->told(b->context, &b->news);
+        b->callback(b->context, &b->progress);
 }
 
-void *backup_begin(void *worker, backup_told *told, void *context)
+void *backup_begin(void *worker, backup_told *callback, void *context)
 {
     struct backup *b = mem_alloc_zero(1, sizeof *b);
     if (!b) return NULL;
     b->loop = worker_loop(worker);
     b->server = worker_server(worker);
     b->work.data = b;
-    b->told = told;
+    b->callback = callback;
     b->context = context;
     work_begin(b, in_pool_open, after_step);
     return b;
@@ -101,7 +101,7 @@ void *backup_begin(void *worker, backup_told *told, void *context)
 void backup_next(void *handle)
 {
     struct backup *b = handle;
-    REQUIRE(!b->is_working && b->news.err == ERR_OK);
+    REQUIRE(!b->is_working && b->progress.err == ERR_OK);
     work_begin(b, in_pool_read, after_step);
 }
 

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backup: an archive of the data directory on its way to a session. All that may wait for a disk is done in libuv's
- * pool, one step at a time: opening, each part that is asked for, closing. So a loop never stands still for it, and a
- * client that takes nothing costs the memory of one part.
+/* backup: streams an archive of the data directory to a session. Every step that may block on the disk (open, each
+ * read, close) runs in libuv's pool, one at a time. The loop therefore never stalls, and a client that does not read
+ * costs the memory of one part.
  *
- *   begin -> [pool: open] -> told(length) -> next -> [pool: read] -> told(part) -> next ... end -> [pool: close]
- */
+ *     begin -> [pool: open] -> callback(length) -> next -> [pool: read] -> callback(part) ... end -> [pool: close] */
 #ifndef QUIPU_SERVER_BACKUP_H
 #define QUIPU_SERVER_BACKUP_H
 
@@ -14,7 +13,7 @@
 #define BACKUP_PART_BYTES (128u << 10)
 
 /* service_ops.backup, .backup_next and .backup_end */
-void *backup_begin(void *worker, backup_told *told, void *context);
+void *backup_begin(void *worker, backup_told *callback, void *context);
 void backup_next(void *handle);
 void backup_end(void *handle);
 

@@ -49,6 +49,6 @@ void server_write_metrics(void *server, struct buffer *out)
     write_requests(s, out);
     tallies_write_metrics(&s->resp->tallies, out);
     writer_write_metrics(s->writer, out);
-    if (s->tls) write_certificates(tls_door_expiry(s->tls), out);
+    if (s->tls) write_certificates(tls_context_expiry(s->tls), out);
     write_descriptors(out);
 }

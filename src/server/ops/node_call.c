@@ -11,7 +11,7 @@ struct node_call {
     struct action result;
     atomic_bool has_result; /* publishes the result to the worker */
     struct node_thread *node_thread;
-    order_done *ordered;
+    order_done *admin_done;
     query_done *queried;
     ack_done *acked; /* one of the three; none once cancelled */
     void *context;
@@ -38,7 +38,7 @@ static void on_wake(void *context)
 {
     struct node_call *call = context;
     REQUIRE(atomic_load(&call->has_result));
-    if (call->ordered) call->ordered(call->context, call->result.as.ordered.result);
+    if (call->admin_done) call->admin_done(call->context, call->result.as.ordered.result);
     if (call->acked) call->acked(call->context, &call->result.as.acked.acked);
     if (call->queried) {
         const struct shared *answers = call->result.as.ordered.answers;
@@ -48,11 +48,12 @@ static void on_wake(void *context)
     call_free(call);
 }
 
-static struct node_call *call_new(void *worker, order_done *ordered, ack_done *acked, void *context)
+static struct node_call *call_new(void *worker, order_done *admin_done, ack_done *acked, void *context)
 {
     struct node_call *call = mem_alloc(sizeof *call);
     if (!call) return NULL;
-    *call = (struct node_call){ .request.done = on_result, .ordered = ordered, .acked = acked, .context = context };
+    *call =
+        (struct node_call){ .request.done = on_result, .admin_done = admin_done, .acked = acked, .context = context };
     call->node_thread = worker_server(worker)->node_thread;
     call->waker = waker_new(worker, on_wake, call);
     if (call->waker) return call;
@@ -60,17 +61,17 @@ static struct node_call *call_new(void *worker, order_done *ordered, ack_done *a
     return NULL;
 }
 
-void *node_call_order(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
+void *node_call_admin_request(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
 {
     struct node_call *call = call_new(worker, done, NULL, context);
-    if (call && node_thread_order(call->node_thread, kind, name, &call->request) == ERR_OK) return call;
+    if (call && node_thread_admin_request(call->node_thread, kind, name, &call->request) == ERR_OK) return call;
     call_free(call);
     return NULL;
 }
 
 void *node_call_query(void *worker, struct bytes question, query_done *done, void *context)
 {
-    struct node_call *call = node_call_order(worker, ORDER_QUERY, question, NULL, context);
+    struct node_call *call = node_call_admin_request(worker, ORDER_QUERY, question, NULL, context);
     if (call) call->queried = done; /* the result is delivered on this thread, so not before this */
     return call;
 }
@@ -88,7 +89,7 @@ void node_call_cancel(void *handle)
 {
     struct node_call *call = handle;
     if (call->acked) (void)!node_thread_ack(call->node_thread, NULL, &call->request);
-    call->ordered = NULL;
+    call->admin_done = NULL;
     call->queried = NULL;
     call->acked = NULL;
 }

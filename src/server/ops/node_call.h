@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_call: an asynchronous request from a worker to the node thread: service_ops.order, .query, .ack and their
- * cancellation. Each call keeps its worker's loop alive until the node has replied, which it does at the latest when it
- * stops. */
+/* node_call: an asynchronous call from a worker to the node thread: an admin request, a query or a wait for
+ * acknowledgements (see service_ops). Each call keeps its worker's loop alive until the node has replied, which it does
+ * at the latest when it stops. */
 #ifndef QUIPU_SERVER_NODE_CALL_H
 #define QUIPU_SERVER_NODE_CALL_H
 
 #include "command/service.h"
 
-void *node_call_order(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context);
+void *node_call_admin_request(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context);
 void *node_call_query(void *worker, struct bytes question, query_done *done, void *context);
 void *node_call_ack(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context);
 void node_call_cancel(void *handle);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The way in: bytes, the choice of a protocol, and feeding of the session; and how a connection ends. */
+/* The input path: reading, protocol detection and feeding the session. Also closing a connection. */
 #include "server/worker/connection_private.h"
 
 #include "access/password.h"
@@ -16,7 +16,7 @@
 #include <fcntl.h>
 
 #define READ_ROOM_MIN (16u << 10)
-#define STRANGER_BYTES_MAX (1u << 20) /* of commands without a login, or of replies that wait for their reader */
+#define UNAUTHENTICATED_BYTES_MAX (1u << 20) /* before login: of commands, or of unread replies */
 
 /* The only reply to a client that gets no session. */
 struct refusal {
@@ -40,7 +40,7 @@ static const struct refusal tls_required = {
                "\"status\":400,\"indeterminate\":false}",
 };
 
-/* The end */
+/* Closing */
 
 static void session_free(struct connection *c)
 {
@@ -59,7 +59,7 @@ static void on_closed(uv_handle_t *handle)
     if (c->protocol == PROTOCOL_UNKNOWN) connections_forget(c);
 }
 
-/* What has begun is done whole, though nobody reads of it any more. */
+/* A command that has started runs to completion, even if its client is gone. */
 static bool has_begun(const struct connection *c)
 {
     if (c->protocol == PROTOCOL_HTTP) return http_session_has_begun(c->session.http);
@@ -82,14 +82,14 @@ void connection_close(struct connection *c)
     uv_close((uv_handle_t *)&c->tcp, on_closed);
 }
 
-void connection_call_off(struct connection *c)
+void connection_abandon(struct connection *c)
 {
     if (c->protocol == PROTOCOL_UNKNOWN) return;
     session_free(c);
     if (c->is_shut) connections_forget(c);
 }
 
-/* To close with input unread would make the kernel throw away replies that are still on their way. */
+/* Closing with unread input would make the kernel discard replies that are still in flight. */
 static void connection_linger(struct connection *c)
 {
     uv_os_fd_t fd = -1;
@@ -104,7 +104,7 @@ static void connection_linger(struct connection *c)
     c->in_at = c->in.len;
 }
 
-/* Which protocol */
+/* Protocol detection */
 
 static void refuse_client(struct connection *c, enum sniff kind, const struct refusal *refusal)
 {
@@ -116,7 +116,7 @@ static void refuse_client(struct connection *c, enum sniff kind, const struct re
     } else {
         buffer_printf(&c->out.bytes, "-%s\r\n", refusal->resp);
     }
-    outbox_close(&c->out, 0, gate_released(c->set->options.gate));
+    outbox_close(&c->out, 0, watermark_released(c->set->options.watermark));
     stats_add(c->set->options.service.stats, STAT_connections_refused, 1);
     c->phase = PHASE_FLUSHING;
 }
@@ -142,7 +142,7 @@ static void begin_session(struct connection *c, enum sniff kind)
         connections_unsilence(c);
         c->protocol = kind == SNIFF_HTTP ? PROTOCOL_HTTP : PROTOCOL_RESP;
         c->timer.sampler = kind == SNIFF_HTTP ? &set->http_times : &set->resp_times;
-        c->stranger_since_ms = c->since_ms;
+        c->unauth_since_ms = c->since_ms;
         return;
     }
     atomic_fetch_sub(&set->options.traffic->clients, 1);
@@ -150,7 +150,7 @@ static void begin_session(struct connection *c, enum sniff kind)
     connection_close(c);
 }
 
-/* The socket changes its thread as a second descriptor; this one's loop closes its own. */
+/* The socket moves to the node thread as a duplicate descriptor; this loop closes the original. */
 static void hand_over_peer(struct connection *c, struct bytes first)
 {
     uv_os_fd_t fd = -1;
@@ -160,24 +160,24 @@ static void hand_over_peer(struct connection *c, struct bytes first)
                   log_text("peer", c->peer.address), log_text("detail", loop_strerror(-errno)));
     } else {
         struct bytes rest = bytes_of(first.ptr + LINK_GREETING_BYTES, first.len - LINK_GREETING_BYTES);
-        tls_door_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
+        tls_context_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
         c->set->options.peer(c->set->options.peer_context, moved, c->tls, rest, c->peer.address);
         c->tls = NULL;
     }
     connection_close(c);
 }
 
-/* Why who speaks so is not let in; NULL: he is. */
-static const char *objection(const struct connection *c, enum sniff kind)
+/* Why a connection of this protocol is refused, or NULL. */
+static const char *refusal_reason(const struct connection *c, enum sniff kind)
 {
-    const struct tls_door *door = c->set->options.tls;
+    const struct tls_context *context = c->set->options.tls;
     if (kind == SNIFF_TLS)
         return c->tls ? "TLS within TLS" : "it uses TLS, but this node has no certificate (--tls-cert)";
-    if (!c->tls && tls_door_is_tls_only(door)) return "it does not use TLS (--tls-only)";
+    if (!c->tls && tls_context_is_tls_only(context)) return "it does not use TLS (--tls-only)";
     if (kind == SNIFF_PEER && c->is_writing) return "it sent data before the handshake finished";
-    if (kind == SNIFF_PEER && !tls_door_lets_peer(door, c->tls))
+    if (kind == SNIFF_PEER && !tls_context_admits_peer(context, c->tls))
         return "a peer must present a trusted server certificate";
-    if (kind != SNIFF_PEER && !tls_door_lets_client(door, c->tls))
+    if (kind != SNIFF_PEER && !tls_context_admits_client(context, c->tls))
         return "a client must use TLS and present a certificate";
     return NULL;
 }
@@ -186,10 +186,10 @@ static const char *objection(const struct connection *c, enum sniff kind)
 static bool choose_protocol(struct connection *c, struct bytes first)
 {
     enum sniff kind = sniff_protocol(first);
-    const char *reason = kind == SNIFF_MORE ? NULL : objection(c, kind);
+    const char *reason = kind == SNIFF_MORE ? NULL : refusal_reason(c, kind);
     if (reason) {
         log_closed(LOG_INFO, c, reason);
-        if (!c->tls && kind != SNIFF_PEER && tls_door_is_tls_only(c->set->options.tls))
+        if (!c->tls && kind != SNIFF_PEER && tls_context_is_tls_only(c->set->options.tls))
             refuse_client(c, kind, &tls_required);
         else
             connection_close(c);
@@ -197,10 +197,10 @@ static bool choose_protocol(struct connection *c, struct bytes first)
     }
     switch (kind) {
     case SNIFF_MORE:
-    case SNIFF_TLS: /* was objected to */
+    case SNIFF_TLS: /* already rejected */
         return false;
     case SNIFF_PEER:
-        /* Its first frame comes along, so that who says nothing more stays here, where patience ends. */
+        /* Wait for the first frame, so that a peer that goes silent stays here and times out. */
         if (first.len > LINK_GREETING_BYTES) hand_over_peer(c, first);
         return false;
     case SNIFF_HTTP:
@@ -236,16 +236,16 @@ static bool is_ahead_of_disk(const struct connection *c)
     return c->uncommitted_bytes > UNCOMMITTED_BYTES_MAX && keyspace_bytes_limit(c->set->options.service.keyspace) > 0;
 }
 
-/* Since when a part of a request has been coming. */
-static void note_since(const struct connection *c, bool is_so, bool is_another, uint64_t *since_ms)
+/* Tracks when the current part of a request began to arrive. */
+static void note_since(const struct connection *c, bool is_pending, bool is_another, uint64_t *since_ms)
 {
-    if (!is_so)
+    if (!is_pending)
         *since_ms = 0;
     else if (*since_ms == 0 || is_another)
         *since_ms = uv_now(c->set->options.loop);
 }
 
-/* The keyspace's clock is set once a turn, and again if the turn was held up. */
+/* Sets the keyspace's clock once per loop iteration, and again if the iteration stalled. */
 static uint64_t begin_feed(struct connections *set)
 {
     const uint64_t now_us = clock_us(), now_ms = now_us / 1000;
@@ -281,25 +281,25 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     struct buffer *out = &c->out.bytes;
     if (!out->ptr) *out = connections_get_buffer(c->set);
     size_t before = out->len;
-    serving_begin(c->set->options.serving, c->set->options.worker);
+    big_reader_lock_shared(c->set->options.big_reader_lock, c->set->options.worker);
     alloc_guard_enter();
     if (c->protocol == PROTOCOL_RESP) {
         resp_session_feed(c->session.resp, input, out, ret_result);
     } else {
         http_session_feed(c->session.http, input, out, ret_result);
-        const bool is_another = out->len > before; /* the one before has its answer */
+        const bool is_another = out->len > before; /* the previous request was answered */
         note_since(c, http_session_in_head(c->session.http), is_another, &c->head_since_ms);
         note_since(c, http_session_in_body(c->session.http), is_another, &c->body_since_ms);
     }
     alloc_guard_leave();
     key_locks_release(&c->set->options.service);
     keyspace_end_write(c->set->options.service.keyspace);
-    serving_end(c->set->options.serving, c->set->options.worker);
+    big_reader_unlock_shared(c->set->options.big_reader_lock, c->set->options.worker);
     REQUIRE(ret_result->consumed <= input.len);
     c->set->fed_bytes += ret_result->consumed;
-    const uint64_t released = gate_released(c->set->options.gate);
+    const uint64_t released = watermark_released(c->set->options.watermark);
     outbox_close(&c->out, ret_result->gate, released);
-    c->set->answered |= ret_result->gate <= released && out->len > before;
+    c->set->has_immediate_reply |= ret_result->gate <= released && out->len > before;
 }
 
 void connection_end_session(struct connection *c)
@@ -309,14 +309,14 @@ void connection_end_session(struct connection *c)
     session_free(c);
 }
 
-bool connection_is_stranger(const struct connection *c)
+bool connection_needs_login(const struct connection *c)
 {
     if (!c->set->options.has_users || c->protocol == PROTOCOL_UNKNOWN) return false;
     return c->protocol == PROTOCOL_RESP ? resp_session_is_stranger(c->session.resp)
                                         : http_session_is_stranger(c->session.http);
 }
 
-/* Feeds as long as that leads anywhere. Returns how much of the input is done with. read_bytes of it are new. */
+/* Feeds the session while it makes progress, and returns the bytes consumed. read_bytes of the input are new. */
 static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
 {
     size_t at = 0;
@@ -347,7 +347,7 @@ static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
     }
 }
 
-/* Keeps what the session left of input, which is in the shared read buffer or the connection's own. */
+/* Keeps the unconsumed input, which is in the shared read buffer or in the connection's own. */
 static void keep_rest(struct connection *c, struct bytes input, size_t consumed)
 {
     bool is_own = c->in.len > 0;
@@ -381,17 +381,17 @@ struct bytes connection_rest_of_input(const struct connection *c)
     return bytes_of(c->in.len > c->in_at ? c->in.ptr + c->in_at : NULL, c->in.len - c->in_at);
 }
 
-static void go_on_unread(struct connection *c)
+static void resume_after_close(struct connection *c)
 {
     struct session_result result;
     connections_give_buffer(c->set, &c->out.bytes);
     c->out = (struct outbox){ 0 };
     (void)begin_feed(c->set);
     feed_once(c, bytes_of(NULL, 0), &result);
-    if (!has_begun(c)) connection_call_off(c);
+    if (!has_begun(c)) connection_abandon(c);
 }
 
-/* The answer that the session waited for is there, or something has changed that it listens for. */
+/* The result that the session waited for is ready, or it has a notification to deliver. */
 void connection_wake(void *connection)
 {
     struct connection *c = connection;
@@ -399,27 +399,27 @@ void connection_wake(void *connection)
         log_closed(LOG_INFO, c, "subscriber output buffer limit exceeded");
         connection_close(c);
     }
-    if (c->phase == PHASE_CLOSED) { /* what has begun may have waited for this very call */
-        if (c->protocol != PROTOCOL_UNKNOWN) go_on_unread(c);
+    if (c->phase == PHASE_CLOSED) { /* a started command may have been waiting for this call */
+        if (c->protocol != PROTOCOL_UNKNOWN) resume_after_close(c);
         return;
     }
     if (c->phase != PHASE_OPEN || !(c->is_held || c->listens)) return;
     c->is_held = false;
     if (c->is_paused && !c->listens) {
-        /* Only the current request may finish. The next ones wait until connection_go_on ends the pause. */
+        /* Only the current request may finish. The next ones wait until connection_advance ends the pause. */
         (void)feed(c, bytes_of(NULL, 0), 0);
         c->is_paused |= c->phase == PHASE_OPEN;
     } else {
         take_input(c, connection_rest_of_input(c), 0);
     }
-    if (c->phase != PHASE_CLOSED) connection_go_on(c);
+    if (c->phase != PHASE_CLOSED) connection_advance(c);
 }
 
 /* Reading */
 
 uint8_t *connection_input_room(struct connection *c, size_t len)
 {
-    if (c->in_at >= c->in.len - c->in_at) { /* moves each byte at most once for each byte that was done with */
+    if (c->in_at >= c->in.len - c->in_at) { /* amortized: moves at most one byte per consumed byte */
         buffer_drop(&c->in, c->in_at);
         c->in_at = 0;
     }
@@ -442,16 +442,16 @@ void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
     *ret_buf = uv_buf_init((char *)room, room_bytes < READ_BYTES ? (unsigned)room_bytes : READ_BYTES);
 }
 
-/* Where there are users, after each read. Nobody needs as much as this to log in. */
-static void mind_stranger(struct connection *c, size_t got)
+/* Limits the data of a client that has not logged in. Called after each read if there are users. */
+static void limit_unauthenticated(struct connection *c, size_t got)
 {
     if (c->phase != PHASE_OPEN) return;
-    if (!connection_is_stranger(c)) {
-        c->stranger_bytes = 0;
+    if (!connection_needs_login(c)) {
+        c->unauth_bytes = 0;
         return;
     }
-    if (c->protocol == PROTOCOL_RESP) c->stranger_bytes += got;
-    if (c->stranger_bytes <= STRANGER_BYTES_MAX && connection_unread_bytes(c) <= STRANGER_BYTES_MAX) return;
+    if (c->protocol == PROTOCOL_RESP) c->unauth_bytes += got;
+    if (c->unauth_bytes <= UNAUTHENTICATED_BYTES_MAX && connection_unread_bytes(c) <= UNAUTHENTICATED_BYTES_MAX) return;
     log_closed(LOG_INFO, c, "too much data before authentication");
     connection_close(c);
 }
@@ -462,17 +462,17 @@ __attribute__((cold, noinline)) static void time_request(struct connection *c)
     request_timer_start(&c->timer, c->set->fed_at_us, c->set->options.service.random);
 }
 
-inline void connection_hear(struct connection *c, struct bytes input, size_t got)
+inline void connection_receive(struct connection *c, struct bytes input, size_t got)
 {
     take_input(c, input, got);
     if (request_timer_is_due(&c->timer)) time_request(c);
-    if (c->set->options.has_users) mind_stranger(c, got);
+    if (c->set->options.has_users) limit_unauthenticated(c, got);
 }
 
-/* Only its very first byte can say so. */
-static bool speaks_tls(const struct connection *c, struct bytes came)
+/* Only a connection's first byte can start TLS. */
+static bool starts_tls(const struct connection *c, struct bytes received)
 {
-    return c->set->options.tls && !c->tls && c->in.len == 0 && sniff_protocol(came) == SNIFF_TLS;
+    return c->set->options.tls && !c->tls && c->in.len == 0 && sniff_protocol(received) == SNIFF_TLS;
 }
 
 void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
@@ -481,7 +481,7 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     if (got == 0) return;
     if (got == UV_EOF) { /* it may still want its replies */
         c->has_ended = true;
-        connection_go_on(c);
+        connection_advance(c);
         return;
     }
     if (got == UV_ENOBUFS) log_closed(LOG_WARN, c, "out of memory");
@@ -492,19 +492,19 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     stats_add(c->set->options.service.stats, STAT_bytes_in, (uint64_t)got);
     if (c->phase != PHASE_OPEN) return; /* lingering */
     c->reads++;
-    moderation_note(&c->set->moderation, &c->heard);
-    const struct bytes came = bytes_of(buf->base, (size_t)got);
-    if (c->protocol == PROTOCOL_UNKNOWN && speaks_tls(c, came) && !connection_begin_tls(c)) return;
+    batching_note_read(&c->set->batching, &c->batching_window);
+    const struct bytes received = bytes_of(buf->base, (size_t)got);
+    if (c->protocol == PROTOCOL_UNKNOWN && starts_tls(c, received) && !connection_begin_tls(c)) return;
     if (c->tls) {
-        connection_take_coded(c, came);
+        connection_receive_tls(c, received);
     } else {
         const bool is_own = c->in.len > 0;
         if (is_own) c->in.len += (size_t)got;
-        connection_hear(c, is_own ? connection_rest_of_input(c) : came, (size_t)got);
+        connection_receive(c, is_own ? connection_rest_of_input(c) : received, (size_t)got);
     }
     struct connections *set = c->set;
     if (set->options.has_users) secret_wipe(set->read_buffer, (size_t)got); /* there may be a password in it */
-    if (c->phase != PHASE_CLOSED) connection_go_on(c);
+    if (c->phase != PHASE_CLOSED) connection_advance(c);
     if (set->fed_bytes >= FED_BYTES_MUCH && set->options.fed_much) set->options.fed_much(set->options.fed_context);
 }
 
@@ -521,7 +521,7 @@ static void set_reading(struct connection *c)
     if (uv_read_start((uv_stream_t *)&c->tcp, connection_alloc, connection_on_read) != 0) connection_close(c);
 }
 
-/* Whether enough has left that the session may say more. */
+/* Whether enough output has drained to feed the session again. */
 static bool resumes(const struct connection *c)
 {
     const size_t unread = connection_unread_bytes(c);
@@ -529,7 +529,7 @@ static bool resumes(const struct connection *c)
     return c->streams ? !c->is_held && unread == 0 : c->is_paused && unread < unread_bytes_max(c) / 2;
 }
 
-void connection_go_on(struct connection *c)
+void connection_advance(struct connection *c)
 {
     if (c->phase == PHASE_MOVING) return;
     while (connection_flush(c) && resumes(c)) {
@@ -538,12 +538,12 @@ void connection_go_on(struct connection *c)
         if (c->streams || connection_rest_of_input(c).len > 0) take_input(c, connection_rest_of_input(c), 0);
     }
     if (c->phase == PHASE_CLOSED) return;
-    bool has_said_all = outbox_is_empty(&c->out) && !c->is_writing && !c->is_held && !c->streams;
+    bool is_drained = outbox_is_empty(&c->out) && !c->is_writing && !c->is_held && !c->streams;
     const bool was_last = (c->has_ended || c->is_dismissed) && c->phase != PHASE_LINGERING && !c->is_paused;
-    bool ends = has_said_all && (c->phase == PHASE_FLUSHING || was_last);
-    if (ends && !connection_say_end(c)) return;
+    bool ends = is_drained && (c->phase == PHASE_FLUSHING || was_last);
+    if (ends && !connection_end_tls(c)) return;
     if (ends) connection_linger(c);
-    if (has_said_all && c->has_ended && !c->is_paused) connection_close(c);
-    if (has_said_all && connection_try_move(c)) return;
+    if (is_drained && c->has_ended && !c->is_paused) connection_close(c);
+    if (is_drained && connection_try_move(c)) return;
     if (c->phase != PHASE_CLOSED && charge_memory(c)) set_reading(c);
 }

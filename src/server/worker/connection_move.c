@@ -69,7 +69,7 @@ static void adopt(struct connections *set, struct connection *c, bool is_input_o
     if (!is_open || (is_resp && resp_session_is_killed(c->session.resp)))
         connection_close(c);
     else
-        connection_go_on(c);
+        connection_advance(c);
 }
 
 void connections_adopt(struct connections *set, struct connection *list, bool is_input_over)

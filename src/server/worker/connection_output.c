@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The way out: the gate, then one send for a batch of replies, and uv_write for what the kernel did not take. For TLS a
- * batch is encrypted in steps, each when the one before has left: what waits for a slow reader waits plain. */
+/* The output path: replies wait for the commit watermark, then go out in one send per batch, with uv_write for the
+ * remainder. With TLS a batch is encrypted in steps, each after the previous one is sent, so a slow reader's backlog
+ * stays plaintext. */
 #include "server/worker/connection_private.h"
 
 #include "os/clock.h"
@@ -8,8 +9,8 @@
 #include <errno.h>
 #include <sys/socket.h>
 
-#define CODED_STEP_BYTES (64u << 10)
-#define CODED_BYTES_MAX (64u << 10) /* of answers to the other side's TLS that it does not read */
+#define ENCRYPT_STEP_BYTES (64u << 10)
+#define TLS_CONTROL_BYTES_MAX (64u << 10) /* of unread TLS control records */
 
 size_t connection_unread_bytes(const struct connection *c)
 {
@@ -28,10 +29,10 @@ static void on_written(uv_write_t *write, int status)
         return;
     }
     stats_add(c->set->options.service.stats, STAT_bytes_out, c->writing_bytes);
-    connection_go_on(c);
+    connection_advance(c);
 }
 
-/* What is in c->writing, from there on. */
+/* Queues c->writing from that offset. */
 static bool write_later(struct connection *c, size_t from)
 {
     c->writing_bytes = c->writing.len - from;
@@ -45,19 +46,19 @@ static bool write_later(struct connection *c, size_t from)
     return true;
 }
 
-/* The bytes go with the buffer that holds them, so that replies to come can be appended to another one. */
+/* Hands the ready bytes to libuv along with their buffer, so that new replies go to another one. */
 static bool write_ready_later(struct connection *c)
 {
-    struct buffer fresh = connections_get_buffer(c->set);
+    struct buffer spare = connections_get_buffer(c->set);
     size_t from = 0;
-    if (outbox_detach(&c->out, &fresh, &c->writing, &from) == ERR_OK) return write_later(c, from);
-    connections_give_buffer(c->set, &fresh);
+    if (outbox_detach(&c->out, &spare, &c->writing, &from) == ERR_OK) return write_later(c, from);
+    connections_give_buffer(c->set, &spare);
     connection_close(c);
     return false;
 }
 
-/* How much the kernel took at once. False: the connection was closed. Not uv_try_write: its write(2) goes through the
- * kernel's layer for files, which is a hundredth of what a request costs. */
+/* Sends as much as the kernel takes now. False: the connection was closed. It avoids uv_try_write, whose write(2) goes
+ * through the kernel's file layer and adds 1% to the cost of a request. */
 static bool try_write(struct connection *c, struct bytes ready, size_t *ret_wrote)
 {
     uv_os_fd_t fd = -1;
@@ -83,13 +84,13 @@ static bool write_now(struct connection *c)
     return outbox_ready(&c->out).len == 0 || write_ready_later(c);
 }
 
-/* Encrypts the next step behind what TLS itself has to say. */
-static bool encode_step(struct connection *c, struct buffer *coded)
+/* Encrypts the next step, after any pending TLS control records. */
+static bool encrypt_step(struct connection *c, struct buffer *ciphertext)
 {
     struct bytes ready = outbox_ready(&c->out);
-    if (ready.len > CODED_STEP_BYTES) ready.len = CODED_STEP_BYTES;
+    if (ready.len > ENCRYPT_STEP_BYTES) ready.len = ENCRYPT_STEP_BYTES;
     if (ready.len == 0) return true;
-    if (!coded->ptr) *coded = connections_get_buffer(c->set);
+    if (!ciphertext->ptr) *ciphertext = connections_get_buffer(c->set);
     if (tls_put(c->tls, ready) != ERR_OK) {
         connection_close(c);
         return false;
@@ -98,31 +99,31 @@ static bool encode_step(struct connection *c, struct buffer *coded)
     return true;
 }
 
-static bool write_coded(struct connection *c)
+static bool write_encrypted(struct connection *c)
 {
-    struct buffer *coded = tls_coded(c->tls);
+    struct buffer *ciphertext = tls_output(c->tls);
     while (!c->is_writing) {
         size_t wrote = 0;
-        if (!encode_step(c, coded)) return false;
-        if (coded->len == 0) break;
-        if (!try_write(c, buffer_view(coded), &wrote)) return false;
-        if (wrote < coded->len) {
-            c->writing = *coded;
-            *coded = (struct buffer){ 0 };
+        if (!encrypt_step(c, ciphertext)) return false;
+        if (ciphertext->len == 0) break;
+        if (!try_write(c, buffer_view(ciphertext), &wrote)) return false;
+        if (wrote < ciphertext->len) {
+            c->writing = *ciphertext;
+            *ciphertext = (struct buffer){ 0 };
             return write_later(c, wrote);
         }
-        buffer_clear(coded);
+        buffer_clear(ciphertext);
     }
-    if (coded->len > CODED_BYTES_MAX) {
+    if (ciphertext->len > TLS_CONTROL_BYTES_MAX) {
         connection_close(c);
         return false;
     }
-    if (coded->ptr && coded->len == 0) connections_give_buffer(c->set, coded);
+    if (ciphertext->ptr && ciphertext->len == 0) connections_give_buffer(c->set, ciphertext);
     return true;
 }
 
-/* True: what waits will be let out by a wake-up, or nothing waits. False: the gate has opened meanwhile. */
-static bool wait_for_gate(struct connection *c)
+/* True: nothing is waiting, or a wake-up is registered. False: the watermark has advanced meanwhile. */
+static bool wait_for_commit(struct connection *c)
 {
     uint64_t commit = outbox_waits_for(&c->out);
     if (commit == 0) {
@@ -131,7 +132,7 @@ static bool wait_for_gate(struct connection *c)
         return true;
     }
     if (c->is_waiting) return true; /* the worker's wake-up is for this commit or an earlier one */
-    if (!gate_wait(c->set->options.gate, c->set->options.waiter, commit)) return false;
+    if (!watermark_wait(c->set->options.watermark, c->set->options.waiter, commit)) return false;
     connections_wait(c);
     return true;
 }
@@ -140,7 +141,7 @@ static bool wait_for_gate(struct connection *c)
 __attribute__((cold, noinline)) static void time_reply(struct connection *c)
 {
     if (c->is_held && !c->streams) return;
-    if (request_timer_is_released(&c->timer, &c->out, gate_released(c->set->options.gate)))
+    if (request_timer_is_released(&c->timer, &c->out, watermark_released(c->set->options.watermark)))
         request_timer_stop(&c->timer, clock_us());
 }
 
@@ -148,10 +149,10 @@ bool connection_flush(struct connection *c)
 {
     if (c->phase == PHASE_CLOSED) return false;
     do {
-        outbox_release(&c->out, gate_released(c->set->options.gate));
+        outbox_release(&c->out, watermark_released(c->set->options.watermark));
         if (c->timer.weight > 0) time_reply(c);
-        if (!(c->tls ? write_coded(c) : write_now(c))) return false;
-    } while (!wait_for_gate(c));
+        if (!(c->tls ? write_encrypted(c) : write_now(c))) return false;
+    } while (!wait_for_commit(c));
     if (c->out.bytes.ptr && c->out.bytes.len == 0) connections_give_buffer(c->set, &c->out.bytes);
     return true;
 }

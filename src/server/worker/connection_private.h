@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What connections.c (the set, and patience), connection.c (the way in), connection_output.c (the way out) and
- * connection_tls.c (what is between them and the client, for some) share. */
+/* Shared by connections.c (the set, and timeouts), connection.c (input), connection_output.c (output) and
+ * connection_tls.c (the TLS filter). */
 #ifndef QUIPU_SERVER_CONNECTION_PRIVATE_H
 #define QUIPU_SERVER_CONNECTION_PRIVATE_H
 
@@ -9,8 +9,8 @@
 
 enum connection_phase {
     PHASE_OPEN,
-    PHASE_FLUSHING,  /* takes no more input; ends when all replies have left */
-    PHASE_LINGERING, /* all was sent and the end said; waits for the other side, so that it sees the last reply */
+    PHASE_FLUSHING,  /* reads no more input; ends once all replies are sent */
+    PHASE_LINGERING, /* FIN was sent; waits for the client's, so that it gets the last reply */
     PHASE_CLOSED,    /* uv_close was called; its session may still have something to finish */
     PHASE_MOVING,    /* on its way to another worker, and in no set's list */
 };
@@ -25,7 +25,7 @@ struct connection {
     uv_tcp_t tcp;
     uv_write_t write;
     struct connections *set;
-    struct tls *tls;                /* NULL: it speaks without, or has said nothing yet */
+    struct tls *tls;                /* NULL: plaintext, or no input yet */
     struct connection *next, *prev; /* in all, or spare (next alone) */
     struct connection *next_waiting, *prev_waiting;
     struct connection *next_silent, *prev_silent;
@@ -36,30 +36,30 @@ struct connection {
         struct resp_session *resp;
         struct http_session *http;
     } session;
-    bool is_waiting; /* for the gate: is in set->waiting */
-    bool is_held;    /* the session waits for its wake */
-    bool listens;    /* ... or may be woken at any time, to tell its client something */
-    bool is_working; /* what it waits for is work of its own */
-    bool streams;    /* an answer comes in parts: the session is fed whenever all has left */
+    bool is_waiting; /* for a commit: is in set->waiting */
+    bool is_held;    /* the session waits for connection_wake */
+    bool listens;    /* it may be woken at any time to deliver a notification */
+    bool is_working; /* it waits for its own incremental work */
+    bool streams;    /* a streamed response: fed whenever the output drains */
     bool is_paused;  /* too many unread replies, or uncommitted requests */
     bool is_reading, is_writing;
     bool has_ended;    /* no more input will come */
-    bool is_dismissed; /* no more input is taken: the node stops */
+    bool is_dismissed; /* input is ignored because the node is stopping */
     bool is_shut;      /* its handle is closed */
-    struct buffer in;  /* what the session left, from in_at on */
+    struct buffer in;  /* unconsumed input, from in_at on */
     size_t in_at;
     size_t uncommitted_bytes;            /* of requests, since no reply last waited for a commit */
-    size_t session_bytes, charged_bytes; /* held by the session; and with the buffers, as last counted */
+    size_t session_bytes, charged_bytes; /* session memory; total memory as last charged */
     struct outbox out;
     struct request_timer timer;
     struct buffer writing;                                   /* while is_writing: owned by libuv */
-    size_t writing_bytes;                                    /* of that, at first */
-    size_t stalled_bytes;                                    /* what was not taken at the last sweep */
+    size_t writing_bytes;                                    /* the size of that write */
+    size_t stalled_bytes;                                    /* unread output at the last sweep */
     uint64_t since_ms;                                       /* accepted, or began to linger */
-    uint64_t head_since_ms, body_since_ms, stalled_since_ms; /* 0: not so */
-    uint64_t stranger_since_ms, stranger_bytes;              /* has not logged in since; what he has said; 0: not so */
-    uint64_t gone_since_ms; /* nothing more comes from it, and its session waits; 0: not so */
-    uint64_t heard;         /* for moderation_note */
+    uint64_t head_since_ms, body_since_ms, stalled_since_ms; /* 0: not waiting */
+    uint64_t unauth_since_ms, unauth_bytes;                  /* while not logged in; otherwise 0 */
+    uint64_t gone_since_ms;   /* the client hung up while its session waits; otherwise 0 */
+    uint64_t batching_window; /* for batching_note_read */
     uint64_t reads;
     struct stall_client stall;
     void *backlog_wait;          /* while connection_stall.c holds it back */
@@ -74,18 +74,18 @@ struct connection {
 
 void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf);
 void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf);
-/* Whatever may have changed: writes, goes on feeding, closes. The connection may be gone afterwards. */
-void connection_go_on(struct connection *c);
+/* Makes progress after any change: writes, resumes feeding or closes. The connection may be gone afterwards. */
+void connection_advance(struct connection *c);
 void connection_close(struct connection *c);
-void connection_call_off(struct connection *c); /* one that is closed: whatever it has to finish is left undone */
-bool connection_is_stranger(const struct connection *c); /* has to log in, and has not */
-/* Feeds what the client has said. Input is all that is there, in the connection's own buffer or another one; got are
- * the bytes of it that are new. */
-void connection_hear(struct connection *c, struct bytes input, size_t got);
+void connection_abandon(struct connection *c);           /* for a closed one: abandons its unfinished command */
+bool connection_needs_login(const struct connection *c); /* must still log in */
+/* Feeds the client's input. input is all unconsumed data, in the connection's buffer or a shared one; its last `got`
+ * bytes are new. */
+void connection_receive(struct connection *c, struct bytes input, size_t got);
 struct bytes connection_rest_of_input(const struct connection *c);
-/* Room for len more bytes behind what the session has left; NULL if there is no memory. */
+/* Reserves len more bytes after the unconsumed input. NULL: out of memory. */
 MUST_USE uint8_t *connection_input_room(struct connection *c, size_t len);
-void connection_end_session(struct connection *c); /* what it has under way is called off: only replies are left */
+void connection_end_session(struct connection *c); /* cancels its work; only replies remain */
 void connection_wake(void *connection);            /* feeds it again, if it is held */
 /* connection_stall.c */
 /* Updates c->stall. read_bytes is 0 for input that was read earlier; may_be_delayed is stall_begin_check's result.
@@ -94,12 +94,12 @@ MUST_USE bool connection_check_stall(struct connection *c, uint64_t now_ms, size
 void connection_cancel_backlog_wait(struct connection *c);
 void connections_log_discards(struct connections *set);
 /* connection_tls.c */
-/* Its first bytes were those of TLS; they are still to be taken. False: it was closed. */
+/* Starts a TLS session; the first bytes must still be passed to it. False: the connection was closed. */
 MUST_USE bool connection_begin_tls(struct connection *c);
-void connection_take_coded(struct connection *c, struct bytes coded);
-/* Tells the client that all was said, if he speaks TLS. False: that has not left yet, or the connection was closed. */
-MUST_USE bool connection_say_end(struct connection *c);
-/* connection_output.c: writes what may leave. False: the connection was closed. */
+void connection_receive_tls(struct connection *c, struct bytes ciphertext);
+/* Sends close_notify on a TLS connection. False: it is not written yet, or the connection was closed. */
+MUST_USE bool connection_end_tls(struct connection *c);
+/* connection_output.c: writes the released replies. False: the connection was closed. */
 MUST_USE bool connection_flush(struct connection *c);
 size_t connection_unread_bytes(const struct connection *c);
 /* connection_move.c: for one that has nothing left to send. True: it belongs to this worker no longer. */
@@ -109,12 +109,12 @@ void connections_link(struct connections *set, struct connection *c); /* also co
 void connections_unlink(struct connection *c);
 void connections_give_buffer(struct connections *set, struct buffer *buffer);
 struct buffer connections_get_buffer(struct connections *set);
-void connections_give_input(struct connections *set, struct buffer *buffer); /* one that clients wrote to */
+void connections_give_input(struct connections *set, struct buffer *buffer); /* wipes it if there are users */
 void connections_forget(struct connection *c); /* its handle is closed and its session gone */
 /* Records the connection's new size (client_memory.h). May close this connection, but no other. */
 void connections_charge(struct connection *c, size_t bytes);
 void connections_wait(struct connection *c);
 void connections_unwait(struct connection *c);
-void connections_unsilence(struct connection *c); /* it has said which protocol, or is closed */
+void connections_unsilence(struct connection *c); /* its protocol is known, or it is closed */
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the kernel knows of a connection whose input may have waited through a stall. node/stall.h decides. */
+/* Reads the kernel's state of a connection whose input may have waited through a stall. node/stall.h decides. */
 #include "server/worker/connection_private.h"
 
 #include "server/ops/loading_wait.h"

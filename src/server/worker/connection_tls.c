@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client says over TLS is made plain in a buffer that all connections of the worker share, or behind what its
- * session has left, and goes on from there as if it had come so. The way out is connection_output.c's. */
+/* Decrypts a client's input into a buffer that the worker's connections share, or after the session's unconsumed input,
+ * and then handles it like plaintext. connection_output.c does the encryption. */
 #include "server/worker/connection_private.h"
 
 #include "access/password.h"
@@ -9,18 +9,19 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
-#define RECORD_ROOM (17u << 10) /* one that was not whole at the last read comes out with the next */
+#define RECORD_ROOM (17u << 10) /* for a record that the previous read left incomplete */
 
 bool connection_begin_tls(struct connection *c)
 {
-    if (client_memory_admits_connection(c->set) && tls_door_accept(c->set->options.tls, &c->tls) == ERR_OK) return true;
+    if (client_memory_admits_connection(c->set) && tls_context_accept(c->set->options.tls, &c->tls) == ERR_OK)
+        return true;
     log_closed(LOG_WARN, c, "out of memory");
     connection_close(c);
     return false;
 }
 
-/* Its alert is all that can still be said. */
-static void break_off(struct connection *c)
+/* Discards all output except the TLS alert. */
+static void abort_tls(struct connection *c)
 {
     log_event(LOG_INFO, "connection from {address} closed: TLS: {detail}", log_kind("connection_closed"),
               log_text("address", c->peer.address), log_text("detail", tls_reason(c->tls)));
@@ -29,48 +30,48 @@ static void break_off(struct connection *c)
     c->out = (struct outbox){ 0 };
 }
 
-/* In TLS 1.3 the client has the last word of the handshake. Many keep back what they want until that is acknowledged,
- * which the kernel would do with our next words or after 40 ms. */
+/* In TLS 1.3 the client sends the last handshake message. Many clients hold their request until that is acknowledged,
+ * which the kernel would delay until our next write or for 40 ms. */
 static void acknowledge(struct connection *c)
 {
     const int on = 1;
     uv_os_fd_t fd = -1;
     if (uv_fileno((uv_handle_t *)&c->tcp, &fd) != 0) return;
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on); /* at worst it takes that long */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on); /* a failure only costs that delay */
 }
 
-/* Room enough that the buffer does not move while it is written to, which would leave a copy behind. */
-static struct buffer *plain_room(struct connection *c, size_t coded_bytes)
+/* Reserves enough that the buffer is not reallocated during decryption, which would leave a copy behind. */
+static struct buffer *plain_room(struct connection *c, size_t ciphertext_bytes)
 {
     const bool is_own = c->in.len > 0;
     struct buffer *plain = is_own ? &c->in : &c->set->plain;
-    const uint8_t *room =
-        is_own ? connection_input_room(c, coded_bytes + RECORD_ROOM) : buffer_reserve(plain, READ_BYTES + RECORD_ROOM);
+    const uint8_t *room = is_own ? connection_input_room(c, ciphertext_bytes + RECORD_ROOM)
+                                 : buffer_reserve(plain, READ_BYTES + RECORD_ROOM);
     return room ? plain : NULL;
 }
 
-void connection_take_coded(struct connection *c, struct bytes coded)
+void connection_receive_tls(struct connection *c, struct bytes ciphertext)
 {
     struct connections *set = c->set;
     const bool was_ready = tls_is_ready(c->tls);
-    struct buffer *plain = plain_room(c, coded.len);
+    struct buffer *plain = plain_room(c, ciphertext.len);
     const size_t before = plain ? plain->len : 0;
-    if (!plain || tls_take(c->tls, coded, plain) != ERR_OK) {
+    if (!plain || tls_take(c->tls, ciphertext, plain) != ERR_OK) {
         if (plain)
-            break_off(c);
+            abort_tls(c);
         else
             connection_close(c);
     } else {
         const size_t got = plain->len - before;
         c->has_ended |= tls_has_ended(c->tls);
         if (got == 0 && !was_ready && tls_is_ready(c->tls)) acknowledge(c);
-        if (got > 0) connection_hear(c, plain == &c->in ? connection_rest_of_input(c) : buffer_view(plain), got);
+        if (got > 0) connection_receive(c, plain == &c->in ? connection_rest_of_input(c) : buffer_view(plain), got);
     }
     if (set->options.has_users) secret_wipe(set->plain.ptr, set->plain.len);
     buffer_clear(&set->plain);
 }
 
-bool connection_say_end(struct connection *c)
+bool connection_end_tls(struct connection *c)
 {
     if (!c->tls) return true;
     tls_end(c->tls);

@@ -13,15 +13,15 @@
 
 #define SPARE_CONNECTIONS_MAX 1024
 #define KEEPALIVE_S 60
-#define STRANGER_MS 30000  /* to log in */
-#define BODY_MS 30000      /* for a request body */
-#define STANDSTILL_MS 3000 /* without a sweep, which comes each second */
+#define LOGIN_TIMEOUT_MS 30000 /* to log in */
+#define BODY_MS 30000          /* for a request body */
+#define PROCESS_STALL_MS 3000  /* a longer gap between sweeps means that the process stalled */
 
 void traffic_limit(struct traffic *t, uint64_t descriptors)
 {
     const uint64_t most = CLIENTS_MAX + CONNECTIONS_EXTRA + CONNECTIONS_LATE;
     const uint64_t open_max = descriptors < most ? descriptors : most;
-    /* In the same proportions, but some of each. */
+    /* Keep the proportions, rounding up so that each part gets some. */
     const uint64_t late = (open_max * CONNECTIONS_LATE + most - 1) / most;
     const uint64_t extra = (open_max * CONNECTIONS_EXTRA + most - 1) / most;
     REQUIRE(open_max > late + extra);
@@ -50,14 +50,14 @@ void connections_release(struct connections *set)
     set->read_buffer = NULL;
 }
 
-/* Buffers: the one given back last is the one still in the processor's cache. */
+/* Buffers are reused last in, first out, since the latest is still in the CPU cache. */
 
 struct buffer connections_get_buffer(struct connections *set)
 {
     if (set->spare_buffers_count > 0) return set->spare_buffers[--set->spare_buffers_count];
-    struct buffer fresh = { .ptr = mem_alloc(SPARE_BUFFER_BYTES_MIN) };
-    if (fresh.ptr) fresh.cap = SPARE_BUFFER_BYTES_MIN;
-    return fresh; /* an empty one asks again when it is written to, and says so if that fails */
+    struct buffer allocated = { .ptr = mem_alloc(SPARE_BUFFER_BYTES_MIN) };
+    if (allocated.ptr) allocated.cap = SPARE_BUFFER_BYTES_MIN;
+    return allocated; /* if empty, it allocates on first write and reports any failure then */
 }
 
 void connections_give_buffer(struct connections *set, struct buffer *buffer)
@@ -79,7 +79,7 @@ void connections_give_input(struct connections *set, struct buffer *buffer)
     connections_give_buffer(set, buffer);
 }
 
-/* Coming and going */
+/* Opening and closing */
 
 static void address_text(const struct sockaddr_storage *address, char *ret_text, size_t cap)
 {
@@ -159,7 +159,7 @@ void connections_unsilence(struct connection *c)
     if (set->silent_last == c) set->silent_last = c->prev_silent;
 }
 
-/* Whoever opens connections and says nothing keeps out nobody who does. */
+/* Evicts the oldest silent connection, so that idle sockets cannot lock out real clients. */
 static void make_room(struct connections *set)
 {
     struct connection *oldest = set->silent;
@@ -207,9 +207,9 @@ void connections_take(struct connections *set, int fd, const struct sockaddr_sto
         connection_close(c);
         return;
     }
-    (void)uv_tcp_nodelay(&c->tcp, 1); /* fails only on a socket that is broken already; reading tells */
+    (void)uv_tcp_nodelay(&c->tcp, 1); /* fails only on a broken socket, which the next read reports */
     (void)uv_tcp_keepalive(&c->tcp, 1, KEEPALIVE_S);
-    connection_go_on(c);
+    connection_advance(c);
 }
 
 void connections_forget(struct connection *c)
@@ -225,7 +225,7 @@ void connections_forget(struct connection *c)
     connection_recycle(c);
 }
 
-/* Waiting for the gate */
+/* Waiting for commits */
 
 void connections_wait(struct connection *c)
 {
@@ -247,15 +247,14 @@ void connections_unwait(struct connection *c)
     if (c->set->waiting == c) c->set->waiting = c->next_waiting;
 }
 
-/* Lets out what may leave. Returns the lowest commit that is still waited for. */
-static uint64_t pass_once(struct connections *set)
+/* Sends the released replies. Returns the lowest commit that is still awaited. */
+static uint64_t release_once(struct connections *set)
 {
-    uint64_t lowest = GATE_NOTHING;
+    uint64_t lowest = WATERMARK_NONE;
     struct connection *next;
     for (struct connection *c = set->waiting; c; c = next) {
-        next =
-            c->next_waiting; /* going on takes at most this one from the list; one that is put on it is put in front */
-        if (outbox_waits_for(&c->out) <= gate_released(set->options.gate)) connection_go_on(c);
+        next = c->next_waiting; /* advancing unlinks at most c, and inserts only at the front */
+        if (outbox_waits_for(&c->out) <= watermark_released(set->options.watermark)) connection_advance(c);
     }
     for (struct connection *c = set->waiting; c; c = c->next_waiting) {
         uint64_t commit = outbox_waits_for(&c->out);
@@ -264,17 +263,17 @@ static uint64_t pass_once(struct connections *set)
     return lowest;
 }
 
-void connections_pass_gate(struct connections *set)
+void connections_release_replies(struct connections *set)
 {
     uint64_t lowest;
-    do lowest = pass_once(set);
-    while (!gate_wait_anew(set->options.gate, set->options.waiter, lowest));
+    do lowest = release_once(set);
+    while (!watermark_rearm(set->options.watermark, set->options.waiter, lowest));
 }
 
-/* Patience */
+/* Timeouts */
 
-/* Of what the kernel has taken, the bytes that the client's has not acknowledged. A socket has room again only once a
- * third of its buffer has left, which may be megabytes: minutes on a slow line. */
+/* The bytes in the kernel's send buffer that the client has not acknowledged. A socket becomes writable only once a
+ * third of that buffer has drained, which may be megabytes and take minutes on a slow link. */
 static size_t unacknowledged(const struct connection *c)
 {
     int bytes = 0;
@@ -283,12 +282,12 @@ static size_t unacknowledged(const struct connection *c)
     return (size_t)bytes;
 }
 
-/* A client that does not take its replies, while they keep us from going on. */
+/* Whether the client has stopped reading replies that block its connection. */
 static bool is_stalled(struct connection *c, uint64_t now_ms)
 {
     const bool is_last = c->has_ended || c->is_dismissed || c->phase == PHASE_FLUSHING;
     bool matters = c->is_writing && (c->is_paused || c->streams || is_last);
-    /* Over TLS the queue holds one step of many, which are all as long. */
+    /* With TLS the queue holds only one fixed-size step, so its length shows no progress. */
     size_t left = c->tls ? connection_unread_bytes(c) : uv_stream_get_write_queue_size((uv_stream_t *)&c->tcp);
     if (matters) left += unacknowledged(c);
     if (!matters || left != c->stalled_bytes || c->stalled_since_ms == 0) {
@@ -296,14 +295,14 @@ static bool is_stalled(struct connection *c, uint64_t now_ms)
         c->stalled_since_ms = matters ? now_ms : 0;
         return false;
     }
-    return now_ms - c->stalled_since_ms >= PATIENCE_MS;
+    return now_ms - c->stalled_since_ms >= CONNECTION_TIMEOUT_MS;
 }
 
 static int hangup_events(const struct connection *c)
 {
     struct pollfd polled = { .events = POLLRDHUP };
     if (uv_fileno((const uv_handle_t *)&c->tcp, &polled.fd) != 0) return 0;
-    (void)poll(&polled, 1, 0); /* a failure tells nothing, as it should */
+    (void)poll(&polled, 1, 0); /* a failure reports no events */
     return polled.revents;
 }
 
@@ -312,9 +311,9 @@ bool connection_is_closed(void *connection)
     return hangup_events(connection) != 0;
 }
 
-/* Nothing is read while the session waits, perhaps for ever (WAIT with a timeout of 0), so its end has to be looked
- * for; so it is while replies wait for a disk that hangs. Who has only closed its own side may still read the reply,
- * and gets it if it is sure to come. */
+/* Nothing is read while the session waits, perhaps forever (WAIT with a timeout of 0), or while replies wait for a hung
+ * disk, so a hangup must be polled for. A half-closed client may still read, and gets its reply if that is certain to
+ * come. */
 static bool is_gone(struct connection *c, uint64_t now_ms)
 {
     const int events = c->is_held || c->is_waiting ? hangup_events(c) : 0;
@@ -322,21 +321,21 @@ static bool is_gone(struct connection *c, uint64_t now_ms)
         c->gone_since_ms = 0;
     else if (c->gone_since_ms == 0)
         c->gone_since_ms = now_ms;
-    return events & (POLLERR | POLLHUP) || (c->gone_since_ms > 0 && now_ms - c->gone_since_ms >= PATIENCE_MS);
+    return events & (POLLERR | POLLHUP) || (c->gone_since_ms > 0 && now_ms - c->gone_since_ms >= CONNECTION_TIMEOUT_MS);
 }
 
 static bool is_late_to_log_in(struct connection *c, uint64_t now_ms)
 {
-    if (!connection_is_stranger(c)) {
-        c->stranger_since_ms = 0;
+    if (!connection_needs_login(c)) {
+        c->unauth_since_ms = 0;
         return false;
     }
-    if (c->stranger_since_ms == 0) c->stranger_since_ms = now_ms;
-    return now_ms - c->stranger_since_ms >= STRANGER_MS;
+    if (c->unauth_since_ms == 0) c->unauth_since_ms = now_ms;
+    return now_ms - c->unauth_since_ms >= LOGIN_TIMEOUT_MS;
 }
 
-/* Whoever is dismissed may have sent much that nobody will read, and to close would then throw away what he has not got
- * yet: replies to what has counted. The end that was said is one byte of that, and is not waited for. */
+/* At shutdown a client may have sent input that is never read. Closing would then discard replies to applied writes, so
+ * this waits until TCP has acknowledged them. The FIN counts as one byte and is not awaited. */
 static bool has_lingered(const struct connection *c, uint64_t now_ms)
 {
     return c->is_dismissed ? unacknowledged(c) <= 1 : now_ms - c->since_ms >= LINGER_MS;
@@ -354,10 +353,10 @@ static bool is_revoked(const struct connection *c)
 static bool may_stay_silent(const struct connection *c)
 {
     if (c->set->options.has_users || c->in.len > 0) return false;
-    return c->tls ? tls_is_ready(c->tls) : tls_door_lets_client(c->set->options.tls, NULL);
+    return c->tls ? tls_is_ready(c->tls) : tls_context_admits_client(c->set->options.tls, NULL);
 }
 
-static const char *patience_ends(struct connection *c, uint64_t now_ms)
+static const char *timeout_reason(struct connection *c, uint64_t now_ms)
 {
     if (c->phase == PHASE_LINGERING) return has_lingered(c, now_ms) ? "lingering" : NULL;
     if (is_revoked(c)) return "logged in while its user was being removed or changed";
@@ -366,21 +365,22 @@ static const char *patience_ends(struct connection *c, uint64_t now_ms)
     if (is_gone(c, now_ms)) return "disconnected while waiting for a reply";
     if (c->phase != PHASE_OPEN || c->is_paused) return NULL;
     if (c->protocol == PROTOCOL_UNKNOWN && may_stay_silent(c)) c->since_ms = now_ms;
-    if (c->protocol == PROTOCOL_UNKNOWN && now_ms - c->since_ms >= PATIENCE_MS) return "sent no request";
-    if (c->head_since_ms > 0 && now_ms - c->head_since_ms >= PATIENCE_MS) return "did not complete its request headers";
+    if (c->protocol == PROTOCOL_UNKNOWN && now_ms - c->since_ms >= CONNECTION_TIMEOUT_MS) return "sent no request";
+    if (c->head_since_ms > 0 && now_ms - c->head_since_ms >= CONNECTION_TIMEOUT_MS)
+        return "did not complete its request headers";
     if (c->body_since_ms > 0 && now_ms - c->body_since_ms >= BODY_MS) return "did not complete its request body";
     return NULL;
 }
 
-/* What the client sent meanwhile, or took, has not been seen yet. */
-static void patience_renew(struct connection *c, uint64_t now_ms)
+/* Restarts the timeouts after a process stall, during which the client's activity went unseen. */
+static void restart_timeouts(struct connection *c, uint64_t now_ms)
 {
     c->since_ms = now_ms;
     if (c->head_since_ms > 0) c->head_since_ms = now_ms;
     if (c->body_since_ms > 0) c->body_since_ms = now_ms;
     if (c->stalled_since_ms > 0) c->stalled_since_ms = now_ms;
     if (c->gone_since_ms > 0) c->gone_since_ms = now_ms;
-    if (c->stranger_since_ms > 0) c->stranger_since_ms = now_ms;
+    if (c->unauth_since_ms > 0) c->unauth_since_ms = now_ms;
 }
 
 static void evict(struct connection *c)
@@ -415,7 +415,7 @@ static void evict_largest(struct connections *set)
 void connections_sweep(struct connections *set)
 {
     uint64_t now_ms = uv_now(set->options.loop);
-    const bool stood_still = now_ms - set->swept_ms >= STANDSTILL_MS;
+    const bool process_stalled = now_ms - set->swept_ms >= PROCESS_STALL_MS;
     set->swept_ms = now_ms;
     request_sampler_begin_period(&set->resp_times);
     request_sampler_begin_period(&set->http_times);
@@ -423,8 +423,8 @@ void connections_sweep(struct connections *set)
     evict_largest(set);
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;
-        if (stood_still) patience_renew(c, now_ms);
-        const char *reason = patience_ends(c, now_ms);
+        if (process_stalled) restart_timeouts(c, now_ms);
+        const char *reason = timeout_reason(c, now_ms);
         if (!reason) continue;
         if (c->phase != PHASE_LINGERING)
             log_event(LOG_INFO, "connection from {address} closed: it {detail}", log_kind("connection_closed"),
@@ -438,10 +438,10 @@ void connections_finish(struct connections *set)
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;
         c->is_dismissed = true;
-        if (c->streams) { /* it could take longer than there is time */
+        if (c->streams) { /* it could outlast the shutdown timeout */
             connection_close(c);
         } else if (c->phase != PHASE_LINGERING) {
-            connection_go_on(c);
+            connection_advance(c);
         }
     }
 }
@@ -452,7 +452,7 @@ void connections_close_all(struct connections *set)
     for (struct connection *c = set->all; c; c = next) {
         next = c->next;
         connection_close(c);
-        connection_call_off(c);
+        connection_abandon(c);
     }
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A login that finds fewer than LOGINS_AT_ONCE threads at work brings one along: a job for the pool, which takes care
- * of whatever waits, of all loops, until nothing does. */
+/* If fewer than LOGINS_AT_ONCE threads are working, a new login starts a pool job, which serves the queued logins of
+ * all loops until none is left. */
 #include "server/worker/logins.h"
 
 #include "access/password.h"
@@ -19,20 +19,20 @@ struct queue {
 struct logins {
     const struct users *users;
     uv_mutex_t lock;
-    struct queue fresh, unknown;
-    uint32_t threads, verifying; /* verifying: of the threads */
-    uint64_t each_us;            /* about how long it takes to verify one */
+    struct queue incoming, uncached;
+    uint32_t threads, verifying; /* verifying: those doing a full check */
+    uint64_t each_us;            /* moving average of a full check's duration */
 };
 
 struct login {
     struct logins *all;
-    uv_async_t back; /* sent once, by the thread that has the result, ... */
-    atomic_uint err; /* ... after it has set this, and before that the user */
+    uv_async_t completed; /* sent once, by the thread that has the result */
+    atomic_uint err;      /* stored after `user`, and before `completed` is sent */
     const struct user *user;
     char name[USER_NAME_BYTES_MAX], password[PASSWORD_BYTES_MAX];
     size_t name_len, password_len;
-    struct login *next;  /* under the lock, as ... */
-    struct queue *queue; /* ... where it waits; NULL: a thread has it, or had */
+    struct login *next;  /* under the lock */
+    struct queue *queue; /* under the lock; NULL: taken by a thread */
     /* The loop's thread only. */
     login_done *done;
     void *context;
@@ -48,8 +48,8 @@ enum err logins_new(const struct users *users, struct logins **ret_logins)
         return ERR_NOMEM;
     }
     all->users = users;
-    all->fresh.end = &all->fresh.first;
-    all->unknown.end = &all->unknown.first;
+    all->incoming.end = &all->incoming.first;
+    all->uncached.end = &all->uncached.first;
     *ret_logins = all;
     return ERR_OK;
 }
@@ -57,7 +57,7 @@ enum err logins_new(const struct users *users, struct logins **ret_logins)
 void logins_free(struct logins *all)
 {
     if (!all) return;
-    REQUIRE(all->fresh.count + all->unknown.count + all->threads == 0);
+    REQUIRE(all->incoming.count + all->uncached.count + all->threads == 0);
     uv_mutex_destroy(&all->lock);
     mem_free(all);
 }
@@ -82,16 +82,16 @@ static void queue_remove(struct login *login)
     login->queue = NULL;
 }
 
-/* The pool */
+/* In the pool */
 
-/* NULL: nobody waits, and this thread has gone. Both are seen at once, so nobody who comes relies on it in vain. */
-static struct login *take_next(struct logins *all, bool *ret_is_fresh)
+/* NULL: the queues are empty and this thread has retired. Both happen under one lock, so no new login is stranded. */
+static struct login *take_next(struct logins *all, bool *ret_is_new)
 {
     uv_mutex_lock(&all->lock);
-    const bool is_unknowns_turn = all->unknown.first && (all->verifying == 0 || !all->fresh.first);
-    struct login *login = is_unknowns_turn ? all->unknown.first : all->fresh.first;
-    *ret_is_fresh = !is_unknowns_turn;
-    all->verifying += is_unknowns_turn;
+    const bool takes_uncached = all->uncached.first && (all->verifying == 0 || !all->incoming.first);
+    struct login *login = takes_uncached ? all->uncached.first : all->incoming.first;
+    *ret_is_new = !takes_uncached;
+    all->verifying += takes_uncached;
     if (login)
         queue_remove(login);
     else
@@ -118,19 +118,19 @@ static const struct user *identify(const struct logins *all, password_check *che
     return user ? user : check(all->users, name, password);
 }
 
-/* False: it is to be verified, and waits for that; somebody else may have it by now. */
-static bool recall(struct logins *all, struct login *login, struct bytes name, struct bytes password)
+/* False: queued for a full check, and another thread may already own it. */
+static bool try_cache(struct logins *all, struct login *login, struct bytes name, struct bytes password)
 {
-    const struct user *user = identify(all, users_recall, name, password);
+    const struct user *user = identify(all, users_log_in_cached, name, password);
     if (user) {
         set_result(login, ERR_OK, user);
         return true;
     }
     set_result(login, ERR_FULL, NULL);
     uv_mutex_lock(&all->lock);
-    const uint64_t wait_us = all->unknown.count * all->each_us / LOGINS_AT_ONCE;
+    const uint64_t wait_us = all->uncached.count * all->each_us / LOGINS_AT_ONCE;
     const bool has_time = wait_us < LOGINS_WAIT_MS_MAX * UINT64_C(1000);
-    if (has_time) queue_add(&all->unknown, login);
+    if (has_time) queue_add(&all->uncached, login);
     uv_mutex_unlock(&all->lock);
     return !has_time;
 }
@@ -147,28 +147,28 @@ static void verify(struct logins *all, struct login *login, struct bytes name, s
     set_result(login, user ? ERR_OK : ERR_INVALID, user);
 }
 
-static void work_off(uv_work_t *work)
+static void drain_queues(uv_work_t *work)
 {
     struct logins *all = work->data;
     struct login *login;
-    bool is_fresh;
-    while ((login = take_next(all, &is_fresh))) {
+    bool is_new;
+    while ((login = take_next(all, &is_new))) {
         const struct bytes name = bytes_of(login->name, login->name_len);
         const struct bytes password = bytes_of(login->password, login->password_len);
-        if (is_fresh && !recall(all, login, name, password)) continue;
-        if (!is_fresh) verify(all, login, name, password);
+        if (is_new && !try_cache(all, login, name, password)) continue;
+        if (!is_new) verify(all, login, name, password);
         secret_wipe(login->password, sizeof login->password);
-        loop_wake(&login->back);
+        loop_wake(&login->completed);
     }
 }
 
 static void after_work(uv_work_t *work, int status)
 {
-    REQUIRE(status == 0); /* nobody calls uv_cancel on it */
+    REQUIRE(status == 0); /* never cancelled */
     mem_free(work);
 }
 
-/* The loop */
+/* On the loop */
 
 static void on_closed(uv_handle_t *handle)
 {
@@ -177,13 +177,13 @@ static void on_closed(uv_handle_t *handle)
     mem_free(login);
 }
 
-static void on_back(uv_async_t *async)
+static void on_completed(uv_async_t *async)
 {
     struct login *login = async->data;
     uv_close((uv_handle_t *)async, on_closed);
     const enum err err = (enum err)atomic_load_explicit(&login->err, memory_order_acquire);
     if (login->is_cancelled) return;
-    if (user_is_revoked(login->user)) /* by a reload during the check: the client is told to try again */
+    if (user_is_revoked(login->user)) /* by a reload during the check: the client should retry */
         login->done(login->context, ERR_FULL, NULL);
     else
         login->done(login->context, err, login->user);
@@ -193,13 +193,13 @@ static struct login *login_new(struct logins *all, uv_loop_t *loop, struct bytes
 {
     struct login *login = mem_alloc_zero(1, sizeof *login);
     if (!login) return NULL;
-    if (uv_async_init(loop, &login->back, on_back) != 0) {
+    if (uv_async_init(loop, &login->completed, on_completed) != 0) {
         mem_free(login);
         return NULL;
     }
-    login->back.data = login;
+    login->completed.data = login;
     login->all = all;
-    /* What is too long is nobody's, and is verified as such. */
+    /* An overlong name or password is checked as an empty one, which matches no user. */
     login->name_len = name.len <= sizeof login->name ? name.len : 0;
     login->password_len = password.len <= sizeof login->password ? password.len : 0;
     if (login->name_len > 0) memcpy(login->name, name.ptr, login->name_len);
@@ -219,13 +219,13 @@ enum err logins_begin(struct logins *all, uv_loop_t *loop, struct bytes name, st
     login->done = done;
     login->context = context;
     uv_mutex_lock(&all->lock);
-    queue_add(&all->fresh, login);
+    queue_add(&all->incoming, login);
     const bool needs_thread = all->threads < LOGINS_AT_ONCE;
     all->threads += needs_thread;
     uv_mutex_unlock(&all->lock);
     if (needs_thread) {
         work->data = all;
-        REQUIRE(uv_queue_work(loop, work, work_off, after_work) == 0); /* it refuses only work without a call */
+        REQUIRE(uv_queue_work(loop, work, drain_queues, after_work) == 0); /* fails only without a callback */
     } else {
         mem_free(work);
     }
@@ -242,5 +242,5 @@ void logins_cancel(void *handle)
     if (was_waiting) queue_remove(login);
     uv_mutex_unlock(&all->lock);
     login->is_cancelled = true;
-    if (was_waiting) uv_close((uv_handle_t *)&login->back, on_closed);
+    if (was_waiting) uv_close((uv_handle_t *)&login->completed, on_closed);
 }

@@ -45,7 +45,7 @@ void outbox_take(struct outbox *o, size_t sent)
 {
     REQUIRE(sent <= o->open - o->sent);
     o->sent += sent;
-    if (o->sent < o->bytes.len - o->sent) return; /* moves each byte at most once for each that has left */
+    if (o->sent < o->bytes.len - o->sent) return; /* amortized: moves at most one byte per sent byte */
     const size_t gone = o->sent;
     buffer_drop(&o->bytes, gone);
     o->sent = 0;
@@ -53,20 +53,20 @@ void outbox_take(struct outbox *o, size_t sent)
     for (uint32_t i = 0; i < o->marks_count; i++) o->marks[i].end -= gone;
 }
 
-enum err outbox_detach(struct outbox *o, struct buffer *fresh, struct buffer *ret_ready, size_t *ret_from)
+enum err outbox_detach(struct outbox *o, struct buffer *spare, struct buffer *ret_ready, size_t *ret_from)
 {
-    size_t cut = o->open;
-    if (o->bytes.len > cut) buffer_bytes(fresh, bytes_of(o->bytes.ptr + cut, o->bytes.len - cut));
-    if (fresh->failed) {
-        buffer_clear(fresh);
+    size_t split = o->open;
+    if (o->bytes.len > split) buffer_bytes(spare, bytes_of(o->bytes.ptr + split, o->bytes.len - split));
+    if (spare->failed) {
+        buffer_clear(spare);
         return ERR_NOMEM;
     }
     *ret_ready = o->bytes;
-    ret_ready->len = cut;
+    ret_ready->len = split;
     *ret_from = o->sent;
-    o->bytes = *fresh;
+    o->bytes = *spare;
     o->sent = 0;
     o->open = 0;
-    for (uint32_t i = 0; i < o->marks_count; i++) o->marks[i].end -= cut;
+    for (uint32_t i = 0; i < o->marks_count; i++) o->marks[i].end -= split;
     return ERR_OK;
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* outbox: the replies of one connection on their way out, in order. Some must wait until a commit is let through the
- * gate; those behind them wait too.
+/* outbox: one connection's pending replies, in order. Some must wait until the watermark reaches a commit, and later
+ * ones wait behind them.
  *
- *   0        sent       open                 len
- *   | gone    | may leave | waits for commits |
+ *     0        sent       open                 len
+ *     | sent   | ready    | waiting for commits |
  *
  *  (1) sent <= open <= bytes.len, and open == bytes.len if and only if there are no marks.
- *  (2) Marks rise in both end and commit; the last one ends at bytes.len.
- *  (3) Few marks are kept: with more commits under way than that, the last one takes in what is new, which delays some
- *      replies and lets none out early. */
+ *  (2) Marks increase in both end and commit; the last one ends at bytes.len.
+ *  (3) If more commits are pending than there are marks, the last mark absorbs the new replies. That delays some, but
+ *      releases none early. */
 #ifndef QUIPU_SERVER_OUTBOX_H
 #define QUIPU_SERVER_OUTBOX_H
 
@@ -23,7 +23,7 @@ struct outbox_mark {
     uint64_t commit;
 };
 
-/* Zero-initialised is empty. Replies are appended to `bytes` by the session; outbox_close comes after. */
+/* Zero-initialized is empty. The session appends replies to `bytes`, and outbox_close follows. */
 struct outbox {
     struct buffer bytes;
     size_t sent, open;
@@ -31,18 +31,18 @@ struct outbox {
     uint32_t marks_count;
 };
 
-/* What was appended since the last call must wait for commit (0: for nothing); `released` is what the gate lets out. */
+/* Makes the bytes appended since the last call wait for commit (0: none). `released` is the current watermark. */
 void outbox_close(struct outbox *o, uint64_t commit, uint64_t released);
-/* Opens what the gate lets out by now. */
+/* Releases the replies up to that watermark. */
 void outbox_release(struct outbox *o, uint64_t released);
-/* The next commit that something waits for; 0 if nothing waits. */
+/* The next commit that a reply waits for, or 0. */
 uint64_t outbox_waits_for(const struct outbox *o);
-/* What may leave. */
+/* The bytes that may be sent. */
 struct bytes outbox_ready(const struct outbox *o);
 void outbox_take(struct outbox *o, size_t sent);
-/* Hands over the bytes whose view outbox_ready gave, in the buffer that holds them; what waits stays, in `fresh`, which
- * is empty and taken over. ERR_NOMEM: nothing changed, fresh is still the caller's. */
-MUST_USE enum err outbox_detach(struct outbox *o, struct buffer *fresh, struct buffer *ret_ready, size_t *ret_from);
+/* Hands over the ready bytes along with their buffer. The waiting replies move to `spare`, an empty buffer that the
+ * outbox takes over. ERR_NOMEM: nothing changed, and the caller keeps spare. */
+MUST_USE enum err outbox_detach(struct outbox *o, struct buffer *spare, struct buffer *ret_ready, size_t *ret_from);
 
 static inline bool outbox_is_empty(const struct outbox *o)
 {

@@ -59,7 +59,7 @@ static void request_unlink(struct verify_request *r)
     if (r->next) r->next->pointer_to_this = r->pointer_to_this;
 }
 
-static void serve_those_who_wait(struct verifier *v)
+static void promote_waiting(struct verifier *v)
 {
     REQUIRE(!v->served);
     v->served = v->waiting;
@@ -67,7 +67,7 @@ static void serve_those_who_wait(struct verifier *v)
     if (v->served) v->served->pointer_to_this = &v->served;
 }
 
-/* What they do then may ask anew, or cancel another. */
+/* A callback may add a request or cancel another. */
 static void answer_all(struct verifier *v)
 {
     while (v->served) {
@@ -84,13 +84,13 @@ static void after_slice(uv_work_t *work, int status);
 
 static void queue_slice(struct verifier *v)
 {
-    REQUIRE(uv_queue_work(v->loop, &v->work, walk_slice, after_slice) == 0); /* it refuses only work without a call */
+    REQUIRE(uv_queue_work(v->loop, &v->work, walk_slice, after_slice) == 0); /* fails only without a callback */
 }
 
-/* For those who wait. */
+/* Starts a scan for the waiting requests, if any. */
 static void begin_walk(struct verifier *v)
 {
-    serve_those_who_wait(v);
+    promote_waiting(v);
     v->is_walking = v->served != NULL;
     v->walk = (struct walk){ 0 };
     v->result = (struct verify_result){ 0 };
@@ -101,7 +101,7 @@ static void begin_walk(struct verifier *v)
 static void after_slice(uv_work_t *work, int status)
 {
     struct verifier *v = work->data;
-    REQUIRE(status == 0); /* nobody calls uv_cancel on it */
+    REQUIRE(status == 0); /* never cancelled */
     if (v->served && !v->is_complete) {
         queue_slice(v);
     } else {
@@ -123,7 +123,7 @@ void verifier_release(struct verifier *v)
     REQUIRE(!v->is_walking && !v->waiting && !v->served);
 }
 
-enum err verifier_ask(struct verifier *v, verify_done *done, void *context, struct verify_request **ret_request)
+enum err verifier_request(struct verifier *v, verify_done *done, void *context, struct verify_request **ret_request)
 {
     struct verify_request *r = mem_alloc_zero(1, sizeof *r);
     if (!r) return ERR_NOMEM;

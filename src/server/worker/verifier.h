@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* verifier: a digest over all counters as a read would show them, made slice by slice in libuv's pool, so that no loop
- * stands still and no other work of the pool waits for long.
+/* verifier: a digest of all counters as reads would return them. It is computed in slices in libuv's pool, so that it
+ * stalls neither a loop nor other pool work.
  *
- * The digest is the sum, over the counters that exist, of the XXH3 128-bit hash of (length of name u16, name, value
- * i64, and when it ends, u64 in Unix milliseconds, if it does), little-endian: the order of the walk and the seed of
- * the table do not matter, so converged nodes agree.
+ * The digest is the sum, over existing counters, of the XXH3 128-bit hash of (name length u16, name, value i64, and the
+ * expiry time, if any, as u64 Unix milliseconds), little-endian. It does not depend on scan order or the table's seed,
+ * so converged nodes agree.
  *
- * Each worker has one verifier, which makes one walk at a time. Who asks during a walk waits for the next, since a
- * digest must show all that was answered before it was asked for; all who wait share that walk. So the work does not
- * grow with the number of clients that ask, however many they are and whether they stay or not:
+ * Each worker has one verifier, which runs one scan at a time. A request during a scan waits for the next one, since a
+ * digest must include every write acknowledged before the request. All waiting requests share that scan, so the work
+ * does not grow with the number of clients:
  *
- *   asked ---> [waiting] ---> walk begins ---> [served] ---> done
- */
+ *     request ---> [waiting] ---> scan begins ---> [served] ---> done */
 #ifndef QUIPU_SERVER_VERIFIER_H
 #define QUIPU_SERVER_VERIFIER_H
 
@@ -23,7 +22,7 @@
 struct server;
 struct verify_request;
 
-/* All on the loop; only walk, result and is_complete belong to the pool's thread during a slice. */
+/* Loop only, except that walk, result and is_complete belong to the pool thread during a slice. */
 struct verifier {
     uv_loop_t *loop;
     struct server *server;
@@ -35,13 +34,13 @@ struct verifier {
 };
 
 void verifier_init(struct verifier *v, uv_loop_t *loop, struct server *server);
-/* Its loop has ended, and all that was asked was answered or cancelled. */
+/* Call after its loop has ended, with no request pending. */
 void verifier_release(struct verifier *v);
 
-/* done is called from the loop; the view that service_ops gives is then as new as the digest. ERR_NOMEM. */
-MUST_USE enum err verifier_ask(struct verifier *v, verify_done *done, void *context,
-                               struct verify_request **ret_request);
-/* done is not called any more. A walk that nobody waits for is given up. */
+/* done is called from the loop, when the view from service_ops is at least as new as the digest. ERR_NOMEM. */
+MUST_USE enum err verifier_request(struct verifier *v, verify_done *done, void *context,
+                                   struct verify_request **ret_request);
+/* done is then never called. A scan with no requests left is abandoned. */
 void verifier_cancel(void *request);
 
 #endif

@@ -11,21 +11,21 @@
 #include "os/loop.h"
 #include "resp/shared.h"
 #include "server/service.h"
-#include "server/worker/stand_in.h"
-#include "server/worker/turns.h"
+#include "server/worker/scheduler.h"
+#include "server/worker/standby.h"
 #include "server/worker/verifier.h"
 
 #include <stdlib.h>
 #include <unistd.h>
 
 #define SWEEP_MS 1000
-#define FINISH_MOMENT_MS 200 /* for requests that are on their way when the end is announced */
+#define FINISH_GRACE_MS 200 /* for requests in flight when shutdown begins */
 #define FINISH_SWEEP_MS 20
 #define REPORT_BUSY_US 1000u
-#define VALUES_PERIOD_MS 50 /* INTERFACE: at most one event for a counter in that time */
+#define VALUES_PERIOD_MS 50 /* API guarantee: at most one event per counter in this period */
 #define VALUES_ALIVE_MS 15000
-#define COMMIT_HERE_BYTES (256u << 10) /* of commands: more would keep the others waiting for milliseconds */
-#define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
+#define COMMIT_HERE_BYTES (256u << 10) /* of commands; a larger inline commit would take milliseconds */
+#define AWAIT_BYTES_MAX (16u << 10)    /* of commands per iteration; more suggests that more are coming */
 
 struct arrival {
     struct arrival *next;
@@ -33,7 +33,7 @@ struct arrival {
     struct sockaddr_storage from;
 };
 
-/* What others have for the worker. Under the lock. */
+/* Input from other threads. Under the lock. */
 struct worker_inbox {
     uv_mutex_t lock;
     struct arrival *first, *last;
@@ -45,49 +45,49 @@ struct worker_inbox {
 struct worker {
     struct worker_options options;
     struct server *server;
-    struct gate_waiter *waiter;
+    struct watermark_waiter *waiter;
     struct worker_inbox inbox;
     uv_loop_t loop;
     uv_async_t async;
-    uv_timer_t sweep, speak;
+    uv_timer_t sweep, dispatch_timer;
     uv_prepare_t prepare;
     uv_thread_t thread;
     bool is_started;
-    /* Who runs the loop only. */
+    /* Only for the thread that runs the loop. */
     struct connections connections;
     struct verifier verifier;
-    struct turns turns;
+    struct scheduler scheduler;
     struct key_locks locks;
     struct barrier_queue barriers;
     struct herald *values, *events; /* as in struct service */
-    uint64_t speak_ms;              /* when they are due */
-    uint64_t noted;                 /* the last change in the feed that this thread has told others of */
-    uint64_t turn_bytes;            /* fed in this turn of the loop, and committed */
+    uint64_t dispatch_ms;           /* when the dispatchers are due */
+    uint64_t announced;             /* the last feed change that this thread has announced */
+    uint64_t iteration_bytes;       /* fed and committed in this loop iteration */
     uint64_t busy_us;               /* not yet reported to the balance */
     uint64_t counted_until_us;      /* earlier time is in busy_us, or was spent on a sync */
     struct random random;
-    struct tally *tally;                          /* the sessions' */
+    struct tally *command_stats;                  /* command statistics */
     uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
-    bool is_input_over, is_finish_told;
-    atomic_bool listens; /* to be woken when there is something new in the feed; taken down by who does so */
+    bool is_input_over, is_finish_reported;
+    atomic_bool listens; /* wants a wake-up for feed changes; cleared by the waker */
     /* Written by the worker's thread, read by all. */
     struct stats stats;
     struct response_counts responses;
 };
 
-/* The end */
+/* Shutdown */
 
 static void finish_check(struct worker *w)
 {
     if (w->finish_deadline_ms == 0) return;
     uint64_t now_ms = clock_ms();
-    if (!w->is_input_over && now_ms - w->finish_since_ms >= FINISH_MOMENT_MS) {
+    if (!w->is_input_over && now_ms - w->finish_since_ms >= FINISH_GRACE_MS) {
         w->is_input_over = true;
         connections_finish(&w->connections);
     }
     if (now_ms >= w->finish_deadline_ms) connections_close_all(&w->connections);
-    if (w->connections.count > 0 || w->is_finish_told) return;
-    w->is_finish_told = true;
+    if (w->connections.count > 0 || w->is_finish_reported) return;
+    w->is_finish_reported = true;
     w->options.finished(w->options.context);
 }
 
@@ -108,9 +108,9 @@ static void quit(struct worker *w)
     barrier_queue_close(&w->barriers);
     uv_close((uv_handle_t *)&w->async, NULL);
     uv_close((uv_handle_t *)&w->sweep, NULL);
-    uv_close((uv_handle_t *)&w->speak, NULL);
+    uv_close((uv_handle_t *)&w->dispatch_timer, NULL);
     uv_close((uv_handle_t *)&w->prepare, NULL);
-    turns_close(&w->turns);
+    scheduler_close(&w->scheduler);
 }
 
 /* Balancing */
@@ -128,9 +128,9 @@ static void count_busy(struct worker *w, uint64_t since_us)
 
 static void send_replies(struct worker *w)
 {
-    const bool counts = w->connections.waiting && !w->connections.fed; /* otherwise the turn includes it */
+    const bool counts = w->connections.waiting && !w->connections.fed; /* otherwise the iteration includes it */
     const uint64_t began_us = counts ? clock_us() : 0;
-    connections_pass_gate(&w->connections);
+    connections_release_replies(&w->connections);
     if (counts) count_busy(w, began_us);
 }
 
@@ -150,7 +150,7 @@ static void move_connection(void *context, uint32_t number, struct connection *c
     loop_wake(&to->async);
 }
 
-/* The loop's calls */
+/* Loop callbacks */
 
 static void on_sweep(uv_timer_t *timer)
 {
@@ -161,41 +161,42 @@ static void on_sweep(uv_timer_t *timer)
     if (w->connections.count == 0 && !w->locks.is_user && w->finish_deadline_ms == 0) (void)uv_timer_stop(timer);
 }
 
-static void on_speak(uv_timer_t *timer)
+static void on_dispatch(uv_timer_t *timer)
 {
     struct worker *w = timer->data;
     keyspace_tick_clock(w->server->keyspace, clock_wall_us(), clock_us());
-    serving_begin(w->server->serving, w->options.number);
-    key_locks_take(&w->connections.options.service, LOCKS_ALL); /* nobody is told of half a transaction */
+    big_reader_lock_shared(w->server->big_reader_lock, w->options.number);
+    key_locks_take(&w->connections.options.service, LOCKS_ALL); /* never report half a transaction */
     herald_tell(w->values, clock_ms());
     herald_tell(w->events, clock_ms());
     key_locks_release(&w->connections.options.service);
-    serving_end(w->server->serving, w->options.number);
+    big_reader_unlock_shared(w->server->big_reader_lock, w->options.number);
     herald_wake(w->values);
     herald_wake(w->events);
 }
 
-/* Sees to it that the heralds speak when they have to. As with the gate no change is missed: this thread first says
- * that it listens and then looks at the feed; others first put something there and then look who listens. */
-static void arm_heralds(struct worker *w)
+/* Schedules the dispatchers. No change is missed: this thread sets `listens` and then reads the feed, while others
+ * append to the feed and then read `listens`. */
+static void arm_dispatchers(struct worker *w)
 {
     if (herald_waits(w->values) || herald_waits(w->events)) atomic_store(&w->listens, true);
     const uint64_t values_ms = herald_due_ms(w->values), events_ms = herald_due_ms(w->events);
     const uint64_t due_ms = values_ms < events_ms ? values_ms : events_ms;
-    const bool is_armed = uv_is_active((uv_handle_t *)&w->speak);
-    if (due_ms == HERALD_NEVER || (is_armed && due_ms == w->speak_ms)) return;
+    const bool is_armed = uv_is_active((uv_handle_t *)&w->dispatch_timer);
+    if (due_ms == HERALD_NEVER || (is_armed && due_ms == w->dispatch_ms)) return;
     const uint64_t now_ms = clock_ms();
-    w->speak_ms = due_ms;
-    REQUIRE(uv_timer_start(&w->speak, on_speak, due_ms > now_ms ? due_ms - now_ms : 0, 0) == 0);
+    w->dispatch_ms = due_ms;
+    REQUIRE(uv_timer_start(&w->dispatch_timer, on_dispatch, due_ms > now_ms ? due_ms - now_ms : 0, 0) == 0);
 }
 
-/* When nobody got an answer in this turn, what there is waits for the disk. If that is quick, it is the best time to
- * look away: what comes in meanwhile is committed together, which takes fewer syncs and wake-ups. A disk that is slow
- * this time, or hangs, makes nobody else wait for more than a moment. */
+/* If no reply was sent in this iteration, all active clients wait for the disk. Blocking is then best if the disk is
+ * fast: input that arrives meanwhile shares one commit, which saves syncs and wake-ups. A slow or hung sync delays
+ * other clients only briefly. */
 static bool may_await_sync(const struct worker *w)
 {
-    const bool is_quick = atomic_load_explicit(&w->server->gate.is_quick, memory_order_relaxed);
-    return is_quick && !w->connections.answered && w->turn_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
+    const bool is_quick = atomic_load_explicit(&w->server->watermark.is_quick, memory_order_relaxed);
+    return is_quick && !w->connections.has_immediate_reply &&
+           w->iteration_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
 }
 
 /* Runs between loop iterations, where the standby thread can take over the loop. Syncing here saves two wake-ups. */
@@ -203,49 +204,51 @@ static void sync_fed(struct worker *w)
 {
     struct server *server = w->server;
     if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(server->keyspace)) return;
-    if (!stand_in_claim(server->stand_in)) return;
+    if (!standby_claim(server->standby)) return;
     count_busy(w, w->connections.fed_at_us);
-    (void)gate_look_away(w->waiter); /* the next thread to run the loop passes the gate and registers again */
-    stand_in_leave(server->stand_in, &w->async, GATE_STAND_US);
+    (void)watermark_unregister(w->waiter); /* the next thread to run the loop sends replies and registers again */
+    standby_leave(server->standby, &w->async, WATERMARK_BLOCK_US);
     node_thread_commit(server->node_thread, FLUSH_SYNCING_WORKER);
-    stand_in_return(server->stand_in);
+    standby_return(server->standby);
     w->counted_until_us = clock_us();
     send_replies(w);
 }
 
-/* What was fed is committed here, where its counters are still in the cache and nobody has to be woken; then its
- * replies leave at once. */
-static void commit_fed(struct worker *w, bool is_turn_over)
+/* Commits inline, while the counters are still in the CPU cache and without waking another thread, then sends the
+ * released replies. */
+static void commit_fed(struct worker *w, bool is_iteration_over)
 {
     struct connections *set = &w->connections;
     const bool is_small = set->fed_bytes <= COMMIT_HERE_BYTES;
-    const bool may_stand = is_turn_over && may_await_sync(w);
-    w->turn_bytes += set->fed_bytes;
+    const bool may_block = is_iteration_over && may_await_sync(w);
+    w->iteration_bytes += set->fed_bytes;
     set->fed_bytes = 0;
-    if (is_turn_over) {
+    if (is_iteration_over) {
         count_busy(w, set->fed_at_us);
-        set->fed = set->answered = false;
-        w->turn_bytes = 0;
+        set->fed = set->has_immediate_reply = false;
+        w->iteration_bytes = 0;
     }
     if (!keyspace_is_dirty(w->server->keyspace)) return;
     if (!is_small) {
         node_thread_note_dirty(w->server->node_thread);
         return;
     }
-    const uint64_t wanted = gate_look_away(w->waiter);
+    const uint64_t wanted = watermark_unregister(w->waiter);
     node_thread_commit(w->server->node_thread, FLUSH_WORKER);
-    if (may_stand && wanted != GATE_NOTHING) gate_stand(&w->server->gate, w->waiter, wanted, GATE_STAND_US * 1000);
-    if (!gate_wait_anew(&w->server->gate, w->waiter, wanted)) send_replies(w);
+    if (may_block && wanted != WATERMARK_NONE)
+        watermark_block(&w->server->watermark, w->waiter, wanted, WATERMARK_BLOCK_US * 1000);
+    if (!watermark_rearm(&w->server->watermark, w->waiter, wanted)) send_replies(w);
 }
 
-/* The first clients of a long turn get their replies, and go on, while the last ones are still to be served. */
+/* In a long iteration, lets the first clients get their replies and continue while later ones are still being
+ * served. */
 static void on_fed_much(void *context)
 {
     commit_fed(context, false);
 }
 
-/* Before the loop sleeps. (A check handle would not do: callbacks of writes feed too, and may run between the check and
- * the sleep.) Replies that leave may let more be fed, of what was read already. */
+/* Runs before the loop sleeps. (A check handle would not do: write callbacks also feed sessions, and may run between
+ * the check and the sleep.) Sending replies may let buffered input be fed. */
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct worker *w = prepare->data;
@@ -254,14 +257,14 @@ static void on_prepare(uv_prepare_t *prepare)
     while (w->connections.fed) commit_fed(w, true);
     if (w->barriers.needs_step) node_thread_note_dirty(w->server->node_thread);
     w->barriers.needs_step = false;
-    arm_heralds(w);
+    arm_dispatchers(w);
     if (!was_fed) return;
-    if (feed_is_on(feed) && feed_last(feed) != w->noted) {
-        w->noted = feed_last(feed); /* what is read may turn out to have ended */
+    if (feed_is_on(feed) && feed_last(feed) != w->announced) {
+        w->announced = feed_last(feed); /* a read may have expired a counter */
         w->options.changed(w->options.context);
     }
-    const uint32_t pause_us = moderation_pause_us(&w->connections.moderation, clock_us());
-    if (!w->connections.waiting) moderation_pause(pause_us); /* replies that wait would wait for the pause as well */
+    const uint32_t pause_us = batching_pause_us(&w->connections.batching, clock_us());
+    if (!w->connections.waiting) batching_pause(pause_us); /* a pause would delay waiting replies */
 }
 
 static void take_arrivals(struct worker *w, struct arrival *a, struct connection *moved)
@@ -303,18 +306,18 @@ static void run(void *context)
     while (uv_run(&w->loop, UV_RUN_ONCE)) sync_fed(w);
 }
 
-/* Life */
+/* Starting and stopping */
 
 static enum err loop_init(struct worker *w)
 {
     if (!loop_open(&w->loop, &w->async, on_async, w)) return ERR_NOMEM;
     REQUIRE(uv_timer_init(&w->loop, &w->sweep) == 0);
-    REQUIRE(uv_timer_init(&w->loop, &w->speak) == 0);
+    REQUIRE(uv_timer_init(&w->loop, &w->dispatch_timer) == 0);
     REQUIRE(uv_prepare_init(&w->loop, &w->prepare) == 0);
     REQUIRE(uv_prepare_start(&w->prepare, on_prepare) == 0);
-    turns_init(&w->turns, &w->loop);
+    scheduler_init(&w->scheduler, &w->loop);
     w->sweep.data = w;
-    w->speak.data = w;
+    w->dispatch_timer.data = w;
     w->prepare.data = w;
     return ERR_OK;
 }
@@ -341,7 +344,7 @@ static enum err connections_open(struct worker *w)
                      .values = w->values,
                      .events = w->events,
                      .resp = server->resp,
-                     .tally = w->tally,
+                     .tally = w->command_stats,
                      .sample = &server->sample,
                      .locks = w->locks.users ? &w->locks : NULL,
                      .claims = &server->claims,
@@ -357,11 +360,11 @@ static enum err connections_open(struct worker *w)
                      .responses = &w->responses,
                      .random = &w->random },
         .catch_up = server->admission.catch_up,
-        .serving = server->serving,
+        .big_reader_lock = server->big_reader_lock,
         .worker = w->options.number,
         .has_users = server->site.access != NULL,
         .tls = server->tls,
-        .gate = &server->gate,
+        .watermark = &server->watermark,
         .waiter = w->waiter,
         .traffic = &server->traffic,
         .fed_much = on_fed_much,
@@ -376,7 +379,7 @@ static enum err connections_open(struct worker *w)
     return connections_init(&w->connections, &options);
 }
 
-static enum err heralds_new(struct worker *w)
+static enum err dispatchers_new(struct worker *w)
 {
     const struct herald_options values = {
         .keyspace = w->server->keyspace,
@@ -396,17 +399,17 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     memset(w, 0, sizeof *w);
     w->options = *options;
     w->server = options->server;
-    w->waiter = &w->server->gate.waiters[options->number];
-    w->locks.users = serving_lock_users(w->server->serving);
+    w->waiter = &w->server->watermark.waiters[options->number];
+    w->locks.users = big_reader_key_lock_users(w->server->big_reader_lock);
     random_init(&w->random, options->random_seed);
     barrier_queue_init(&w->barriers,
                        &(struct barrier_queue_options){ w->server->admission, clock_ms, connection_is_closed });
     verifier_init(&w->verifier, &w->loop, options->server);
-    w->tally = tally_new(&w->server->resp->tallies);
-    if (!w->tally || heralds_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
+    w->command_stats = tally_new(&w->server->resp->tallies);
+    if (!w->command_stats || dispatchers_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
     if (loop_init(w) != ERR_OK) goto failed_connections;
     REQUIRE(uv_mutex_init(&w->inbox.lock) == 0);
-    gate_waiter_init(w->waiter, &w->async);
+    watermark_waiter_init(w->waiter, &w->async);
     *ret_worker = w;
     return ERR_OK;
 failed_connections:
@@ -432,7 +435,7 @@ void worker_free(struct worker *w)
     loop_release(w);
     verifier_release(&w->verifier);
     connections_release(&w->connections);
-    gate_waiter_release(w->waiter);
+    watermark_waiter_release(w->waiter);
     herald_free(w->events);
     herald_free(w->values);
     REQUIRE(!w->inbox.first && !w->inbox.moved); /* the thread empties its inbox before it quits */
@@ -472,7 +475,7 @@ void worker_end_killed(struct worker *w)
     loop_wake(&w->async);
 }
 
-void worker_ring(struct worker *w)
+void worker_notify(struct worker *w)
 {
     if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_wake(&w->async);
     if (barrier_queue_claim_wakeup(&w->barriers)) loop_wake(&w->async);
@@ -515,16 +518,16 @@ struct verifier *worker_verifier(struct worker *w)
     return &w->verifier;
 }
 
-struct turns *worker_turns(struct worker *w)
+struct scheduler *worker_scheduler(struct worker *w)
 {
-    return &w->turns;
+    return &w->scheduler;
 }
 
-void worker_serve_alone(void *worker, bool is_alone)
+void worker_set_exclusive(void *worker, bool is_exclusive)
 {
     struct worker *w = worker;
-    if (is_alone)
-        serving_begin_alone(w->server->serving, w->options.number);
+    if (is_exclusive)
+        big_reader_lock_upgrade(w->server->big_reader_lock, w->options.number);
     else
-        serving_end_alone(w->server->serving, w->options.number);
+        big_reader_lock_downgrade(w->server->big_reader_lock, w->options.number);
 }

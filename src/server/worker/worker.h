@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* worker: a thread with a loop that serves clients. The main thread hands it connections; it commits what they change
- * itself, and wakes the replica thread only for very much; it is woken when replies may leave; and whoever noted a
- * change in the feed wakes those workers whose clients listen, unless they are about to look anyway.
+/* worker: a thread with an event loop that serves the clients that the main thread assigns to it. It commits their
+ * changes itself, and leaves only large batches to the node thread. It is woken when replies are released, and when the
+ * change feed grows while it has idle subscribers.
  *
- * Life: worker_new, worker_start, worker_take ..., worker_finish, worker_quit, worker_free. It must outlive the journal
- * thread, which wakes it. */
+ * Lifecycle: worker_new, worker_start, worker_take ..., worker_finish, worker_quit, worker_free. It must outlive the
+ * writer thread, which wakes it. */
 #ifndef QUIPU_SERVER_WORKER_H
 #define QUIPU_SERVER_WORKER_H
 
@@ -13,16 +13,16 @@
 #include "server/worker/connection.h"
 
 struct server;
-struct turns;
+struct scheduler;
 struct verifier;
 struct worker;
 
 struct worker_options {
     const struct service_ops *ops;
-    struct server *server; /* complete, but for its workers */
-    uint32_t number;       /* from 0, of this worker */
+    struct server *server; /* initialized, except for its workers */
+    uint32_t number;       /* this worker's index */
     uint64_t random_seed;
-    void (*changed)(void *context);  /* there may be something new in the feed: wakes all workers that listen */
+    void (*changed)(void *context);  /* the feed may have changed: wakes the workers with subscribers */
     void (*finished)(void *context); /* called on the worker's thread once worker_finish has closed all connections */
     void *context;
 };
@@ -35,23 +35,23 @@ void worker_free(struct worker *w);
 /* --- Any thread, from start to quit --- */
 /* Takes over fd, an accepted socket. ERR_NOMEM: the caller still owns it. */
 MUST_USE enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *from);
-/* A moment for what was sent already, then no more input; replies get until deadline_ms (of clock_ms) to leave. */
+/* Stops reading after a short grace period. Replies have until deadline_ms (of clock_ms) to be sent. */
 void worker_finish(struct worker *w, uint64_t deadline_ms);
 /* Ends the connections whose sessions were killed. */
 void worker_end_killed(struct worker *w);
 /* The feed may have new changes, or a wait for the node may have ended. Cheap when no client waits for either. */
-void worker_ring(struct worker *w);
-/* Ends the thread; all connections that are left are closed. Waits for it. */
+void worker_notify(struct worker *w);
+/* Closes the remaining connections, ends the thread and joins it. */
 void worker_quit(struct worker *w);
 
 const struct stats *worker_stats(const struct worker *w);
-/* For service_ops, on the worker's thread, where a session's calls come from. */
+/* For service_ops; call on the worker's thread. */
 uv_loop_t *worker_loop(struct worker *w);
 struct server *worker_server(struct worker *w);
 struct verifier *worker_verifier(struct worker *w);
-struct turns *worker_turns(struct worker *w);
-/* service_ops.alone */
-void worker_serve_alone(void *worker, bool is_alone);
+struct scheduler *worker_scheduler(struct worker *w);
+/* Upgrades the big-reader lock to exclusive mode, or downgrades it. */
+void worker_set_exclusive(void *worker, bool is_exclusive);
 
 struct request_metrics {
     struct durations resp_times, http_times;

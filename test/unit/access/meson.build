@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 unit_tests = {
   'access': { 'link': access, 'threaded': false },
-  'proof': { 'link': access, 'threaded': false },
+  'peer_auth': { 'link': access, 'threaded': false },
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The users file line by line, passwords, and what a user may do. */
+/* Parsing of the users file, passwords, and authorization. */
 #include "test/unit/testing.h"
 
 #include "access/password.h"
@@ -11,9 +11,10 @@
 static struct users *parse(struct bytes text)
 {
     struct users *users = NULL;
-    struct users_complaint wrong = { 0 };
+    struct users_diagnostic diagnostic = { 0 };
     struct fenced input = fenced_copy(text);
-    if (users_parse(input.bytes, &users, &wrong) != ERR_OK) fail_msg("line %u: %s", wrong.line, wrong.reason);
+    if (users_parse(input.bytes, &users, &diagnostic) != ERR_OK)
+        fail_msg("line %u: %s", diagnostic.line, diagnostic.reason);
     fenced_release(&input);
     return users;
 }
@@ -23,7 +24,7 @@ static const struct user *find(const struct users *users, const char *name)
     return users_find(users, bytes_of_text(name));
 }
 
-static void test_a_user_a_line(void **state)
+static void test_each_line_defines_a_user(void **state)
 {
     (void)state;
     struct users *users = parse(bytes_of_text(USERS_TEXT));
@@ -43,8 +44,8 @@ static void test_a_user_a_line(void **state)
 static const struct {
     const char *text;
     uint32_t line;
-    const char *reason; /* a part of it */
-} wrong_files[] = {
+    const char *reason; /* a substring */
+} invalid_files[] = {
     { "", 0, "no user" },
     { "\n# ann writer * " ANNS_HASH "\n", 0, "no user" },
     { "# users\rann writer * " ANNS_HASH "\r", 0, "CR-only" },
@@ -73,24 +74,24 @@ static const struct {
     { "ann writer * " ANNS_HASH "\nrob reader * " ANNS_HASH "\nann reader * " ANNS_HASH, 3, "earlier line" },
 };
 
-static void expect_wrong(struct bytes text, uint32_t line, const char *reason)
+static void expect_invalid(struct bytes text, uint32_t line, const char *reason)
 {
     struct users *users = NULL;
-    struct users_complaint wrong = { 0 };
+    struct users_diagnostic diagnostic = { 0 };
     struct fenced input = fenced_copy(text);
-    assert_err(users_parse(input.bytes, &users, &wrong), ERR_INVALID);
+    assert_err(users_parse(input.bytes, &users, &diagnostic), ERR_INVALID);
     fenced_release(&input);
-    if (wrong.line != line || !strstr(wrong.reason, reason))
-        fail_msg("\"%.*s\": line %u: %s", (int)text.len, (const char *)text.ptr, wrong.line, wrong.reason);
+    if (diagnostic.line != line || !strstr(diagnostic.reason, reason))
+        fail_msg("\"%.*s\": line %u: %s", (int)text.len, (const char *)text.ptr, diagnostic.line, diagnostic.reason);
 }
 
-static void test_what_is_wrong_is_said_with_its_line(void **state)
+static void test_errors_name_their_line(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < sizeof wrong_files / sizeof wrong_files[0]; i++)
-        expect_wrong(bytes_of_text(wrong_files[i].text), wrong_files[i].line, wrong_files[i].reason);
-    expect_wrong(bytes_of("ann\0 writer", 11), 1, "NUL");
-    expect_wrong(bytes_of("\xff\xfe#\0", 4), 0, "UTF-16");
+    for (size_t i = 0; i < sizeof invalid_files / sizeof invalid_files[0]; i++)
+        expect_invalid(bytes_of_text(invalid_files[i].text), invalid_files[i].line, invalid_files[i].reason);
+    expect_invalid(bytes_of("ann\0 writer", 11), 1, "NUL");
+    expect_invalid(bytes_of("\xff\xfe#\0", 4), 0, "UTF-16");
 }
 
 static void test_quotes_around_prefixes_are_removed(void **state)
@@ -127,7 +128,7 @@ static void test_likely_mistakes_get_a_warning(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char text[512];
         struct users *users = NULL;
-        struct users_complaint warning;
+        struct users_diagnostic warning;
         snprintf(text, sizeof text, "# users\n%s " ANNS_HASH "\nrob reader * " ANNS_HASH, cases[i][0]);
         assert_ok(users_parse(bytes_of_text(text), &users, &warning));
         if (cases[i][1])
@@ -163,7 +164,7 @@ static void test_reload_revokes_only_changed_users(void **state)
         assert_int_equal(users_replace(users, parse(bytes_of_text(cases[i].text))), cases[i].revokes);
         assert_int_equal(user_is_revoked(ann), cases[i].revokes);
         assert_string_equal(ann->name, "ann");
-        assert_ptr_equal(users_recall(users, name, password), cases[i].revokes ? NULL : ann);
+        assert_ptr_equal(users_log_in_cached(users, name, password), cases[i].revokes ? NULL : ann);
         users_free(users);
     }
 }
@@ -185,33 +186,33 @@ static void test_limits_of_a_line(void **state)
             users_free(parse(buffer_view(&text)));
             text.len = end;
             buffer_text(&text, ",p " ANNS_HASH);
-            expect_wrong(buffer_view(&text), 1, "64 prefixes");
+            expect_invalid(buffer_view(&text), 1, "64 prefixes");
         } else {
-            expect_wrong(buffer_view(&text), 1, "longer than 64");
+            expect_invalid(buffer_view(&text), 1, "longer than 64");
         }
     }
     buffer_clear(&text);
     buffer_text(&text, "ann reader ");
     for (size_t i = 0; i < 1025; i++) buffer_u8(&text, 'p');
     buffer_text(&text, " " ANNS_HASH);
-    expect_wrong(buffer_view(&text), 1, "longer than 1,024 bytes");
+    expect_invalid(buffer_view(&text), 1, "longer than 1,024 bytes");
     buffer_release(&text);
 }
 
-static enum err parse_story(void *context)
+static enum err parse_users(void *context)
 {
     (void)context;
     struct users *users = NULL;
-    struct users_complaint wrong;
-    enum err err = users_parse(bytes_of_text(USERS_TEXT), &users, &wrong);
+    struct users_diagnostic diagnostic;
+    enum err err = users_parse(bytes_of_text(USERS_TEXT), &users, &diagnostic);
     users_free(users);
     return err;
 }
 
-static void test_without_memory_there_are_no_users(void **state)
+static void test_parsing_reports_allocation_failures(void **state)
 {
     (void)state;
-    assert_int_equal(each_allocation_fails(parse_story, NULL), 6);
+    assert_int_equal(each_allocation_fails(parse_users, NULL), 6);
 }
 
 /* Passwords */
@@ -221,14 +222,14 @@ static const struct user *log_in(const struct users *users, const char *name, co
     return users_log_in(users, bytes_of_text(name), bytes_of_text(password));
 }
 
-static void test_only_the_right_password_lets_in(void **state)
+static void test_login_needs_the_right_password(void **state)
 {
     (void)state;
     struct users *users = parse(bytes_of_text(USERS_TEXT));
     assert_ptr_equal(log_in(users, "ann", "ann's"), find(users, "ann"));
     assert_ptr_equal(log_in(users, "eve", "eve's"), find(users, "eve"));
     assert_null(log_in(users, "eve", "ann's"));
-    assert_null(log_in(users, "nobody", "ann's")); /* whose hash stands in for one */
+    assert_null(log_in(users, "nobody", "ann's")); /* checked against ann's hash, to equalize timing */
     assert_null(log_in(users, "ann", ""));
     assert_null(log_in(users, "ann", "ann's "));
     assert_null(log_in(users, "ann", ANNS_HASH));
@@ -239,7 +240,7 @@ static void test_only_the_right_password_lets_in(void **state)
     users_free(users);
 }
 
-/* Of the processor, in the best of some tries. */
+/* The minimum CPU time over several tries. */
 static double seconds_to_refuse(const struct users *users, const char *name)
 {
     double best = 1000;
@@ -247,7 +248,7 @@ static double seconds_to_refuse(const struct users *users, const char *name)
         struct timespec from, to;
         assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from), 0);
         assert_null(log_in(users, name, "wrong"));
-        assert_null(users_recall(users, bytes_of_text(name), bytes_of_text("wrong")));
+        assert_null(users_log_in_cached(users, bytes_of_text(name), bytes_of_text("wrong")));
         assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to), 0);
         const double took = (double)(to.tv_sec - from.tv_sec) + (double)(to.tv_nsec - from.tv_nsec) / 1e9;
         if (took < best) best = took;
@@ -255,7 +256,7 @@ static double seconds_to_refuse(const struct users *users, const char *name)
     return best;
 }
 
-static void test_time_does_not_tell_who_exists(void **state)
+static void test_timing_does_not_reveal_user_names(void **state)
 {
     (void)state;
     struct users *users = parse(bytes_of_text(USERS_TEXT));
@@ -264,28 +265,28 @@ static void test_time_does_not_tell_who_exists(void **state)
     users_free(users);
 }
 
-static const struct user *recall(const struct users *users, const char *name, const char *password)
+static const struct user *log_in_cached(const struct users *users, const char *name, const char *password)
 {
-    return users_recall(users, bytes_of_text(name), bytes_of_text(password));
+    return users_log_in_cached(users, bytes_of_text(name), bytes_of_text(password));
 }
 
-static void test_who_was_here_before_is_known_at_once(void **state)
+static void test_successful_login_is_cached(void **state)
 {
     (void)state;
     struct users *users = parse(bytes_of_text(USERS_TEXT));
-    assert_null(recall(users, "ann", "ann's"));
+    assert_null(log_in_cached(users, "ann", "ann's"));
     assert_null(log_in(users, "ann", "eve's"));
-    assert_null(recall(users, "ann", "eve's"));
+    assert_null(log_in_cached(users, "ann", "eve's"));
     assert_non_null(log_in(users, "ann", "ann's"));
-    assert_ptr_equal(recall(users, "ann", "ann's"), find(users, "ann"));
-    assert_null(recall(users, "ann", "eve's"));
-    assert_null(recall(users, "ann", ""));
-    assert_null(recall(users, "eve", "ann's"));
-    assert_null(recall(users, "nobody", "ann's"));
+    assert_ptr_equal(log_in_cached(users, "ann", "ann's"), find(users, "ann"));
+    assert_null(log_in_cached(users, "ann", "eve's"));
+    assert_null(log_in_cached(users, "ann", ""));
+    assert_null(log_in_cached(users, "eve", "ann's"));
+    assert_null(log_in_cached(users, "nobody", "ann's"));
     users_free(users);
 }
 
-static void test_a_hash_is_of_its_password_and_salt(void **state)
+static void test_hash_depends_on_password_and_salt(void **state)
 {
     (void)state;
     static const uint8_t salts[2][PASSWORD_SALT_BYTES] = { { 1 }, { 2 } };
@@ -296,9 +297,9 @@ static void test_a_hash_is_of_its_password_and_salt(void **state)
     assert_ok(password_hash(password, salts[1], other));
     assert_string_not_equal(hash, other);
     assert_true(password_is_hash(bytes_of_text(hash)));
-    assert_true(password_is_right(password, hash));
-    assert_false(password_is_right(bytes_of(longest, PASSWORD_BYTES_MAX - 1), hash));
-    assert_false(password_is_right(bytes_of(longest, PASSWORD_BYTES_MAX + 1), hash));
+    assert_true(password_verify(password, hash));
+    assert_false(password_verify(bytes_of(longest, PASSWORD_BYTES_MAX - 1), hash));
+    assert_false(password_verify(bytes_of(longest, PASSWORD_BYTES_MAX + 1), hash));
     assert_err(password_hash(bytes_of(longest, PASSWORD_BYTES_MAX + 1), salts[0], hash), ERR_INVALID);
     assert_err(password_hash(bytes_of(NULL, 0), salts[0], hash), ERR_INVALID);
     assert_err(password_hash(bytes_of("a\0b", 3), salts[0], hash), ERR_INVALID);
@@ -326,25 +327,25 @@ static void test_each_role_has_its_rights(void **state)
     struct users *users = parse(bytes_of_text(USERS_TEXT));
     const struct {
         const struct user *user;
-        const char *expected; /* a letter for each right that he has */
+        const char *expected; /* a letter for each right that the user has */
     } rows[] = {
         { NULL, "-o----" },
         { find(users, "rob"), "-or---" },
         { find(users, "ann"), "-or-w-" },
         { find(users, "default"), "-oraw-" },
         { find(users, "eve"), "-orawA" },
-        { &user_anybody, "-orawA" },
+        { &user_default, "-orawA" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char seen[7] = "------";
+        char actual[7] = "------";
         for (size_t k = 0; k < 6; k++)
-            if (user_may(rows[i].user, rights[k])) seen[k] = "-orawA"[k];
-        assert_string_equal(seen, rows[i].expected);
+            if (user_may(rows[i].user, rights[k])) actual[k] = "-orawA"[k];
+        assert_string_equal(actual, rows[i].expected);
     }
     users_free(users);
 }
 
-static void test_prefixes_decide_over_names(void **state)
+static void test_prefixes_restrict_keys(void **state)
 {
     (void)state;
     struct users *users = parse(bytes_of_text(USERS_TEXT));
@@ -362,20 +363,20 @@ static void test_prefixes_decide_over_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_user_a_line),
-        cmocka_unit_test(test_what_is_wrong_is_said_with_its_line),
+        cmocka_unit_test(test_each_line_defines_a_user),
+        cmocka_unit_test(test_errors_name_their_line),
         cmocka_unit_test(test_quotes_around_prefixes_are_removed),
         cmocka_unit_test(test_likely_mistakes_get_a_warning),
         cmocka_unit_test(test_reload_revokes_only_changed_users),
         cmocka_unit_test(test_limits_of_a_line),
-        cmocka_unit_test(test_without_memory_there_are_no_users),
-        cmocka_unit_test(test_only_the_right_password_lets_in),
-        cmocka_unit_test(test_time_does_not_tell_who_exists),
-        cmocka_unit_test(test_who_was_here_before_is_known_at_once),
-        cmocka_unit_test(test_a_hash_is_of_its_password_and_salt),
+        cmocka_unit_test(test_parsing_reports_allocation_failures),
+        cmocka_unit_test(test_login_needs_the_right_password),
+        cmocka_unit_test(test_timing_does_not_reveal_user_names),
+        cmocka_unit_test(test_successful_login_is_cached),
+        cmocka_unit_test(test_hash_depends_on_password_and_salt),
         cmocka_unit_test(test_secrets_are_wiped),
         cmocka_unit_test(test_each_role_has_its_rights),
-        cmocka_unit_test(test_prefixes_decide_over_names),
+        cmocka_unit_test(test_prefixes_restrict_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

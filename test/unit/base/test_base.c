@@ -40,7 +40,7 @@ static void test_broken_invariant_ends_the_process(void **state)
 
 /* Memory */
 
-static void test_nothing_is_a_valid_amount_of_memory(void **state)
+static void test_zero_size_allocation_succeeds(void **state)
 {
     (void)state;
     void *alloc = mem_alloc(0), *zero = mem_alloc_zero(0, 8), *resized = mem_resize(NULL, 0);
@@ -53,10 +53,10 @@ static void test_nothing_is_a_valid_amount_of_memory(void **state)
     mem_free(NULL);
 }
 
-static void test_memory_too_large_to_count_is_refused(void **state)
+static void test_allocation_size_overflow_is_refused(void **state)
 {
     (void)state;
-    /* volatile, because compilers know that nobody can have this much and answer for calloc */
+    /* volatile, or the compiler folds the impossible calloc away */
     volatile size_t half = SIZE_MAX / 2 + 2;
     void *volatile memory = mem_alloc_zero(half, 2);
     assert_null(memory);
@@ -117,7 +117,7 @@ static void write_one_of_each(struct buffer *b, const struct id128 *id)
     buffer_string(b, bytes_of(NULL, 0));
 }
 
-static void test_what_is_written_is_read_back(void **state)
+static void test_buffer_and_reader_round_trip(void **state)
 {
     (void)state;
     struct id128 id = { { 1, 2, 3 } };
@@ -170,20 +170,20 @@ static void read_one_of_each(struct reader *r)
     reader_string(r, 0);
 }
 
-/* Cut anywhere, a record is damaged, and nobody reads past the cut: the next page is not there. */
-static void test_record_cut_anywhere_is_corrupt(void **state)
+/* A truncated record is corrupt, and a guard page catches any read past its end. */
+static void test_truncated_record_is_corrupt(void **state)
 {
     (void)state;
     struct id128 id = { { 0 } };
     struct buffer b = { 0 };
     write_one_of_each(&b, &id);
     for (size_t len = 0; len < b.len; len++) {
-        struct fenced cut = fenced_copy(bytes_of(b.ptr, len));
+        struct fenced truncated = fenced_copy(bytes_of(b.ptr, len));
         struct reader r;
-        reader_init(&r, cut.bytes);
+        reader_init(&r, truncated.bytes);
         read_one_of_each(&r);
         assert_err(reader_end(&r), ERR_CORRUPT);
-        fenced_release(&cut);
+        fenced_release(&truncated);
     }
     buffer_release(&b);
 }
@@ -211,7 +211,7 @@ static void test_empty_input_is_a_complete_record(void **state)
     assert_err(reader_end(&r), ERR_CORRUPT);
 }
 
-static void test_reader_is_quiet_after_its_first_failure(void **state)
+static void test_reader_failure_is_sticky(void **state)
 {
     (void)state;
     struct reader r;
@@ -232,7 +232,7 @@ static void test_reader_is_quiet_after_its_first_failure(void **state)
     assert_err(reader_end(&r), ERR_CORRUPT);
 }
 
-static void test_length_of_any_size_cannot_lead_outside(void **state)
+static void test_huge_length_does_not_read_out_of_bounds(void **state)
 {
     (void)state;
     static const uint64_t lengths[] = { 5, UINT32_MAX, (uint64_t)INT64_MAX, UINT64_MAX - 2, UINT64_MAX };
@@ -394,7 +394,7 @@ static void test_signed_number_above_128_bits_is_corrupt(void **state)
 
 /* Buffer */
 
-static void test_buffer_grows_and_keeps_what_it_holds(void **state)
+static void test_buffer_keeps_its_contents_when_growing(void **state)
 {
     (void)state;
     struct buffer b = { 0 };
@@ -425,7 +425,7 @@ static void test_reserved_room_is_filled_by_the_caller(void **state)
     buffer_release(&b);
 }
 
-static void test_room_that_cannot_exist_is_a_failure(void **state)
+static void test_impossible_reservation_fails(void **state)
 {
     (void)state;
     struct buffer b = { 0 };
@@ -438,7 +438,7 @@ static void test_room_that_cannot_exist_is_a_failure(void **state)
     buffer_release(&b);
 }
 
-static void test_buffer_is_quiet_after_its_first_failure(void **state)
+static void test_buffer_failure_is_sticky(void **state)
 {
     (void)state;
     struct buffer b = { 0 };
@@ -519,19 +519,19 @@ static void drop_too_much(void *context)
     buffer_drop(b, b->len + 1);
 }
 
-static void patch_behind_the_end(void *context)
+static void patch_past_the_end(void *context)
 {
     struct buffer *b = context;
     buffer_patch_u32(b, b->len - 3, 0);
 }
 
-static void test_dropping_or_patching_what_is_not_there_is_a_bug(void **state)
+static void test_out_of_bounds_drop_or_patch_aborts(void **state)
 {
     (void)state;
     struct buffer b = { 0 };
     buffer_text(&b, "abcdef");
     assert_aborts(drop_too_much, &b);
-    assert_aborts(patch_behind_the_end, &b);
+    assert_aborts(patch_past_the_end, &b);
     buffer_release(&b);
 }
 
@@ -557,7 +557,7 @@ static void test_formatted_text_has_no_nul(void **state)
     buffer_printf(&b, "%s has %d", "hits", 5);
     assert_true(bytes_equal(buffer_view(&b), bytes_of_text("hits has 5")));
     buffer_clear(&b);
-    buffer_printf(&b, "%*d", (int)b.cap, 1); /* as long as the memory: its NUL needs more */
+    buffer_printf(&b, "%*d", (int)b.cap, 1); /* fills the capacity exactly, so its NUL needs more */
     assert_ok(buffer_end(&b));
     assert_int_equal(b.ptr[b.len - 1], '1');
     buffer_release(&b);
@@ -581,7 +581,7 @@ static void expect_decimal(int64_t value)
     buffer_release(&b);
 }
 
-static void test_decimal_goes_there_and_back(void **state)
+static void test_decimal_round_trips(void **state)
 {
     (void)state;
     static const int64_t special[] = { 0, 1, -1, 9, 10, -10, INT64_MAX, INT64_MIN, INT64_MAX - 1, INT64_MIN + 1 };
@@ -602,7 +602,7 @@ static void test_a_number_of_128_bits_has_all_its_digits(void **state)
     assert_string_equal(int128_text(~lowest, text), "170141183460469231731687303715884105727");
 }
 
-static void test_text_that_is_no_strict_decimal_is_invalid(void **state)
+static void test_non_canonical_decimal_is_invalid(void **state)
 {
     (void)state;
     static const char *const texts[] = { "",   "-",   "+1", " 1",  "1 ",  "01",  "-01", "-0",
@@ -634,7 +634,7 @@ static void test_number_outside_64_bits_is_out_of_range(void **state)
 
 /* Randomness */
 
-/* The first draws of xoshiro256** from the state 1, 2, 3, 4, worked out by hand from its definition. */
+/* The first draws of xoshiro256** from the state 1, 2, 3, 4, computed from its definition. */
 static void test_random_is_xoshiro256(void **state)
 {
     (void)state;
@@ -661,23 +661,23 @@ static void test_same_seed_gives_the_same_draws(void **state)
     assert_int_equal(same_as_other, 0);
 }
 
-static void test_draws_below_a_bound_are_even(void **state)
+static void test_draws_below_a_bound_are_uniform(void **state)
 {
     (void)state;
     struct random r;
     random_init(&r, 2);
-    uint32_t seen[6] = { 0 };
+    uint32_t counts[6] = { 0 };
     for (int i = 0; i < 60000; i++) {
         uint64_t draw = random_below(&r, 6);
         assert_true(draw < 6);
-        seen[draw]++;
+        counts[draw]++;
     }
-    for (int i = 0; i < 6; i++) assert_in_range(seen[i], 9500, 10500);
+    for (int i = 0; i < 6; i++) assert_in_range(counts[i], 9500, 10500);
     for (int i = 0; i < 100; i++) assert_int_equal(random_below(&r, 1), 0);
 }
 
-/* Two thirds of all 64-bit numbers: without drawing again, the odd ones of the lower half would come twice as often. */
-static void test_draws_below_a_huge_bound_are_even(void **state)
+/* The bound is two thirds of 2^64. Without rejection, odd values in the lower half would be twice as likely. */
+static void test_draws_below_a_huge_bound_are_uniform(void **state)
 {
     (void)state;
     struct random r;
@@ -695,17 +695,17 @@ static void test_draws_below_a_huge_bound_are_even(void **state)
     assert_true(random_below(&r, UINT64_MAX) < UINT64_MAX);
 }
 
-static void draw_below_nothing(void *context)
+static void draw_below_zero(void *context)
 {
     (void)random_below(context, 0);
 }
 
-static void test_drawing_below_nothing_is_a_bug(void **state)
+static void test_zero_bound_aborts(void **state)
 {
     (void)state;
     struct random r;
     random_init(&r, 4);
-    assert_aborts(draw_below_nothing, &r);
+    assert_aborts(draw_below_zero, &r);
 }
 
 static void test_jitter_stays_within_its_percentage_and_uses_it(void **state)
@@ -732,7 +732,7 @@ static void test_jitter_stays_within_its_percentage_and_uses_it(void **state)
 
 struct shared {
     struct spinlock lock;
-    uint64_t count; /* plain: the lock is all that protects it */
+    uint64_t count; /* not atomic: only the lock protects it */
 };
 
 static void *add_many(void *context)
@@ -762,18 +762,18 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_error_has_its_own_text),
         cmocka_unit_test(test_broken_invariant_ends_the_process),
-        cmocka_unit_test(test_nothing_is_a_valid_amount_of_memory),
-        cmocka_unit_test(test_memory_too_large_to_count_is_refused),
+        cmocka_unit_test(test_zero_size_allocation_succeeds),
+        cmocka_unit_test(test_allocation_size_overflow_is_refused),
         cmocka_unit_test(test_only_the_nth_request_fails),
         cmocka_unit_test(test_views_are_equal_by_content),
         cmocka_unit_test(test_id_is_shown_as_32_hex_digits),
-        cmocka_unit_test(test_what_is_written_is_read_back),
+        cmocka_unit_test(test_buffer_and_reader_round_trip),
         cmocka_unit_test(test_integers_are_little_endian),
-        cmocka_unit_test(test_record_cut_anywhere_is_corrupt),
+        cmocka_unit_test(test_truncated_record_is_corrupt),
         cmocka_unit_test(test_bytes_left_over_are_corrupt),
         cmocka_unit_test(test_empty_input_is_a_complete_record),
-        cmocka_unit_test(test_reader_is_quiet_after_its_first_failure),
-        cmocka_unit_test(test_length_of_any_size_cannot_lead_outside),
+        cmocka_unit_test(test_reader_failure_is_sticky),
+        cmocka_unit_test(test_huge_length_does_not_read_out_of_bounds),
         cmocka_unit_test(test_string_above_its_limit_is_corrupt),
         cmocka_unit_test(test_varint_takes_a_byte_for_each_seven_bits),
         cmocka_unit_test(test_varint_longer_than_needed_is_corrupt),
@@ -781,25 +781,25 @@ int main(void)
         cmocka_unit_test(test_signed_number_near_zero_is_short),
         cmocka_unit_test(test_signed_number_reaches_all_128_bits),
         cmocka_unit_test(test_signed_number_above_128_bits_is_corrupt),
-        cmocka_unit_test(test_buffer_grows_and_keeps_what_it_holds),
+        cmocka_unit_test(test_buffer_keeps_its_contents_when_growing),
         cmocka_unit_test(test_reserved_room_is_filled_by_the_caller),
-        cmocka_unit_test(test_room_that_cannot_exist_is_a_failure),
-        cmocka_unit_test(test_buffer_is_quiet_after_its_first_failure),
+        cmocka_unit_test(test_impossible_reservation_fails),
+        cmocka_unit_test(test_buffer_failure_is_sticky),
         cmocka_unit_test(test_every_failed_growth_is_reported),
         cmocka_unit_test(test_clear_keeps_the_memory),
         cmocka_unit_test(test_dropping_moves_the_rest_to_the_front),
-        cmocka_unit_test(test_dropping_or_patching_what_is_not_there_is_a_bug),
+        cmocka_unit_test(test_out_of_bounds_drop_or_patch_aborts),
         cmocka_unit_test(test_count_known_late_is_patched_in),
         cmocka_unit_test(test_formatted_text_has_no_nul),
-        cmocka_unit_test(test_decimal_goes_there_and_back),
+        cmocka_unit_test(test_decimal_round_trips),
         cmocka_unit_test(test_a_number_of_128_bits_has_all_its_digits),
-        cmocka_unit_test(test_text_that_is_no_strict_decimal_is_invalid),
+        cmocka_unit_test(test_non_canonical_decimal_is_invalid),
         cmocka_unit_test(test_number_outside_64_bits_is_out_of_range),
         cmocka_unit_test(test_random_is_xoshiro256),
         cmocka_unit_test(test_same_seed_gives_the_same_draws),
-        cmocka_unit_test(test_draws_below_a_bound_are_even),
-        cmocka_unit_test(test_draws_below_a_huge_bound_are_even),
-        cmocka_unit_test(test_drawing_below_nothing_is_a_bug),
+        cmocka_unit_test(test_draws_below_a_bound_are_uniform),
+        cmocka_unit_test(test_draws_below_a_huge_bound_are_uniform),
+        cmocka_unit_test(test_zero_bound_aborts),
         cmocka_unit_test(test_jitter_stays_within_its_percentage_and_uses_it),
         cmocka_unit_test(test_threads_under_a_lock_lose_nothing),
     };

@@ -16,7 +16,7 @@ static struct ranking ranking;
 static int set_up(void **state)
 {
     (void)state;
-    context = (struct command_context){ .service = &service, .peer = &peer, .user = &user_anybody };
+    context = (struct command_context){ .service = &service, .peer = &peer, .user = &user_default };
     command_seed_tickets(&context);
     return sample_init(&sample) != ERR_OK;
 }

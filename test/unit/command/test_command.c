@@ -21,7 +21,7 @@ static int set_up(void **state)
     (void)state;
     resp_fixture_init(&fixture);
     context = (struct command_context){ .service = &fixture.service, .peer = &fixture.peer };
-    command_set_user(&context, &user_anybody);
+    command_set_user(&context, &user_default);
     return 0;
 }
 
@@ -137,8 +137,8 @@ static void test_every_operation_checks_access_and_records_its_commit(void **sta
     const struct bytes prefix = bytes_of_text("user:");
     const struct user reader = { .role = ROLE_READER, .has_all_names = true };
     const struct user writer = { .role = ROLE_WRITER, .prefixes = &prefix, .prefixes_count = 1 };
-    expect_access(&user_anybody, "a", ERR_OK, ERR_OK);
-    expect_access(&user_anybody, "", ERR_INVALID, ERR_INVALID);
+    expect_access(&user_default, "a", ERR_OK, ERR_OK);
+    expect_access(&user_default, "", ERR_INVALID, ERR_INVALID);
     expect_access(NULL, "a", ERR_DENIED, ERR_DENIED);
     expect_access(&reader, "a", ERR_OK, ERR_DENIED);
     expect_access(&writer, "a", ERR_DENIED, ERR_DENIED);

@@ -41,7 +41,7 @@ static enum err parse(const char *flags, const char *variables, struct settings 
     return settings_parse(start.argc, start.argv, start.environment, ret_settings, ret_error);
 }
 
-static struct settings parse_well(const char *flags, const char *variables)
+static struct settings parse_ok(const char *flags, const char *variables)
 {
     struct settings s = { 0 };
     char error[SETTINGS_ERROR_BYTES];
@@ -59,7 +59,7 @@ static void refuse(const char *flags, const char *variables, const char *expecte
     assert_string_equal(error, expected);
 }
 
-/* Says one setting as text, so that a table of expectations can be read. */
+/* Formats one setting as text, to keep the table of expectations readable. */
 static const char *show(const struct settings *s, const char *flag)
 {
     static char text[16384];
@@ -211,7 +211,7 @@ static const struct {
 
 static void expect(const char *flags, const char *variables, const char *flag, const char *expected)
 {
-    struct settings s = parse_well(flags, variables);
+    struct settings s = parse_ok(flags, variables);
     assert_string_equal(show(&s, flag), expected);
     settings_release(&s);
 }
@@ -222,9 +222,9 @@ static void test_each_setting_has_its_default(void **state)
     for (size_t i = 0; i < ROWS; i++) {
         if (rows[i].fallback) expect("", "", rows[i].flag, rows[i].fallback);
     }
-    struct settings s = parse_well("", "");
+    struct settings s = parse_ok("", "");
     assert_in_range(s.workers, 1, 64);
-    assert_int_equal(s.wish, SETTINGS_SERVE);
+    assert_int_equal(s.action, SETTINGS_SERVE);
     assert_int_equal(s.node.port, 8000);
     assert_string_equal(s.node.host, "localhost");
     settings_release(&s);
@@ -242,10 +242,10 @@ static void test_each_setting_is_taken_from_flag_or_variable_and_the_flag_wins(v
             snprintf(variables, sizeof variables, "%s=%s", rows[i].variable, value);
             expect(flags, "", rows[i].flag, value);
             expect("", variables, rows[i].flag, value);
-            /* What the flag overrules is not even looked at. */
+            /* An overridden variable is not even validated. */
             snprintf(variables, sizeof variables, "%s=%s", rows[i].variable, other);
             expect(flags, variables, rows[i].flag, value);
-            if (strcmp(rows[i].flag, "--insecure") == 0) continue; /* takes no word of its own */
+            if (strcmp(rows[i].flag, "--insecure") == 0) continue; /* a switch needs no value */
             snprintf(flags, sizeof flags, "%s|%s|%s|%s", rows[i].flag, other, rows[i].flag, value);
             expect(flags, "", rows[i].flag, value);
         }
@@ -305,14 +305,14 @@ static void test_missing_value_and_unknown_flag_are_named(void **state)
     refuse("-", "", "-: unknown setting; see quipu serve --help");
 }
 
-static void test_variables_of_similar_names_are_others(void **state)
+static void test_similarly_named_variables_are_ignored(void **state)
 {
     (void)state;
     expect("", "QUIPU_WORKERSX=9|QUIPU_WORKER=9|XQUIPU_WORKERS=9|QUIPU_WORKERS=3", "--workers", "3");
     expect("", "QUIPU_PORT=tcp://10.0.0.1:8000|PEERS", "--peers", "");
 }
 
-static void test_list_of_peers_forgives_spaces_gaps_repeats_and_the_node_itself(void **state)
+static void test_peer_list_ignores_spaces_gaps_duplicates_and_self(void **state)
 {
     (void)state;
     expect("--peers|  a:1 , b:2 ,, a:1,localhost:8000, ", "", "--peers", "a:1,b:2");
@@ -334,7 +334,7 @@ static void test_list_of_peers_is_bounded(void **state)
     char words[8192] = "--peers=", error[SETTINGS_ERROR_BYTES];
     size_t len = strlen(words);
     for (int i = 1; i <= PEERS_COUNT_MAX; i++) len += add_peer(words + len, sizeof words - len, i);
-    struct settings s = parse_well(words, "");
+    struct settings s = parse_ok(words, "");
     assert_int_equal(s.peers_count, PEERS_COUNT_MAX);
     settings_release(&s);
     add_peer(words + len, sizeof words - len, PEERS_COUNT_MAX + 1);
@@ -384,7 +384,7 @@ static void test_listening_beyond_loopback_must_be_asked_for(void **state)
     expect("--listen|0.0.0.0:1", "NODE_ID=db.example:1|QUIPU_INSECURE=1", "--listen", "0.0.0.0:1");
 }
 
-static void test_whoever_authenticates_all_may_listen_beyond_loopback(void **state)
+static void test_full_authentication_allows_listening_beyond_loopback(void **state)
 {
     (void)state;
 #define FAR "--node-id|10.0.0.1:8000|--tls-cert|c|--tls-key|k"
@@ -402,7 +402,7 @@ static void test_whoever_authenticates_all_may_listen_beyond_loopback(void **sta
 #undef FAR
 }
 
-static void test_tls_is_whole_or_not_there(void **state)
+static void test_incomplete_tls_settings_are_refused(void **state)
 {
     (void)state;
     refuse("--tls-cert|c", "", "--tls-cert: \"c\" cannot be used alone; allowed: only together with --tls-key");
@@ -412,7 +412,7 @@ static void test_tls_is_whole_or_not_there(void **state)
            "--tls-client-auth: \"optional\" needs CA certificates; allowed: no, or together with --tls-ca");
 }
 
-static void test_loopback_name_cannot_stand_for_a_public_address(void **state)
+static void test_loopback_node_id_cannot_listen_publicly(void **state)
 {
     (void)state;
     refuse("--listen|0.0.0.0:8000|--insecure", "",
@@ -420,7 +420,7 @@ static void test_loopback_name_cannot_stand_for_a_public_address(void **state)
            "allowed: a loopback address, or a node ID (--node-id) that other nodes can reach");
 }
 
-static void test_times_must_stand_in_order(void **state)
+static void test_related_durations_must_be_ordered(void **state)
 {
     (void)state;
     refuse("--peer-timeout-ms|500", "",
@@ -437,7 +437,7 @@ static void test_times_must_stand_in_order(void **state)
     expect("--backoff-min-ms|700|--backoff-max-ms|700", "", "--backoff-max-ms", "700");
 }
 
-static void test_nobody_is_announced_whom_others_cannot_reach(void **state)
+static void test_lan_discovery_needs_a_reachable_address(void **state)
 {
     (void)state;
     refuse("--discover|lan", "",
@@ -445,7 +445,7 @@ static void test_nobody_is_announced_whom_others_cannot_reach(void **state)
            "non-loopback node ID and bind address");
 }
 
-static void test_long_values_are_refused_and_cut_in_the_message(void **state)
+static void test_long_values_are_refused_and_truncated_in_the_message(void **state)
 {
     (void)state;
     char words[4096] = "--data-dir=", error[SETTINGS_ERROR_BYTES];
@@ -455,7 +455,7 @@ static void test_long_values_are_refused_and_cut_in_the_message(void **state)
     assert_err(parse(words, "", &s, error), ERR_INVALID);
     assert_non_null(strstr(error, "dddd...\" is invalid; allowed: none, or a path of at most 3071 bytes"));
     words[len + DATA_DIR_BYTES_MAX - 1] = '\0';
-    s = parse_well(words, "");
+    s = parse_ok(words, "");
     assert_int_equal(strlen(s.data_dir), DATA_DIR_BYTES_MAX - 1);
     settings_release(&s);
     memcpy(words, "--cluster=", strlen("--cluster=") + 1);
@@ -466,14 +466,14 @@ static void test_long_values_are_refused_and_cut_in_the_message(void **state)
 static void test_help_and_version_end_the_parsing(void **state)
 {
     (void)state;
-    struct settings s = parse_well("--help|--frobnicate", "QUIPU_WORKERS=x");
-    assert_int_equal(s.wish, SETTINGS_HELP);
+    struct settings s = parse_ok("--help|--frobnicate", "QUIPU_WORKERS=x");
+    assert_int_equal(s.action, SETTINGS_HELP);
     settings_release(&s);
-    s = parse_well("--workers|x|--version", "");
-    assert_int_equal(s.wish, SETTINGS_VERSION);
+    s = parse_ok("--workers|x|--version", "");
+    assert_int_equal(s.action, SETTINGS_VERSION);
     settings_release(&s);
-    s = parse_well("-h", "");
-    assert_int_equal(s.wish, SETTINGS_HELP);
+    s = parse_ok("-h", "");
+    assert_int_equal(s.action, SETTINGS_HELP);
     settings_release(&s);
 }
 
@@ -498,7 +498,7 @@ static void test_help_lists_every_flag_variable_and_default(void **state)
     buffer_release(&help);
 }
 
-static enum err parse_and_forget(void *context)
+static enum err parse_and_release(void *context)
 {
     struct settings s;
     enum err err = parse("--peers|a:1,b:2,c:3", "", &s, context);
@@ -506,11 +506,11 @@ static enum err parse_and_forget(void *context)
     return err;
 }
 
-static void test_running_out_of_memory_is_said_and_leaves_nothing(void **state)
+static void test_allocation_failure_is_reported_without_leaks(void **state)
 {
     (void)state;
     char error[SETTINGS_ERROR_BYTES];
-    assert_true(each_allocation_fails(parse_and_forget, error) >= 4);
+    assert_true(each_allocation_fails(parse_and_release, error) >= 4);
 }
 
 static void test_usual_spellings_are_accepted(void **state)
@@ -674,7 +674,7 @@ static void test_address_is_read_strictly(void **state)
     assert_err(endpoint_parse(bytes_of("[::1\0]:1", 8), &e), ERR_INVALID);
 }
 
-static void test_only_what_is_loopback_for_sure_counts_as_loopback(void **state)
+static void test_only_certain_loopback_hosts_count_as_loopback(void **state)
 {
     (void)state;
     static const char *const inside[] = { "localhost:1", "LocalHost:1", "x.localhost:1", "127.9.9.9:1", "[::1]:1" };
@@ -700,29 +700,29 @@ int main(void)
         cmocka_unit_test(test_each_bad_value_is_named_with_what_is_allowed),
         cmocka_unit_test(test_empty_variable_counts_as_unset_and_empty_flag_is_a_value),
         cmocka_unit_test(test_missing_value_and_unknown_flag_are_named),
-        cmocka_unit_test(test_variables_of_similar_names_are_others),
-        cmocka_unit_test(test_list_of_peers_forgives_spaces_gaps_repeats_and_the_node_itself),
+        cmocka_unit_test(test_similarly_named_variables_are_ignored),
+        cmocka_unit_test(test_peer_list_ignores_spaces_gaps_duplicates_and_self),
         cmocka_unit_test(test_list_of_peers_is_bounded),
         cmocka_unit_test(test_data_directory_is_named_after_the_node),
         cmocka_unit_test(test_no_data_directory_implies_async),
         cmocka_unit_test(test_discovery_is_on_only_where_the_bind_address_is_loopback),
         cmocka_unit_test(test_listening_beyond_loopback_must_be_asked_for),
-        cmocka_unit_test(test_whoever_authenticates_all_may_listen_beyond_loopback),
-        cmocka_unit_test(test_tls_is_whole_or_not_there),
-        cmocka_unit_test(test_loopback_name_cannot_stand_for_a_public_address),
-        cmocka_unit_test(test_times_must_stand_in_order),
-        cmocka_unit_test(test_nobody_is_announced_whom_others_cannot_reach),
-        cmocka_unit_test(test_long_values_are_refused_and_cut_in_the_message),
+        cmocka_unit_test(test_full_authentication_allows_listening_beyond_loopback),
+        cmocka_unit_test(test_incomplete_tls_settings_are_refused),
+        cmocka_unit_test(test_loopback_node_id_cannot_listen_publicly),
+        cmocka_unit_test(test_related_durations_must_be_ordered),
+        cmocka_unit_test(test_lan_discovery_needs_a_reachable_address),
+        cmocka_unit_test(test_long_values_are_refused_and_truncated_in_the_message),
         cmocka_unit_test(test_help_and_version_end_the_parsing),
         cmocka_unit_test(test_help_lists_every_flag_variable_and_default),
-        cmocka_unit_test(test_running_out_of_memory_is_said_and_leaves_nothing),
+        cmocka_unit_test(test_allocation_failure_is_reported_without_leaks),
         cmocka_unit_test(test_usual_spellings_are_accepted),
         cmocka_unit_test(test_port_follows_the_precedence_of_its_source),
         cmocka_unit_test(test_config_file_is_read_in_each_style_and_has_the_lowest_precedence),
         cmocka_unit_test(test_config_file_errors_name_the_line),
         cmocka_unit_test(test_every_variable_acts_like_its_flag),
         cmocka_unit_test(test_address_is_read_strictly),
-        cmocka_unit_test(test_only_what_is_loopback_for_sure_counts_as_loopback),
+        cmocka_unit_test(test_only_certain_loopback_hosts_count_as_loopback),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A journal on storage that keeps nothing and that a test can make full. */
+/* A journal on null storage that a test can make full. */
 #ifndef QUIPU_TEST_FLUSH_FIXTURE_H
 #define QUIPU_TEST_FLUSH_FIXTURE_H
 
@@ -16,7 +16,7 @@ static atomic_bool is_disk_full;
 /* As on a file system that reserves no room, such as ZFS. */
 static inline enum err write_unless_full(struct storage_file *file, uint64_t offset, struct bytes bytes)
 {
-    return atomic_load(&is_disk_full) ? ERR_FULL : nowhere_storage().ops->write(file, offset, bytes);
+    return atomic_load(&is_disk_full) ? ERR_FULL : null_storage().ops->write(file, offset, bytes);
 }
 
 static inline enum err no_records(void *context, uint8_t kind, struct bytes record)
@@ -28,7 +28,7 @@ static inline enum err no_records(void *context, uint8_t kind, struct bytes reco
 static inline struct flush_options open_journal(bool durability_sync)
 {
     static struct stats stats;
-    struct flush_options o = { .storage = nowhere_storage(), .stats = &stats, .durability_sync = durability_sync };
+    struct flush_options o = { .storage = null_storage(), .stats = &stats, .durability_sync = durability_sync };
     disk_ops = *o.storage.ops;
     disk_ops.write = write_unless_full;
     o.storage.ops = &disk_ops;

@@ -11,14 +11,14 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-/* A directory of its own for each test, with room for a data directory in it. */
-struct place_on_disk {
+/* A temporary directory for each test, and the path of a data directory in it. */
+struct temp_dir {
     char root[64], data[80];
 };
 
-static int make_place(void **state)
+static int make_temp_dir(void **state)
 {
-    struct place_on_disk *p = calloc(1, sizeof *p);
+    struct temp_dir *p = calloc(1, sizeof *p);
     if (!p) return -1;
     snprintf(p->root, sizeof p->root, "/tmp/quipu-test-XXXXXX");
     if (!mkdtemp(p->root)) return -1;
@@ -27,10 +27,10 @@ static int make_place(void **state)
     return 0;
 }
 
-static int remove_place(void **state)
+static int remove_temp_dir(void **state)
 {
-    struct place_on_disk *p = *state;
-    (void)umount(p->root); /* one that a failed test has left */
+    struct temp_dir *p = *state;
+    (void)umount(p->root); /* in case a failed test left it mounted */
     char command[128];
     snprintf(command, sizeof command, "rm -rf -- '%s'", p->root);
     int status = system(command);
@@ -61,9 +61,9 @@ static void note_name(void *context, const char *name, uint64_t bytes)
     names->bytes += bytes;
 }
 
-static void test_directory_is_made_for_its_owner_alone(void **state)
+static void test_directory_is_private_to_its_owner(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     umask(0);
     assert_ok(files_open(p->data, &f));
@@ -79,9 +79,9 @@ static void test_directory_is_made_for_its_owner_alone(void **state)
     files_close(f);
 }
 
-static void test_what_was_written_is_read_and_the_rest_is_zero(void **state)
+static void test_written_data_reads_back_and_the_rest_is_zero(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     assert_ok(files_open(p->data, &f));
     struct storage storage = files_storage(f);
@@ -104,9 +104,9 @@ static void test_what_was_written_is_read_and_the_rest_is_zero(void **state)
     files_close(f);
 }
 
-static void test_names_come_and_go(void **state)
+static void test_files_are_created_listed_and_removed(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     assert_ok(files_open(p->data, &f));
     struct storage storage = files_storage(f);
@@ -135,7 +135,7 @@ static void test_names_come_and_go(void **state)
 
 static void test_directory_belongs_to_one_process(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL, *second = NULL;
     assert_ok(files_open(p->data, &f));
     assert_err(files_open(p->data, &second), ERR_LOCKED);
@@ -152,7 +152,7 @@ static void test_directory_belongs_to_one_process(void **state)
 
 static void test_lock_does_not_survive_exec(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     assert_ok(files_open(p->data, &f));
     int ready[2];
@@ -165,7 +165,7 @@ static void test_lock_does_not_survive_exec(void **state)
         _exit(1);
     }
     char byte;
-    assert_int_equal(read(ready[0], &byte, 1), 1); /* it has been through exec */
+    assert_int_equal(read(ready[0], &byte, 1), 1); /* the child has completed exec */
     files_close(f);
     assert_ok(files_open(p->data, &f));
     files_close(f);
@@ -175,9 +175,9 @@ static void test_lock_does_not_survive_exec(void **state)
     assert_int_equal(waitpid(child, NULL, 0), child);
 }
 
-static void test_directories_that_will_not_do(void **state)
+static void test_invalid_directories_are_refused(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     char path[200];
     snprintf(path, sizeof path, "%s/no/such/parent", p->root);
@@ -190,10 +190,10 @@ static void test_directories_that_will_not_do(void **state)
     assert_null(f);
 }
 
-/* As somebody to whom permissions apply. */
-static void test_directory_that_may_not_be_written(void **state)
+/* Runs as a user other than root, so that permissions apply. */
+static void test_unwritable_directory_is_refused(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     assert_int_equal(mkdir(p->data, 0555), 0);
     assert_int_equal(chmod(p->root, 0755), 0);
     pid_t child = fork();
@@ -209,11 +209,11 @@ static void test_directory_that_may_not_be_written(void **state)
     assert_int_equal(status, 0);
 }
 
-/* --- No room --- */
+/* Full disk */
 
 static void test_limit_on_file_size_is_a_full_disk(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     assert_ok(files_open(p->data, &f));
     struct storage storage = files_storage(f);
@@ -285,7 +285,7 @@ static void fill_the_disk(const char *data)
 
 static void test_full_disk_is_survived(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     if (mount("quipu-test", p->root, "tmpfs", 0, "size=2m") != 0) skip();
     fill_the_disk(p->data);
     assert_int_equal(umount(p->root), 0);
@@ -293,7 +293,7 @@ static void test_full_disk_is_survived(void **state)
 
 #define DESCRIPTORS_MAX 64
 
-/* All that are left to this process. */
+/* Opens all remaining descriptors. */
 static size_t take_descriptors(int taken[DESCRIPTORS_MAX])
 {
     size_t count = 0;
@@ -302,10 +302,10 @@ static size_t take_descriptors(int taken[DESCRIPTORS_MAX])
     return count;
 }
 
-/* Strangers' connections can take them all, and give them back. A sync under way keeps the old segment open. */
-static void test_who_gets_no_descriptor_has_no_room(void **state)
+/* Client connections can temporarily use up all descriptors. A running sync keeps the old segment open. */
+static void test_descriptor_exhaustion_counts_as_a_full_disk(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     struct files *f = NULL;
     struct journal *j = NULL;
     struct journal_report report;
@@ -344,11 +344,11 @@ static void test_who_gets_no_descriptor_has_no_room(void **state)
     files_close(f);
 }
 
-/* --- A journal on it --- */
+/* With a journal */
 
 static void test_journal_on_a_real_directory(void **state)
 {
-    struct place_on_disk *p = *state;
+    struct temp_dir *p = *state;
     for (uint64_t round = 0; round < 4; round++) {
         struct files *f = NULL;
         struct journal *j = NULL;
@@ -374,7 +374,7 @@ static void test_journal_on_a_real_directory(void **state)
 
 static enum err open_and_write(void *context)
 {
-    struct place_on_disk *p = context;
+    struct temp_dir *p = context;
     struct files *f = NULL;
     enum err err = files_open(p->data, &f);
     if (err != ERR_OK) return err;
@@ -401,21 +401,21 @@ static void test_any_allocation_may_fail(void **state)
     assert_int_equal(each_allocation_fails(open_and_write, *state), 3);
 }
 
-#define on_disk(test) cmocka_unit_test_setup_teardown(test, make_place, remove_place)
+#define on_disk(test) cmocka_unit_test_setup_teardown(test, make_temp_dir, remove_temp_dir)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        on_disk(test_directory_is_made_for_its_owner_alone),
-        on_disk(test_what_was_written_is_read_and_the_rest_is_zero),
-        on_disk(test_names_come_and_go),
+        on_disk(test_directory_is_private_to_its_owner),
+        on_disk(test_written_data_reads_back_and_the_rest_is_zero),
+        on_disk(test_files_are_created_listed_and_removed),
         on_disk(test_directory_belongs_to_one_process),
         on_disk(test_lock_does_not_survive_exec),
-        on_disk(test_directories_that_will_not_do),
-        on_disk(test_directory_that_may_not_be_written),
+        on_disk(test_invalid_directories_are_refused),
+        on_disk(test_unwritable_directory_is_refused),
         on_disk(test_limit_on_file_size_is_a_full_disk),
         on_disk(test_full_disk_is_survived),
-        on_disk(test_who_gets_no_descriptor_has_no_room),
+        on_disk(test_descriptor_exhaustion_counts_as_a_full_disk),
         on_disk(test_journal_on_a_real_directory),
         on_disk(test_any_allocation_may_fail),
     };

@@ -11,7 +11,7 @@
 
 static struct writer *w;
 static struct flusher *queue;
-static struct gate gate;
+static struct commit_watermark watermark;
 static sem_t progress, sync_began, sync_allowed;
 
 static void await(sem_t *semaphore)
@@ -38,9 +38,9 @@ static enum err sync_when_allowed(struct storage_file *file)
 static void begin_with(bool is_sync, void (*report)(void *context, enum flush_role role), void *context)
 {
     const struct writer_options options = {
-        .flush = open_journal(is_sync), .gate = &gate, .progress = report, .context = context
+        .flush = open_journal(is_sync), .watermark = &watermark, .progress = report, .context = context
     };
-    atomic_store(&gate.released, 0);
+    atomic_store(&watermark.released, 0);
     assert_ok(writer_new(&options, &w));
     assert_ok(writer_start(w));
     queue = writer_queue(w);
@@ -67,7 +67,7 @@ static void commit(uint64_t number)
         writer_wake(w);
     else
         writer_try_flush(w, number % 3 == 1 ? FLUSH_WORKER : FLUSH_SYNCING_WORKER);
-    while (gate_released(&gate) < number) await(&progress);
+    while (watermark_released(&watermark) < number) await(&progress);
 }
 
 static void test_no_wake_up_is_lost(void **state)
@@ -94,7 +94,7 @@ static void test_async_writes_are_acknowledged_while_a_sync_hangs(void **state)
     assert_true(quit());
 }
 
-static void test_the_writer_retries_what_a_worker_found_no_room_for(void **state)
+static void test_writer_retries_a_worker_write_after_a_full_disk(void **state)
 {
     (void)state;
     begin(false);
@@ -103,12 +103,12 @@ static void test_the_writer_retries_what_a_worker_found_no_room_for(void **state
     writer_try_flush(w, FLUSH_WORKER);
     while (!flush_state(queue).is_full) await(&progress);
     atomic_store(&is_disk_full, false);
-    while (gate_released(&gate) < 1) await(&progress);
+    while (watermark_released(&watermark) < 1) await(&progress);
     assert_false(flush_state(queue).is_full);
     assert_true(quit());
 }
 
-static void test_quitting_flushes_the_queue_or_says_that_it_could_not(void **state)
+static void test_quitting_flushes_the_queue_or_reports_failure(void **state)
 {
     (void)state;
     for (int i = 0; i < 4; i++) {
@@ -136,10 +136,10 @@ static void submit_next(void *is_loaded, enum flush_role role)
     if (atomic_load((atomic_bool *)is_loaded) && s.synced == s.submitted) submit(queue, s.submitted + 1, 1);
 }
 
-static void note_commit(void *ret_commit, const char *name, const char *name_damaged, uint64_t bytes)
+static void note_commit(void *ret_commit, const char *name, const char *name_corrupt, uint64_t bytes)
 {
-    (void)name, (void)name_damaged, (void)bytes;
-    *(uint64_t *)ret_commit = gate_released(&gate);
+    (void)name, (void)name_corrupt, (void)bytes;
+    *(uint64_t *)ret_commit = watermark_released(&watermark);
 }
 
 static void test_back_to_back_syncs_do_not_starve_a_backup(void **state)
@@ -156,14 +156,14 @@ static void test_back_to_back_syncs_do_not_starve_a_backup(void **state)
     for (int i = 0; i < 40 && overtaken <= 4; i++) {
         while (sem_trywait(&sync_began) == 0) continue;
         await(&sync_began);
-        const uint64_t asked = gate_released(&gate);
+        const uint64_t asked = watermark_released(&watermark);
         uint64_t served = 0;
         writer_files(w, note_commit, &served);
         overtaken += served > asked + 2;
     }
     atomic_store(&is_loaded, false);
     assert_true(quit());
-    assert_in_range(overtaken, 0, 4); /* this thread may be preempted just before it asks */
+    assert_in_range(overtaken, 0, 4); /* this thread may be preempted just before its request */
 }
 
 static void test_disk_errors_that_libuv_does_not_know_have_a_message(void **state)
@@ -180,8 +180,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_wake_up_is_lost),
         cmocka_unit_test(test_async_writes_are_acknowledged_while_a_sync_hangs),
-        cmocka_unit_test(test_the_writer_retries_what_a_worker_found_no_room_for),
-        cmocka_unit_test(test_quitting_flushes_the_queue_or_says_that_it_could_not),
+        cmocka_unit_test(test_writer_retries_a_worker_write_after_a_full_disk),
+        cmocka_unit_test(test_quitting_flushes_the_queue_or_reports_failure),
         cmocka_unit_test(test_back_to_back_syncs_do_not_starve_a_backup),
         cmocka_unit_test(test_disk_errors_that_libuv_does_not_know_have_a_message),
     };

@@ -23,7 +23,7 @@ static struct site site = { .origins = "https://app.example.org" };
 static void begin(struct world *w)
 {
     world_init(w);
-    site.access = access_play();
+    site.access = access_stub_new();
     w->service.site = &site;
 }
 
@@ -55,15 +55,15 @@ static void test_a_connection_pays_once(void **state)
     struct world w;
     begin(&w);
     for (int i = 0; i < 3; i++) ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
-    assert_int_equal(played.asked, 1);
+    assert_int_equal(access_stub.asked, 1);
     assert_false(http_session_is_stranger(w.session));
     ask_with(&w, "GET /v1/counters", ANN_WITH_ROBS, NULL, WRONG); /* what was right before does not help */
     ask_with(&w, "GET /v1/counters", "", NULL, STRANGER);
     ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
-    assert_int_equal(played.asked, 2);
+    assert_int_equal(access_stub.asked, 2);
     ask_with(&w, "POST /v1/cluster/leave", ANN, NULL, FORBIDDEN);
     ask_with(&w, "GET /v1/counters", EVE, NULL, "200 {\"counters\":[]}\n");
-    assert_int_equal(played.asked, 3);
+    assert_int_equal(access_stub.asked, 3);
     end(&w);
 }
 
@@ -84,11 +84,11 @@ static void test_what_is_no_login_is_not_verified(void **state)
     buffer_printf(&longest, "\r\n%c", 0);
     ask_with(&w, "GET /peers", (const char *)longest.ptr, NULL, NOT_BASIC);
     buffer_release(&longest);
-    assert_int_equal(played.asked, 0);
-    played.is_busy = true;
+    assert_int_equal(access_stub.asked, 0);
+    access_stub.is_busy = true;
     ask_with(&w, "GET /peers", ANN, NULL, TOO_MANY);
     assert_non_null(find_text(buffer_view(&w.out), "\r\nRetry-After: 1\r\n"));
-    played.is_out_of_memory = true;
+    access_stub.is_out_of_memory = true;
     ask_with(&w, "GET /peers", ANN, NULL, TOO_MANY);
     end(&w);
 }
@@ -103,13 +103,13 @@ static void test_a_request_waits_for_the_password(void **state)
     for (size_t cut = 1; cut < sizeof input - 1; cut += 3) {
         struct world w;
         begin(&w);
-        played.waits = true;
+        access_stub.waits = true;
         world_send(&w, bytes_of(input, cut));
         if (w.waits) access_answer();
         world_send(&w, bytes_of(input + cut, sizeof input - 1 - cut));
         if (w.waits) access_answer();
         world_send(&w, bytes_of(NULL, 0));
-        assert_int_equal(played.asked, 1);
+        assert_int_equal(access_stub.asked, 1);
         world_expect(&w, "200 {\"name\":\"user:1\",\"value\":5,\"value_string\":\"5\",\"applied\":5}\n"
                          "200 {\"count\":5}\n");
         end(&w);
@@ -121,11 +121,11 @@ static void test_who_goes_away_meanwhile(void **state)
     (void)state;
     struct world w;
     begin(&w);
-    played.waits = true;
+    access_stub.waits = true;
     world_send_text(&w, "GET /peers HTTP/1.1\r\n" HOST ANN "\r\n");
     assert_true(w.waits);
     end(&w);
-    assert_int_equal(played.cancelled, 1);
+    assert_int_equal(access_stub.cancelled, 1);
 }
 
 /* A large body is refused before it comes. */
@@ -188,7 +188,7 @@ static void test_a_login_does_not_help_a_foreign_page(void **state)
     ask_with(&w, "POST /increment", ANN "Origin: https://evil.example\r\n", "{\"counter\":\"user:1\"}",
              "403 {\"success\":false,\"error\":\"this origin is not allowed; add it to "
              "--allow-origin\"}\n");
-    assert_int_equal(played.asked, 0);
+    assert_int_equal(access_stub.asked, 0);
     assert_null(find_text(buffer_view(&w.out), "Access-Control"));
     ask_with(&w, "OPTIONS /increment", "Origin: https://app.example.org\r\n", NULL, "204\n");
     assert_non_null(find_text(buffer_view(&w.out), "Access-Control-Allow-Headers: Authorization, Content-Type"));
@@ -213,7 +213,7 @@ static void test_open_routes_close_a_connection_without_a_login(void **state)
         begin(&w);
         ask_with(&w, cases[i].line, cases[i].fields, NULL, cases[i].expected);
         assert_non_null(find_text(buffer_view(&w.out), "Connection: close\r\n"));
-        assert_int_equal(played.asked, 0);
+        assert_int_equal(access_stub.asked, 0);
         end(&w);
     }
     begin(&w);

@@ -149,7 +149,7 @@ static void test_a_user_is_told_of_his_counters_only(void **state)
 {
     (void)state;
     struct watching t;
-    const struct site site = { .access = access_play() };
+    const struct site site = { .access = access_stub_new() };
     watching_init(&t);
     t.w.service.site = &site;
     world_send_text(&t.w, "GET /v1/watch?prefix= HTTP/1.1\r\n" HOST "Authorization: Basic YW5uOmFubidz\r\n\r\n");
@@ -250,7 +250,7 @@ static bool watch_without_memory(const char *request, uint64_t nth)
     assert_non_null(buffer_reserve(&w.out, 4096));
     mem_fail_at(nth);
     world_send_text(&w, request);
-    const bool has_failed = mem_requests() >= nth, is_told = has_failed && !mem_was_forgiven();
+    const bool has_failed = mem_requests() >= nth, is_told = has_failed && !mem_failure_was_tolerated();
     mem_fail_at(0);
     if (is_told) {
         assert_non_null(find_text(buffer_view(&w.out), "HTTP/1.1 507 "));

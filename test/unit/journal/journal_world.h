@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* journal_world: a journal on a simulated disk, and records that say which one they are. A recovery must hand over the
- * records 0, 1, 2 ... without a gap, so how many there were says all; but for a hole that was announced. */
+/* journal_world: a journal on a simulated disk, with records that encode their own number. Recovery must deliver
+ * records 0, 1, 2 ... without gaps, except after a reported corrupt range, so a count describes the result. */
 #ifndef QUIPU_TEST_UNIT_JOURNAL_WORLD_H
 #define QUIPU_TEST_UNIT_JOURNAL_WORLD_H
 
@@ -20,14 +20,14 @@ struct world {
     struct disk *disk;
     struct journal *journal;
     struct journal_report report;
-    uint64_t recovered; /* one above the number of the last */
-    uint64_t holes;     /* announced */
-    uint64_t lost;      /* numbers that were passed over behind one */
-    bool was_strange;   /* a record that nobody had written at that place, or that was passed over without a word */
+    uint64_t recovered;     /* the last record's number plus one */
+    uint64_t corrupt_count; /* as reported to the sink */
+    uint64_t lost;          /* records skipped after a corrupt range */
+    bool had_bad_record;    /* a record was wrong, or skipped without a report */
     bool may_jump;
-    uint64_t appended; /* tried to write */
-    uint64_t written;  /* journal_write said OK */
-    uint64_t synced;   /* journal_sync said OK */
+    uint64_t appended; /* accepted by journal_append */
+    uint64_t written;  /* journal_write succeeded */
+    uint64_t synced;   /* journal_sync succeeded */
 };
 
 static inline uint8_t world_kind(uint64_t number)
@@ -37,10 +37,10 @@ static inline uint8_t world_kind(uint64_t number)
 
 static inline struct bytes world_record(uint64_t number, uint8_t into[WORLD_RECORD_BYTES_MAX])
 {
-    int head = snprintf((char *)into, WORLD_RECORD_BYTES_MAX, "record %" PRIu64 " ", number);
-    size_t len = (size_t)head + (size_t)(number * 37 % 301);
+    int prefix_len = snprintf((char *)into, WORLD_RECORD_BYTES_MAX, "record %" PRIu64 " ", number);
+    size_t len = (size_t)prefix_len + (size_t)(number * 37 % 301);
     if (number % 23 == 22) len += WORLD_SEGMENT_BYTES; /* needs a segment of its own size */
-    memset(into + head, (int)('a' + number % 26), len - (size_t)head);
+    memset(into + prefix_len, (int)('a' + number % 26), len - (size_t)prefix_len);
     return bytes_of(into, len);
 }
 
@@ -53,12 +53,12 @@ static inline bool world_is_record(uint64_t number, uint8_t kind, struct bytes r
 static inline enum err world_sink(void *context, uint8_t kind, struct bytes record)
 {
     struct world *w = context;
-    w->holes += kind == JOURNAL_HOLE;
-    w->may_jump |= kind == JOURNAL_HOLE;
-    if (kind == JOURNAL_HOLE || kind == JOURNAL_AHEAD) return ERR_OK;
+    w->corrupt_count += kind == JOURNAL_CORRUPT_RANGE;
+    w->may_jump |= kind == JOURNAL_CORRUPT_RANGE;
+    if (kind == JOURNAL_CORRUPT_RANGE || kind == JOURNAL_SIZE_HINT) return ERR_OK;
     uint64_t number = w->recovered, last = w->may_jump ? number + 100 : number;
     while (number < last && !world_is_record(number, kind, record)) number++;
-    if (!world_is_record(number, kind, record)) w->was_strange = true;
+    if (!world_is_record(number, kind, record)) w->had_bad_record = true;
     w->lost += number - w->recovered;
     w->recovered = number + 1;
     w->may_jump = false;
@@ -75,8 +75,8 @@ static inline struct journal_options world_options(struct disk *disk)
 static inline enum err world_open(struct world *w)
 {
     struct journal_options options = world_options(w->disk);
-    w->recovered = w->holes = w->lost = 0;
-    w->was_strange = w->may_jump = false;
+    w->recovered = w->corrupt_count = w->lost = 0;
+    w->had_bad_record = w->may_jump = false;
     enum err err = journal_open(&options, world_sink, w, &w->journal, &w->report);
     if (err == ERR_OK) w->appended = w->written = w->synced = w->recovered;
     return err;
@@ -110,7 +110,7 @@ static inline enum err world_sync(struct world *w)
     return err;
 }
 
-/* Appends so many records, up to three with each write; with sync_every > 0 that many writes have one sync. */
+/* Appends this many records, up to three per write, and syncs after every sync_every writes (0: never). */
 static inline enum err world_run(struct world *w, uint64_t records, uint64_t sync_every)
 {
     uint64_t until = w->appended + records;
@@ -123,7 +123,7 @@ static inline enum err world_run(struct world *w, uint64_t records, uint64_t syn
     return err;
 }
 
-/* A disk on which so many records are, all synced, and no process. */
+/* A disk with this many synced records, whose process has exited. */
 static inline struct disk *world_disk(uint64_t seed, uint64_t records)
 {
     struct world w = { .disk = disk_new(seed, 0) };
@@ -135,12 +135,12 @@ static inline struct disk *world_disk(uint64_t seed, uint64_t records)
     return w.disk;
 }
 
-/* Opens what is on the disk, and expects these many records and a journal that goes on. */
+/* Opens the journal, and expects no corruption and between min and max records. */
 static inline void world_expect(struct world *w, uint64_t min, uint64_t max)
 {
     assert_ok(world_open(w));
-    assert_false(w->was_strange);
-    assert_int_equal(w->holes, 0);
+    assert_false(w->had_bad_record);
+    assert_int_equal(w->corrupt_count, 0);
     assert_in_range(w->recovered, min, max);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/journal/journal_world.h"
 
-#include "journal/nowhere.h"
+#include "journal/null_storage.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -15,12 +15,12 @@ static void test_an_empty_directory_becomes_an_empty_journal(void **state)
     (void)state;
     struct world w = { .disk = disk_new(1, 0) };
     world_expect(&w, 0, 0);
-    assert_true(w.report.fresh);
+    assert_true(w.report.is_new);
     assert_true(disk_has(w.disk, SEGMENT_1));
     assert_false(journal_is_full(w.journal));
     world_close(&w);
     world_expect(&w, 0, 0);
-    assert_false(w.report.fresh);
+    assert_false(w.report.is_new);
     world_close(&w);
     disk_free(w.disk);
 }
@@ -60,9 +60,9 @@ static void test_empty_and_large_records_are_records(void **state)
     disk_free(w.disk);
 }
 
-/* --- The end can come at any moment --- */
+/* Crashes at any point */
 
-/* A power cut at the nth operation of a run, then one at the mth of the recovery, then a recovery that succeeds. */
+/* A power cut at the nth operation of a run, another at the mth of its recovery, then a successful recovery. */
 static void cut_twice(uint64_t seed, uint64_t nth, uint64_t mth, uint64_t sync_every)
 {
     struct world w = { .disk = disk_new(seed, 0) };
@@ -75,7 +75,7 @@ static void cut_twice(uint64_t seed, uint64_t nth, uint64_t mth, uint64_t sync_e
     disk_restart(w.disk);
 
     disk_cut_at(w.disk, mth);
-    if (mth > 0 && world_open(&w) != ERR_OK) assert_false(w.was_strange);
+    if (mth > 0 && world_open(&w) != ERR_OK) assert_false(w.had_bad_record);
     world_close(&w);
     disk_restart(w.disk);
 
@@ -115,8 +115,8 @@ static void test_power_cut_at_any_operation_keeps_all_that_was_synced(void **sta
     }
 }
 
-/* After ERR_IO the process ends; the machine goes on, so what was written is in the cache, and once it has been
- * recovered it must survive a power cut too. */
+/* After ERR_IO the process exits but the machine stays up, so its writes are in the page cache. Once recovered, they
+ * must also survive a power cut. */
 static void test_error_at_any_operation_keeps_all_that_was_written(void **state)
 {
     (void)state;
@@ -131,16 +131,16 @@ static void test_error_at_any_operation_keeps_all_that_was_written(void **state)
         world_close(&w);
         disk_kill(w.disk);
         world_expect(&w, written, appended);
-        uint64_t shown = w.recovered;
+        uint64_t visible = w.recovered;
         world_close(&w);
         disk_restart(w.disk);
-        world_expect(&w, shown, shown);
+        world_expect(&w, visible, visible);
         world_close(&w);
         disk_free(w.disk);
     }
 }
 
-static void test_full_at_any_operation_loses_nothing_and_goes_on(void **state)
+static void test_full_disk_at_any_operation_loses_nothing(void **state)
 {
     (void)state;
     uint64_t operations = operations_of_run(3);
@@ -164,7 +164,7 @@ static void test_full_at_any_operation_loses_nothing_and_goes_on(void **state)
     }
 }
 
-static void test_failed_sync_is_made_good_by_the_recovery(void **state)
+static void test_recovery_repairs_a_failed_sync(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_new(5, 0) };
@@ -174,7 +174,7 @@ static void test_failed_sync_is_made_good_by_the_recovery(void **state)
     assert_err(world_sync(&w), ERR_IO);
     world_close(&w);
     disk_kill(w.disk);
-    world_expect(&w, 4, 4); /* out of the cache: the disk never had them */
+    world_expect(&w, 4, 4); /* from the page cache: they never reached the disk */
     world_close(&w);
     disk_restart(w.disk);
     world_expect(&w, 4, 4);
@@ -182,18 +182,18 @@ static void test_failed_sync_is_made_good_by_the_recovery(void **state)
     disk_free(w.disk);
 }
 
-/* --- Damage --- */
+/* Corruption */
 
-/* Where each block of a file begins; returns how many there are. */
+/* Finds the offset of each block in a file, and returns their number. */
 static uint32_t find_blocks(const struct disk *disk, const char *name, uint64_t starts[], uint32_t max)
 {
     struct bytes file = disk_content(disk, name);
-    struct segment_head head;
-    assert_ok(segment_get_head(file, SEGMENT_MAGIC, &head));
+    struct segment_header header;
+    assert_ok(segment_get_header(file, SEGMENT_MAGIC, &header));
     uint32_t count = 0;
-    for (size_t at = SEGMENT_HEAD_BYTES; count < max; count++) {
+    for (size_t at = SEGMENT_HEADER_BYTES; count < max; count++) {
         struct segment_block block;
-        if (!segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block)) break;
+        if (!segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.file_id, at, &block)) break;
         starts[count] = at;
         at += SEGMENT_BLOCK_BYTES + block.record_bytes;
         starts[count + 1] = at;
@@ -208,20 +208,22 @@ static void expect_refusal(struct disk *disk, const char *file, enum err expecte
     assert_err(world_open(&w), expected);
     assert_null(w.journal);
     assert_string_equal(w.report.file, file);
-    assert_false(w.was_strange);
+    assert_false(w.had_bad_record);
     assert_true(disk_digest(disk) == digest);
 }
 
-/* Opens it and goes on, twice: each time there is the hole, the same records are missing, and the file is as it was. */
-static void expect_hole(const struct disk *disk, const char *file, uint64_t offset, uint64_t recovered, uint64_t lost)
+/* Recovers and appends, twice. Each time the same range is corrupt, the same records are missing, and the file is
+ * unchanged. */
+static void expect_corrupt_range(const struct disk *disk, const char *file, uint64_t offset, uint64_t recovered,
+                                 uint64_t lost)
 {
     struct world w = { .disk = disk_clone(disk, 1) };
     for (uint64_t added = 0; added < 20; added += 10) {
         assert_ok(world_open(&w));
-        assert_false(w.was_strange);
-        assert_true(w.holes >= 1);
-        assert_string_equal(w.report.hole[0].file, file);
-        assert_int_equal(w.report.hole[0].offset, offset);
+        assert_false(w.had_bad_record);
+        assert_true(w.corrupt_count >= 1);
+        assert_string_equal(w.report.corrupt_ranges[0].file, file);
+        assert_int_equal(w.report.corrupt_ranges[0].offset, offset);
         assert_int_equal(w.recovered, recovered + added);
         assert_int_equal(w.lost, lost);
         if (disk_has(disk, file)) assert_true(bytes_equal(disk_content(w.disk, file), disk_content(disk, file)));
@@ -262,10 +264,10 @@ static void test_flipped_bit_before_a_synced_mark_costs_that_block(void **state)
         while (starts[block + 1] <= at) block++;
         const unsigned bit = (unsigned)(at * 5 % 8);
         disk_flip_bit(disk, SEGMENT_1, at, bit);
-        if (at >= SEGMENT_HEAD_BYTES)
-            expect_hole(disk, SEGMENT_1, starts[block], 6, 1);
+        if (at >= SEGMENT_HEADER_BYTES)
+            expect_corrupt_range(disk, SEGMENT_1, starts[block], 6, 1);
         else
-            expect_hole(disk, SEGMENT_1, 0, 6, 0); /* also if it is in the id: the spare has that */
+            expect_corrupt_range(disk, SEGMENT_1, 0, 6, 0); /* even in the ID, which the spare also has */
         disk_flip_bit(disk, SEGMENT_1, at, bit);
     }
     disk_free(disk);
@@ -293,7 +295,7 @@ static void test_flipped_bit_in_the_last_block_is_a_torn_tail(void **state)
     disk_free(disk);
 }
 
-static void test_what_a_recovery_has_synced_is_promised_to_the_last_byte(void **state)
+static void test_recovered_blocks_are_never_a_torn_tail(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_of_six() };
@@ -303,15 +305,15 @@ static void test_what_a_recovery_has_synced_is_promised_to_the_last_byte(void **
     assert_int_equal(find_blocks(w.disk, SEGMENT_2, starts, 7), 6);
     for (uint64_t at = starts[5]; at < starts[6]; at++) {
         disk_flip_bit(w.disk, SEGMENT_2, at, 3);
-        expect_hole(w.disk, SEGMENT_2, starts[5], 5, 0);
+        expect_corrupt_range(w.disk, SEGMENT_2, starts[5], 5, 0);
         disk_flip_bit(w.disk, SEGMENT_2, at, 3);
     }
     disk_truncate(w.disk, SEGMENT_2, starts[4] + 10);
-    expect_hole(w.disk, SEGMENT_2, starts[4], 4, 0);
+    expect_corrupt_range(w.disk, SEGMENT_2, starts[4], 4, 0);
     disk_free(w.disk);
 }
 
-static void test_any_damage_in_a_segment_behind_which_there_is_another_is_a_hole(void **state)
+static void test_invalid_data_in_an_earlier_segment_is_corruption(void **state)
 {
     (void)state;
     struct disk *disk = world_disk(1, 40);
@@ -324,44 +326,44 @@ static void test_any_damage_in_a_segment_behind_which_there_is_another_is_a_hole
         uint64_t expected = 0;
         for (uint32_t i = 0; i < count && starts[i] <= at; i++) expected = starts[i];
         disk_flip_bit(disk, SEGMENT_1, at, (unsigned)(at % 8));
-        expect_hole(disk, SEGMENT_1, expected, 40, at < SEGMENT_HEAD_BYTES ? 0 : 1);
+        expect_corrupt_range(disk, SEGMENT_1, expected, 40, at < SEGMENT_HEADER_BYTES ? 0 : 1);
         disk_flip_bit(disk, SEGMENT_1, at, (unsigned)(at % 8));
     }
     if (end < size) {
         disk_flip_bit(disk, SEGMENT_1, size - 1, 0);
-        expect_hole(disk, SEGMENT_1, end, 40, 0);
+        expect_corrupt_range(disk, SEGMENT_1, end, 40, 0);
         disk_flip_bit(disk, SEGMENT_1, size - 1, 0);
     }
     uint64_t zeroed = 0, lost = 0;
     while (starts[zeroed + 1] <= DISK_SECTOR_BYTES) zeroed++;
     while (starts[zeroed + lost] < (uint64_t)2 * DISK_SECTOR_BYTES && zeroed + lost < count) lost++;
     disk_zero_sector(disk, SEGMENT_1, 1);
-    expect_hole(disk, SEGMENT_1, starts[zeroed], 40, lost);
+    expect_corrupt_range(disk, SEGMENT_1, starts[zeroed], 40, lost);
     disk_free(disk);
 }
 
-static void test_several_holes_are_told_one_by_one(void **state)
+static void test_each_corrupt_range_is_reported(void **state)
 {
     (void)state;
     struct disk *disk = world_disk(1, 40);
     uint64_t starts[40];
-    uint32_t count = find_blocks(disk, SEGMENT_1, starts, 39), holes = 0;
-    for (uint32_t i = 0; i + 1 < count; i += 2, holes++) disk_flip_bit(disk, SEGMENT_1, starts[i] + 42, 1);
-    assert_true(holes >= 2);
+    uint32_t count = find_blocks(disk, SEGMENT_1, starts, 39), corrupt_count = 0;
+    for (uint32_t i = 0; i + 1 < count; i += 2, corrupt_count++) disk_flip_bit(disk, SEGMENT_1, starts[i] + 42, 1);
+    assert_true(corrupt_count >= 2);
     struct world w = { .disk = disk };
     assert_ok(world_open(&w));
     assert_int_equal(w.recovered, 40);
-    assert_int_equal(w.lost, holes);
-    assert_int_equal(w.report.holes, holes);
-    for (uint32_t i = 0; i < holes; i++) {
-        assert_int_equal(w.report.hole[i].offset, starts[2 * i]);
-        assert_int_equal(w.report.hole[i].bytes, starts[2 * i + 1] - starts[2 * i]);
+    assert_int_equal(w.lost, corrupt_count);
+    assert_int_equal(w.report.corrupt_count, corrupt_count);
+    for (uint32_t i = 0; i < corrupt_count; i++) {
+        assert_int_equal(w.report.corrupt_ranges[i].offset, starts[2 * i]);
+        assert_int_equal(w.report.corrupt_ranges[i].bytes, starts[2 * i + 1] - starts[2 * i]);
     }
     world_close(&w);
     disk_free(disk);
 }
 
-static void test_missing_segment_is_a_hole_where_its_blocks_should_follow(void **state)
+static void test_missing_segment_is_reported_at_the_gap(void **state)
 {
     (void)state;
     struct disk *disk = world_disk(1, 40);
@@ -369,16 +371,16 @@ static void test_missing_segment_is_a_hole_where_its_blocks_should_follow(void *
     uint32_t second = find_blocks(disk, SEGMENT_2, starts, 39), count = find_blocks(disk, SEGMENT_1, starts, 39);
     struct disk *without_first = disk_clone(disk, 1);
     disk_delete(disk, SEGMENT_2);
-    expect_hole(disk, SEGMENT_1, starts[count], 40, second);
+    expect_corrupt_range(disk, SEGMENT_1, starts[count], 40, second);
     disk_delete(without_first, SEGMENT_1);
-    expect_hole(without_first, SEGMENT_2, 0, 40, count);
+    expect_corrupt_range(without_first, SEGMENT_2, 0, 40, count);
     disk_free(without_first);
     disk_free(disk);
 }
 
-/* The power goes out during the nth operation of the opening, and of the one after it: what comes after that is always
- * the same, and a torn tail stays a torn tail. */
-static void test_power_cut_at_any_operation_of_an_opening_with_a_hole_changes_nothing(void **state)
+/* The power fails at the nth operation of two successive recoveries. The final result is always the same, and a torn
+ * tail stays a torn tail. */
+static void test_power_cut_while_recovering_from_corruption_changes_nothing(void **state)
 {
     (void)state;
     uint64_t opened = 0;
@@ -398,23 +400,23 @@ static void test_power_cut_at_any_operation_of_an_opening_with_a_hole_changes_no
             for (int round = 0; round < 2; round++) {
                 disk_cut_at(w.disk, nth);
                 opened += world_open(&w) == ERR_OK;
-                assert_false(w.was_strange);
+                assert_false(w.had_bad_record);
                 world_close(&w);
                 disk_restart(w.disk);
             }
             assert_ok(world_open(&w));
-            assert_false(w.was_strange);
+            assert_false(w.had_bad_record);
             assert_in_range(w.recovered, synced, appended);
             assert_int_equal(w.lost, 1);
-            assert_int_equal(w.report.holes, 1);
-            uint64_t shown = w.recovered;
+            assert_int_equal(w.report.corrupt_count, 1);
+            uint64_t visible = w.recovered;
             assert_ok(world_run(&w, 30, 1));
             world_close(&w);
             disk_restart(w.disk);
             assert_ok(world_open(&w));
-            assert_int_equal(w.recovered, shown + 30);
+            assert_int_equal(w.recovered, visible + 30);
             assert_int_equal(w.lost, 1);
-            assert_int_equal(w.report.holes, 1);
+            assert_int_equal(w.report.corrupt_count, 1);
             assert_int_equal(w.report.torn_bytes, 0);
             world_close(&w);
             disk_free(w.disk);
@@ -424,8 +426,8 @@ static void test_power_cut_at_any_operation_of_an_opening_with_a_hole_changes_no
     assert_true(opened > 10);
 }
 
-/* The first of three blocks is damaged, and only the last one says that it had been synced, which is torn itself. */
-static void test_hole_stays_a_hole_when_its_only_witness_is_cut(void **state)
+/* The first of three blocks is corrupt. Only the last one proves that it was synced, and that one is torn. */
+static void test_corruption_stays_visible_after_its_evidence_is_truncated(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_new(1, 0) };
@@ -446,15 +448,15 @@ static void test_hole_stays_a_hole_when_its_only_witness_is_cut(void **state)
         assert_ok(world_open(&w));
         assert_int_equal(w.recovered, 2);
         assert_int_equal(w.lost, 1);
-        assert_int_equal(w.report.holes, 1);
+        assert_int_equal(w.report.corrupt_count, 1);
         world_close(&w);
         disk_restart(w.disk);
     }
     disk_free(w.disk);
 }
 
-/* It has no head, so the journal can not go on in it, and a torn tail, which would be cut. */
-static void test_full_disk_beside_damage_in_the_last_segment_changes_nothing(void **state)
+/* The last segment has no valid header, so it cannot stay active, and a torn tail, which must not be truncated. */
+static void test_full_disk_with_a_corrupt_last_segment_changes_nothing(void **state)
 {
     (void)state;
     struct disk *disk = world_disk(1, 5);
@@ -472,7 +474,7 @@ static void test_full_disk_beside_damage_in_the_last_segment_changes_nothing(voi
     disk_free(disk);
 }
 
-static void test_journal_with_a_hole_opens_on_a_full_disk(void **state)
+static void test_corrupt_journal_opens_on_a_full_disk(void **state)
 {
     (void)state;
     struct world w = { .disk = world_disk(1, 40) };
@@ -534,8 +536,8 @@ static void test_journal_of_a_later_version_is_left_alone(void **state)
     disk_free(disk);
 }
 
-/* A crash never makes a segment shorter, so that something was lost is certain, even if no mark says what. */
-static void test_last_segment_cut_off_anywhere_gives_a_prefix_and_a_hole(void **state)
+/* A crash never shortens a segment, so a short one proves a loss even if no block declares what was synced. */
+static void test_truncated_last_segment_yields_a_prefix_and_corruption(void **state)
 {
     (void)state;
     struct disk *disk = world_disk(1, 6);
@@ -547,7 +549,7 @@ static void test_last_segment_cut_off_anywhere_gives_a_prefix_and_a_hole(void **
     assert_int_equal(segment, 3);
     for (int i = 0; i < 6; i++) {
         assert_ok(world_append(&w));
-        assert_ok(world_write(&w)); /* with marks that promise nothing: there is no sync between them */
+        assert_ok(world_write(&w)); /* no sync in between, so no block declares these synced */
     }
     assert_ok(world_sync(&w));
     world_close(&w);
@@ -555,19 +557,19 @@ static void test_last_segment_cut_off_anywhere_gives_a_prefix_and_a_hole(void **
     uint32_t count = find_blocks(disk, SEGMENT_3, starts, 11);
     assert_int_equal(count, 6);
     for (uint64_t len = 0; len <= starts[count]; len++) {
-        struct world cut = { .disk = disk_clone(disk, len) };
-        disk_truncate(cut.disk, SEGMENT_3, len);
+        struct world truncated = { .disk = disk_clone(disk, len) };
+        disk_truncate(truncated.disk, SEGMENT_3, len);
         uint64_t whole = 0;
         while (whole < count && starts[whole + 1] <= len) whole++;
-        expect_hole(cut.disk, SEGMENT_3, len < SEGMENT_HEAD_BYTES ? 0 : starts[whole], 6 + whole, 0);
-        disk_free(cut.disk);
+        expect_corrupt_range(truncated.disk, SEGMENT_3, len < SEGMENT_HEADER_BYTES ? 0 : starts[whole], 6 + whole, 0);
+        disk_free(truncated.disk);
     }
     disk_free(disk);
 }
 
-/* --- Blocks in flight --- */
+/* Blocks in flight */
 
-/* Three blocks; zeroes the second, and says what a recovery makes of it. */
+/* Writes three blocks, zeroes the second, and checks the result of recovery. */
 static void lose_the_second(uint64_t syncs, uint64_t recovered, uint64_t lost)
 {
     struct world w = { .disk = disk_new(1, 0) };
@@ -589,14 +591,14 @@ static void lose_the_second(uint64_t syncs, uint64_t recovered, uint64_t lost)
     disk_put(w.disk, SEGMENT_1, bytes_of(bytes, file.len));
     free(bytes);
     assert_ok(world_open(&w));
-    assert_false(w.was_strange);
+    assert_false(w.had_bad_record);
     assert_int_equal(w.recovered, recovered);
     assert_int_equal(w.lost, lost);
     world_close(&w);
     disk_free(w.disk);
 }
 
-static void test_block_lost_in_flight_is_a_torn_tail_and_a_synced_one_is_a_hole(void **state)
+static void test_lost_block_is_corruption_only_if_it_was_synced(void **state)
 {
     (void)state;
     lose_the_second(0, 1, 0);
@@ -604,9 +606,9 @@ static void test_block_lost_in_flight_is_a_torn_tail_and_a_synced_one_is_a_hole(
     lose_the_second(2, 3, 1);
 }
 
-/* A rotation, and then a record that does not fit: the empty segment in between has nothing but a head, which must be
- * on disk before the next one gets its name. */
-static void test_empty_segment_that_was_passed_over_keeps_its_head(void **state)
+/* A rotation, then a record that does not fit. The empty segment in between has only a header, which must be durable
+ * before the next segment is named. */
+static void test_skipped_empty_segment_keeps_its_header(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -626,7 +628,7 @@ static void test_empty_segment_that_was_passed_over_keeps_its_head(void **state)
     }
 }
 
-static void test_sync_elsewhere_while_the_journal_rotates(void **state)
+static void test_background_sync_overlaps_rotation(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_new(3, 0) };
@@ -637,7 +639,7 @@ static void test_sync_elsewhere_while_the_journal_rotates(void **state)
     for (int round = 0; round < 5; round++) {
         assert_ok(world_run(&w, 1, 0));
         assert_true(journal_sync_begin(w.journal, &sync));
-        assert_ok(world_run(&w, 30, 0)); /* several segments on */
+        assert_ok(world_run(&w, 30, 0)); /* spans several segments */
         assert_ok(storage.ops->sync(sync.file));
         journal_sync_end(w.journal, &sync);
     }
@@ -653,9 +655,9 @@ static void test_sync_elsewhere_while_the_journal_rotates(void **state)
     disk_free(w.disk);
 }
 
-/* --- A full disk --- */
+/* Full disk */
 
-static void test_full_disk_takes_what_fits_and_goes_on_when_there_is_room(void **state)
+static void test_full_disk_accepts_writes_that_fit_and_recovers(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_new(1, 8 * (uint64_t)WORLD_SEGMENT_BYTES) };
@@ -681,7 +683,7 @@ static void test_full_disk_takes_what_fits_and_goes_on_when_there_is_room(void *
     disk_free(w.disk);
 }
 
-/* Not even the spare is there: with nothing to copy to, the last segment is made good where it is. */
+/* Without space even for a spare, the last segment is repaired in place. */
 static void open_full_disk(uint64_t seed, uint64_t cut_at)
 {
     struct world w = { .disk = disk_new(seed, 5 * (uint64_t)WORLD_SEGMENT_BYTES) };
@@ -691,7 +693,7 @@ static void open_full_disk(uint64_t seed, uint64_t cut_at)
     assert_err(err, ERR_FULL);
     uint64_t synced = w.synced, written = w.written;
     disk_fail_sync(w.disk);
-    err = world_sync(&w); /* if there is something to sync, only the cache has it now */
+    err = world_sync(&w); /* any unsynced data is now only in the page cache */
     assert_true(err == ERR_OK || err == ERR_IO);
     world_close(&w);
     disk_kill(w.disk);
@@ -704,17 +706,17 @@ static void open_full_disk(uint64_t seed, uint64_t cut_at)
     } else {
         assert_int_equal(w.recovered, written);
     }
-    assert_false(w.was_strange);
-    uint64_t shown = w.recovered;
+    assert_false(w.had_bad_record);
+    uint64_t visible = w.recovered;
     world_close(&w);
     disk_restart(w.disk);
-    world_expect(&w, shown, shown);
+    world_expect(&w, visible, visible);
     disk_set_capacity(w.disk, 0);
     assert_ok(journal_reserve(w.journal));
     assert_ok(world_run(&w, 20, 1));
     world_close(&w);
     disk_restart(w.disk);
-    world_expect(&w, shown + 20, shown + 20);
+    world_expect(&w, visible + 20, visible + 20);
     world_close(&w);
     disk_free(w.disk);
 }
@@ -727,8 +729,8 @@ static void test_journal_opens_on_a_full_disk(void **state)
     }
 }
 
-/* The same after a power cut, which leaves torn tails and a segment without a head, on a disk that is now full. */
-static void test_torn_tail_is_cut_in_place_on_a_full_disk(void **state)
+/* The same after a power cut, which leaves torn tails and a segment without a header. */
+static void test_torn_tail_is_truncated_in_place_on_a_full_disk(void **state)
 {
     (void)state;
     uint64_t operations = operations_of_run(4), torn = 0;
@@ -743,16 +745,16 @@ static void test_torn_tail_is_cut_in_place_on_a_full_disk(void **state)
             disk_restart(w.disk);
             disk_set_capacity(w.disk, 1);
             world_expect(&w, synced, appended);
-            uint64_t shown = w.recovered;
+            uint64_t visible = w.recovered;
             torn += w.report.torn_bytes > 0;
             world_close(&w);
             disk_restart(w.disk);
-            world_expect(&w, shown, shown);
+            world_expect(&w, visible, visible);
             assert_int_equal(w.report.torn_bytes, 0);
             disk_set_capacity(w.disk, 0);
             assert_ok(world_run(&w, 20, 1));
             world_close(&w);
-            world_expect(&w, shown + 20, shown + 20);
+            world_expect(&w, visible + 20, visible + 20);
             world_close(&w);
             disk_free(w.disk);
         }
@@ -760,7 +762,7 @@ static void test_torn_tail_is_cut_in_place_on_a_full_disk(void **state)
     assert_true(torn > 10);
 }
 
-static void test_files_of_others_are_left_alone(void **state)
+static void test_foreign_files_are_left_alone(void **state)
 {
     (void)state;
     struct world w = { .disk = world_disk(1, 20) };
@@ -794,7 +796,7 @@ static void test_record_too_large_for_the_spare_waits_for_room(void **state)
     disk_free(w.disk);
 }
 
-/* --- Memory, and nowhere --- */
+/* Allocation failures and null storage */
 
 static enum err open_and_run(void *context)
 {
@@ -805,7 +807,7 @@ static enum err open_and_run(void *context)
     if (err != ERR_OK) assert_true(disk_digest(w.disk) == digest);
     if (err == ERR_OK) err = world_run(&w, 60, 2);
     bool was_out_of_memory = err == ERR_NOMEM;
-    if (was_out_of_memory && w.journal) assert_ok(world_run(&w, 5, 1)); /* as good as before */
+    if (was_out_of_memory && w.journal) assert_ok(world_run(&w, 5, 1)); /* the journal still works */
     uint64_t appended = w.appended;
     world_close(&w);
     if (err == ERR_OK) {
@@ -825,16 +827,16 @@ static void test_any_allocation_may_fail(void **state)
     disk_free(disk);
 }
 
-static void test_nowhere_takes_everything_and_keeps_nothing(void **state)
+static void test_null_storage_accepts_and_discards_everything(void **state)
 {
     (void)state;
-    struct journal_options options = { .storage = nowhere_storage() };
+    struct journal_options options = { .storage = null_storage() };
     options.id.bytes[0] = 1;
     static uint8_t record[1u << 20];
     for (int round = 0; round < 2; round++) {
         struct world w = { 0 };
         assert_ok(journal_open(&options, world_sink, &w, &w.journal, &w.report));
-        assert_true(w.report.fresh);
+        assert_true(w.report.is_new);
         assert_int_equal(w.recovered, 0);
         for (int i = 0; i < 30; i++) {
             assert_ok(journal_append(w.journal, 1, bytes_of(record, sizeof record)));
@@ -885,7 +887,7 @@ static void test_restored_image_of_the_disk_opens_as_it_was(void **state)
     disk_free(w.disk);
 }
 
-/* --- Bytes --- */
+/* File format */
 
 /* The example of docs/internals/FORMATS.md, byte for byte. */
 /* clang-format off */
@@ -932,31 +934,31 @@ int main(void)
         cmocka_unit_test(test_empty_and_large_records_are_records),
         cmocka_unit_test(test_power_cut_at_any_operation_keeps_all_that_was_synced),
         cmocka_unit_test(test_error_at_any_operation_keeps_all_that_was_written),
-        cmocka_unit_test(test_full_at_any_operation_loses_nothing_and_goes_on),
-        cmocka_unit_test(test_failed_sync_is_made_good_by_the_recovery),
+        cmocka_unit_test(test_full_disk_at_any_operation_loses_nothing),
+        cmocka_unit_test(test_recovery_repairs_a_failed_sync),
         cmocka_unit_test(test_flipped_bit_before_a_synced_mark_costs_that_block),
         cmocka_unit_test(test_flipped_bit_in_the_last_block_is_a_torn_tail),
-        cmocka_unit_test(test_what_a_recovery_has_synced_is_promised_to_the_last_byte),
-        cmocka_unit_test(test_any_damage_in_a_segment_behind_which_there_is_another_is_a_hole),
-        cmocka_unit_test(test_missing_segment_is_a_hole_where_its_blocks_should_follow),
+        cmocka_unit_test(test_recovered_blocks_are_never_a_torn_tail),
+        cmocka_unit_test(test_invalid_data_in_an_earlier_segment_is_corruption),
+        cmocka_unit_test(test_missing_segment_is_reported_at_the_gap),
         cmocka_unit_test(test_segment_of_another_journal_is_refused),
-        cmocka_unit_test(test_several_holes_are_told_one_by_one),
-        cmocka_unit_test(test_power_cut_at_any_operation_of_an_opening_with_a_hole_changes_nothing),
-        cmocka_unit_test(test_full_disk_beside_damage_in_the_last_segment_changes_nothing),
-        cmocka_unit_test(test_hole_stays_a_hole_when_its_only_witness_is_cut),
-        cmocka_unit_test(test_journal_with_a_hole_opens_on_a_full_disk),
+        cmocka_unit_test(test_each_corrupt_range_is_reported),
+        cmocka_unit_test(test_power_cut_while_recovering_from_corruption_changes_nothing),
+        cmocka_unit_test(test_full_disk_with_a_corrupt_last_segment_changes_nothing),
+        cmocka_unit_test(test_corruption_stays_visible_after_its_evidence_is_truncated),
+        cmocka_unit_test(test_corrupt_journal_opens_on_a_full_disk),
         cmocka_unit_test(test_journal_of_a_later_version_is_left_alone),
-        cmocka_unit_test(test_empty_segment_that_was_passed_over_keeps_its_head),
-        cmocka_unit_test(test_last_segment_cut_off_anywhere_gives_a_prefix_and_a_hole),
-        cmocka_unit_test(test_block_lost_in_flight_is_a_torn_tail_and_a_synced_one_is_a_hole),
-        cmocka_unit_test(test_sync_elsewhere_while_the_journal_rotates),
-        cmocka_unit_test(test_full_disk_takes_what_fits_and_goes_on_when_there_is_room),
+        cmocka_unit_test(test_skipped_empty_segment_keeps_its_header),
+        cmocka_unit_test(test_truncated_last_segment_yields_a_prefix_and_corruption),
+        cmocka_unit_test(test_lost_block_is_corruption_only_if_it_was_synced),
+        cmocka_unit_test(test_background_sync_overlaps_rotation),
+        cmocka_unit_test(test_full_disk_accepts_writes_that_fit_and_recovers),
         cmocka_unit_test(test_journal_opens_on_a_full_disk),
-        cmocka_unit_test(test_torn_tail_is_cut_in_place_on_a_full_disk),
-        cmocka_unit_test(test_files_of_others_are_left_alone),
+        cmocka_unit_test(test_torn_tail_is_truncated_in_place_on_a_full_disk),
+        cmocka_unit_test(test_foreign_files_are_left_alone),
         cmocka_unit_test(test_record_too_large_for_the_spare_waits_for_room),
         cmocka_unit_test(test_any_allocation_may_fail),
-        cmocka_unit_test(test_nowhere_takes_everything_and_keeps_nothing),
+        cmocka_unit_test(test_null_storage_accepts_and_discards_everything),
         cmocka_unit_test(test_sink_that_refuses_a_record_ends_the_recovery),
         cmocka_unit_test(test_restored_image_of_the_disk_opens_as_it_was),
         cmocka_unit_test(test_first_segment_has_the_bytes_of_the_documentation),

@@ -1,37 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bringing a journal back from a disk that answers badly: a read that fails is an error with a name, and changes
- * nothing; a large snapshot is read through its window; a journal on nothing begins anew each time. */
+/* Reading during recovery: a failed read is an error that names the file and changes nothing, a large snapshot is read
+ * through a window, and a journal on null storage always starts empty. */
 #include "test/unit/journal/journal_world.h"
 
 #include "crdt/replicas.h"
-#include "journal/nowhere.h"
+#include "journal/null_storage.h"
 #include "journal/state.h"
 #include "keyspace/keyspace.h"
 
-/* A storage on which the nth question fails; all else goes to the disk behind it. */
+/* A storage wrapper that fails the nth list, open or read. */
 struct unreadable {
     struct storage disk;
-    uint64_t asked, fails_at;
+    uint64_t calls, fails_at;
 };
 
 static struct unreadable unreadable; /* handles do not know their storage */
 
 static bool fails(void)
 {
-    return ++unreadable.asked == unreadable.fails_at;
+    return ++unreadable.calls == unreadable.fails_at;
 }
 
-static enum err ask_list(void *disk, storage_name_visitor *visitor, void *context)
+static enum err faulty_list(void *disk, storage_name_visitor *visitor, void *context)
 {
     return fails() ? ERR_IO : unreadable.disk.ops->list(disk, visitor, context);
 }
 
-static enum err ask_open(void *disk, const char *name, struct storage_file **ret_file, uint64_t *ret_bytes)
+static enum err faulty_open(void *disk, const char *name, struct storage_file **ret_file, uint64_t *ret_bytes)
 {
     return fails() ? ERR_IO : unreadable.disk.ops->open(disk, name, ret_file, ret_bytes);
 }
 
-static enum err ask_read(struct storage_file *file, uint64_t offset, uint8_t *into, uint64_t len)
+static enum err faulty_read(struct storage_file *file, uint64_t offset, uint8_t *into, uint64_t len)
 {
     return fails() ? ERR_IO : unreadable.disk.ops->read(file, offset, into, len);
 }
@@ -42,15 +42,15 @@ static enum err open_unreadable(struct world *w, uint64_t fails_at)
     struct journal_options options = world_options(w->disk);
     unreadable = (struct unreadable){ .disk = options.storage, .fails_at = fails_at };
     ops = *options.storage.ops;
-    ops.list = ask_list;
-    ops.open = ask_open;
-    ops.read = ask_read;
+    ops.list = faulty_list;
+    ops.open = faulty_open;
+    ops.read = faulty_read;
     options.storage.ops = &ops;
     w->recovered = 0;
     return journal_open(&options, world_sink, w, &w->journal, &w->report);
 }
 
-/* A snapshot before some segments, all synced. */
+/* A snapshot followed by some segments, all synced. */
 static struct disk *disk_with_snapshot(void)
 {
     struct world w = { .disk = world_disk(3, 20) };
@@ -84,41 +84,41 @@ static struct disk *disk_with_snapshot(void)
     return w.disk;
 }
 
-static void test_whichever_read_fails_the_start_is_refused_and_nothing_is_changed(void **state)
+static void test_any_failed_read_aborts_recovery_without_changes(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_with_snapshot() };
-    uint64_t digest = disk_digest(w.disk), asked = 0;
+    uint64_t digest = disk_digest(w.disk), calls = 0;
     for (uint64_t nth = 1;; nth++) {
         enum err err = open_unreadable(&w, nth);
-        asked = unreadable.asked;
-        if (asked < nth) {
+        calls = unreadable.calls;
+        if (calls < nth) {
             assert_ok(err);
             break;
         }
         assert_err(err, ERR_IO);
-        assert_true(nth == 1 || w.report.file[0] != '\0'); /* where, but for the list of all */
+        assert_true(nth == 1 || w.report.file[0] != '\0'); /* names the file, unless the listing failed */
         assert_int_equal(disk_digest(w.disk), digest);
         disk_kill(w.disk);
     }
-    assert_true(asked > 6);
+    assert_true(calls > 6);
     assert_int_equal(w.recovered, 2 * 20 + 10);
     world_close(&w);
     disk_free(w.disk);
 }
 
-/* Then the last segment is opened once more, to be written over with itself. */
-static void test_on_a_full_disk_as_well(void **state)
+/* On a full disk, the last segment is also reopened to be rewritten in place. */
+static void test_any_failed_read_on_a_full_disk_changes_nothing(void **state)
 {
     (void)state;
-    uint64_t asked = 0;
-    for (uint64_t nth = 1; asked + 1 >= nth; nth++) {
+    uint64_t calls = 0;
+    for (uint64_t nth = 1; calls + 1 >= nth; nth++) {
         struct world w = { .disk = disk_with_snapshot() };
         disk_set_capacity(w.disk, disk_used(w.disk));
         uint64_t digest = disk_digest(w.disk);
         enum err err = open_unreadable(&w, nth);
-        asked = unreadable.asked;
-        assert_err(err, asked < nth ? ERR_OK : ERR_IO);
+        calls = unreadable.calls;
+        assert_err(err, calls < nth ? ERR_OK : ERR_IO);
         if (err == ERR_OK) {
             assert_int_equal(w.recovered, 2 * 20 + 10);
             world_close(&w);
@@ -130,9 +130,9 @@ static void test_on_a_full_disk_as_well(void **state)
     }
 }
 
-/* --- A large snapshot --- */
+/* A large snapshot */
 
-#define LARGE_BYTES ((size_t)3 << 19) /* more than the window that a snapshot is read through */
+#define LARGE_BYTES ((size_t)3 << 19) /* larger than the read window */
 #define LARGE_RECORDS 5u
 
 static struct bytes large_record(uint8_t number)
@@ -145,7 +145,7 @@ static struct bytes large_record(uint8_t number)
 static enum err expect_large(void *context, uint8_t kind, struct bytes record)
 {
     uint8_t *expected = context;
-    if (kind == JOURNAL_AHEAD) return ERR_OK;
+    if (kind == JOURNAL_SIZE_HINT) return ERR_OK;
     assert_int_equal(kind, 5);
     assert_true(bytes_equal(record, large_record(*expected % LARGE_RECORDS)));
     ++*expected;
@@ -172,23 +172,23 @@ static void test_a_snapshot_is_larger_than_the_window_it_is_read_through(void **
     for (uint8_t i = 0; i < LARGE_RECORDS; i++) assert_ok(snapshot_append(snapshot, 5, large_record(i)));
     bool done = false;
     while (!done) assert_ok(snapshot_step(snapshot, 8, &done));
-    assert_ok(snapshot_sync(snapshot)); /* as another thread does */
+    assert_ok(snapshot_sync(snapshot)); /* as the snapshot thread does */
     assert_ok(journal_sync(w.journal));
     assert_ok(snapshot_finish(snapshot));
     snapshot_free(snapshot);
     world_close(&w);
     disk_kill(w.disk);
-    uint8_t seen = 0;
+    uint8_t delivered = 0;
     struct journal_options again = world_options(w.disk);
-    assert_ok(journal_open(&again, expect_large, &seen, &w.journal, &w.report));
-    assert_int_equal(seen, 2 * LARGE_RECORDS);
+    assert_ok(journal_open(&again, expect_large, &delivered, &w.journal, &w.report));
+    assert_int_equal(delivered, 2 * LARGE_RECORDS);
     world_close(&w);
     keyspace_free(keyspace);
     replicas_free(replicas);
     disk_free(w.disk);
 }
 
-/* --- Nowhere --- */
+/* Null storage */
 
 static enum err expect_none(void *context, uint8_t kind, struct bytes record)
 {
@@ -197,19 +197,19 @@ static enum err expect_none(void *context, uint8_t kind, struct bytes record)
     return ERR_OK;
 }
 
-static void test_a_journal_on_nothing_begins_anew_each_time(void **state)
+static void test_journal_on_null_storage_always_starts_empty(void **state)
 {
     (void)state;
     struct world w = { .appended = 0 };
     struct storage_file *file = NULL;
     uint64_t bytes;
     uint8_t byte;
-    struct journal_options options = { .storage = nowhere_storage(), .segment_bytes = WORLD_SEGMENT_BYTES };
+    struct journal_options options = { .storage = null_storage(), .segment_bytes = WORLD_SEGMENT_BYTES };
     memset(options.id.bytes, 7, sizeof options.id.bytes);
     for (int start = 0; start < 2; start++) {
         w.appended = 0;
         assert_ok(journal_open(&options, expect_none, NULL, &w.journal, &w.report));
-        assert_true(w.report.fresh);
+        assert_true(w.report.is_new);
         assert_ok(world_run(&w, 100, 3));
         assert_ok(world_sync(&w));
         world_close(&w);
@@ -222,9 +222,9 @@ static void test_a_journal_on_nothing_begins_anew_each_time(void **state)
     options.storage.ops->close(file);
 }
 
-/* --- Names --- */
+/* Names */
 
-static void test_only_sixteen_small_hex_digits_are_a_number(void **state)
+static void test_only_sixteen_lower_case_hex_digits_are_a_number(void **state)
 {
     (void)state;
     static const char *const others[] = {
@@ -251,9 +251,9 @@ static void test_only_sixteen_small_hex_digits_are_a_number(void **state)
     disk_free(w.disk);
 }
 
-/* A journal without a name of its own would fit into any other's place. */
-/* With nothing to go by, a start numbers its blocks from 1. At the next the snapshot's head can be read again. */
-static void test_damage_that_heals_keeps_nobody_from_starting(void **state)
+/* Without any valid header, recovery numbers blocks from 1. At the next startup the snapshot's header is readable
+ * again. */
+static void test_transient_corruption_does_not_prevent_startup(void **state)
 {
     (void)state;
     struct world w = { .disk = disk_with_snapshot() };
@@ -271,7 +271,7 @@ static void test_damage_that_heals_keeps_nobody_from_starting(void **state)
     }
     for (int round = 0; round < 2; round++) {
         assert_ok(world_open(&w));
-        assert_true(w.report.holes > 0);
+        assert_true(w.report.corrupt_count > 0);
         assert_true(w.recovered >= 20 && w.lost == 0);
         world_close(&w);
         disk_kill(w.disk);
@@ -290,28 +290,28 @@ static void test_a_journal_needs_an_id(void **state)
     disk_free(w.disk);
 }
 
-/* What fuzz_recovery found: block numbers so high that blocks behind them would not have been read again. */
+/* Found by fuzz_recovery: with block numbers this high, later blocks would have been unreadable. */
 static void test_numbers_near_the_end_are_refused(void **state)
 {
     (void)state;
     const uint64_t numbers[] = { SEGMENT_FOUND_MAX, SEGMENT_FOUND_MAX + 1, SEGMENT_NUMBER_MAX - 1, UINT64_MAX };
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
-        uint8_t bytes[SEGMENT_HEAD_BYTES];
-        struct segment_head read, head = { .place = { SEGMENT_MAGIC, { { 1 } }, 1 }, .first_block = numbers[i] };
-        segment_put_head(bytes, &head);
-        assert_err(segment_get_head(bytes_of(bytes, sizeof bytes), SEGMENT_MAGIC, &read), i ? ERR_CORRUPT : ERR_OK);
+        uint8_t bytes[SEGMENT_HEADER_BYTES];
+        struct segment_header read, header = { .file_id = { SEGMENT_MAGIC, { { 1 } }, 1 }, .first_block = numbers[i] };
+        segment_put_header(bytes, &header);
+        assert_err(segment_get_header(bytes_of(bytes, sizeof bytes), SEGMENT_MAGIC, &read), i ? ERR_CORRUPT : ERR_OK);
     }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_whichever_read_fails_the_start_is_refused_and_nothing_is_changed),
-        cmocka_unit_test(test_on_a_full_disk_as_well),
+        cmocka_unit_test(test_any_failed_read_aborts_recovery_without_changes),
+        cmocka_unit_test(test_any_failed_read_on_a_full_disk_changes_nothing),
         cmocka_unit_test(test_a_snapshot_is_larger_than_the_window_it_is_read_through),
-        cmocka_unit_test(test_a_journal_on_nothing_begins_anew_each_time),
-        cmocka_unit_test(test_only_sixteen_small_hex_digits_are_a_number),
-        cmocka_unit_test(test_damage_that_heals_keeps_nobody_from_starting),
+        cmocka_unit_test(test_journal_on_null_storage_always_starts_empty),
+        cmocka_unit_test(test_only_sixteen_lower_case_hex_digits_are_a_number),
+        cmocka_unit_test(test_transient_corruption_does_not_prevent_startup),
         cmocka_unit_test(test_a_journal_needs_an_id),
         cmocka_unit_test(test_numbers_near_the_end_are_refused),
     };

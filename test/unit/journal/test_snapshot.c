@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node in small: a keyspace, commits into a journal, and snapshots beside them. Counters only grow, so after a crash
- * each must be between what was synced and what was added. */
+/* A miniature node: a keyspace, commits to a journal, and concurrent snapshots. Counters only grow, so after a crash
+ * each must be between its synced and its added total. */
 #include "test/unit/testing.h"
 
 #include "crdt/block.h"
@@ -38,7 +38,7 @@ static struct bytes counter_name(uint32_t counter, char into[32])
     return bytes_of(into, (size_t)snprintf(into, 32, "counter %u", counter));
 }
 
-static enum err node_join_block(struct node *n, struct bytes record)
+static enum err node_merge_block(struct node *n, struct bytes record)
 {
     struct block_reader r;
     enum err err = block_open(&r, record);
@@ -58,14 +58,14 @@ static enum err node_join_block(struct node *n, struct bytes record)
 static enum err node_sink(void *context, uint8_t kind, struct bytes record)
 {
     struct node *n = context;
-    if (kind == JOURNAL_HOLE || kind == JOURNAL_AHEAD) return ERR_OK;
-    if (kind != KIND_META) return node_join_block(n, record);
+    if (kind == JOURNAL_CORRUPT_RANGE || kind == JOURNAL_SIZE_HINT) return ERR_OK;
+    if (kind != KIND_META) return node_merge_block(n, record);
     assert_true(bytes_equal(record, bytes_of_text("about the node")));
     n->metas++;
     return ERR_OK;
 }
 
-/* Starts on what the disk holds. What is added and synced stays as it was: it is the oracle. */
+/* Recovers from the disk. `added` and `synced` are the oracle, and are not reset. */
 static enum err node_start(struct node *n)
 {
     struct id128 id = { { 7 } };
@@ -102,8 +102,8 @@ static enum err node_add(struct node *n, uint32_t counter, int64_t delta)
 {
     char text[32];
     struct bytes name = counter_name(counter, text);
-    struct seen seen;
-    enum err err = keyspace_add(n->keyspace, keyspace_hash(n->keyspace, name), name, delta, &seen);
+    struct seen reading;
+    enum err err = keyspace_add(n->keyspace, keyspace_hash(n->keyspace, name), name, delta, &reading);
     if (err == ERR_OK && counter < COUNTERS) n->added[counter] += delta;
     return err;
 }
@@ -111,20 +111,20 @@ static enum err node_add(struct node *n, uint32_t counter, int64_t delta)
 static enum err node_write_retried(struct node *n)
 {
     enum err err = journal_write(n->journal);
-    return err == ERR_FULL ? journal_write(n->journal) : err; /* a fault that was asked for comes once */
+    return err == ERR_FULL ? journal_write(n->journal) : err; /* an injected fault occurs only once */
 }
 
 static enum err node_commit(struct node *n)
 {
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->own), .nonce = 1 };
-    head.from = n->seq_next - 1;
+    struct block_head header = { .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->own), .nonce = 1 };
+    header.from = n->seq_next - 1;
     struct block_writer writer;
     buffer_clear(&n->block);
     n->batch.count = 0;
-    block_begin(&writer, &n->block, &head);
+    block_begin(&writer, &n->block, &header);
     enum err err = keyspace_take(n->keyspace, n->commit, n->seq_next, &n->batch, &writer);
     if (err != ERR_OK) return err;
-    block_end(&writer, head.from + n->batch.count);
+    block_end(&writer, header.from + n->batch.count);
     err = journal_append(n->journal, KIND_COMMIT, buffer_view(&n->block));
     if (err == ERR_OK) err = node_write_retried(n);
     if (err == ERR_OK) err = journal_sync(n->journal);
@@ -178,12 +178,12 @@ static int64_t node_value(struct node *n, uint32_t counter)
 {
     char text[32];
     struct bytes name = counter_name(counter, text);
-    struct seen seen;
-    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &seen);
-    return seen.value;
+    struct seen reading;
+    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &reading);
+    return reading.value;
 }
 
-/* Starts again and compares; what is there now is the new truth. */
+/* Restarts and checks the values, which then become the oracle. */
 static void node_expect_all_synced(struct node *n)
 {
     assert_ok(node_start(n));
@@ -194,13 +194,13 @@ static void node_expect_all_synced(struct node *n)
     }
 }
 
-static void expect_no_work_in_progress(const struct disk *disk)
+static void expect_no_temporary_files(const struct disk *disk)
 {
     assert_false(disk_has(disk, "snapshot.tmp"));
     assert_false(disk_has(disk, "journal.tmp"));
 }
 
-static void test_snapshot_replaces_what_came_before_it(void **state)
+static void test_snapshot_replaces_earlier_files(void **state)
 {
     (void)state;
     struct node n = node_new(disk_new(1, 0));
@@ -217,20 +217,20 @@ static void test_snapshot_replaces_what_came_before_it(void **state)
     disk_restart(n.disk);
     node_expect_all_synced(&n);
     assert_true(n.report.snapshot > 1);
-    assert_int_equal(n.metas, 2); /* at both its ends */
+    assert_int_equal(n.metas, 2); /* stored at both ends */
     assert_true(journal_snapshot_bytes(n.journal) > COUNTERS * 10);
     assert_ok(node_snapshot(&n)); /* and the next one replaces this one */
     node_stop(&n);
     node_expect_all_synced(&n);
     assert_int_equal(n.metas, 2);
-    expect_no_work_in_progress(n.disk);
+    expect_no_temporary_files(n.disk);
     node_stop(&n);
     disk_free(n.disk);
 }
 
-/* Damage to the last block looks like a write that was torn. But the snapshot may have what it brought, under seqs that
- * would be given once more. */
-static void test_blocks_that_were_written_during_a_snapshot_are_promised_by_it(void **state)
+/* A corrupt last block looks like a torn write. But the snapshot may contain its entries, whose seqs would then be
+ * reused. */
+static void test_snapshot_declares_concurrent_blocks_synced(void **state)
 {
     (void)state;
     struct node n = node_new(disk_new(1, 0));
@@ -248,7 +248,7 @@ static void test_blocks_that_were_written_during_a_snapshot_are_promised_by_it(v
     while (file.ptr[end - 1] == 0) end--;
     disk_flip_bit(n.disk, last, end - 1, 0);
     assert_ok(node_start(&n));
-    assert_int_equal(n.report.holes, 1);
+    assert_int_equal(n.report.corrupt_count, 1);
     node_stop(&n);
     disk_free(n.disk);
 }
@@ -275,8 +275,8 @@ static void test_snapshot_may_follow_a_snapshot_with_nothing_between(void **stat
     disk_free(n.disk);
 }
 
-/* Given up after each number of steps: the journal is as if nothing had been tried. */
-static void test_snapshot_given_up_at_any_step_changes_nothing(void **state)
+/* Abandons a snapshot after each number of steps; the journal must be unaffected. */
+static void test_snapshot_abandoned_at_any_step_changes_nothing(void **state)
 {
     (void)state;
     for (uint32_t steps = 0; steps <= COUNTERS / STEP_CELLS + 1; steps++) {
@@ -291,7 +291,7 @@ static void test_snapshot_given_up_at_any_step_changes_nothing(void **state)
         snapshot_free(s);
         assert_int_equal(journal_bytes(n.journal), bytes);
         assert_int_equal(journal_snapshot_bytes(n.journal), 0);
-        expect_no_work_in_progress(n.disk);
+        expect_no_temporary_files(n.disk);
         assert_ok(node_count(&n, 5));
         node_stop(&n);
         disk_restart(n.disk);
@@ -303,8 +303,8 @@ static void test_snapshot_given_up_at_any_step_changes_nothing(void **state)
     }
 }
 
-/* Counts, takes two snapshots under way, counts. */
-static enum err node_story(struct node *n)
+/* Increments counters, with two snapshots along the way. */
+static enum err run_scenario(struct node *n)
 {
     enum err err = node_start(n);
     for (int i = 0; err == ERR_OK && i < 4; i++) err = node_count(n, 40);
@@ -314,10 +314,10 @@ static enum err node_story(struct node *n)
     return err == ERR_OK ? node_count(n, 10) : err;
 }
 
-static uint64_t operations_of_story(void)
+static uint64_t operations_of_scenario(void)
 {
     struct node n = node_new(disk_new(1, 0));
-    assert_ok(node_story(&n));
+    assert_ok(run_scenario(&n));
     uint64_t operations = disk_operations(n.disk);
     node_stop(&n);
     disk_free(n.disk);
@@ -327,16 +327,16 @@ static uint64_t operations_of_story(void)
 static void test_power_cut_at_any_operation_of_a_snapshot_loses_nothing_synced(void **state)
 {
     (void)state;
-    uint64_t operations = operations_of_story();
+    uint64_t operations = operations_of_scenario();
     for (uint64_t nth = 1; nth <= operations; nth++) {
         for (uint64_t seed = 0; seed < 6; seed++) {
             struct node n = node_new(disk_new(nth * 6 + seed, 0));
             disk_cut_at(n.disk, nth);
-            assert_err(node_story(&n), ERR_IO);
+            assert_err(run_scenario(&n), ERR_IO);
             node_stop(&n);
             disk_restart(n.disk);
             node_expect_all_synced(&n);
-            expect_no_work_in_progress(n.disk);
+            expect_no_temporary_files(n.disk);
             assert_ok(node_snapshot(&n));
             node_stop(&n);
             disk_restart(n.disk);
@@ -347,12 +347,12 @@ static void test_power_cut_at_any_operation_of_a_snapshot_loses_nothing_synced(v
     }
 }
 
-/* A snapshot that has its name stands, also when what it replaces cannot be removed: the next one needs a segment of
- * its own. */
-static void test_error_after_a_snapshot_has_its_name_is_none_of_the_snapshot(void **state)
+/* A renamed snapshot is valid even if the files that it replaces cannot be removed, so the next one needs its own
+ * segment. */
+static void test_error_after_the_rename_does_not_fail_the_snapshot(void **state)
 {
     (void)state;
-    uint64_t stood = 0;
+    uint64_t survived = 0;
     bool has_failed = true;
     for (uint64_t nth = 1; has_failed; nth++) {
         struct node n = node_new(disk_new(nth, 0));
@@ -366,17 +366,17 @@ static void test_error_after_a_snapshot_has_its_name_is_none_of_the_snapshot(voi
         has_failed = disk_operations(n.disk) - before >= nth;
         disk_fail_at(n.disk, 0, ERR_OK);
         if (has_failed && err == ERR_OK) {
-            stood++;
+            survived++;
             assert_ok(node_count(&n, 40));
             assert_ok(node_snapshot(&n));
         }
         node_stop(&n);
         disk_free(n.disk);
     }
-    assert_true(stood > 0);
+    assert_true(survived > 0);
 }
 
-/* ERR_FULL of any operation is survived by the running node: at most a snapshot is given up. */
+/* The running node survives ERR_FULL from any operation; at worst a snapshot is abandoned. */
 static void test_full_at_any_operation_of_a_snapshot_harms_only_the_snapshot(void **state)
 {
     (void)state;
@@ -395,18 +395,18 @@ static void test_full_at_any_operation_of_a_snapshot_harms_only_the_snapshot(voi
         disk_fail_at(n.disk, 0, ERR_OK);
         assert_ok(node_count(&n, 40));
         assert_ok(node_snapshot(&n));
-        assert_true(disk_used(n.disk) < 8 * SEGMENT_BYTES); /* what could not be removed then is gone now */
+        assert_true(disk_used(n.disk) < 8 * SEGMENT_BYTES); /* the failed removals were retried */
         assert_ok(node_count(&n, 40));
         node_stop(&n);
         disk_restart(n.disk);
         node_expect_all_synced(&n);
-        expect_no_work_in_progress(n.disk);
+        expect_no_temporary_files(n.disk);
         node_stop(&n);
         disk_free(n.disk);
     }
 }
 
-static void test_snapshot_that_finds_the_disk_full_is_given_up(void **state)
+static void test_snapshot_is_abandoned_on_a_full_disk(void **state)
 {
     (void)state;
     struct node n = node_new(disk_new(1, 0));
@@ -414,9 +414,9 @@ static void test_snapshot_that_finds_the_disk_full_is_given_up(void **state)
     for (int i = 0; i < 10; i++) assert_ok(node_count(&n, 40));
     uint64_t segment = 0;
     assert_ok(journal_rotate(n.journal, &segment));
-    disk_set_capacity(n.disk, disk_used(n.disk) + 500); /* its first entries fit, and then no more */
+    disk_set_capacity(n.disk, disk_used(n.disk) + 500); /* only the first entries fit */
     assert_err(node_snapshot(&n), ERR_FULL);
-    expect_no_work_in_progress(n.disk);
+    expect_no_temporary_files(n.disk);
     disk_set_capacity(n.disk, 0);
     assert_ok(node_snapshot(&n));
     node_stop(&n);
@@ -426,7 +426,7 @@ static void test_snapshot_that_finds_the_disk_full_is_given_up(void **state)
     disk_free(n.disk);
 }
 
-/* --- Damage --- */
+/* Corruption */
 
 static struct disk *disk_with_snapshot(char ret_snapshot[STORAGE_NAME_MAX])
 {
@@ -444,7 +444,7 @@ static struct disk *disk_with_snapshot(char ret_snapshot[STORAGE_NAME_MAX])
     return disk;
 }
 
-/* The first segment there is. */
+/* Finds the first existing segment. */
 static bool find_segment(const struct disk *disk, char ret_segment[STORAGE_NAME_MAX])
 {
     for (unsigned long long number = 1; number < 200; number++) {
@@ -454,21 +454,21 @@ static bool find_segment(const struct disk *disk, char ret_segment[STORAGE_NAME_
     return false;
 }
 
-/* Starts, shows nothing that never was, and after the next snapshot the damage is history: the file, if there still is
- * one, has another name and the same bytes. Returns how many counters are there. */
-static uint32_t expect_hole(const struct disk *disk, const char *file, uint64_t at_most)
+/* Recovery yields no invented values, and the next snapshot clears the corruption: the file, if it exists, is renamed
+ * with its bytes intact. Returns the number of surviving counters. */
+static uint32_t expect_corrupt_range(const struct disk *disk, const char *file, uint64_t at_most)
 {
     char aside[STORAGE_NAME_MAX];
     snprintf(aside, sizeof aside, "damaged-%.40s", file);
     struct node n = node_new(disk_clone(disk, 1));
     assert_ok(node_start(&n));
-    assert_true(n.report.holes > 0);
-    assert_string_equal(n.report.hole[0].file, file);
-    assert_true(n.report.hole[0].offset <= at_most);
-    uint32_t there = 0;
+    assert_true(n.report.corrupt_count > 0);
+    assert_string_equal(n.report.corrupt_ranges[0].file, file);
+    assert_true(n.report.corrupt_ranges[0].offset <= at_most);
+    uint32_t surviving = 0;
     for (uint32_t i = 0; i < COUNTERS; i++) {
         assert_in_range(node_value(&n, i), 0, 10000);
-        there += node_value(&n, i) > 0;
+        surviving += node_value(&n, i) > 0;
     }
     assert_ok(node_snapshot(&n));
     assert_false(disk_has(n.disk, file));
@@ -476,11 +476,11 @@ static uint32_t expect_hole(const struct disk *disk, const char *file, uint64_t 
     if (disk_has(disk, file)) assert_true(bytes_equal(disk_content(n.disk, aside), disk_content(disk, file)));
     node_stop(&n);
     assert_ok(node_start(&n));
-    assert_int_equal(n.report.holes, 0);
+    assert_int_equal(n.report.corrupt_count, 0);
     assert_int_equal(disk_has(n.disk, aside), disk_has(disk, file));
     node_stop(&n);
     disk_free(n.disk);
-    return there;
+    return surviving;
 }
 
 static void test_any_flipped_bit_in_a_snapshot_costs_one_block_at_most(void **state)
@@ -489,23 +489,23 @@ static void test_any_flipped_bit_in_a_snapshot_costs_one_block_at_most(void **st
     char snapshot[STORAGE_NAME_MAX];
     struct disk *disk = disk_with_snapshot(snapshot);
     uint64_t bytes = disk_content(disk, snapshot).len;
-    uint32_t seldom = COUNTERS;
+    uint32_t fewest = COUNTERS;
     for (uint64_t at = 0; at < bytes; at++) {
         disk_flip_bit(disk, snapshot, at, (unsigned)(at % 8));
-        uint32_t there = expect_hole(disk, snapshot, at);
-        if (there < seldom) seldom = there;
-        if (at < SEGMENT_HEAD_BYTES) assert_int_equal(there, COUNTERS);
+        uint32_t surviving = expect_corrupt_range(disk, snapshot, at);
+        if (surviving < fewest) fewest = surviving;
+        if (at < SEGMENT_HEADER_BYTES) assert_int_equal(surviving, COUNTERS);
         disk_flip_bit(disk, snapshot, at, (unsigned)(at % 8));
     }
-    assert_in_range(seldom, 0, COUNTERS - 1);
+    assert_in_range(fewest, 0, COUNTERS - 1);
     struct node n = node_new(disk);
     assert_ok(node_start(&n));
-    assert_int_equal(n.report.holes, 0);
+    assert_int_equal(n.report.corrupt_count, 0);
     node_stop(&n);
     disk_free(disk);
 }
 
-static void test_snapshot_cut_off_or_longer_than_it_says_is_damaged(void **state)
+static void test_truncated_or_extended_snapshot_is_corrupt(void **state)
 {
     (void)state;
     char snapshot[STORAGE_NAME_MAX];
@@ -513,16 +513,16 @@ static void test_snapshot_cut_off_or_longer_than_it_says_is_damaged(void **state
     uint64_t bytes = disk_content(disk, snapshot).len;
     struct disk *longer = disk_clone(disk, 1);
     disk_truncate(longer, snapshot, bytes + 1);
-    assert_int_equal(expect_hole(longer, snapshot, bytes), COUNTERS);
+    assert_int_equal(expect_corrupt_range(longer, snapshot, bytes), COUNTERS);
     disk_free(longer);
     for (uint64_t len = bytes; len-- > 0;) {
         disk_truncate(disk, snapshot, len);
-        (void)expect_hole(disk, snapshot, len);
+        (void)expect_corrupt_range(disk, snapshot, len);
     }
     disk_free(disk);
 }
 
-static void test_snapshot_without_the_segments_behind_it_is_damage(void **state)
+static void test_missing_segments_after_a_snapshot_are_corruption(void **state)
 {
     (void)state;
     char snapshot[STORAGE_NAME_MAX], segment[STORAGE_NAME_MAX];
@@ -532,16 +532,16 @@ static void test_snapshot_without_the_segments_behind_it_is_damage(void **state)
         disk_delete(disk, segment);
         memcpy(last, segment, sizeof last);
     }
-    assert_int_equal(expect_hole(disk, last, 0), COUNTERS);
+    assert_int_equal(expect_corrupt_range(disk, last, 0), COUNTERS);
     snprintf(marker, sizeof marker, "last-segment-%.16s", last + 8);
     disk_delete(disk, marker);
     memcpy(segment, "journal-", 8);
-    memcpy(segment + 8, snapshot + 9, 17); /* the one that the snapshot stands before */
-    assert_int_equal(expect_hole(disk, segment, 0), COUNTERS);
+    memcpy(segment + 8, snapshot + 9, 17); /* the segment that follows the snapshot */
+    assert_int_equal(expect_corrupt_range(disk, segment, 0), COUNTERS);
     disk_free(disk);
 }
 
-static void test_journal_without_its_snapshot_is_damaged(void **state)
+static void test_journal_without_its_snapshot_is_corrupt(void **state)
 {
     (void)state;
     char snapshot[STORAGE_NAME_MAX], segment[STORAGE_NAME_MAX];
@@ -550,16 +550,16 @@ static void test_journal_without_its_snapshot_is_damaged(void **state)
     assert_true(find_segment(disk, segment));
     struct node n = node_new(disk);
     assert_ok(node_start(&n));
-    assert_int_equal(n.report.holes, 1);
-    assert_string_equal(n.report.hole[0].file, segment);
-    assert_int_equal(n.report.hole[0].bytes, 0);
+    assert_int_equal(n.report.corrupt_count, 1);
+    assert_string_equal(n.report.corrupt_ranges[0].file, segment);
+    assert_int_equal(n.report.corrupt_ranges[0].bytes, 0);
     node_stop(&n);
     disk_free(disk);
 }
 
-/* Whatever the operation of the snapshot's end in which the power goes out: the damage is there still, whole, or it is
- * history, and what was sound is there in both cases. */
-static void test_power_cut_while_a_snapshot_replaces_damage(void **state)
+/* Wherever the power fails during the snapshot, the corruption is either unchanged or gone, and the valid data survives
+ * in both cases. */
+static void test_power_cut_while_a_snapshot_replaces_corrupt_files(void **state)
 {
     (void)state;
     char snapshot[STORAGE_NAME_MAX];
@@ -581,8 +581,8 @@ static void test_power_cut_while_a_snapshot_replaces_damage(void **state)
         disk_restart(n.disk);
         assert_ok(node_start(&n));
         for (uint32_t i = 0; i < COUNTERS; i++) assert_true(node_value(&n, i) >= values[i]);
-        unrepaired += n.report.holes > 0;
-        repaired += n.report.holes == 0;
+        unrepaired += n.report.corrupt_count > 0;
+        repaired += n.report.corrupt_count == 0;
         node_stop(&n);
         disk_free(n.disk);
         if (err == ERR_OK) break;
@@ -592,14 +592,14 @@ static void test_power_cut_while_a_snapshot_replaces_damage(void **state)
     disk_free(disk);
 }
 
-/* --- Memory and room --- */
+/* Memory and disk space */
 
-static enum err story_on_new_disk(void *context)
+static enum err scenario_on_new_disk(void *context)
 {
     (void)context;
     struct node n = node_new(disk_new(1, 0));
     n.counters = 10;
-    enum err err = node_story(&n);
+    enum err err = run_scenario(&n);
     node_stop(&n);
     if (err == ERR_OK) err = node_start(&n);
     node_stop(&n);
@@ -610,7 +610,7 @@ static enum err story_on_new_disk(void *context)
 static void test_any_allocation_may_fail(void **state)
 {
     (void)state;
-    assert_true(each_allocation_fails(story_on_new_disk, NULL) > 50);
+    assert_true(each_allocation_fails(scenario_on_new_disk, NULL) > 50);
 }
 
 /* Ten minutes of 1,000 counters that all change ten times a second. */
@@ -649,19 +649,19 @@ static void test_directory_stays_small(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_snapshot_replaces_what_came_before_it),
-        cmocka_unit_test(test_blocks_that_were_written_during_a_snapshot_are_promised_by_it),
+        cmocka_unit_test(test_snapshot_replaces_earlier_files),
+        cmocka_unit_test(test_snapshot_declares_concurrent_blocks_synced),
         cmocka_unit_test(test_snapshot_may_follow_a_snapshot_with_nothing_between),
-        cmocka_unit_test(test_snapshot_given_up_at_any_step_changes_nothing),
+        cmocka_unit_test(test_snapshot_abandoned_at_any_step_changes_nothing),
         cmocka_unit_test(test_power_cut_at_any_operation_of_a_snapshot_loses_nothing_synced),
-        cmocka_unit_test(test_error_after_a_snapshot_has_its_name_is_none_of_the_snapshot),
+        cmocka_unit_test(test_error_after_the_rename_does_not_fail_the_snapshot),
         cmocka_unit_test(test_full_at_any_operation_of_a_snapshot_harms_only_the_snapshot),
-        cmocka_unit_test(test_snapshot_that_finds_the_disk_full_is_given_up),
+        cmocka_unit_test(test_snapshot_is_abandoned_on_a_full_disk),
         cmocka_unit_test(test_any_flipped_bit_in_a_snapshot_costs_one_block_at_most),
-        cmocka_unit_test(test_snapshot_cut_off_or_longer_than_it_says_is_damaged),
-        cmocka_unit_test(test_snapshot_without_the_segments_behind_it_is_damage),
-        cmocka_unit_test(test_journal_without_its_snapshot_is_damaged),
-        cmocka_unit_test(test_power_cut_while_a_snapshot_replaces_damage),
+        cmocka_unit_test(test_truncated_or_extended_snapshot_is_corrupt),
+        cmocka_unit_test(test_missing_segments_after_a_snapshot_are_corruption),
+        cmocka_unit_test(test_journal_without_its_snapshot_is_corrupt),
+        cmocka_unit_test(test_power_cut_while_a_snapshot_replaces_corrupt_files),
         cmocka_unit_test(test_any_allocation_may_fail),
         cmocka_unit_test(test_directory_stays_small),
     };

@@ -594,7 +594,7 @@ static void test_every_allocation_may_fail(void **state)
             const enum err err = stories[i](&f);
             requests = mem_requests();
             mem_fail_at(0);
-            assert_err(err, requests >= nth && !mem_was_forgiven() ? ERR_NOMEM : ERR_OK);
+            assert_err(err, requests >= nth && !mem_failure_was_tolerated() ? ERR_NOMEM : ERR_OK);
             commit_all(&f);
             check_and_release(&f);
         }

@@ -192,7 +192,7 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
     for (uint64_t nth = 1; nth <= 2; nth++) {
         mem_fail_at(nth);
         assert_false(get(&f, "hits").exists);
-        assert_true(mem_was_forgiven());
+        assert_true(mem_failure_was_tolerated());
     }
     mem_fail_at(0);
     assert_false(get(&f, "hits").exists);

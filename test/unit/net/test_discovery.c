@@ -11,20 +11,20 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define NONCE_A 0x1111111111111111u
-#define NONCE_B 0x2222222222222222u
+#define INCARNATION_A 0x1111111111111111u
+#define INCARNATION_B 0x2222222222222222u
 
 /* The datagram */
 
-static struct buffer encoded(const char *cluster, const char *node, uint64_t nonce)
+static struct buffer encoded(const char *cluster, const char *node, uint64_t incarnation_id)
 {
     struct buffer out = { 0 };
-    struct beacon beacon = { nonce, bytes_of_text(cluster), bytes_of_text(node) };
+    struct beacon beacon = { incarnation_id, bytes_of_text(cluster), bytes_of_text(node) };
     assert_ok(beacon_encode(&beacon, &out));
     return out;
 }
 
-static void expect_damage(struct bytes datagram)
+static void expect_corrupt(struct bytes datagram)
 {
     struct beacon beacon;
     struct fenced copy = fenced_copy(datagram);
@@ -44,7 +44,7 @@ static void test_datagram_is_byte_for_byte_as_documented(void **state)
     assert_memory_equal(b.ptr, expected, sizeof expected);
     struct beacon beacon;
     assert_ok(beacon_decode(buffer_view(&b), &beacon));
-    assert_true(beacon.nonce == 0x0102030405060708);
+    assert_true(beacon.incarnation_id == 0x0102030405060708);
     assert_true(bytes_equal(beacon.cluster, bytes_of_text("quipu")));
     assert_true(bytes_equal(beacon.node, bytes_of_text("localhost:8000")));
     buffer_release(&b);
@@ -66,51 +66,51 @@ static void test_longest_names_fit_a_datagram(void **state)
     buffer_release(&b);
 }
 
-static void test_datagram_cut_anywhere_or_with_more_behind_is_damaged(void **state)
+static void test_truncated_or_extended_datagram_is_corrupt(void **state)
 {
     (void)state;
     struct buffer b = encoded("quipu", "localhost:8000", 1);
-    for (size_t len = 0; len < b.len; len++) expect_damage(bytes_of(b.ptr, len));
+    for (size_t len = 0; len < b.len; len++) expect_corrupt(bytes_of(b.ptr, len));
     buffer_u8(&b, 0);
-    expect_damage(buffer_view(&b));
+    expect_corrupt(buffer_view(&b));
     buffer_release(&b);
 }
 
-static void test_datagram_with_any_bit_flipped_is_damaged(void **state)
+static void test_datagram_with_any_bit_flipped_is_corrupt(void **state)
 {
     (void)state;
     struct buffer b = encoded("quipu", "localhost:8000", 1);
     for (size_t bit = 0; bit < 8 * b.len; bit++) {
         b.ptr[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        expect_damage(buffer_view(&b));
+        expect_corrupt(buffer_view(&b));
         b.ptr[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
     buffer_release(&b);
 }
 
-/* The checksum is right, what it covers is not. */
-static void test_well_formed_nonsense_is_damage(void **state)
+/* The checksum is valid, but the contents are not. */
+static void test_invalid_fields_are_corrupt(void **state)
 {
     (void)state;
     static const char *const nodes[] = { "", "localhost", "localhost:0", "a b:1", "a\n:1", "[::1]", "-x:1" };
     for (size_t i = 0; i < sizeof nodes / sizeof *nodes; i++) {
         struct buffer b = encoded("quipu", nodes[i], 1);
-        expect_damage(buffer_view(&b));
+        expect_corrupt(buffer_view(&b));
         buffer_release(&b);
     }
-    struct buffer no_nonce = encoded("quipu", "a:1", 0), no_cluster = encoded("", "a:1", 1);
-    expect_damage(buffer_view(&no_nonce));
-    expect_damage(buffer_view(&no_cluster));
-    buffer_release(&no_nonce);
+    struct buffer no_incarnation = encoded("quipu", "a:1", 0), no_cluster = encoded("", "a:1", 1);
+    expect_corrupt(buffer_view(&no_incarnation));
+    expect_corrupt(buffer_view(&no_cluster));
+    buffer_release(&no_incarnation);
     buffer_release(&no_cluster);
     char cluster[257] = { 0 };
     memset(cluster, 'c', 256);
     struct buffer long_cluster = encoded(cluster, "a:1", 1);
-    expect_damage(buffer_view(&long_cluster));
+    expect_corrupt(buffer_view(&long_cluster));
     buffer_release(&long_cluster);
 }
 
-/* Finding each other, over the real loopback interface */
+/* Discovery over the real loopback interface */
 
 struct world {
     uv_loop_t loop;
@@ -119,13 +119,13 @@ struct world {
     char cluster[32];
     uint16_t port;
     struct discovery *nodes[3];
-    struct heard_by {
+    struct reports {
         char first[ADDRESS_BYTES_MAX];
         int calls;
-    } heard[3];
+    } found[3];
 };
 
-static void alarm_rang(uv_timer_t *alarm)
+static void on_alarm(uv_timer_t *alarm)
 {
     struct world *w = alarm->data;
     w->late = true;
@@ -148,11 +148,11 @@ static void world_end(struct world *w)
     assert_int_equal(uv_loop_close(&w->loop), 0);
 }
 
-/* Turns the loop until *count reaches wanted; false when that takes too long. */
+/* Runs the loop until *count reaches wanted. False on timeout. */
 static bool world_wait(struct world *w, const int *count, int wanted, uint64_t limit_ms)
 {
     w->late = false;
-    assert_int_equal(uv_timer_start(&w->alarm, alarm_rang, limit_ms, 0), 0);
+    assert_int_equal(uv_timer_start(&w->alarm, on_alarm, limit_ms, 0), 0);
     while (*count < wanted && !w->late) uv_run(&w->loop, UV_RUN_ONCE);
     uv_timer_stop(&w->alarm);
     return *count >= wanted;
@@ -160,26 +160,29 @@ static bool world_wait(struct world *w, const int *count, int wanted, uint64_t l
 
 static void node_found(void *context, const char *node)
 {
-    struct heard_by *heard = context;
-    if (heard->calls++ == 0) memcpy(heard->first, node, strlen(node) + 1);
+    struct reports *found = context;
+    if (found->calls++ == 0) memcpy(found->first, node, strlen(node) + 1);
 }
 
-static void node_start_with(struct world *w, size_t i, const char *node, const char *cluster, uint64_t nonce,
+static void node_start_with(struct world *w, size_t i, const char *node, const char *cluster, uint64_t incarnation_id,
                             const struct secrets *secrets)
 {
-    struct discovery_options options = {
-        .node = node, .cluster = cluster, .secrets = secrets, .port = w->port, .nonce = nonce, .random_seed = nonce
-    };
-    assert_ok(discovery_start(&w->loop, &options, node_found, &w->heard[i], &w->nodes[i]));
+    struct discovery_options options = { .node = node,
+                                         .cluster = cluster,
+                                         .secrets = secrets,
+                                         .port = w->port,
+                                         .incarnation_id = incarnation_id,
+                                         .random_seed = incarnation_id };
+    assert_ok(discovery_start(&w->loop, &options, node_found, &w->found[i], &w->nodes[i]));
 }
 
-static void node_start(struct world *w, size_t i, const char *node, const char *cluster, uint64_t nonce)
+static void node_start(struct world *w, size_t i, const char *node, const char *cluster, uint64_t incarnation_id)
 {
-    node_start_with(w, i, node, cluster, nonce, NULL);
+    node_start_with(w, i, node, cluster, incarnation_id, NULL);
 }
 
-/* Sends what a node would send, from outside. */
-static void shout(const struct world *w, struct bytes datagram)
+/* Broadcasts a datagram from a separate socket. */
+static void broadcast(const struct world *w, struct bytes datagram)
 {
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), yes = 1;
     struct sockaddr_in to = { .sin_family = AF_INET, .sin_port = htons(w->port) };
@@ -189,10 +192,10 @@ static void shout(const struct world *w, struct bytes datagram)
     assert_int_equal(close(fd), 0);
 }
 
-static void shout_beacon(const struct world *w, const char *cluster, const char *node, uint64_t nonce)
+static void broadcast_beacon(const struct world *w, const char *cluster, const char *node, uint64_t incarnation_id)
 {
-    struct buffer b = encoded(cluster, node, nonce);
-    shout(w, buffer_view(&b));
+    struct buffer b = encoded(cluster, node, incarnation_id);
+    broadcast(w, buffer_view(&b));
     buffer_release(&b);
 }
 
@@ -201,34 +204,34 @@ static void test_two_nodes_of_a_machine_find_each_other(void **state)
     (void)state;
     struct world w;
     world_begin(&w);
-    node_start(&w, 0, "localhost:8000", w.cluster, NONCE_A);
+    node_start(&w, 0, "localhost:8000", w.cluster, INCARNATION_A);
     uv_run(&w.loop, UV_RUN_NOWAIT);
-    node_start(&w, 1, "localhost:8001", w.cluster, NONCE_B);
-    assert_true(world_wait(&w, &w.heard[0].calls, 1, 5000));
-    assert_true(world_wait(&w, &w.heard[1].calls, 1, 5000));
-    assert_string_equal(w.heard[0].first, "localhost:8001");
-    assert_string_equal(w.heard[1].first, "localhost:8000");
+    node_start(&w, 1, "localhost:8001", w.cluster, INCARNATION_B);
+    assert_true(world_wait(&w, &w.found[0].calls, 1, 5000));
+    assert_true(world_wait(&w, &w.found[1].calls, 1, 5000));
+    assert_string_equal(w.found[0].first, "localhost:8001");
+    assert_string_equal(w.found[1].first, "localhost:8000");
     world_end(&w);
 }
 
-static void test_own_voice_foreign_clusters_and_noise_are_not_heard(void **state)
+static void test_own_beacons_foreign_clusters_and_noise_are_ignored(void **state)
 {
     (void)state;
     struct world w;
     world_begin(&w);
-    node_start(&w, 0, "localhost:8000", w.cluster, NONCE_A);
-    node_start(&w, 1, "localhost:8001", "another", NONCE_B);
+    node_start(&w, 0, "localhost:8000", w.cluster, INCARNATION_A);
+    node_start(&w, 1, "localhost:8001", "another", INCARNATION_B);
     static const uint8_t noise[BEACON_BYTES_MAX + 100] = "QUIPUDSC";
-    shout(&w, bytes_of(noise, sizeof noise));
-    shout(&w, bytes_of(noise, 0));
-    shout(&w, bytes_of(noise, 17));
-    shout_beacon(&w, w.cluster, "localhost:8000", NONCE_B); /* its name, another process */
-    shout_beacon(&w, w.cluster, "localhost:8002", NONCE_A); /* itself under another name */
-    shout_beacon(&w, w.cluster, "localhost:8003", 9);       /* the end of the story */
-    assert_true(world_wait(&w, &w.heard[0].calls, 1, 5000));
-    assert_string_equal(w.heard[0].first, "localhost:8003");
-    assert_int_equal(w.heard[0].calls, 1);
-    assert_int_equal(w.heard[1].calls, 0);
+    broadcast(&w, bytes_of(noise, sizeof noise));
+    broadcast(&w, bytes_of(noise, 0));
+    broadcast(&w, bytes_of(noise, 17));
+    broadcast_beacon(&w, w.cluster, "localhost:8000", INCARNATION_B); /* its node ID, from another process */
+    broadcast_beacon(&w, w.cluster, "localhost:8002", INCARNATION_A); /* its own process, under another node ID */
+    broadcast_beacon(&w, w.cluster, "localhost:8003", 9);             /* a valid one, to end the test */
+    assert_true(world_wait(&w, &w.found[0].calls, 1, 5000));
+    assert_string_equal(w.found[0].first, "localhost:8003");
+    assert_int_equal(w.found[0].calls, 1);
+    assert_int_equal(w.found[1].calls, 0);
     assert_int_equal(discovery_bad_count(w.nodes[0]), 3);
     world_end(&w);
 }
@@ -241,63 +244,63 @@ static struct secrets *secrets_of(const char *text)
     return secrets;
 }
 
-/* Whom this node calls could pass on what it says, and show the secret to others with it. */
-static void test_only_who_knows_the_secret_is_heard(void **state)
+/* A dialed impostor could relay the authentication exchange to other nodes. */
+static void test_only_beacons_with_a_known_secret_are_accepted(void **state)
 {
     (void)state;
     struct world w;
     struct secrets *ours = secrets_of("the secret that is first\nthe secret that is next\n"),
                    *next = secrets_of("the secret that is next\n"), *other = secrets_of("somebody else's secret\n");
     world_begin(&w);
-    node_start_with(&w, 0, "localhost:8000", w.cluster, NONCE_A, ours);
-    node_start_with(&w, 1, "localhost:8001", w.cluster, NONCE_B, other);
-    shout_beacon(&w, w.cluster, "localhost:8002", 9);
+    node_start_with(&w, 0, "localhost:8000", w.cluster, INCARNATION_A, ours);
+    node_start_with(&w, 1, "localhost:8001", w.cluster, INCARNATION_B, other);
+    broadcast_beacon(&w, w.cluster, "localhost:8002", 9);
     node_start_with(&w, 2, "localhost:8003", w.cluster, 10, next);
-    assert_true(world_wait(&w, &w.heard[0].calls, 1, 5000));
-    assert_string_equal(w.heard[0].first, "localhost:8003");
-    assert_false(world_wait(&w, &w.heard[0].calls, 2, 300));
-    assert_int_equal(w.heard[1].calls, 0);
+    assert_true(world_wait(&w, &w.found[0].calls, 1, 5000));
+    assert_string_equal(w.found[0].first, "localhost:8003");
+    assert_false(world_wait(&w, &w.found[0].calls, 2, 300));
+    assert_int_equal(w.found[1].calls, 0);
     world_end(&w);
     secrets_free(ours);
     secrets_free(next);
     secrets_free(other);
 }
 
-static void test_one_who_repeats_itself_is_told_once(void **state)
+static void test_repeated_beacons_are_reported_once(void **state)
 {
     (void)state;
     struct world w;
     world_begin(&w);
-    node_start(&w, 0, "localhost:8000", w.cluster, NONCE_A);
-    for (uint64_t i = 1; i <= 50; i++) shout_beacon(&w, w.cluster, "localhost:8001", i);
-    shout_beacon(&w, w.cluster, "localhost:8002", 9);
-    assert_true(world_wait(&w, &w.heard[0].calls, 2, 5000));
-    assert_string_equal(w.heard[0].first, "localhost:8001");
-    assert_int_equal(w.heard[0].calls, 2);
+    node_start(&w, 0, "localhost:8000", w.cluster, INCARNATION_A);
+    for (uint64_t i = 1; i <= 50; i++) broadcast_beacon(&w, w.cluster, "localhost:8001", i);
+    broadcast_beacon(&w, w.cluster, "localhost:8002", 9);
+    assert_true(world_wait(&w, &w.found[0].calls, 2, 5000));
+    assert_string_equal(w.found[0].first, "localhost:8001");
+    assert_int_equal(w.found[0].calls, 2);
     world_end(&w);
 }
 
-/* Thousands of names that nobody has: memory and calls stay bounded. */
-static void test_crowd_of_strangers_is_bounded(void **state)
+/* Thousands of bogus nodes: memory and callbacks stay bounded. */
+static void test_beacon_flood_is_bounded(void **state)
 {
     (void)state;
     struct world w;
     char node[32];
     world_begin(&w);
-    node_start(&w, 0, "localhost:8000", w.cluster, NONCE_A);
+    node_start(&w, 0, "localhost:8000", w.cluster, INCARNATION_A);
     uint64_t began_ms = uv_now(&w.loop);
     for (int i = 1; i <= 3000; i++) {
         snprintf(node, sizeof node, "localhost:%d", 10000 + i);
-        shout_beacon(&w, w.cluster, node, 7);
+        broadcast_beacon(&w, w.cluster, node, 7);
         uv_run(&w.loop, UV_RUN_NOWAIT);
     }
     uint64_t seconds = (uv_now(&w.loop) - began_ms) / 1000 + 2;
-    assert_in_range(w.heard[0].calls, 1, 100 * seconds);
-    assert_true(w.heard[0].calls <= 256);
+    assert_in_range(w.found[0].calls, 1, 100 * seconds);
+    assert_true(w.found[0].calls <= 256);
     world_end(&w);
 }
 
-static void test_port_of_somebody_else_is_a_warning_and_no_end(void **state)
+static void test_port_in_use_is_not_fatal(void **state)
 {
     (void)state;
     struct world w;
@@ -305,9 +308,9 @@ static void test_port_of_somebody_else_is_a_warning_and_no_end(void **state)
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in own = { .sin_family = AF_INET, .sin_port = htons(w.port) };
     assert_int_equal(inet_pton(AF_INET, "127.255.255.255", &own.sin_addr), 1);
-    assert_int_equal(bind(fd, (struct sockaddr *)&own, sizeof own), 0); /* without SO_REUSEADDR: it is not shared */
-    struct discovery_options options = { .node = "a:1", .cluster = "c", .port = w.port, .nonce = 1 };
-    assert_err(discovery_start(&w.loop, &options, node_found, &w.heard[0], &w.nodes[0]), ERR_IO);
+    assert_int_equal(bind(fd, (struct sockaddr *)&own, sizeof own), 0); /* without SO_REUSEADDR, so it is not shared */
+    struct discovery_options options = { .node = "a:1", .cluster = "c", .port = w.port, .incarnation_id = 1 };
+    assert_err(discovery_start(&w.loop, &options, node_found, &w.found[0], &w.nodes[0]), ERR_IO);
     assert_null(w.nodes[0]);
     assert_int_equal(close(fd), 0);
     world_end(&w);
@@ -317,8 +320,8 @@ static enum err start_and_stop(void *context)
 {
     struct world *w = context;
     struct discovery *d = NULL;
-    struct discovery_options options = { .node = "a:1", .cluster = w->cluster, .port = w->port, .nonce = 1 };
-    enum err err = discovery_start(&w->loop, &options, node_found, &w->heard[0], &d);
+    struct discovery_options options = { .node = "a:1", .cluster = w->cluster, .port = w->port, .incarnation_id = 1 };
+    enum err err = discovery_start(&w->loop, &options, node_found, &w->found[0], &d);
     discovery_stop(d);
     uv_run(&w->loop, UV_RUN_DEFAULT);
     return err;
@@ -335,19 +338,19 @@ static void test_running_out_of_memory_at_the_start_leaves_nothing(void **state)
 
 int main(void)
 {
-    log_setup(LOG_TEXT, LOG_ERROR); /* warnings are part of these stories */
+    log_setup(LOG_TEXT, LOG_ERROR); /* these tests cause warnings */
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_datagram_is_byte_for_byte_as_documented),
         cmocka_unit_test(test_longest_names_fit_a_datagram),
-        cmocka_unit_test(test_datagram_cut_anywhere_or_with_more_behind_is_damaged),
-        cmocka_unit_test(test_datagram_with_any_bit_flipped_is_damaged),
-        cmocka_unit_test(test_well_formed_nonsense_is_damage),
+        cmocka_unit_test(test_truncated_or_extended_datagram_is_corrupt),
+        cmocka_unit_test(test_datagram_with_any_bit_flipped_is_corrupt),
+        cmocka_unit_test(test_invalid_fields_are_corrupt),
         cmocka_unit_test(test_two_nodes_of_a_machine_find_each_other),
-        cmocka_unit_test(test_own_voice_foreign_clusters_and_noise_are_not_heard),
-        cmocka_unit_test(test_only_who_knows_the_secret_is_heard),
-        cmocka_unit_test(test_one_who_repeats_itself_is_told_once),
-        cmocka_unit_test(test_crowd_of_strangers_is_bounded),
-        cmocka_unit_test(test_port_of_somebody_else_is_a_warning_and_no_end),
+        cmocka_unit_test(test_own_beacons_foreign_clusters_and_noise_are_ignored),
+        cmocka_unit_test(test_only_beacons_with_a_known_secret_are_accepted),
+        cmocka_unit_test(test_repeated_beacons_are_reported_once),
+        cmocka_unit_test(test_beacon_flood_is_bounded),
+        cmocka_unit_test(test_port_in_use_is_not_fatal),
         cmocka_unit_test(test_running_out_of_memory_at_the_start_leaves_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two ends of a session in memory, and what strangers may send to one. */
+/* Both ends of a TLS session in memory, and hostile input to one. */
 #include "test/unit/testing.h"
 
 #include "net/tls.h"
@@ -13,7 +13,7 @@ static struct authority ours, others;
 
 struct pair {
     struct tls *client, *server;
-    struct buffer to_client, to_server; /* what each has heard */
+    struct buffer to_client, to_server; /* the plaintext that each has received */
     enum err client_err, server_err;
 };
 
@@ -22,7 +22,7 @@ static struct tls *end_new(struct tls_keys *keys, struct tls_options options)
     struct tls *t = NULL;
     options.keys = keys;
     assert_ok(tls_new(&options, &t));
-    tls_keys_drop(keys); /* the session holds them */
+    tls_keys_drop(keys); /* the session holds a reference */
     return t;
 }
 
@@ -31,11 +31,11 @@ static struct pair pair_of(struct tls *client, struct tls *server)
     return (struct pair){ .client = client, .server = server };
 }
 
-/* A client that believes `believed`, and a server for whom `ours` vouches. */
-static struct pair pair_new(const char *host, const struct authority *believed)
+/* A client that trusts `trusted`, and a server with a certificate from `ours`. */
+static struct pair pair_new(const char *host, const struct authority *trusted)
 {
-    const struct tls_options client = { .begins = true, .demand = TLS_DEMANDS_ONE, .host = host };
-    return pair_of(end_new(keys_of(&ours, "me", NULL, believed), client),
+    const struct tls_options client = { .is_client = true, .demand = TLS_VERIFY_REQUIRED, .host = host };
+    return pair_of(end_new(keys_of(&ours, "me", NULL, trusted), client),
                    end_new(keys_of(&ours, "node.example", NULL, NULL), (struct tls_options){ 0 }));
 }
 
@@ -47,55 +47,56 @@ static void pair_free(struct pair *p)
     buffer_release(&p->to_server);
 }
 
-/* Brings what `from` has for `to` there, in pieces; each flush against an unmapped page. */
-static enum err carry(struct tls *from, struct tls *to, struct buffer *plain, size_t piece)
+/* Delivers the output of `from` in pieces, each ending at a guard page. */
+static enum err deliver(struct tls *from, struct tls *to, struct buffer *plain, size_t piece)
 {
-    struct buffer coded = *tls_coded(from);
-    *tls_coded(from) = (struct buffer){ 0 };
+    struct buffer ciphertext = *tls_output(from);
+    *tls_output(from) = (struct buffer){ 0 };
     enum err err = ERR_OK;
-    for (size_t at = 0; at < coded.len && err == ERR_OK; at += piece) {
-        struct fenced part = fenced_copy(bytes_of(coded.ptr + at, coded.len - at < piece ? coded.len - at : piece));
+    for (size_t at = 0; at < ciphertext.len && err == ERR_OK; at += piece) {
+        struct fenced part =
+            fenced_copy(bytes_of(ciphertext.ptr + at, ciphertext.len - at < piece ? ciphertext.len - at : piece));
         err = tls_take(to, part.bytes, plain);
         fenced_release(&part);
     }
-    buffer_release(&coded);
+    buffer_release(&ciphertext);
     return err;
 }
 
-/* Until neither has anything to say. */
-static void talk(struct pair *p, size_t piece)
+/* Exchanges data until neither side has output. */
+static void exchange(struct pair *p, size_t piece)
 {
     if (!tls_is_ready(p->client) && p->client_err == ERR_OK)
         p->client_err = tls_take(p->client, bytes_of(NULL, 0), &p->to_client);
-    while (tls_coded(p->client)->len > 0 || tls_coded(p->server)->len > 0) {
-        enum err err = carry(p->client, p->server, &p->to_server, piece);
+    while (tls_output(p->client)->len > 0 || tls_output(p->server)->len > 0) {
+        enum err err = deliver(p->client, p->server, &p->to_server, piece);
         if (p->server_err == ERR_OK) p->server_err = err;
-        err = carry(p->server, p->client, &p->to_client, piece);
+        err = deliver(p->server, p->client, &p->to_client, piece);
         if (p->client_err == ERR_OK) p->client_err = err;
     }
 }
 
-static void assert_heard(struct buffer *heard, const char *text)
+static void assert_received(struct buffer *received, const char *text)
 {
-    assert_int_equal(heard->len, strlen(text));
-    assert_memory_equal(heard->ptr, text, strlen(text));
-    buffer_clear(heard);
+    assert_int_equal(received->len, strlen(text));
+    assert_memory_equal(received->ptr, text, strlen(text));
+    buffer_clear(received);
 }
 
-static void test_both_ends_hear_each_other_however_the_bytes_are_cut(void **state)
+static void test_data_arrives_however_the_input_is_split(void **state)
 {
     (void)state;
     static const size_t pieces[] = { 1, 2, 3, 5, 7, 100, 1000, SIZE_MAX / 2 };
     for (size_t i = 0; i < sizeof pieces / sizeof *pieces; i++) {
         struct pair p = pair_new("node.example", &ours);
-        talk(&p, pieces[i]);
+        exchange(&p, pieces[i]);
         assert_true(tls_is_ready(p.client) && tls_is_ready(p.server));
         assert_ok(tls_put(p.client, bytes_of_text("PING")));
         assert_ok(tls_put(p.client, bytes_of_text("PING")));
         assert_ok(tls_put(p.server, bytes_of_text("hello")));
-        talk(&p, pieces[i]);
-        assert_heard(&p.to_server, "PINGPING");
-        assert_heard(&p.to_client, "hello");
+        exchange(&p, pieces[i]);
+        assert_received(&p.to_server, "PINGPING");
+        assert_received(&p.to_client, "hello");
         pair_free(&p);
     }
 }
@@ -107,30 +108,30 @@ static void test_a_long_text_is_many_records(void **state)
     uint8_t *text = malloc(300000);
     assert_non_null(text);
     for (size_t i = 0; i < 300000; i++) text[i] = (uint8_t)(i * 7 / 3);
-    talk(&p, 4096);
+    exchange(&p, 4096);
     assert_ok(tls_put(p.server, bytes_of(text, 300000)));
-    talk(&p, 65536);
+    exchange(&p, 65536);
     assert_int_equal(p.to_client.len, 300000);
     assert_memory_equal(p.to_client.ptr, text, 300000);
     free(text);
     pair_free(&p);
 }
 
-static void test_who_has_ended_may_still_listen(void **state)
+static void test_half_closed_session_still_receives(void **state)
 {
     (void)state;
     struct pair p = pair_new("node.example", &ours);
-    talk(&p, 4096);
+    exchange(&p, 4096);
     assert_ok(tls_put(p.client, bytes_of_text("last")));
     tls_end(p.client);
     tls_end(p.client);
-    talk(&p, 4096);
-    assert_heard(&p.to_server, "last");
+    exchange(&p, 4096);
+    assert_received(&p.to_server, "last");
     assert_true(tls_has_ended(p.server) && !tls_has_ended(p.client));
     assert_ok(tls_put(p.server, bytes_of_text("reply")));
     tls_end(p.server);
-    talk(&p, 4096);
-    assert_heard(&p.to_client, "reply");
+    exchange(&p, 4096);
+    assert_received(&p.to_client, "reply");
     assert_true(tls_has_ended(p.client));
     assert_ok(tls_take(p.server, bytes_of_text("behind the end"), &p.to_server));
     assert_int_equal(p.to_server.len, 0);
@@ -142,12 +143,12 @@ static void test_a_changed_byte_ends_the_session(void **state)
     (void)state;
     for (size_t at = 0; at < 30; at++) {
         struct pair p = pair_new("node.example", &ours);
-        talk(&p, 4096);
+        exchange(&p, 4096);
         assert_ok(tls_put(p.client, bytes_of_text("INCR hits")));
-        assert_true(tls_coded(p.client)->len > 30);
-        tls_coded(p.client)->ptr[at] ^= 1;
-        const enum err err = carry(p.client, p.server, &p.to_server, 4096);
-        /* A longer record is waited for; its kind and version mean nothing in 1.3, where the true ones are inside. */
+        assert_true(tls_output(p.client)->len > 30);
+        tls_output(p.client)->ptr[at] ^= 1;
+        const enum err err = deliver(p.client, p.server, &p.to_server, 4096);
+        /* A larger length just waits for more input. In TLS 1.3 the outer type and version are ignored. */
         if (err == ERR_OK) assert_in_range(at, 0, 4);
         if (err != ERR_OK) assert_true(tls_reason(p.server)[0] != '\0');
         if (err != ERR_OK) assert_err(tls_put(p.server, bytes_of_text("x")), ERR_CORRUPT);
@@ -174,8 +175,8 @@ static void test_garbage_is_no_handshake(void **state)
     }
 }
 
-/* Who says that he has a first message of 16 MiB is not listened to for so long. */
-static void test_a_handshake_has_a_longest_message(void **state)
+/* A client that announces a first message of 16 MiB is rejected early. */
+static void test_handshake_message_size_is_limited(void **state)
 {
     (void)state;
     struct pair p = pair_new("node.example", &ours);
@@ -197,42 +198,42 @@ static void test_a_server_of_another_name_or_authority_is_refused(void **state)
 {
     (void)state;
     struct pair p = pair_new("other.example", &ours);
-    talk(&p, 4096);
+    exchange(&p, 4096);
     assert_err(p.client_err, ERR_CORRUPT);
     assert_non_null(strstr(tls_reason(p.client), "name"));
     assert_err(p.server_err, ERR_CORRUPT);
     assert_non_null(strstr(tls_reason(p.server), "received alert: "));
     pair_free(&p);
     p = pair_new("node.example", &others);
-    talk(&p, 4096);
+    exchange(&p, 4096);
     assert_err(p.client_err, ERR_CORRUPT);
     assert_non_null(strstr(tls_reason(p.client), "NOT trusted"));
     pair_free(&p);
 }
 
-struct guest {
+struct client_case {
     struct authority *from; /* NULL: has no certificate */
     const char *purpose;
     enum tls_demand demand;
-    bool is_let_in, is_server;
+    bool is_admitted, is_server;
 };
 
-static void test_who_comes_must_have_what_is_demanded(void **state)
+static void test_client_certificate_policy_is_enforced(void **state)
 {
     (void)state;
-    const struct guest guests[] = {
-        { NULL, NULL, TLS_DEMANDS_NOTHING, true, false },
-        { NULL, NULL, TLS_DEMANDS_TRUTH, true, false },
-        { NULL, NULL, TLS_DEMANDS_ONE, false, false },
-        { &ours, NULL, TLS_DEMANDS_ONE, true, true },
-        { &ours, GNUTLS_KP_TLS_WWW_SERVER, TLS_DEMANDS_ONE, true, true },
-        { &ours, GNUTLS_KP_TLS_WWW_CLIENT, TLS_DEMANDS_ONE, true, false },
-        { &others, NULL, TLS_DEMANDS_NOTHING, true, false },
-        { &others, NULL, TLS_DEMANDS_TRUTH, false, false },
-        { &others, NULL, TLS_DEMANDS_ONE, false, false },
+    const struct client_case cases[] = {
+        { NULL, NULL, TLS_VERIFY_NONE, true, false },
+        { NULL, NULL, TLS_VERIFY_OPTIONAL, true, false },
+        { NULL, NULL, TLS_VERIFY_REQUIRED, false, false },
+        { &ours, NULL, TLS_VERIFY_REQUIRED, true, true },
+        { &ours, GNUTLS_KP_TLS_WWW_SERVER, TLS_VERIFY_REQUIRED, true, true },
+        { &ours, GNUTLS_KP_TLS_WWW_CLIENT, TLS_VERIFY_REQUIRED, true, false },
+        { &others, NULL, TLS_VERIFY_NONE, true, false },
+        { &others, NULL, TLS_VERIFY_OPTIONAL, false, false },
+        { &others, NULL, TLS_VERIFY_REQUIRED, false, false },
     };
-    for (size_t i = 0; i < sizeof guests / sizeof *guests; i++) {
-        const struct guest *g = &guests[i];
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct client_case *g = &cases[i];
         const struct tls_files none = { "", "", "", false, NULL };
         struct tls_keys *keys = NULL;
         char error[TLS_KEYS_ERROR_BYTES];
@@ -240,31 +241,31 @@ static void test_who_comes_must_have_what_is_demanded(void **state)
             keys = keys_of(g->from, "guest", g->purpose, NULL);
         else
             assert_ok(tls_keys_read(&none, &keys, error));
-        struct tls_options server = { .asks = true, .demand = g->demand };
-        struct pair p = pair_of(end_new(keys, (struct tls_options){ .begins = true }),
+        struct tls_options server = { .requests_certificate = true, .demand = g->demand };
+        struct pair p = pair_of(end_new(keys, (struct tls_options){ .is_client = true }),
                                 end_new(keys_of(&ours, "node", NULL, &ours), server));
-        talk(&p, 4096);
-        assert_err(p.server_err, g->is_let_in ? ERR_OK : ERR_CORRUPT);
-        assert_int_equal(tls_is_ready(p.server), g->is_let_in);
+        exchange(&p, 4096);
+        assert_err(p.server_err, g->is_admitted ? ERR_OK : ERR_CORRUPT);
+        assert_int_equal(tls_is_ready(p.server), g->is_admitted);
         assert_int_equal(tls_is_server(p.server), g->is_server);
         pair_free(&p);
     }
 }
 
-static void refuse_files(const char *cert, const char *key, const char *ca, const char *complaint)
+static void refuse_files(const char *cert, const char *key, const char *ca, const char *expected)
 {
     const struct tls_files files = { .cert = cert, .key = key, .ca = ca };
     struct tls_keys *keys = NULL;
     char error[TLS_KEYS_ERROR_BYTES];
     assert_true(tls_keys_read(&files, &keys, error) != ERR_OK);
     assert_null(keys);
-    if (!strstr(error, complaint)) fail_msg("\"%s\" does not say \"%s\"", error, complaint);
+    if (!strstr(error, expected)) fail_msg("\"%s\" does not say \"%s\"", error, expected);
 }
 
 static void test_bad_files_are_named(void **state)
 {
     (void)state;
-    authority_vouch(&ours, "node", NULL);
+    authority_issue(&ours, "node", NULL);
     refuse_files("/nowhere", ours.key_path, "", "TLS certificate /nowhere: No such file");
     refuse_files(ours.cert_path, "/nowhere", "", "TLS key /nowhere: No such file");
     refuse_files(ours.ca, ours.key_path, "", "do not match");
@@ -273,17 +274,17 @@ static void test_bad_files_are_named(void **state)
     refuse_files("", "", "/dev/null", "TLS CA certificates /dev/null: ");
 }
 
-/* A client that is not ours */
+/* A raw GnuTLS client */
 
-struct stranger {
+struct raw_client {
     gnutls_session_t session;
     gnutls_certificate_credentials_t credentials;
     struct buffer in, out;
 };
 
-static ssize_t stranger_pull(gnutls_transport_ptr_t context, void *to, size_t len)
+static ssize_t raw_pull(gnutls_transport_ptr_t context, void *to, size_t len)
 {
-    struct stranger *s = context;
+    struct raw_client *s = context;
     if (s->in.len == 0) {
         gnutls_transport_set_errno(s->session, EAGAIN);
         return -1;
@@ -294,14 +295,14 @@ static ssize_t stranger_pull(gnutls_transport_ptr_t context, void *to, size_t le
     return (ssize_t)len;
 }
 
-static ssize_t stranger_push(gnutls_transport_ptr_t context, const void *from, size_t len)
+static ssize_t raw_push(gnutls_transport_ptr_t context, const void *from, size_t len)
 {
-    struct stranger *s = context;
+    struct raw_client *s = context;
     buffer_bytes(&s->out, bytes_of(from, len));
     return (ssize_t)len;
 }
 
-static void stranger_init(struct stranger *s, const char *priorities)
+static void raw_init(struct raw_client *s, const char *priorities)
 {
     memset(s, 0, sizeof *s);
     assert_int_equal(gnutls_init(&s->session, GNUTLS_CLIENT | GNUTLS_NONBLOCK), 0);
@@ -309,11 +310,11 @@ static void stranger_init(struct stranger *s, const char *priorities)
     assert_int_equal(gnutls_credentials_set(s->session, GNUTLS_CRD_CERTIFICATE, s->credentials), 0);
     assert_int_equal(gnutls_priority_set_direct(s->session, priorities, NULL), 0);
     gnutls_transport_set_ptr(s->session, s);
-    gnutls_transport_set_pull_function(s->session, stranger_pull);
-    gnutls_transport_set_push_function(s->session, stranger_push);
+    gnutls_transport_set_pull_function(s->session, raw_pull);
+    gnutls_transport_set_push_function(s->session, raw_push);
 }
 
-static void stranger_release(struct stranger *s)
+static void raw_release(struct raw_client *s)
 {
     gnutls_deinit(s->session);
     gnutls_certificate_free_credentials(s->credentials);
@@ -321,16 +322,16 @@ static void stranger_release(struct stranger *s)
     buffer_release(&s->out);
 }
 
-/* The first error of either, in a handshake or whatever else is under way. */
-static enum err stranger_talk(struct stranger *s, struct tls *server, struct buffer *plain)
+/* Runs a handshake or renegotiation, and returns the first error of either side. */
+static enum err raw_handshake(struct raw_client *s, struct tls *server, struct buffer *plain)
 {
     enum err err = ERR_OK;
     for (;;) {
         const int status = gnutls_handshake(s->session);
         if (s->out.len > 0) err = tls_take(server, buffer_view(&s->out), plain);
         buffer_clear(&s->out);
-        buffer_bytes(&s->in, buffer_view(tls_coded(server)));
-        buffer_clear(tls_coded(server));
+        buffer_bytes(&s->in, buffer_view(tls_output(server)));
+        buffer_clear(tls_output(server));
         if (err != ERR_OK || status == 0) return err;
         if (status != GNUTLS_E_AGAIN) return ERR_INVALID;
     }
@@ -342,12 +343,12 @@ static void test_old_versions_are_refused(void **state)
     static const char *const versions[] = { "NORMAL:-VERS-ALL:+VERS-TLS1.0:%COMPAT", "NORMAL:-VERS-ALL:+VERS-TLS1.1",
                                             "NORMAL:-VERS-ALL:+VERS-TLS1.2", "NORMAL:-VERS-ALL:+VERS-TLS1.3" };
     for (size_t i = 0; i < sizeof versions / sizeof *versions; i++) {
-        struct stranger s;
+        struct raw_client s;
         struct buffer plain = { 0 };
         struct tls *server = end_new(keys_of(&ours, "node", NULL, NULL), (struct tls_options){ 0 });
-        stranger_init(&s, versions[i]);
-        assert_err(stranger_talk(&s, server, &plain), i < 2 ? ERR_CORRUPT : ERR_OK);
-        stranger_release(&s);
+        raw_init(&s, versions[i]);
+        assert_err(raw_handshake(&s, server, &plain), i < 2 ? ERR_CORRUPT : ERR_OK);
+        raw_release(&s);
         tls_free(server);
         buffer_release(&plain);
     }
@@ -356,105 +357,106 @@ static void test_old_versions_are_refused(void **state)
 static void test_renegotiation_is_refused(void **state)
 {
     (void)state;
-    struct stranger s;
+    struct raw_client s;
     struct buffer plain = { 0 };
     struct tls *server = end_new(keys_of(&ours, "node", NULL, NULL), (struct tls_options){ 0 });
-    stranger_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.2");
-    assert_ok(stranger_talk(&s, server, &plain));
-    assert_err(stranger_talk(&s, server, &plain), ERR_CORRUPT);
+    raw_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.2");
+    assert_ok(raw_handshake(&s, server, &plain));
+    assert_err(raw_handshake(&s, server, &plain), ERR_CORRUPT);
     assert_string_equal(tls_reason(server), "renegotiation is not supported");
-    stranger_release(&s);
+    raw_release(&s);
     tls_free(server);
     buffer_release(&plain);
 }
 
-/* New keys of 1.3 are news of the session itself; what comes behind them in the same bytes must be heard. */
-static void test_new_keys_do_not_hide_what_follows(void **state)
+/* A TLS 1.3 key update is a control message. Data after it in the same input must still be delivered. */
+static void test_data_after_a_key_update_is_delivered(void **state)
 {
     (void)state;
-    struct stranger s;
+    struct raw_client s;
     struct buffer plain = { 0 };
     struct tls *server = end_new(keys_of(&ours, "node", NULL, NULL), (struct tls_options){ 0 });
-    stranger_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.3");
-    assert_ok(stranger_talk(&s, server, &plain));
+    raw_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.3");
+    assert_ok(raw_handshake(&s, server, &plain));
     assert_int_equal(gnutls_session_key_update(s.session, GNUTLS_KU_PEER), 0);
     assert_int_equal(gnutls_record_send(s.session, "a", 1), 1);
     assert_int_equal(gnutls_session_key_update(s.session, 0), 0);
     assert_int_equal(gnutls_record_send(s.session, "b", 1), 1);
     assert_ok(tls_take(server, buffer_view(&s.out), &plain));
-    assert_heard(&plain, "ab");
-    char heard[2];
+    assert_received(&plain, "ab");
+    char received[2];
     assert_ok(tls_put(server, bytes_of_text("c")));
-    buffer_bytes(&s.in, buffer_view(tls_coded(server)));
-    assert_int_equal(gnutls_record_recv(s.session, heard, sizeof heard), GNUTLS_E_AGAIN); /* its own new keys */
-    assert_int_equal(gnutls_record_recv(s.session, heard, sizeof heard), 1);
-    assert_int_equal(heard[0], 'c');
-    stranger_release(&s);
+    buffer_bytes(&s.in, buffer_view(tls_output(server)));
+    /* the server's key update */
+    assert_int_equal(gnutls_record_recv(s.session, received, sizeof received), GNUTLS_E_AGAIN);
+    assert_int_equal(gnutls_record_recv(s.session, received, sizeof received), 1);
+    assert_int_equal(received[0], 'c');
+    raw_release(&s);
     tls_free(server);
     buffer_release(&plain);
 }
 
-/* Appends a record of 1.3 that GnuTLS itself would not send: of any type, the nth since the handshake. */
-static void stranger_forge(struct stranger *s, uint8_t type, struct bytes content, uint8_t nth)
+/* Appends a TLS 1.3 record that GnuTLS would not send: of any type, as the nth since the handshake. */
+static void raw_forge_record(struct raw_client *s, uint8_t type, struct bytes content, uint8_t nth)
 {
     gnutls_datum_t iv, key;
-    uint8_t seq[8], nonce[12], inner[1024], coded[5 + sizeof inner + 16] = { 23, 3, 3 };
+    uint8_t seq[8], nonce[12], inner[1024], ciphertext[5 + sizeof inner + 16] = { 23, 3, 3 };
     gnutls_aead_cipher_hd_t cipher;
-    size_t len = sizeof coded - 5;
+    size_t len = sizeof ciphertext - 5;
     assert_int_equal(gnutls_record_get_state(s->session, 0, NULL, &iv, &key, seq), 0);
     assert_int_equal(iv.size, sizeof nonce);
     memcpy(nonce, iv.data, sizeof nonce);
     for (int i = 0; i < 8; i++) nonce[4 + i] ^= seq[i];
-    nonce[11] ^= nth; /* the state's own number stands at 0 */
+    nonce[11] ^= nth; /* the state's sequence number is still 0 */
     memcpy(inner, content.ptr, content.len);
     inner[content.len] = type;
-    coded[3] = (uint8_t)((content.len + 17) >> 8);
-    coded[4] = (uint8_t)(content.len + 17);
+    ciphertext[3] = (uint8_t)((content.len + 17) >> 8);
+    ciphertext[4] = (uint8_t)(content.len + 17);
     assert_int_equal(gnutls_aead_cipher_init(&cipher, gnutls_cipher_get(s->session), &key), 0);
-    assert_int_equal(
-        gnutls_aead_cipher_encrypt(cipher, nonce, sizeof nonce, coded, 5, 16, inner, content.len + 1, coded + 5, &len),
-        0);
+    assert_int_equal(gnutls_aead_cipher_encrypt(cipher, nonce, sizeof nonce, ciphertext, 5, 16, inner, content.len + 1,
+                                                ciphertext + 5, &len),
+                     0);
     gnutls_aead_cipher_deinit(cipher);
-    buffer_bytes(&s->out, bytes_of(coded, 5 + len));
+    buffer_bytes(&s->out, bytes_of(ciphertext, 5 + len));
 }
 
-/* A message of 16 MiB that begins after the handshake, and text between its parts. */
-static void test_a_message_without_an_end_may_not_hide_behind_text(void **state)
+/* A 16 MiB handshake message that starts after the handshake, with application data between its parts. */
+static void test_endless_message_interleaved_with_data_is_rejected(void **state)
 {
     (void)state;
-    struct stranger s;
+    struct raw_client s;
     struct buffer plain = { 0 };
     struct tls *server = end_new(keys_of(&ours, "node", NULL, NULL), (struct tls_options){ 0 });
     const uint8_t part[1000] = { 24, 0xff, 0xff, 0xff };
-    stranger_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.3");
-    assert_ok(stranger_talk(&s, server, &plain));
-    stranger_forge(&s, 23, bytes_of_text("text"), 0);
+    raw_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.3");
+    assert_ok(raw_handshake(&s, server, &plain));
+    raw_forge_record(&s, 23, bytes_of_text("text"), 0);
     assert_ok(tls_take(server, buffer_view(&s.out), &plain));
-    assert_heard(&plain, "text");
+    assert_received(&plain, "text");
     enum err err = ERR_OK;
     uint8_t nth = 1;
     for (; nth < 200 && err == ERR_OK; nth++) {
         buffer_clear(&s.out);
-        stranger_forge(&s, nth % 2 ? 22 : 23, bytes_of(part, sizeof part), nth);
+        raw_forge_record(&s, nth % 2 ? 22 : 23, bytes_of(part, sizeof part), nth);
         err = tls_take(server, buffer_view(&s.out), &plain);
     }
     assert_err(err, ERR_CORRUPT);
-    stranger_release(&s);
+    raw_release(&s);
     tls_free(server);
     buffer_release(&plain);
 }
 
-static enum err story_of_little_memory(void *context)
+static enum err handshake_and_send(void *context)
 {
     struct tls_keys *keys = context;
-    const struct tls_options server = { .keys = keys }, client = { .keys = keys, .begins = true };
+    const struct tls_options server = { .keys = keys }, client = { .keys = keys, .is_client = true };
     struct pair p = { 0 };
     enum err err = tls_new(&client, &p.client);
     if (err == ERR_OK) err = tls_new(&server, &p.server);
-    if (err == ERR_OK) talk(&p, 65536);
+    if (err == ERR_OK) exchange(&p, 65536);
     if (err == ERR_OK) err = p.client_err == ERR_OK ? p.server_err : p.client_err;
     if (err == ERR_OK) err = tls_put(p.client, bytes_of_text("PING"));
-    if (err == ERR_OK) err = carry(p.client, p.server, &p.to_server, 65536);
+    if (err == ERR_OK) err = deliver(p.client, p.server, &p.to_server, 65536);
     pair_free(&p);
     return err;
 }
@@ -463,7 +465,7 @@ static void test_a_lack_of_memory_is_an_error(void **state)
 {
     (void)state;
     struct tls_keys *keys = keys_of(&ours, "node", NULL, NULL);
-    assert_true(each_allocation_fails(story_of_little_memory, keys) > 4);
+    assert_true(each_allocation_fails(handshake_and_send, keys) > 4);
     tls_keys_drop(keys);
 }
 
@@ -486,19 +488,19 @@ static int end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_both_ends_hear_each_other_however_the_bytes_are_cut),
+        cmocka_unit_test(test_data_arrives_however_the_input_is_split),
         cmocka_unit_test(test_a_long_text_is_many_records),
-        cmocka_unit_test(test_who_has_ended_may_still_listen),
+        cmocka_unit_test(test_half_closed_session_still_receives),
         cmocka_unit_test(test_a_changed_byte_ends_the_session),
         cmocka_unit_test(test_garbage_is_no_handshake),
-        cmocka_unit_test(test_a_handshake_has_a_longest_message),
+        cmocka_unit_test(test_handshake_message_size_is_limited),
         cmocka_unit_test(test_a_server_of_another_name_or_authority_is_refused),
-        cmocka_unit_test(test_who_comes_must_have_what_is_demanded),
+        cmocka_unit_test(test_client_certificate_policy_is_enforced),
         cmocka_unit_test(test_bad_files_are_named),
         cmocka_unit_test(test_old_versions_are_refused),
         cmocka_unit_test(test_renegotiation_is_refused),
-        cmocka_unit_test(test_new_keys_do_not_hide_what_follows),
-        cmocka_unit_test(test_a_message_without_an_end_may_not_hide_behind_text),
+        cmocka_unit_test(test_data_after_a_key_update_is_delivered),
+        cmocka_unit_test(test_endless_message_interleaved_with_data_is_rejected),
         cmocka_unit_test(test_a_lack_of_memory_is_an_error),
     };
     return cmocka_run_group_tests(tests, begin, end);

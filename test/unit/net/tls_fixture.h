@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Certificates for tests: an authority and whom it vouches for, as files in a folder of the test's own. */
+/* Test certificates: a CA and the certificates that it issues, as files in a temporary directory. */
 #ifndef QUIPU_TEST_TLS_FIXTURE_H
 #define QUIPU_TEST_TLS_FIXTURE_H
 
@@ -16,7 +16,7 @@
 struct authority {
     gnutls_x509_privkey_t key;
     gnutls_x509_crt_t cert;
-    char folder[64], ca[96], cert_path[96], key_path[96]; /* the last two: of whom it vouched for last */
+    char folder[64], ca[96], cert_path[96], key_path[96]; /* the last two: of the latest certificate issued */
 };
 
 static inline void write_pem(const char *path, const gnutls_datum_t *pem)
@@ -27,7 +27,7 @@ static inline void write_pem(const char *path, const gnutls_datum_t *pem)
     assert_int_equal(fclose(file), 0);
 }
 
-/* purpose: of the certificate; NULL: any. signer: itself, where that is NULL. */
+/* purpose: the extended key usage; NULL: any. signer: NULL for a self-signed certificate. */
 static inline gnutls_x509_crt_t certificate_new(gnutls_x509_privkey_t key, const char *name, const char *purpose,
                                                 const struct authority *signer)
 {
@@ -87,8 +87,8 @@ static inline void authority_release(struct authority *a)
     gnutls_x509_privkey_deinit(a->key);
 }
 
-/* Writes the two files of somebody. */
-static inline void authority_vouch(struct authority *a, const char *name, const char *purpose)
+/* Issues a certificate, and writes it and its key to files. */
+static inline void authority_issue(struct authority *a, const char *name, const char *purpose)
 {
     gnutls_datum_t pem;
     gnutls_x509_privkey_t key = key_new();
@@ -103,14 +103,14 @@ static inline void authority_vouch(struct authority *a, const char *name, const 
     gnutls_x509_privkey_deinit(key);
 }
 
-/* The keys of somebody for whom a vouches and who believes `believed` (NULL: nobody). */
+/* Keys with a certificate from `a` that trust the CA `trusted` (NULL: none). */
 static inline struct tls_keys *keys_of(struct authority *a, const char *name, const char *purpose,
-                                       const struct authority *believed)
+                                       const struct authority *trusted)
 {
     struct tls_keys *keys = NULL;
     char error[TLS_KEYS_ERROR_BYTES];
-    authority_vouch(a, name, purpose);
-    const struct tls_files files = { .cert = a->cert_path, .key = a->key_path, .ca = believed ? believed->ca : "" };
+    authority_issue(a, name, purpose);
+    const struct tls_files files = { .cert = a->cert_path, .key = a->key_path, .ca = trusted ? trusted->ca : "" };
     assert_ok(tls_keys_read(&files, &keys, error));
     return keys;
 }

@@ -82,11 +82,11 @@ static void settle(struct pair *p, struct plan *plan)
 static uint64_t blocks_of(const struct disk *disk, const char *name, uint64_t ret_starts[200])
 {
     const struct bytes file = disk_content(disk, name);
-    struct segment_head head;
+    struct segment_header head;
     struct segment_block block;
-    uint64_t at = SEGMENT_HEAD_BYTES, blocks = 0;
-    assert_ok(segment_get_head(file, SEGMENT_MAGIC, &head));
-    while (blocks < 200 && segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block)) {
+    uint64_t at = SEGMENT_HEADER_BYTES, blocks = 0;
+    assert_ok(segment_get_header(file, SEGMENT_MAGIC, &head));
+    while (blocks < 200 && segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.file_id, at, &block)) {
         ret_starts[blocks++] = at;
         at += SEGMENT_BLOCK_BYTES + block.record_bytes;
     }

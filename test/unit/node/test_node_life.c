@@ -501,7 +501,7 @@ static void test_what_a_snapshot_foretold_is_over_when_the_node_starts(void **st
         struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
         successor_new(&before, &w);
         const uint8_t ahead[8] = { 0, 32 }; /* 8 KiB */
-        if (foretold) assert_ok(node_recover(w.node, JOURNAL_AHEAD, bytes_of(ahead, sizeof ahead)));
+        if (foretold) assert_ok(node_recover(w.node, JOURNAL_SIZE_HINT, bytes_of(ahead, sizeof ahead)));
         successor_identify(&before, &w);
         assert_ok(recover_own(w.node, 0, 1));
         assert_ok(lone_begin(&w));

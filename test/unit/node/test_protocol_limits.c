@@ -278,7 +278,7 @@ static void test_whichever_allocation_fails_the_step_says_so(void **state)
         mem_fail_at(0);
         if (requests < nth) assert_ok(err);
         if (requests >= nth && err == ERR_OK)
-            forgiven += !mem_was_forgiven(); /* a merge retries on its slow path */
+            forgiven += !mem_failure_was_tolerated(); /* a merge retries on its slow path */
         else if (requests >= nth)
             assert_err(err, ERR_NOMEM);
     } while (requests >= nth++);

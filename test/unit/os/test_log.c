@@ -14,7 +14,7 @@
 #define OUTPUT_BYTES_MAX (1u << 20)
 #define TIME_TEXT "2026-11-23T00:30:12.123Z"
 
-/* What a story writes to standard error, caught in a file. */
+/* Captures standard error in a file. */
 struct catch
 {
     FILE *file;
@@ -68,7 +68,7 @@ static void test_text_line_has_time_level_message_and_fields(void **state)
     assert_string_equal(line + strlen(TIME_TEXT), " info  listening address=localhost:8000 workers=-2\n");
 }
 
-static void test_messages_stand_in_one_column_at_every_level(void **state)
+static void test_messages_are_aligned_at_every_level(void **state)
 {
     (void)state;
     log_setup(LOG_TEXT, LOG_DEBUG);
@@ -127,8 +127,8 @@ static void test_less_important_lines_are_left_out(void **state)
     assert_false(log_wants(LOG_INFO));
 }
 
-/* A name with a line feed in it must not look like two lines, nor one with an escape colour the terminal. */
-static void test_strangers_bytes_cannot_forge_lines_or_fields(void **state)
+/* A line feed in a name must not start a new line, and an escape sequence must not colour the terminal. */
+static void test_untrusted_bytes_cannot_forge_lines_or_fields(void **state)
 {
     (void)state;
     log_setup(LOG_TEXT, LOG_INFO);
@@ -140,7 +140,7 @@ static void test_strangers_bytes_cannot_forge_lines_or_fields(void **state)
                         "f=\"\\x1b[31m\\xe2\\x80\\xae\\x80gr\xc3\xbc\xc3\x9f\"\n");
 }
 
-static void test_long_line_is_cut_and_stays_whole(void **state)
+static void test_long_line_is_truncated_and_stays_well_formed(void **state)
 {
     (void)state;
     char *text = mem_alloc_zero(100001, 1);
@@ -166,15 +166,15 @@ static void flood(int count)
     for (int i = 0; i < count; i++) log_line(LOG_INFO, "flood");
 }
 
-static void test_flood_from_one_place_is_kept_back_and_counted(void **state)
+static void test_flood_from_one_site_is_suppressed_and_counted(void **state)
 {
     (void)state;
     log_setup(LOG_TEXT, LOG_INFO);
     catch_begin();
     flood(100000);
     log_line(LOG_INFO, "from another place");
-    log_tell_suppressed();
-    log_tell_suppressed();
+    log_report_suppressed();
+    log_report_suppressed();
     const char *lines = catch_end();
     size_t count = lines_in(lines);
     assert_in_range(count, LOG_BURST + 2, LOG_BURST + 2 + 10 * LOG_LINES_PER_S); /* the machine may be slow */
@@ -184,8 +184,8 @@ static void test_flood_from_one_place_is_kept_back_and_counted(void **state)
 
 static struct log_site shared_site = LOG_SITE_INIT;
 
-/* The line after a flood says how many it stands for. */
-static void test_next_line_says_how_many_were_kept_back(void **state)
+/* The line after a flood reports how many were suppressed. */
+static void test_next_line_reports_the_suppressed_count(void **state)
 {
     (void)state;
     log_setup(LOG_JSON, LOG_INFO);
@@ -193,7 +193,7 @@ static void test_next_line_says_how_many_were_kept_back(void **state)
     for (int i = 0; i < 1000; i++) log_line_at(&shared_site, LOG_INFO, "flood");
     shared_site.filled_at_ms -= 250; /* a quarter of a second later */
     log_line_at(&shared_site, LOG_INFO, "after");
-    log_tell_suppressed();
+    log_report_suppressed();
     const char *lines = catch_end();
     assert_matches(lines, "\"message\":\"(after|flood)\",\"suppressed\":[0-9]+}\n");
 }
@@ -204,7 +204,7 @@ static void test_next_line_says_how_many_were_kept_back(void **state)
 static void *write_lines(void *text)
 {
     for (int i = 0; i < LINES_PER_THREAD; i++) {
-        struct log_site site = { .listed = false }; /* a fresh budget for each line */
+        struct log_site site = { .listed = false }; /* a new rate limiter for each line */
         log_line_at(&site, LOG_INFO, "%s", (const char *)text);
         log_line(LOG_INFO, "%s", (const char *)text);
     }
@@ -223,7 +223,7 @@ static void test_lines_of_threads_do_not_mix(void **state)
         assert_int_equal(pthread_create(&threads[i], NULL, write_lines, texts[i]), 0);
     }
     for (size_t i = 0; i < THREADS; i++) assert_int_equal(pthread_join(threads[i], NULL), 0);
-    log_tell_suppressed();
+    log_report_suppressed();
     char *rest = (char *)(uintptr_t)catch_end(), *line;
     size_t count = 0;
     while ((line = strsep(&rest, "\n")) && *line) {
@@ -245,35 +245,35 @@ static void test_closed_standard_error_is_no_trouble(void **state)
     assert_int_equal(close(before), 0);
 }
 
-/* A pager that was left open, a terminal that was stopped: a node that waited for them would answer nobody. */
-static void test_a_log_that_nobody_reads_keeps_nobody_waiting(void **state)
+/* A node that waited for an open pager or a stopped terminal would stop serving clients. */
+static void test_unread_pipe_does_not_block(void **state)
 {
     (void)state;
     enum { LINES = 200 };
     static struct log_site site = LOG_SITE_INIT;
-    static char heard[2][LINES * 1100];
+    static char output[2][LINES * 1100];
     char kept[80];
     int ends[2], before = dup(STDERR_FILENO);
     assert_int_equal(pipe(ends), 0);
     assert_true(dup2(ends[1], STDERR_FILENO) >= 0);
-    (void)alarm(10); /* it would wait for ever */
+    (void)alarm(10); /* a failure would hang */
     for (int i = 0; i < LINES; i++) {
         site.tokens = LOG_BURST;
         log_line_at(&site, LOG_INFO, "%01000d", i);
     }
     for (int i = 0; i < 2; i++) {
-        log_tell_suppressed();
-        assert_true(read(ends[0], heard[i], sizeof heard[i] - 1) > 0);
+        log_report_suppressed();
+        assert_true(read(ends[0], output[i], sizeof output[i] - 1) > 0);
     }
     (void)alarm(0);
     assert_true(dup2(before, STDERR_FILENO) >= 0);
     for (int i = 0; i < 2; i++) assert_int_equal(close(ends[i]), 0);
     assert_int_equal(close(before), 0);
-    snprintf(kept, sizeof kept, " warn  %zu more lines from test_log.c:", LINES - lines_in(heard[0]));
-    assert_non_null(strstr(heard[1], kept));
+    snprintf(kept, sizeof kept, " warn  %zu more lines from test_log.c:", LINES - lines_in(output[0]));
+    assert_non_null(strstr(output[1], kept));
 }
 
-static void test_what_a_full_disk_does_not_take_is_counted(void **state)
+static void test_lines_lost_to_a_full_disk_are_counted(void **state)
 {
     (void)state;
     static struct log_site site = LOG_SITE_INIT;
@@ -281,16 +281,16 @@ static void test_what_a_full_disk_does_not_take_is_counted(void **state)
     log_setup(LOG_TEXT, LOG_INFO);
     assert_true(dup2(full, STDERR_FILENO) >= 0);
     for (int i = 0; i < 3; i++) log_line_at(&site, LOG_INFO, "no space is left");
-    log_tell_suppressed();
+    log_report_suppressed();
     assert_true(dup2(before, STDERR_FILENO) >= 0);
     assert_int_equal(close(full) + close(before), 0);
     catch_begin();
-    log_tell_suppressed();
+    log_report_suppressed();
     assert_matches(catch_end(), " warn  3 more lines from test_log\\.c:[0-9]+ were suppressed\n$");
 }
 
-/* One that still has room for a part of a line says so, and the rest would wait. */
-static void test_a_terminal_that_shows_nothing_keeps_nobody_waiting(void **state)
+/* A terminal with room for only part of a line polls as writable, and the rest would block. */
+static void test_stopped_terminal_does_not_block(void **state)
 {
     (void)state;
     static struct log_site site = LOG_SITE_INIT;
@@ -299,7 +299,7 @@ static void test_a_terminal_that_shows_nothing_keeps_nobody_waiting(void **state
     size_t len = 0;
     assert_int_equal(openpty(&master, &terminal, NULL, NULL, NULL), 0);
     assert_true(dup2(terminal, STDERR_FILENO) >= 0);
-    (void)alarm(10); /* it would wait for ever */
+    (void)alarm(10); /* a failure would hang */
     for (int i = 0; i < 500; i++) {
         site.tokens = LOG_BURST;
         log_line_at(&site, LOG_INFO, "%0100d", i);
@@ -312,34 +312,34 @@ static void test_a_terminal_that_shows_nothing_keeps_nobody_waiting(void **state
             assert_true(got > 0);
             len += (size_t)got;
         }
-        log_tell_suppressed();
+        log_report_suppressed();
     }
     (void)alarm(0);
     assert_true(dup2(before, STDERR_FILENO) >= 0);
     for (size_t i = 0; i < 3; i++) assert_int_equal(close((int[]){ master, terminal, before }[i]), 0);
     const char *kept = strstr(shown, " more lines from test_log.c:");
     assert_non_null(kept);
-    while (*kept != '\n') kept--; /* one that was cut is not continued by the next */
+    while (*kept != '\n') kept--; /* the line after a partial one starts on a new line */
     assert_int_equal(strncmp(kept + 1, "20", 2), 0);
 }
 
-static void *says_why_it_ends(void *context)
+static void *log_fatal_error(void *context)
 {
-    log_take_last_word();
+    log_begin_fatal();
     log_line(LOG_ERROR, "this node ends");
     return context;
 }
 
-static void test_nothing_follows_the_last_word(void **state)
+static void test_nothing_follows_a_fatal_error(void **state)
 {
     (void)state;
     pthread_t dying;
     log_setup(LOG_TEXT, LOG_INFO);
     catch_begin();
-    assert_int_equal(pthread_create(&dying, NULL, says_why_it_ends, NULL), 0);
+    assert_int_equal(pthread_create(&dying, NULL, log_fatal_error, NULL), 0);
     assert_int_equal(pthread_join(dying, NULL), 0);
     log_line(LOG_INFO, "listening");
-    log_tell_suppressed();
+    log_report_suppressed();
     assert_string_equal(catch_end() + strlen(TIME_TEXT), " error this node ends\n");
 }
 
@@ -347,20 +347,20 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_text_line_has_time_level_message_and_fields),
-        cmocka_unit_test(test_messages_stand_in_one_column_at_every_level),
+        cmocka_unit_test(test_messages_are_aligned_at_every_level),
         cmocka_unit_test(test_json_line_is_one_object),
         cmocka_unit_test(test_placeholders_are_filled_from_fields),
         cmocka_unit_test(test_less_important_lines_are_left_out),
-        cmocka_unit_test(test_strangers_bytes_cannot_forge_lines_or_fields),
-        cmocka_unit_test(test_long_line_is_cut_and_stays_whole),
-        cmocka_unit_test(test_flood_from_one_place_is_kept_back_and_counted),
-        cmocka_unit_test(test_next_line_says_how_many_were_kept_back),
+        cmocka_unit_test(test_untrusted_bytes_cannot_forge_lines_or_fields),
+        cmocka_unit_test(test_long_line_is_truncated_and_stays_well_formed),
+        cmocka_unit_test(test_flood_from_one_site_is_suppressed_and_counted),
+        cmocka_unit_test(test_next_line_reports_the_suppressed_count),
         cmocka_unit_test(test_lines_of_threads_do_not_mix),
-        cmocka_unit_test(test_what_a_full_disk_does_not_take_is_counted),
+        cmocka_unit_test(test_lines_lost_to_a_full_disk_are_counted),
         cmocka_unit_test(test_closed_standard_error_is_no_trouble),
-        cmocka_unit_test(test_a_log_that_nobody_reads_keeps_nobody_waiting),
-        cmocka_unit_test(test_a_terminal_that_shows_nothing_keeps_nobody_waiting),
-        cmocka_unit_test(test_nothing_follows_the_last_word), /* the log is silent behind it */
+        cmocka_unit_test(test_unread_pipe_does_not_block),
+        cmocka_unit_test(test_stopped_terminal_does_not_block),
+        cmocka_unit_test(test_nothing_follows_a_fatal_error), /* must be last: it silences the log */
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

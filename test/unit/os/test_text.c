@@ -3,7 +3,7 @@
 
 #include "os/text.h"
 
-/* What is shown of bytes that end at an unmapped page. */
+/* Escapes a copy of the text that ends at a guard page. */
 static const char *shown(struct bytes text)
 {
     static char result[256];
@@ -34,35 +34,35 @@ static void test_control_characters_are_shown_as_bytes(void **state)
     assert_string_equal(shown(bytes_of("a\0b\x1b[2J\r\n\x7f", 10)), "a\\x00b\\x1b[2J\\x0d\\x0a\\x7f");
     expect_shown("\xc2\x9b"
                  "31m",
-                 "\\xc2\\x9b31m"); /* C1: a CSI of one character */
+                 "\\xc2\\x9b31m"); /* C1: a one-character CSI */
     expect_shown("abc\xe2\x80\xae"
                  "cba",
-                 "abc\\xe2\\x80\\xaecba");                                      /* right to left from here on */
-    expect_shown("\xe2\x80\x8b\xef\xbb\xbf", "\\xe2\\x80\\x8b\\xef\\xbb\\xbf"); /* no width at all */
+                 "abc\\xe2\\x80\\xaecba");                                      /* right-to-left override */
+    expect_shown("\xe2\x80\x8b\xef\xbb\xbf", "\\xe2\\x80\\x8b\\xef\\xbb\\xbf"); /* zero width */
 }
 
-static void test_what_is_not_utf8_is_shown_as_bytes(void **state)
+static void test_invalid_utf8_is_shown_as_bytes(void **state)
 {
     (void)state;
     static const char *const broken[][2] = {
-        { "\x80", "\\x80" }, /* nothing begins so */
-        { "\xc3", "\\xc3" }, /* cut */
+        { "\x80", "\\x80" }, /* stray continuation byte */
+        { "\xc3", "\\xc3" }, /* truncated */
         { "\xe2\x82", "\\xe2\\x82" },
         { "\xf0\x9f\x90", "\\xf0\\x9f\\x90" },
-        { "\xc3(", "\\xc3(" },        /* not continued */
-        { "\xc0\xaf", "\\xc0\\xaf" }, /* longer than needed */
+        { "\xc3(", "\\xc3(" },        /* missing continuation byte */
+        { "\xc0\xaf", "\\xc0\\xaf" }, /* overlong */
         { "\xe0\x80\xaf", "\\xe0\\x80\\xaf" },
         { "\xf0\x80\x80\xaf", "\\xf0\\x80\\x80\\xaf" },
-        { "\xed\xa0\x80", "\\xed\\xa0\\x80" },                   /* half of a pair */
-        { "\xf4\x90\x80\x80", "\\xf4\\x90\\x80\\x80" },          /* above all characters */
+        { "\xed\xa0\x80", "\\xed\\xa0\\x80" },                   /* a surrogate */
+        { "\xf4\x90\x80\x80", "\\xf4\\x90\\x80\\x80" },          /* above U+10FFFF */
         { "\xf8\x88\x80\x80\x80", "\\xf8\\x88\\x80\\x80\\x80" }, /* five bytes */
         { "\xff", "\\xff" },
     };
     for (size_t i = 0; i < sizeof broken / sizeof *broken; i++) expect_shown(broken[i][0], broken[i][1]);
 }
 
-/* At every size: it fits, ends whole, and says that it was cut. */
-static void test_long_text_is_cut_between_characters(void **state)
+/* At every size the result fits, ends on a character boundary, and marks any truncation. */
+static void test_long_text_is_truncated_between_characters(void **state)
 {
     (void)state;
     static const char text[] = "ab\xc3\xbc\n\xe2\x82\xac"
@@ -92,8 +92,8 @@ static bool is_read(const char *shown, struct bytes expected)
     return is_read;
 }
 
-/* Each byte, before and behind others that change how it is shown. */
-static void test_what_was_shown_is_read_as_it_was(void **state)
+/* Each byte, between neighbours that affect its escaping. */
+static void test_escaping_round_trips(void **state)
 {
     (void)state;
     static const uint8_t beside[] = { 'a', '\\', 'x', 0, 0xc3, 0xbc };
@@ -107,7 +107,7 @@ static void test_what_was_shown_is_read_as_it_was(void **state)
                                                 7)));
 }
 
-static void test_what_nothing_is_shown_as_is_not_read(void **state)
+static void test_invalid_escapes_are_rejected(void **state)
 {
     (void)state;
     static const char *const wrong[] = { "\\", "a\\", "\\x", "\\x4", "\\x4g", "\\xg4", "\\n", "\\\\\\", "123456789" };
@@ -134,10 +134,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_plain_text_is_shown_as_it_is),
         cmocka_unit_test(test_control_characters_are_shown_as_bytes),
-        cmocka_unit_test(test_what_is_not_utf8_is_shown_as_bytes),
-        cmocka_unit_test(test_long_text_is_cut_between_characters),
-        cmocka_unit_test(test_what_was_shown_is_read_as_it_was),
-        cmocka_unit_test(test_what_nothing_is_shown_as_is_not_read),
+        cmocka_unit_test(test_invalid_utf8_is_shown_as_bytes),
+        cmocka_unit_test(test_long_text_is_truncated_between_characters),
+        cmocka_unit_test(test_escaping_round_trips),
+        cmocka_unit_test(test_invalid_escapes_are_rejected),
         cmocka_unit_test(test_nearest_word_is_found_and_far_ones_are_not),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

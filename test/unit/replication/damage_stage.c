@@ -16,12 +16,12 @@ static bool file_name(bool is_snapshot, uint32_t number, const struct disk *disk
 static void places_of(const struct disk *disk, const char *file, struct places *places)
 {
     struct bytes content = disk_content(disk, file);
-    struct segment_head head;
+    struct segment_header head;
     const bool is_snapshot = file[0] == 's';
-    if (segment_get_head(content, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return;
-    for (size_t at = SEGMENT_HEAD_BYTES;;) {
+    if (segment_get_header(content, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return;
+    for (size_t at = SEGMENT_HEADER_BYTES;;) {
         struct segment_block block;
-        if (!segment_get_block(bytes_of(content.ptr + at, content.len - at), &head.place, at, &block)) return;
+        if (!segment_get_block(bytes_of(content.ptr + at, content.len - at), &head.file_id, at, &block)) return;
         assert_true(places->count < PLACES_MAX);
         struct place_of_block *p = &places->items[places->count++];
         snprintf(p->file, sizeof p->file, "%.40s", file);

@@ -215,7 +215,7 @@ static void test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catche
         mem_fail_at(0);
         assert_true(err == ERR_OK || (err == ERR_NOMEM && requests >= nth));
         if (err == ERR_OK) {
-            forgiven += requests >= nth && !mem_was_forgiven();
+            forgiven += requests >= nth && !mem_failure_was_tolerated();
             assert_int_equal(value(s, "old3"), 0);
             assert_int_equal(value(s, "new3"), 1);
         }
@@ -330,7 +330,7 @@ static struct stage *damaged_past_the_floor(uint64_t peer_knows)
     struct stage *before = stage_new(), *s = recovering(before);
     stage_free(before);
     recover_entries(&s->w, "old", 0, 10, 10);
-    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    assert_ok(node_recover(s->w.node, JOURNAL_CORRUPT_RANGE, bytes_of_text("somewhere")));
     recover_entries(&s->w, "far", 55, 60, 4);
     begin_beside_a_part(s, peer_knows);
     return s;
@@ -385,7 +385,7 @@ static void expect_part_after_damage(uint8_t kind, struct block_head head, int64
     struct block_writer writer;
     stage_free(before);
     recover_entries(&s->w, "old", 0, 10, 10);
-    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    assert_ok(node_recover(s->w.node, JOURNAL_CORRUPT_RANGE, bytes_of_text("somewhere")));
     block_begin(&writer, &newer, &head);
     block_put(&writer, s->w.node->replicas, bytes_of_text("old3"), &(struct entry){ .seq = 60, .net = 2 });
     block_end(&writer, 60);

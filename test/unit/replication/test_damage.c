@@ -104,7 +104,7 @@ static void expect_health(struct pair *p, const struct model *m)
         pair_end(p, i);
         disk_restart(p->nodes[i].disk);
         assert_ok(pair_start(p, i));
-        assert_int_equal(p->nodes[i].report.holes, 0);
+        assert_int_equal(p->nodes[i].report.corrupt_count, 0);
         expect_model(p, i, m, more);
     }
     pair_settle(p);
@@ -114,12 +114,12 @@ static void expect_told(const struct pair *p, const char *file)
 {
     const struct pair_node *n = &p->nodes[0];
     const bool is_gone = !disk_has(n->disk, file);
-    assert_true(n->report.holes > 0);
+    assert_true(n->report.corrupt_count > 0);
     assert_int_equal(n->notices[NOTICE_DAMAGED], 1);
-    assert_int_equal(n->last[NOTICE_DAMAGED].number, n->report.holes);
-    assert_non_null(strstr(n->last[NOTICE_DAMAGED].detail, n->report.hole[0].file));
-    if (!is_gone) assert_string_equal(n->report.hole[0].file, file);
-    assert_int_equal(stats_get(&n->stats, STAT_journal_holes), n->report.holes);
+    assert_int_equal(n->last[NOTICE_DAMAGED].number, n->report.corrupt_count);
+    assert_non_null(strstr(n->last[NOTICE_DAMAGED].detail, n->report.corrupt_ranges[0].file));
+    if (!is_gone) assert_string_equal(n->report.corrupt_ranges[0].file, file);
+    assert_int_equal(stats_get(&n->stats, STAT_journal_holes), n->report.corrupt_count);
 }
 
 /* The first node starts on its damaged disk, is told of it, shows nothing that never was, and both agree on what the
@@ -304,11 +304,11 @@ static void test_second_damage_costs_a_lone_node_what_was_damaged(void **state)
     const struct place_of_block *at = &places.items[places.count - 4];
     disk_flip_bit(p.nodes[0].disk, at->file, at->from + 30, 1);
     assert_ok(pair_start(&p, 0));
-    assert_int_equal(p.nodes[0].report.holes, 1);
+    assert_int_equal(p.nodes[0].report.corrupt_count, 1);
     assert_ok(pair_advance(&p, 2000));
     pair_end(&p, 0);
     assert_ok(pair_start(&p, 0));
-    assert_int_equal(p.nodes[0].report.holes, 0);
+    assert_int_equal(p.nodes[0].report.corrupt_count, 0);
     for (uint32_t i = 0; i < PAIR_COUNTERS; i++) before[i] = pair_value(&p, 0, i);
     pair_end(&p, 0);
     places_on(p.nodes[0].disk, &places);
@@ -316,7 +316,7 @@ static void test_second_damage_costs_a_lone_node_what_was_damaged(void **state)
     while (!places.items[--footer].is_in_snapshot) continue;
     disk_flip_bit(p.nodes[0].disk, places.items[footer].file, places.items[footer].from + 30, 1); /* it holds nothing */
     assert_ok(pair_start(&p, 0));
-    assert_int_equal(p.nodes[0].report.holes, 1);
+    assert_int_equal(p.nodes[0].report.corrupt_count, 1);
     for (uint32_t i = 0; i < PAIR_COUNTERS; i++) assert_int_equal(pair_value(&p, 0, i), before[i]);
     pair_free(&p);
 }
@@ -462,7 +462,7 @@ static void test_second_damage_while_a_member_is_away_costs_what_was_damaged(voi
         copy_of(&l, nth, &p);
         disk_flip_bit(p.nodes[0].disk, at->file, at->from + 30, 1);
         assert_ok(pair_start(&p, 0));
-        assert_int_equal(p.nodes[0].report.holes, 1);
+        assert_int_equal(p.nodes[0].report.corrupt_count, 1);
         assert_int_equal(p.nodes[0].notices[NOTICE_GUESSED], 0);
         pair_expect_exact(&p, 0);
         assert_ok(pair_start(&p, 1));

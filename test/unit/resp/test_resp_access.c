@@ -17,7 +17,7 @@ static struct talk *talk_with_users(const char *name)
     struct talk *t = talk_new();
     char login[100];
     resp_session_free(t->s);
-    t->f.service.resp->access = access_play();
+    t->f.service.resp->access = access_stub_new();
     t->s = resp_session_new(&t->f.service, &t->f.peer);
     assert_non_null(t->s);
     (void)snprintf(login, sizeof login, "AUTH %s \"%s's\"\r\n", name, strcmp(name, "default") ? name : "everybody");
@@ -60,7 +60,7 @@ static void test_what_follows_waits_for_the_password(void **state)
         "$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n"
         "$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n";
     struct bytes input = bytes_of_text(text);
-    played.waits = true;
+    access_stub.waits = true;
     struct session_result result = feed_rest(t, &input);
     assert_true(result.wait && result.consumed == 34);
     result = feed_rest(t, &input);
@@ -78,10 +78,10 @@ static void test_who_goes_away_meanwhile(void **state)
     (void)state;
     struct talk *t = talk_with_users("");
     struct bytes input = bytes_of_text("AUTH ann secret\r\n");
-    played.waits = true;
+    access_stub.waits = true;
     assert_true(feed_rest(t, &input).wait);
     talk_end(t);
-    assert_int_equal(played.cancelled, 1);
+    assert_int_equal(access_stub.cancelled, 1);
 }
 
 static void test_hello_logs_in(void **state)
@@ -106,9 +106,9 @@ static void test_a_busy_node_says_so(void **state)
 {
     (void)state;
     struct talk *t = talk_with_users("");
-    played.is_busy = true;
+    access_stub.is_busy = true;
     assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n", "-ERR too many concurrent logins, try again\r\n" NOAUTH);
-    played.is_out_of_memory = true;
+    access_stub.is_out_of_memory = true;
     assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n", "-ERR out of memory\r\n" NOAUTH);
     talk_end(t);
 }
@@ -184,11 +184,11 @@ static void test_limits_do_not_depend_on_pieces(void **state)
     for (size_t i = 0; i < 4; i++) {
         struct conversation c = { "long", buffer_view(&input),
                                   SAYS(NOAUTH "-ERR Protocol error: unauthenticated bulk length\r\n"), true };
-        converse_with(&c, 0, steps[i], access_play());
+        converse_with(&c, 0, steps[i], access_stub_new());
         access_end();
         c = (struct conversation){ "many", SAYS("*11\r\n$1\r\nx\r\n$-5\r\n"),
                                    SAYS("-ERR Protocol error: unauthenticated multibulk length\r\n"), true };
-        converse_with(&c, 0, i + 1, access_play());
+        converse_with(&c, 0, i + 1, access_stub_new());
         access_end();
     }
     buffer_release(&input);

@@ -86,7 +86,7 @@ static void test_prefixes_and_roles_apply_to_each_call(void **state)
 {
     (void)state;
     struct talk *t = talk_new();
-    t->f.service.resp->access = access_play();
+    t->f.service.resp->access = access_stub_new();
     assert_answer(t, "AUTH ann \"ann's\"\r\n" LIMITER "user:1\r\n", "+OK\r\n:1\r\n");
     assert_says(t, LIMITER "other\r\n", "-NOPERM");
     assert_says(t, READER "other\r\n", "can't access");

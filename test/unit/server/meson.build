@@ -3,10 +3,10 @@ unit_tests = {
   'balance': { 'link': server, 'threaded': false },
   'connections': { 'link': server, 'threaded': false },
   'logins': { 'link': server, 'threaded': true },
-  'moderation': { 'link': base, 'threaded': false },
+  'batching': { 'link': base, 'threaded': false },
   'request_metrics': { 'link': server, 'threaded': false },
   'server_outbox': { 'link': server, 'threaded': false },
   'server_threads': { 'link': server, 'threaded': true },
-  'serving': { 'link': server, 'threaded': true },
-  'stand_in': { 'link': server, 'threaded': true },
+  'big_reader_lock': { 'link': server, 'threaded': true },
+  'standby': { 'link': server, 'threaded': true },
 }

@@ -3,7 +3,7 @@
 
 #include "server/worker/balance.h"
 
-/* Runs so many periods under a load in percent of one core, and returns the active workers. */
+/* Runs this many periods at a load in percent of one core, and returns the number of active workers. */
 static uint32_t run(struct balance *b, uint32_t periods, uint64_t percent)
 {
     for (; periods > 0; periods--)
@@ -43,8 +43,8 @@ static void test_no_steady_load_moves_connections_back_and_forth(void **state)
         for (uint64_t percent = 0; percent <= 100 * workers; percent += 5) {
             struct balance b;
             balance_init(&b, workers, 1);
-            const uint32_t settled = run(&b, 100, percent);
-            for (uint32_t i = 0; i < 3 * BALANCE_CALM_PERIODS; i++) assert_int_equal(run(&b, 1, percent), settled);
+            const uint32_t stable = run(&b, 100, percent);
+            for (uint32_t i = 0; i < 3 * BALANCE_CALM_PERIODS; i++) assert_int_equal(run(&b, 1, percent), stable);
         }
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replies leave in order and never before the commits that they wait for; a protocol is told by its first bytes. */
+/* Replies are sent in order and never before their commits; the first bytes determine the protocol. */
 #include "test/unit/testing.h"
 
 #include "base/random.h"
@@ -8,7 +8,7 @@
 #include "server/notices.h"
 #include "server/worker/outbox.h"
 
-static void say(struct outbox *o, const char *text, uint64_t commit, uint64_t released)
+static void add_reply(struct outbox *o, const char *text, uint64_t commit, uint64_t released)
 {
     buffer_text(&o->bytes, text);
     outbox_close(o, commit, released);
@@ -25,7 +25,7 @@ static void test_reply_waits_for_its_commit(void **state)
 {
     (void)state;
     struct outbox o = { 0 };
-    say(&o, "a", 7, 6);
+    add_reply(&o, "a", 7, 6);
     assert_ready(&o, "");
     assert_int_equal(outbox_waits_for(&o), 7);
     outbox_release(&o, 6);
@@ -40,10 +40,10 @@ static void test_reply_that_need_not_wait_stays_behind_one_that_must(void **stat
 {
     (void)state;
     struct outbox o = { 0 };
-    say(&o, "a", 0, 5);
-    say(&o, "b", 6, 5);
-    say(&o, "c", 0, 5);
-    say(&o, "d", 4, 5);
+    add_reply(&o, "a", 0, 5);
+    add_reply(&o, "b", 6, 5);
+    add_reply(&o, "c", 0, 5);
+    add_reply(&o, "d", 4, 5);
     assert_ready(&o, "a");
     outbox_release(&o, 6);
     assert_ready(&o, "abcd");
@@ -54,7 +54,7 @@ static void test_more_commits_than_marks_let_nothing_out_early(void **state)
 {
     (void)state;
     struct outbox o = { 0 };
-    for (uint64_t commit = 1; commit <= 3 * OUTBOX_MARKS_MAX; commit++) say(&o, "x", commit, 0);
+    for (uint64_t commit = 1; commit <= 3 * OUTBOX_MARKS_MAX; commit++) add_reply(&o, "x", commit, 0);
     assert_true(o.marks_count <= OUTBOX_MARKS_MAX);
     for (uint64_t commit = 1; commit < 3 * OUTBOX_MARKS_MAX; commit++) {
         outbox_release(&o, commit);
@@ -65,17 +65,17 @@ static void test_more_commits_than_marks_let_nothing_out_early(void **state)
     buffer_release(&o.bytes);
 }
 
-static void test_what_waits_stays_when_the_rest_is_handed_over(void **state)
+static void test_detach_keeps_the_waiting_replies(void **state)
 {
     (void)state;
     struct outbox o = { 0 };
-    struct buffer fresh = { 0 }, ready = { 0 };
+    struct buffer spare = { 0 }, ready = { 0 };
     size_t from = 0;
-    say(&o, "abc", 0, 1);
+    add_reply(&o, "abc", 0, 1);
     outbox_take(&o, 1);
-    say(&o, "de", 2, 1);
-    say(&o, "f", 3, 1);
-    assert_ok(outbox_detach(&o, &fresh, &ready, &from));
+    add_reply(&o, "de", 2, 1);
+    add_reply(&o, "f", 3, 1);
+    assert_ok(outbox_detach(&o, &spare, &ready, &from));
     assert_int_equal(ready.len - from, 2);
     assert_memory_equal(ready.ptr + from, "bc", 2);
     assert_ready(&o, "");
@@ -89,13 +89,13 @@ static void test_what_waits_stays_when_the_rest_is_handed_over(void **state)
     buffer_release(&o.bytes);
 }
 
-/* A client whose next command always comes before the last one's commit: its outbox is never empty. */
-static void test_what_has_left_takes_no_room(void **state)
+/* A client whose next command always arrives before the previous one commits, so its outbox is never empty. */
+static void test_sent_bytes_are_reclaimed(void **state)
 {
     (void)state;
     struct outbox o = { 0 };
     for (uint64_t commit = 1; commit < 1000; commit++) {
-        say(&o, "0123456789", commit + 1, commit);
+        add_reply(&o, "0123456789", commit + 1, commit);
         outbox_release(&o, commit);
         assert_ready(&o, commit == 1 ? "" : "0123456789");
         outbox_take(&o, outbox_ready(&o).len);
@@ -104,7 +104,7 @@ static void test_what_has_left_takes_no_room(void **state)
     buffer_release(&o.bytes);
 }
 
-/* The model: each byte with the highest commit that it or one before it waits for. */
+/* The model records, for each byte, the highest commit that it or an earlier byte waits for. */
 static void test_random_histories_agree_with_a_list_of_bytes(void **state)
 {
     (void)state;
@@ -115,14 +115,14 @@ static void test_random_histories_agree_with_a_list_of_bytes(void **state)
     for (int history = 0; history < 500; history++) {
         struct outbox o = { 0 };
         uint64_t released = 0, highest = 0;
-        size_t said = 0, sent = 0;
-        while (said < BYTES_MAX - 8) {
+        size_t appended = 0, sent = 0;
+        while (appended < BYTES_MAX - 8) {
             uint64_t commit = random_below(&random, 3) == 0 ? 0 : released + random_below(&random, 4);
             size_t len = (size_t)random_below(&random, 8);
             if (len > 0 && commit > highest) highest = commit;
             for (size_t i = 0; i < len; i++) {
-                buffer_u8(&o.bytes, (uint8_t)said);
-                needs[said++] = highest;
+                buffer_u8(&o.bytes, (uint8_t)appended);
+                needs[appended++] = highest;
             }
             outbox_close(&o, commit, released);
             released += random_below(&random, 2);
@@ -137,12 +137,12 @@ static void test_random_histories_agree_with_a_list_of_bytes(void **state)
             sent += taken;
         }
         outbox_release(&o, highest);
-        assert_int_equal(outbox_ready(&o).len, said - sent);
+        assert_int_equal(outbox_ready(&o).len, appended - sent);
         buffer_release(&o.bytes);
     }
 }
 
-static void test_first_bytes_tell_the_protocol(void **state)
+static void test_first_bytes_determine_the_protocol(void **state)
 {
     (void)state;
     static const struct {
@@ -184,23 +184,23 @@ static void test_first_bytes_tell_the_protocol(void **state)
     }
 }
 
-static void test_protocol_once_told_does_not_change_with_more_bytes(void **state)
+static void test_detected_protocol_does_not_change_with_more_bytes(void **state)
 {
     (void)state;
     static const char *const inputs[] = { "QUIPU/1\nmore bytes", "OPTIONS /v1/counters", "INCR a\r\nINCR b\r\n",
                                           "CONNECT host:80 HT", "DELETE is no command" };
     for (size_t i = 0; i < sizeof inputs / sizeof *inputs; i++) {
-        enum sniff told = SNIFF_MORE;
+        enum sniff detected = SNIFF_MORE;
         for (size_t len = 1; len <= strlen(inputs[i]); len++) {
             enum sniff now = sniff_protocol(bytes_of(inputs[i], len));
-            if (told != SNIFF_MORE) assert_int_equal(now, told);
-            told = now;
-            if (len >= SNIFF_BYTES_MAX) assert_int_not_equal(told, SNIFF_MORE);
+            if (detected != SNIFF_MORE) assert_int_equal(now, detected);
+            detected = now;
+            if (len >= SNIFF_BYTES_MAX) assert_int_not_equal(detected, SNIFF_MORE);
         }
     }
 }
 
-static void test_percentile_is_within_a_step_of_the_truth(void **state)
+static void test_percentile_is_accurate_to_one_bucket(void **state)
 {
     (void)state;
     struct histogram h = { 0 };
@@ -244,12 +244,12 @@ int main(void)
         cmocka_unit_test(test_reply_waits_for_its_commit),
         cmocka_unit_test(test_reply_that_need_not_wait_stays_behind_one_that_must),
         cmocka_unit_test(test_more_commits_than_marks_let_nothing_out_early),
-        cmocka_unit_test(test_what_waits_stays_when_the_rest_is_handed_over),
-        cmocka_unit_test(test_what_has_left_takes_no_room),
+        cmocka_unit_test(test_detach_keeps_the_waiting_replies),
+        cmocka_unit_test(test_sent_bytes_are_reclaimed),
         cmocka_unit_test(test_random_histories_agree_with_a_list_of_bytes),
-        cmocka_unit_test(test_first_bytes_tell_the_protocol),
-        cmocka_unit_test(test_protocol_once_told_does_not_change_with_more_bytes),
-        cmocka_unit_test(test_percentile_is_within_a_step_of_the_truth),
+        cmocka_unit_test(test_first_bytes_determine_the_protocol),
+        cmocka_unit_test(test_detected_protocol_does_not_change_with_more_bytes),
+        cmocka_unit_test(test_percentile_is_accurate_to_one_bucket),
         cmocka_unit_test(test_retry_notice_reads_as_a_sentence),
         cmocka_unit_test(test_every_notice_has_a_text),
     };

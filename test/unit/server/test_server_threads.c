@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A whole process in this one: serve_run on a thread of its own, clients of both protocols on real sockets, the end by
- * SIGTERM under load, and a new start on the same directory. What was answered is there; run it under ThreadSanitizer.
- */
+/* A whole server in this process: serve_run on its own thread, clients of both protocols on real sockets, SIGTERM under
+ * load, and a restart on the same directory. Acknowledged writes must survive. Run it under ThreadSanitizer too. */
 #include "test/unit/testing.h"
 
 #include "config/settings.h"
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 #include "server/serve.h"
 #include "test/unit/access/access_fixture.h"
 #include "test/unit/net/tls_fixture.h"
@@ -26,18 +25,18 @@ struct world {
     char directory[64];
     uint16_t port;
     struct settings settings;
-    struct users *users;  /* NULL: nobody has to log in */
-    struct tls_door *tls; /* NULL: nobody speaks TLS */
+    struct users *users;     /* NULL: no login */
+    struct tls_context *tls; /* NULL: no TLS */
     struct tls_keys *client_keys;
     pthread_t server;
     int status;
-    atomic_bool is_over;                      /* clients stop when the next reply does not come */
-    atomic_uint_fast64_t answered, attempted; /* over all rounds */
+    atomic_bool is_over;                          /* tells the clients to stop */
+    atomic_uint_fast64_t acknowledged, attempted; /* over all rounds */
 };
 
 static struct world world;
 
-/* A port that nobody has at this moment. */
+/* A port that is currently unused. */
 static uint16_t free_port(void)
 {
     struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
@@ -73,14 +72,14 @@ static bool send_all(int fd, const char *text)
 static uint32_t count_marks(int fd, char mark, uint32_t wanted, char refusal)
 {
     char text[4096];
-    uint32_t seen = 0;
-    while (seen < wanted) {
+    uint32_t marks_found = 0;
+    while (marks_found < wanted) {
         ssize_t got = recv(fd, text, sizeof text, 0);
         if (got <= 0) break;
-        for (ssize_t i = 0; i < got; i++) seen += text[i] == mark;
+        for (ssize_t i = 0; i < got; i++) marks_found += text[i] == mark;
         if (memchr(text, refusal, (size_t)got)) break;
     }
-    return seen;
+    return marks_found;
 }
 
 static void *resp_client(void *unused)
@@ -92,9 +91,9 @@ static void *resp_client(void *unused)
     while (fd >= 0 && !atomic_load(&world.is_over)) {
         atomic_fetch_add(&world.attempted, PIPELINE);
         if (!send_all(fd, (const char *)batch.ptr)) break;
-        uint32_t answered = count_marks(fd, ':', PIPELINE, '-');
-        atomic_fetch_add(&world.answered, answered);
-        if (answered < PIPELINE) break;
+        uint32_t acknowledged = count_marks(fd, ':', PIPELINE, '-');
+        atomic_fetch_add(&world.acknowledged, acknowledged);
+        if (acknowledged < PIPELINE) break;
     }
     if (fd >= 0) close(fd);
     buffer_release(&batch);
@@ -115,7 +114,7 @@ static void *http_client(void *unused)
         if (!send_all(fd, request)) break;
         ssize_t got = recv(fd, text, sizeof text - 1, 0);
         if (got <= 0 || strncmp(text, "HTTP/1.1 200", 12) != 0) break;
-        atomic_fetch_add(&world.answered, 1);
+        atomic_fetch_add(&world.acknowledged, 1);
         if (i % 16 == 0 && (!send_all(fd, others) || count_marks(fd, '{', 5, '!') < 5)) break;
     }
     if (fd >= 0) close(fd);
@@ -124,8 +123,8 @@ static void *http_client(void *unused)
 
 #define ANN "*3\r\n$4\r\nAUTH\r\n$3\r\nann\r\n$5\r\nann's\r\n"
 
-/* Comes and goes: with the right password, the wrong one, over HTTP, and without waiting for an answer. */
-static void *guest(void *unused)
+/* Reconnects repeatedly: with the right password, the wrong one, over HTTP, and without waiting for the reply. */
+static void *login_client(void *unused)
 {
     static const char *const visits[] = {
         ANN "*2\r\n$4\r\nINCR\r\n$6\r\nuser:1\r\n",
@@ -137,46 +136,46 @@ static void *guest(void *unused)
         if (fd < 0) break;
         if (i % 3 != 1) atomic_fetch_add(&world.attempted, 1);
         const bool is_sent = send_all(fd, visits[i % 3]), stays = i % 5 != 0;
-        if (is_sent && stays) atomic_fetch_add(&world.answered, count_marks(fd, i % 3 == 2 ? '{' : ':', 1, '-'));
+        if (is_sent && stays) atomic_fetch_add(&world.acknowledged, count_marks(fd, i % 3 == 2 ? '{' : ':', 1, '-'));
         close(fd);
     }
     return unused;
 }
 
-/* Whether fd said something, or ended: what it said is in plain. */
-static bool hear(int fd, struct tls *tls, struct buffer *plain)
+/* Receives once and decrypts into plain. False on EOF or an error. */
+static bool receive_tls(int fd, struct tls *tls, struct buffer *plain)
 {
-    uint8_t coded[4096];
-    const ssize_t got = recv(fd, coded, sizeof coded, 0);
-    return got > 0 && tls_take(tls, bytes_of(coded, (size_t)got), plain) == ERR_OK;
+    uint8_t ciphertext[4096];
+    const ssize_t got = recv(fd, ciphertext, sizeof ciphertext, 0);
+    return got > 0 && tls_take(tls, bytes_of(ciphertext, (size_t)got), plain) == ERR_OK;
 }
 
-static bool say(int fd, struct tls *tls)
+static bool send_tls(int fd, struct tls *tls)
 {
-    struct buffer *coded = tls_coded(tls);
-    const bool is_sent = send(fd, coded->ptr, coded->len, MSG_NOSIGNAL) == (ssize_t)coded->len;
-    buffer_clear(coded);
+    struct buffer *ciphertext = tls_output(tls);
+    const bool is_sent = send(fd, ciphertext->ptr, ciphertext->len, MSG_NOSIGNAL) == (ssize_t)ciphertext->len;
+    buffer_clear(ciphertext);
     return is_sent;
 }
 
-/* Until what was asked is answered; true if it was. */
-static bool talk_tls(int fd, const char *request)
+/* Sends a request over TLS. True if it was acknowledged. */
+static bool request_over_tls(int fd, const char *request)
 {
-    const struct tls_options options = { .keys = world.client_keys, .begins = true };
+    const struct tls_options options = { .keys = world.client_keys, .is_client = true };
     struct tls *tls = NULL;
     struct buffer plain = { 0 };
     assert_ok(tls_new(&options, &tls));
-    bool goes_on = tls_take(tls, bytes_of(NULL, 0), &plain) == ERR_OK && say(fd, tls);
-    while (goes_on && !tls_is_ready(tls)) goes_on = hear(fd, tls, &plain) && say(fd, tls);
-    goes_on = goes_on && tls_put(tls, bytes_of_text(request)) == ERR_OK && say(fd, tls);
-    while (goes_on && plain.len == 0) goes_on = hear(fd, tls, &plain) && !tls_has_ended(tls);
-    const bool is_answered = plain.len > 0 && plain.ptr[0] == ':';
+    bool is_ok = tls_take(tls, bytes_of(NULL, 0), &plain) == ERR_OK && send_tls(fd, tls);
+    while (is_ok && !tls_is_ready(tls)) is_ok = receive_tls(fd, tls, &plain) && send_tls(fd, tls);
+    is_ok = is_ok && tls_put(tls, bytes_of_text(request)) == ERR_OK && send_tls(fd, tls);
+    while (is_ok && plain.len == 0) is_ok = receive_tls(fd, tls, &plain) && !tls_has_ended(tls);
+    const bool is_acknowledged = plain.len > 0 && plain.ptr[0] == ':';
     tls_free(tls);
     buffer_release(&plain);
-    return is_answered;
+    return is_acknowledged;
 }
 
-/* Comes and goes, now and then as a peer that is none, while the node's keys are renewed. */
+/* Reconnects repeatedly, sometimes posing as a peer, while the node's keys are reloaded. */
 static void *tls_client(void *unused)
 {
     char error[TLS_KEYS_ERROR_BYTES];
@@ -185,9 +184,9 @@ static void *tls_client(void *unused)
         if (fd < 0) break;
         const bool is_peer = i % 4 == 3;
         if (!is_peer) atomic_fetch_add(&world.attempted, 1);
-        const bool is_answered = talk_tls(fd, is_peer ? "QUIPU/1\nno frame at all" : "INCR c\r\n");
-        if (is_answered) atomic_fetch_add(&world.answered, 1);
-        if (i % 8 == 0) assert_ok(tls_door_renew(world.tls, error));
+        const bool is_acknowledged = request_over_tls(fd, is_peer ? "QUIPU/1\nno frame at all" : "INCR c\r\n");
+        if (is_acknowledged) atomic_fetch_add(&world.acknowledged, 1);
+        if (i % 8 == 0) assert_ok(tls_context_reload(world.tls, error));
         close(fd);
     }
     return unused;
@@ -232,25 +231,25 @@ static uint64_t value_shown(void)
 
 static void *(*client_of(int number))(void *)
 {
-    if (world.users) return guest;
+    if (world.users) return login_client;
     if (world.tls) return tls_client;
     return number % 2 ? http_client : resp_client;
 }
 
-/* Ends it under load in each round; `wanted` more answers come first. */
+/* Stops the server under load, after `wanted` more acknowledgements. */
 static void load_round(uint64_t wanted)
 {
     pthread_t clients[CLIENTS];
-    uint64_t before = atomic_load(&world.answered);
+    uint64_t before = atomic_load(&world.acknowledged);
     atomic_store(&world.is_over, false);
     for (int i = 0; i < CLIENTS; i++) assert_int_equal(pthread_create(&clients[i], NULL, client_of(i), NULL), 0);
-    while (atomic_load(&world.answered) < before + wanted) sched_yield();
+    while (atomic_load(&world.acknowledged) < before + wanted) sched_yield();
     server_end();
     atomic_store(&world.is_over, true);
     for (int i = 0; i < CLIENTS; i++) assert_int_equal(pthread_join(clients[i], NULL), 0);
 }
 
-/* It holds files only. */
+/* The directory has no subdirectories. */
 static void directory_remove(const char *path)
 {
     DIR *directory = opendir(path);
@@ -272,7 +271,7 @@ static void settings_for(const char *durability)
     assert_ok(settings_parse((int)(sizeof argv / sizeof *argv), argv, environment, &world.settings, error));
 }
 
-static void run_story(const char *durability)
+static void run_scenario(const char *durability)
 {
     world = (struct world){ .directory = "/tmp/quipu-threads-XXXXXX" };
     assert_non_null(mkdtemp(world.directory));
@@ -282,31 +281,31 @@ static void run_story(const char *durability)
         load_round(2000);
         server_start();
         uint64_t shown = value_shown();
-        assert_in_range(shown, atomic_load(&world.answered), atomic_load(&world.attempted));
+        assert_in_range(shown, atomic_load(&world.acknowledged), atomic_load(&world.attempted));
         server_end();
     }
     settings_release(&world.settings);
     directory_remove(world.directory);
 }
 
-static void test_answered_increments_outlive_ends_under_load_with_sync(void **state)
+static void test_acknowledged_increments_survive_shutdown_under_load_with_sync(void **state)
 {
     (void)state;
-    run_story("sync");
+    run_scenario("sync");
 }
 
-static void test_answered_increments_outlive_ends_under_load_with_async(void **state)
+static void test_acknowledged_increments_survive_shutdown_under_load_with_async(void **state)
 {
     (void)state;
-    run_story("async");
+    run_scenario("async");
 }
 
-static void test_clients_log_in_until_the_end(void **state)
+static void test_clients_log_in_during_shutdown(void **state)
 {
     (void)state;
-    struct users_complaint wrong;
+    struct users_diagnostic diagnostic;
     world = (struct world){ .directory = "/tmp/quipu-threads-XXXXXX" };
-    assert_ok(users_parse(bytes_of_text(USERS_TEXT), &world.users, &wrong));
+    assert_ok(users_parse(bytes_of_text(USERS_TEXT), &world.users, &diagnostic));
     assert_non_null(mkdtemp(world.directory));
     settings_for("async");
     for (int round = 0; round < ROUNDS; round++) {
@@ -320,7 +319,7 @@ static void test_clients_log_in_until_the_end(void **state)
     while (!strstr(text, "$")) assert_true(recv(fd, text, sizeof text - 1, 0) > 0);
     close(fd);
     const uint64_t shown = strtoull(strchr(strchr(text, '$'), '\n') + 1, NULL, 10);
-    assert_in_range(shown, atomic_load(&world.answered), atomic_load(&world.attempted));
+    assert_in_range(shown, atomic_load(&world.acknowledged), atomic_load(&world.attempted));
     server_end();
     users_free(world.users);
     settings_release(&world.settings);
@@ -339,14 +338,14 @@ static void test_tls_clients_come_and_go_while_keys_change(void **state)
     world.client_keys = keys_of(&authority, "node", NULL, NULL);
     (void)snprintf(world.settings.tls_cert, sizeof world.settings.tls_cert, "%s", authority.cert_path);
     (void)snprintf(world.settings.tls_key, sizeof world.settings.tls_key, "%s", authority.key_path);
-    assert_ok(tls_door_open(&world.settings, &world.tls, error));
+    assert_ok(tls_context_open(&world.settings, &world.tls, error));
     server_start();
     load_round(200);
     server_start();
     const uint64_t shown = value_shown();
-    assert_in_range(shown, atomic_load(&world.answered), atomic_load(&world.attempted));
+    assert_in_range(shown, atomic_load(&world.acknowledged), atomic_load(&world.attempted));
     server_end();
-    tls_door_close(world.tls);
+    tls_context_close(world.tls);
     tls_keys_drop(world.client_keys);
     authority_release(&authority);
     settings_release(&world.settings);
@@ -356,9 +355,9 @@ static void test_tls_clients_come_and_go_while_keys_change(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answered_increments_outlive_ends_under_load_with_sync),
-        cmocka_unit_test(test_answered_increments_outlive_ends_under_load_with_async),
-        cmocka_unit_test(test_clients_log_in_until_the_end),
+        cmocka_unit_test(test_acknowledged_increments_survive_shutdown_under_load_with_sync),
+        cmocka_unit_test(test_acknowledged_increments_survive_shutdown_under_load_with_async),
+        cmocka_unit_test(test_clients_log_in_during_shutdown),
         cmocka_unit_test(test_tls_clients_come_and_go_while_keys_change),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

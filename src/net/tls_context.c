@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "net/tls_door.h"
+#include "net/tls_context.h"
 
 #include "base/alloc.h"
 #include "base/lock.h"
@@ -8,23 +8,23 @@
 #include <stdio.h>
 
 #define DAY_S 86400
-#define REMIND_DAYS 21 /* enough for who looks at logs once a week, and fewer than what renews by itself leaves */
+#define REMIND_DAYS 21 /* allows for weekly log checks; automatic renewal happens earlier */
 
-struct tls_door {
-    struct tls_files files; /* paths of the settings */
-    enum tls_demand demand; /* of clients */
+struct tls_context {
+    struct tls_files files; /* point into the settings */
+    enum tls_demand demand; /* for clients */
     bool is_tls_only;
     struct spinlock lock;
     struct tls_keys *keys; /* under the lock */
     time_t remind_at;      /* under the lock */
 };
 
-enum err tls_door_open(const struct settings *settings, struct tls_door **ret_door,
-                       char ret_error[TLS_KEYS_ERROR_BYTES])
+enum err tls_context_open(const struct settings *settings, struct tls_context **ret_context,
+                          char ret_error[TLS_KEYS_ERROR_BYTES])
 {
-    *ret_door = NULL;
+    *ret_context = NULL;
     if (settings->tls_cert[0] == '\0') return ERR_OK;
-    struct tls_door *d = mem_alloc_zero(1, sizeof *d);
+    struct tls_context *d = mem_alloc_zero(1, sizeof *d);
     if (!d) {
         (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "%s", err_text(ERR_NOMEM));
         return ERR_NOMEM;
@@ -34,20 +34,20 @@ enum err tls_door_open(const struct settings *settings, struct tls_door **ret_do
     d->demand = settings->tls_clients;
     enum err err = tls_keys_read(&d->files, &d->keys, ret_error);
     if (err == ERR_OK)
-        *ret_door = d;
+        *ret_context = d;
     else
-        tls_door_close(d);
+        tls_context_close(d);
     return err;
 }
 
-void tls_door_close(struct tls_door *d)
+void tls_context_close(struct tls_context *d)
 {
     if (!d) return;
     tls_keys_drop(d->keys);
     mem_free(d);
 }
 
-enum err tls_door_renew(struct tls_door *d, char ret_error[TLS_KEYS_ERROR_BYTES])
+enum err tls_context_reload(struct tls_context *d, char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct tls_keys *keys = NULL;
     const enum err err = tls_keys_read(&d->files, &keys, ret_error);
@@ -75,14 +75,14 @@ static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
                   log_number("days", (int)((expiry - now) / DAY_S)));
 }
 
-void tls_door_remind(struct tls_door *d, time_t now)
+void tls_context_warn_expiry(struct tls_context *d, time_t now)
 {
     spinlock_take(&d->lock);
     struct tls_keys *keys = now < d->remind_at ? NULL : tls_keys_hold(d->keys);
     if (keys) d->remind_at = now + DAY_S;
     spinlock_give(&d->lock);
     if (!keys) return;
-    const time_t end = tls_keys_end(keys);
+    const time_t end = tls_keys_expiry(keys);
     warn_ca_expiry(d->files.ca, tls_keys_ca_expiry(keys), now);
     tls_keys_drop(keys);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
@@ -97,17 +97,17 @@ void tls_door_remind(struct tls_door *d, time_t now)
                   log_number("days", (int)((end - now) / DAY_S)));
 }
 
-struct tls_expiry tls_door_expiry(struct tls_door *d)
+struct tls_expiry tls_context_expiry(struct tls_context *d)
 {
     spinlock_take(&d->lock);
     struct tls_keys *keys = tls_keys_hold(d->keys);
     spinlock_give(&d->lock);
-    const struct tls_expiry expiry = { tls_keys_end(keys), tls_keys_ca_expiry(keys) };
+    const struct tls_expiry expiry = { tls_keys_expiry(keys), tls_keys_ca_expiry(keys) };
     tls_keys_drop(keys);
     return expiry;
 }
 
-static enum err begin(struct tls_door *d, struct tls_options *options, struct tls **ret_tls)
+static enum err begin(struct tls_context *d, struct tls_options *options, struct tls **ret_tls)
 {
     spinlock_take(&d->lock);
     options->keys = tls_keys_hold(d->keys);
@@ -117,36 +117,38 @@ static enum err begin(struct tls_door *d, struct tls_options *options, struct tl
     return err;
 }
 
-/* Without authorities nobody can be believed, so nobody is asked. With them everybody is, as he may be a peer. */
-enum err tls_door_accept(struct tls_door *d, struct tls **ret_tls)
+/* Without CAs no certificate can be verified, so none is requested. With CAs one always is, since the connection may be
+ * from a peer. */
+enum err tls_context_accept(struct tls_context *d, struct tls **ret_tls)
 {
-    struct tls_options options = { .asks = d->files.ca[0] != '\0', .demand = d->demand };
+    struct tls_options options = { .requests_certificate = d->files.ca[0] != '\0', .demand = d->demand };
     return begin(d, &options, ret_tls);
 }
 
-/* Any node for which the authority vouches: a name may stand for several, and discovery finds addresses. */
-enum err tls_door_dial(struct tls_door *d, struct tls **ret_tls)
+/* The host name is not checked: a name may cover several nodes, and discovery yields addresses. */
+enum err tls_context_dial(struct tls_context *d, struct tls **ret_tls)
 {
-    struct tls_options options = { .begins = true, .demand = d->files.ca[0] ? TLS_DEMANDS_ONE : TLS_DEMANDS_NOTHING };
+    struct tls_options options = { .is_client = true,
+                                   .demand = d->files.ca[0] ? TLS_VERIFY_REQUIRED : TLS_VERIFY_NONE };
     return begin(d, &options, ret_tls);
 }
 
-bool tls_door_lets_client(const struct tls_door *d, const struct tls *tls)
+bool tls_context_admits_client(const struct tls_context *d, const struct tls *tls)
 {
-    return !d || tls || (d->demand != TLS_DEMANDS_ONE && !d->is_tls_only);
+    return !d || tls || (d->demand != TLS_VERIFY_REQUIRED && !d->is_tls_only);
 }
 
-bool tls_door_lets_peer(const struct tls_door *d, struct tls *tls)
+bool tls_context_admits_peer(const struct tls_context *d, struct tls *tls)
 {
     return !d || d->files.ca[0] == '\0' || (tls && tls_is_server(tls));
 }
 
-bool tls_door_is_tls_only(const struct tls_door *d)
+bool tls_context_is_tls_only(const struct tls_context *d)
 {
     return d && d->is_tls_only;
 }
 
-void tls_door_warn_key_usage(const struct tls_door *d, const struct tls *tls, const char *address)
+void tls_context_warn_key_usage(const struct tls_context *d, const struct tls *tls, const char *address)
 {
     if (!tls || d->files.ca[0] == '\0' || !tls_lacks_key_usage(tls)) return;
     log_event(LOG_WARN,

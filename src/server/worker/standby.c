@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "server/worker/stand_in.h"
+#include "server/worker/standby.h"
 
 #include "base/alloc.h"
 #include "os/loop.h"
@@ -9,31 +9,31 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-struct stand_in {
-    int timer; /* never stopped, only set anew: when it ends and nobody is away, nothing happens */
+struct standby {
+    int timer; /* only ever rearmed; firing while no worker is away does nothing */
     uv_thread_t thread;
     atomic_bool is_claimed;
     uv_mutex_t lock;
     uv_cond_t handed_back;
     /* Under the lock. */
-    uv_async_t *wake; /* of the loop that was left; NULL: none was, or it is wanted back */
-    bool has_loop, is_to_end;
+    uv_async_t *wake; /* of the worker's loop; NULL: no worker is away */
+    bool has_loop, should_exit;
 };
 
-static void timer_set(const struct stand_in *s, uint32_t us)
+static void timer_set(const struct standby *s, uint32_t us)
 {
     const struct itimerspec once = { .it_value = { .tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000 } };
-    REQUIRE(us > 0 && timerfd_settime(s->timer, 0, &once, NULL) == 0); /* it fails with other arguments only */
+    REQUIRE(us > 0 && timerfd_settime(s->timer, 0, &once, NULL) == 0); /* fails only for invalid arguments */
 }
 
-static void timer_wait(const struct stand_in *s)
+static void timer_wait(const struct standby *s)
 {
     uint64_t times;
     while (read(s->timer, &times, sizeof times) < 0) REQUIRE(errno == EINTR);
 }
 
-/* With the lock, which is given back for each turn. */
-static void serve(struct stand_in *s)
+/* Called with the lock, which it releases during each loop iteration. */
+static void serve(struct standby *s)
 {
     uv_loop_t *loop = s->wake->loop;
     s->has_loop = true;
@@ -49,19 +49,19 @@ static void serve(struct stand_in *s)
 
 static void run(void *context)
 {
-    struct stand_in *s = context;
-    for (bool is_to_end = false; !is_to_end;) {
+    struct standby *s = context;
+    for (bool should_exit = false; !should_exit;) {
         timer_wait(s);
         uv_mutex_lock(&s->lock);
         if (s->wake) serve(s);
-        is_to_end = s->is_to_end;
+        should_exit = s->should_exit;
         uv_mutex_unlock(&s->lock);
     }
 }
 
-enum err stand_in_new(struct stand_in **ret_stand_in)
+enum err standby_new(struct standby **ret_standby)
 {
-    struct stand_in *s = mem_alloc_zero(1, sizeof *s);
+    struct standby *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return ERR_NOMEM;
     s->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     if (s->timer < 0) goto failed;
@@ -69,7 +69,7 @@ enum err stand_in_new(struct stand_in **ret_stand_in)
     if (uv_cond_init(&s->handed_back) != 0) goto failed_lock;
     const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, WORKER_STACK_BYTES };
     if (uv_thread_create_ex(&s->thread, &options, run, s) != 0) goto failed_cond;
-    *ret_stand_in = s;
+    *ret_standby = s;
     return ERR_OK;
 failed_cond:
     uv_cond_destroy(&s->handed_back);
@@ -82,11 +82,11 @@ failed:
     return ERR_NOMEM;
 }
 
-void stand_in_free(struct stand_in *s)
+void standby_free(struct standby *s)
 {
     if (!s) return;
     uv_mutex_lock(&s->lock);
-    s->is_to_end = true;
+    s->should_exit = true;
     uv_mutex_unlock(&s->lock);
     timer_set(s, 1);
     (void)uv_thread_join(&s->thread);
@@ -96,20 +96,20 @@ void stand_in_free(struct stand_in *s)
     mem_free(s);
 }
 
-bool stand_in_claim(struct stand_in *s)
+bool standby_claim(struct standby *s)
 {
     return !atomic_exchange(&s->is_claimed, true);
 }
 
-void stand_in_leave(struct stand_in *s, uv_async_t *wake, uint32_t patience_us)
+void standby_leave(struct standby *s, uv_async_t *wake, uint32_t delay_us)
 {
     uv_mutex_lock(&s->lock);
-    timer_set(s, patience_us);
+    timer_set(s, delay_us);
     s->wake = wake;
     uv_mutex_unlock(&s->lock);
 }
 
-void stand_in_return(struct stand_in *s)
+void standby_return(struct standby *s)
 {
     uv_mutex_lock(&s->lock);
     if (s->has_loop) loop_wake(s->wake);

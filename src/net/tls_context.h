@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tls_context: the node's TLS configuration, for incoming connections and outgoing links. It is created before any
+ * thread starts, and is thread-safe. The keys can be reloaded; a session keeps those that were current at its start. */
+#ifndef QUIPU_NET_TLS_CONTEXT_H
+#define QUIPU_NET_TLS_CONTEXT_H
+
+#include "config/settings.h"
+#include "net/tls.h"
+
+struct tls_context;
+
+/* *ret_context is NULL if no certificate is configured. On error, ret_error holds one line that names the file. */
+MUST_USE enum err tls_context_open(const struct settings *settings, struct tls_context **ret_context,
+                                   char ret_error[TLS_KEYS_ERROR_BYTES]);
+void tls_context_close(struct tls_context *d); /* NULL is fine */
+
+/* Rereads the files. After an error the old keys stay in use. */
+MUST_USE enum err tls_context_reload(struct tls_context *d, char ret_error[TLS_KEYS_ERROR_BYTES]);
+
+/* Logs once a day if the certificate or a CA certificate expires soon. */
+void tls_context_warn_expiry(struct tls_context *d, time_t now);
+
+/* For the current keys; see tls_keys_expiry and tls_keys_ca_expiry. */
+struct tls_expiry {
+    time_t certificate, ca;
+};
+struct tls_expiry tls_context_expiry(struct tls_context *d);
+
+/* A server session for an incoming connection. ERR_NOMEM. */
+MUST_USE enum err tls_context_accept(struct tls_context *d, struct tls **ret_tls);
+/* A client session for a link to another node. ERR_NOMEM. */
+MUST_USE enum err tls_context_dial(struct tls_context *d, struct tls **ret_tls);
+
+/* tls is NULL for a plaintext client. A TLS client is always admitted, since the handshake has verified it. */
+bool tls_context_admits_client(const struct tls_context *d, const struct tls *tls);
+/* With --tls-ca, a peer needs a server certificate issued by one of those CAs. */
+bool tls_context_admits_peer(const struct tls_context *d, struct tls *tls);
+/* Whether --tls-only is set; d may be NULL. */
+bool tls_context_is_tls_only(const struct tls_context *d);
+/* Warns if an admitted peer's certificate could just as well be a client's. */
+void tls_context_warn_key_usage(const struct tls_context *d, const struct tls *tls, const char *address);
+
+#endif

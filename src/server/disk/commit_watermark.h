@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* commit_watermark: decides which replies may be sent. The thread that writes or syncs the journal, one at a time,
+ * advances it to the last commit that is written (`async`) or synced (`sync`). Workers hold a reply until the watermark
+ * reaches the commit that it depends on.
+ *
+ * No wake-up is lost: a worker stores its wanted commit and then reads the watermark, while the writer stores the
+ * watermark and then reads the wanted commits, all in one total order (seq_cst). One of the two sees the other. */
+#ifndef QUIPU_SERVER_DISK_COMMIT_WATERMARK_H
+#define QUIPU_SERVER_DISK_COMMIT_WATERMARK_H
+
+#include "base/err.h"
+#include "os/loop.h"
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#define WATERMARK_NONE UINT64_MAX
+#define WATERMARK_BLOCK_US 1000u /* the longest that a worker blocks for a sync */
+
+/* One per worker. Written by the worker, read by the thread that advances the watermark. */
+struct watermark_waiter {
+    _Alignas(64) atomic_uint_fast64_t wanted; /* lowest commit that a reply waits for, or WATERMARK_NONE */
+    uv_async_t *wake;
+    atomic_bool is_blocked; /* in watermark_block, waiting on `advanced` */
+    uv_mutex_t lock;
+    uv_cond_t advanced;
+};
+
+struct commit_watermark {
+    _Alignas(64) atomic_uint_fast64_t released;
+    atomic_bool is_quick; /* replies wait for syncs, and the last one took less than WATERMARK_BLOCK_US */
+    struct watermark_waiter *waiters;
+    uint32_t waiters_count;
+};
+
+static inline void watermark_waiter_init(struct watermark_waiter *w, uv_async_t *wake)
+{
+    atomic_init(&w->wanted, WATERMARK_NONE);
+    atomic_init(&w->is_blocked, false);
+    w->wake = wake;
+    REQUIRE(uv_mutex_init(&w->lock) == 0 && uv_cond_init(&w->advanced) == 0);
+}
+
+static inline void watermark_waiter_release(struct watermark_waiter *w)
+{
+    uv_cond_destroy(&w->advanced);
+    uv_mutex_destroy(&w->lock);
+}
+
+static inline uint64_t watermark_released(const struct commit_watermark *g)
+{
+    return atomic_load_explicit(&g->released, memory_order_acquire);
+}
+
+/* Wakes only the workers whose commit is now released. */
+static inline void watermark_advance(struct commit_watermark *g, uint64_t commit)
+{
+    atomic_store(&g->released, commit);
+    for (uint32_t i = 0; i < g->waiters_count; i++) {
+        if (atomic_load(&g->waiters[i].wanted) <= commit) loop_wake(g->waiters[i].wake);
+        if (!atomic_load(&g->waiters[i].is_blocked)) continue;
+        uv_mutex_lock(&g->waiters[i].lock); /* ensures that the waiter is in its wait */
+        uv_mutex_unlock(&g->waiters[i].lock);
+        uv_cond_signal(&g->waiters[i].advanced);
+    }
+}
+
+/* Worker, before it may advance the watermark itself. Cancels its wake-up and returns the commit that it wanted. */
+static inline uint64_t watermark_unregister(struct watermark_waiter *w)
+{
+    return atomic_exchange(&w->wanted, WATERMARK_NONE);
+}
+
+/* Worker. True: it will be woken when the commit is released. False: the commit is already released. */
+static inline bool watermark_wait(const struct commit_watermark *g, struct watermark_waiter *w, uint64_t commit)
+{
+    if (commit < atomic_load_explicit(&w->wanted, memory_order_relaxed)) atomic_store(&w->wanted, commit);
+    return atomic_load(&g->released) < commit;
+}
+
+/* Worker, while unregistered. Blocks until the commit is released, or for about timeout_ns. */
+static inline void watermark_block(const struct commit_watermark *g, struct watermark_waiter *w, uint64_t commit,
+                                   uint64_t timeout_ns)
+{
+    const uint64_t until_ns = uv_hrtime() + timeout_ns;
+    uv_mutex_lock(&w->lock);
+    atomic_store(&w->is_blocked, true);
+    for (uint64_t now_ns = 0; atomic_load(&g->released) < commit && now_ns < until_ns; now_ns = uv_hrtime())
+        (void)uv_cond_timedwait(&w->advanced, &w->lock, now_ns > 0 ? until_ns - now_ns : timeout_ns);
+    atomic_store(&w->is_blocked, false);
+    uv_mutex_unlock(&w->lock);
+}
+
+/* Like watermark_wait, but replaces the wanted commit. A worker passes the lowest one that its replies still wait
+ * for. */
+static inline bool watermark_rearm(const struct commit_watermark *g, struct watermark_waiter *w, uint64_t commit)
+{
+    atomic_store(&w->wanted, commit);
+    return atomic_load(&g->released) < commit;
+}
+
+#endif
