@@ -32,7 +32,7 @@ static void feed(struct world *w, struct bytes input, size_t len, struct outcome
         REQUIRE(consumed <= available && !w->out.failed);
         outcome->consumed += consumed;
         outcome->close = result.close;
-        if (result.gate > outcome->watermark) outcome->watermark = result.gate;
+        if (result.wait_commit > outcome->watermark) outcome->watermark = result.wait_commit;
         has_yielded = result.wait;
         REQUIRE(has_yielded == (w->orders.turns > 0)); /* any other wait ends at once */
         if (has_yielded) w->orders.turn(w->orders.turn_context);

@@ -64,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     while (cuts.at < input.len && !split.outcome.close) twin_feed(&split, input, cuts_next(&cuts));
     REQUIRE(whole.outcome.close == split.outcome.close);
     REQUIRE(whole.outcome.close || whole.outcome.consumed == split.outcome.consumed);
-    REQUIRE(whole.outcome.gate == split.outcome.gate);
+    REQUIRE(whole.outcome.wait_commit == split.outcome.wait_commit);
     struct bytes replies = buffer_view(&whole.outcome.out);
     REQUIRE(bytes_equal(replies, buffer_view(&split.outcome.out)) || shows_buffers(replies));
     REQUIRE(keyspace_count(whole.fixture.service.keyspace) == keyspace_count(split.fixture.service.keyspace));

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* activity: which keys had the most requests or rejections in the last minute, over the whole cluster.
+/* activity: the keys with the most requests or rejections in the last minute, over the whole cluster.
  *
- * The node that a client asks sends a question to its peers. Each node filters and ranks its own sample (sample.h) and
- * answers with its best rows, and the asking node adds them up. The filter is part of the question, so that other keys
- * cannot crowd out those of a user with few prefixes.
+ * The node that serves the client sends a question to its peers. Each node filters and ranks its own sample (sample.h)
+ * and answers with its best rows, and the asking node adds them up. The filter is part of the question, so that other
+ * keys cannot crowd out those of a user with few prefixes.
  *
  *   question: subject u8 (1), order u8, database u8, rows u16, count u8 and that many globs, and the allowed prefixes,
  *             if any. Globs and prefixes are strings
@@ -20,7 +20,7 @@
 struct activity_filter {
     enum sample_kind order;
     struct glob_set match;
-    uint32_t rows; /* that each node reports, from 1 to RANKING_ROWS_MAX */
+    uint32_t rows; /* per node, from 1 to RANKING_ROWS_MAX */
 };
 
 /* For the selected database and the keys that the user may read. */

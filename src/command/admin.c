@@ -8,29 +8,30 @@ enum err command_join(struct command_context *c, struct bytes address)
     return c->service->ops->join(c->service->server, address);
 }
 
-static void on_order_done(void *context, enum order_result result)
+static void on_admin_request_done(void *context, enum order_result result)
 {
     struct blocked *b = context;
-    b->result.order = result;
+    b->result.admin_request = result;
     blocked_complete(b);
 }
 
-static enum err await_order(struct command_context *c, enum order_kind kind, struct bytes member)
+static enum err await_admin_request(struct command_context *c, enum order_kind kind, struct bytes member)
 {
     const struct service_ops *ops = c->service->ops;
     struct blocked *b = &c->blocked;
     blocked_prepare(b);
-    return blocked_on(b, ops->order(c->service->worker, kind, member, on_order_done, b), ops->order_cancel);
+    return blocked_on(b, ops->admin_request(c->service->worker, kind, member, on_admin_request_done, b),
+                      ops->admin_request_cancel);
 }
 
 enum err command_change_membership(struct command_context *c, enum order_kind kind, struct bytes member)
 {
-    return await_order(c, kind, member);
+    return await_admin_request(c, kind, member);
 }
 
 enum err command_share_scripts(struct command_context *c, enum order_kind kind)
 {
-    return await_order(c, kind, bytes_of_text(""));
+    return await_admin_request(c, kind, bytes_of_text(""));
 }
 
 static void on_verified(void *context, const struct verify_result *result)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* admin: operations on the whole node or its cluster. The dispatcher has checked the right that its table names for
- * the command (command_authorize). */
+/* admin: operations on the whole node or its cluster. The protocol layer has already checked the right that its table
+ * requires for the command (command_authorize). */
 #ifndef QUIPU_COMMAND_ADMIN_H
 #define QUIPU_COMMAND_ADMIN_H
 
@@ -8,7 +8,7 @@
 
 /* Asks the node to contact a peer, and returns at once. ERR_INVALID: the address is not host:port. */
 MUST_USE enum err command_join(struct command_context *c, struct bytes address);
-/* Blocks until the node has forgotten `member` or left the cluster, and sets blocked.result.order. ERR_NOMEM. */
+/* Blocks until `member` is removed or the node has left, and sets blocked.result.admin_request. ERR_NOMEM. */
 MUST_USE enum err command_change_membership(struct command_context *c, enum order_kind kind, struct bytes member);
 /* Blocks until the digest of all counters is in blocked.result.verify. ERR_NOMEM. */
 MUST_USE enum err command_verify(struct command_context *c);

@@ -6,11 +6,11 @@
 
 #include "command/counter.h"
 
-MUST_USE enum err command_combine(struct command_context *c, const struct combination *what, bool is_ordered,
+MUST_USE enum err command_combine(struct command_context *c, const struct combination *combination, bool is_ordered,
                                   struct combiner **ret_combiner);
 MUST_USE enum err command_combine_step(struct command_context *c, struct combiner *combiner);
 /* It may leave jobs in the context (jobs.h), which need *page. */
-MUST_USE enum err command_combine_store(struct command_context *c, const struct combination *what, struct key target,
-                                        struct scored_page *page);
+MUST_USE enum err command_combine_store(struct command_context *c, const struct combination *combination,
+                                        struct key target, struct scored_page *page);
 
 #endif

@@ -6,10 +6,10 @@
 
 bool command_would_create(const struct command_context *c, struct bytes name)
 {
-    struct seen seen;
-    if (command_peek(c, command_key(c, name), &seen) != ERR_OK) return false;
-    if (!seen.exists) return true;
-    return seen.type == KEY_METER && meter_reserve_state(c->service->keyspace, 0) == RESERVE_EXHAUSTED;
+    struct seen reading;
+    if (command_peek(c, command_key(c, name), &reading) != ERR_OK) return false;
+    if (!reading.exists) return true;
+    return reading.type == KEY_METER && meter_reserve_state(c->service->keyspace, 0) == RESERVE_EXHAUSTED;
 }
 
 bool command_would_grow(const struct command_context *c, struct bytes name, size_t text_len)
@@ -17,9 +17,9 @@ bool command_would_grow(const struct command_context *c, struct bytes name, size
     if (text_len == 0 || command_check_key(c, RIGHT_READ, name) != ERR_OK) return command_would_create(c, name);
     const struct key_ref key = command_key_ref(c, command_key(c, name));
     struct buffer text = { 0 };
-    struct seen seen;
-    const enum err err = keyspace_read(c->service->keyspace, &key, &seen, &text);
-    const bool grows = err != ERR_OK || seen.form != VALUE_TEXT || text_len > text.len;
+    struct seen reading;
+    const enum err err = keyspace_read(c->service->keyspace, &key, &reading, &text);
+    const bool grows = err != ERR_OK || reading.form != VALUE_TEXT || text_len > text.len;
     buffer_release(&text);
     return grows;
 }
@@ -62,7 +62,7 @@ void command_atomic_suspend(struct command_context *c)
     keyspace_end_section(service->keyspace, c->section);
     const bool wakes_node = merge_gate_leave(keyspace_merge_gate(service->keyspace), c->merge_ticket);
     if (wakes_node && service->ops->commit) service->ops->commit(service->server);
-    /* For the clients that waited. All workers read the clock, so it is written only when TTLs would notice. */
+    /* Catch the clock up for waiting clients. All workers read it, so it is written only if the millisecond changed. */
     const uint64_t wall_us = service->ops->wall_us(service->server);
     if (wall_us / 1000 != keyspace_clock_ms(service->keyspace)) keyspace_tick_clock(service->keyspace, wall_us, 0);
     key_locks_release(service);

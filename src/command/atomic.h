@@ -13,7 +13,7 @@
 
 #include "command/context.h"
 
-/* What the node would refuse at the start of a section. */
+/* The kinds of writes that the node refuses at the start of a section. */
 struct write_limits {
     bool refuses_ttls, refuses_new_keys;
 };
@@ -23,7 +23,7 @@ typedef enum err write_preflight(void *context, struct write_limits limits);
 /* For a preflight: whether a write to this name would create a counter, or may need a bucket beyond the meters'
  * reserve. */
 bool command_would_create(const struct command_context *c, struct bytes name);
-/* The same, or whether text of this length is longer than the key's. */
+/* As command_would_create, but also true if text of this length is longer than the key's current text. */
 bool command_would_grow(const struct command_context *c, struct bytes name, size_t text_len);
 
 /* preflight is NULL for a read-only section. Fails with the reason why writes are refused; no section is open then. */

@@ -37,14 +37,14 @@ void blocked_complete(struct blocked *b)
     blocked_progress(b);
 }
 
-static void on_turn(void *context)
+static void on_scheduled(void *context)
 {
-    blocked_cancel(context); /* turns repeat until they are cancelled */
+    blocked_cancel(context); /* a scheduled task repeats until it is cancelled */
     blocked_complete(context);
 }
 
 enum err blocked_yield(struct blocked *b, const struct service *service)
 {
     blocked_prepare(b);
-    return blocked_on(b, service->ops->turns(service->worker, on_turn, b), service->ops->turns_end);
+    return blocked_on(b, service->ops->schedule(service->worker, on_scheduled, b), service->ops->unschedule);
 }

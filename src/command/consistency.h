@@ -36,7 +36,7 @@ struct barrier_wait {
     uint64_t fence_wait_ms; /* before this, a fenced write is refused, since a wait has just timed out */
     size_t input_bytes;     /* received and not yet consumed */
     bool covers_input;      /* rule (1) */
-    bool confirms_input;    /* the same for the latest ORDER_CONFIRM (meters.h) */
+    bool confirms_input;    /* likewise for the latest ORDER_CONFIRM (meters.h) */
     bool fell_back;         /* the latest barrier or lock was incomplete */
 };
 
@@ -50,16 +50,16 @@ struct wait_list {
 struct barrier_queue_options {
     struct admission admission;
     uint64_t (*now_ms)(void);            /* the node's monotonic clock */
-    bool (*is_closed)(void *connection); /* by the client; called with blocked.wake_context */
+    bool (*is_closed)(void *connection); /* closed by the client? Called with blocked.wake_context */
 };
 
 /* One per worker. */
 struct barrier_queue {
     struct barrier_queue_options options;
     struct wait_list lists[WAIT_KINDS];
-    uint64_t turn;   /* at the lock, that the worker has requested and not used yet; 0: none */
-    bool has_turn;   /* it is resuming the clients of a turn */
-    bool needs_step; /* it has to step the node before it sleeps */
+    uint64_t turn;   /* the worker's requested and still unused turn at the lock; 0: none */
+    bool has_turn;   /* the worker is resuming the clients of a turn */
+    bool needs_step; /* the worker must step the node before it sleeps */
 };
 
 void barrier_queue_init(struct barrier_queue *q, const struct barrier_queue_options *options);

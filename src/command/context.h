@@ -3,8 +3,8 @@
  * functions of src/command with a context, and format the result. Those functions guarantee:
  *
  *  (1) A key is validated, and checked against the user's role and prefixes, before it is read or written.
- *  (2) wait_commit covers every value that they returned, and every absence. The session passes it to the connection
- *      (session_result.gate), which holds the reply until that commit is durable.
+ *  (2) wait_commit covers every value that they returned, and every absence. The session passes it to the connection in
+ *      session_result, and the connection holds the reply until that commit is durable.
  *  (3) Reads and increments are counted in the worker's statistics. */
 #ifndef QUIPU_COMMAND_CONTEXT_H
 #define QUIPU_COMMAND_CONTEXT_H
@@ -33,7 +33,7 @@ struct command_context {
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms;    /* when a wait for the initial sync last timed out */
-    struct key_job *jobs;           /* what the last write has left to do (jobs.h); usually NULL */
+    struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
     uint64_t confirmed_ms;          /* the time in the latest ORDER_CONFIRM, */
     enum order_result confirmation; /* ... and its result */
     struct blocked blocked;
@@ -47,7 +47,7 @@ void command_set_user(struct command_context *c, const struct user *user);
 MUST_USE enum err command_log_in(struct command_context *c, const struct access *access, struct bytes name,
                                  struct bytes password);
 
-/* It waits for nothing, and holds no lock or unfinished work. */
+/* Whether the context waits for nothing, and holds no lock or unfinished work. */
 static inline bool command_context_is_idle(const struct command_context *c)
 {
     return !c->blocked.handle && c->barrier.round == 0 && c->barrier.hold == HOLD_NONE && !c->jobs &&

@@ -10,27 +10,27 @@ static struct key stored_key(const struct command_context *c, struct key key, st
     return (struct key){ key_stored_name(&ref, room), ref.hash };
 }
 
-void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_seen)
+void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_reading)
 {
     struct name_buffer room;
     const struct key key = stored_key(c, (struct key){ name, hash }, &room);
-    keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+    keyspace_get(c->service->keyspace, key.hash, key.name, ret_reading);
 }
 
-enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_seen, struct buffer *text)
+enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_reading, struct buffer *text)
 {
     const struct key_ref ref = command_key_ref(c, key);
-    const enum err err = keyspace_read(c->service->keyspace, &ref, ret_seen, text);
-    command_depend_on(c, ret_seen->commit);
+    const enum err err = keyspace_read(c->service->keyspace, &ref, ret_reading, text);
+    command_depend_on(c, ret_reading->commit);
     return err;
 }
 
 enum err command_add_encoded(const struct command_context *c, struct bytes name, uint64_t hash, int64_t delta,
-                             struct seen *ret_seen)
+                             struct seen *ret_reading)
 {
     struct name_buffer room;
     const struct key key = stored_key(c, (struct key){ name, hash }, &room);
-    return keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
+    return keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_reading);
 }
 
 static inline enum err conclude_write(struct command_context *c, enum err err, struct key_job *jobs)
@@ -154,10 +154,10 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
     return err;
 }
 
-enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_seen)
+enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_reading)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
-    if (err == ERR_OK) command_get_encoded(c, key.name, key.hash, ret_seen);
+    if (err == ERR_OK) command_get_encoded(c, key.name, key.hash, ret_reading);
     return err;
 }
 

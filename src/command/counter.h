@@ -9,8 +9,8 @@
 #include "command/context.h"
 #include "command/key_locks.h"
 
-/* The hash is computed apart from the operation, so that a pipeline can prefetch its keys. It is the same
- * in every database. */
+/* The hash is computed before the operation, so that a pipeline can prefetch its keys. It is the same in every
+ * database. */
 struct key {
     struct bytes name;
     uint64_t hash;
@@ -38,9 +38,9 @@ static inline bool command_key_is_plain(const struct command_context *c, struct 
 {
     return __builtin_expect(c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX, 1);
 }
-void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_seen);
+void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_reading);
 MUST_USE enum err command_add_encoded(const struct command_context *c, struct bytes name, uint64_t hash, int64_t delta,
-                                      struct seen *ret_seen);
+                                      struct seen *ret_reading);
 
 static inline lock_set command_lock_of(const struct command_context *c, uint64_t hash)
 {
@@ -69,41 +69,41 @@ static inline void command_record_lookup(const struct command_context *c, bool e
 }
 
 /* Rules (2) and (3) for a value that is shown to the client. Also for values from a notification or a scan. */
-static inline void command_record_read(struct command_context *c, const struct seen *seen)
+static inline void command_record_read(struct command_context *c, const struct seen *reading)
 {
-    command_depend_on(c, seen->commit);
+    command_depend_on(c, reading->commit);
     stats_add(c->service->stats, STAT_reads, 1);
 }
 
 /* Reads a key of either type. */
-MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct seen *ret_seen)
+MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct seen *ret_reading)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     if (command_key_is_plain(c, key))
-        keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+        keyspace_get(c->service->keyspace, key.hash, key.name, ret_reading);
     else
-        command_get_encoded(c, key.name, key.hash, ret_seen);
-    command_record_read(c, ret_seen);
-    command_record_lookup(c, ret_seen->exists);
+        command_get_encoded(c, key.name, key.hash, ret_reading);
+    command_record_read(c, ret_reading);
+    command_record_lookup(c, ret_reading->exists);
     return ERR_OK;
 }
 
-MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_seen)
+MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_reading)
 {
-    const enum err err = command_stat(c, key, ret_seen);
-    return err == ERR_OK && ret_seen->type != KEY_COUNTER ? ERR_WRONG_TYPE : err;
+    const enum err err = command_stat(c, key, ret_reading);
+    return err == ERR_OK && ret_reading->type != KEY_COUNTER ? ERR_WRONG_TYPE : err;
 }
 
 /* keyspace_read, after a command_stat of the key. */
-MUST_USE enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_seen,
+MUST_USE enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_reading,
                                     struct buffer *text);
 /* command_stat, which also leaves a value that is not an integer in *text (keyspace_read). The caller releases it. */
-MUST_USE static inline enum err command_read(struct command_context *c, struct key key, struct seen *ret_seen,
+MUST_USE static inline enum err command_read(struct command_context *c, struct key key, struct seen *ret_reading,
                                              struct buffer *text)
 {
-    const enum err err = command_stat(c, key, ret_seen);
-    return err != ERR_OK || ret_seen->form == VALUE_INTEGER ? err : command_read_text(c, key, ret_seen, text);
+    const enum err err = command_stat(c, key, ret_reading);
+    return err != ERR_OK || ret_reading->form == VALUE_INTEGER ? err : command_read_text(c, key, ret_reading, text);
 }
 
 /* Whether a write with this result tells the client something about the key. */
@@ -115,21 +115,21 @@ static inline bool result_reveals_key(enum err err)
 
 /* The fast path of command_apply, for an increment without bounds, conditions or a TTL. */
 __attribute__((always_inline)) MUST_USE static inline enum err command_add(struct command_context *c, struct key key,
-                                                                           int64_t delta, struct seen *ret_seen)
+                                                                           int64_t delta, struct seen *ret_reading)
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
-    err = command_key_is_plain(c, key) ? keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen)
-                                       : command_add_encoded(c, key.name, key.hash, delta, ret_seen);
+    err = command_key_is_plain(c, key) ? keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_reading)
+                                       : command_add_encoded(c, key.name, key.hash, delta, ret_reading);
     if (err != ERR_OK) command_audit_refusal(c, err);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, 1);
-    if (result_reveals_key(err)) command_depend_on(c, ret_seen->commit);
+    if (result_reveals_key(err)) command_depend_on(c, ret_reading->commit);
     return err;
 }
 
 MUST_USE enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                                 struct changed *ret_changed);
-/* The same, where an increment may have an id (keyspace_add_once). NULL: it has none. */
+/* As command_apply, with an optional idempotency ID for an increment (keyspace_add_once). */
 MUST_USE enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
                                      const struct request_id *id, struct changed *ret_changed);
 /* keyspace_has_id, for a key that has passed command_check_key. */
@@ -150,10 +150,11 @@ bool command_copy_has_meter(const struct command_context *c, const struct copy_r
 MUST_USE enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation);
 
 /* For a decision of the server itself, whose result is not shown to the client. */
-MUST_USE enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_seen);
+MUST_USE enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_reading);
 
-/* Optimistic locking, after command_check_key. The first records a key's state, which is not for showing to the client,
- * as keyspace_fingerprint_step does. The second says whether its value, TTL or existence differs now. */
+/* Optimistic locking; call command_check_key first. The first function records a key's state like
+ * keyspace_fingerprint_step; that state must not be shown to the client. The second checks whether the value, TTL or
+ * existence has changed since. */
 struct fingerprint;
 bool command_snapshot_key(const struct command_context *c, struct key key, uint32_t db, struct fingerprint *snapshot,
                           struct key_slice *slice);

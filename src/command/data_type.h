@@ -40,7 +40,7 @@ static inline bool data_types_agree(enum data_type a, enum data_type b)
     return a == b || (data_type_is_scalar(a) && data_type_is_scalar(b));
 }
 
-/* Whether its members can be listed. */
+/* Whether the type has members that can be listed. */
 static inline bool data_type_has_members(enum data_type type)
 {
     return !data_type_is_scalar(type) && type != DATA_HYPERLOGLOG;

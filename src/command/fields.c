@@ -22,11 +22,11 @@ enum err command_fields_read(struct command_context *c, struct key key, struct m
     return err;
 }
 
-static enum err record_write(struct command_context *c, enum err err, const struct seen *seen, uint32_t increments)
+static enum err record_write(struct command_context *c, enum err err, const struct seen *reading, uint32_t increments)
 {
     if (err != ERR_OK) command_audit_refusal(c, err);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, increments);
-    if (result_reveals_key(err)) command_depend_on(c, seen->commit);
+    if (result_reveals_key(err)) command_depend_on(c, reading->commit);
     return err;
 }
 
@@ -44,12 +44,12 @@ enum err command_field_add(struct command_context *c, struct key key, struct byt
                            int64_t *ret_value)
 {
     const struct key_ref ref = command_key_ref(c, key);
-    struct seen seen;
+    struct seen reading;
     enum err err = check(c, RIGHT_WRITE, key, &(struct member_value){ .name = field }, 1);
     if (err != ERR_OK) return err;
-    err = keyspace_field_add(c->service->keyspace, &ref, field, delta, &seen);
-    if (err == ERR_OK) *ret_value = seen.value;
-    return record_write(c, err, &seen, 1);
+    err = keyspace_field_add(c->service->keyspace, &ref, field, delta, &reading);
+    if (err == ERR_OK) *ret_value = reading.value;
+    return record_write(c, err, &reading, 1);
 }
 
 enum err command_field_add_decimal(struct command_context *c, struct key key, const struct field_write *write,

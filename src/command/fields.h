@@ -24,7 +24,8 @@ MUST_USE enum err command_field_add_decimal(struct command_context *c, struct ke
 /* As command_would_grow (atomic.h). */
 bool command_would_grow_field(const struct command_context *c, struct key key, struct bytes field, size_t text_len);
 
-/* What to pass to command_prefetch for a field. That applies the database again, which cancels out here. */
+/* The hash to pass to command_prefetch for a field. That function mixes the database in again, so it is cancelled
+ * here. */
 static inline uint64_t command_field_hash(const struct command_context *c, uint64_t key_hash, struct bytes field)
 {
     return key_hash_in_db(keyspace_hash_member(key_hash_in_db(key_hash, c->db), NAME_FIELD, field), c->db);

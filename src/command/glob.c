@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/glob.h"
 
-/* What a character counts as. */
-typedef uint8_t folding(uint8_t c);
+/* Maps a character to the form in which it is compared. */
+typedef uint8_t case_folder(uint8_t c);
 
 static uint8_t lower(uint8_t c)
 {
@@ -14,8 +14,8 @@ static uint8_t same(uint8_t c)
     return c;
 }
 
-/* A set like [a-z_]: how much of the pattern it is, and whether c is in it. An unclosed one ends with the pattern. */
-static size_t set_match(struct bytes p, uint8_t c, folding *fold, bool *ret_in)
+/* Returns the length of a class such as [a-z_], and tests c against it. An unclosed class ends with the pattern. */
+static size_t set_match(struct bytes p, uint8_t c, case_folder *fold, bool *ret_in)
 {
     size_t at = 1;
     bool negated = at < p.len && p.ptr[at] == '^', in = false;
@@ -37,8 +37,8 @@ static size_t set_match(struct bytes p, uint8_t c, folding *fold, bool *ret_in)
     return at < p.len ? at + 1 : at;
 }
 
-/* How much of the pattern matches the one character c; 0 when it does not. The pattern does not begin with a star. */
-static size_t one_match(struct bytes p, uint8_t c, folding *fold, uint64_t *steps)
+/* Returns the number of pattern bytes that match c, or 0. The pattern must not start with a star. */
+static size_t one_match(struct bytes p, uint8_t c, case_folder *fold, uint64_t *steps)
 {
     bool in;
     size_t used;
@@ -57,10 +57,10 @@ static size_t one_match(struct bytes p, uint8_t c, folding *fold, uint64_t *step
     }
 }
 
-static bool match(struct bytes pattern, struct bytes text, folding *fold, uint64_t *steps)
+static bool match(struct bytes pattern, struct bytes text, case_folder *fold, uint64_t *steps)
 {
     size_t p = 0, t = 0;
-    /* Behind the last star, and the text it has not swallowed: only the last star ever needs to take more. */
+    /* The pattern and text positions after the last star. Backtracking to earlier stars is never needed. */
     size_t star_p = SIZE_MAX, star_t = 0;
     while (t < text.len || p < pattern.len) {
         ++*steps;

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* glob: Redis's patterns: * ? [a-z] [^a-z] and \ before a character that stands for itself. At most pattern times text
- * steps, whatever the pattern. */
+/* glob: Redis's patterns: * ? [a-z] [^a-z], and \ to escape a character. A match takes at most pattern length times
+ * text length steps. */
 #ifndef QUIPU_RESP_GLOB_H
 #define QUIPU_RESP_GLOB_H
 
 #include "base/bytes.h"
 
-/* Case is ignored, as with settings and commands. */
+/* Case-insensitive, for settings and command names. */
 bool glob_match(struct bytes pattern, struct bytes text);
-/* Of names of counters. */
+/* Case-sensitive, for key names. */
 bool glob_match_exactly(struct bytes pattern, struct bytes text);
-/* The same, and adds the steps that it took. */
+/* Case-sensitive; adds the work done to *steps. */
 bool glob_match_measured(struct bytes pattern, struct bytes text, uint64_t *steps);
 
 #define GLOB_SET_MAX 32u
@@ -20,7 +20,7 @@ struct glob_set {
     uint32_t count;
 };
 bool glob_set_matches(const struct glob_set *set, struct bytes text, uint64_t *steps);
-/* What all selected names start with. */
+/* A prefix common to all names that the set can match. */
 struct bytes glob_set_prefix(const struct glob_set *set);
 
 #endif

@@ -6,7 +6,7 @@
 #include "command/counter.h"
 #include "command/key_locks.h"
 
-/* About five seconds. A disk that is full or hangs must not block a worker for good. */
+/* About five seconds. A full or hung disk must not block a worker forever. */
 #define COMMIT_PAUSES_MAX 50000u
 
 static bool awaits_commit(const struct command_context *c)
@@ -44,7 +44,7 @@ enum err command_step_jobs(struct command_context *c)
     if (!c->jobs) return ERR_OK;
     if (!awaits_commit(c) && !awaits_claim(c)) return step(c);
     key_locks_release(c->service);
-    spinlock_pause(); /* the event loop does not sleep between turns, and the commit needs a core */
+    spinlock_pause(); /* the event loop does not sleep between slices, and the commit needs a core */
     return ERR_PARTIAL;
 }
 

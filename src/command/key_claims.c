@@ -50,9 +50,9 @@ static bool is_too_large(const struct command_context *c, struct key key)
     if (!key_name_is_valid(key.name)) return false;
     const struct key_ref ref = command_key_ref(c, key);
     struct name_buffer room;
-    struct seen seen;
-    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &seen);
-    return seen.type != KEY_COUNTER && seen.value > KEY_CLAIM_MEMBERS_MAX;
+    struct seen reading;
+    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &reading);
+    return reading.type != KEY_COUNTER && reading.value > KEY_CLAIM_MEMBERS_MAX;
 }
 
 void command_claim_key(struct command_context *c, struct bytes name, enum claim_mode mode)
@@ -67,7 +67,7 @@ void command_claim_key(struct command_context *c, struct bytes name, enum claim_
     claim->has_writes |= mode != CLAIM_READ;
 }
 
-/* False if the request has none. */
+/* False if the request has no keys. */
 static bool list_keys(struct command_context *c, claim_lister *list, const void *request)
 {
     struct key_claim *claim = &c->claim;

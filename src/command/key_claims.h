@@ -41,7 +41,7 @@ struct key_claim {
     struct buffer keys;              /* sorted hashes; bit 0 means exclusive. If it has failed, it covers every key */
     bool has_exclusive, has_begun;   /* has_begun: CLAIM_HELD, for other workers */
     bool has_writes, is_computing;   /* rule (7) */
-    const struct key_claim *blocker; /* whose release calls the waker */
+    const struct key_claim *blocker; /* releasing that claim calls the waker */
     void *waker;
 };
 

@@ -28,9 +28,9 @@ void key_locks_switch_on(const struct service *service)
         if (atomic_compare_exchange_weak(locks->users, &users, users + 1)) return;
     }
     key_locks_release(service);
-    service->ops->alone(service->worker, true);
+    service->ops->set_exclusive(service->worker, true);
     atomic_fetch_add(locks->users, 1);
-    service->ops->alone(service->worker, false);
+    service->ops->set_exclusive(service->worker, false);
 }
 
 void key_locks_expire(struct key_locks *locks)

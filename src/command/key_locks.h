@@ -3,8 +3,8 @@
  *
  *  (1) While any worker runs atomic sections, every request locks its keys. At other times, and with a single worker,
  *      none does, so that plain increments do not pay for a second lock.
- *  (2) Locking is switched on while no other worker is serving a client (service_ops.alone), so no unlocked request
- *      overlaps the first section.
+ *  (2) Locking is switched on while no other worker is serving a client (service_ops.set_exclusive), so no unlocked
+ *      request overlaps the first section.
  *  (3) A worker holds one set at a time, and none when it returns to its event loop. */
 #ifndef QUIPU_COMMAND_KEY_LOCKS_H
 #define QUIPU_COMMAND_KEY_LOCKS_H
@@ -13,7 +13,7 @@
 
 /* One per worker. */
 struct key_locks {
-    atomic_uint *users; /* the workers that have run a section lately; shared */
+    atomic_uint *users; /* shared count of the workers that have run a section recently */
     bool is_user, was_used;
     lock_set held;
 };

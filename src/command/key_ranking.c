@@ -4,7 +4,7 @@
 #include "command/hyperloglog.h"
 
 #define SLICE_CELLS 4096u
-#define SLICE_STEPS 200000u /* of a glob, and their like for other work */
+#define SLICE_STEPS 200000u /* glob steps, or the equivalent in other work */
 #define EXPLAIN_STEPS 100u
 #define SCORE_LAST (-((int128)1 << 126))
 
@@ -15,7 +15,7 @@ struct slice {
     enum err err;
 };
 
-/* After an error it is empty. */
+/* The result is empty after an error. */
 static struct explanation explain(struct slice *s, struct bytes name)
 {
     struct explanation e = { 0 };
@@ -25,9 +25,9 @@ static struct explanation explain(struct slice *s, struct bytes name)
 }
 
 /* False for a key that has no size. */
-static bool find_size(struct slice *s, struct bytes name, struct seen seen, decimal *ret_size)
+static bool find_size(struct slice *s, struct bytes name, struct seen reading, decimal *ret_size)
 {
-    const enum data_type type = data_type_of_key(&seen);
+    const enum data_type type = data_type_of_key(&reading);
     if (type == DATA_STRING || type == DATA_METER) return false;
     if (type == DATA_DECIMAL) {
         struct explanation e = explain(s, name);
@@ -37,9 +37,10 @@ static bool find_size(struct slice *s, struct bytes name, struct seen seen, deci
     }
     if (type == DATA_HYPERLOGLOG) {
         s->steps += HLL_REGISTERS;
-        if (command_hll_count(s->context, command_key(s->context, name), &seen) != ERR_OK) return false; /* replaced */
+        if (command_hll_count(s->context, command_key(s->context, name), &reading) != ERR_OK)
+            return false; /* replaced */
     }
-    *ret_size = decimal_make(seen.value, 0);
+    *ret_size = decimal_make(reading.value, 0);
     return true;
 }
 
@@ -54,31 +55,32 @@ static int128 find_undrained(struct slice *s, struct bytes name)
     return local.whole;
 }
 
-static int128 score_of(struct slice *s, struct bytes name, const struct seen *seen)
+static int128 score_of(struct slice *s, struct bytes name, const struct seen *reading)
 {
     decimal size;
     switch (s->request->order) {
     case KEYS_LARGEST:
-        return find_size(s, name, *seen, &size) ? size : SCORE_LAST;
+        return find_size(s, name, *reading, &size) ? size : SCORE_LAST;
     case KEYS_SMALLEST:
-        return find_size(s, name, *seen, &size) ? -size : SCORE_LAST;
+        return find_size(s, name, *reading, &size) ? -size : SCORE_LAST;
     case KEYS_BY_TTL:
-        return seen->expires_ms > 0 ? -(int128)seen->expires_ms : SCORE_LAST;
+        return reading->expires_ms > 0 ? -(int128)reading->expires_ms : SCORE_LAST;
     case KEYS_UNDRAINED:
-        return seen->type == KEY_COUNTER ? find_undrained(s, name) : 0;
+        return reading->type == KEY_COUNTER ? find_undrained(s, name) : 0;
     case KEYS_BY_NAME:
         break;
     }
     return 0;
 }
 
-static bool visit(void *context, struct bytes name, const struct seen *seen)
+static bool visit(void *context, struct bytes name, const struct seen *reading)
 {
     struct slice *s = context;
     const struct key_ranking *r = s->request;
     if (s->steps >= SLICE_STEPS || s->err != ERR_OK) return false;
-    if (!data_types_have(r->types, data_type_of_key(seen)) || !glob_set_matches(r->match, name, &s->steps)) return true;
-    const struct ranked row = { .score = score_of(s, name, seen), .name = name, .seen = *seen };
+    if (!data_types_have(r->types, data_type_of_key(reading)) || !glob_set_matches(r->match, name, &s->steps))
+        return true;
+    const struct ranked row = { .score = score_of(s, name, reading), .name = name, .reading = *reading };
     if (r->order == KEYS_UNDRAINED && row.score == 0) return true;
     ranking_offer(r->ranking, &row);
     if (r->prefixes && s->err == ERR_OK) s->err = prefix_counts_add(r->prefixes, name);

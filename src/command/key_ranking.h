@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* key_ranking: ranks all keys that the user may read by what is stored, in slices of about a millisecond. It keeps only
- * the best rows, and shows each key as it was when the scan passed it. */
+/* key_ranking: ranks all keys that the user may read by their stored state, in slices of about a millisecond. It keeps
+ * only the best rows, and shows each key as it was when the scan passed it. */
 #ifndef QUIPU_COMMAND_KEY_RANKING_H
 #define QUIPU_COMMAND_KEY_RANKING_H
 
@@ -16,7 +16,7 @@ enum key_order {
     KEYS_SMALLEST,
     KEYS_BY_NAME,
     KEYS_BY_TTL,    /* the soonest to expire first */
-    KEYS_UNDRAINED, /* only those from which a drain of this node would take something; the score is that amount */
+    KEYS_UNDRAINED, /* only keys with a nonzero amount to drain on this node; that amount is the score */
 };
 
 struct key_ranking {
@@ -25,7 +25,7 @@ struct key_ranking {
     const struct glob_set *match;
     struct ranking *ranking;
     struct walk cursor;             /* zeroes to start */
-    struct prefix_counts *prefixes; /* of the ranked keys; may be NULL */
+    struct prefix_counts *prefixes; /* counts the ranked keys; may be NULL */
 };
 
 /* ERR_PARTIAL: call again. ERR_OK: every key has been offered to the ranking. ERR_NOMEM. */

@@ -20,15 +20,15 @@ enum err command_sample_members(struct command_context *c, struct key key, struc
                                 struct member_page *page)
 {
     const struct key_ref ref = command_key_ref(c, key);
-    struct seen seen;
+    struct seen reading;
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     const bool is_first_slice = sample->stage == SAMPLE_NOT_BEGUN;
-    err = keyspace_sample_members(c->service->keyspace, &ref, sample, page, &seen);
-    command_depend_on(c, seen.commit);
+    err = keyspace_sample_members(c->service->keyspace, &ref, sample, page, &reading);
+    command_depend_on(c, reading.commit);
     if (!is_first_slice) return err;
-    command_record_read(c, &seen);
-    command_record_lookup(c, seen.exists);
+    command_record_read(c, &reading);
+    command_record_lookup(c, reading.exists);
     return err;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* listing: reading all members of a collection of any type, one page per turn of the event loop. A collection that
- * is not large (keyspace/keys/members.h) has one page, and is read atomically. */
+/* listing: reading all members of a collection of any type, one page per event loop iteration. A collection that is not
+ * large (keyspace/keys/members.h) has one page, and is read atomically. */
 #ifndef QUIPU_COMMAND_LISTING_H
 #define QUIPU_COMMAND_LISTING_H
 

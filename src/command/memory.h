@@ -28,10 +28,10 @@ static inline bool command_can_store(const struct command_context *c, uint64_t s
     return keyspace_can_store(c->service->keyspace, stored_bytes);
 }
 
-/* Nothing for a key that the user may not write. */
+/* Zero for a key that the user may not write. */
 struct write_cost command_write_cost(const struct command_context *c, struct key key,
                                      const struct planned_write *write);
-/* Of deleting all keys without waiting for a commit. */
+/* The cost of deleting all keys without waiting for a commit. */
 struct write_cost command_flush_cost(const struct command_context *c);
 
 /* Reserves the working memory. ERR_NOMEM. */

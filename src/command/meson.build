@@ -13,7 +13,7 @@ command_sources = claim_sources + files(
   'data_type.c',
   'fields.c',
   'glob.c',
-  'herald.c',
+  'dispatcher.c',
   'hyperloglog.c',
   'key_ranking.c',
   'listing.c',

@@ -24,7 +24,7 @@ static uint32_t find(const struct prefix_counts *c, struct bytes text)
     return low;
 }
 
-static void forget_rare(struct prefix_counts *c)
+static void evict_rare(struct prefix_counts *c)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < c->count; i++) {
@@ -34,14 +34,14 @@ static void forget_rare(struct prefix_counts *c)
             mem_free(c->prefixes[i]);
     }
     c->count = kept;
-    c->has_forgotten = true;
+    c->has_evicted = true;
 }
 
 static enum err insert(struct prefix_counts *c, uint32_t at, struct bytes text)
 {
     struct prefix_count *p = mem_alloc(sizeof *p + text.len);
     if (!p) return ERR_NOMEM;
-    *p = (struct prefix_count){ .keys = 1, .weight = 1, .is_exact = !c->has_forgotten, .len = text.len };
+    *p = (struct prefix_count){ .keys = 1, .weight = 1, .is_exact = !c->has_evicted, .len = text.len };
     memcpy(p->text, text.ptr, text.len);
     for (uint32_t i = c->count++; i > at; i--) c->prefixes[i] = c->prefixes[i - 1];
     c->prefixes[at] = p;
@@ -62,7 +62,7 @@ enum err prefix_counts_add(struct prefix_counts *c, struct bytes name)
         return ERR_OK;
     }
     if (c->count < PREFIXES_TRACKED_MAX) return insert(c, at, text);
-    forget_rare(c);
+    evict_rare(c);
     return ERR_OK;
 }
 

@@ -2,7 +2,7 @@
 /* prefix_counts: how many names share each prefix one level below a parent, where a level ends with a colon.
  *
  * Memory is bounded by the Misra-Gries algorithm. With up to PREFIXES_TRACKED_MAX prefixes, every count is exact.
- * Beyond that, rare prefixes are forgotten, and a count is a lower bound unless it began before the first was. A prefix
+ * Beyond that, rare prefixes are evicted, and a count that began after the first eviction is a lower bound. A prefix
  * with more than 1 / PREFIXES_TRACKED_MAX of the names is always kept. */
 #ifndef QUIPU_COMMAND_PREFIX_COUNTS_H
 #define QUIPU_COMMAND_PREFIX_COUNTS_H
@@ -23,7 +23,7 @@ struct prefix_count {
 struct prefix_counts {
     struct bytes parent;
     uint32_t count;
-    bool has_forgotten;
+    bool has_evicted;
     struct prefix_count *prefixes[PREFIXES_TRACKED_MAX]; /* by length and text, until prefix_counts_sort */
 };
 

@@ -5,7 +5,7 @@
 #include "base/lock.h"
 #include "node/counters.h"
 
-#define EVENT_HEAD_BYTES 7u /* ticket u32, database u8, length u16 */
+#define EVENT_HEADER_BYTES 7u /* ticket u32, database u8, length u16 */
 #define SHIFT_MAX 31u
 
 struct slot {
@@ -55,7 +55,7 @@ static void slot_halve(struct slot *slot)
     uint32_t kept = 0;
     slot->shift++;
     for (uint32_t at = 0, bytes; at < slot->len; at += bytes) {
-        bytes = EVENT_HEAD_BYTES + (uint32_t)little_endian_load(slot->events + at + 5, 2);
+        bytes = EVENT_HEADER_BYTES + (uint32_t)little_endian_load(slot->events + at + 5, 2);
         if (little_endian_load(slot->events + at, 4) > slot_limit(slot)) continue;
         memmove(slot->events + kept, slot->events + at, bytes);
         kept += bytes;
@@ -66,7 +66,7 @@ static void slot_halve(struct slot *slot)
 void sample_add(struct sample *s, enum sample_kind kind, const struct sample_event *event)
 {
     REQUIRE(event->key.len > 0 && event->key.len <= NAME_BYTES_MAX);
-    const uint32_t bytes = EVENT_HEAD_BYTES + (uint32_t)event->key.len;
+    const uint32_t bytes = EVENT_HEADER_BYTES + (uint32_t)event->key.len;
     spinlock_take(&s->slots->lock);
     struct slot *slot = &s->slots->of[kind][atomic_load(&s->period) % SAMPLE_SLOTS];
     while (event->ticket <= slot_limit(slot) && slot->len + bytes > SAMPLE_SLOT_BYTES && slot->shift < SHIFT_MAX) {
@@ -78,7 +78,7 @@ void sample_add(struct sample *s, enum sample_kind kind, const struct sample_eve
         little_endian_store(at, event->ticket, 4);
         little_endian_store(at + 4, event->db, 1);
         little_endian_store(at + 5, event->key.len, 2);
-        memcpy(at + EVENT_HEAD_BYTES, event->key.ptr, event->key.len);
+        memcpy(at + EVENT_HEADER_BYTES, event->key.ptr, event->key.len);
         slot->len += bytes;
     }
     spinlock_give(&s->slots->lock);
@@ -88,7 +88,7 @@ uint64_t sample_copy_slot(struct sample *s, enum sample_kind kind, uint32_t slot
 {
     REQUIRE(slot < SAMPLE_SLOTS);
     const struct slot *from = &s->slots->of[kind][slot];
-    if (!buffer_reserve(out, SAMPLE_SLOT_BYTES)) return 0; /* not under the lock */
+    if (!buffer_reserve(out, SAMPLE_SLOT_BYTES)) return 0; /* allocate outside the lock */
     spinlock_take(&s->slots->lock);
     buffer_bytes(out, bytes_of(from->events, from->len));
     const uint64_t weight = UINT64_C(1) << from->shift;

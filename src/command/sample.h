@@ -7,7 +7,7 @@
  *
  * A connection's tickets step by the golden ratio, which spreads them more evenly than random numbers would.
  *
- *  (1) A slot holds exactly the events of its time whose ticket is at most UINT32_MAX >> shift. Each stands for
+ *  (1) A slot holds exactly the events of its period whose ticket is at most UINT32_MAX >> shift. Each represents
  *      2^shift events.
  *  (2) Requests and rejections are sampled separately, so that heavy traffic does not hide rare rejections. */
 #ifndef QUIPU_COMMAND_SAMPLE_H
@@ -54,7 +54,7 @@ struct sample_event {
 };
 void sample_add(struct sample *s, enum sample_kind kind, const struct sample_event *event);
 
-/* Appends the events of a slot to `out`, for sample_next. Returns how many events each of them stands for. */
+/* Appends the events of a slot to `out`, for sample_next. Returns how many events each of them represents. */
 uint64_t sample_copy_slot(struct sample *s, enum sample_kind kind, uint32_t slot, struct buffer *out);
 /* False at the end. */
 bool sample_next(struct reader *events, struct sample_event *ret_event);

@@ -30,7 +30,7 @@ bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor 
     return has_more;
 }
 
-/* A field stands for its hash. Leaves the name empty for any other part of a hash. */
+/* Copies the name of the key that a cell belongs to. For a collection's head cell it leaves the name empty. */
 static void copy_key(void *context, const struct visit *visit)
 {
     struct listed *copy = context;

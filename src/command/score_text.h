@@ -5,9 +5,9 @@
 
 #include "node/counters.h"
 
-/* What strtod reads, except NaN, leading space, and numbers that overflow or underflow to 0. */
+/* Accepts strtod's syntax, except NaN, leading space, and numbers that overflow or underflow to 0. */
 MUST_USE bool score_parse(struct bytes text, double *ret_score);
-/* For the end of a range, which may be any of those but NaN, or empty. */
+/* For a range bound, which also allows leading space, overflow, underflow and an empty string, but not NaN. */
 MUST_USE bool score_parse_bound(struct bytes text, double *ret_score);
 
 #endif

@@ -12,7 +12,7 @@ MUST_USE enum err command_set_write(struct command_context *c, struct key key, c
                                     struct member_value *members, uint32_t count, struct seen *ret_set);
 MUST_USE enum err command_set_move(struct command_context *c, struct key from, struct key to,
                                    struct member_value *member);
-/* It may leave jobs in the context (jobs.h), which go on writing to *popped. */
+/* It may leave jobs in the context (jobs.h), which keep writing to *popped. */
 MUST_USE enum err command_set_pop(struct command_context *c, struct key key, uint64_t count,
                                   struct member_page *popped);
 

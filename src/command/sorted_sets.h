@@ -19,10 +19,10 @@ MUST_USE enum err command_range_locate(struct command_context *c, struct key key
 /* Further pages come from scored_page_turn. */
 MUST_USE enum err command_range_read(struct command_context *c, struct key key, const struct sorted_range *range,
                                      struct scored_page *page, struct seen *ret_set);
-/* After a range that defers has failed with ERR_PARTIAL. True once it can be repeated. */
+/* Sorts one slice, after a range with `defers` has failed with ERR_PARTIAL. True once the range can be retried. */
 bool command_sort_step(const struct command_context *c, struct key key);
 
-/* It may leave jobs in the context (jobs.h), which go on writing to *page. */
+/* It may leave jobs in the context (jobs.h), which keep writing to *page. */
 MUST_USE enum err command_range_remove(struct command_context *c, struct key key, const struct sorted_range *range,
                                        bool pops, struct scored_page *page);
 

@@ -59,7 +59,7 @@ static inline atomic_uint *status_notify_classes(const struct service *service)
     return &keyspace_feed(service->keyspace)->classes;
 }
 
-/* The number of the latest change, for herald_listen. */
+/* The feed position of the latest change, for dispatcher_listen. */
 static inline uint64_t status_last_change(const struct service *service)
 {
     return feed_last(keyspace_feed(service->keyspace));

@@ -158,7 +158,7 @@ static void feed_consume(struct feeding *f, size_t len)
 /* The output of this call waits for the commits that it depends on. */
 static void feed_gate(struct http_session *s, struct feeding *f)
 {
-    if (s->context.wait_commit > f->result.gate) f->result.gate = s->context.wait_commit;
+    if (s->context.wait_commit > f->result.wait_commit) f->result.wait_commit = s->context.wait_commit;
     s->context.wait_commit = 0;
 }
 
@@ -532,7 +532,7 @@ static bool step_deferred(struct http_session *s, struct feeding *f)
 
 static bool step_jobs(struct http_session *s, struct feeding *f)
 {
-    f->result.wait = f->result.works = !s->context.blocked.is_ready;
+    f->result.wait = f->result.is_working = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
     if (!command_await_slice(&s->context, s->job_level)) session_run_jobs(s, f);
     return true;
@@ -554,9 +554,9 @@ static bool step_wait(struct http_session *s, struct feeding *f)
 static bool step_stream(struct http_session *s, struct feeding *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
-    f->result.streams = f->result.works = f->result.wait || backup_take(&s->context.blocked, f->out);
-    if (!f->result.streams) s->phase = PHASE_CLOSED;
-    return !f->result.streams;
+    f->result.is_streaming = f->result.is_working = f->result.wait || backup_take(&s->context.blocked, f->out);
+    if (!f->result.is_streaming) s->phase = PHASE_CLOSED;
+    return !f->result.is_streaming;
 }
 
 /* What a client says behind such a request means nothing. */
@@ -565,7 +565,7 @@ static bool step_watch(struct http_session *s, struct feeding *f)
     feed_consume(f, f->rest.len);
     watch_take(s->watch, f->out);
     feed_gate(s, f);
-    f->result.listens = true;
+    f->result.is_subscribed = true;
     return false;
 }
 
@@ -626,5 +626,5 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     barrier_note_input(&s->context.barrier, f.rest.len);
     if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, s->context.claim.state == CLAIM_HELD);
     *ret_result = f.result;
-    ret_result->held_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
+    ret_result->memory_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
 }

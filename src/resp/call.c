@@ -7,12 +7,12 @@
 
 #define AUDIT_WORDS_MAX 16u
 
-void tally_take(struct resp_session *s)
+void session_flush_calls(struct resp_session *s)
 {
-    const uint64_t errors = s->reply.errors - s->errors_known;
-    s->errors_known = s->reply.errors;
+    const uint64_t errors = s->reply.errors - s->errors_counted;
+    s->errors_counted = s->reply.errors;
     if (s->last_calls == 0) return;
-    struct command_tally *t = &s->service->tally->commands[command_number(s->last)];
+    struct call_counts *t = &s->service->command_stats->commands[command_number(s->last)];
     if (errors > 0) {
         const uint64_t failed = errors < s->last_calls ? errors : s->last_calls;
         count_add(&t->failed, failed);
@@ -27,24 +27,24 @@ static void errors_count(struct resp_session *s)
     stats_add(s->service->stats, STAT_resp_errors, s->reply.errors - s->reply.errors_repeated);
     s->reply.errors_repeated = 0;
     for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
-        if (s->reply.errors_of[i] > 0) count_add(&s->service->tally->errors[i], s->reply.errors_of[i]);
+        if (s->reply.errors_of[i] > 0) count_add(&s->service->command_stats->errors[i], s->reply.errors_of[i]);
         s->reply.errors_of[i] = 0;
     }
 }
 
-void session_count(struct resp_session *s)
+void session_flush_stats(struct resp_session *s)
 {
     if (s->pause.waits && s->last_calls > 0) { /* the last call has no result yet */
         s->last_calls--;
-        tally_take(s);
+        session_flush_calls(s);
         s->last_calls = 1;
     } else {
-        tally_take(s);
+        session_flush_calls(s);
     }
     struct stats *stats = s->service->stats;
     if (s->commands > 0) stats_add(stats, STAT_resp_commands, s->commands);
     if (s->reply.errors > 0) errors_count(s);
-    s->commands = s->reply.errors = s->errors_known = 0;
+    s->commands = s->reply.errors = s->errors_counted = 0;
 }
 
 static void audit(const struct resp_session *s, const struct request *q, const struct command *c)
@@ -65,7 +65,7 @@ static bool is_retried(const struct resp_session *s)
 
 static void execute(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    tally_note(s, c);
+    session_note_call(s, c);
     if (c->right == RIGHT_ADMIN && !(c->traits & TRAIT_NOT_AUDITED)) audit(s, q, c);
     const bool is_timed =
         !(c->flags & COMMAND_SKIP_SLOWLOG) && (s->times_all || (s->times_long && q->hash == 0 && q->argc > 1));
@@ -78,11 +78,11 @@ static void execute(struct resp_session *s, const struct request *q, const struc
     if (is_retried(s)) return;
     const uint64_t us = session_us_since(s, start_us);
     command_record_latency(s, us);
-    if (s->chore.slice) { /* whose slices are timed, too */
-        s->chore.slow = slow_new(s, q);
-        s->chore.us = us;
+    if (s->incremental.slice) { /* the slices are timed too */
+        s->incremental.slowlog_entry = slowlog_entry_new(s, q);
+        s->incremental.us = us;
     } else if (slowlog_wants(&s->service->resp->slowlog, us)) {
-        slowlog_add(&s->service->resp->slowlog, slow_new(s, q), us);
+        slowlog_add(&s->service->resp->slowlog, slowlog_entry_new(s, q), us);
     }
 }
 

@@ -18,16 +18,17 @@ static inline void command_record_latency(const struct resp_session *s, uint64_t
     if (latency_is_spike(latency, us)) latency_record(latency, LATENCY_COMMAND, session_now_us(s), us);
 }
 
-/* Consecutive calls of one command are counted together: tally_note adds a call, tally_take publishes the run. */
-void tally_take(struct resp_session *s);
-static inline void tally_note(struct resp_session *s, const struct command *c)
+/* Consecutive calls of one command are counted together: session_note_call adds a call, session_flush_calls publishes
+ * the run. */
+void session_flush_calls(struct resp_session *s);
+static inline void session_note_call(struct resp_session *s, const struct command *c)
 {
-    if (s->last != c) tally_take(s);
+    if (s->last != c) session_flush_calls(s);
     s->last = c;
     s->last_calls++;
 }
 
-/* Adds what the session has counted so far to the worker's statistics. */
-void session_count(struct resp_session *s);
+/* Adds the session's pending counts to the worker's statistics. */
+void session_flush_stats(struct resp_session *s);
 
 #endif

@@ -57,7 +57,7 @@ bool claims_defer_request(struct resp_session *s, const struct request *q, const
 
 void claims_end_dispatch(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (s->chore.slice)
+    if (s->incremental.slice)
         command_hold_keys(&s->context, list_keys, &(struct claimant){ q, c, c->flags & COMMAND_WRITE });
     else if (s->context.claim.state == CLAIM_WOKEN)
         command_release_keys(&s->context);

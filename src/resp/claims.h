@@ -6,7 +6,7 @@
 
 #include "resp/handler.h"
 
-/* Whether it may replace or delete one of its keys as a whole. c is the request's command or subcommand. */
+/* Whether the command may replace or delete one of its keys as a whole. c is the request's command or subcommand. */
 bool command_may_replace(const struct command *c);
 /* Whether a write only reads the key at this index. */
 bool command_only_reads(const struct command *c, uint32_t index);

@@ -3,7 +3,7 @@
 
 #define VISITS_MAX 64u
 
-/* Ids rise, but connections of different workers may come here in another order. */
+/* IDs increase, but connections of different workers may register out of order. */
 void clients_add(struct clients *all, struct client *c)
 {
     spinlock_take(&all->lock);
@@ -35,9 +35,9 @@ void clients_remove(struct clients *all, struct client *c)
     else
         all->last = c->prev;
     spinlock_give(&all->lock);
-    buffer_release(&c->introduction.name);
-    buffer_release(&c->introduction.library);
-    buffer_release(&c->introduction.library_version);
+    buffer_release(&c->labels.name);
+    buffer_release(&c->labels.library);
+    buffer_release(&c->labels.library_version);
 }
 
 void client_block(struct clients *all, struct client *c, bool is_blocked)
@@ -47,14 +47,14 @@ void client_block(struct clients *all, struct client *c, bool is_blocked)
     atomic_fetch_add_explicit(&all->blocked, is_blocked ? 1u : -1u, memory_order_relaxed);
 }
 
-void clients_introduce(struct clients *all, struct buffer *text, struct buffer *fresh)
+void clients_replace_label(struct clients *all, struct buffer *text, struct buffer *replacement)
 {
     spinlock_take(&all->lock);
     const struct buffer old = *text;
-    *text = *fresh;
+    *text = *replacement;
     spinlock_give(&all->lock);
-    *fresh = old;
-    buffer_release(fresh);
+    *replacement = old;
+    buffer_release(replacement);
 }
 
 bool clients_visit(struct clients *all, uint64_t *id_last, clients_visitor *visitor, void *context)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* clients: the process's connections that speak the Redis protocol, for CLIENT LIST and CLIENT KILL. Each session keeps
- * a card here that others can read: its texts under a lock, the rest at any time. */
+/* clients: the registry of RESP connections, for CLIENT LIST and CLIENT KILL. Each session publishes a record here.
+ * Other threads read its strings under the lock, and its atomic fields at any time. */
 #ifndef QUIPU_RESP_CLIENTS_H
 #define QUIPU_RESP_CLIENTS_H
 
@@ -15,26 +15,26 @@
 struct command;
 struct user;
 
-/* What a client said of itself; owned texts, empty when it said nothing. */
-struct introduction {
+/* Set by CLIENT SETNAME and SETINFO. The strings are owned, and empty if unset. */
+struct client_labels {
     struct buffer name, library, library_version;
 };
 
 struct client {
     struct client *prev, *next;
     const struct peer_info *peer;
-    struct introduction introduction;        /* written by its own session alone, under the lock */
-    _Atomic(const struct command *) command; /* the last; NULL: there was none */
+    struct client_labels labels;             /* written only by its own session, under the lock */
+    _Atomic(const struct command *) command; /* the last one executed; NULL: none yet */
     atomic_uint_fast64_t active_ms, input_bytes, output_bytes, memory_bytes;
-    atomic_int_fast64_t multi; /* commands of its transaction; -1: there is none */
+    atomic_int_fast64_t multi; /* queued commands; -1 outside MULTI */
     atomic_uint channels, patterns, version, db;
-    _Atomic(const struct user *) user; /* NULL: nobody has logged in yet */
-    atomic_bool is_killed;             /* its worker ends the connection as soon as it looks */
+    _Atomic(const struct user *) user; /* NULL: not authenticated */
+    atomic_bool is_killed;             /* its worker closes the connection at the next check */
     atomic_bool is_monitor;            /* it has sent MONITOR */
-    bool is_blocked;                   /* in WAIT or the like; for its own session alone, and counted below */
+    bool is_blocked;                   /* in WAIT or similar; private to its session, and counted in clients.blocked */
 };
 
-/* In the order of their ids. Zero-initialised is empty. */
+/* Sorted by ID. Zero-initialised is empty. */
 struct clients {
     struct spinlock lock;
     struct client *first, *last;
@@ -44,11 +44,11 @@ struct clients {
 void clients_add(struct clients *all, struct client *c);
 void clients_remove(struct clients *all, struct client *c);
 void client_block(struct clients *all, struct client *c, bool is_blocked);
-/* Replaces a text of c's introduction, and takes over the new one. */
-void clients_introduce(struct clients *all, struct buffer *text, struct buffer *fresh);
+/* Replaces one of a client's labels, and takes ownership of the new buffer. */
+void clients_replace_label(struct clients *all, struct buffer *text, struct buffer *replacement);
 
-/* Calls visitor for some clients with ids above *id_last, under the lock: it must be brief. False: there are no more.
- */
+/* Calls visitor for the next batch of clients with IDs above *id_last. It runs under the lock, so it must be brief.
+ * False at the end. */
 typedef void clients_visitor(void *context, struct client *c);
 bool clients_visit(struct clients *all, uint64_t *id_last, clients_visitor *visitor, void *context);
 

@@ -15,9 +15,9 @@ static inline void consistency_set(struct resp_session *s, enum consistency leve
 bool consistency_defers(struct resp_session *s, const struct request *q, bool is_in_multi);
 
 /* These two are for a handler that has changed nothing. True: it must not reply, and runs again later. */
-bool consistency_retries(struct resp_session *s); /* it has missed its key */
+bool consistency_retries(struct resp_session *s); /* the handler did not find its key */
 bool consistency_retries_fenced(struct resp_session *s);
-/* For such a handler that has blocked the client. */
+/* For a handler that has changed nothing and has blocked the client. */
 void consistency_repeat_later(struct resp_session *s);
 
 /* For a command with TRAIT_INCREMENTS: whether its options make it depend on the current value. */

@@ -13,7 +13,7 @@
 
 struct estimate {
     struct resp_session *session;
-    bool is_exact; /* it looks the keys up; otherwise it assumes that all are new */
+    bool is_exact; /* look the keys up, instead of assuming that all are new */
     struct write_cost cost;
     uint64_t items;
     uint8_t *filter; /* a bit for each hash of an item, so that repeated writes count once; or NULL */
@@ -31,7 +31,7 @@ static bool is_repeated(struct estimate *e, uint64_t hash)
     return was_set;
 }
 
-/* `variant` tells apart the writes to one key. */
+/* `variant` distinguishes different writes to one key. */
 static void add_item(struct estimate *e, struct bytes name, struct bytes variant, const struct planned_write *write)
 {
     const struct command_context *c = &e->session->context;
@@ -52,7 +52,7 @@ static size_t bytes_from(const struct request *q, uint32_t first)
     return bytes;
 }
 
-/* The type of the members that its arguments name; KEY_COUNTER if they name none. */
+/* The type of the members that the command's arguments name; KEY_COUNTER if they name none. */
 static enum key_type member_type(const struct command *c)
 {
     if (command_may_replace(c)) return KEY_COUNTER;
@@ -101,7 +101,7 @@ static void add_keys(struct estimate *e, const struct request *q)
     }
 }
 
-/* As if it stored its arguments, which mostly come in pairs, except as members of a set. */
+/* Assumes that the script stores its arguments, which mostly come in pairs, except as members of a set. */
 static struct write_cost cost_of_script(const struct request *q, const struct request *first_write)
 {
     const uint32_t arguments_per_item = member_type(first_write->command) == KEY_SET ? 1 : 2;

@@ -11,14 +11,14 @@ struct estimate;
 typedef void request_lister(struct resp_session *s, const void *requests, struct estimate *estimate);
 void estimate_add(struct estimate *estimate, const struct request *q);
 
-/* Whether there is memory for all of them. If so, it is reserved. */
+/* Reserves the memory for all the requests. False if there is not enough. */
 bool requests_are_admitted(struct resp_session *s, request_lister *list, const void *requests);
 bool request_is_admitted(struct resp_session *s, const struct request *q);
 
-/* What a script writes is not known in advance. So its first write answers for the script's arguments too, and under
- * a cap each later one is admitted by itself. */
+/* A script's writes are not known in advance. So its first write also reserves for the script's arguments, and under a
+ * memory cap each later write is admitted separately. */
 struct script_budget {
-    int64_t bytes; /* of working memory that is reserved and not used yet; negative: used, and not reserved yet */
+    int64_t bytes; /* working memory reserved and not used yet; negative: used and not reserved yet */
 };
 bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
                         bool ignores_limit, struct script_budget *ret_budget);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* handler: what the code behind a command works with. Private to resp. */
+/* handler: the session, the request and the helpers that command handlers use. Private to resp. */
 #ifndef QUIPU_RESP_HANDLER_H
 #define QUIPU_RESP_HANDLER_H
 
 #include "base/bytes.h"
 #include "command/counter.h"
 #include "command/status.h"
-#include "resp/chore.h"
 #include "resp/clients.h"
+#include "resp/incremental.h"
 #include "resp/parser.h"
 #include "resp/reply.h"
 #include "resp/session.h"
@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What clients that look at a version are told; INFO has Quipu's own beside it. */
+/* Reported to clients that check the server version. INFO also shows Quipu's own. */
 #define REDIS_VERSION "7.2.4"
 #define REDIS_VERSION_NUMBER 0x070204
 
@@ -33,47 +33,47 @@ struct pause {
     bool is_silent;      /* CLIENT REPLY suppresses the reply */
     resp_finish *finish; /* writes the reply of a blocked command */
     struct buffer held;  /* replies that wait for the peers */
-    uint8_t version;     /* of the protocol, requested by a HELLO that waits for its login */
+    uint8_t version;     /* protocol version requested by a HELLO that waits for its login */
 };
 
 struct resp_session {
     struct command_context context;
     const struct service *service; /* short for context.service */
     struct parser parser;
-    struct reply reply; /* its output is the one of the call under way */
+    struct reply reply; /* writes to the output buffer of the current feed */
     struct client client;
-    bool is_abandoned;              /* nobody reads the replies any more */
-    uint64_t gate_first, gate_last; /* of all calls before the first that wrote, or 0, and the highest */
-    uint64_t commands;              /* of the call under way, until they go to the stats */
-    uint64_t input_bytes;           /* of the call under way */
-    uint32_t sample_limit;          /* of requests, when this input arrived or later */
+    bool is_abandoned;                  /* the client has gone, so replies are discarded */
+    uint64_t first_commit, last_commit; /* the first nonzero and the highest wait_commit so far, for WAIT */
+    uint64_t commands;                  /* executed and not yet added to the statistics */
+    uint64_t input_bytes;               /* size of the current feed */
+    uint32_t sample_limit;              /* for SAMPLE_REQUESTS; refreshed at least once per feed */
     enum reply_mode mode;
-    enum consistency consistency;      /* QUIPU.CONSISTENCY */
-    const struct command *last;        /* that was executed, */
-    uint64_t last_calls, errors_known; /* so many times in a row; errors that were counted by then */
-    bool times_all, times_long;        /* for SLOWLOG: all commands are timed, or those that may take long */
-    bool is_loading;                   /* the node was, when this input arrived */
-    bool may_defer;                    /* loading, a level, or catching up: one test on the hot path */
-    bool is_script_call;               /* the running command comes from redis.call */
-    bool is_monitored;                 /* a monitor existed when this input arrived */
-    bool looks_closer;                 /* at each command: timing, a monitor, a restricted user, or loading */
-    bool has_synced_scripts;           /* the command that runs again has waited for the peers */
-    bool close;                        /* nothing is read or executed any more */
+    enum consistency consistency;        /* QUIPU.CONSISTENCY */
+    const struct command *last;          /* the last command executed */
+    uint64_t last_calls, errors_counted; /* its unflushed consecutive calls; errors already attributed */
+    bool times_all, times_long;          /* for SLOWLOG: time all commands, or those that may take long */
+    bool is_loading;                     /* the node was loading when this input arrived */
+    bool may_defer;                      /* loading, catching up or a consistency level: one test on the hot path */
+    bool is_script_call;                 /* the running command comes from redis.call */
+    bool is_monitored;                   /* a monitor existed when this input arrived */
+    bool needs_slow_path;                /* for timing, a monitor, a restricted user, or loading */
+    bool has_synced_scripts;             /* the retried command has already waited for the peers */
+    bool close;                          /* nothing more is read or executed */
     struct pause pause;
-    struct chore chore;
+    struct incremental incremental;
     struct redirect redirect;
-    struct ears *ears;               /* NULL: it never listened to a channel */
-    struct monitor *monitor;         /* NULL: it has not sent MONITOR */
-    struct transaction *transaction; /* NULL: there is neither a MULTI nor a WATCH */
+    struct subscriptions *subscriptions; /* NULL: it has never subscribed */
+    struct monitor *monitor;             /* NULL: it has not sent MONITOR */
+    struct transaction *transaction;     /* NULL: there is neither a MULTI nor a WATCH */
 };
 
-/* One command of a batch. Its texts are good until the batch has ended. */
+/* One command of a batch. Its arguments are valid until the batch ends. */
 struct request {
     const uint8_t *base;
     const struct span *spans;
     uint32_t argc;
     const struct command *command;
-    uint64_t hash; /* of the name, if the command is about one counter */
+    uint64_t hash; /* of the key, if the command has exactly one; otherwise 0 */
     size_t end;    /* where the command ends in the batch's input */
 };
 
@@ -88,33 +88,33 @@ static inline struct key request_key(const struct request *q)
     return (struct key){ request_arg(q, 1), q->hash };
 }
 
-/* Finds the command, and the hash of the counter that it is about. */
+/* Looks the command up, and hashes its key if it has exactly one. */
 static inline void request_prepare(struct resp_session *s, struct request *q, const struct span *spans)
 {
     q->spans = spans;
     q->hash = 0;
     q->command = command_find(request_arg(q, 0));
-    bool one_counter = q->command && q->command->key_first == 1 && q->command->key_last == 1 && q->argc > 1;
-    if (!one_counter || spans[1].len > NAME_BYTES_MAX) return;
+    bool has_one_key = q->command && q->command->key_first == 1 && q->command->key_last == 1 && q->argc > 1;
+    if (!has_one_key || spans[1].len > NAME_BYTES_MAX) return;
     q->hash = command_hash(&s->context, request_arg(q, 1));
 }
 
-/* The same of one that differs from `like` only in the bytes of its last argument. */
-static inline void request_prepare_alike(struct resp_session *s, struct request *q, const struct span *spans,
-                                         const struct request *like)
+/* As request_prepare, for a request that differs from `previous` only in the bytes of its last argument. */
+static inline void request_prepare_similar(struct resp_session *s, struct request *q, const struct span *spans,
+                                           const struct request *previous)
 {
-    if (q->argc <= 2 && like->hash == 0) { /* that may be the command itself, or of no counter */
+    if (q->argc <= 2 && previous->hash == 0) { /* the last argument may be the command name, or not a key */
         request_prepare(s, q, spans);
         return;
     }
     q->spans = spans;
-    q->command = like->command;
-    q->hash = like->hash;
-    if (q->argc > 2) return; /* the name stands before it */
+    q->command = previous->command;
+    q->hash = previous->hash;
+    if (q->argc > 2) return; /* the key precedes the last argument */
     q->hash = command_hash(&s->context, request_arg(q, 1));
 }
 
-/* Case does not matter; word is in lower case. */
+/* Case-insensitive; word must be in lower case. */
 static inline bool arg_is(struct bytes arg, const char *word)
 {
     return bytes_equal_folded(arg, word);
@@ -143,7 +143,7 @@ static inline void session_block(struct resp_session *s, enum err started, resp_
     s->pause.finish = finish;
 }
 
-/* The wall clock, and what has passed since: 0 if it stepped back. */
+/* Wall-clock time. The elapsed time is 0 if the clock stepped back. */
 static inline uint64_t session_now_us(const struct resp_session *s)
 {
     return s->service->ops->wall_us(s->service->server);
@@ -154,14 +154,14 @@ static inline uint64_t session_us_since(const struct resp_session *s, uint64_t s
     return now_us > start_us ? now_us - start_us : 0;
 }
 
-/* client.c: keeps what a client says of itself; `what` names it in errors. False after an error reply. */
-bool client_introduce(struct resp_session *s, struct buffer *text, struct bytes value, const char *what);
-/* Writes down how the session is, for others; c: the last command. */
-void client_note(struct resp_session *s, const struct command *c);
+/* Validates and stores a client's name or library info; `label` names it in errors. False after an error reply. */
+bool client_set_label(struct resp_session *s, struct buffer *text, struct bytes value, const char *label);
+/* Publishes the session's state for CLIENT LIST. c is the last command. */
+void client_publish(struct resp_session *s, const struct command *c);
 
-/* As they are written in the table. */
-command_handler command_ping, command_echo, command_quit, command_hang_up, command_hello, command_auth, command_reset,
-    command_select;
+/* The handlers that table.c refers to. */
+command_handler command_ping, command_echo, command_quit, command_reject_http, command_hello, command_auth,
+    command_reset, command_select;
 command_handler client_id, client_list, client_kill, client_getname, client_setname, client_setinfo, client_info,
     client_reply, client_switch /* NO-EVICT and NO-TOUCH */;
 command_handler command_all, command_count, command_info, command_docs, command_list, command_getkeys,
@@ -183,7 +183,7 @@ command_handler command_wait, command_waitaof;
 command_handler slowlog_get, slowlog_len, slowlog_reset, latency_latest, latency_history, latency_reset,
     command_monitor;
 command_handler command_multi, command_exec, command_discard, command_watch, command_unwatch;
-command_handler listen_subscribe, listen_psubscribe, listen_unsubscribe, listen_punsubscribe, listen_publish;
+command_handler pubsub_subscribe, pubsub_psubscribe, pubsub_unsubscribe, pubsub_punsubscribe, pubsub_publish;
 command_handler pubsub_channels, pubsub_numsub, pubsub_numpat;
 command_handler scan_scan, scan_hscan, scan_keys, scan_randomkey;
 

@@ -6,7 +6,7 @@
 #include "resp/commands/sets.h"
 #include "resp/commands/sorted_sets.h"
 
-/* Their count is the argument before the first. */
+/* The argument before the first key is the number of keys. */
 static uint32_t counted_keys_end(const struct request *q, uint32_t first)
 {
     int64_t count = 0;
@@ -35,7 +35,7 @@ size_t request_text_len(const struct request *q, uint32_t index)
     return value_of_bytes(request_arg(q, index)).text.len;
 }
 
-/* The same for the value of the key at this index. */
+/* As request_text_len, for the value of the key at this index. */
 static size_t stored_text_len(const struct request *q, uint32_t key_index)
 {
     const struct command *c = q->command;

@@ -21,12 +21,12 @@ static inline uint32_t key_range_next(struct key_range keys, uint32_t index)
 struct key_range request_keys(const struct request *q, const struct command *c);
 /* The length of the text that this argument would store; 0 for a number, or if there is no such argument. */
 size_t request_text_len(const struct request *q, uint32_t index);
-/* Whether it would create a counter or field. A script is assumed to create its declared keys. */
+/* Whether the request would create a key or member. A script is assumed to create its declared keys. */
 bool request_would_create(struct resp_session *s, const struct request *q);
 
-/* The locks of the keys that it names. */
+/* The locks of the keys that the request names. */
 lock_set request_key_locks(const struct resp_session *s, const struct request *q, const struct command *c);
-/* The locks of all that it may touch. */
+/* The locks of all keys that the request may touch. */
 lock_set request_locks(const struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif

@@ -12,14 +12,14 @@ static void write_page(struct reply *r, const struct member_format *format, stru
 /* The header has the number of members, so they are collected first. */
 static void collect_page(struct resp_session *s)
 {
-    struct chore *c = &s->chore;
+    struct incremental *c = &s->incremental;
     write_page(&(struct reply){ .out = &c->reply, .version = s->reply.version }, c->format, &c->listing.page);
     c->members += c->listing.page.count;
 }
 
 static bool members_slice(struct resp_session *s)
 {
-    struct chore *c = &s->chore;
+    struct incremental *c = &s->incremental;
     if (!succeeded(s, command_list_next(&s->context, &c->listing))) return true;
     collect_page(s);
     if (!succeeded(s, buffer_end(&c->reply))) return true;
@@ -31,7 +31,7 @@ static bool members_slice(struct resp_session *s)
 
 void reply_members(struct resp_session *s, struct key key, const struct member_format *format)
 {
-    struct chore *c = &s->chore;
+    struct incremental *c = &s->incremental;
     const bool is_read = succeeded(s, command_list_first(&s->context, key, format->type, &c->listing));
     if (!is_read || !listing_has_more(&c->listing)) {
         if (is_read) format->header(&s->reply, c->listing.page.count);
@@ -41,5 +41,5 @@ void reply_members(struct resp_session *s, struct key key, const struct member_f
     }
     c->format = format;
     collect_page(s);
-    chore_continue(s, members_slice);
+    incremental_continue(s, members_slice);
 }

@@ -11,7 +11,7 @@ struct member_format {
     void (*member)(struct reply *r, const struct member_value *member);
 };
 
-/* A large collection is read as a chore, except inside an atomic section. The format must outlive that. */
+/* A large collection is read incrementally, except inside an atomic section. The format must outlive the command. */
 void reply_members(struct resp_session *s, struct key key, const struct member_format *format);
 
 #endif

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources = files(
   'call.c',
-  'chore.c',
+  'incremental.c',
   'claims.c',
   'clients.c',
   'consistency.c',
@@ -13,7 +13,7 @@ resp_sources = files(
   'reply.c',
   'session.c',
   'shared.c',
-  'sieve.c',
+  'glob_filter.c',
   'table.c',
   'transaction.c',
 )

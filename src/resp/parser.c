@@ -7,9 +7,9 @@
 #include <string.h>
 
 #define SPANS_MIN 16u
-#define SPANS_KEPT 1024u /* more than this is given back when nothing needs it */
+#define SPANS_KEPT 1024u /* a larger array is freed once it is unused */
 #define INLINE_TEXT_KEPT 4096u
-#define DIGITS_MAX 18u /* any such number fits int64_t, and is beyond every limit */
+#define DIGITS_MAX 18u /* fits int64_t, and exceeds every limit */
 
 /* Clients may match the part before the colon. */
 #define ARGUMENT_TOO_LONG "invalid bulk length: " ARGUMENT_LIMIT_TEXT
@@ -45,7 +45,7 @@ void parser_rewind(struct parser *p)
     p->left = 0;
     p->in_array = p->in_bulk = false;
     p->at = 0;
-    p->broken = NULL;
+    p->error = NULL;
     parser_recycle(p);
 }
 
@@ -66,10 +66,10 @@ static inline bool spans_add(struct parser *p, size_t at, size_t len)
     return true;
 }
 
-static enum parsed parser_break(struct parser *p, const char *text)
+static enum parsed parser_fail(struct parser *p, const char *text)
 {
-    p->broken = text;
-    return PARSED_BROKEN;
+    p->error = text;
+    return PARSED_ERROR;
 }
 
 static enum parsed parser_done(struct parser *p, enum parsed parsed, const uint8_t *base, size_t bytes,
@@ -82,8 +82,8 @@ static enum parsed parser_done(struct parser *p, enum parsed parsed, const uint8
     return parsed;
 }
 
-/* A decimal number and the CR LF behind it, strictly: no '+', no leading zero. ERR_PARTIAL while it may become one. */
-static enum err line_number_any(const uint8_t *ptr, const uint8_t *end, const uint8_t **ret_behind, int64_t *ret_value)
+/* Parses a decimal number and its CR LF strictly: no '+', no leading zero. ERR_PARTIAL if the line is incomplete. */
+static enum err line_number_any(const uint8_t *ptr, const uint8_t *end, const uint8_t **ret_after, int64_t *ret_value)
 {
     bool negative = ptr < end && *ptr == '-';
     const uint8_t *first = ptr + negative, *at = first;
@@ -97,38 +97,38 @@ static enum err line_number_any(const uint8_t *ptr, const uint8_t *end, const ui
     if (at == first || (zero_first && (negative || at - first > 1)) || *at != '\r') return ERR_INVALID;
     if (at + 1 == end) return ERR_PARTIAL;
     if (at[1] != '\n') return ERR_INVALID;
-    *ret_behind = at + 2;
+    *ret_after = at + 2;
     *ret_value = negative ? -(int64_t)value : (int64_t)value;
     return ERR_OK;
 }
 
-/* Nearly every number is one digit or two. */
-static inline enum err line_number(const uint8_t *ptr, const uint8_t *end, const uint8_t **ret_behind,
+/* Fast path: nearly every number has one or two digits. */
+static inline enum err line_number(const uint8_t *ptr, const uint8_t *end, const uint8_t **ret_after,
                                    int64_t *ret_value)
 {
     if (end - ptr >= 4) {
         uint32_t tens = (uint32_t)ptr[0] - '0', ones = (uint32_t)ptr[1] - '0';
         if (tens <= 9 && ptr[1] == '\r' && ptr[2] == '\n') {
-            *ret_behind = ptr + 3;
+            *ret_after = ptr + 3;
             *ret_value = tens;
             return ERR_OK;
         }
         if (tens - 1 <= 8 && ones <= 9 && ptr[2] == '\r' && ptr[3] == '\n') {
-            *ret_behind = ptr + 4;
+            *ret_after = ptr + 4;
             *ret_value = tens * 10 + ones;
             return ERR_OK;
         }
     }
-    return line_number_any(ptr, end, ret_behind, ret_value);
+    return line_number_any(ptr, end, ret_after, ret_value);
 }
 
 static enum parsed parser_expected(struct parser *p, uint8_t got)
 {
-    p->broken_got = got;
-    return parser_break(p, expected_dollar);
+    p->error_byte = got;
+    return parser_fail(p, expected_dollar);
 }
 
-/* The arguments of an array, from p->at on. What is remembered is written back when the input ends early. */
+/* Parses an array's arguments from p->at on, and saves its position there if the input ends early. */
 static enum parsed parse_arguments(struct parser *p, struct bytes input)
 {
     const uint8_t *const end = input.ptr + input.len;
@@ -143,22 +143,22 @@ static enum parsed parse_arguments(struct parser *p, struct bytes input)
             if (*at != '$') return parser_expected(p, *at);
             enum err err = line_number(at + 1, end, &bulk, &len);
             if (err == ERR_PARTIAL) break;
-            if (err || len < 0) return parser_break(p, "invalid bulk length");
-            if (len > ARGUMENT_BYTES_MAX) return parser_break(p, ARGUMENT_TOO_LONG);
-            if ((size_t)(bulk - input.ptr) + (size_t)len > COMMAND_BYTES_MAX) return parser_break(p, COMMAND_TOO_LONG);
+            if (err || len < 0) return parser_fail(p, "invalid bulk length");
+            if (len > ARGUMENT_BYTES_MAX) return parser_fail(p, ARGUMENT_TOO_LONG);
+            if ((size_t)(bulk - input.ptr) + (size_t)len > COMMAND_BYTES_MAX) return parser_fail(p, COMMAND_TOO_LONG);
             at = bulk;
             p->bulk_len = (uint32_t)len;
             p->in_bulk = true;
         }
         parsed = PARSED_PARTIAL;
         if ((size_t)(end - at) <= p->bulk_len) break;
-        const uint8_t *behind = at + p->bulk_len;
-        if (*behind != '\r') return parser_break(p, "invalid bulk terminator");
-        if (behind + 1 == end) break;
-        if (behind[1] != '\n') return parser_break(p, "invalid bulk terminator");
+        const uint8_t *after = at + p->bulk_len;
+        if (*after != '\r') return parser_fail(p, "invalid bulk terminator");
+        if (after + 1 == end) break;
+        if (after[1] != '\n') return parser_fail(p, "invalid bulk terminator");
         if (!spans_add(p, (size_t)(at - input.ptr), p->bulk_len)) return PARSED_NOMEM;
         p->in_bulk = false;
-        at = behind + 2;
+        at = after + 2;
         parsed = PARSED_COMMAND;
     }
     p->at = (size_t)(at - input.ptr);
@@ -169,13 +169,13 @@ static enum parsed parse_array(struct parser *p, struct bytes input, struct pars
 {
     if (!p->in_array) {
         int64_t argc;
-        const uint8_t *behind;
-        enum err err = line_number(input.ptr + 1, input.ptr + input.len, &behind, &argc);
+        const uint8_t *after;
+        enum err err = line_number(input.ptr + 1, input.ptr + input.len, &after, &argc);
         if (err == ERR_PARTIAL) return PARSED_PARTIAL;
-        if (err) return parser_break(p, "invalid multibulk length");
-        if (argc > ARGUMENTS_MAX) return parser_break(p, TOO_MANY_ARGUMENTS);
-        p->at = (size_t)(behind - input.ptr);
-        if (argc <= 0) return parser_done(p, PARSED_NOTHING, input.ptr, p->at, ret_command);
+        if (err) return parser_fail(p, "invalid multibulk length");
+        if (argc > ARGUMENTS_MAX) return parser_fail(p, TOO_MANY_ARGUMENTS);
+        p->at = (size_t)(after - input.ptr);
+        if (argc <= 0) return parser_done(p, PARSED_EMPTY, input.ptr, p->at, ret_command);
         p->left = (uint32_t)argc;
         p->in_array = true;
     }
@@ -184,7 +184,7 @@ static enum parsed parse_array(struct parser *p, struct bytes input, struct pars
     return parser_done(p, PARSED_COMMAND, input.ptr, p->at, ret_command);
 }
 
-/* --- A command written as a line: words apart by blanks, with quotes as a shell has them. --- */
+/* --- Inline commands: words separated by whitespace, with shell-style quotes --- */
 
 static bool is_blank(uint8_t c)
 {
@@ -216,7 +216,7 @@ static uint8_t unescape(uint8_t c)
     }
 }
 
-/* What stands for one byte between double quotes; there is a byte, and no quote. */
+/* Reads one possibly escaped byte inside double quotes. The next byte must exist and not be the closing quote. */
 static uint8_t read_quoted(struct reader *r)
 {
     uint8_t c = reader_u8(r);
@@ -228,7 +228,7 @@ static uint8_t read_quoted(struct reader *r)
     return value;
 }
 
-/* Behind an opening quote: copies up to the closing one, which must end the word. */
+/* After an opening quote: copies up to the closing one, which must end the word. */
 static bool read_quotes(struct reader *r, uint8_t quote, struct buffer *out)
 {
     while (reader_left(r) > 0 && *r->ptr != quote) {
@@ -250,7 +250,7 @@ static enum parsed parse_words(struct parser *p, struct bytes line)
 {
     struct buffer *text = &p->inline_text;
     buffer_clear(text);
-    if (!buffer_reserve(text, line.len + 1)) return PARSED_NOMEM; /* words are shorter than their line */
+    if (!buffer_reserve(text, line.len + 1)) return PARSED_NOMEM; /* the words are never longer than the line */
     struct reader r;
     reader_init(&r, line);
     for (;;) {
@@ -262,7 +262,7 @@ static enum parsed parse_words(struct parser *p, struct bytes line)
             if (c != '"' && c != '\'') {
                 buffer_u8(text, c);
             } else if (!read_quotes(&r, c, text)) {
-                return parser_break(p, "unbalanced quotes in request");
+                return parser_fail(p, "unbalanced quotes in request");
             } else {
                 break;
             }
@@ -279,55 +279,56 @@ static enum parsed parse_inline(struct parser *p, struct bytes input, struct par
     size_t len = newline ? (size_t)(newline - input.ptr) : end;
     const size_t bytes = len + 1;
     if (len > 0 && input.ptr[len - 1] == '\r') len--;
-    if (len > LINE_BYTES_MAX) return parser_break(p, "too big inline request");
+    if (len > LINE_BYTES_MAX) return parser_fail(p, "too big inline request");
     if (!newline) {
         p->at = end;
         return PARSED_PARTIAL;
     }
     enum parsed parsed = parse_words(p, bytes_of(input.ptr, len));
     if (parsed != PARSED_INLINE) return parsed;
-    if (p->count == p->first) parsed = PARSED_NOTHING;
+    if (p->count == p->first) parsed = PARSED_EMPTY;
     return parser_done(p, parsed, p->inline_text.ptr, bytes, ret_command);
 }
 
 enum parsed parser_next(struct parser *p, struct bytes input, struct parsed_command *ret_command)
 {
-    if (p->broken) return PARSED_BROKEN;
+    if (p->error) return PARSED_ERROR;
     if (input.len == 0) return PARSED_PARTIAL;
     if (input.ptr[0] == '*') return parse_array(p, input, ret_command);
     return parse_inline(p, input, ret_command);
 }
 
 /* `left` arguments are still to come, and the next one has bulk_len bytes. */
-static bool keeps_limits(struct parser *p, uint32_t first, uint32_t count, uint32_t left, uint32_t bulk_len)
+static bool check_pre_auth_limits(struct parser *p, uint32_t first, uint32_t count, uint32_t left, uint32_t bulk_len)
 {
-    if (count + left > STRANGER_ARGUMENTS_MAX) {
-        (void)parser_break(p, "unauthenticated multibulk length");
+    if (count + left > PRE_AUTH_ARGUMENTS_MAX) {
+        (void)parser_fail(p, "unauthenticated multibulk length");
         return false;
     }
-    bool is_long = bulk_len > STRANGER_ARGUMENT_BYTES_MAX;
-    for (uint32_t i = first; i < first + count; i++) is_long |= p->spans[i].len > STRANGER_ARGUMENT_BYTES_MAX;
-    if (is_long) (void)parser_break(p, "unauthenticated bulk length");
+    bool is_long = bulk_len > PRE_AUTH_ARGUMENT_BYTES_MAX;
+    for (uint32_t i = first; i < first + count; i++) is_long |= p->spans[i].len > PRE_AUTH_ARGUMENT_BYTES_MAX;
+    if (is_long) (void)parser_fail(p, "unauthenticated bulk length");
     return !is_long;
 }
 
 bool parser_limit(struct parser *p, uint32_t first, uint32_t argc)
 {
-    return keeps_limits(p, first, argc, 0, 0);
+    return check_pre_auth_limits(p, first, argc, 0, 0);
 }
 
 bool parser_limit_rest(struct parser *p)
 {
-    return !p->in_array || keeps_limits(p, p->first, p->count - p->first, p->left, p->in_bulk ? p->bulk_len : 0);
+    return !p->in_array ||
+           check_pre_auth_limits(p, p->first, p->count - p->first, p->left, p->in_bulk ? p->bulk_len : 0);
 }
 
 void parser_put_error(const struct parser *p, struct buffer *out)
 {
     buffer_text(out, "-ERR Protocol error: ");
-    buffer_text(out, p->broken);
-    if (p->broken == expected_dollar) {
-        bool ends_line = p->broken_got == '\r' || p->broken_got == '\n';
-        buffer_u8(out, ends_line ? ' ' : p->broken_got);
+    buffer_text(out, p->error);
+    if (p->error == expected_dollar) {
+        bool ends_line = p->error_byte == '\r' || p->error_byte == '\n';
+        buffer_u8(out, ends_line ? ' ' : p->error_byte);
         buffer_u8(out, '\'');
     }
     buffer_text(out, "\r\n");

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* "00" to "99": half the divisions of going digit by digit. */
+/* "00" to "99", which halves the number of divisions. */
 static const char pairs[] = "0001020304050607080910111213141516171819"
                             "2021222324252627282930313233343536373839"
                             "4041424344454647484950515253545556575859"
@@ -18,7 +18,7 @@ static inline uint64_t magnitude(int64_t value)
     return value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
 }
 
-/* With its sign. The number of bits says how many digits there are, but for one (Hacker's Delight, 11-4). */
+/* Includes the sign. The bit length gives the number of digits to within one (Hacker's Delight, 11-4). */
 static inline size_t decimal_length(int64_t value)
 {
     static const uint64_t powers[] = { 1u,
@@ -216,7 +216,7 @@ void reply_error(struct reply *r, const char *text)
 
 void reply_errorf(struct reply *r, const char *format, ...)
 {
-    char text[1024]; /* arguments shown are cut, so all texts fit */
+    char text[1024]; /* quoted arguments are truncated, so every message fits */
     va_list args;
     va_start(args, format);
     int len = vsnprintf(text, sizeof text, format, args);

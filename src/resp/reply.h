@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* reply: values in the Redis protocol, versions 2 and 3, written straight into the output. */
+/* reply: writes RESP2 and RESP3 values directly into the output buffer. */
 #ifndef QUIPU_RESP_REPLY_H
 #define QUIPU_RESP_REPLY_H
 
@@ -10,7 +10,7 @@
 
 #define REPLY_NUMBER_BYTES_MAX 24u /* type, sign, 19 digits, CR LF */
 
-/* The words that errors begin with. */
+/* Error codes: the first word of an error reply. */
 #define REPLY_ERRORS(X)                                                                                                \
     X(ERR)                                                                                                             \
     X(EXECABORT)                                                                                                       \
@@ -24,16 +24,16 @@
 enum reply_error { REPLY_ERRORS(X) REPLY_ERROR_COUNT };
 #undef X
 
-/* An output and the protocol version that its client speaks. */
+/* An output buffer and the client's protocol version. */
 struct reply {
     struct buffer *out;
     uint8_t version;                       /* 2 or 3 */
     uint64_t errors;                       /* written so far */
-    uint64_t errors_of[REPLY_ERROR_COUNT]; /* the same, by their first word, but for reply_error_unlisted */
-    uint64_t errors_repeated;              /* those of `errors` with which a script passed on an earlier one */
+    uint64_t errors_of[REPLY_ERROR_COUNT]; /* by code, except for those of reply_error_unlisted */
+    uint64_t errors_repeated;              /* the part of `errors` in which a script passed on an earlier one */
 };
 
-/* Room that was reserved before costs a compare. NULL if there is no memory. */
+/* Costs one comparison if the space is already reserved. NULL if out of memory. */
 static inline uint8_t *reply_room(struct reply *r, size_t len)
 {
     struct buffer *out = r->out;
@@ -41,7 +41,7 @@ static inline uint8_t *reply_room(struct reply *r, size_t len)
     return buffer_reserve(out, len);
 }
 
-/* Text of a whole reply, with its line end. */
+/* Appends encoded RESP, including its line end. */
 static inline void reply_raw(struct reply *r, const char *text, size_t len)
 {
     uint8_t *room = reply_room(r, len);
@@ -62,22 +62,22 @@ void reply_null_array(struct reply *r); /* where an array was expected */
 void reply_bulk(struct reply *r, struct bytes value);
 void reply_bulk_text(struct reply *r, const char *text);
 void reply_bulk_integer(struct reply *r, int64_t value);
-/* Text for people: a verbatim string in version 3. */
+/* Human-readable text: a verbatim string in RESP3. */
 void reply_verbatim(struct reply *r, struct bytes text);
-/* The same, and releases the text; the reply fails if it did. */
+/* As reply_verbatim, and releases the text. If the text's buffer has failed, so does the output. */
 void reply_owned(struct reply *r, struct buffer *text);
 void reply_status(struct reply *r, const char *text);
-/* Heads; what they hold follows. A map of version 2 is an array of twice the length, a set is an array. */
+/* Aggregate headers; the elements follow. In RESP2 a map is an array of twice the length, and a set is an array. */
 void reply_array(struct reply *r, uint64_t count);
 void reply_map(struct reply *r, uint64_t count);
 void reply_set(struct reply *r, uint64_t count);
-/* What the client is told without having asked; an array in version 2. */
+/* An out-of-band push; an array in RESP2. */
 void reply_push(struct reply *r, uint64_t count);
-/* REPLY_ERROR_COUNT if the text begins with none of those words. */
+/* REPLY_ERROR_COUNT if the text does not start with a code of REPLY_ERRORS. */
 enum reply_error reply_error_code(const char *text);
 /* As reply_error, but the caller counts it under its code. */
 void reply_error_unlisted(struct reply *r, const char *text);
-/* A word of REPLY_ERRORS and text: "ERR syntax error". Line ends inside become blanks. */
+/* text starts with a code of REPLY_ERRORS, as in "ERR syntax error". Line breaks become spaces. */
 void reply_error(struct reply *r, const char *text);
 void reply_errorf(struct reply *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The life of a batch: up to 64 commands are parsed, the counters that they name are hashed and their memory is asked
- * for, then they are executed in order. While one command waits for nothing, the memory of the next ones arrives.
+/* Commands run in batches: up to 64 are parsed, their keys are hashed and prefetched, and then they are executed in
+ * order. That overlaps the cache misses of later commands with the execution of earlier ones.
  *
- * The few commands whose reply comes later, from another thread or from work in slices, end their batch: what follows
- * is parsed again when that is there. */
+ * A command that blocks or runs in slices ends its batch. The input after it is parsed again once it has replied. */
 #include "resp/session.h"
 
 #include "base/alloc.h"
@@ -20,21 +19,21 @@
 #include "resp/handler.h"
 #include "resp/loading.h"
 #include "resp/locking.h"
-#include "resp/pubsub/ears.h"
+#include "resp/pubsub/subscriptions.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
 #include <stdio.h>
 
 #define PIPELINE_COMMANDS_MAX PREFETCH_COUNT_MAX
-#define FEED_BYTES_MAX (64u * 1024)      /* of input in a call; a command begun within is executed whole */
-#define FEED_OUT_BYTES_MAX (256u * 1024) /* of replies in a call; small commands with large replies stop here */
+#define FEED_BYTES_MAX (64u * 1024)      /* input per call; a command that starts within it is executed whole */
+#define FEED_OUT_BYTES_MAX (256u * 1024) /* output per call; bounds small commands with large replies */
 
 struct pipeline {
     struct request requests[PIPELINE_COMMANDS_MAX];
-    uint32_t first[PIPELINE_COMMANDS_MAX]; /* each request's first span; the spans may move while the batch is read */
+    uint32_t first[PIPELINE_COMMANDS_MAX]; /* each request's first span; the spans may move during parsing */
     uint32_t count;
-    size_t bytes; /* of input that is done with once the batch is */
+    size_t bytes; /* input that the whole batch consumes */
     enum parsed end;
 };
 
@@ -54,15 +53,16 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     return s;
 }
 
-bool resp_session_has_begun(const struct resp_session *s)
+bool resp_session_must_finish(const struct resp_session *s)
 {
-    return s->context.has_atomic_writes || s->context.jobs || s->chore.flush.is_under_way || s->chore.must_finish;
+    return s->context.has_atomic_writes || s->context.jobs || s->incremental.flush.is_under_way ||
+           s->incremental.must_finish;
 }
 
 bool resp_session_can_move(const struct resp_session *s)
 {
-    return command_context_is_idle(&s->context) && !s->pause.waits && !s->chore.slice && !s->ears && !s->monitor &&
-           !s->transaction;
+    return command_context_is_idle(&s->context) && !s->pause.waits && !s->incremental.slice && !s->subscriptions &&
+           !s->monitor && !s->transaction;
 }
 
 void resp_session_move(struct resp_session *s, const struct service *service)
@@ -85,9 +85,9 @@ void resp_session_free(struct resp_session *s)
 {
     if (!s) return;
     blocked_cancel(&s->context.blocked);
-    chore_release(s);
+    incremental_release(s);
     command_release_keys(&s->context);
-    ears_release(s);
+    subscriptions_release(s);
     monitor_stop(s);
     transaction_discard(s);
     command_end_feed(&s->context, false);
@@ -97,18 +97,18 @@ void resp_session_free(struct resp_session *s)
     mem_free(s);
 }
 
-/* For WAIT, which asks for all that came before. */
-static void gate_keep(struct resp_session *s)
+/* For WAIT, which covers all earlier commands of the connection. */
+static void record_wait_commit(struct resp_session *s)
 {
-    if (s->context.wait_commit > s->gate_last) s->gate_last = s->context.wait_commit;
-    if (s->gate_first == 0) s->gate_first = s->context.wait_commit;
+    if (s->context.wait_commit > s->last_commit) s->last_commit = s->context.wait_commit;
+    if (s->first_commit == 0) s->first_commit = s->context.wait_commit;
 }
 
-/* --- Which handler --- */
+/* --- Dispatch --- */
 
 static void reply_unknown(struct resp_session *s, const struct request *q)
 {
-    char args[192]; /* 128 bytes are shown, and the quotes and blank of the last */
+    char args[192]; /* 128 bytes are shown, plus the quotes and space of the last argument */
     size_t len = 0;
     for (uint32_t i = 1; i < q->argc && len < 128; i++) {
         struct bytes arg = request_arg(q, i);
@@ -124,7 +124,7 @@ static void reply_unknown(struct resp_session *s, const struct request *q)
                  (const char *)name.ptr, args);
 }
 
-/* How the refusal of a command begins. An EXEC that is refused is the end of its transaction. */
+/* Returns the start of the error reply to a refused command. Refusing EXEC discards its transaction. */
 static const char *refuse(struct resp_session *s, const struct command *c)
 {
     if (!(c->traits & TRAIT_RUNS_QUEUE)) return "ERR";
@@ -151,10 +151,10 @@ static void reply_unknown_child(struct resp_session *s, const struct request *q)
                  (const char *)child.ptr, container);
 }
 
-/* In version 2 a client that listens could not tell a reply from what it hears. */
-static bool is_deaf_to(struct resp_session *s, const struct command *parent, const struct command *c)
+/* A subscribed RESP2 client could not distinguish a reply from a message. True after an error reply. */
+static bool is_refused_while_subscribed(struct resp_session *s, const struct command *parent, const struct command *c)
 {
-    if (s->reply.version >= 3 || !ears_are_open(s) || c->traits & TRAIT_WHILE_SUBSCRIBED) return false;
+    if (s->reply.version >= 3 || !session_is_subscribed(s) || c->traits & TRAIT_WHILE_SUBSCRIBED) return false;
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     command_full_name(parent, c, name);
     reply_errorf(&s->reply,
@@ -164,7 +164,7 @@ static bool is_deaf_to(struct resp_session *s, const struct command *parent, con
     return true;
 }
 
-/* node/stall.h */
+/* A write whose client disconnected during a stall is not executed (node/stall.h). */
 static bool is_discarded(const struct resp_session *s, const struct command *c)
 {
     if (s->service->input != INPUT_ABANDONED || !c) return false;
@@ -177,7 +177,7 @@ static void reply_discarded(struct resp_session *s, const struct command *c)
     reply_errorf(&s->reply, "%s " DISCARDED_TEXT, refuse(s, c));
 }
 
-/* The command, or the subcommand that is meant; NULL after an error reply. */
+/* Returns the command or subcommand to run; NULL after an error reply. */
 static const struct command *command_resolve(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command, *parent = NULL;
@@ -200,7 +200,7 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
     else if (s->is_loading && loading_forbids(s, q, c))
         reply_error(&s->reply, "LOADING " LOADING_TEXT);
-    else if (!s->ears || !is_deaf_to(s, parent, c))
+    else if (!s->subscriptions || !is_refused_while_subscribed(s, parent, c))
         return c;
     return NULL;
 }
@@ -208,7 +208,7 @@ static const struct command *command_resolve(struct resp_session *s, const struc
 static bool awaits_keys(struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (!key_claims_exist(s->service) || c->traits & TRAIT_RUNS_QUEUE) return false;
-    tally_note(s, c);
+    session_note_call(s, c);
     if (claims_defer_request(s, q, c)) return true;
     s->last_calls--; /* command_call counts it */
     return false;
@@ -218,7 +218,7 @@ static bool awaits_keys(struct resp_session *s, const struct request *q, const s
 static bool lacks_memory(struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (c->handler != keys_del || !command_is_capped(&s->context) || request_is_admitted(s, q)) return false;
-    tally_note(s, c);
+    session_note_call(s, c);
     reply_refused(s, ERR_NOMEM);
     return true;
 }
@@ -229,28 +229,28 @@ static void call_with_locks(struct resp_session *s, const struct request *q, con
     if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT))
         key_locks_take(s->service, request_locks(s, q, c));
     if (!awaits_keys(s, q, c) && !lacks_memory(s, q, c)) command_call(s, q, c);
-    if (s->chore.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
+    if (s->incremental.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
     key_locks_release(s->service);
-    s->looks_closer |= key_locks_are_on(s->service);
+    s->needs_slow_path |= key_locks_are_on(s->service);
 }
 
-static void command_run_slowly(struct resp_session *s, const struct request *q)
+static void command_run_slow_path(struct resp_session *s, const struct request *q)
 {
-    tally_take(s);
+    session_flush_calls(s);
     const struct command *c = command_resolve(s, q);
     if (!c) {
-        s->errors_known = s->reply.errors;
-        if (q->command) count_add(&s->service->tally->commands[command_number(q->command)].rejected, 1);
-        if (s->transaction) transaction_spoil(s);
+        s->errors_counted = s->reply.errors;
+        if (q->command) count_add(&s->service->command_stats->commands[command_number(q->command)].rejected, 1);
+        if (s->transaction) transaction_mark_failed(s);
         command_release_keys(&s->context); /* it may have waited for them */
-    } else if (s->transaction && transaction_keeps(s, q, c)) {
+    } else if (s->transaction && transaction_try_queue(s, q, c)) {
         s->last = c;
     } else {
         call_with_locks(s, q, c);
     }
 }
 
-/* The limit falls while a long pipeline runs. */
+/* Also refreshes the sample limit, which can fall during a long pipeline. */
 __attribute__((noinline)) static void sample_key(struct resp_session *s, const struct request *q)
 {
     if (s->context.barrier.round == 0) command_sample_key(&s->context, SAMPLE_REQUESTS, request_arg(q, 1));
@@ -260,18 +260,19 @@ __attribute__((noinline)) static void sample_key(struct resp_session *s, const s
 static inline void command_run(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command;
-    const bool is_plain = q->hash != 0 && !s->ears && !s->transaction && !s->looks_closer && command_takes(c, q->argc);
+    const bool is_plain =
+        q->hash != 0 && !s->subscriptions && !s->transaction && !s->needs_slow_path && command_takes(c, q->argc);
     if (__builtin_expect(is_plain, 1)) {
-        tally_note(s, c);
+        session_note_call(s, c);
         c->handler(s, q);
-        if (__builtin_expect(s->chore.slice != NULL, 0)) claims_end_dispatch(s, q, c);
+        if (__builtin_expect(s->incremental.slice != NULL, 0)) claims_end_dispatch(s, q, c);
         if (__builtin_expect(command_draw_ticket(&s->context, SAMPLE_REQUESTS) <= s->sample_limit, 0)) sample_key(s, q);
     } else {
-        command_run_slowly(s, q);
+        command_run_slow_path(s, q);
     }
 }
 
-/* SUBSCRIBE and its kin tell by a push, or an array; when they are refused, or kept for EXEC, that is a reply. */
+/* The SUBSCRIBE family confirms with a push, or an array in RESP2. An error or QUEUED is an ordinary reply. */
 static bool has_pushed(const struct resp_session *s, const struct request *q, size_t len)
 {
     const struct buffer *out = s->reply.out;
@@ -279,17 +280,17 @@ static bool has_pushed(const struct resp_session *s, const struct request *q, si
            out->len > len && (out->ptr[len] == '>' || out->ptr[len] == '*');
 }
 
-/* While the client wants no replies: whatever the command writes is taken back, unless it wants them again. */
+/* Under CLIENT REPLY OFF or SKIP: discards the command's output, unless the command turns replies back on. */
 static void command_run_silent(struct resp_session *s, const struct request *q)
 {
     size_t len = s->reply.out->len;
-    uint64_t gate = s->context.wait_commit;
+    uint64_t saved_commit = s->context.wait_commit;
     if (s->mode == REPLY_SKIP_NEXT) s->mode = REPLY_SKIP;
     command_run(s, q);
     if (s->mode == REPLY_ON) return;
-    if (!has_pushed(s, q, len)) s->reply.out->len = len; /* what a client listens to it is told all the same */
-    gate_keep(s);
-    s->context.wait_commit = gate;
+    if (!has_pushed(s, q, len)) s->reply.out->len = len; /* pushes are never suppressed */
+    record_wait_commit(s);
+    s->context.wait_commit = saved_commit;
     s->pause.is_silent = true;
     if (s->mode == REPLY_SKIP) s->mode = REPLY_ON;
 }
@@ -302,44 +303,44 @@ static void pipeline_read(struct resp_session *s, struct bytes input, struct pip
     struct parsed_command found = { 0 };
     p->count = 0;
     p->bytes = 0;
-    p->end = PARSED_NOTHING;
+    p->end = PARSED_EMPTY;
     do {
-        const uint8_t *at = p->bytes > 0 ? input.ptr + p->bytes : input.ptr; /* which is NULL when there is nothing */
+        const uint8_t *at = p->bytes > 0 ? input.ptr + p->bytes : input.ptr; /* input.ptr is NULL for empty input */
         const struct bytes rest = bytes_of(at, input.len - p->bytes);
-        const bool is_alike = p->end == PARSED_COMMAND && parser_is_alike(parser, rest, &found);
-        if (is_alike)
+        const bool is_similar = p->end == PARSED_COMMAND && parser_is_similar(parser, rest, &found);
+        if (is_similar)
             found.base = rest.ptr;
         else
             p->end = parser_next(parser, rest, &found);
         if (p->end >= PARSED_PARTIAL) break;
         p->bytes += found.bytes;
-        if (p->end == PARSED_NOTHING) continue;
+        if (p->end == PARSED_EMPTY) continue;
         struct request *q = &p->requests[p->count];
         q->base = found.base;
         q->argc = found.argc;
         q->end = p->bytes;
         p->first[p->count++] = found.first;
-        if (is_alike)
-            request_prepare_alike(s, q, parser->spans + found.first, q - 1);
+        if (is_similar)
+            request_prepare_similar(s, q, parser->spans + found.first, q - 1);
         else
             request_prepare(s, q, parser->spans + found.first);
     } while (p->end != PARSED_INLINE && p->count < PIPELINE_COMMANDS_MAX && p->bytes < FEED_BYTES_MAX);
 }
 
-/* For who has not logged in: ends the batch before what is beyond his limits. If he logs in before that, it is parsed
- * anew. */
+/* For an unauthenticated client: ends the batch before the first command that exceeds the limits. If an earlier command
+ * logs in, the rest is parsed again. */
 static void pipeline_limit(struct resp_session *s, struct pipeline *p)
 {
-    const uint32_t arrays = p->count - (p->end == PARSED_INLINE); /* a line has a limit of its own */
+    const uint32_t arrays = p->count - (p->end == PARSED_INLINE); /* an inline command has its own limit */
     uint32_t i = 0;
     while (i < arrays && parser_limit(&s->parser, p->first[i], p->requests[i].argc)) i++;
     if (i == arrays && parser_limit_rest(&s->parser)) return;
     if (i < arrays) p->count = i;
-    p->end = PARSED_BROKEN;
+    p->end = PARSED_ERROR;
 }
 
-/* Whether the request is about a counter, and the one before it is not about the same. */
-static inline bool is_another(const struct pipeline *p, uint32_t i)
+/* Whether the request has one key, and it differs from that of the previous request. */
+static inline bool has_new_key(const struct pipeline *p, uint32_t i)
 {
     const uint64_t hash = p->requests[i].hash;
     return hash != 0 && (i == 0 || hash != p->requests[i - 1].hash);
@@ -355,7 +356,7 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
         if (q->argc > 2 && q->hash != 0 && q->command->categories & CATEGORY_HASH) {
             const struct span *field = &s->parser.spans[p->first[i] + 2];
             hashes[count++] = command_field_hash(&s->context, q->hash, bytes_of(q->base + field->at, field->len));
-        } else if (is_another(p, i)) {
+        } else if (has_new_key(p, i)) {
             hashes[count++] = q->hash;
         }
     }
@@ -365,7 +366,7 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
 static bool is_deferred(struct resp_session *s, const struct request *q)
 {
     if (is_discarded(s, q->command)) {
-        s->looks_closer = true; /* so that command_resolve refuses it */
+        s->needs_slow_path = true; /* so that command_resolve refuses it */
         return false;
     }
     if (s->is_loading && loading_defers(s, q)) return true;
@@ -377,7 +378,7 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
 {
     struct buffer *out = s->reply.out;
     if (!buffer_reserve(out, (size_t)p->count * REPLY_NUMBER_BYTES_MAX)) return 0;
-    s->looks_closer |= key_locks_are_on(s->service) || key_claims_exist(s->service);
+    s->needs_slow_path |= key_locks_are_on(s->service) || key_claims_exist(s->service);
     uint32_t i = 0;
     while (i < p->count && !s->close && !s->pause.waits && !out->failed && out->len < out_len_max) {
         struct request *q = &p->requests[i];
@@ -394,14 +395,14 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
     return s->pause.repeats ? i - 1 : i;
 }
 
-static void session_break(struct resp_session *s)
+static void reply_protocol_error(struct resp_session *s)
 {
     if (s->mode == REPLY_ON) parser_put_error(&s->parser, s->reply.out);
     stats_add(s->service->stats, STAT_protocol_errors, 1);
     s->close = true;
 }
 
-/* One batch; returns how many bytes of input it is done with, 0 when there is no whole command. */
+/* Runs one batch. Returns the number of input bytes consumed; 0 if there is no complete command. */
 static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t out_len_max)
 {
     struct pipeline pipeline;
@@ -413,22 +414,22 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
         parser_rewind(&s->parser);
         return executed > 0 ? pipeline.requests[executed - 1].end : 0;
     }
-    if (pipeline.end == PARSED_BROKEN && !s->close) session_break(s);
+    if (pipeline.end == PARSED_ERROR && !s->close) reply_protocol_error(s);
     if (pipeline.end == PARSED_NOMEM) s->reply.out->failed = true;
     parser_recycle(&s->parser);
     return pipeline.bytes;
 }
 
-/* Writes the reply that was waited for; does the next slice of a chore. False: it is still to come. */
+/* Runs the next slice of an incremental command, or writes a blocked command's reply. False: it is still pending. */
 static bool pause_step(struct resp_session *s)
 {
     const size_t len = s->reply.out->len;
-    const uint64_t gate = s->context.wait_commit;
+    const uint64_t saved_commit = s->context.wait_commit;
     const bool is_silent = s->pause.is_silent;
-    if (s->chore.slice) {
+    if (s->incremental.slice) {
         if (command_await_slice(&s->context, s->consistency)) return false;
         key_locks_take(s->service, LOCKS_ALL);
-        const bool is_done = chore_go_on(s);
+        const bool is_done = incremental_step(s);
         key_locks_release(s->service);
         if (!is_done) return false;
     } else {
@@ -436,16 +437,16 @@ static bool pause_step(struct resp_session *s)
         s->pause.finish(s);
     }
     s->pause.waits = false;
-    if (s->transaction) transaction_go_on(s);
+    if (s->transaction) transaction_resume(s);
     if (!is_silent) return true;
-    s->pause.is_silent = true; /* of the next command of a transaction, if that waits */
+    s->pause.is_silent = true; /* also for the next command of a transaction, if that blocks */
     s->reply.out->len = len;
-    gate_keep(s);
-    s->context.wait_commit = gate;
+    record_wait_commit(s);
+    s->context.wait_commit = saved_commit;
     return true;
 }
 
-/* False while a command's reply is to come. */
+/* False while a reply is pending. */
 static bool pause_is_over(struct resp_session *s)
 {
     while (s->pause.waits) {
@@ -457,7 +458,7 @@ static bool pause_is_over(struct resp_session *s)
 static void release_replies(struct resp_session *s)
 {
     buffer_move(s->reply.out, &s->pause.held);
-    command_depend_on(&s->context, s->gate_last);
+    command_depend_on(&s->context, s->last_commit);
 }
 
 /* Holds back the replies of this feed, so that a pipeline waits once. A client that receives messages does not wait,
@@ -465,17 +466,17 @@ static void release_replies(struct resp_session *s)
 static void hold_replies_for_peers(struct resp_session *s, size_t out_start)
 {
     struct buffer *out = s->reply.out;
-    if (s->close || out->failed || out->len == out_start || ears_are_open(s) || s->monitor) return;
-    if (!command_await_connected_peers(&s->context, s->gate_last)) return;
-    gate_keep(s);
-    tally_take(s);
+    if (s->close || out->failed || out->len == out_start || session_is_subscribed(s) || s->monitor) return;
+    if (!command_await_connected_peers(&s->context, s->last_commit)) return;
+    record_wait_commit(s);
+    session_flush_calls(s);
     buffer_bytes(&s->pause.held, bytes_of(out->ptr + out_start, out->len - out_start));
     out->len = out_start;
     session_block(s, ERR_OK, release_replies);
     (void)pause_is_over(s);
 }
 
-/* A client that has been woken, but may not send for now, gives up its place among the claims. */
+/* A client that was woken but cannot be fed now gives up its place in the claim queue. */
 static void end_holds(struct resp_session *s)
 {
     struct command_context *c = &s->context;
@@ -488,7 +489,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
 {
     s->reply.out = out;
     const size_t out_start = out->len;
-    if (!s->chore.slice) s->context.wait_commit = 0; /* a reply depends on what all of its slices saw */
+    if (!s->incremental.slice) s->context.wait_commit = 0; /* an incremental reply depends on all its slices */
     s->input_bytes = input.len;
     barrier_note_input(&s->context.barrier, input.len);
     s->context.blocked.is_awake = true;
@@ -499,44 +500,44 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
     s->is_loading = status_is_loading(s->service);
     s->may_defer = s->is_loading | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
-    s->looks_closer = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
+    s->needs_slow_path = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name) redirect_begin(s);
-    if (s->ears) ears_take(s);
-    const bool is_sampled = s->service->tally->batches++ % TALLY_SAMPLE == 0;
+    if (s->subscriptions) subscriptions_flush(s);
+    const bool is_sampled = s->service->command_stats->batches++ % TIMING_SAMPLE_PERIOD == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;
     const bool was_in_transaction = transaction_is_running(s);
-    bool goes_on = pause_is_over(s);
-    if (was_in_transaction && s->ears) ears_take(s);
-    /* What is there by now does not count: with no input used up, nobody would come back for the rest of it. */
+    bool is_unpaused = pause_is_over(s);
+    if (was_in_transaction && s->subscriptions) subscriptions_flush(s);
+    /* Existing output does not count: a call that consumed no input would not be repeated for the rest. */
     const size_t out_len_max = out->len + FEED_OUT_BYTES_MAX;
     size_t used = 0;
-    while (goes_on && !s->close && !out->failed && used < FEED_BYTES_MAX && out->len < out_len_max) {
+    while (is_unpaused && !s->close && !out->failed && used < FEED_BYTES_MAX && out->len < out_len_max) {
         struct bytes rest = bytes_of(input.len > used ? input.ptr + used : NULL, input.len - used);
         size_t bytes = pipeline_run(s, rest, out_len_max);
-        if (bytes == 0 && !s->chore.slice) break; /* a command that runs again after its chore is not consumed */
+        if (bytes == 0 && !s->incremental.slice) break; /* a command retried after its slices is not consumed */
         used += bytes;
-        goes_on = pause_is_over(s);
+        is_unpaused = pause_is_over(s);
     }
     if (s->redirect.view) redirect_end(s);
     if (s->context.has_replaced_meter && !s->pause.waits) hold_replies_for_peers(s, out_start);
     if (s->monitor) monitor_deliver(s);
     s->context.blocked.is_awake = false;
     barrier_note_input(&s->context.barrier, input.len - used);
-    gate_keep(s);
-    if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all of one command */
-        count_add(&s->service->tally->commands[command_number(s->last)].us,
-                  session_us_since(s, start_us) * TALLY_SAMPLE);
-    session_count(s);
-    client_note(s, s->last);
+    record_wait_commit(s);
+    if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all calls were of one command */
+        count_add(&s->service->command_stats->commands[command_number(s->last)].us,
+                  session_us_since(s, start_us) * TIMING_SAMPLE_PERIOD);
+    session_flush_stats(s);
+    client_publish(s, s->last);
     if (out->failed) s->close = true;
     end_holds(s);
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
-        .held_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),
-        .gate = out->len > out_start ? s->context.wait_commit : 0,
-        .close = s->close && !resp_session_has_begun(s),
+        .memory_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),
+        .wait_commit = out->len > out_start ? s->context.wait_commit : 0,
+        .close = s->close && !resp_session_must_finish(s),
         .wait = s->pause.waits,
-        .listens = ears_are_open(s) || s->monitor,
-        .works = s->chore.slice != NULL || transaction_is_running(s),
+        .is_subscribed = session_is_subscribed(s) || s->monitor,
+        .is_working = s->incremental.slice != NULL || transaction_is_running(s),
     };
 }

@@ -7,7 +7,7 @@ enum err resp_shared_new(struct resp_shared **ret_shared)
 {
     struct resp_shared *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return ERR_NOMEM;
-    enum err err = audience_new(&s->audience);
+    enum err err = subscriber_counts_new(&s->subscriber_counts);
     if (err != ERR_OK) {
         mem_free(s);
         return err;
@@ -25,7 +25,7 @@ void resp_shared_free(struct resp_shared *s)
     REQUIRE(!s->clients.first);
     scripting_release(&s->scripting);
     slowlog_release(&s->slowlog);
-    tallies_release(&s->tallies);
-    audience_free(s->audience);
+    resp_stats_release(&s->stats);
+    subscriber_counts_free(s->subscriber_counts);
     mem_free(s);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* table: every command once, with all that dispatch, arity errors and COMMAND need to know of it. */
+/* table: one row per command, with the metadata for dispatch, arity errors and COMMAND. */
 #ifndef QUIPU_RESP_TABLE_H
 #define QUIPU_RESP_TABLE_H
 
@@ -66,7 +66,7 @@ enum category_bit { COMMAND_CATEGORIES(X) CATEGORY_COUNT };
 enum category { COMMAND_CATEGORIES(X) };
 #undef X
 
-/* What the dispatcher needs to know beyond the flags that COMMAND shows. */
+/* Properties that dispatch needs beyond the flags that COMMAND shows. */
 enum command_trait {
     TRAIT_NOT_QUEUED = 1 << 0,       /* runs at once after MULTI */
     TRAIT_RUNS_QUEUE = 1 << 1,       /* EXEC: refusing it aborts the transaction */
@@ -89,27 +89,27 @@ enum command_trait {
 struct command {
     char name[COMMAND_NAME_BYTES_MAX]; /* lower case, padded with NULs */
     uint8_t name_len;
-    int8_t arity;               /* with the command's own name; -n: at least n */
+    int8_t arity;               /* including the command name; -n: at least n */
     int8_t key_first, key_last; /* 0: none; last -1: the last argument */
-    uint8_t key_step;           /* 2: each second argument from the first on */
-    uint8_t right;              /* enum right: what a user needs to call it */
+    uint8_t key_step;           /* 2: every second argument from key_first on */
+    uint8_t right;              /* enum right, required of the user */
     uint16_t flags, categories; /* categories that flags do not imply */
     uint16_t traits;            /* enum command_trait */
-    command_handler *handler;   /* of a container: for no subcommand; NULL where there must be one */
+    command_handler *handler;   /* in a container: runs without a subcommand; NULL if one is required */
     const struct command *children;
     uint32_t children_count;
     const char *since, *group, *summary;
 };
 
-/* NULL when there is none. The name may be in any case. */
+/* Case-insensitive. NULL for an unknown name. */
 const struct command *command_find(struct bytes name);
-/* Of a container; NULL when there is none. */
+/* Finds a container's subcommand; NULL for an unknown name. */
 const struct command *command_find_child(const struct command *container, struct bytes name);
-/* As COMMAND INFO takes it: a child is "container|child". *ret_parent is NULL for what is no child. */
+/* Also accepts "container|child", as COMMAND INFO does. *ret_parent is NULL for a top-level command. */
 const struct command *command_find_full(struct bytes name, const struct command **ret_parent);
-/* The container of a subcommand; NULL for what is none. */
+/* The container of a subcommand; NULL for a top-level command. */
 const struct command *command_parent(const struct command *c);
-/* Of all commands and subcommands, from 0. */
+/* A unique index over all commands and subcommands, from 0. */
 uint32_t command_number(const struct command *c);
 uint32_t command_table_count(void);
 const struct command *command_table_at(uint32_t index);
@@ -124,13 +124,14 @@ static inline bool command_may_write(const struct command *c)
     return c->flags & COMMAND_WRITE || (c->traits & TRAIT_RUNS_SCRIPT && !(c->flags & COMMAND_READONLY));
 }
 
-/* It has a count and that many keys, as in ZUNION. They follow its first key if it has one, as in ZUNIONSTORE. */
+/* Whether it takes a count and that many keys, like ZUNION. They follow its first key if it has one, as in
+ * ZUNIONSTORE. */
 static inline bool command_counts_keys(const struct command *c)
 {
     return c->flags & COMMAND_MOVABLEKEYS && !(c->traits & TRAIT_RUNS_SCRIPT);
 }
 
-/* The argument with that count. */
+/* The index of the argument with that count. */
 static inline uint32_t command_count_index(const struct command *c)
 {
     return (uint32_t)c->key_first + 1;
@@ -151,7 +152,7 @@ static inline enum command_scope command_scope(const struct command *c)
 }
 
 uint32_t command_categories(const struct command *c);
-/* "get", "client|id"; parent is NULL for what is no child. The result fits COMMAND_FULL_NAME_BYTES_MAX with its NUL. */
+/* "get" or "client|id"; parent is NULL for a top-level command. The size includes the NUL. */
 #define COMMAND_FULL_NAME_BYTES_MAX (2 * COMMAND_NAME_BYTES_MAX + 2)
 void command_full_name(const struct command *parent, const struct command *c,
                        char ret_name[COMMAND_FULL_NAME_BYTES_MAX]);

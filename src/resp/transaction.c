@@ -14,9 +14,9 @@
 #define CREATOR_DISTANCE_MAX 16u /* a longer search would make large transactions quadratic */
 #define SHORT_REPLY_BYTES_MAX 256u
 
-struct kept {
-    const struct command *command, *run; /* as in a request; and what to call, which may be a subcommand */
-    uint32_t first, argc;                /* spans */
+struct queued {
+    const struct command *command, *run; /* as in struct request; the command or subcommand to call */
+    uint32_t first, argc;                /* range in `spans` */
 };
 
 struct watched {
@@ -27,31 +27,31 @@ struct watched {
 };
 
 struct transaction {
-    bool is_open;    /* since MULTI, until EXEC has ended */
-    bool is_spoilt;  /* a command was refused */
-    bool is_running; /* EXEC is under way */
-    bool writes;     /* some command in it may */
+    bool is_open;    /* from MULTI until EXEC has ended */
+    bool has_failed; /* a command was refused */
+    bool is_running; /* EXEC is in progress */
+    bool writes;     /* some queued command may write */
     lock_set locks;  /* of the queued commands and watched keys */
     struct buffer text, names;
     struct span *spans; /* in text */
-    struct kept *kept;
+    struct queued *queued;
     struct watched *watched;
-    uint32_t spans_count, spans_cap, kept_count, kept_cap, watched_count, watched_cap;
-    uint32_t snapshots; /* the first so many watched keys have been read */
+    uint32_t spans_count, spans_cap, queued_count, queued_cap, watched_count, watched_cap;
+    uint32_t snapshots; /* how many of the watched keys have been read */
     size_t out_len_max; /* earlier replies of the pipeline do not count against this one */
-    uint32_t next;      /* to be executed */
+    uint32_t next;      /* the next command to execute */
 };
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
-static bool transaction_need(struct resp_session *s)
+static bool transaction_ensure(struct resp_session *s)
 {
     if (!s->transaction) s->transaction = mem_alloc_zero(1, sizeof *s->transaction);
     if (!s->transaction) reply_errorf(&s->reply, "ERR %s", err_text(ERR_NOMEM));
     return s->transaction != NULL;
 }
 
-/* Memory is given back: most connections need it once. */
+/* Frees the memory, since most connections need it only once. */
 void transaction_discard(struct resp_session *s)
 {
     struct transaction *t = s->transaction;
@@ -60,7 +60,7 @@ void transaction_discard(struct resp_session *s)
     buffer_release(&t->text);
     buffer_release(&t->names);
     mem_free(t->spans);
-    mem_free(t->kept);
+    mem_free(t->queued);
     mem_free(t->watched);
     mem_free(t);
     s->transaction = NULL;
@@ -73,7 +73,7 @@ bool transaction_is_running(const struct resp_session *s)
 
 int64_t transaction_length(const struct resp_session *s)
 {
-    return s->transaction && s->transaction->is_open ? (int64_t)s->transaction->kept_count : -1;
+    return s->transaction && s->transaction->is_open ? (int64_t)s->transaction->queued_count : -1;
 }
 
 bool transaction_writes(const struct resp_session *s)
@@ -81,25 +81,25 @@ bool transaction_writes(const struct resp_session *s)
     return s->transaction && s->transaction->writes;
 }
 
-/* Room for one more item. */
+/* Makes room for `needed` items. */
 static bool list_grow(void **items, uint32_t *cap, uint32_t needed, size_t size)
 {
     if (needed <= *cap) return true;
-    const uint32_t wider = needed < 8 ? 8 : 2 * needed;
-    void *grown = mem_resize_guarded(*items, wider * size);
+    const uint32_t new_cap = needed < 8 ? 8 : 2 * needed;
+    void *grown = mem_resize_guarded(*items, new_cap * size);
     if (!grown) return false;
     *items = grown;
-    *cap = wider;
+    *cap = new_cap;
     return true;
 }
 
-/* --- Keeping commands --- */
+/* --- Queueing --- */
 
-static bool keep(struct transaction *t, const struct request *q, const struct command *c)
+static bool enqueue(struct transaction *t, const struct request *q, const struct command *c)
 {
     const size_t len = t->text.len;
     const bool has_room = list_grow((void **)&t->spans, &t->spans_cap, t->spans_count + q->argc, sizeof *t->spans) &&
-                          list_grow((void **)&t->kept, &t->kept_cap, t->kept_count + 1, sizeof *t->kept);
+                          list_grow((void **)&t->queued, &t->queued_cap, t->queued_count + 1, sizeof *t->queued);
     if (!has_room) return false;
     for (uint32_t i = 0; i < q->argc; i++) {
         const struct bytes arg = request_arg(q, i);
@@ -111,7 +111,7 @@ static bool keep(struct transaction *t, const struct request *q, const struct co
         t->text.len = len;
         return false;
     }
-    t->kept[t->kept_count++] = (struct kept){ q->command, c, t->spans_count, q->argc };
+    t->queued[t->queued_count++] = (struct queued){ q->command, c, t->spans_count, q->argc };
     t->spans_count += q->argc;
     t->writes |= command_may_write(c);
     return true;
@@ -119,27 +119,27 @@ static bool keep(struct transaction *t, const struct request *q, const struct co
 
 uint64_t transaction_bytes(const struct transaction *t)
 {
-    return t->text.len + t->kept_count * sizeof *t->kept + t->spans_count * sizeof *t->spans + t->names.cap +
+    return t->text.len + t->queued_count * sizeof *t->queued + t->spans_count * sizeof *t->spans + t->names.cap +
            t->watched_cap * sizeof *t->watched;
 }
 
-/* What it takes with one more; an empty argument has its place in memory, too. */
+/* The memory used with q queued too. Even an empty argument needs a span. */
 static uint64_t bytes_with(const struct transaction *t, const struct request *q)
 {
-    uint64_t bytes = transaction_bytes(t) + sizeof *t->kept + q->argc * sizeof *t->spans;
+    uint64_t bytes = transaction_bytes(t) + sizeof *t->queued + q->argc * sizeof *t->spans;
     for (uint32_t i = 0; i < q->argc; i++) bytes += request_arg(q, i).len;
     return bytes;
 }
 
-bool transaction_keeps(struct resp_session *s, const struct request *q, const struct command *c)
+bool transaction_try_queue(struct resp_session *s, const struct request *q, const struct command *c)
 {
     struct transaction *t = s->transaction;
     if (!t->is_open || c->traits & TRAIT_NOT_QUEUED) return false;
     if (bytes_with(t, q) > TRANSACTION_BYTES_MAX) {
-        t->is_spoilt = true;
+        t->has_failed = true;
         reply_errorf(&s->reply, "ERR transaction exceeds the limit of %u MiB", TRANSACTION_BYTES_MAX >> 20);
-    } else if (!keep(t, q, c)) {
-        t->is_spoilt = true;
+    } else if (!enqueue(t, q, c)) {
+        t->has_failed = true;
         reply_errorf(&s->reply, "ERR %s", err_text(ERR_NOMEM));
     } else {
         t->locks |= request_locks(s, q, c);
@@ -148,15 +148,15 @@ bool transaction_keeps(struct resp_session *s, const struct request *q, const st
     return true;
 }
 
-void transaction_spoil(struct resp_session *s)
+void transaction_mark_failed(struct resp_session *s)
 {
-    if (s->transaction->is_open) s->transaction->is_spoilt = true; /* there is one for WATCH alone, too */
+    if (s->transaction->is_open) s->transaction->has_failed = true; /* WATCH alone also creates the struct */
 }
 
 void command_multi(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    if (!transaction_need(s)) return;
+    if (!transaction_ensure(s)) return;
     if (s->transaction->is_open) {
         reply_error(&s->reply, "ERR MULTI calls can not be nested");
         return;
@@ -183,7 +183,7 @@ static struct bytes watched_name(const struct transaction *t, const struct watch
     return bytes_of(t->names.ptr + w->name.at, w->name.len);
 }
 
-/* Another WATCH of the same counter changes nothing: what was seen first has to last. */
+/* Watching a key again does nothing, because the first snapshot must be kept. */
 static bool is_watched(const struct transaction *t, uint32_t db, uint64_t hash, struct bytes name)
 {
     for (uint32_t i = 0; i < t->watched_count; i++) {
@@ -244,13 +244,13 @@ void command_watch(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR WATCH inside MULTI is not allowed");
         return;
     }
-    if (!names_are_sound(s, q, 1, 1) || !transaction_need(s)) return;
+    if (!check_key_names(s, q, 1, 1) || !transaction_ensure(s)) return;
     uint32_t i = 1;
     while (i < q->argc && watch(s, request_arg(q, i))) i++;
     if (i < q->argc)
         (void)take_snapshots(s); /* a key that remains unread counts as changed */
     else if (!watch_slice(s))
-        chore_begin(s, watch_slice);
+        incremental_begin(s, watch_slice);
 }
 
 void command_unwatch(struct resp_session *s, const struct request *q)
@@ -273,9 +273,9 @@ static bool watched_has_changed(struct resp_session *s)
     return false;
 }
 
-/* --- Whether all of it can be done --- */
+/* --- Preflight --- */
 
-static bool sets_deadline(const struct request *q)
+static bool sets_ttl(const struct request *q)
 {
     static const char *const words[] = { "ex", "px", "exat", "pxat" };
     if (q->command->traits & TRAIT_RUNS_SCRIPT) return command_may_write(q->command);
@@ -298,9 +298,9 @@ static void follow_select(struct resp_session *s, const struct request *q)
 
 static struct request queued_request(const struct transaction *t, uint32_t index)
 {
-    const struct kept *kept = &t->kept[index];
+    const struct queued *queued = &t->queued[index];
     return (struct request){
-        .base = t->text.ptr, .spans = t->spans + kept->first, .argc = kept->argc, .command = kept->command
+        .base = t->text.ptr, .spans = t->spans + queued->first, .argc = queued->argc, .command = queued->command
     };
 }
 
@@ -321,28 +321,28 @@ static bool may_miss_ttl_key(struct resp_session *s)
     const struct transaction *t = s->transaction;
     const uint32_t db = s->context.db;
     bool misses = false;
-    for (uint32_t i = 0; i < t->kept_count && !misses; i++) {
+    for (uint32_t i = 0; i < t->queued_count && !misses; i++) {
         const struct request q = queued_request(t, i);
-        struct seen seen;
+        struct seen reading;
         follow_select(s, &q);
         if (!(q.command->traits & TRAIT_CHANGES_TTL) || is_created_before(t, i, request_arg(&q, 1))) continue;
         const struct key key = command_key(&s->context, request_arg(&q, 1));
-        misses = command_peek(&s->context, key, &seen) == ERR_OK && !seen.exists;
+        misses = command_peek(&s->context, key, &reading) == ERR_OK && !reading.exists;
     }
     s->context.db = db;
     return misses;
 }
 
-/* What would refuse some of its commands, and leave the others done alone. */
+/* Returns the error that would refuse some of the commands, and so leave the transaction half applied. */
 static enum err preflight(void *context, struct write_limits limits)
 {
     struct resp_session *s = context;
     const struct transaction *t = s->transaction;
     const uint32_t db = s->context.db;
     enum err err = ERR_OK;
-    for (uint32_t i = 0; i < t->kept_count && err == ERR_OK; i++) {
+    for (uint32_t i = 0; i < t->queued_count && err == ERR_OK; i++) {
         const struct request q = queued_request(t, i);
-        if (limits.refuses_ttls && sets_deadline(&q))
+        if (limits.refuses_ttls && sets_ttl(&q))
             err = ERR_SKEWED;
         else if (limits.refuses_new_keys && request_would_create(s, &q))
             err = ERR_NOMEM;
@@ -356,7 +356,7 @@ static void list_requests(struct resp_session *s, const void *transaction, struc
 {
     const struct transaction *t = transaction;
     const uint32_t db = s->context.db;
-    for (uint32_t i = 0; i < t->kept_count; i++) {
+    for (uint32_t i = 0; i < t->queued_count; i++) {
         const struct request q = queued_request(t, i);
         estimate_add(estimate, &q);
         follow_select(s, &q);
@@ -367,9 +367,9 @@ static void list_requests(struct resp_session *s, const void *transaction, struc
 static void list_keys(struct command_context *context, const void *transaction)
 {
     const struct transaction *t = transaction;
-    for (uint32_t i = 0; i < t->kept_count; i++) {
+    for (uint32_t i = 0; i < t->queued_count; i++) {
         const struct request q = queued_request(t, i);
-        request_claim_keys(context, &q, t->kept[i].run);
+        request_claim_keys(context, &q, t->queued[i].run);
     }
     for (uint32_t i = 0; i < t->watched_count; i++)
         command_claim_key(context, watched_name(t, &t->watched[i]), CLAIM_READ);
@@ -382,7 +382,7 @@ static void reply_too_long(struct resp_session *s)
     reply_errorf(&s->reply, "ERR transaction replies exceed the limit of %u MiB", TRANSACTION_REPLY_BYTES_MAX >> 20);
 }
 
-/* Nobody takes replies while all are written, and a short command may have a long one. Writes are always executed. */
+/* No output is sent during EXEC, and a short command may have a long reply. Writes are always executed. */
 static bool is_too_long(struct resp_session *s, const struct command *c)
 {
     if (c->flags & COMMAND_WRITE || c->traits & TRAIT_SELECTS_DB) return false;
@@ -391,7 +391,7 @@ static bool is_too_long(struct resp_session *s, const struct command *c)
     return true;
 }
 
-/* Beyond the limit, a write such as GETEX loses a long value that it has replied with from `start` on. */
+/* Beyond the limit, replaces a long value that a write such as GETEX has returned at `start` by an error. */
 static void drop_long_value(struct resp_session *s, const struct command *c, size_t start)
 {
     if (start < s->transaction->out_len_max || !(c->categories & CATEGORY_STRING)) return;
@@ -405,24 +405,24 @@ static void run(struct resp_session *s)
 {
     struct transaction *t = s->transaction;
     t->is_running = true;
-    while (t->next < t->kept_count && !s->pause.waits) {
-        const struct kept *kept = &t->kept[t->next++];
-        const bool affects_data = command_may_write(kept->run) || kept->run->traits & TRAIT_SELECTS_DB;
-        if (s->is_abandoned && !affects_data && !(kept->run->flags & COMMAND_ADMIN)) continue;
-        const bool is_cut = is_too_long(s, kept->run);
-        if (is_cut && !command_may_write(kept->run)) continue;
+    while (t->next < t->queued_count && !s->pause.waits) {
+        const struct queued *queued = &t->queued[t->next++];
+        const bool affects_data = command_may_write(queued->run) || queued->run->traits & TRAIT_SELECTS_DB;
+        if (s->is_abandoned && !affects_data && !(queued->run->flags & COMMAND_ADMIN)) continue;
+        const bool is_over_limit = is_too_long(s, queued->run);
+        if (is_over_limit && !command_may_write(queued->run)) continue;
         const size_t out_len = s->reply.out->len;
-        struct request q = { .base = t->text.ptr, .argc = kept->argc, .command = kept->command };
-        request_prepare(s, &q, t->spans + kept->first);
+        struct request q = { .base = t->text.ptr, .argc = queued->argc, .command = queued->command };
+        request_prepare(s, &q, t->spans + queued->first);
         s->commands++;
-        command_call(s, &q, kept->run);
-        if (is_cut) s->reply.out->len = out_len; /* a script runs for its writes, and loses its reply */
-        drop_long_value(s, kept->run, out_len);
+        command_call(s, &q, queued->run);
+        if (is_over_limit) s->reply.out->len = out_len; /* a script runs for its writes, and loses its reply */
+        drop_long_value(s, queued->run, out_len);
     }
     t->is_running = s->pause.waits;
 }
 
-/* Unless a command waits. Who was killed meanwhile goes now, behind the whole reply. */
+/* Ends EXEC, or suspends it if a command is blocked. A client killed meanwhile is closed after the whole reply. */
 static void end(struct resp_session *s)
 {
     if (transaction_is_running(s)) {
@@ -434,7 +434,7 @@ static void end(struct resp_session *s)
     if (atomic_load(&s->client.is_killed)) s->close = true;
 }
 
-void transaction_go_on(struct resp_session *s)
+void transaction_resume(struct resp_session *s)
 {
     if (!transaction_is_running(s)) return;
     command_atomic_resume(&s->context);
@@ -450,7 +450,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR EXEC without MULTI");
         return;
     }
-    if (t->is_spoilt) {
+    if (t->has_failed) {
         if (s->is_monitored) monitor_publish_exec(s);
         transaction_discard(s);
         reply_error(&s->reply, "EXECABORT Transaction discarded because of previous errors.");
@@ -470,7 +470,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(ERR_NOMEM));
     } else {
         t->out_len_max = s->reply.out->len + TRANSACTION_REPLY_BYTES_MAX;
-        reply_array(&s->reply, t->kept_count);
+        reply_array(&s->reply, t->queued_count);
         run(s);
     }
     end(s);

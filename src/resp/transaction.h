@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* transaction: MULTI, EXEC and WATCH of one connection. Private to resp.
  *
- * What comes after MULTI is kept as it came. EXEC executes it in one go: no other client of this node uses its keys
- * meanwhile. What peers have counted may come in at any time, as it does between any two commands. While a command in
- * it waits (QUIPU.FORGET) or takes long (FLUSHALL), others are served.
+ * Commands after MULTI are queued verbatim. EXEC runs them in an atomic section (command/atomic.h), so no other client
+ * of this node uses their keys meanwhile. The section is suspended, and other clients are served, while a command
+ * blocks (QUIPU.FORGET) or runs in slices (FLUSHALL).
  *
- * It is done whole or not at all. What is known by then to refuse a part of it refuses EXEC (EXECABORT). What comes up
- * later waits for its end: that the node stops or leaves, that its disk or its memory is full, that its clock is
- * doubted; and that the client has gone. Only a process that has to end in time leaves one undone that goes on for ten
- * seconds.
+ * A transaction is all or nothing. A condition that would refuse part of it at the start aborts EXEC (EXECABORT). One
+ * that arises later takes effect after its end: shutdown, leaving the cluster, a full disk, the memory limit, clock
+ * skew or a disconnect. Only a shutdown abandons a transaction, if it is still running after ten seconds.
  *
- * A watched counter has changed if it shows something else: another value, another deadline, or that it is there no
- * more. So it does not matter who changed it, and a change that was taken back is none. */
+ * WATCH compares state: a key has changed if its value, expiry time or existence differs. So the source of a change
+ * does not matter, and a change that was reverted does not count. */
 #ifndef QUIPU_RESP_TRANSACTION_H
 #define QUIPU_RESP_TRANSACTION_H
 
@@ -29,19 +28,19 @@ struct request;
 struct resp_session;
 struct transaction; /* NULL in a session that never began one */
 
-/* The following are for sessions that have one. */
-/* A command that can be executed (c: itself, or its subcommand): true if it was kept for later, and answered. */
-bool transaction_keeps(struct resp_session *s, const struct request *q, const struct command *c);
-/* A command was refused: EXEC will execute nothing, if MULTI was before it. */
-void transaction_spoil(struct resp_session *s);
-/* Goes on with EXEC, if it is under way, until it has ended or a command waits. */
-void transaction_go_on(struct resp_session *s);
-uint64_t transaction_bytes(const struct transaction *t); /* of its queue and its watched keys */
+/* These require s->transaction. */
+/* c is the request's validated command or subcommand. True if it was queued or refused, and a reply was written. */
+bool transaction_try_queue(struct resp_session *s, const struct request *q, const struct command *c);
+/* Call when a command is refused. Inside MULTI, that makes EXEC abort. */
+void transaction_mark_failed(struct resp_session *s);
+/* Continues a suspended EXEC, if there is one, until it ends or a command blocks. */
+void transaction_resume(struct resp_session *s);
+uint64_t transaction_bytes(const struct transaction *t); /* memory of the queue and the watched keys */
 
-/* These for all. */
-void transaction_discard(struct resp_session *s);          /* what is watched is forgotten as well */
-bool transaction_is_running(const struct resp_session *s); /* an EXEC is under way */
-int64_t transaction_length(const struct resp_session *s);  /* commands kept; -1 outside of MULTI */
+/* These work on any session. */
+void transaction_discard(struct resp_session *s);          /* also unwatches all keys */
+bool transaction_is_running(const struct resp_session *s); /* an EXEC is in progress */
+int64_t transaction_length(const struct resp_session *s);  /* queued commands; -1 outside MULTI */
 bool transaction_writes(const struct resp_session *s);     /* a queued command may write */
 
 #endif

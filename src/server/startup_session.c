@@ -22,8 +22,8 @@ static void reply_resp(struct startup_session *s)
         secret_wipe(s->parser.inline_text.ptr, s->parser.inline_text.len);
         if (parsed == PARSED_PARTIAL && rest.len <= PARTIAL_BYTES_MAX) break;
         /* Client libraries match Redis's wording. */
-        if (parsed != PARSED_NOTHING) buffer_text(&s->out, "-LOADING Redis is loading the dataset in memory\r\n");
-        s->is_done = parsed == PARSED_PARTIAL || parsed == PARSED_BROKEN || parsed == PARSED_NOMEM;
+        if (parsed != PARSED_EMPTY) buffer_text(&s->out, "-LOADING Redis is loading the dataset in memory\r\n");
+        s->is_done = parsed == PARSED_PARTIAL || parsed == PARSED_ERROR || parsed == PARSED_NOMEM;
         if (s->is_done) return;
         used += command.bytes;
         parser_recycle(&s->parser);

@@ -17,12 +17,12 @@ struct date_parts calendar_date(int64_t days);
 
 struct parsed_time {
     int64_t ms;
-    bool is_local; /* the text has no offset, so `ms` is what a clock in some time zone shows */
+    bool is_local; /* the text has no offset, so `ms` is local time in an unspecified zone */
 };
 /* Unix ms, YYYY-MM-DD, or that followed by THH:MM[:SS[.fraction]] and an optional Z or offset. Years are 1970 to 9999.
  * A fraction of a millisecond is dropped. */
 MUST_USE bool calendar_parse(struct bytes text, struct parsed_time *ret_time);
-/* +HH:MM, +HHMM or +HH, or the same with a minus. A space stands for the plus that a query string has lost. */
+/* +HH:MM, +HHMM or +HH, or the same with a minus. A space counts as a plus, which URL decoding turns into one. */
 MUST_USE bool calendar_parse_offset(struct bytes text, int32_t *ret_offset_s);
 
 struct time_text {

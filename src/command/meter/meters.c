@@ -223,8 +223,8 @@ enum err command_confirm_range(struct command_context *c, const struct usage_ran
     c->confirmed_ms = end_ms;
     c->confirmation = ORDER_RESULT_UNCONFIRMED;
     blocked_prepare(&c->blocked);
-    void *handle = service->ops->order(service->worker, ORDER_CONFIRM, bytes_of_text(time), on_confirmed, c);
-    const enum err err = blocked_on(&c->blocked, handle, service->ops->order_cancel);
+    void *handle = service->ops->admin_request(service->worker, ORDER_CONFIRM, bytes_of_text(time), on_confirmed, c);
+    const enum err err = blocked_on(&c->blocked, handle, service->ops->admin_request_cancel);
     c->barrier.confirms_input = err == ERR_OK;
     return err == ERR_OK ? ERR_PARTIAL : err;
 }

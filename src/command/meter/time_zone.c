@@ -42,7 +42,7 @@ static bool take_seconds(struct bytes *text, int32_t *ret_s)
     return true;
 }
 
-/* The text counts westwards. */
+/* POSIX TZ offsets are positive west of Greenwich. */
 static bool take_offset(struct bytes *text, int32_t *ret_offset_s)
 {
     int32_t west_s;

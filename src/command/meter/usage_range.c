@@ -26,11 +26,11 @@ __attribute__((format(printf, 2, 3))) static enum err refuse(char ret_detail[MET
     return ERR_INVALID;
 }
 
-static enum err refuse_word(char ret_detail[METER_DETAIL_BYTES], const char *what, struct bytes word,
+static enum err refuse_word(char ret_detail[METER_DETAIL_BYTES], const char *label, struct bytes word,
                             const char *allowed)
 {
     const int shown = word.len < SHOWN_BYTES_MAX ? (int)word.len : SHOWN_BYTES_MAX;
-    return refuse(ret_detail, "%s: \"%.*s\" is invalid; allowed: %s", what, shown,
+    return refuse(ret_detail, "%s: \"%.*s\" is invalid; allowed: %s", label, shown,
                   shown > 0 ? (const char *)word.ptr : "", allowed);
 }
 
@@ -108,7 +108,7 @@ static enum err list_bounds(struct usage_range *range, const struct time_zone *z
     for (int64_t start_ms = from_ms; start_ms < to_ms && err == ERR_OK;
          start_ms = next_start_ms(zone, range->step, start_ms)) {
         const int64_t ms = round_bound(range, start_ms);
-        if (range->count > 0 && (ms == last_ms || ms == end_ms)) continue; /* rounding has left nothing of a period */
+        if (range->count > 0 && (ms == last_ms || ms == end_ms)) continue; /* the period is empty after rounding */
         last_ms = ms;
         buffer_bytes(&bounds, bytes_of(&ms, sizeof ms));
         if (ms % (int64_t)MINUTE_MS != 0)
@@ -125,20 +125,20 @@ static enum err list_bounds(struct usage_range *range, const struct time_zone *z
     return err == ERR_OK && !range->sums ? ERR_NOMEM : err;
 }
 
-/* Words */
+/* Parsing */
 
-static enum err read_end(const char *what, struct bytes word, const struct time_zone *zone, bool rounds,
+static enum err read_end(const char *label, struct bytes word, const struct time_zone *zone, bool rounds,
                          int64_t *ret_ms, char ret_detail[METER_DETAIL_BYTES])
 {
     struct parsed_time time;
-    if (!calendar_parse(word, &time)) return refuse_word(ret_detail, what, word, TIME_ALLOWED);
+    if (!calendar_parse(word, &time)) return refuse_word(ret_detail, label, word, TIME_ALLOWED);
     *ret_ms = time.is_local ? time_zone_to_utc_ms(zone, time.ms) : time.ms;
-    if (*ret_ms < 0) return refuse(ret_detail, "%s is before 1970", what);
+    if (*ret_ms < 0) return refuse(ret_detail, "%s is before 1970", label);
     if (rounds || *ret_ms % (int64_t)MINUTE_MS == 0) return ERR_OK;
     return refuse(ret_detail,
                   "%s is %s, but usage is only available by whole minutes; round the range (" ROUND_SPELLINGS(
                       "minute") "), or to hours if it is older than --meter-minute-retention",
-                  what, calendar_format(*ret_ms, 0).text);
+                  label, calendar_format(*ret_ms, 0).text);
 }
 
 static enum err read_step(struct bytes word, enum usage_step *ret_step, char ret_detail[METER_DETAIL_BYTES])

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* usage_range: the periods that a query of meters asks for, from the words of a client. */
+/* usage_range: parses a client's meter query into a list of periods. */
 #ifndef QUIPU_COMMAND_USAGE_RANGE_H
 #define QUIPU_COMMAND_USAGE_RANGE_H
 
@@ -24,13 +24,13 @@ MUST_USE enum err time_zone_load(struct bytes name, zone_reader *read, struct bu
 /* All but `from` are optional: their `ptr` is NULL if they were not given. */
 struct range_words {
     struct bytes from, to, step, zone, round;
-    bool prefers_total; /* the default step is STEP_NONE, and otherwise the coarsest whose first period is whole */
+    bool prefers_total; /* default to STEP_NONE, instead of the coarsest step whose first period is whole */
 };
 
-/* The first and the last may be parts of their hours, days or months. With STEP_NONE there is one period.
+/* The first and last period may be partial hours, days or months. With STEP_NONE there is one period.
  *
- * Rounding moves every bound down to a minute or hour of UTC. A time is thus moved alike in every range that it starts
- * or ends, and consecutive ranges stay consecutive. It may leave a single period, of no length. */
+ * Rounding moves every bound down to a minute or hour of UTC. A time thus moves equally in every range that it starts
+ * or ends, and consecutive ranges stay consecutive. Rounding may leave a single, empty period. */
 struct usage_range {
     enum usage_step step;
     enum usage_step round; /* STEP_MINUTE, STEP_HOUR or STEP_NONE */

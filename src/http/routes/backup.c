@@ -7,11 +7,11 @@ struct download {
     const struct service *service;
     struct blocked *blocked;
     void *backup;
-    struct backup_news news;
+    struct backup_progress news;
     uint64_t left; /* bytes that the client has been promised */
 };
 
-static void on_told(void *context, const struct backup_news *news)
+static void on_told(void *context, const struct backup_progress *news)
 {
     struct download *d = context;
     d->news = *news;

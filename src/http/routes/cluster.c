@@ -133,7 +133,7 @@ static enum fault fault_of_order(enum order_result result)
 
 static void order_finish(struct exchange *x)
 {
-    enum order_result result = x->context->blocked.result.order;
+    enum order_result result = x->context->blocked.result.admin_request;
     if (result == ORDER_RESULT_DONE)
         x->answer->status = 204;
     else

@@ -117,15 +117,16 @@ static size_t write_row(struct exchange *x, struct top *t, struct ranked *row)
 {
     struct buffer *body = &x->answer->body;
     const bool is_sampled = t->sort->source == FROM_SAMPLES;
-    if (is_sampled && command_peek(x->context, command_lock_key(x->context, row->name), &row->seen) != ERR_OK)
+    if (is_sampled && command_peek(x->context, command_lock_key(x->context, row->name), &row->reading) != ERR_OK)
         return ROW_BYTES; /* the user has just lost access */
-    command_depend_on(x->context, row->seen.commit);
-    if (t->types != DATA_TYPES_ALL && !(row->seen.exists && data_types_have(t->types, data_type_of_key(&row->seen))))
+    command_depend_on(x->context, row->reading.commit);
+    if (t->types != DATA_TYPES_ALL &&
+        !(row->reading.exists && data_types_have(t->types, data_type_of_key(&row->reading))))
         return ROW_BYTES;
     size_t bytes = ROW_BYTES;
     buffer_text(body, t->rows_written++ > 0 ? ",{" : "{");
-    if (row->seen.exists) {
-        bytes += key_write_summary(x->context, body, row->name, &row->seen);
+    if (row->reading.exists) {
+        bytes += key_write_summary(x->context, body, row->name, &row->reading);
     } else {
         json_write_name(body, row->name);
         buffer_text(body, ",\"exists\":false");

@@ -2,7 +2,7 @@
 #include "http/routes/watch.h"
 
 #include "base/alloc.h"
-#include "command/herald.h"
+#include "command/dispatcher.h"
 #include "http/key_json.h"
 #include "http/query.h"
 
@@ -30,8 +30,9 @@ void watch_free(struct watch *w)
 {
     if (!w) return;
     for (uint32_t i = 0; i < w->added; i++)
-        if (w->items[i].interest.listener) herald_remove(w->context->service->values, &w->items[i].interest);
-    herald_leave(w->context->service->values, &w->listener);
+        if (w->items[i].interest.listener)
+            dispatcher_remove_interest(w->context->service->values, &w->items[i].interest);
+    dispatcher_unlisten(w->context->service->values, &w->listener);
     buffer_release(&w->texts);
     buffer_release(&w->out);
     mem_free(w->items);
@@ -77,7 +78,7 @@ static enum err watch_add(struct watch *w, struct bytes text, bool is_prefix)
         w->cap = cap;
     }
     w->items[w->count++] = (struct watched){ .at = w->texts.len, .len = text.len, .is_prefix = is_prefix };
-    w->listener.hears_all |= is_prefix;
+    w->listener.matches_all |= is_prefix;
     if (!buffer_reserve(&w->texts, text.len + 1)) return ERR_NOMEM; /* an empty one has a place, too */
     buffer_bytes(&w->texts, text);
     return w->texts.failed ? ERR_NOMEM : ERR_OK;
@@ -217,30 +218,30 @@ static bool watches(const struct watch *w, struct bytes name)
     return false;
 }
 
-static void on_told(void *context, const struct told *told)
+static void on_told(void *context, const struct notification *told)
 {
     struct watch *w = context;
     const struct listed *counter = told->counter;
     switch (told->kind) {
-    case TELLING_LOST:
+    case NOTIFICATION_LOST:
         buffer_text(&w->out, "event: resync\n");
         put_id(w, names_count(w) > 0 ? LISTEN_LOST : told->number);
         buffer_text(&w->out, "data: {}\n\n");
         put_names(w, told->number);
         break;
-    case TELLING_BEGIN:
+    case NOTIFICATION_BEGIN:
         put_names(w, told->number);
         if (w->out.len > 0) break;
         put_id(w, told->number); /* without data it is no event, but says where to go on */
         buffer_text(&w->out, "\n");
         break;
-    case TELLING_CHANGE:
+    case NOTIFICATION_CHANGE:
         if (counter->db != w->context->db || !has_wanted_type(w, counter)) break;
-        if (w->listener.hears_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
+        if (w->listener.matches_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
         command_record_read(w->context, &counter->seen);
         put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->type);
         break;
-    case TELLING_ALIVE:
+    case NOTIFICATION_KEEPALIVE:
         buffer_text(&w->out, ":\n\n");
         break;
     }
@@ -254,17 +255,17 @@ static void on_wake(void *context)
 
 enum err watch_begin(struct watch *w)
 {
-    struct herald *herald = w->context->service->values;
-    w->listener.tell = on_told;
+    struct dispatcher *dispatcher = w->context->service->values;
+    w->listener.notify = on_told;
     w->listener.wake = on_wake;
     w->listener.context = w;
-    enum err err = herald_listen(herald, &w->listener, w->after);
+    enum err err = dispatcher_listen(dispatcher, &w->listener, w->after);
     for (; err == ERR_OK && w->added < w->count; w->added++) {
         struct watched *item = &w->items[w->added];
-        if (w->listener.hears_all) continue;
+        if (w->listener.matches_all) continue;
         item->interest =
             (struct interest){ .name = watched_text(w, item), .listener = &w->listener, .db = w->context->db };
-        err = herald_add(herald, &item->interest);
+        err = dispatcher_add_interest(dispatcher, &item->interest);
         if (err != ERR_OK) break;
     }
     return err;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The commands about the node: its cluster, its clock. INFO is in info.c, CONFIG in config.c. */
+/* Commands on the node's cluster and clock. INFO is in info.c, CONFIG in config.c. */
 #include "command/admin.h"
 #include "node/view.h"
 #include "resp/handler.h"
@@ -59,10 +59,10 @@ void quipu_join(struct resp_session *s, const struct request *q)
 
 static void put_result(struct resp_session *s)
 {
-    if (s->context.blocked.result.order == ORDER_RESULT_DONE)
+    if (s->context.blocked.result.admin_request == ORDER_RESULT_DONE)
         reply_ok(&s->reply);
     else
-        reply_errorf(&s->reply, "ERR %s", order_result_text(s->context.blocked.result.order));
+        reply_errorf(&s->reply, "ERR %s", order_result_text(s->context.blocked.result.admin_request));
 }
 
 void quipu_forget(struct resp_session *s, const struct request *q)
@@ -95,7 +95,7 @@ static void put_number(struct reply *r, const char *name, uint64_t value)
     reply_integer(r, (int64_t)value);
 }
 
-/* Milliseconds with their fraction: a double in version 3, else a text. */
+/* Fractional milliseconds: a double in RESP3, otherwise a string. */
 static void put_ms(struct reply *r, const char *name, uint64_t us)
 {
     char text[40];

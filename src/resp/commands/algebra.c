@@ -11,9 +11,9 @@
 enum output { OUTPUT_SET, OUTPUT_ORDERED, OUTPUT_SCORED, OUTPUT_SIZE, OUTPUT_STORED };
 
 struct call {
-    struct combination what;
+    struct combination combination;
     struct weighted_key *sources;
-    uint32_t first; /* the argument of the first source */
+    uint32_t first; /* index of the first source argument */
     enum output output;
 };
 
@@ -22,7 +22,7 @@ struct call {
 /* Sets `first` and the number of sources. False after an error reply. */
 static bool read_count(struct resp_session *s, const struct request *q, struct call *call)
 {
-    const bool is_counted = command_counts_keys(q->command), is_set = call->what.type == KEY_SET;
+    const bool is_counted = command_counts_keys(q->command), is_set = call->combination.type == KEY_SET;
     call->first = 1u + (call->output == OUTPUT_STORED) + is_counted;
     const uint32_t left = q->argc - call->first;
     const struct bytes text = request_arg(q, call->first - 1);
@@ -32,7 +32,7 @@ static bool read_count(struct resp_session *s, const struct request *q, struct c
         return false;
     }
     if (is_counted && !read_integer(s, text, &count)) return false;
-    call->what.count = (uint32_t)count;
+    call->combination.count = (uint32_t)count;
     if (count < 1)
         reply_errorf(&s->reply, "ERR at least 1 input key is needed for '%s' command", q->command->name);
     else if (count > left)
@@ -51,24 +51,24 @@ static bool read_aggregate(struct bytes word, enum score_aggregate *ret_aggregat
 /* Returns the error, or NULL. */
 static const char *read_options(const struct request *q, struct call *call)
 {
-    struct combination *what = &call->what;
-    const bool has_weights = what->kind != COMBINE_DIFFERENCE && call->output != OUTPUT_SIZE;
-    for (uint32_t at = call->first + what->count; at < q->argc;) {
+    struct combination *combination = &call->combination;
+    const bool has_weights = combination->kind != COMBINE_DIFFERENCE && call->output != OUTPUT_SIZE;
+    for (uint32_t at = call->first + combination->count; at < q->argc;) {
         const struct bytes word = request_arg(q, at++);
         const uint32_t left = q->argc - at;
         int64_t limit;
-        if (has_weights && arg_is(word, "weights") && left >= what->count) {
-            for (struct weighted_key *source = call->sources; source < call->sources + what->count; source++) {
+        if (has_weights && arg_is(word, "weights") && left >= combination->count) {
+            for (struct weighted_key *source = call->sources; source < call->sources + combination->count; source++) {
                 if (!score_parse(request_arg(q, at++), &source->weight)) return "ERR weight value is not a float";
             }
         } else if (has_weights && arg_is(word, "aggregate") && left > 0) {
-            if (!read_aggregate(request_arg(q, at++), &what->aggregate)) return "ERR syntax error";
+            if (!read_aggregate(request_arg(q, at++), &combination->aggregate)) return "ERR syntax error";
         } else if ((call->output == OUTPUT_ORDERED || call->output == OUTPUT_SCORED) && arg_is(word, "withscores")) {
             call->output = OUTPUT_SCORED;
         } else if (call->output == OUTPUT_SIZE && arg_is(word, "limit") && left > 0) {
             if (bytes_to_int64(request_arg(q, at++), &limit) != ERR_OK || limit < 0)
                 return "ERR LIMIT can't be negative";
-            what->members_max = (uint64_t)limit;
+            combination->members_max = (uint64_t)limit;
         } else {
             return "ERR syntax error";
         }
@@ -79,10 +79,11 @@ static const char *read_options(const struct request *q, struct call *call)
 /* As in Redis, the commands on sorted sets report a source of the wrong type before an invalid option. */
 static void reply_bad_option(struct resp_session *s, const struct call *call, const char *error)
 {
-    for (uint32_t i = 0; call->what.type == KEY_SORTED_SET && i < call->what.count; i++) {
-        struct seen seen;
-        enum err err = command_stat(&s->context, command_key(&s->context, call->sources[i].key.name), &seen);
-        if (err == ERR_OK && seen.exists && !combination_accepts(&call->what, seen.type)) err = ERR_WRONG_TYPE;
+    for (uint32_t i = 0; call->combination.type == KEY_SORTED_SET && i < call->combination.count; i++) {
+        struct seen reading;
+        enum err err = command_stat(&s->context, command_key(&s->context, call->sources[i].key.name), &reading);
+        if (err == ERR_OK && reading.exists && !combination_accepts(&call->combination, reading.type))
+            err = ERR_WRONG_TYPE;
         if (!succeeded(s, err)) return;
     }
     reply_error(&s->reply, error);
@@ -90,15 +91,15 @@ static void reply_bad_option(struct resp_session *s, const struct call *call, co
 
 /* Replying with the result */
 
-struct reading {
+struct result_writer {
     struct combiner *combiner;
     enum output output;
     uint32_t written; /* members */
 };
 
-static void reading_free(void *state)
+static void result_writer_free(void *state)
 {
-    struct reading *x = state;
+    struct result_writer *x = state;
     combiner_free(x->combiner);
     mem_free(x);
 }
@@ -113,7 +114,7 @@ static void write_header(struct reply *r, enum output output, uint64_t count)
         reply_array(r, output == OUTPUT_SCORED && r->version < 3 ? 2 * count : count);
 }
 
-static enum err write_members(struct reply *r, struct reading *x)
+static enum err write_members(struct reply *r, struct result_writer *x)
 {
     const uint32_t count = combiner_count(x->combiner);
     if (x->written == 0) write_header(r, x->output, count);
@@ -127,24 +128,25 @@ static enum err write_members(struct reply *r, struct reading *x)
     return buffer_end(r->out);
 }
 
-static bool reading_slice(struct resp_session *s)
+static bool result_slice(struct resp_session *s)
 {
-    struct reading *x = s->chore.state;
+    struct result_writer *x = s->incremental.state;
     enum err err = command_combine_step(&s->context, x->combiner);
-    if (err == ERR_OK) err = write_members(&(struct reply){ .out = &s->chore.reply, .version = s->reply.version }, x);
+    if (err == ERR_OK)
+        err = write_members(&(struct reply){ .out = &s->incremental.reply, .version = s->reply.version }, x);
     if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->chore.reply);
+    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
     return true;
 }
 
 static void reply_result(struct resp_session *s, const struct call *call)
 {
-    struct reading *x = mem_alloc_zero(1, sizeof *x);
+    struct result_writer *x = mem_alloc_zero(1, sizeof *x);
     if (!succeeded(s, x ? ERR_OK : ERR_NOMEM)) return;
     x->output = call->output;
     const bool is_ordered = call->output == OUTPUT_ORDERED || call->output == OUTPUT_SCORED;
-    if (succeeded(s, command_combine(&s->context, &call->what, is_ordered, &x->combiner)))
-        chore_run(s, reading_slice, x, reading_free);
+    if (succeeded(s, command_combine(&s->context, &call->combination, is_ordered, &x->combiner)))
+        incremental_run(s, result_slice, x, result_writer_free);
     else
         mem_free(x);
 }
@@ -153,13 +155,13 @@ static void combine(struct resp_session *s, const struct request *q, enum combin
 {
     struct command_context *context = &s->context;
     const bool is_set = q->command->categories & CATEGORY_SET;
-    struct call call = { .what = { .kind = kind, .type = is_set ? KEY_SET : KEY_SORTED_SET } };
+    struct call call = { .combination = { .kind = kind, .type = is_set ? KEY_SET : KEY_SORTED_SET } };
     call.output = only_counts ? OUTPUT_SIZE : is_set ? OUTPUT_SET : OUTPUT_ORDERED;
     if (q->command->traits & TRAIT_STORES_RESULT) call.output = OUTPUT_STORED;
     if (!read_count(s, q, &call)) return;
-    call.what.sources = call.sources = mem_alloc_zero(call.what.count, sizeof *call.sources);
+    call.combination.sources = call.sources = mem_alloc_zero(call.combination.count, sizeof *call.sources);
     if (!succeeded(s, call.sources ? ERR_OK : ERR_NOMEM)) return;
-    for (uint32_t i = 0; i < call.what.count; i++) {
+    for (uint32_t i = 0; i < call.combination.count; i++) {
         const struct key key = command_key(context, request_arg(q, call.first + i));
         call.sources[i] = (struct weighted_key){ command_key_ref(context, key), 1 };
     }
@@ -168,7 +170,7 @@ static void combine(struct resp_session *s, const struct request *q, enum combin
         reply_bad_option(s, &call, error);
     } else if (call.output == OUTPUT_STORED) {
         const struct key target = command_key(context, request_arg(q, 1));
-        reply_scored_count(s, command_combine_store(context, &call.what, target, &s->chore.scored));
+        reply_scored_count(s, command_combine_store(context, &call.combination, target, &s->incremental.scored));
     } else {
         reply_result(s, &call);
     }

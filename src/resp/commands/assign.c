@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SET and its kin: a value takes the place of what this node has seen. */
+/* The SET family. An assignment replaces only the increments that this node has observed. */
 #include "base/alloc.h"
 #include "resp/commands/expiry.h"
 #include "resp/commands/values.h"
 #include "resp/consistency.h"
 
-enum set_answer {
-    ANSWER_OK,      /* or null, when a condition did not hold */
-    ANSWER_BEFORE,  /* the value before, whether it was set or not */
-    ANSWER_WHETHER, /* 1 or 0 */
+enum set_reply {
+    SET_REPLY_OK,   /* or null if a condition failed */
+    SET_REPLY_OLD,  /* the previous value, whether or not the key was set */
+    SET_REPLY_FLAG, /* 1 if the key was set, otherwise 0 */
 };
 
-/* Replies with the value that the key had. */
+/* Replies with the key's previous value. */
 static void change_and_reply(struct resp_session *s, const struct request *q, struct change change, bool is_lookup)
 {
     struct buffer text = { 0 };
@@ -24,17 +24,17 @@ static void change_and_reply(struct resp_session *s, const struct request *q, st
 }
 
 static void set(struct resp_session *s, const struct request *q, struct bytes value, struct change *change,
-                enum set_answer answer)
+                enum set_reply reply_kind)
 {
     struct changed changed;
     change->kind = CHANGE_SET;
-    change->any_type = answer != ANSWER_BEFORE;
+    change->any_type = reply_kind != SET_REPLY_OLD;
     change_set_value(change, value_of_bytes(value));
-    if (answer == ANSWER_BEFORE) {
+    if (reply_kind == SET_REPLY_OLD) {
         change_and_reply(s, q, *change, true);
     } else if (!counter_change(s, q, change, &changed)) {
         return;
-    } else if (answer == ANSWER_WHETHER) {
+    } else if (reply_kind == SET_REPLY_FLAG) {
         reply_integer(&s->reply, changed.done);
     } else if (changed.done) {
         reply_ok(&s->reply);
@@ -47,7 +47,7 @@ void assign_set(struct resp_session *s, const struct request *q)
 {
     struct change change = { .life = LIFE_FOREVER };
     struct expiry expiry = { 0 };
-    enum set_answer answer = ANSWER_OK;
+    enum set_reply reply_kind = SET_REPLY_OK;
     for (uint32_t i = 3; i < q->argc; i++) {
         struct bytes word = request_arg(q, i);
         if (arg_is(word, "nx") && !(change.conditions & IF_PRESENT)) {
@@ -55,44 +55,44 @@ void assign_set(struct resp_session *s, const struct request *q)
         } else if (arg_is(word, "xx") && !(change.conditions & IF_ABSENT)) {
             change.conditions |= IF_PRESENT;
         } else if (arg_is(word, "get")) {
-            answer = ANSWER_BEFORE;
+            reply_kind = SET_REPLY_OLD;
         } else if (arg_is(word, "persist") || !expiry_take(&expiry, q, &i)) {
             reply_syntax_error(s);
             return;
         }
     }
-    if (expiry_apply(s, q, &expiry, &change)) set(s, q, request_arg(q, 2), &change, answer);
+    if (expiry_apply(s, q, &expiry, &change)) set(s, q, request_arg(q, 2), &change, reply_kind);
 }
 
 void assign_setnx(struct resp_session *s, const struct request *q)
 {
     struct change change = { .life = LIFE_FOREVER, .conditions = IF_ABSENT };
-    set(s, q, request_arg(q, 2), &change, ANSWER_WHETHER);
+    set(s, q, request_arg(q, 2), &change, SET_REPLY_FLAG);
 }
 
-static void set_for(struct resp_session *s, const struct request *q, enum expiry_option option)
+static void set_with_ttl(struct resp_session *s, const struct request *q, enum expiry_option option)
 {
     struct change change = { 0 };
     const struct expiry expiry = { option, request_arg(q, 2) };
-    if (expiry_apply(s, q, &expiry, &change)) set(s, q, request_arg(q, 3), &change, ANSWER_OK);
+    if (expiry_apply(s, q, &expiry, &change)) set(s, q, request_arg(q, 3), &change, SET_REPLY_OK);
 }
 
 void assign_setex(struct resp_session *s, const struct request *q)
 {
-    set_for(s, q, EXPIRY_EX);
+    set_with_ttl(s, q, EXPIRY_EX);
 }
 
 void assign_psetex(struct resp_session *s, const struct request *q)
 {
-    set_for(s, q, EXPIRY_PX);
+    set_with_ttl(s, q, EXPIRY_PX);
 }
 
-/* With the value before */
+/* Commands that return the previous value */
 
 void assign_getset(struct resp_session *s, const struct request *q)
 {
     struct change change = { .life = LIFE_FOREVER };
-    set(s, q, request_arg(q, 2), &change, ANSWER_BEFORE);
+    set(s, q, request_arg(q, 2), &change, SET_REPLY_OLD);
 }
 
 void assign_getdel(struct resp_session *s, const struct request *q)
@@ -100,7 +100,7 @@ void assign_getdel(struct resp_session *s, const struct request *q)
     change_and_reply(s, q, (struct change){ .kind = CHANGE_DELETE }, true);
 }
 
-/* As in Redis, nobody looks at the time if there is no counter. */
+/* As in Redis, the time is not validated if the key does not exist. */
 void assign_getex(struct resp_session *s, const struct request *q)
 {
     struct expiry expiry = { 0 };
@@ -113,16 +113,16 @@ void assign_getex(struct resp_session *s, const struct request *q)
         counter_get(s, q);
         return;
     }
-    struct seen seen;
+    struct seen reading;
     struct change change = { .kind = CHANGE_LIFE };
-    if (!counter_see(s, q, &seen)) return;
-    if (!seen.exists && !consistency_retries(s)) reply_null(&s->reply);
-    if (seen.exists && expiry_apply(s, q, &expiry, &change)) change_and_reply(s, q, change, false);
+    if (!counter_lookup(s, q, &reading)) return;
+    if (!reading.exists && !consistency_retries(s)) reply_null(&s->reply);
+    if (reading.exists && expiry_apply(s, q, &expiry, &change)) change_and_reply(s, q, change, false);
 }
 
-/* Several at once */
+/* MSET and MSETNX */
 
-/* Checks all names before anything is set. False after an error reply; the items are the caller's. */
+/* Checks all names before anything is set. False after an error reply. The caller frees the items. */
 static bool items_read(struct resp_session *s, const struct request *q, struct named_amount **ret_items)
 {
     if (q->argc % 2 == 0) {
@@ -130,7 +130,7 @@ static bool items_read(struct resp_session *s, const struct request *q, struct n
                      q->command->name);
         return false;
     }
-    if (!names_are_sound(s, q, 1, 2)) return false;
+    if (!check_key_names(s, q, 1, 2)) return false;
     struct named_amount *items = mem_alloc(q->argc / 2 * sizeof *items);
     if (!items) {
         reply_refused(s, ERR_NOMEM);

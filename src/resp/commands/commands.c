@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* COMMAND and HELP: the table, shown to clients. */
+/* COMMAND and HELP, which describe the command table to clients. */
 #include "command/glob.h"
 #include "resp/handler.h"
 #include "resp/locking.h"
 
-/* A container's child has a parent; everything else has none. */
-struct entry_shown {
+/* parent is NULL for a top-level command. */
+struct command_ref {
     const struct command *parent, *command;
 };
 
-static void put_name(struct reply *r, const struct entry_shown *e)
+static void put_name(struct reply *r, const struct command_ref *e)
 {
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     command_full_name(e->parent, e->command, name);
@@ -103,7 +103,7 @@ static void put_key_specs(struct reply *r, const struct command *c)
     }
 }
 
-static void put_info(struct reply *r, const struct entry_shown *e)
+static void put_info(struct reply *r, const struct command_ref *e)
 {
     const struct command *c = e->command;
     reply_array(r, 10);
@@ -117,10 +117,10 @@ static void put_info(struct reply *r, const struct entry_shown *e)
     reply_set(r, 0); /* tips */
     put_key_specs(r, c);
     reply_set(r, c->children_count);
-    for (uint32_t i = 0; i < c->children_count; i++) put_info(r, &(struct entry_shown){ c, &c->children[i] });
+    for (uint32_t i = 0; i < c->children_count; i++) put_info(r, &(struct command_ref){ c, &c->children[i] });
 }
 
-static void put_docs(struct reply *r, const struct entry_shown *e)
+static void put_docs(struct reply *r, const struct command_ref *e)
 {
     const struct command *c = e->command;
     put_name(r, e);
@@ -131,7 +131,7 @@ static void put_docs(struct reply *r, const struct entry_shown *e)
     if (c->children_count == 0) return;
     reply_bulk_text(r, "subcommands");
     reply_map(r, c->children_count);
-    for (uint32_t i = 0; i < c->children_count; i++) put_docs(r, &(struct entry_shown){ c, &c->children[i] });
+    for (uint32_t i = 0; i < c->children_count; i++) put_docs(r, &(struct command_ref){ c, &c->children[i] });
 }
 
 void command_all(struct resp_session *s, const struct request *q)
@@ -139,7 +139,7 @@ void command_all(struct resp_session *s, const struct request *q)
     (void)q;
     reply_array(&s->reply, command_table_count());
     for (uint32_t i = 0; i < command_table_count(); i++) {
-        put_info(&s->reply, &(struct entry_shown){ NULL, command_table_at(i) });
+        put_info(&s->reply, &(struct command_ref){ NULL, command_table_at(i) });
     }
 }
 
@@ -167,7 +167,7 @@ void command_info(struct resp_session *s, const struct request *q)
     }
     reply_array(&s->reply, q->argc - 2);
     for (uint32_t i = 2; i < q->argc; i++) {
-        struct entry_shown e;
+        struct command_ref e;
         e.command = command_find_full(request_arg(q, i), &e.parent);
         if (e.command) {
             put_info(&s->reply, &e);
@@ -181,7 +181,7 @@ static void docs_all(struct resp_session *s)
 {
     reply_map(&s->reply, command_table_count());
     for (uint32_t i = 0; i < command_table_count(); i++) {
-        put_docs(&s->reply, &(struct entry_shown){ NULL, command_table_at(i) });
+        put_docs(&s->reply, &(struct command_ref){ NULL, command_table_at(i) });
     }
 }
 
@@ -192,7 +192,7 @@ void command_docs(struct resp_session *s, const struct request *q)
         docs_all(s);
         return;
     }
-    struct entry_shown e;
+    struct command_ref e;
     uint64_t known = 0;
     for (uint32_t i = 2; i < q->argc; i++) known += command_find_full(request_arg(q, i), &e.parent) != NULL;
     reply_map(&s->reply, known);
@@ -239,7 +239,7 @@ static uint32_t category_named(struct bytes name)
     return 0;
 }
 
-static bool filter_takes(const struct list_filter *f, const struct entry_shown *e)
+static bool filter_matches(const struct list_filter *f, const struct command_ref *e)
 {
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     switch (f->kind) {
@@ -255,16 +255,16 @@ static bool filter_takes(const struct list_filter *f, const struct entry_shown *
     }
 }
 
-/* Counts, and shows when r is not NULL. */
+/* Counts the matching commands, and writes their names unless r is NULL. */
 static uint64_t list_walk(const struct list_filter *f, struct reply *r)
 {
     uint64_t count = 0;
     for (uint32_t i = 0; i < command_table_count(); i++) {
         const struct command *c = command_table_at(i);
         for (uint32_t j = 0; j <= c->children_count; j++) {
-            struct entry_shown e =
-                j == 0 ? (struct entry_shown){ NULL, c } : (struct entry_shown){ c, &c->children[j - 1] };
-            if (!filter_takes(f, &e)) continue;
+            struct command_ref e =
+                j == 0 ? (struct command_ref){ NULL, c } : (struct command_ref){ c, &c->children[j - 1] };
+            if (!filter_matches(f, &e)) continue;
             if (r) put_name(r, &e);
             count++;
         }
@@ -280,14 +280,14 @@ static void list_reply(struct resp_session *s, const struct list_filter *f)
 
 static bool list_slice(struct resp_session *s)
 {
-    const struct list_filter f = { .kind = FILTER_PATTERN, .value = buffer_view(&s->chore.pattern) };
-    if (!s->chore.turns) return false;
+    const struct list_filter f = { .kind = FILTER_PATTERN, .value = buffer_view(&s->incremental.pattern) };
+    if (!s->incremental.task) return false;
     list_reply(s, &f);
     return true;
 }
 
-/* With a pattern one may take milliseconds, and a pipeline or a transaction may be full of them: others are served
- * first. */
+/* Matching a pattern can take milliseconds, and a pipeline or transaction may repeat it many times, so other clients
+ * are served first. */
 void command_list(struct resp_session *s, const struct request *q)
 {
     struct list_filter f;
@@ -297,8 +297,8 @@ void command_list(struct resp_session *s, const struct request *q)
     }
     if (f.kind != FILTER_PATTERN)
         list_reply(s, &f);
-    else if (chore_look_for(s, f.value))
-        chore_begin(s, list_slice);
+    else if (incremental_set_pattern(s, f.value))
+        incremental_begin(s, list_slice);
 }
 
 void command_getkeys(struct resp_session *s, const struct request *q)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CONFIG: the settings that tools of Redis look for, and the few that change while the process runs. */
+/* CONFIG: the settings that Redis tools read, and the few that can change at run time. */
 #include "command/admin.h"
 #include "command/glob.h"
 #include "resp/call.h"
@@ -9,8 +9,8 @@
 
 struct setting {
     const char *name;
-    const char *text;                                    /* what never changes, or */
-    const char *(*choose)(const struct service_info *i); /* a text, or */
+    const char *text;                                    /* a constant value, or */
+    const char *(*choose)(const struct service_info *i); /* a computed string, or */
     uint64_t (*number)(const struct service_info *i);
 };
 
@@ -57,7 +57,7 @@ static uint64_t number_workers(const struct service_info *i)
 
 _Static_assert(ARGUMENT_BYTES_MAX == 1048576, "proto-max-bulk-len below says so");
 
-/* Those that can be set. */
+/* The settings that CONFIG SET accepts. */
 #define LATENCY_SETTING "latency-monitor-threshold"
 #define MAX_MEMORY_SETTING "maxmemory"
 #define NOTIFY_SETTING "notify-keyspace-events"
@@ -94,7 +94,7 @@ static void put_setting(struct resp_session *s, const struct setting *setting, c
         notify_write(atomic_load(status_notify_classes(s->service)), classes);
         reply_bulk_text(r, classes);
     } else if (strcmp(setting->name, SLOWER_SETTING) == 0) {
-        reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.slower_us));
+        reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.threshold_us));
     } else if (strcmp(setting->name, SLOWLOG_LEN_SETTING) == 0) {
         reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.len_max));
     } else if (strcmp(setting->name, LATENCY_SETTING) == 0) {
@@ -106,12 +106,12 @@ static void put_setting(struct resp_session *s, const struct setting *setting, c
     }
 }
 
-/* Together as long as one may be. False after an error reply. */
-static bool patterns_are_sound(struct resp_session *s, const struct request *q)
+/* The length limit applies to all patterns together. False after an error reply. */
+static bool check_total_pattern_length(struct resp_session *s, const struct request *q)
 {
     size_t len = 0;
     for (uint32_t i = 2; i < q->argc; i++) len += request_arg(q, i).len;
-    return pattern_is_sound(s, len);
+    return check_pattern_length(s, len);
 }
 
 static bool any_matches(const struct request *q, const char *name)
@@ -126,7 +126,7 @@ void config_get(struct resp_session *s, const struct request *q)
 {
     bool shown[SETTINGS_COUNT];
     uint64_t count = 0;
-    if (!patterns_are_sound(s, q)) return;
+    if (!check_total_pattern_length(s, q)) return;
     for (size_t i = 0; i < SETTINGS_COUNT; i++) count += shown[i] = any_matches(q, settings[i].name);
     struct service_info info = { 0 };
     s->service->ops->info(s->service->server, &info);
@@ -144,14 +144,14 @@ static const struct setting *setting_find(struct bytes name)
     return NULL;
 }
 
-static void reply_unset(struct resp_session *s, struct bytes name, const char *why)
+static void reply_set_failed(struct resp_session *s, struct bytes name, const char *why)
 {
     reply_errorf(&s->reply, "ERR CONFIG SET failed (possibly related to argument '%.*s') - %s", reply_shown(name, 128),
                  (const char *)name.ptr, why);
 }
 
-/* What CONFIG SET asks for; taken over once all of it is sound. */
-struct wanted {
+/* The new values of a CONFIG SET, applied only if all are valid. */
+struct config_update {
     uint32_t notify, slowlog_len;
     int64_t slower_us, latency_ms;
     int64_t max_memory; /* -1: unchanged */
@@ -187,12 +187,12 @@ static const char *read_memory(struct bytes text, int64_t *ret_bytes)
     return "argument must be a memory value";
 }
 
-/* NULL, or what is wrong with it. */
-static const char *read_setting(struct bytes name, struct bytes value, struct wanted *w)
+/* Returns the error, or NULL. */
+static const char *read_setting(struct bytes name, struct bytes value, struct config_update *w)
 {
     if (arg_is(name, NOTIFY_SETTING)) {
-        const bool is_good = notify_read(value, &w->notify) == ERR_OK;
-        return is_good ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+        const bool is_valid = notify_read(value, &w->notify) == ERR_OK;
+        return is_valid ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
     }
     if (arg_is(name, MAX_MEMORY_SETTING)) return read_memory(value, &w->max_memory);
     if (arg_is(name, LATENCY_SETTING))
@@ -203,10 +203,10 @@ static const char *read_setting(struct bytes name, struct bytes value, struct wa
                            &w->slower_us);
     if (arg_is(name, SLOWLOG_LEN_SETTING)) {
         int64_t len = 0;
-        const char *wrong =
+        const char *error =
             read_number(value, 0, SLOWLOG_LEN_MAX, "argument must be between 0 and 1024 inclusive", &len);
-        if (!wrong) w->slowlog_len = (uint32_t)len;
-        return wrong;
+        if (!error) w->slowlog_len = (uint32_t)len;
+        return error;
     }
     return "can't set immutable config";
 }
@@ -219,7 +219,7 @@ static bool is_repeated(const struct request *q, uint32_t index)
     return false;
 }
 
-/* All or nothing; what cannot be set while the process runs is told from what does not exist. */
+/* All or nothing. An immutable setting gets a different error from an unknown one. */
 void config_set(struct resp_session *s, const struct request *q)
 {
     struct slowlog *slowlog = &s->service->resp->slowlog;
@@ -236,28 +236,28 @@ void config_set(struct resp_session *s, const struct request *q)
                      reply_shown(name, 128), (const char *)name.ptr);
         return;
     }
-    struct wanted wanted = { atomic_load(notify), atomic_load(&slowlog->len_max), atomic_load(&slowlog->slower_us),
-                             atomic_load(&latency->threshold_ms), -1 };
+    struct config_update update = { atomic_load(notify), atomic_load(&slowlog->len_max),
+                                    atomic_load(&slowlog->threshold_us), atomic_load(&latency->threshold_ms), -1 };
     for (uint32_t i = 2; i < q->argc; i += 2) {
-        const char *wrong =
-            is_repeated(q, i) ? "duplicate parameter" : read_setting(request_arg(q, i), request_arg(q, i + 1), &wanted);
-        if (!wrong) continue;
-        reply_unset(s, request_arg(q, i), wrong);
+        const char *error =
+            is_repeated(q, i) ? "duplicate parameter" : read_setting(request_arg(q, i), request_arg(q, i + 1), &update);
+        if (!error) continue;
+        reply_set_failed(s, request_arg(q, i), error);
         return;
     }
-    if (wanted.max_memory >= 0) command_set_max_memory(&s->context, (uint64_t)wanted.max_memory);
-    atomic_store(&latency->threshold_ms, wanted.latency_ms);
-    atomic_store(notify, wanted.notify);
-    atomic_store(&slowlog->len_max, wanted.slowlog_len);
-    atomic_store(&slowlog->slower_us, wanted.slower_us);
+    if (update.max_memory >= 0) command_set_max_memory(&s->context, (uint64_t)update.max_memory);
+    atomic_store(&latency->threshold_ms, update.latency_ms);
+    atomic_store(notify, update.notify);
+    atomic_store(&slowlog->len_max, update.slowlog_len);
+    atomic_store(&slowlog->threshold_us, update.slower_us);
     reply_ok(&s->reply);
 }
 
-/* For INFO; the metrics of /metrics never go back. */
+/* Affects only INFO; the counters of /metrics never decrease. */
 void config_resetstat(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    session_count(s);
+    session_flush_stats(s);
     for (uint32_t i = 0; i < STAT_COUNT; i++) {
         const uint64_t now = s->service->ops->stat(s->service->server, (enum stats_item)i);
         atomic_store(&s->service->resp->stats_since[i], now);
@@ -265,7 +265,7 @@ void config_resetstat(struct resp_session *s, const struct request *q)
     uint64_t expired;
     (void)status_volatile_count(s->service, &expired);
     atomic_store(&s->service->resp->expired_since, expired);
-    tallies_reset(&s->service->resp->tallies);
+    resp_stats_reset(&s->service->resp->stats);
     reply_ok(&s->reply);
 }
 

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The commands about the connection itself; login.c has those about its user. */
+/* Commands on the connection itself. Authentication is in login.c. */
 #include "resp/commands/counter.h"
 #include "resp/commands/login.h"
 #include "resp/consistency.h"
 #include "resp/handler.h"
-#include "resp/pubsub/ears.h"
+#include "resp/pubsub/subscriptions.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
 void command_ping(struct resp_session *s, const struct request *q)
 {
-    if (q->argc <= 2 && s->reply.version == 2 && ears_are_open(s)) {
+    if (q->argc <= 2 && s->reply.version == 2 && session_is_subscribed(s)) {
         reply_array(&s->reply, 2);
         reply_bulk_text(&s->reply, "pong");
         reply_bulk(&s->reply, q->argc == 2 ? request_arg(q, 1) : bytes_of(NULL, 0));
@@ -35,8 +35,8 @@ void command_quit(struct resp_session *s, const struct request *q)
     s->close = true;
 }
 
-/* A browser was made to speak to this port: no answer that it could read, and nothing behind it is executed. */
-void command_hang_up(struct resp_session *s, const struct request *q)
+/* Blocks a cross-protocol request from a browser: it gets no reply, and the rest of its input is not executed. */
+void command_reject_http(struct resp_session *s, const struct request *q)
 {
     (void)q;
     s->close = true;
@@ -50,7 +50,7 @@ void command_select(struct resp_session *s, const struct request *q)
 void command_reset(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    ears_close(s);
+    subscriptions_clear(s);
     monitor_stop(s);
     transaction_discard(s);
     login_begin(s);
@@ -58,7 +58,7 @@ void command_reset(struct resp_session *s, const struct request *q)
     s->redirect.reads_locally = s->redirect.is_disabled = false;
     consistency_set(s, s->service->consistency);
     s->reply.version = 2;
-    if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip is for this very reply */
-    clients_introduce(&s->service->resp->clients, &s->client.introduction.name, &(struct buffer){ 0 });
+    if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip applies to this reply */
+    clients_replace_label(&s->service->resp->clients, &s->client.labels.name, &(struct buffer){ 0 });
     reply_literal(&s->reply, "+RESET\r\n");
 }

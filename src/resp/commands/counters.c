@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counting and reading, and what all commands on counters share. */
+/* Increments and reads, and the helpers of counter.h. */
 #include "resp/commands/values.h"
 
-#define AHEAD 32u /* counters whose memory is asked for before the first of them is used */
+#define PREFETCH_KEYS 32u /* keys prefetched at a time */
 
-bool names_are_sound(struct resp_session *s, const struct request *q, uint32_t first, uint32_t step)
+bool check_key_names(struct resp_session *s, const struct request *q, uint32_t first, uint32_t step)
 {
     for (uint32_t i = first; i < q->argc; i += step) {
         if (!succeeded(s, command_check_key(&s->context, RIGHT_READ, request_arg(q, i)))) return false;
@@ -33,15 +33,15 @@ bool read_database(struct resp_session *s, struct bytes text, uint32_t *ret_db)
     return is_valid;
 }
 
-bool key_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
+bool key_lookup(struct resp_session *s, const struct request *q, struct seen *ret_reading)
 {
-    return succeeded(s, command_stat(&s->context, request_key(q), ret_seen));
+    return succeeded(s, command_stat(&s->context, request_key(q), ret_reading));
 }
 
-bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
+bool counter_lookup(struct resp_session *s, const struct request *q, struct seen *ret_reading)
 {
-    const enum err err = command_get(&s->context, request_key(q), ret_seen);
-    return succeeded(s, err == ERR_WRONG_TYPE && key_types[ret_seen->type].format_string ? ERR_OK : err);
+    const enum err err = command_get(&s->context, request_key(q), ret_reading);
+    return succeeded(s, err == ERR_WRONG_TYPE && key_types[ret_reading->type].format_string ? ERR_OK : err);
 }
 
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,
@@ -52,8 +52,9 @@ bool counter_change(struct resp_session *s, const struct request *q, const struc
 
 static inline void counter_add(struct resp_session *s, const struct request *q, int64_t delta)
 {
-    struct seen seen;
-    if (succeeded(s, command_add(&s->context, request_key(q), delta, &seen))) reply_integer(&s->reply, seen.value);
+    struct seen reading;
+    if (succeeded(s, command_add(&s->context, request_key(q), delta, &reading)))
+        reply_integer(&s->reply, reading.value);
 }
 
 void counter_incr(struct resp_session *s, const struct request *q)
@@ -88,8 +89,8 @@ void counter_incrbyfloat(struct resp_session *s, const struct request *q)
     decimal amount;
     enum err err = decimal_parse(request_arg(q, 2), &amount);
     if (err != ERR_OK) {
-        struct seen seen;
-        if (!counter_see(s, q, &seen)) return; /* as in Redis, the type is checked first */
+        struct seen reading;
+        if (!counter_lookup(s, q, &reading)) return; /* as in Redis, the type is checked first */
         if (arg_is_infinite(request_arg(q, 2)))
             reply_error(&s->reply, "ERR increment would produce NaN or Infinity");
         else
@@ -108,23 +109,23 @@ void counter_incrbyfloat(struct resp_session *s, const struct request *q)
 
 void counter_get(struct resp_session *s, const struct request *q)
 {
-    struct seen seen;
+    struct seen reading;
     struct buffer text = { 0 };
-    if (value_read(s, q, &seen, &text)) reply_value(s, &seen, &text);
+    if (value_read(s, q, &reading, &text)) reply_value(s, &reading, &text);
     if (text.ptr) buffer_release(&text);
 }
 
-/* Passes the arguments, which names_are_sound has checked, to a visitor until it returns false. */
+/* Passes the arguments, which check_key_names has checked, to a visitor until it returns false. */
 typedef bool key_visitor(struct resp_session *s, struct key key, void *context);
 
 static void visit_all(struct resp_session *s, const struct request *q, key_visitor *visitor, void *context)
 {
-    uint64_t hashes[AHEAD];
-    for (uint32_t i = 1; i < q->argc; i += AHEAD) {
-        uint32_t here = q->argc - i < AHEAD ? q->argc - i : AHEAD;
-        for (uint32_t j = 0; j < here; j++) hashes[j] = command_hash(&s->context, request_arg(q, i + j));
-        command_prefetch(&s->context, hashes, here);
-        for (uint32_t j = 0; j < here; j++) {
+    uint64_t hashes[PREFETCH_KEYS];
+    for (uint32_t i = 1; i < q->argc; i += PREFETCH_KEYS) {
+        uint32_t count = q->argc - i < PREFETCH_KEYS ? q->argc - i : PREFETCH_KEYS;
+        for (uint32_t j = 0; j < count; j++) hashes[j] = command_hash(&s->context, request_arg(q, i + j));
+        command_prefetch(&s->context, hashes, count);
+        for (uint32_t j = 0; j < count; j++) {
             if (!visitor(s, (struct key){ request_arg(q, i + j), hashes[j] }, context)) return;
         }
     }
@@ -138,25 +139,25 @@ struct values_reply {
 static bool visit_value(struct resp_session *s, struct key key, void *context)
 {
     struct values_reply *values = context;
-    struct seen seen;
-    const enum err err = string_read(s, key, &seen, &values->text);
+    struct seen reading;
+    const enum err err = string_read(s, key, &reading, &values->text);
     if (err != ERR_OK) s->reply.out->len = values->start;
     if (!succeeded(s, err)) return false;
-    reply_value(s, &seen, &values->text);
-    return seen.form == VALUE_INTEGER || reply_is_within_limit(s, values->start);
+    reply_value(s, &reading, &values->text);
+    return reading.form == VALUE_INTEGER || reply_is_within_limit(s, values->start);
 }
 
 static bool visit_existence(struct resp_session *s, struct key key, void *context)
 {
-    struct seen seen;
-    REQUIRE(command_stat(&s->context, key, &seen) == ERR_OK);
-    *(uint64_t *)context += seen.exists;
+    struct seen reading;
+    REQUIRE(command_stat(&s->context, key, &reading) == ERR_OK);
+    *(uint64_t *)context += reading.exists;
     return true;
 }
 
 void counter_mget(struct resp_session *s, const struct request *q)
 {
-    if (!names_are_sound(s, q, 1, 1)) return;
+    if (!check_key_names(s, q, 1, 1)) return;
     struct values_reply values = { .start = s->reply.out->len };
     reply_array(&s->reply, q->argc - 1);
     visit_all(s, q, visit_value, &values);
@@ -165,7 +166,7 @@ void counter_mget(struct resp_session *s, const struct request *q)
 
 void counter_exists(struct resp_session *s, const struct request *q)
 {
-    if (!names_are_sound(s, q, 1, 1)) return;
+    if (!check_key_names(s, q, 1, 1)) return;
     uint64_t count = 0;
     visit_all(s, q, visit_existence, &count);
     reply_integer(&s->reply, (int64_t)count);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Time to live: EXPIRE and its kin, TTL and its kin, and the options of other commands. */
+/* The EXPIRE and TTL families, and the TTL options of other commands. */
 #include "resp/commands/expiry.h"
 
 #include "resp/commands/counter.h"
@@ -7,42 +7,43 @@
 
 #define SECOND 1000
 
-/* A number in units of unit_ms, counted from now or from 1970. */
-struct moment {
+/* How to interpret a time argument: its unit, and whether it counts from the Unix epoch or from now. */
+struct time_format {
     int64_t unit_ms;
     bool is_absolute;
 };
 
-static const struct moment in_seconds = { SECOND, false }, in_ms = { 1, false }, at_second = { SECOND, true },
-                           at_ms = { 1, true };
+static const struct time_format in_seconds = { SECOND, false }, in_ms = { 1, false }, at_second = { SECOND, true },
+                                at_ms = { 1, true };
 
 static void reply_bad_time(struct resp_session *s, const struct request *q)
 {
     reply_errorf(&s->reply, "ERR invalid expire time in '%.*s' command", q->command->name_len, q->command->name);
 }
 
-/* Clients often compute an expiry time from their clock. If the request has waited through a stall, others may have set
- * a later time in the same way, and the stale one would erase what they have counted. So a time that is earlier than
- * the key's by no more than the delay leaves the TTL as it is. */
+/* Clients often compute an expiry time from their clock. If the request was delayed by a stall, other clients may have
+ * set a later time in the same way, and the stale one would erase their increments. So a time that is earlier than the
+ * key's by no more than the delay leaves the TTL as it is. */
 __attribute__((cold, noinline)) static void keep_newer_expiry(struct resp_session *s, const struct request *q,
-                                                              struct moment m, struct change *change)
+                                                              struct time_format format, struct change *change)
 {
-    struct seen seen;
-    if (command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &seen) != ERR_OK) return;
-    if (!seen.exists || seen.expires_ms <= change->at_ms) return;
-    if (seen.expires_ms - change->at_ms <= s->service->input_delay_ms + (uint64_t)m.unit_ms)
-        change->at_ms = seen.expires_ms;
+    struct seen reading;
+    if (command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &reading) != ERR_OK) return;
+    if (!reading.exists || reading.expires_ms <= change->at_ms) return;
+    if (reading.expires_ms - change->at_ms <= s->service->input_delay_ms + (uint64_t)format.unit_ms)
+        change->at_ms = reading.expires_ms;
 }
 
-/* The change is to end the counter then; what is past is 1970. False if it does not fit. */
-static bool moment_set(struct resp_session *s, const struct request *q, struct moment m, int64_t number,
+/* Sets the change's expiry. A number that is not positive becomes the Unix epoch. False on overflow. */
+static bool set_expiry(struct resp_session *s, const struct request *q, struct time_format format, int64_t number,
                        struct change *change)
 {
-    int64_t now_ms = m.is_absolute ? 0 : (int64_t)status_clock_ms(s->service), ms, end_ms;
-    if (__builtin_mul_overflow(number, m.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms)) return false;
-    change->life = m.is_absolute || ms <= 0 ? LIFE_ENDS : LIFE_LASTS;
+    int64_t now_ms = format.is_absolute ? 0 : (int64_t)status_clock_ms(s->service), ms, end_ms;
+    if (__builtin_mul_overflow(number, format.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms))
+        return false;
+    change->life = format.is_absolute || ms <= 0 ? LIFE_ENDS : LIFE_LASTS;
     change->at_ms = ms > 0 ? (uint64_t)ms : 0;
-    if (m.is_absolute && s->service->input == INPUT_DELAYED) keep_newer_expiry(s, q, m, change);
+    if (format.is_absolute && s->service->input == INPUT_DELAYED) keep_newer_expiry(s, q, format, change);
     return true;
 }
 
@@ -71,7 +72,7 @@ bool expiry_take(struct expiry *e, const struct request *q, uint32_t *index)
 
 bool expiry_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change)
 {
-    static const struct moment *const moments[] = {
+    static const struct time_format *const formats[] = {
         [EXPIRY_EX] = &in_seconds, [EXPIRY_PX] = &in_ms, [EXPIRY_EXAT] = &at_second, [EXPIRY_PXAT] = &at_ms
     };
     if (e->option == EXPIRY_NONE) return true;
@@ -81,7 +82,7 @@ bool expiry_apply(struct resp_session *s, const struct request *q, const struct 
     }
     int64_t number;
     if (!read_integer(s, e->time, &number)) return false;
-    if (number > 0 && moment_set(s, q, *moments[e->option], number, change)) return true;
+    if (number > 0 && set_expiry(s, q, *formats[e->option], number, change)) return true;
     reply_bad_time(s, q);
     return false;
 }
@@ -126,12 +127,12 @@ static inline void change_ttl(struct resp_session *s, const struct request *q, c
     if (changed.done || changed.before.exists || !consistency_retries(s)) reply_integer(&s->reply, changed.done);
 }
 
-static void expire(struct resp_session *s, const struct request *q, struct moment moment)
+static void expire(struct resp_session *s, const struct request *q, struct time_format format)
 {
     struct change change = { .kind = CHANGE_LIFE, .any_type = true };
     int64_t number;
     if (!conditions_read(s, q, &change.conditions) || !read_integer(s, request_arg(q, 2), &number)) return;
-    if (!moment_set(s, q, moment, number, &change)) {
+    if (!set_expiry(s, q, format, number, &change)) {
         reply_bad_time(s, q);
         return;
     }
@@ -166,37 +167,37 @@ void expiry_persist(struct resp_session *s, const struct request *q)
 
 /* TTL */
 
-/* The deadline, or the time until then; seconds are rounded as Redis does it. */
-static void reply_deadline(struct resp_session *s, const struct request *q, struct moment moment)
+/* Replies with the expiry time or the TTL. Seconds are rounded as in Redis. */
+static void reply_expiry(struct resp_session *s, const struct request *q, struct time_format format)
 {
-    struct seen seen;
-    if (!key_see(s, q, &seen)) return;
-    if (!seen.exists || seen.expires_ms == 0) {
-        reply_integer(&s->reply, seen.exists ? -1 : -2);
+    struct seen reading;
+    if (!key_lookup(s, q, &reading)) return;
+    if (!reading.exists || reading.expires_ms == 0) {
+        reply_integer(&s->reply, reading.exists ? -1 : -2);
         return;
     }
-    const uint64_t now_ms = moment.is_absolute ? 0 : status_clock_ms(s->service);
-    const uint64_t left_ms = seen.expires_ms > now_ms ? seen.expires_ms - now_ms : 0;
-    const uint64_t unit_ms = (uint64_t)moment.unit_ms;
+    const uint64_t now_ms = format.is_absolute ? 0 : status_clock_ms(s->service);
+    const uint64_t left_ms = reading.expires_ms > now_ms ? reading.expires_ms - now_ms : 0;
+    const uint64_t unit_ms = (uint64_t)format.unit_ms;
     reply_integer(&s->reply, (int64_t)((left_ms + unit_ms / 2) / unit_ms));
 }
 
 void expiry_ttl(struct resp_session *s, const struct request *q)
 {
-    reply_deadline(s, q, in_seconds);
+    reply_expiry(s, q, in_seconds);
 }
 
 void expiry_pttl(struct resp_session *s, const struct request *q)
 {
-    reply_deadline(s, q, in_ms);
+    reply_expiry(s, q, in_ms);
 }
 
 void expiry_expiretime(struct resp_session *s, const struct request *q)
 {
-    reply_deadline(s, q, at_second);
+    reply_expiry(s, q, at_second);
 }
 
 void expiry_pexpiretime(struct resp_session *s, const struct request *q)
 {
-    reply_deadline(s, q, at_ms);
+    reply_expiry(s, q, at_ms);
 }

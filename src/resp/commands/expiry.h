@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* expiry: the options of SET, GETEX and INCREX that say when a counter ends. Private to resp. */
+/* expiry: the TTL options of SET, GETEX and INCREX. Private to resp. */
 #ifndef QUIPU_RESP_EXPIRY_H
 #define QUIPU_RESP_EXPIRY_H
 
@@ -7,7 +7,7 @@
 
 enum expiry_option {
     EXPIRY_NONE,
-    EXPIRY_EX, /* with a time, as are the next three */
+    EXPIRY_EX, /* takes a time, as do the next three */
     EXPIRY_PX,
     EXPIRY_EXAT,
     EXPIRY_PXAT,
@@ -20,10 +20,10 @@ struct expiry {
     struct bytes time;
 };
 
-/* Takes the argument at *index, and the time behind it, if it is such an option and no other was taken before. The same
- * one again is fine, and the last counts. */
+/* Consumes the argument at *index and its time, if it is a TTL option and no different one came before. An option may
+ * be repeated; the last one counts. */
 bool expiry_take(struct expiry *e, const struct request *q, uint32_t *index);
-/* Sets life and at_ms of the change; without an option it leaves them. False after an error reply. */
+/* Sets the TTL fields of the change, unless no option was given. False after an error reply. */
 bool expiry_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change);
 
 #endif

@@ -133,8 +133,8 @@ void hash_hstrlen(struct resp_session *s, const struct request *q)
     struct buffer text = { 0 };
     struct decimal_text room;
     if (read_fields(s, q, &field, 1, &text)) {
-        const struct seen seen = { .value = field.value, .exists = field.exists, .form = field.form };
-        reply_integer(&s->reply, (int64_t)seen_bytes(&seen, &text, &room).len);
+        const struct seen reading = { .value = field.value, .exists = field.exists, .form = field.form };
+        reply_integer(&s->reply, (int64_t)seen_bytes(&reading, &text, &room).len);
     }
     buffer_release(&text);
 }

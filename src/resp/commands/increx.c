@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* INCREX: an increment within bounds and the counter's time to live, in one step. */
+/* INCREX: a bounded increment and a TTL update in one step. */
 #include "resp/commands/expiry.h"
 #include "resp/commands/values.h"
 
@@ -11,11 +11,11 @@ struct increx {
     struct change change;
 };
 
-/* What is wrong with a number is said with its name. */
-static bool read_named(struct resp_session *s, struct bytes text, const char *what, int64_t *ret_value)
+/* Parses an integer; `label` names it in the error reply. */
+static bool read_named(struct resp_session *s, struct bytes text, const char *label, int64_t *ret_value)
 {
     if (bytes_to_int64(text, ret_value) == ERR_OK) return true;
-    reply_errorf(&s->reply, "ERR %s is not an integer or out of range", what);
+    reply_errorf(&s->reply, "ERR %s is not an integer or out of range", label);
     return false;
 }
 
@@ -35,15 +35,15 @@ static bool read_decimal_amount(struct resp_session *s, struct bytes text, struc
 }
 
 /* A decimal bound beyond the range of values, including an infinite one, is the end of that range. */
-static bool read_bound(struct resp_session *s, const struct increx *x, struct bytes text, const char *what,
+static bool read_bound(struct resp_session *s, const struct increx *x, struct bytes text, const char *label,
                        struct value *bound)
 {
     if (!text.ptr) return true;
-    if (!x->change.is_decimal) return read_named(s, text, what, &bound->integer);
+    if (!x->change.is_decimal) return read_named(s, text, label, &bound->integer);
     decimal number;
     const enum err err = arg_is_infinite(text) ? ERR_RANGE : decimal_parse(text, &number);
     if (err == ERR_NOT_NUMBER) {
-        reply_errorf(&s->reply, "ERR %s is not a valid float", what);
+        reply_errorf(&s->reply, "ERR %s is not a valid float", label);
         return false;
     }
     *bound = err == ERR_OK ? value_of_decimal(number) : value_of_integer(text.ptr[0] == '-' ? INT64_MIN : INT64_MAX);
@@ -63,7 +63,7 @@ static bool read_bounds(struct resp_session *s, struct increx *x)
     return false;
 }
 
-/* Each option may stand once. False after an error reply. */
+/* Each option may appear once. False after an error reply. */
 static bool option_read(struct resp_session *s, const struct request *q, struct increx *x, uint32_t *index)
 {
     const struct bytes word = request_arg(q, *index);
@@ -143,7 +143,7 @@ static void reply_result(struct reply *r, const struct change *change, const str
         reply_decimal(r, decimal_make(changed->applied, changed->applied_fraction));
         return;
     }
-    /* A deadline that has passed already ends the counter with this very increment, whose result is shown still. */
+    /* An expiry time in the past deletes the key with this increment, but the reply still shows its result. */
     const bool has_expired = !changed->after.exists && !changed->is_replay;
     reply_integer(r, has_expired ? changed->before.value + changed->applied : changed->after.value);
     reply_integer(r, changed->applied);

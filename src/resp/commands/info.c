@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* INFO: what clients and monitoring of Redis read, under the names they know. What has no such name begins with quipu_.
- */
+/* INFO, with Redis's field names for clients and monitoring tools. Fields that Redis lacks start with quipu_. */
 #include "node/counters.h"
 #include "node/view.h"
 #include "resp/call.h"
 #include "resp/handler.h"
-#include "resp/pubsub/audience.h"
+#include "resp/pubsub/subscriber_counts.h"
 #include "resp/shared.h"
 
 #include <inttypes.h>
@@ -31,7 +30,7 @@ static void put_stat(struct buffer *out, const char *name, const struct sources 
     put_number(out, name, service->ops->stat(service->server, stat) - atomic_load(&service->resp->stats_since[stat]));
 }
 
-/* A size for people, with 1024 as the step. */
+/* A human-readable size in powers of 1024. */
 static void put_human(struct buffer *out, const char *name, uint64_t bytes)
 {
     static const char units[] = "BKMGTPE";
@@ -85,7 +84,7 @@ static void put_memory(struct buffer *out, const struct sources *from)
     put_number(out, "used_memory_rss", resident);
     put_human(out, "used_memory_rss_human", resident);
     put_number(out, "used_memory_dataset", counters);
-    put_number(out, "maxmemory", from->info.max_memory); /* what used_memory_dataset is held against */
+    put_number(out, "maxmemory", from->info.max_memory); /* the limit on used_memory_dataset */
     put_human(out, "maxmemory_human", from->info.max_memory);
     put_text(out, "maxmemory_policy", "noeviction");
     put_number(out, "mem_clients_normal", from->info.client_bytes);
@@ -100,7 +99,7 @@ static void put_persistence(struct buffer *out, const struct sources *from)
     put_number(out, "async_loading", 0);
     put_number(out, "rdb_changes_since_last_save", 0);
     put_number(out, "rdb_bgsave_in_progress", 0);
-    /* As LASTSAVE. Alerts go by these two. */
+    /* The same as LASTSAVE. Monitoring alerts use these two fields. */
     put_number(out, "rdb_last_save_time", info->data_dir_none ? 0 : session_now_us(from->session) / 1000000);
     put_text(out, "rdb_last_bgsave_status", full ? "err" : "ok");
     put_number(out, "aof_enabled", !info->data_dir_none);
@@ -121,15 +120,17 @@ static void put_stats(struct buffer *out, const struct sources *from)
     put_stat(out, "rejected_connections", from, STAT_connections_refused);
     put_stat(out, "total_error_replies", from, STAT_resp_errors);
     const uint64_t expired_since = atomic_load(&from->session->service->resp->expired_since);
-    uint64_t ended;
-    (void)status_volatile_count(from->session->service, &ended);
-    put_number(out, "expired_keys", ended - expired_since);
+    uint64_t expired;
+    (void)status_volatile_count(from->session->service, &expired);
+    put_number(out, "expired_keys", expired - expired_since);
     put_number(out, "evicted_keys", 0);
     put_stat(out, "evicted_clients", from, STAT_clients_evicted);
     put_stat(out, "keyspace_hits", from, STAT_keyspace_hits);
     put_stat(out, "keyspace_misses", from, STAT_keyspace_misses);
-    put_number(out, "pubsub_channels", audience_size(from->session->service->resp->audience, AUDIENCE_CHANNEL));
-    put_number(out, "pubsub_patterns", audience_size(from->session->service->resp->audience, AUDIENCE_PATTERN));
+    put_number(out, "pubsub_channels",
+               subscriber_counts_size(from->session->service->resp->subscriber_counts, SUBSCRIPTION_CHANNEL));
+    put_number(out, "pubsub_patterns",
+               subscriber_counts_size(from->session->service->resp->subscriber_counts, SUBSCRIPTION_PATTERN));
     put_stat(out, "quipu_increments", from, STAT_increments);
     put_stat(out, "quipu_reads", from, STAT_reads);
     put_stat(out, "quipu_http_requests", from, STAT_http_requests);
@@ -140,7 +141,7 @@ static void put_stats(struct buffer *out, const struct sources *from)
     put_stat(out, "quipu_journal_syncs", from, STAT_journal_syncs);
 }
 
-/* To a client of Redis every node is a master without replicas: it takes writes, whoever its peers are. */
+/* To a Redis client every node is a master without replicas, because it accepts writes regardless of its peers. */
 static void put_replication(struct buffer *out, const struct sources *from)
 {
     const struct service *service = from->session->service;
@@ -168,7 +169,7 @@ static void put_cpu(struct buffer *out, const struct sources *from)
 
 static void put_cluster(struct buffer *out, const struct sources *from)
 {
-    put_number(out, "cluster_enabled", from->session->service->resp->is_cluster_mode); /* Redis Cluster, that is */
+    put_number(out, "cluster_enabled", from->session->service->resp->is_cluster_mode); /* Redis Cluster mode */
 }
 
 static void put_keyspace(struct buffer *out, const struct sources *from)
@@ -183,7 +184,7 @@ static void put_keyspace(struct buffer *out, const struct sources *from)
 static void put_command_stats(struct buffer *out, const struct sources *from, const struct command *parent,
                               const struct command *c)
 {
-    const struct tally_sum sum = tallies_sum(&from->session->service->resp->tallies, command_number(c));
+    const struct call_totals sum = resp_stats_sum(&from->session->service->resp->stats, command_number(c));
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     if (sum.calls + sum.rejected == 0) return;
     command_full_name(parent, c, name);
@@ -205,7 +206,7 @@ static void put_commands(struct buffer *out, const struct sources *from)
 
 static void put_errors(struct buffer *out, const struct sources *from)
 {
-    tallies_write_errors(&from->session->service->resp->tallies, out);
+    resp_stats_write_errors(&from->session->service->resp->stats, out);
 }
 
 static void put_nothing(struct buffer *out, const struct sources *from)
@@ -217,7 +218,7 @@ static void put_nothing(struct buffer *out, const struct sources *from)
 struct section {
     const char *name, *title;
     void (*put)(struct buffer *out, const struct sources *from);
-    bool is_extra; /* only by its name, or with "all" */
+    bool is_extra; /* shown only by name, or with "all" */
 };
 
 static const struct section sections[] = {
@@ -250,7 +251,7 @@ static bool section_is_wanted(const struct section *section, const struct reques
 void server_info(struct resp_session *s, const struct request *q)
 {
     struct sources from = { .session = s };
-    session_count(s); /* so that commands of the same pipeline are in it */
+    session_flush_stats(s); /* include the earlier commands of this pipeline */
     s->service->ops->info(s->service->server, &from.info);
     struct buffer text = { 0 };
     for (size_t i = 0; i < SECTIONS_COUNT; i++) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counters as keys: whether they are there, and doing away with them. */
+/* Commands on keys of any type: deleting, inspecting, copying and flushing. */
 #include "base/alloc.h"
 #include "command/admin.h"
 #include "command/jobs.h"
@@ -11,7 +11,7 @@
 struct deletion {
     int64_t count;
     struct key_slice slice;
-    struct buffer names; /* that were left at the first pause */
+    struct buffer names; /* the keys that remained at the first pause */
     struct reader rest;
 };
 
@@ -35,7 +35,7 @@ static void reply_deleted(struct resp_session *s, const struct deletion *d, enum
 
 static bool delete_slice(struct resp_session *s)
 {
-    struct deletion *d = s->chore.state;
+    struct deletion *d = s->incremental.state;
     enum err err = command_step_jobs(&s->context);
     if (err == ERR_PARTIAL) return false;
     key_locks_take(s->service, LOCKS_ALL); /* a job releases them */
@@ -54,7 +54,7 @@ static void deletion_free(void *state)
     mem_free(d);
 }
 
-/* Leaves the arguments from `first` on to a chore. */
+/* Deletes the keys from argument `first` on incrementally. */
 static enum err delete_later(struct resp_session *s, const struct request *q, uint32_t first, int64_t count)
 {
     struct deletion *d = mem_alloc_zero(1, sizeof *d);
@@ -66,16 +66,16 @@ static enum err delete_later(struct resp_session *s, const struct request *q, ui
         return ERR_NOMEM;
     }
     reader_init(&d->rest, buffer_view(&d->names));
-    s->chore.state = d;
-    s->chore.free_state = deletion_free;
-    s->chore.must_finish = true;
-    chore_begin(s, delete_slice);
+    s->incremental.state = d;
+    s->incremental.free_state = deletion_free;
+    s->incremental.must_finish = true;
+    incremental_begin(s, delete_slice);
     return ERR_OK;
 }
 
 void keys_del(struct resp_session *s, const struct request *q)
 {
-    if (!names_are_sound(s, q, 1, 1)) return;
+    if (!check_key_names(s, q, 1, 1)) return;
     struct deletion d = { 0 };
     enum err err = ERR_OK;
     uint32_t i = 1;
@@ -90,26 +90,26 @@ void keys_del(struct resp_session *s, const struct request *q)
 
 void keys_type(struct resp_session *s, const struct request *q)
 {
-    struct seen seen;
-    if (key_see(s, q, &seen)) reply_status(&s->reply, seen.exists ? key_types[seen.type].name : "none");
+    struct seen reading;
+    if (key_lookup(s, q, &reading)) reply_status(&s->reply, reading.exists ? key_types[reading.type].name : "none");
 }
 
 #define EMBEDDED_BYTES_MAX 44u /* Redis calls shorter text embstr */
 
-static const char *encoding_of(const struct seen *seen, const struct buffer *text)
+static const char *encoding_of(const struct seen *reading, const struct buffer *text)
 {
-    if (seen->form == VALUE_INTEGER) return key_types[seen->type].encoding;
+    if (reading->form == VALUE_INTEGER) return key_types[reading->type].encoding;
     return text->len <= EMBEDDED_BYTES_MAX ? "embstr" : "raw";
 }
 
 void keys_encoding(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 2);
-    struct seen seen;
+    struct seen reading;
     struct buffer text = { 0 };
-    if (succeeded(s, command_read(&s->context, command_key(&s->context, name), &seen, &text))) {
-        if (seen.exists)
-            reply_bulk_text(&s->reply, encoding_of(&seen, &text));
+    if (succeeded(s, command_read(&s->context, command_key(&s->context, name), &reading, &text))) {
+        if (reading.exists)
+            reply_bulk_text(&s->reply, encoding_of(&reading, &text));
         else
             reply_null(&s->reply);
     }
@@ -196,22 +196,22 @@ void keys_copy(struct resp_session *s, const struct request *q)
 
 static bool flush_slice(struct resp_session *s)
 {
-    struct flush *flush = &s->chore.flush;
+    struct flush *flush = &s->incremental.flush;
     enum err err = command_flush_step(&s->context, flush);
     if (err == ERR_OK && !flush->has_ended) return false;
     if (succeeded(s, err)) reply_ok(&s->reply);
     return true;
 }
 
-/* ASYNC and SYNC are one: the reply comes when all is done, and others are served meanwhile. */
+/* ASYNC and SYNC behave alike: the reply comes at the end, and other clients are served meanwhile. */
 static void flush_except(struct resp_session *s, const struct request *q, uint32_t spared_dbs)
 {
     if (q->argc > 2 || (q->argc == 2 && !arg_is(request_arg(q, 1), "async") && !arg_is(request_arg(q, 1), "sync"))) {
         reply_syntax_error(s);
         return;
     }
-    s->chore.flush.spared_dbs = spared_dbs;
-    if (succeeded(s, command_flush_begin(&s->context, &s->chore.flush))) chore_begin(s, flush_slice);
+    s->incremental.flush.spared_dbs = spared_dbs;
+    if (succeeded(s, command_flush_begin(&s->context, &s->incremental.flush))) incremental_begin(s, flush_slice);
 }
 
 void keys_flush(struct resp_session *s, const struct request *q)

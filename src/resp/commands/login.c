@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* AUTH, HELLO and ACL WHOAMI. A password is verified elsewhere; until the answer is there the session pauses. */
+/* AUTH, HELLO and ACL WHOAMI. The session pauses while another thread verifies a password. */
 #include "resp/commands/login.h"
 
 #include "access/password.h"
@@ -11,11 +11,11 @@
 static const char too_many[] = "ERR too many concurrent logins, try again";
 static const char wrong_pass[] = "WRONGPASS invalid username-password pair or user is disabled.";
 
-/* NULL: nobody. */
+/* NULL: unauthenticated. */
 static void set_user(struct resp_session *s, const struct user *user)
 {
     command_set_user(&s->context, user);
-    s->looks_closer = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
+    s->needs_slow_path = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
     atomic_store(&s->client.user, user);
 }
 
@@ -24,7 +24,7 @@ void login_begin(struct resp_session *s)
     set_user(s, s->service->resp->access ? NULL : &user_default);
 }
 
-bool resp_session_is_stranger(const struct resp_session *s)
+bool resp_session_needs_login(const struct resp_session *s)
 {
     return !s->context.user;
 }
@@ -34,7 +34,7 @@ bool resp_session_is_revoked(const struct resp_session *s)
     return user_is_revoked(s->context.user);
 }
 
-/* What he may do */
+/* Authorization */
 
 static bool is_login(const struct request *q)
 {
@@ -68,7 +68,7 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
         reply_errorf(&s->reply, "%sNOAUTH Authentication required.",
                      c->traits & TRAIT_RUNS_QUEUE ? "EXECABORT Transaction discarded because of: " : "");
     } else if (transaction_length(s) >= 0 && is_login(q)) {
-        /* What was kept would have to be permitted anew; and what is kept is not wiped. */
+        /* The queued commands would need authorizing again, and a queued password would not be wiped. */
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
     } else if (!login_permits_command(s, q, c)) {
         command_full_name(parent, c, name);
@@ -81,9 +81,9 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
     return false;
 }
 
-/* Who he is */
+/* Authentication */
 
-/* A wrong password leaves the user who was there. False after an error reply. */
+/* A wrong password keeps the previous user. False after an error reply. */
 static bool login_end(struct resp_session *s)
 {
     secret_wipe(s->parser.inline_text.ptr, s->parser.inline_text.cap);
@@ -104,7 +104,7 @@ static void auth_finish(struct resp_session *s)
     if (login_end(s)) reply_ok(&s->reply);
 }
 
-/* Where there are no users everybody is `default`, who needs no password. False after an error reply. */
+/* Without configured users, every client is `default`, which needs no password. False after an error reply. */
 static bool is_default(struct resp_session *s, struct bytes name)
 {
     if (bytes_equal(name, bytes_of_text(user_default.name))) return true;
@@ -202,7 +202,7 @@ void command_hello(struct resp_session *s, const struct request *q)
         return;
     }
     if (h.has_user && !access && !is_default(s, h.user)) return;
-    if (h.has_name && !client_introduce(s, &s->client.introduction.name, h.name, "Client names")) return;
+    if (h.has_name && !client_set_label(s, &s->client.labels.name, h.name, "Client names")) return;
     s->pause.version = (uint8_t)h.version;
     if (h.has_user && access)
         log_in(s, h.user, h.password, hello_finish);

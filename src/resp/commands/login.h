@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* login: who is at the other end, and what he may do. Private to resp. */
+/* login: authentication and authorization of a session. Private to resp. */
 #ifndef QUIPU_RESP_LOGIN_H
 #define QUIPU_RESP_LOGIN_H
 
 #include "resp/handler.h"
 
-/* As after connecting: nobody where there are users, anybody where there are none. */
+/* Resets the login: unauthenticated if users are configured, otherwise the unrestricted default user. */
 void login_begin(struct resp_session *s);
-/* Whether the user may execute c (parent: its container, or NULL). False after an error reply. For processes with
- * users. */
+/* Whether the user may execute c, whose container is parent or NULL. False after an error reply. Call it only if users
+ * are configured. */
 bool login_permits(struct resp_session *s, const struct request *q, const struct command *parent,
                    const struct command *c);
 

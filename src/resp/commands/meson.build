@@ -16,7 +16,7 @@ resp_sources += files(
   'keys.c',
   'login.c',
   'meters.c',
-  'own.c',
+  'explain.c',
   'random_members.c',
   'refusal.c',
   'saving.c',

@@ -33,7 +33,7 @@ struct valued_option {
     struct bytes *value; /* keeps a NULL `ptr` if the option is absent */
 };
 
-/* From this argument on. The options end with one without a name. */
+/* Reads name-value pairs from argument `first` on. `options` ends with a NULL name. */
 static bool read_options(struct resp_session *s, const struct request *q, uint32_t first,
                          const struct valued_option *options)
 {
@@ -57,12 +57,12 @@ void quipu_record(struct resp_session *s, const struct request *q)
     struct bytes at = { 0 }, id = { 0 };
     const struct valued_option options[] = { { "at", &at }, { "id", &id }, { 0 } };
     if (!read_decimal_amount(s, request_arg(q, 2), &event.amount) || !read_options(s, q, 3, options)) return;
-    const char *wrong = NULL;
+    const char *error = NULL;
     bool lacks_offset = false;
-    if (at.ptr && !meter_time_parse(at, &event.at_ms, &lacks_offset)) wrong = "ERR AT must be " TIME_ALLOWED;
-    if (id.ptr && !id_is_valid(id)) wrong = "ERR an id has 1 to 255 bytes";
-    if (wrong) {
-        reply_error(&s->reply, wrong);
+    if (at.ptr && !meter_time_parse(at, &event.at_ms, &lacks_offset)) error = "ERR AT must be " TIME_ALLOWED;
+    if (id.ptr && !id_is_valid(id)) error = "ERR an id has 1 to 255 bytes";
+    if (error) {
+        reply_error(&s->reply, error);
         return;
     }
     event.has_id = id.ptr != NULL;
@@ -77,7 +77,7 @@ void quipu_record(struct resp_session *s, const struct request *q)
         reply_integer(&s->reply, !result.is_replay);
 }
 
-/* An integer if it is one, and otherwise text; then always text. */
+/* Writes the sum twice: as an integer if it is one, otherwise as a string; and then always as a string. */
 static void put_sum(struct reply *r, const char *name, const char *string_name, decimal sum)
 {
     struct sum_text room;
@@ -131,22 +131,22 @@ static void put_usage(struct resp_session *s, struct bytes name, const struct us
     put_text(r, "detail", detail);
 }
 
-/* Reading. A large meter takes several slices; the chore's listing keeps its name. */
+/* Reading. A large meter takes several slices, so its name is kept in s->incremental.listing. */
 
 static struct key read_key(const struct resp_session *s)
 {
-    return (struct key){ buffer_view(&s->chore.listing.name), s->chore.listing.hash };
+    return (struct key){ buffer_view(&s->incremental.listing.name), s->incremental.listing.hash };
 }
 
 /* `state` is NULL if it could not be allocated. */
-static void begin_reading(struct resp_session *s, const struct request *q, chore_slice *slice, void *state,
+static void begin_reading(struct resp_session *s, const struct request *q, incremental_slice *slice, void *state,
                           void (*free_state)(void *state))
 {
-    struct listing *l = &s->chore.listing;
+    struct listing *l = &s->incremental.listing;
     l->hash = request_key(q).hash;
     buffer_bytes(&l->name, request_arg(q, 1));
     if (succeeded(s, state ? buffer_end(&l->name) : ERR_NOMEM)) {
-        chore_run(s, slice, state, free_state);
+        incremental_run(s, slice, state, free_state);
         return;
     }
     listing_release(l);
@@ -162,7 +162,7 @@ static void query_free(void *state)
 
 static bool usage_slice(struct resp_session *s)
 {
-    struct meter_query *query = s->chore.state;
+    struct meter_query *query = s->incremental.state;
     const enum err err = command_usage(&s->context, read_key(s), query);
     if (err == ERR_PARTIAL) return false;
     if (meter_succeeded(s, err, query->detail))
@@ -199,7 +199,7 @@ struct bucket_list {
     struct buffer leaves;
     struct id_page page;
     bool with_ids;
-    size_t written; /* into the chore's reply; 0 while the meter is being read */
+    size_t written; /* buckets in the reply so far; 0 while the meter is being read */
 };
 
 static void bucket_list_free(void *state)
@@ -265,13 +265,14 @@ static enum err put_buckets(struct reply *r, struct bucket_list *list)
 
 static bool buckets_slice(struct resp_session *s)
 {
-    struct bucket_list *list = s->chore.state;
+    struct bucket_list *list = s->incremental.state;
     enum err err = list->written > 0 ? ERR_OK
                                      : command_list_buckets(&s->context, read_key(s), &list->scan, &list->leaves,
                                                             list->with_ids ? &list->page : NULL);
-    if (err == ERR_OK) err = put_buckets(&(struct reply){ .out = &s->chore.reply, .version = s->reply.version }, list);
+    if (err == ERR_OK)
+        err = put_buckets(&(struct reply){ .out = &s->incremental.reply, .version = s->reply.version }, list);
     if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->chore.reply);
+    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
     return true;
 }
 

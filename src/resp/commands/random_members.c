@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HRANDFIELD and SRANDMEMBER. They take a sample of different members, and reply with those or with draws from them. */
+/* HRANDFIELD and SRANDMEMBER. They sample distinct members, and reply with the sample or with draws from it. */
 #include "base/alloc.h"
 #include "base/buffer_move.h"
 #include "base/random.h"
@@ -10,7 +10,7 @@
 #include <inttypes.h>
 
 struct draw {
-    int64_t count; /* negative: exactly so many, which may repeat */
+    int64_t count; /* negative: exactly -count members, which may repeat */
     bool has_count, has_values;
 };
 
@@ -40,7 +40,7 @@ static uint64_t draw_size(const struct draw *d)
 
 enum stage { SAMPLING, INDEXING, REPLYING, FINISHED };
 
-/* The key and the sample's page are in s->chore.listing. */
+/* The key and the sample's page are in s->incremental.listing. */
 struct drawing {
     struct draw draw;
     struct member_sample sample;
@@ -59,14 +59,14 @@ static void drawing_free(void *state)
 
 static struct reply held_reply(struct resp_session *s)
 {
-    return (struct reply){ .out = &s->chore.reply, .version = s->reply.version };
+    return (struct reply){ .out = &s->incremental.reply, .version = s->reply.version };
 }
 
 /* Each stage does a slice, and returns ERR_PARTIAL if it has more to do. */
 
 static enum err take_sample(struct resp_session *s, struct drawing *x)
 {
-    struct listing *l = &s->chore.listing;
+    struct listing *l = &s->incremental.listing;
     const struct draw *d = &x->draw;
     const enum err err =
         command_sample_members(&s->context, (struct key){ buffer_view(&l->name), l->hash }, &x->sample, &l->page);
@@ -111,8 +111,8 @@ static enum err write_members(struct resp_session *s, struct drawing *x, struct 
 
 static bool drawing_slice(struct resp_session *s)
 {
-    struct drawing *x = s->chore.state;
-    struct member_page *page = &s->chore.listing.page;
+    struct drawing *x = s->incremental.state;
+    struct member_page *page = &s->incremental.listing.page;
     enum err err = ERR_OK;
     while (err == ERR_OK && x->stage != FINISHED) {
         if (x->stage == SAMPLING) err = take_sample(s, x);
@@ -121,7 +121,7 @@ static bool drawing_slice(struct resp_session *s)
         if (err == ERR_OK) x->stage++;
     }
     if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->chore.reply);
+    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
     return true;
 }
 
@@ -129,18 +129,18 @@ static void reply_drawn(struct resp_session *s, const struct request *q, enum ke
 {
     struct draw d;
     if (!draw_read(s, q, &d)) return;
-    struct listing *l = &s->chore.listing;
+    struct listing *l = &s->incremental.listing;
     l->hash = q->hash;
     l->page.omits_values = !d.has_values;
     buffer_bytes(&l->name, request_arg(q, 1));
     struct drawing *x = l->name.failed ? NULL : mem_alloc(sizeof *x);
     if (!x) {
         reply_refused(s, ERR_NOMEM);
-        chore_release(s);
+        incremental_release(s);
         return;
     }
     *x = (struct drawing){ d, .sample = { type, draw_size(&d), .random = s->service->random } };
-    chore_run(s, drawing_slice, x, drawing_free);
+    incremental_run(s, drawing_slice, x, drawing_free);
 }
 
 void hash_hrandfield(struct resp_session *s, const struct request *q)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SAVE and its kin. There is no point in time at which a node saves: its journal always does. So these wait until
- * everything that was written so far is on the disk, or say that it soon will be. */
+/* The SAVE family, and SHUTDOWN. The journal persists writes continuously, so SAVE only waits until all earlier writes
+ * are durable, and BGSAVE does nothing. */
 #include "command/admin.h"
 #include "resp/commands/counter.h"
 
@@ -31,32 +31,32 @@ void server_bgsave(struct resp_session *s, const struct request *q)
         reply_literal(&s->reply, "+Background saving started\r\n");
 }
 
-/* Tools ask again and again after a BGSAVE, until this has changed. */
+/* Returns the current time, because tools poll this after BGSAVE until it changes. */
 void server_lastsave(struct resp_session *s, const struct request *q)
 {
     (void)q;
     if (can_save(s)) reply_integer(&s->reply, (int64_t)(session_now_us(s) / 1000000));
 }
 
-/* With NOSAVE as well, what was answered is kept. */
+/* Acknowledged writes are kept even with NOSAVE. */
 void server_shutdown(struct resp_session *s, const struct request *q)
 {
-    bool saves = false, saves_not = false, hurries = false, aborts = false;
+    bool has_save = false, has_nosave = false, has_now_or_force = false, has_abort = false;
     for (uint32_t i = 1; i < q->argc; i++) {
         const struct bytes word = request_arg(q, i);
         const bool is_save = arg_is(word, "save"), is_nosave = arg_is(word, "nosave"), is_abort = arg_is(word, "abort");
-        const bool is_way = arg_is(word, "now") || arg_is(word, "force");
-        saves |= is_save;
-        saves_not |= is_nosave;
-        hurries |= is_way;
-        aborts |= is_abort;
-        if (is_save || is_nosave || is_way || is_abort) continue;
+        const bool is_now_or_force = arg_is(word, "now") || arg_is(word, "force");
+        has_save |= is_save;
+        has_nosave |= is_nosave;
+        has_now_or_force |= is_now_or_force;
+        has_abort |= is_abort;
+        if (is_save || is_nosave || is_now_or_force || is_abort) continue;
         reply_syntax_error(s);
         return;
     }
-    if ((saves && saves_not) || (aborts && (saves || saves_not || hurries))) {
+    if ((has_save && has_nosave) || (has_abort && (has_save || has_nosave || has_now_or_force))) {
         reply_syntax_error(s);
-    } else if (aborts) {
+    } else if (has_abort) {
         reply_error(&s->reply, "ERR No shutdown in progress.");
     } else {
         command_shutdown(&s->context);

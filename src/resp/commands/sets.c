@@ -94,7 +94,7 @@ void set_smove(struct resp_session *s, const struct request *q)
  * lacks memory closes the connection, since an error would say that nothing was removed. */
 static bool write_popped(struct resp_session *s, void (*header)(struct reply *r, uint64_t members))
 {
-    struct chore *c = &s->chore;
+    struct incremental *c = &s->incremental;
     const enum err err = command_step_jobs(&s->context);
     if (err != ERR_PARTIAL && !succeeded(s, err)) return true;
     struct member_page *popped = &c->listing.page;
@@ -123,10 +123,10 @@ void set_spop(struct resp_session *s, const struct request *q)
 {
     int64_t count;
     if (!read_pop_count(s, q, &count)) return;
-    if (succeeded(s, command_set_pop(&s->context, request_key(q), (uint64_t)count, &s->chore.listing.page)))
-        chore_run(s, q->argc == 3 ? pop_many_slice : pop_one_slice, NULL, NULL);
+    if (succeeded(s, command_set_pop(&s->context, request_key(q), (uint64_t)count, &s->incremental.listing.page)))
+        incremental_run(s, q->argc == 3 ? pop_many_slice : pop_one_slice, NULL, NULL);
     else
-        chore_release(s);
+        incremental_release(s);
 }
 
 bool read_pop_count(struct resp_session *s, const struct request *q, int64_t *ret_count)

@@ -61,30 +61,30 @@ static struct sorted_range range_of(const struct resp_session *s, enum range_kin
 
 static bool sort_slice(struct resp_session *s)
 {
-    const struct listing *l = &s->chore.listing;
+    const struct listing *l = &s->incremental.listing;
     if (!command_sort_step(&s->context, (struct key){ buffer_view(&l->name), l->hash })) return false;
     s->pause.repeats = false;
     return true;
 }
 
-/* If the set is not in order yet, sorts it as a chore, and runs the command again afterwards. */
+/* If the set is not sorted yet, sorts it incrementally, and runs the command again afterwards. */
 static bool is_deferred(struct resp_session *s, const struct request *q, enum err err)
 {
     if (err != ERR_PARTIAL) return false;
-    struct listing *l = &s->chore.listing;
+    struct listing *l = &s->incremental.listing;
     const struct key key = command_key(&s->context, request_arg(q, source_index(q)));
     l->hash = key.hash;
     buffer_bytes(&l->name, key.name);
     if (succeeded(s, buffer_end(&l->name))) {
         consistency_repeat_later(s);
-        chore_begin(s, sort_slice);
+        incremental_begin(s, sort_slice);
     } else {
         listing_release(l);
     }
     return true;
 }
 
-/* Replies from s->chore.scored */
+/* Replies from s->incremental.scored */
 
 static void write_page(struct reply *r, enum scored_layout layout, struct scored_page *page)
 {
@@ -106,7 +106,7 @@ static void write_header(struct reply *r, enum scored_layout layout, uint64_t co
 /* The header has the number of members, so they are collected first. */
 static bool scored_slice(struct resp_session *s)
 {
-    struct chore *c = &s->chore;
+    struct incremental *c = &s->incremental;
     write_page(&(struct reply){ .out = &c->reply, .version = s->reply.version }, c->layout, &c->scored);
     if (c->scored.rest && !succeeded(s, buffer_end(&c->reply))) return true; /* an error would hide a removal */
     if (s->context.jobs || c->scored.rest) {
@@ -120,7 +120,7 @@ static bool scored_slice(struct resp_session *s)
 
 static void reply_scored(struct resp_session *s, enum err err, enum scored_layout layout)
 {
-    struct chore *c = &s->chore;
+    struct incremental *c = &s->incremental;
     if (err != ERR_OK || (!s->context.jobs && !c->scored.rest)) {
         if (succeeded(s, err)) write_header(&s->reply, layout, c->scored.count);
         if (err == ERR_OK) write_page(&s->reply, layout, &c->scored);
@@ -128,7 +128,7 @@ static void reply_scored(struct resp_session *s, enum err err, enum scored_layou
         return;
     }
     c->layout = layout;
-    chore_continue(s, scored_slice);
+    incremental_continue(s, scored_slice);
 }
 
 void reply_scored_count(struct resp_session *s, enum err err)
@@ -144,7 +144,7 @@ static enum scored_layout layout_with_scores(const struct resp_session *s)
 /* ZRANGE and its older forms */
 
 struct range_options {
-    bool may_choose; /* the kind and the direction */
+    bool may_choose; /* BYSCORE, BYLEX and REV are allowed */
     bool has_scores;
     int64_t offset, limit;
 };
@@ -197,7 +197,7 @@ static void zrange(struct resp_session *s, const struct request *q, struct sorte
     struct range_options options = { .may_choose = may_choose };
     if (!read_range(s, q, &options, &range)) return;
     struct seen set;
-    const enum err err = command_range_read(&s->context, request_key(q), &range, &s->chore.scored, &set);
+    const enum err err = command_range_read(&s->context, request_key(q), &range, &s->incremental.scored, &set);
     if (!is_deferred(s, q, err)) reply_scored(s, err, options.has_scores ? layout_with_scores(s) : LAYOUT_NAMES);
 }
 
@@ -237,8 +237,9 @@ void zset_zrangestore(struct resp_session *s, const struct request *q)
     struct sorted_range range = range_of(s, RANGE_BY_RANK, false);
     if (!read_range(s, q, &(struct range_options){ .may_choose = true }, &range)) return;
     const struct weighted_key source = { command_key_ref(c, command_key(c, request_arg(q, 2))), 1 };
-    const struct combination what = { .type = KEY_SORTED_SET, .sources = &source, .count = 1, .range = &range };
-    const enum err err = command_combine_store(c, &what, command_key(c, request_arg(q, 1)), &s->chore.scored);
+    const struct combination combination = { .type = KEY_SORTED_SET, .sources = &source, .count = 1, .range = &range };
+    const enum err err =
+        command_combine_store(c, &combination, command_key(c, request_arg(q, 1)), &s->incremental.scored);
     if (!is_deferred(s, q, err)) reply_scored_count(s, err);
 }
 
@@ -311,7 +312,7 @@ static void remove_range(struct resp_session *s, const struct request *q, const 
                          enum scored_layout layout)
 {
     const enum err err =
-        command_range_remove(&s->context, request_key(q), range, layout != LAYOUT_COUNT, &s->chore.scored);
+        command_range_remove(&s->context, request_key(q), range, layout != LAYOUT_COUNT, &s->incremental.scored);
     if (!is_deferred(s, q, err)) reply_scored(s, err, layout);
 }
 

@@ -8,7 +8,7 @@
 
 /* sorted_sets.c */
 command_handler zset_zadd, zset_zincrby, zset_zrem, zset_zscore, zset_zmscore, zset_zcard;
-/* A double in version 3, otherwise a bulk string. */
+/* A double in RESP3, otherwise a bulk string. */
 void reply_score(struct reply *r, double score);
 /* Whether a ZADD or ZINCRBY may create a member. */
 bool zset_would_create(struct resp_session *s, const struct request *q);
@@ -17,7 +17,7 @@ bool zset_would_create(struct resp_session *s, const struct request *q);
 command_handler zset_zrange, zset_zrevrange, zset_zrangebyscore, zset_zrevrangebyscore, zset_zrangebylex,
     zset_zrevrangebylex, zset_zcount, zset_zlexcount, zset_zrank, zset_zrevrank, zset_zremrangebyrank,
     zset_zremrangebyscore, zset_zremrangebylex, zset_zpopmin, zset_zpopmax, zset_zrangestore;
-/* After a write to s->chore.scored with this result: replies with the page's count, once any job is done. */
+/* After a write to s->incremental.scored with this result: replies with the page's count, once any job is done. */
 void reply_scored_count(struct resp_session *s, enum err err);
 
 /* scan.c */

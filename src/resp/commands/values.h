@@ -5,13 +5,13 @@
 
 #include "resp/commands/counter.h"
 
-/* `text` is what command_read or a change has left. Null unless the key holds a value. */
-static inline void reply_value(struct resp_session *s, const struct seen *seen, const struct buffer *text)
+/* `text` comes from command_read or a change. Replies with null unless the key holds a scalar. */
+static inline void reply_value(struct resp_session *s, const struct seen *reading, const struct buffer *text)
 {
-    if (!seen->exists || seen->type != KEY_COUNTER)
+    if (!reading->exists || reading->type != KEY_COUNTER)
         reply_null(&s->reply);
-    else if (seen->form == VALUE_INTEGER)
-        reply_bulk_integer(&s->reply, seen->value);
+    else if (reading->form == VALUE_INTEGER)
+        reply_bulk_integer(&s->reply, reading->value);
     else
         reply_bulk(&s->reply, buffer_view(text));
 }
@@ -28,21 +28,21 @@ void reply_decimal_refused(struct resp_session *s, enum err err);
 void reply_bulk_decimal(struct reply *r, decimal number);
 
 /* command_read, which also gives a HyperLogLog as text. */
-MUST_USE static inline enum err string_read(struct resp_session *s, struct key key, struct seen *ret_seen,
+MUST_USE static inline enum err string_read(struct resp_session *s, struct key key, struct seen *ret_reading,
                                             struct buffer *text)
 {
-    const enum err err = command_read(&s->context, key, ret_seen, text);
-    return err == ERR_OK && key_types[ret_seen->type].format_string
-               ? command_read_text(&s->context, key, ret_seen, text)
+    const enum err err = command_read(&s->context, key, ret_reading, text);
+    return err == ERR_OK && key_types[ret_reading->type].format_string
+               ? command_read_text(&s->context, key, ret_reading, text)
                : err;
 }
 
 /* Reads the first argument's key; the caller releases *text. False after an error reply. */
-static inline bool value_read(struct resp_session *s, const struct request *q, struct seen *ret_seen,
+static inline bool value_read(struct resp_session *s, const struct request *q, struct seen *ret_reading,
                               struct buffer *text)
 {
-    const enum err err = string_read(s, request_key(q), ret_seen, text);
-    return succeeded(s, err == ERR_OK && ret_seen->type != KEY_COUNTER ? ERR_WRONG_TYPE : err);
+    const enum err err = string_read(s, request_key(q), ret_reading, text);
+    return succeeded(s, err == ERR_OK && ret_reading->type != KEY_COUNTER ? ERR_WRONG_TYPE : err);
 }
 
 #endif

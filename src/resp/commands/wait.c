@@ -21,11 +21,11 @@ static void put_local_and_peers(struct resp_session *s)
     reply_integer(&s->reply, s->context.blocked.result.acked.peers);
 }
 
-/* What was shown to this client counts as well: it stands on others' writes. */
+/* The wait also covers the client's reads, because they depend on other clients' writes. */
 void ack_wait(struct resp_session *s, struct ack_wanted *wanted, resp_finish *finish)
 {
-    if (wanted->commit != ACK_ALL) wanted->commit = s->gate_last;
-    wanted->first = s->gate_first;
+    if (wanted->commit != ACK_ALL) wanted->commit = s->last_commit;
+    wanted->first = s->first_commit;
     session_block(s, command_await_replicas(&s->context, *wanted), finish);
 }
 
@@ -33,15 +33,15 @@ static bool read_timeout(struct resp_session *s, struct bytes text, uint64_t *re
 {
     int64_t ms;
     const int64_t now_ms = (int64_t)(s->service->ops->wall_us(s->service->server) / 1000);
-    const char *wrong = NULL;
+    const char *error = NULL;
     if (bytes_to_int64(text, &ms) != ERR_OK)
-        wrong = "ERR timeout is not an integer or out of range";
+        error = "ERR timeout is not an integer or out of range";
     else if (ms < 0)
-        wrong = "ERR timeout is negative";
+        error = "ERR timeout is negative";
     else if (ms > INT64_MAX - now_ms)
-        wrong = "ERR timeout is out of range";
-    if (wrong) {
-        reply_error(&s->reply, wrong);
+        error = "ERR timeout is out of range";
+    if (error) {
+        reply_error(&s->reply, error);
         return false;
     }
     *ret_ms = (uint64_t)ms;

@@ -4,6 +4,6 @@ resp_sources += files(
   'monitor.c',
   'monitor_client.c',
   'slowlog.c',
-  'tally.c',
+  'command_stats.c',
   'unsupported.c',
 )

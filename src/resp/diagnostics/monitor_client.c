@@ -75,6 +75,6 @@ void command_monitor(struct resp_session *s, const struct request *q)
     atomic_fetch_add(&all->count, 1);
     atomic_store(&s->client.is_monitor, true);
     s->monitor = m;
-    s->is_monitored = s->looks_closer = true;
+    s->is_monitored = s->needs_slow_path = true;
     reply_ok(&s->reply);
 }

@@ -8,76 +8,76 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* As Redis shows them. */
+/* The same limits as in Redis. */
 #define ARGUMENTS_SHOWN 32u
 #define ARGUMENT_SHOWN_BYTES 128u
 #define GET_DEFAULT 10
 
 void slowlog_init(struct slowlog *l)
 {
-    atomic_init(&l->slower_us, 10000);
+    atomic_init(&l->threshold_us, 10000);
     atomic_init(&l->len_max, 128);
 }
 
-/* --- A command --- */
+/* --- Entries --- */
 
-static void slow_put(struct slow *slow, const void *text, size_t len, const char *more)
+static void entry_add_text(struct slowlog_entry *entry, const void *text, size_t len, const char *more)
 {
     const uint32_t total = (uint32_t)(len + strlen(more));
-    buffer_bytes(&slow->texts, bytes_of(&total, sizeof total));
-    buffer_bytes(&slow->texts, bytes_of(text, len));
-    buffer_text(&slow->texts, more);
-    slow->argc++;
+    buffer_bytes(&entry->texts, bytes_of(&total, sizeof total));
+    buffer_bytes(&entry->texts, bytes_of(text, len));
+    buffer_text(&entry->texts, more);
+    entry->argc++;
 }
 
-struct slow *slow_new(const struct resp_session *s, const struct request *q)
+struct slowlog_entry *slowlog_entry_new(const struct resp_session *s, const struct request *q)
 {
-    struct slow *slow = mem_alloc_zero(1, sizeof *slow);
+    struct slowlog_entry *entry = mem_alloc_zero(1, sizeof *entry);
     char more[64];
-    if (!slow) return NULL;
-    atomic_init(&slow->holders, 1);
-    slow->at_s = session_now_us(s) / 1000000;
+    if (!entry) return NULL;
+    atomic_init(&entry->refs, 1);
+    entry->at_s = session_now_us(s) / 1000000;
     const uint32_t shown = q->argc > ARGUMENTS_SHOWN ? ARGUMENTS_SHOWN - 1 : q->argc;
     for (uint32_t i = 0; i < shown; i++) {
         const struct bytes arg = request_arg_is_secret(q, i) ? bytes_of_text("(redacted)") : request_arg(q, i);
         const bool is_long = arg.len > ARGUMENT_SHOWN_BYTES;
         (void)snprintf(more, sizeof more, "... (%zu more bytes)", arg.len - ARGUMENT_SHOWN_BYTES);
-        slow_put(slow, arg.ptr, is_long ? ARGUMENT_SHOWN_BYTES : arg.len, is_long ? more : "");
+        entry_add_text(entry, arg.ptr, is_long ? ARGUMENT_SHOWN_BYTES : arg.len, is_long ? more : "");
     }
     (void)snprintf(more, sizeof more, "... (%u more arguments)", q->argc - shown);
-    if (shown < q->argc) slow_put(slow, NULL, 0, more);
-    memcpy(slow->address, s->context.peer->address, sizeof slow->address);
-    buffer_bytes(&slow->name, buffer_view(&s->client.introduction.name));
-    if (!slow->texts.failed && !slow->name.failed) return slow;
-    slow_drop(slow);
+    if (shown < q->argc) entry_add_text(entry, NULL, 0, more);
+    memcpy(entry->address, s->context.peer->address, sizeof entry->address);
+    buffer_bytes(&entry->name, buffer_view(&s->client.labels.name));
+    if (!entry->texts.failed && !entry->name.failed) return entry;
+    slowlog_entry_drop(entry);
     return NULL;
 }
 
-void slow_drop(struct slow *slow)
+void slowlog_entry_drop(struct slowlog_entry *entry)
 {
-    if (!slow || atomic_fetch_sub(&slow->holders, 1) > 1) return;
-    buffer_release(&slow->texts);
-    buffer_release(&slow->name);
-    mem_free(slow);
+    if (!entry || atomic_fetch_sub(&entry->refs, 1) > 1) return;
+    buffer_release(&entry->texts);
+    buffer_release(&entry->name);
+    mem_free(entry);
 }
 
 /* --- The log --- */
 
-static struct slow **slowlog_at(struct slowlog *l, uint32_t age)
+static struct slowlog_entry **slowlog_at(struct slowlog *l, uint32_t age)
 {
-    return &l->slow[(l->first + age) % SLOWLOG_LEN_MAX];
+    return &l->entries[(l->first + age) % SLOWLOG_LEN_MAX];
 }
 
-/* What is beyond len_max goes, one at a time so that the lock is held briefly. */
+/* Drops the entries beyond len_max, one at a time so that the lock is held briefly. */
 static void slowlog_trim(struct slowlog *l, uint32_t len_max)
 {
-    struct slow *oldest;
+    struct slowlog_entry *oldest;
     do {
         oldest = NULL;
         spinlock_take(&l->lock);
         if (l->len > len_max) oldest = *slowlog_at(l, --l->len);
         spinlock_give(&l->lock);
-        slow_drop(oldest);
+        slowlog_entry_drop(oldest);
     } while (oldest);
 }
 
@@ -86,50 +86,50 @@ void slowlog_release(struct slowlog *l)
     slowlog_trim(l, 0);
 }
 
-void slowlog_add(struct slowlog *l, struct slow *slow, uint64_t us)
+void slowlog_add(struct slowlog *l, struct slowlog_entry *entry, uint64_t us)
 {
     const uint32_t len_max = atomic_load(&l->len_max);
-    if (!slow || len_max == 0) {
-        slow_drop(slow);
+    if (!entry || len_max == 0) {
+        slowlog_entry_drop(entry);
         return;
     }
-    slow->us = us;
+    entry->us = us;
     slowlog_trim(l, len_max - 1);
-    struct slow *pushed_out = NULL;
+    struct slowlog_entry *evicted = NULL;
     spinlock_take(&l->lock);
-    slow->id = l->id_next++;
-    if (l->len == SLOWLOG_LEN_MAX) pushed_out = *slowlog_at(l, --l->len); /* others added at the same time */
+    entry->id = l->id_next++;
+    if (l->len == SLOWLOG_LEN_MAX) evicted = *slowlog_at(l, --l->len); /* filled by concurrent adds */
     l->first = (l->first + SLOWLOG_LEN_MAX - 1) % SLOWLOG_LEN_MAX;
-    *slowlog_at(l, 0) = slow;
+    *slowlog_at(l, 0) = entry;
     l->len++;
     spinlock_give(&l->lock);
-    slow_drop(pushed_out);
+    slowlog_entry_drop(evicted);
 }
 
 /* --- SLOWLOG --- */
 
-static void put_slow(struct reply *r, const struct slow *slow)
+static void put_entry(struct reply *r, const struct slowlog_entry *entry)
 {
-    const uint8_t *at = slow->texts.ptr;
+    const uint8_t *at = entry->texts.ptr;
     reply_array(r, 6);
-    reply_integer(r, (int64_t)slow->id);
-    reply_integer(r, (int64_t)slow->at_s);
-    reply_integer(r, (int64_t)slow->us);
-    reply_array(r, slow->argc);
-    for (uint32_t i = 0; i < slow->argc; i++) {
+    reply_integer(r, (int64_t)entry->id);
+    reply_integer(r, (int64_t)entry->at_s);
+    reply_integer(r, (int64_t)entry->us);
+    reply_array(r, entry->argc);
+    for (uint32_t i = 0; i < entry->argc; i++) {
         uint32_t len;
         memcpy(&len, at, sizeof len);
         reply_bulk(r, bytes_of(at + sizeof len, len));
         at += sizeof len + len;
     }
-    reply_bulk_text(r, slow->address);
-    reply_bulk(r, buffer_view(&slow->name));
+    reply_bulk_text(r, entry->address);
+    reply_bulk(r, buffer_view(&entry->name));
 }
 
 void slowlog_get(struct resp_session *s, const struct request *q)
 {
     struct slowlog *l = &s->service->resp->slowlog;
-    struct slow *held[SLOWLOG_LEN_MAX];
+    struct slowlog_entry *held[SLOWLOG_LEN_MAX];
     int64_t wanted = GET_DEFAULT;
     if (q->argc > 3) {
         reply_error(&s->reply, "ERR unknown subcommand or wrong number of arguments for 'GET'. Try SLOWLOG HELP.");
@@ -143,13 +143,13 @@ void slowlog_get(struct resp_session *s, const struct request *q)
     spinlock_take(&l->lock);
     for (; count < l->len && (wanted < 0 || count < (uint64_t)wanted); count++) {
         held[count] = *slowlog_at(l, count);
-        atomic_fetch_add(&held[count]->holders, 1);
+        atomic_fetch_add(&held[count]->refs, 1);
     }
     spinlock_give(&l->lock);
     reply_array(&s->reply, count);
     for (uint32_t i = 0; i < count; i++) {
-        put_slow(&s->reply, held[i]);
-        slow_drop(held[i]);
+        put_entry(&s->reply, held[i]);
+        slowlog_entry_drop(held[i]);
     }
 }
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* slowlog: the latest commands of the process that took long, for SLOWLOG. Any thread.
+/* slowlog: the process's most recent slow commands, for SLOWLOG. Any thread.
  *
- * To read the clock costs as much as an increment. So a command about one counter, which takes microseconds, is only
- * timed if all commands are to be logged (a bound of 0). Long work is timed without the pauses in which others were
- * served. */
+ * Reading the clock costs as much as an increment. So a single-key command, which takes microseconds, is timed only if
+ * the threshold is 0. An incremental command is timed without the pauses between its slices. */
 #ifndef QUIPU_RESP_SLOWLOG_H
 #define QUIPU_RESP_SLOWLOG_H
 
@@ -19,38 +18,38 @@
 struct request;
 struct resp_session;
 
-/* One command. Never changes once it is in the log; held by the log and by who reads it. */
-struct slow {
-    atomic_uint holders;
+/* Immutable once it is in the log. Reference-counted, by the log and its readers. */
+struct slowlog_entry {
+    atomic_uint refs;
     uint64_t id, at_s, us;
-    uint32_t argc;       /* arguments as they are shown */
-    struct buffer texts; /* each behind its length, as uint32_t */
+    uint32_t argc;       /* number of arguments shown */
+    struct buffer texts; /* each prefixed by its length as a uint32_t */
     char address[64];
     struct buffer name; /* of the client */
 };
 
 struct slowlog {
-    atomic_int_fast64_t slower_us; /* shorter ones are left out; -1: nothing is logged */
+    atomic_int_fast64_t threshold_us; /* the threshold; -1: nothing is logged */
     atomic_uint len_max;
     struct spinlock lock;
     uint64_t id_next;
-    uint32_t first, len; /* the latest is at first */
-    struct slow *slow[SLOWLOG_LEN_MAX];
+    uint32_t first, len; /* the newest entry is at `first` */
+    struct slowlog_entry *entries[SLOWLOG_LEN_MAX];
 };
 
 void slowlog_init(struct slowlog *l);
 void slowlog_release(struct slowlog *l);
 
-/* Whether a command of this length belongs in it. */
+/* Whether a command of this duration is logged. */
 static inline bool slowlog_wants(const struct slowlog *l, uint64_t us)
 {
-    const int64_t slower_us = atomic_load_explicit(&l->slower_us, memory_order_relaxed);
-    return slower_us >= 0 && us >= (uint64_t)slower_us;
+    const int64_t threshold_us = atomic_load_explicit(&l->threshold_us, memory_order_relaxed);
+    return threshold_us >= 0 && us >= (uint64_t)threshold_us;
 }
-/* The command as it will be shown; NULL without memory. */
-struct slow *slow_new(const struct resp_session *s, const struct request *q);
-void slow_drop(struct slow *slow); /* NULL is fine */
-/* Takes it over; NULL is fine. */
-void slowlog_add(struct slowlog *l, struct slow *slow, uint64_t us);
+/* Copies the command in the form in which it is shown. NULL if out of memory. */
+struct slowlog_entry *slowlog_entry_new(const struct resp_session *s, const struct request *q);
+void slowlog_entry_drop(struct slowlog_entry *entry); /* accepts NULL */
+/* Takes over the entry, which may be NULL. */
+void slowlog_add(struct slowlog *l, struct slowlog_entry *entry, uint64_t us);
 
 #endif

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources += files(
-  'audience.c',
-  'ears.c',
+  'subscriber_counts.c',
+  'subscriptions.c',
   'notify.c',
 )

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #define ALL 0x3ffu
-#define NEITHER_IN_ALL 0x7ffu /* ... and n, which A leaves out */
+#define ALL_AND_NEW 0x7ffu /* ALL plus n, which A does not include */
 
 static uint32_t letter_bit(char letter)
 {
@@ -31,14 +31,14 @@ void notify_write(uint32_t classes, char ret_text[sizeof NOTIFY_LETTERS])
     const bool has_all = (classes & ALL) == ALL;
     size_t len = 0;
     if (has_all) ret_text[len++] = 'A';
-    if (has_all) classes &= ~NEITHER_IN_ALL; /* Redis does not show the n beside an A */
+    if (has_all) classes &= ~ALL_AND_NEW; /* Redis omits n next to A */
     for (uint32_t i = 0; NOTIFY_LETTERS[i]; i++) {
         if (classes & 1u << i) ret_text[len++] = NOTIFY_LETTERS[i];
     }
     ret_text[len] = '\0';
 }
 
-bool notify_is_told(uint32_t classes, enum notify_where where)
+bool notify_is_enabled(uint32_t classes, enum notify_where where)
 {
     return classes & letter_bit(where == NOTIFY_KEYSPACE ? 'K' : 'E');
 }
@@ -63,7 +63,7 @@ uint32_t notify_events(uint32_t classes, uint32_t events, bool exists, const cha
                 { FEED_PERSIST, 'g', "persist" }, { FEED_DEL, 'g', "del" },       { FEED_EXPIRED, 'x', "expired" } };
     const uint32_t rows = sizeof all / sizeof all[0];
     _Static_assert(sizeof all / sizeof all[0] <= NOTIFY_EVENTS_MAX, "all events can happen in one commit");
-    const uint32_t skipped = exists ? rows - 2 : 0; /* of what is there a DEL was the first thing, else the last */
+    const uint32_t skipped = exists ? rows - 2 : 0; /* a DEL came first if the key exists, otherwise last */
     uint32_t count = 0;
     for (uint32_t i = 0; i < rows; i++) {
         if (i != skipped && events & all[i].event && classes & letter_bit(all[i].class))

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* analysis: what a script can do, judged from its tokens before it runs.
+/* analysis: infers from a script's tokens, before it runs, which keys it can touch and whether it can set a TTL.
  *
  * Writes cannot be rolled back. Two scripts that had both written and then needed each other's keys could neither wait
  * nor restart, so a script must take all its locks first. It is confined to its declared keys if:
  *
  *  (1) It reaches commands only as redis.call or redis.pcall with a literal command name.
  *  (2) Every key argument is KEYS[i], or an alias declared as `local name = KEYS[i]`.
- *  (3) KEYS and the aliases appear nowhere else, #KEYS apart, so they cannot be changed or shadowed.
+ *  (3) KEYS and the aliases appear nowhere else, except in #KEYS, so they cannot be changed or shadowed.
  *
  * Any other script is still correct: it locks the whole node. */
 #ifndef QUIPU_RESP_SCRIPT_ANALYSIS_H

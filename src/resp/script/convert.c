@@ -137,10 +137,10 @@ bool convert_is_counted(lua_State *lua)
     return is_counted;
 }
 
-void convert_put_error(struct reply *reply, struct tallies *tallies, const char *text, bool is_counted)
+void convert_put_error(struct reply *reply, struct resp_stats *resp_stats, const char *text, bool is_counted)
 {
     reply->errors_repeated += is_counted;
-    if (is_counted || (reply_error_code(text) == REPLY_ERROR_COUNT && tallies_count_script_error(tallies, text)))
+    if (is_counted || (reply_error_code(text) == REPLY_ERROR_COUNT && resp_stats_count_script_error(resp_stats, text)))
         reply_error_unlisted(reply, text);
     else
         reply_error(reply, text);
@@ -150,7 +150,7 @@ void convert_put_error(struct reply *reply, struct tallies *tallies, const char 
 
 struct output {
     struct reply *reply;
-    struct tallies *tallies;
+    struct resp_stats *resp_stats;
     size_t len_max;
     uint32_t depth;
     bool has_booleans;
@@ -231,9 +231,9 @@ static bool is_short_array(lua_State *lua)
 {
     const int top = lua_gettop(lua);
     lua_pushnil(lua);
-    for (int seen = 0; lua_next(lua, top); seen++) {
+    for (int count = 0; lua_next(lua, top); count++) {
         lua_pop(lua, 1);
-        if (seen < SHORT_ARRAY_MAX && lua_type(lua, -1) == LUA_TNUMBER) continue;
+        if (count < SHORT_ARRAY_MAX && lua_type(lua, -1) == LUA_TNUMBER) continue;
         lua_settop(lua, top);
         return false;
     }
@@ -245,7 +245,7 @@ static bool put_typed(lua_State *lua, struct output *o)
 {
     if (stack_push_field(lua, "err", LUA_TSTRING)) {
         lua_pushvalue(lua, -2);
-        convert_put_error(o->reply, o->tallies, lua_tostring(lua, -2), convert_is_counted(lua));
+        convert_put_error(o->reply, o->resp_stats, lua_tostring(lua, -2), convert_is_counted(lua));
     } else if (stack_push_field(lua, "ok", LUA_TSTRING)) {
         put_line(o->reply, '+', bytes_of_text(lua_tostring(lua, -1)));
     } else if (stack_push_field(lua, "double", LUA_TNUMBER)) {
@@ -300,9 +300,9 @@ static void put_value(lua_State *lua, struct output *o)
     lua_settop(lua, top - 1);
 }
 
-void convert_to_reply(lua_State *lua, struct reply *reply, struct tallies *tallies, uint8_t script_version)
+void convert_to_reply(lua_State *lua, struct reply *reply, struct resp_stats *resp_stats, uint8_t script_version)
 {
-    struct output o = { reply, tallies, reply->out->len + SCRIPT_REPLY_BYTES_MAX, 0, script_version >= 3 };
+    struct output o = { reply, resp_stats, reply->out->len + SCRIPT_REPLY_BYTES_MAX, 0, script_version >= 3 };
     vm_defer_aborts();
     put_value(lua, &o);
     vm_allow_aborts();

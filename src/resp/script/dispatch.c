@@ -13,8 +13,8 @@ struct first_write {
     const struct request *request;
 };
 
-/* Later writes cannot be refused without leaving the script half done, such as a counter without its TTL. So the
- * first one answers for all that the script may go on to do. */
+/* Refusing a later write would leave the script half done, such as a counter without its TTL. So the first write is
+ * checked against everything that the script may do afterwards. */
 static enum err preflight(void *context, struct write_limits limits)
 {
     const struct first_write *write = context;
@@ -40,7 +40,7 @@ static bool begin_writes(struct script_run *run, const struct request *q)
     return run->has_written;
 }
 
-/* False as in begin_writes. */
+/* False after an error reply, or if the script has been killed. */
 static bool admit_write(struct script_run *run, const struct request *q)
 {
     const bool is_first = !run->has_written;
@@ -77,10 +77,10 @@ static const char *refusal(const struct script_run *run, const struct request *q
 /* A script cannot yield, so KEYS and FLUSHALL run all their slices now. No command of a script blocks. */
 static void finish_slices(struct resp_session *s)
 {
-    REQUIRE(s->chore.slice);
-    while (!chore_go_on(s) && !vm_abort_is_pending()) {
+    REQUIRE(s->incremental.slice);
+    while (!incremental_step(s) && !vm_abort_is_pending()) {
     }
-    chore_release(s);
+    incremental_release(s);
     s->pause.waits = false;
 }
 
@@ -88,17 +88,17 @@ static void finish_slices(struct resp_session *s)
 static void call_nested(struct resp_session *s, const struct request *q, const struct command *c)
 {
     const struct command *const outer = s->last;
-    const uint64_t outer_calls = s->last_calls, outer_errors = s->reply.errors - s->errors_known;
+    const uint64_t outer_calls = s->last_calls, outer_errors = s->reply.errors - s->errors_counted;
     s->last_calls = 0;
     s->commands++;
     s->is_script_call = true;
     command_call(s, q, c);
     s->is_script_call = false;
     if (s->pause.waits) finish_slices(s);
-    tally_take(s);
+    session_flush_calls(s);
     s->last = outer;
     s->last_calls = outer_calls;
-    s->errors_known -= outer_errors;
+    s->errors_counted -= outer_errors;
 }
 
 void script_dispatch(struct script_run *run, const struct request *q)

@@ -85,7 +85,7 @@ static void setup_state(lua_State *lua, void *context)
 static void fail(struct engine *e, const char *text)
 {
     vm_defer_aborts();
-    convert_put_error(&e->run.session->reply, &e->service->resp->tallies, text, e->run.is_error_counted);
+    convert_put_error(&e->run.session->reply, &e->service->resp->stats, text, e->run.is_error_counted);
     vm_allow_aborts();
 }
 
@@ -182,7 +182,7 @@ static void compile_and_call(lua_State *lua, void *context)
     if (!begin_run(&e->run, script)) return;
     const int status = lua_pcall(lua, 0, 1, -2);
     if (status == 0)
-        convert_to_reply(lua, &e->run.session->reply, &e->service->resp->tallies, e->run.version);
+        convert_to_reply(lua, &e->run.session->reply, &e->service->resp->stats, e->run.version);
     else
         fail(e, status == LUA_ERRRUN ? lua_tostring(lua, -1) : "ERR script failed while handling an error");
 }

@@ -134,7 +134,7 @@ static size_t pack_string(lua_State *lua, const struct item *item, int argument,
     const char *text = luaL_checklstring(lua, argument, &len);
     luaL_argcheck(lua, len >= item->size, argument + 1, "string too short"); /* Redis names the next argument */
     if (item->size > 0) len = item->size;
-    len += item->kind == ITEM_TERMINATED; /* a Lua string has a NUL behind it */
+    len += item->kind == ITEM_TERMINATED; /* Lua strings are NUL-terminated */
     luaL_addlstring(out, text, len);
     return len;
 }

@@ -28,7 +28,7 @@ enum vm_activity { VM_IDLE, VM_READING, VM_WRITING, VM_DYING };
 
 struct vm;
 
-/* One thread at a time may run it. NULL without memory or a timer. */
+/* One thread at a time may run it. NULL if memory or timers have run out. */
 MUST_USE struct vm *vm_new(void (*setup)(lua_State *lua, void *context), void *context);
 void vm_free(struct vm *vm);
 /* Discards the state. The next run creates one and calls setup. */

@@ -13,7 +13,7 @@ struct failover_watch {
     failover_notify *notify;
     void *context;
     char primary[ADDRESS_BYTES_MAX]; /* as the subscriber knows it; empty: there was none yet */
-    uint64_t announcements;          /* that it has seen */
+    uint64_t announcements;          /* the count that the subscriber has seen */
 };
 
 /* A client that was given this node's address just before the demotion connects after it, so it counts twice. */
@@ -40,7 +40,7 @@ static uint32_t count_down(const struct view *view)
     return down;
 }
 
-/* A member that fails may have announced another primary just before, and cannot take that back. Jedis listens to all
+/* A failing member may have announced another primary just before, and cannot retract that. Jedis subscribes to all
  * nodes and obeys the latest message, so the others repeat theirs. */
 static void announce(struct failover *f, const char primary[ADDRESS_BYTES_MAX], uint32_t members_down)
 {

@@ -41,6 +41,6 @@ void failover_observe(struct failover *f, const struct view *view, uint64_t now_
 typedef void failover_notify(void *context, const struct buffer *down, const struct buffer *message);
 MUST_USE enum err failover_watch_new(const struct service *service, failover_notify *notify, void *context,
                                      struct failover_watch **ret_watch);
-void failover_watch_free(struct failover_watch *w); /* NULL is fine */
+void failover_watch_free(struct failover_watch *w); /* accepts NULL */
 
 #endif

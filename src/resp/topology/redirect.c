@@ -19,7 +19,7 @@ void redirect_begin(struct resp_session *s)
         return;
     }
     s->redirect.view = view;
-    s->looks_closer = true;
+    s->needs_slow_path = true;
 }
 
 void redirect_end(struct resp_session *s)

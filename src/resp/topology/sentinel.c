@@ -17,7 +17,7 @@ static void put_field(struct reply *r, const char *name, const char *value)
     reply_bulk_text(r, value);
 }
 
-/* The caller appends `more` fields. Without a name, the member's ID stands for it. */
+/* The caller appends `more` fields. A NULL name defaults to the member's ID. */
 static void put_instance(struct reply *r, const struct view_member *m, const char *name, const char *flags,
                          uint64_t more)
 {

@@ -14,10 +14,10 @@ struct backup {
     /* Owned by the pool while is_working, otherwise by the loop. */
     struct archive *archive;
     bool is_counted; /* in server->backups */
-    struct backup_news progress;
+    struct backup_progress progress;
     uint8_t *part; /* BACKUP_PART_BYTES; not allocated for a refused backup */
     /* Loop only. */
-    backup_told *callback;
+    backup_callback *callback;
     void *context;
     bool is_working, is_over;
 };
@@ -85,7 +85,7 @@ static void after_step(uv_work_t *work, int status)
         b->callback(b->context, &b->progress);
 }
 
-void *backup_begin(void *worker, backup_told *callback, void *context)
+void *backup_begin(void *worker, backup_callback *callback, void *context)
 {
     struct backup *b = mem_alloc_zero(1, sizeof *b);
     if (!b) return NULL;

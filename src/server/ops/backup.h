@@ -13,7 +13,7 @@
 #define BACKUP_PART_BYTES (128u << 10)
 
 /* service_ops.backup, .backup_next and .backup_end */
-void *backup_begin(void *worker, backup_told *callback, void *context);
+void *backup_begin(void *worker, backup_callback *callback, void *context);
 void backup_next(void *handle);
 void backup_end(void *handle);
 

@@ -47,7 +47,7 @@ void server_write_metrics(void *server, struct buffer *out)
 {
     const struct server *s = server;
     write_requests(s, out);
-    tallies_write_metrics(&s->resp->tallies, out);
+    resp_stats_write_metrics(&s->resp->stats, out);
     writer_write_metrics(s->writer, out);
     if (s->tls) write_certificates(tls_context_expiry(s->tls), out);
     write_descriptors(out);

@@ -11,7 +11,7 @@ struct node_call {
     struct action result;
     atomic_bool has_result; /* publishes the result to the worker */
     struct node_thread *node_thread;
-    order_done *admin_done;
+    admin_request_done *admin_done;
     query_done *queried;
     ack_done *acked; /* one of the three; none once cancelled */
     void *context;
@@ -48,7 +48,7 @@ static void on_wake(void *context)
     call_free(call);
 }
 
-static struct node_call *call_new(void *worker, order_done *admin_done, ack_done *acked, void *context)
+static struct node_call *call_new(void *worker, admin_request_done *admin_done, ack_done *acked, void *context)
 {
     struct node_call *call = mem_alloc(sizeof *call);
     if (!call) return NULL;
@@ -61,7 +61,8 @@ static struct node_call *call_new(void *worker, order_done *admin_done, ack_done
     return NULL;
 }
 
-void *node_call_admin_request(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
+void *node_call_admin_request(void *worker, enum order_kind kind, struct bytes name, admin_request_done *done,
+                              void *context)
 {
     struct node_call *call = call_new(worker, done, NULL, context);
     if (call && node_thread_admin_request(call->node_thread, kind, name, &call->request) == ERR_OK) return call;

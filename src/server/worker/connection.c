@@ -63,7 +63,7 @@ static void on_closed(uv_handle_t *handle)
 static bool has_begun(const struct connection *c)
 {
     if (c->protocol == PROTOCOL_HTTP) return http_session_has_begun(c->session.http);
-    return c->protocol == PROTOCOL_RESP && resp_session_has_begun(c->session.resp);
+    return c->protocol == PROTOCOL_RESP && resp_session_must_finish(c->session.resp);
 }
 
 void connection_close(struct connection *c)
@@ -298,8 +298,8 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     REQUIRE(ret_result->consumed <= input.len);
     c->set->fed_bytes += ret_result->consumed;
     const uint64_t released = watermark_released(c->set->options.watermark);
-    outbox_close(&c->out, ret_result->gate, released);
-    c->set->has_immediate_reply |= ret_result->gate <= released && out->len > before;
+    outbox_close(&c->out, ret_result->wait_commit, released);
+    c->set->has_immediate_reply |= ret_result->wait_commit <= released && out->len > before;
 }
 
 void connection_end_session(struct connection *c)
@@ -312,7 +312,7 @@ void connection_end_session(struct connection *c)
 bool connection_needs_login(const struct connection *c)
 {
     if (!c->set->options.has_users || c->protocol == PROTOCOL_UNKNOWN) return false;
-    return c->protocol == PROTOCOL_RESP ? resp_session_is_stranger(c->session.resp)
+    return c->protocol == PROTOCOL_RESP ? resp_session_needs_login(c->session.resp)
                                         : http_session_is_stranger(c->session.http);
 }
 
@@ -335,14 +335,14 @@ static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
             return at;
         }
         c->is_held = result.wait;
-        c->is_working = result.works;
-        c->listens = result.listens;
-        c->streams = result.streams;
-        c->session_bytes = result.held_bytes;
+        c->is_working = result.is_working;
+        c->listens = result.is_subscribed;
+        c->streams = result.is_streaming;
+        c->session_bytes = result.memory_bytes;
         if (outbox_waits_for(&c->out) > 0) c->uncommitted_bytes += result.consumed;
         c->is_paused = connection_unread_bytes(c) > unread_bytes_max(c) || is_ahead_of_disk(c);
         if (result.close) connection_end_session(c);
-        const bool waits = result.wait || result.streams || c->is_paused;
+        const bool waits = result.wait || result.is_streaming || c->is_paused;
         if (result.consumed == 0 || at == input.len || result.close || waits || !charge_memory(c)) return at;
     }
 }

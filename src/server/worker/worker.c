@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "command/consistency.h"
-#include "command/herald.h"
+#include "command/dispatcher.h"
 #include "command/key_locks.h"
 #include "os/clock.h"
 #include "os/log.h"
@@ -59,14 +59,14 @@ struct worker {
     struct scheduler scheduler;
     struct key_locks locks;
     struct barrier_queue barriers;
-    struct herald *values, *events; /* as in struct service */
-    uint64_t dispatch_ms;           /* when the dispatchers are due */
-    uint64_t announced;             /* the last feed change that this thread has announced */
-    uint64_t iteration_bytes;       /* fed and committed in this loop iteration */
-    uint64_t busy_us;               /* not yet reported to the balance */
-    uint64_t counted_until_us;      /* earlier time is in busy_us, or was spent on a sync */
+    struct dispatcher *values, *events; /* as in struct service */
+    uint64_t dispatch_ms;               /* when the dispatchers are due */
+    uint64_t announced;                 /* the last feed change that this thread has announced */
+    uint64_t iteration_bytes;           /* fed and committed in this loop iteration */
+    uint64_t busy_us;                   /* not yet reported to the balance */
+    uint64_t counted_until_us;          /* earlier time is in busy_us, or was spent on a sync */
     struct random random;
-    struct tally *command_stats;                  /* command statistics */
+    struct command_stats *command_stats;          /* command statistics */
     uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
     bool is_input_over, is_finish_reported;
     atomic_bool listens; /* wants a wake-up for feed changes; cleared by the waker */
@@ -167,23 +167,23 @@ static void on_dispatch(uv_timer_t *timer)
     keyspace_tick_clock(w->server->keyspace, clock_wall_us(), clock_us());
     big_reader_lock_shared(w->server->big_reader_lock, w->options.number);
     key_locks_take(&w->connections.options.service, LOCKS_ALL); /* never report half a transaction */
-    herald_tell(w->values, clock_ms());
-    herald_tell(w->events, clock_ms());
+    dispatcher_deliver(w->values, clock_ms());
+    dispatcher_deliver(w->events, clock_ms());
     key_locks_release(&w->connections.options.service);
     big_reader_unlock_shared(w->server->big_reader_lock, w->options.number);
-    herald_wake(w->values);
-    herald_wake(w->events);
+    dispatcher_wake(w->values);
+    dispatcher_wake(w->events);
 }
 
 /* Schedules the dispatchers. No change is missed: this thread sets `listens` and then reads the feed, while others
  * append to the feed and then read `listens`. */
 static void arm_dispatchers(struct worker *w)
 {
-    if (herald_waits(w->values) || herald_waits(w->events)) atomic_store(&w->listens, true);
-    const uint64_t values_ms = herald_due_ms(w->values), events_ms = herald_due_ms(w->events);
+    if (dispatcher_is_idle(w->values) || dispatcher_is_idle(w->events)) atomic_store(&w->listens, true);
+    const uint64_t values_ms = dispatcher_due_ms(w->values), events_ms = dispatcher_due_ms(w->events);
     const uint64_t due_ms = values_ms < events_ms ? values_ms : events_ms;
     const bool is_armed = uv_is_active((uv_handle_t *)&w->dispatch_timer);
-    if (due_ms == HERALD_NEVER || (is_armed && due_ms == w->dispatch_ms)) return;
+    if (due_ms == DISPATCHER_NEVER || (is_armed && due_ms == w->dispatch_ms)) return;
     const uint64_t now_ms = clock_ms();
     w->dispatch_ms = due_ms;
     REQUIRE(uv_timer_start(&w->dispatch_timer, on_dispatch, due_ms > now_ms ? due_ms - now_ms : 0, 0) == 0);
@@ -344,7 +344,7 @@ static enum err connections_open(struct worker *w)
                      .values = w->values,
                      .events = w->events,
                      .resp = server->resp,
-                     .tally = w->command_stats,
+                     .command_stats = w->command_stats,
                      .sample = &server->sample,
                      .locks = w->locks.users ? &w->locks : NULL,
                      .claims = &server->claims,
@@ -381,15 +381,15 @@ static enum err connections_open(struct worker *w)
 
 static enum err dispatchers_new(struct worker *w)
 {
-    const struct herald_options values = {
+    const struct dispatcher_options values = {
         .keyspace = w->server->keyspace,
         .period_ms = VALUES_PERIOD_MS,
-        .alive_ms = VALUES_ALIVE_MS,
+        .keepalive_ms = VALUES_ALIVE_MS,
         .is_latest = true,
     };
-    const struct herald_options events = { .keyspace = w->server->keyspace };
-    enum err err = herald_new(&values, &w->values);
-    return err == ERR_OK ? herald_new(&events, &w->events) : err;
+    const struct dispatcher_options events = { .keyspace = w->server->keyspace };
+    enum err err = dispatcher_new(&values, &w->values);
+    return err == ERR_OK ? dispatcher_new(&events, &w->events) : err;
 }
 
 enum err worker_new(const struct worker_options *options, struct worker **ret_worker)
@@ -405,7 +405,7 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     barrier_queue_init(&w->barriers,
                        &(struct barrier_queue_options){ w->server->admission, clock_ms, connection_is_closed });
     verifier_init(&w->verifier, &w->loop, options->server);
-    w->command_stats = tally_new(&w->server->resp->tallies);
+    w->command_stats = command_stats_new(&w->server->resp->stats);
     if (!w->command_stats || dispatchers_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
     if (loop_init(w) != ERR_OK) goto failed_connections;
     REQUIRE(uv_mutex_init(&w->inbox.lock) == 0);
@@ -415,8 +415,8 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
 failed_connections:
     connections_release(&w->connections);
 failed:
-    herald_free(w->events);
-    herald_free(w->values);
+    dispatcher_free(w->events);
+    dispatcher_free(w->values);
     free(w);
     return ERR_NOMEM;
 }
@@ -436,8 +436,8 @@ void worker_free(struct worker *w)
     verifier_release(&w->verifier);
     connections_release(&w->connections);
     watermark_waiter_release(w->waiter);
-    herald_free(w->events);
-    herald_free(w->values);
+    dispatcher_free(w->events);
+    dispatcher_free(w->values);
     REQUIRE(!w->inbox.first && !w->inbox.moved); /* the thread empties its inbox before it quits */
     uv_mutex_destroy(&w->inbox.lock);
     free(w);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rules of the command layer hold without a protocol's dispatcher in front of it. */
+/* The command layer enforces its rules without a protocol layer in front of it. */
 #include "test/unit/resp/resp_fixture.h"
 #include "test/unit/testing.h"
 
@@ -42,9 +42,9 @@ static void add_numbered(int from, int end)
 {
     for (int i = from; i < end; i++) {
         char name[16];
-        struct seen seen;
+        struct seen reading;
         snprintf(name, sizeof name, "%d", i);
-        assert_ok(command_add(&context, key(name), i, &seen));
+        assert_ok(command_add(&context, key(name), i, &reading));
     }
 }
 
@@ -52,14 +52,14 @@ struct pages {
     uint32_t room, total, times[COUNTERS];
 };
 
-static bool page_add(void *argument, struct bytes name, const struct seen *seen)
+static bool page_add(void *argument, struct bytes name, const struct seen *reading)
 {
     (void)name;
     struct pages *pages = argument;
     if (pages->room == 0) return false;
     pages->room--;
     pages->total++;
-    if (seen->value < COUNTERS) pages->times[seen->value]++;
+    if (reading->value < COUNTERS) pages->times[reading->value]++;
     return true;
 }
 
@@ -71,7 +71,7 @@ static uint32_t scan_count(const char *prefix, struct walk cursor)
     return pages.total;
 }
 
-static void test_each_counter_is_listed_once_however_small_the_parts(void **state)
+static void test_scan_lists_each_counter_once_for_any_page_size(void **state)
 {
     (void)state;
     static const uint32_t sizes[] = { 1, 2, 7, 33, 100000 };
@@ -108,7 +108,7 @@ static void test_scan_filters_by_prefix_and_waits_for_deletions(void **state)
     assert_true(context.wait_commit > 0);
 }
 
-static void expect_gated(enum err err, enum err expected)
+static void expect_wait_commit(enum err err, enum err expected)
 {
     assert_int_equal(err, expected);
     assert_int_equal(context.wait_commit > 0, expected == ERR_OK);
@@ -120,14 +120,14 @@ static void expect_access(const struct user *user, const char *name, enum err re
     const struct named_amount item = { .name = bytes_of_text(name), .amount = 1 };
     struct explanation explanation;
     struct changed changed;
-    struct seen seen;
+    struct seen reading;
     bool done;
     command_set_user(&context, user);
-    expect_gated(command_add(&context, key(name), 1, &seen), writes);
-    expect_gated(command_apply(&context, key(name), &deletion, &changed), writes);
-    expect_gated(command_set_all(&context, &item, 1, false, &done), writes);
-    expect_gated(command_get(&context, key(name), &seen), reads);
-    expect_gated(command_explain(&context, key(name), &explanation), reads);
+    expect_wait_commit(command_add(&context, key(name), 1, &reading), writes);
+    expect_wait_commit(command_apply(&context, key(name), &deletion, &changed), writes);
+    expect_wait_commit(command_set_all(&context, &item, 1, false, &done), writes);
+    expect_wait_commit(command_get(&context, key(name), &reading), reads);
+    expect_wait_commit(command_explain(&context, key(name), &explanation), reads);
     if (reads == ERR_OK) explanation_release(&explanation);
 }
 
@@ -176,7 +176,7 @@ static void test_atomic_section_is_refused_at_its_start_or_not_at_all(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_each_counter_is_listed_once_however_small_the_parts),
+        TEST(test_scan_lists_each_counter_once_for_any_page_size),
         TEST(test_scan_filters_by_prefix_and_waits_for_deletions),
         TEST(test_every_operation_checks_access_and_records_its_commit),
         TEST(test_atomic_section_is_refused_at_its_start_or_not_at_all),

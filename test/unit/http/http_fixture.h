@@ -3,7 +3,7 @@
 #ifndef QUIPU_TEST_UNIT_HTTP_FIXTURE_H
 #define QUIPU_TEST_UNIT_HTTP_FIXTURE_H
 
-#include "command/herald.h"
+#include "command/dispatcher.h"
 #include "http/site.h"
 #include "test/unit/http/http_ops.h"
 
@@ -76,10 +76,10 @@ static inline void world_init(struct world *w)
     w->service.sample = &w->sample;
     w->service.site = &site;
     w->service.random = &w->random;
-    const struct herald_options heralds = {
-        .keyspace = w->service.keyspace, .period_ms = 50, .alive_ms = 15000, .is_latest = true
+    const struct dispatcher_options heralds = {
+        .keyspace = w->service.keyspace, .period_ms = 50, .keepalive_ms = 15000, .is_latest = true
     };
-    REQUIRE(herald_new(&heralds, &w->service.values) == ERR_OK);
+    REQUIRE(dispatcher_new(&heralds, &w->service.values) == ERR_OK);
     w->session = http_session_new(&w->service, &peer, world_woken, w);
     REQUIRE(w->session);
 }
@@ -88,7 +88,7 @@ static inline void world_release(struct world *w)
 {
     http_session_free(w->session);
     REQUIRE(w->view.holders == 1); /* every view was given back */
-    herald_free(w->service.values);
+    dispatcher_free(w->service.values);
     sample_release(&w->sample);
     keyspace_free(w->service.keyspace);
     replicas_free(w->replicas);

@@ -26,7 +26,7 @@ struct world {
     uint32_t verifies_cancelled, woken;
     bool verify_at_once; /* done before ops->verify returns */
     bool has_backups;    /* else there is no memory for one */
-    backup_told *backup_told;
+    backup_callback *backup_callback;
     void *backup_context;
     uint32_t backup_parts, backups_ended; /* parts asked for */
     struct http_session *session;
@@ -87,10 +87,10 @@ static inline void world_verify_cancel(void *handle)
 }
 
 /* The test tells. */
-static inline void *world_backup(void *worker, backup_told *told, void *context)
+static inline void *world_backup(void *worker, backup_callback *told, void *context)
 {
     struct world *w = worker;
-    w->backup_told = told;
+    w->backup_callback = told;
     w->backup_context = context;
     return w->has_backups ? w : NULL;
 }

@@ -14,9 +14,9 @@ static void begin(struct world *w, const char *request)
 
 static void tell(struct world *w, enum err err, uint64_t bytes, const char *part)
 {
-    const struct backup_news news = { err, bytes, bytes_of_text(part) };
+    const struct backup_progress news = { err, bytes, bytes_of_text(part) };
     const uint32_t woken = w->woken;
-    w->backup_told(w->backup_context, &news);
+    w->backup_callback(w->backup_context, &news);
     assert_int_equal(w->woken, woken + 1);
     (void)world_feed(w);
 }

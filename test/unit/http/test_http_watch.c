@@ -46,7 +46,7 @@ static void expect_told(struct watching *t, const char *expected)
     struct world *w = &t->w;
     buffer_clear(&w->out);
     w->woken = 0;
-    herald_speak(w->service.values, t->now_ms += 50);
+    dispatcher_run(w->service.values, t->now_ms += 50);
     if (w->woken > 0) (void)world_feed(w);
     struct buffer text = { 0 };
     for (size_t i = 0; i < w->out.len; i++) {
@@ -120,7 +120,7 @@ static void test_a_prefix_is_told_from_its_first_change_on(void **state)
     commit(&t);
     const uint64_t last = feed_last(keyspace_feed(t.w.service.keyspace));
     assert_int_equal(last, 5);
-    herald_speak(t.w.service.values, t.now_ms += 50);
+    dispatcher_run(t.w.service.values, t.now_ms += 50);
     buffer_clear(&t.w.out);
     (void)world_feed(&t.w);
     assert_non_null(find_text(buffer_view(&t.w.out), "{\"name\":\"a:1\",\"value\":6,"));
@@ -225,7 +225,7 @@ static void refused(const char *target, const char *status)
     buffer_printf(&request, "%s HTTP/1.1\r\n" HOST "\r\n", target);
     world_send(&w, buffer_view(&request));
     assert_memory_equal(w.out.ptr + 9, status, 3);
-    assert_int_equal(herald_due_ms(w.service.values), HERALD_NEVER);
+    assert_int_equal(dispatcher_due_ms(w.service.values), DISPATCHER_NEVER);
     buffer_release(&request);
     world_release(&w);
 }

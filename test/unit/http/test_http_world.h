@@ -31,7 +31,7 @@ static inline size_t world_feed(struct world *w)
     assert_false(w->out.failed);
     assert_true(result.consumed <= w->pending.len);
     buffer_drop(&w->pending, result.consumed);
-    if (result.gate > w->gate) w->gate = result.gate;
+    if (result.wait_commit > w->gate) w->gate = result.wait_commit;
     w->closed = result.close;
     w->waits = result.wait;
     return result.consumed;

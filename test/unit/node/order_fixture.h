@@ -12,7 +12,7 @@ struct played_orders {
     enum order_kind kind;
     enum order_result result; /* what comes of it, at once, or */
     bool waits;               /* ... when the test calls this: */
-    order_done *done;
+    admin_request_done *done;
     struct ack_wanted wanted; /* the last wait for peers */
     struct acked acked;       /* what comes of it */
     ack_done *acked_done;
@@ -25,7 +25,8 @@ struct played_orders {
     uint32_t alone; /* times that a session kept others out; odd: it does */
 };
 
-static inline void *played_order(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
+static inline void *played_order(void *worker, enum order_kind kind, struct bytes name, admin_request_done *done,
+                                 void *context)
 {
     struct played_orders *o = worker;
     size_t len = name.len < sizeof o->name ? name.len : sizeof o->name - 1;
@@ -103,9 +104,9 @@ static inline void played_waker_ignore(void *handle)
 
 /* In a table of service_ops. */
 #define PLAYED_ORDERS                                                                                                  \
-    .order = played_order, .order_cancel = played_order_cancel, .ack = played_ack, .ack_cancel = played_order_cancel,  \
-    .turns = played_turns, .turns_end = played_turns_end, .alone = played_alone, .end_killed = played_end_killed,      \
-    .stop = played_stop, .waker_new = played_waker_new, .waker_wake = played_waker_ignore,                             \
-    .waker_free = played_waker_ignore
+    .admin_request = played_order, .admin_request_cancel = played_order_cancel, .ack = played_ack,                     \
+    .ack_cancel = played_order_cancel, .schedule = played_turns, .unschedule = played_turns_end,                       \
+    .set_exclusive = played_alone, .end_killed = played_end_killed, .stop = played_stop,                               \
+    .waker_new = played_waker_new, .waker_wake = played_waker_ignore, .waker_free = played_waker_ignore
 
 #endif

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client's session on a real keyspace, with the rest of the server played: fixed times, a fixed view of the cluster.
- * Needs no test library, so that the fuzz target and the benchmark use it too. */
+/* A session on a real keyspace, with the rest of the server stubbed: a fixed clock and a fixed cluster view. It needs
+ * no test library, so the fuzz target and the benchmark use it too. */
 #ifndef QUIPU_TEST_UNIT_RESP_FIXTURE_H
 #define QUIPU_TEST_UNIT_RESP_FIXTURE_H
 
 #include "base/random.h"
-#include "command/herald.h"
+#include "command/dispatcher.h"
 #include "crdt/replicas.h"
 #include "keyspace/replica.h"
 #include "node/routing.h"
@@ -17,7 +17,7 @@
 #include <string.h>
 
 struct resp_fixture {
-    struct played_orders orders;
+    struct played_orders stubs;
     struct replicas *replicas;
     struct stats stats;
     struct random random;
@@ -25,7 +25,7 @@ struct resp_fixture {
     struct peer_info peer;
     struct view_member members[3], *ring[3];
     struct view view;
-    char joined[64]; /* the last address that was to be joined */
+    char joined[64]; /* the last address passed to join */
 };
 
 static const struct view *fixture_view(void *server)
@@ -88,7 +88,7 @@ static inline struct view_member fixture_member(const char *node, enum member_st
     return m;
 }
 
-/* f must stay where it is until fixture_release. */
+/* f must not move until resp_fixture_release. */
 static inline void resp_fixture_init(struct resp_fixture *f)
 {
     static const struct id128 own = { { 0xab, 1 } };
@@ -101,11 +101,11 @@ static inline void resp_fixture_init(struct resp_fixture *f)
         (struct service){ .ops = &fixture_ops, .server = f, .worker = f, .stats = &f->stats, .random = &f->random };
     random_init(&f->random, 5);
     REQUIRE(keyspace_new(&options, &f->service.keyspace) == ERR_OK);
-    const struct herald_options heralds = { .keyspace = f->service.keyspace };
-    REQUIRE(herald_new(&heralds, &f->service.events) == ERR_OK);
+    const struct dispatcher_options events_options = { .keyspace = f->service.keyspace };
+    REQUIRE(dispatcher_new(&events_options, &f->service.events) == ERR_OK);
     REQUIRE(resp_shared_new(&f->service.resp) == ERR_OK);
-    f->service.tally = tally_new(&f->service.resp->tallies);
-    REQUIRE(f->service.tally);
+    f->service.command_stats = command_stats_new(&f->service.resp->stats);
+    REQUIRE(f->service.command_stats);
     keyspace_set_clock(f->service.keyspace, fixture_wall_us(f));
     keyspace_set_own(f->service.keyspace, index);
     f->peer = (struct peer_info){
@@ -130,8 +130,8 @@ static inline void resp_fixture_init(struct resp_fixture *f)
 
 static inline void resp_fixture_release(struct resp_fixture *f)
 {
-    REQUIRE(atomic_load(&f->view.holders) == 1); /* every view was given back */
-    herald_free(f->service.events);
+    REQUIRE(atomic_load(&f->view.holders) == 1); /* every view was released */
+    dispatcher_free(f->service.events);
     resp_shared_free(f->service.resp);
     keyspace_free(f->service.keyspace);
     replicas_free(f->replicas);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Feeding a session of the Redis protocol until it has said all. */
+/* Feeds a RESP session until it has written all its replies. */
 #ifndef QUIPU_TEST_UNIT_RESP_OUTCOME_H
 #define QUIPU_TEST_UNIT_RESP_OUTCOME_H
 
 #include "resp/session.h"
 
-/* What a connection came to; resp_feed_all feeds until the session needs more input or ends. */
+/* The accumulated result of resp_feed_all, which feeds until the session needs more input or closes. */
 struct outcome {
     struct buffer out;
-    uint64_t gate;
+    uint64_t wait_commit;
     size_t consumed;
     bool close;
 };
@@ -21,9 +21,9 @@ static inline void resp_feed_all(struct resp_session *s, struct bytes input, str
         resp_session_feed(s, rest, &o->out, &result);
         REQUIRE(result.consumed <= rest.len);
         o->consumed += result.consumed;
-        if (result.gate > o->gate) o->gate = result.gate;
+        if (result.wait_commit > o->wait_commit) o->wait_commit = result.wait_commit;
         o->close = result.close;
-        if (result.wait) continue; /* long work goes on with each call */
+        if (result.wait) continue; /* each call runs one slice of an incremental command */
         if (result.close || result.consumed == 0 || o->consumed == input.len) return;
     }
 }

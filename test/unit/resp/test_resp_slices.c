@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands on large collections pause for other clients. A turn is one call of the session. */
+/* Commands on large collections pause for other clients. Each call of the session runs one slice. */
 #include "test/unit/keyspace/keyspace_fixture.h"
-#include "test/unit/resp/resp_talk.h"
+#include "test/unit/resp/resp_client.h"
 
 #include "keyspace/slice.h"
 
@@ -11,14 +11,14 @@
 #define HUGE_FIELDS 100u /* few enough for the hash to have an order */
 #define MEDIUM_KEYS "a b c d e f g h i j"
 
-static struct talk *t;
+static struct test_client *t;
 static struct fixture disk;
 static struct resp_session *other;
 
 static int set_up(void **state)
 {
     (void)state;
-    t = talk_new();
+    t = test_client_new();
     disk = (struct fixture){ t->f.replicas, t->f.service.keyspace, 0, 0 };
     other = resp_session_new(&t->f.service, &t->f.peer);
     return other ? 0 : -1;
@@ -28,7 +28,7 @@ static int tear_down(void **state)
 {
     (void)state;
     resp_session_free(other);
-    talk_free(t);
+    test_client_free(t);
     return 0;
 }
 
@@ -113,26 +113,26 @@ static void expect_start(const char *start)
     assert_memory_equal(t->o.out.ptr, start, strlen(start));
 }
 
-/* Of a reply that is an array of `count` names from fill. */
+/* Counts the distinct names in a reply that is an array of `count` names from fill. */
 static uint32_t distinct_names(uint32_t count)
 {
-    static bool is_met[MANY];
+    static bool is_seen[MANY];
     char header[16];
     const size_t start = (size_t)snprintf(header, sizeof header, "*%u\r\n", count), each = sizeof "$5\r\n00000\r\n" - 1;
     uint32_t distinct = 0;
     expect_start(header);
     assert_int_equal(t->o.out.len, start + count * each);
-    memset(is_met, 0, sizeof is_met);
+    memset(is_seen, 0, sizeof is_seen);
     for (size_t at = start; at < t->o.out.len; at += each) {
         const unsigned long number = strtoul((const char *)t->o.out.ptr + at + 4, NULL, 10);
         assert_in_range(number, 0, MANY - 1);
-        distinct += !is_met[number];
-        is_met[number] = true;
+        distinct += !is_seen[number];
+        is_seen[number] = true;
     }
     return distinct;
 }
 
-static void test_many_random_fields_take_many_turns(void **state)
+static void test_many_random_fields_take_many_slices(void **state)
 {
     (void)state;
     fill("h", MANY);
@@ -172,7 +172,7 @@ static void test_deleted_fields_count_as_work(void **state)
     assert_int_equal(distinct_names(40), 40);
 }
 
-static void test_a_scan_ends_early_if_little_of_its_work_shows(void **state)
+static void test_scan_with_few_results_stops_at_its_work_limit(void **state)
 {
     (void)state;
     fill_sparse(2 * MANY, 1000);
@@ -255,10 +255,10 @@ static void test_watch_sees_a_change_in_any_slice(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        SLICE_TEST(test_many_random_fields_take_many_turns),
+        SLICE_TEST(test_many_random_fields_take_many_slices),
         SLICE_TEST(test_a_hash_may_change_while_it_is_sampled),
         SLICE_TEST(test_deleted_fields_count_as_work),
-        SLICE_TEST(test_a_scan_ends_early_if_little_of_its_work_shows),
+        SLICE_TEST(test_scan_with_few_results_stops_at_its_work_limit),
         SLICE_TEST(test_huge_values_count_as_work),
         SLICE_TEST(test_huge_fields_keep_their_order_across_slices),
         SLICE_TEST(test_a_hash_that_fits_in_a_slice_is_handled_at_once),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lua scripts on a node that refuses something, the key analysis, the locks and the cache. */
-#include "test/unit/resp/resp_talk.h"
+/* Lua scripts: refused writes, key analysis, locks and the cache. */
+#include "test/unit/resp/resp_client.h"
 
 #include "base/alloc.h"
 #include "command/key_locks.h"
@@ -11,14 +11,14 @@
 #define LIMITER "EVAL \"local n = redis.call('incr', KEYS[1]) redis.call('expire', KEYS[1], 9) return n\" 1 "
 #define READER "EVAL \"return redis.call('exists', ARGV[1])\" 0 "
 
-static void assert_says(struct talk *t, const char *input, const char *part)
+static void assert_reply_contains(struct test_client *t, const char *input, const char *part)
 {
     ask(t, bytes_of_text(input));
     buffer_u8(&t->o.out, 0);
     if (!strstr((const char *)t->o.out.ptr, part)) fail_msg("%s: %s", input, (const char *)t->o.out.ptr);
 }
 
-static void test_analysis_confines_only_what_it_can_prove(void **state)
+static void test_analysis_confines_only_provably_safe_scripts(void **state)
 {
     (void)state;
     static const char *const confined[] = {
@@ -60,63 +60,63 @@ static void test_analysis_confines_only_what_it_can_prove(void **state)
 static void test_script_is_refused_before_its_first_write(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct keyspace *k = t->f.service.keyspace;
     keyspace_refuse_deadlines(k, true);
-    assert_says(t, LIMITER "a\r\n", "clock");
-    assert_says(t, "MULTI\r\nINCR a\r\n" LIMITER "a\r\nEXEC\r\n", "-EXECABORT");
+    assert_reply_contains(t, LIMITER "a\r\n", "clock");
+    assert_reply_contains(t, "MULTI\r\nINCR a\r\n" LIMITER "a\r\nEXEC\r\n", "-EXECABORT");
     assert_answer(t, READER "a\r\nEVAL \"return redis.call('incr', 'old')\" 0\r\n", ":0\r\n:1\r\n");
-    assert_true(t->o.gate > 0);
+    assert_true(t->o.wait_commit > 0);
     keyspace_refuse_deadlines(k, false);
     keyspace_refuse_writes(k, ERR_FULL);
-    assert_says(t, LIMITER "a\r\n", "-MISCONF");
+    assert_reply_contains(t, LIMITER "a\r\n", "-MISCONF");
     assert_answer(t, READER "a\r\n", ":0\r\n");
     keyspace_refuse_writes(k, ERR_OK);
     assert_answer(t, "CONFIG SET maxmemory 1\r\n", "+OK\r\n");
-    assert_says(t, LIMITER "a\r\n", "-OOM");
-    assert_says(t, "MULTI\r\n" LIMITER "a\r\nEXEC\r\n", "OOM");
-    assert_says(t, "EVAL \"redis.call('incr', KEYS[1]) redis.call('incr', KEYS[2])\" 2 old a\r\n", "-OOM");
+    assert_reply_contains(t, LIMITER "a\r\n", "-OOM");
+    assert_reply_contains(t, "MULTI\r\n" LIMITER "a\r\nEXEC\r\n", "OOM");
+    assert_reply_contains(t, "EVAL \"redis.call('incr', KEYS[1]) redis.call('incr', KEYS[2])\" 2 old a\r\n", "-OOM");
     assert_answer(t, LIMITER "old\r\n", ":2\r\n");
     assert_answer(t, "EVAL \"#!lua flags=allow-oom\\nreturn redis.call('incr', 'a')\" 0\r\n", ":1\r\n");
     assert_false(keyspace_has_work(k));
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_prefixes_and_roles_apply_to_each_call(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     t->f.service.resp->access = access_stub_new();
     assert_answer(t, "AUTH ann \"ann's\"\r\n" LIMITER "user:1\r\n", "+OK\r\n:1\r\n");
-    assert_says(t, LIMITER "other\r\n", "-NOPERM");
-    assert_says(t, READER "other\r\n", "can't access");
-    assert_says(t, "EVAL \"redis.call('flushall')\" 0\r\n", "can't run");
-    assert_says(t, "SCRIPT FLUSH\r\n", "-NOPERM");
+    assert_reply_contains(t, LIMITER "other\r\n", "-NOPERM");
+    assert_reply_contains(t, READER "other\r\n", "can't access");
+    assert_reply_contains(t, "EVAL \"redis.call('flushall')\" 0\r\n", "can't run");
+    assert_reply_contains(t, "SCRIPT FLUSH\r\n", "-NOPERM");
     assert_answer(t, "EVAL \"return redis.acl_check_cmd('get', 'other')\" 0\r\n", "$-1\r\n");
-    talk_free(t);
+    test_client_free(t);
     access_end();
 }
 
 static void test_locking_is_on_only_while_sections_run(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     atomic_uint users = 0;
     struct key_locks locks = { .users = &users };
     t->f.service.locks = &locks;
     assert_answer(t, LIMITER "a\r\n" READER "a\r\nINCR a\r\n", ":1\r\n:1\r\n:2\r\n");
-    assert_true(t->f.orders.alone == 2 && locks.held == 0);
+    assert_true(t->f.stubs.alone == 2 && locks.held == 0);
     key_locks_expire(&locks);
     assert_true(key_locks_are_on(&t->f.service));
     key_locks_expire(&locks);
     assert_false(key_locks_are_on(&t->f.service));
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_frozen_clock_holds_back_garbage_collection(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct keyspace *k = t->f.service.keyspace;
     const uint64_t start_ms = keyspace_clock_ms(k), later_ms = start_ms + 500;
     keyspace_begin_section(k, keyspace_lock_of(k, UINT64_MAX));
@@ -124,7 +124,7 @@ static void test_frozen_clock_holds_back_garbage_collection(void **state)
     assert_int_equal(keyspace_oldest_clock_ms(k, later_ms), start_ms);
     keyspace_end_section(k, keyspace_lock_of(k, UINT64_MAX));
     assert_int_equal(keyspace_oldest_clock_ms(k, later_ms), later_ms);
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_eval_does_not_evict_loaded_scripts(void **state)
@@ -149,7 +149,7 @@ static void test_engine_recovers_from_any_failed_allocation(void **state)
     (void)state;
     bool has_failed = true;
     for (uint64_t nth = 1; has_failed; nth++) {
-        struct talk *t = talk_new();
+        struct test_client *t = test_client_new();
         assert_answer(t, "EXISTS a b c d\r\n", ":0\r\n");
         t->o.consumed = 0;
         mem_fail_at(nth);
@@ -157,14 +157,14 @@ static void test_engine_recovers_from_any_failed_allocation(void **state)
         has_failed = mem_requests() >= nth;
         mem_fail_at(0);
         if (!t->o.close) assert_answer(t, LIMITER "b\r\n", ":1\r\n");
-        talk_free(t);
+        test_client_free(t);
     }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_analysis_confines_only_what_it_can_prove),
+        cmocka_unit_test(test_analysis_confines_only_provably_safe_scripts),
         cmocka_unit_test(test_script_is_refused_before_its_first_write),
         cmocka_unit_test(test_prefixes_and_roles_apply_to_each_call),
         cmocka_unit_test(test_locking_is_on_only_while_sections_run),

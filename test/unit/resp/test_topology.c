@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* CLUSTER, SENTINEL and redirects. Of the fixture's members, 8000 (this node) owns "b" and 8001 owns "c". */
-#include "test/unit/resp/resp_talk.h"
+#include "test/unit/resp/resp_client.h"
 
 #include "command/glob.h"
 #include "resp/handler.h"
@@ -16,7 +16,7 @@ static void *time_out_at_once(void *worker, const atomic_bool *flag, uint32_t ti
     return context;
 }
 
-static void set_ranks(struct talk *t, uint32_t own, uint32_t peer)
+static void set_ranks(struct test_client *t, uint32_t own, uint32_t peer)
 {
     static struct service_ops ops;
     ops = *t->f.service.ops;
@@ -33,7 +33,7 @@ static void set_ranks(struct talk *t, uint32_t own, uint32_t peer)
 static void test_only_cluster_mode_redirects(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     set_ranks(t, 1, 2);
     assert_answer(t, "INCR c\r\nCLUSTER SLOTS\r\n", ":1\r\n-ERR This instance has cluster support disabled\r\n");
     t->f.service.resp->is_cluster_mode = true;
@@ -50,13 +50,13 @@ static void test_only_cluster_mode_redirects(void **state)
     set_ranks(t, 0, 0);
     assert_answer(t, "INCR b\r\nCLUSTER SLOTS\r\n",
                   "-CLUSTERDOWN " NO_CANDIDATE_TEXT "\r\n-LOADING " NO_CANDIDATE_TEXT "\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_sentinel_follows_the_primary(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     assert_int_equal(ask(t, bytes_of_text("SENTINEL MASTERS\r\n")).ptr[0], '-');
     t->f.service.resp->failover.name = "m";
     memcpy(t->f.members[1].node, "[::1]:81", sizeof "[::1]:81");
@@ -68,13 +68,13 @@ static void test_sentinel_follows_the_primary(void **state)
     set_ranks(t, 3, 2);
     assert_answer(t, "SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nINCR c\r\nPING\r\n", "*2\r\n$3\r\n::1\r\n$2\r\n81\r\n");
     assert_true(t->o.close);
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_sentinel_does_not_name_an_outranked_member(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct failover *f = &t->f.service.resp->failover;
     f->name = "m";
     set_ranks(t, 1, 2);
@@ -87,13 +87,13 @@ static void test_sentinel_does_not_name_an_outranked_member(void **state)
     assert_true(glob_match_exactly(bytes_of_text("*o_down*"), master));
     assert_answer(t, "SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nINCR c\r\n", "*-1\r\n");
     assert_true(t->o.close);
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_client_that_connects_just_after_a_demotion_is_closed_too(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct failover *f = &t->f.service.resp->failover;
     f->name = "m";
     set_ranks(t, 1, 2);
@@ -106,7 +106,7 @@ static void test_client_that_connects_just_after_a_demotion_is_closed_too(void *
     assert_true(t->o.close);
     failover_observe(f, &t->f.view, 9 * FAILOVER_REPEAT_MS);
     assert_int_equal(atomic_load(&f->demotions), 2); /* later connections stay */
-    talk_free(t);
+    test_client_free(t);
 }
 
 int main(void)

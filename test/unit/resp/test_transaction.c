@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MULTI, EXEC and WATCH. test/process/test_same_as_redis.py compares the replies with Redis's; here stands what is kept
- * out, what waits, and what it costs. */
+/* MULTI, EXEC and WATCH. test/process/test_same_as_redis.py compares the replies with Redis's; this file covers
+ * isolation, blocking and limits. */
 #include "command/key_locks.h"
-#include "test/unit/resp/resp_talk.h"
+#include "test/unit/resp/resp_client.h"
 
 #include <stdio.h>
 
@@ -11,31 +11,31 @@
 #define SKEWED "cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers"
 
 static const struct conversation conversations[] = {
-    { "one after the other", SAYS("MULTI\r\nINCR a\r\nINCRBY a 5\r\nGET b\r\nEXEC\r\nGET a\r\n"),
-      SAYS("+OK\r\n" QUEUED QUEUED QUEUED "*3\r\n:1\r\n:6\r\n$-1\r\n$1\r\n6\r\n"), false },
-    { "nothing at all", SAYS("MULTI\r\nEXEC\r\nEXEC\r\n"), SAYS("+OK\r\n*0\r\n-ERR EXEC without MULTI\r\n"), false },
-    { "an error in between stops nothing", SAYS("SET a 1\r\nMULTI\r\nINCRBY a x\r\nINCR a\r\nEXEC\r\n"),
-      SAYS("+OK\r\n+OK\r\n" QUEUED QUEUED "*2\r\n" NOT_A_NUMBER ":2\r\n"), false },
-    { "a refused command spoils it", SAYS("MULTI\r\nINCR a\r\nNOPE\r\nEXEC\r\nEXISTS a\r\n"),
-      SAYS("+OK\r\n" QUEUED "-ERR unknown command 'NOPE', with args beginning with: \r\n" ABORTED ":0\r\n"), false },
-    { "EXEC with an argument ends it", SAYS("MULTI\r\nINCR a\r\nEXEC 1\r\nDISCARD\r\n"),
-      SAYS("+OK\r\n" QUEUED "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' "
+    { "one after the other", WIRE("MULTI\r\nINCR a\r\nINCRBY a 5\r\nGET b\r\nEXEC\r\nGET a\r\n"),
+      WIRE("+OK\r\n" QUEUED QUEUED QUEUED "*3\r\n:1\r\n:6\r\n$-1\r\n$1\r\n6\r\n"), false },
+    { "nothing at all", WIRE("MULTI\r\nEXEC\r\nEXEC\r\n"), WIRE("+OK\r\n*0\r\n-ERR EXEC without MULTI\r\n"), false },
+    { "an error in between stops nothing", WIRE("SET a 1\r\nMULTI\r\nINCRBY a x\r\nINCR a\r\nEXEC\r\n"),
+      WIRE("+OK\r\n+OK\r\n" QUEUED QUEUED "*2\r\n" NOT_A_NUMBER ":2\r\n"), false },
+    { "a refused command aborts it", WIRE("MULTI\r\nINCR a\r\nNOPE\r\nEXEC\r\nEXISTS a\r\n"),
+      WIRE("+OK\r\n" QUEUED "-ERR unknown command 'NOPE', with args beginning with: \r\n" ABORTED ":0\r\n"), false },
+    { "EXEC with an argument ends it", WIRE("MULTI\r\nINCR a\r\nEXEC 1\r\nDISCARD\r\n"),
+      WIRE("+OK\r\n" QUEUED "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' "
            "command\r\n-ERR DISCARD without MULTI\r\n"),
       false },
-    { "discarded", SAYS("MULTI\r\nINCR a\r\nMULTI\r\nWATCH a\r\nDISCARD\r\nEXISTS a\r\n"),
-      SAYS("+OK\r\n" QUEUED
+    { "discarded", WIRE("MULTI\r\nINCR a\r\nMULTI\r\nWATCH a\r\nDISCARD\r\nEXISTS a\r\n"),
+      WIRE("+OK\r\n" QUEUED
            "-ERR MULTI calls can not be nested\r\n-ERR WATCH inside MULTI is not allowed\r\n+OK\r\n:0\r\n"),
       false },
-    { "a watched counter that changed", SAYS("WATCH a b\r\nINCR b\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n"),
-      SAYS("+OK\r\n:1\r\n+OK\r\n" QUEUED "*-1\r\n$-1\r\n"), false },
-    { "its deadline changed", SAYS("SET a 1\r\nWATCH a\r\nEXPIRE a 9\r\nMULTI\r\nEXEC\r\n"),
-      SAYS("+OK\r\n+OK\r\n:1\r\n+OK\r\n*-1\r\n"), false },
-    { "watched again, or no more",
-      SAYS("WATCH a\r\nINCR a\r\nWATCH a\r\nMULTI\r\nEXEC\r\nWATCH a\r\nINCR a\r\nUNWATCH\r\nMULTI\r\nEXEC\r\n"),
-      SAYS("+OK\r\n:1\r\n+OK\r\n+OK\r\n*-1\r\n+OK\r\n:2\r\n+OK\r\n+OK\r\n*0\r\n"), false },
-    { "the connection begins anew", SAYS("WATCH a\r\nMULTI\r\nINCR a\r\nRESET\r\nEXEC\r\nEXISTS a\r\n"),
-      SAYS("+OK\r\n+OK\r\n" QUEUED "+RESET\r\n-ERR EXEC without MULTI\r\n:0\r\n"), false },
-    { "the end is at once", SAYS("MULTI\r\nINCR a\r\nQUIT\r\nEXEC\r\n"), SAYS("+OK\r\n" QUEUED "+OK\r\n"), true },
+    { "a watched counter that changed", WIRE("WATCH a b\r\nINCR b\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n"),
+      WIRE("+OK\r\n:1\r\n+OK\r\n" QUEUED "*-1\r\n$-1\r\n"), false },
+    { "its TTL changed", WIRE("SET a 1\r\nWATCH a\r\nEXPIRE a 9\r\nMULTI\r\nEXEC\r\n"),
+      WIRE("+OK\r\n+OK\r\n:1\r\n+OK\r\n*-1\r\n"), false },
+    { "watched again, or unwatched",
+      WIRE("WATCH a\r\nINCR a\r\nWATCH a\r\nMULTI\r\nEXEC\r\nWATCH a\r\nINCR a\r\nUNWATCH\r\nMULTI\r\nEXEC\r\n"),
+      WIRE("+OK\r\n:1\r\n+OK\r\n+OK\r\n*-1\r\n+OK\r\n:2\r\n+OK\r\n+OK\r\n*0\r\n"), false },
+    { "RESET discards it", WIRE("WATCH a\r\nMULTI\r\nINCR a\r\nRESET\r\nEXEC\r\nEXISTS a\r\n"),
+      WIRE("+OK\r\n+OK\r\n" QUEUED "+RESET\r\n-ERR EXEC without MULTI\r\n:0\r\n"), false },
+    { "QUIT is not queued", WIRE("MULTI\r\nINCR a\r\nQUIT\r\nEXEC\r\n"), WIRE("+OK\r\n" QUEUED "+OK\r\n"), true },
 };
 
 static void test_transactions(void **state)
@@ -44,19 +44,19 @@ static void test_transactions(void **state)
     CONVERSE_ALL(conversations);
 }
 
-static void test_version_3_has_a_null_for_a_transaction_that_was_not_done(void **state)
+static void test_resp3_replies_null_to_an_aborted_transaction(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     (void)ask(t, bytes_of_text("HELLO 3\r\nWATCH a\r\nINCR a\r\nMULTI\r\n"));
     assert_answer(t, "EXEC\r\n", "_\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_a_change_by_another_client_is_seen(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct resp_session *other = resp_session_new(&t->f.service, &t->f.peer);
     struct outcome o = { 0 };
     assert_non_null(other);
@@ -65,22 +65,22 @@ static void test_a_change_by_another_client_is_seen(void **state)
     assert_answer(t, "EXEC\r\nGET a\r\n", "*-1\r\n$1\r\n1\r\n");
     buffer_release(&o.out);
     resp_session_free(other);
-    talk_free(t);
+    test_client_free(t);
 }
 
-/* The whole is done before anybody else is served, and the reply waits for the last commit. */
-static void test_nobody_else_is_served_meanwhile(void **state)
+/* EXEC finishes before any other client is served, and the reply waits for the last commit. */
+static void test_exec_excludes_other_clients(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     assert_answer(t, "MULTI\r\nINCR a\r\nINCR b\r\n", "+OK\r\n" QUEUED QUEUED);
     atomic_uint users = 0;
     struct key_locks locks = { .users = &users };
     t->f.service.locks = &locks;
     assert_answer(t, "EXEC\r\n", "*2\r\n:1\r\n:1\r\n");
-    assert_int_equal(t->f.orders.alone, 2);
-    assert_true(t->o.gate > 0);
-    talk_free(t);
+    assert_int_equal(t->f.stubs.alone, 2);
+    assert_true(t->o.wait_commit > 0);
+    test_client_free(t);
 }
 
 static void minute_passes(void *server, struct service_info *ret_info)
@@ -90,19 +90,19 @@ static void minute_passes(void *server, struct service_info *ret_info)
     keyspace_set_clock(f->service.keyspace, fixture_wall_us(f) + 61000000);
 }
 
-/* Another thread tells the time between two commands, here in LASTSAVE. If the counter ended there, INCR would make one
- * that never does. */
-static void test_time_stands_still_for_a_transaction(void **state)
+/* Another thread advances the clock between two commands, here in LASTSAVE. If the counter expired there, INCR would
+ * create one without a TTL. */
+static void test_clock_is_frozen_during_a_transaction(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct service_ops ops = *t->f.service.ops;
     ops.info = minute_passes;
     t->f.service.ops = &ops;
     assert_answer(t, "SET a 5 EX 60\r\nMULTI\r\nSET a 0 EX 60 NX\r\nLASTSAVE\r\nINCR a\r\nTTL a\r\nEXEC\r\n",
                   "+OK\r\n+OK\r\n" QUEUED QUEUED QUEUED QUEUED "*4\r\n$-1\r\n:1795394852\r\n:6\r\n:60\r\n");
-    assert_answer(t, "LASTSAVE\r\nEXISTS a\r\n", ":1795394852\r\n:0\r\n"); /* it is told again */
-    talk_free(t);
+    assert_answer(t, "LASTSAVE\r\nEXISTS a\r\n", ":1795394852\r\n:0\r\n"); /* the clock advances again */
+    test_client_free(t);
 }
 
 #define REFUSED "-EXECABORT Transaction discarded because of: "
@@ -116,11 +116,11 @@ static void node_stops(void *server, struct service_info *ret_info)
     keyspace_limit_bytes(f->service.keyspace, 1);
 }
 
-/* Between two commands, here in LASTSAVE, come SIGTERM, doubts about the clock, and the limit of memory. */
-static void test_a_transaction_is_done_whole_or_not_at_all(void **state)
+/* SIGTERM, clock skew and the memory limit all arrive between two commands, here in LASTSAVE. */
+static void test_transaction_is_all_or_nothing(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct service_ops ops = *t->f.service.ops;
     ops.info = node_stops;
     t->f.service.ops = &ops;
@@ -130,36 +130,36 @@ static void test_a_transaction_is_done_whole_or_not_at_all(void **state)
     assert_answer(t, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nGET a\r\nEXEC\r\n",
                   "+OK\r\n" QUEUED REFUSED "Server is shutting down, writes are refused.\r\n"
                   "+OK\r\n" QUEUED "*1\r\n$2\r\n95\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
-/* While a command waits, or takes long, others are served, and theirs is refused. */
-static void test_a_transaction_that_waits_while_the_node_stops_is_done_whole(void **state)
+/* While a command blocks or runs in slices, other clients are served, and their writes are refused. */
+static void test_blocked_transaction_completes_during_shutdown(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct keyspace *k = t->f.service.keyspace;
     const struct bytes name = bytes_of_text("other");
-    struct seen seen;
-    t->f.orders.waits = true;
+    struct seen reading;
+    t->f.stubs.waits = true;
     struct bytes input = bytes_of_text("MULTI\r\nINCR a\r\nWAIT 1 0\r\nFLUSHALL\r\nINCR b\r\nEXEC\r\n");
     assert_true(feed_rest(t, &input).wait);
     keyspace_refuse_writes(k, ERR_CLOSED);
-    assert_err(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen), ERR_CLOSED);
-    assert_true(keyspace_has_work(k)); /* so nobody may be told that this was all */
-    t->f.orders.acked_done(t->f.orders.context, &t->f.orders.acked);
+    assert_err(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading), ERR_CLOSED);
+    assert_true(keyspace_has_work(k)); /* so shutdown must wait for the transaction */
+    t->f.stubs.acked_done(t->f.stubs.context, &t->f.stubs.acked);
     while (feed_rest(t, &input).wait) continue;
     expect_out(t, "+OK\r\n" QUEUED QUEUED QUEUED QUEUED "*4\r\n:1\r\n:0\r\n+OK\r\n:1\r\n");
     assert_false(keyspace_has_work(k));
     assert_answer(t, "MGET a b\r\nFLUSHALL\r\n",
                   "*2\r\n$-1\r\n$1\r\n1\r\n-ERR Server is shutting down, writes are refused.\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
-static void test_what_is_known_to_be_refused_is_not_begun(void **state)
+static void test_preflight_aborts_a_transaction_that_would_be_refused(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     (void)ask(t, bytes_of_text("SET a 100\r\nSET c 1\r\n"));
     keyspace_limit_bytes(t->f.service.keyspace, 1);
     assert_answer(t, "MULTI\r\nDECRBY a 5\r\nINCRBY b 5\r\nEXEC\r\nMGET a b\r\n",
@@ -173,15 +173,15 @@ static void test_what_is_known_to_be_refused_is_not_begun(void **state)
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         (void)ask(t, bytes_of_text("MULTI\r\nINCR visits\r\n"));
         (void)ask(t, bytes_of_text(limits[i]));
-        assert_answer(t, "EXEC\r\nEXISTS visits\r\n", REFUSED SKEWED "\r\n:0\r\n"); /* it would never end */
+        assert_answer(t, "EXEC\r\nEXISTS visits\r\n", REFUSED SKEWED "\r\n:0\r\n"); /* it would never expire */
     }
-    talk_free(t);
+    test_client_free(t);
 }
 
-static void test_what_takes_long_lets_others_in_and_the_rest_follows(void **state)
+static void test_incremental_command_suspends_and_resumes_exec(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     for (int i = 0; i < 5000; i++) {
         char line[32];
         assert_true(snprintf(line, sizeof line, "INCR key:%d\r\n", i) > 0);
@@ -193,14 +193,14 @@ static void test_what_takes_long_lets_others_in_and_the_rest_follows(void **stat
     for (; feed_rest(t, &input).wait; slices++) assert_false(keyspace_in_section());
     assert_true(slices > 4);
     expect_out(t, "+OK\r\n" QUEUED QUEUED QUEUED "*3\r\n+OK\r\n:1\r\n+OK\r\n:1\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
-/* One is short work, but not thousands. */
-static void test_each_look_through_names_lets_others_in(void **state)
+/* One scan is short, but thousands are not. */
+static void test_each_scan_in_a_transaction_yields(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct bytes input =
         bytes_of_text("MULTI\r\nSCAN 0\r\nINCR a\r\nSCAN 0\r\nCOMMAND LIST FILTERBY PATTERN x\r\nEXEC\r\nINCR b\r\n");
     uint32_t slices = 0;
@@ -208,24 +208,24 @@ static void test_each_look_through_names_lets_others_in(void **state)
     assert_int_equal(slices, 3);
     expect_out(t, "+OK\r\n" QUEUED QUEUED QUEUED QUEUED "*4\r\n*2\r\n$1\r\n0\r\n*0\r\n:1\r\n"
                   "*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n*0\r\n:1\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
-static void test_wait_in_a_transaction_answers_what_is_so(void **state)
+static void test_wait_in_a_transaction_reports_the_current_state(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
-    t->f.orders.acked.peers = 2;
+    struct test_client *t = test_client_new();
+    t->f.stubs.acked.peers = 2;
     assert_answer(t, "MULTI\r\nWAIT 5 0\r\nINCR a\r\nEXEC\r\n", "+OK\r\n" QUEUED QUEUED "*2\r\n:2\r\n:1\r\n");
-    assert_int_equal(t->f.orders.wanted.timeout_ms, 1);
-    talk_free(t);
+    assert_int_equal(t->f.stubs.wanted.timeout_ms, 1);
+    test_client_free(t);
 }
 
-/* Else a client that never says EXEC could fill the memory. */
-static void test_a_transaction_has_an_end(void **state)
+/* Otherwise a client that never sends EXEC could exhaust the memory. */
+static void test_transaction_size_is_limited(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct buffer line = { 0 };
     const size_t len = 1u << 20;
     buffer_printf(&line, "*2\r\n$4\r\nECHO\r\n$%zu\r\n", len);
@@ -237,14 +237,14 @@ static void test_a_transaction_has_an_end(void **state)
     assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '-');
     assert_answer(t, "EXEC\r\n", ABORTED);
     buffer_release(&line);
-    talk_free(t);
+    test_client_free(t);
 }
 
-/* They have no bytes, but each has its place in memory. */
-static void test_empty_arguments_have_an_end_too(void **state)
+/* Empty arguments have no bytes, but each needs a span. */
+static void test_empty_arguments_count_towards_the_limit(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct buffer line = { 0 };
     const uint32_t argc = 1u << 16;
     buffer_printf(&line, "*%u\r\n$4\r\nMGET\r\n", argc);
@@ -254,14 +254,14 @@ static void test_empty_arguments_have_an_end_too(void **state)
     assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '-');
     assert_answer(t, "EXEC\r\n", ABORTED);
     buffer_release(&line);
-    talk_free(t);
+    test_client_free(t);
 }
 
-/* Clients make a transaction of each pipeline, and import with those. */
+/* Clients wrap each pipeline in a transaction, also for bulk imports. */
 static void test_a_transaction_has_as_many_commands_as_memory_allows(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     struct buffer lines = { 0 };
     buffer_text(&lines, "MULTI\r\n");
     for (int i = 0; i < 100000; i++) buffer_text(&lines, "INCR a\r\n");
@@ -269,35 +269,35 @@ static void test_a_transaction_has_as_many_commands_as_memory_allows(void **stat
     (void)ask(t, bytes_of_text("EXEC\r\n"));
     assert_answer(t, "GET a\r\n", "$6\r\n100000\r\n");
     buffer_release(&lines);
-    talk_free(t);
+    test_client_free(t);
 }
 
-static void test_a_client_that_goes_leaves_nothing(void **state)
+static void test_disconnect_frees_an_open_transaction(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     (void)ask(t, bytes_of_text("WATCH a b\r\nMULTI\r\nINCR a\r\nINCR b\r\n"));
-    talk_free(t);
+    test_client_free(t);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_transactions),
-        cmocka_unit_test(test_version_3_has_a_null_for_a_transaction_that_was_not_done),
+        cmocka_unit_test(test_resp3_replies_null_to_an_aborted_transaction),
         cmocka_unit_test(test_a_change_by_another_client_is_seen),
-        cmocka_unit_test(test_nobody_else_is_served_meanwhile),
-        cmocka_unit_test(test_time_stands_still_for_a_transaction),
-        cmocka_unit_test(test_a_transaction_is_done_whole_or_not_at_all),
-        cmocka_unit_test(test_a_transaction_that_waits_while_the_node_stops_is_done_whole),
-        cmocka_unit_test(test_what_is_known_to_be_refused_is_not_begun),
-        cmocka_unit_test(test_what_takes_long_lets_others_in_and_the_rest_follows),
-        cmocka_unit_test(test_each_look_through_names_lets_others_in),
-        cmocka_unit_test(test_wait_in_a_transaction_answers_what_is_so),
-        cmocka_unit_test(test_a_transaction_has_an_end),
-        cmocka_unit_test(test_empty_arguments_have_an_end_too),
+        cmocka_unit_test(test_exec_excludes_other_clients),
+        cmocka_unit_test(test_clock_is_frozen_during_a_transaction),
+        cmocka_unit_test(test_transaction_is_all_or_nothing),
+        cmocka_unit_test(test_blocked_transaction_completes_during_shutdown),
+        cmocka_unit_test(test_preflight_aborts_a_transaction_that_would_be_refused),
+        cmocka_unit_test(test_incremental_command_suspends_and_resumes_exec),
+        cmocka_unit_test(test_each_scan_in_a_transaction_yields),
+        cmocka_unit_test(test_wait_in_a_transaction_reports_the_current_state),
+        cmocka_unit_test(test_transaction_size_is_limited),
+        cmocka_unit_test(test_empty_arguments_count_towards_the_limit),
         cmocka_unit_test(test_a_transaction_has_as_many_commands_as_memory_allows),
-        cmocka_unit_test(test_a_client_that_goes_leaves_nothing),
+        cmocka_unit_test(test_disconnect_frees_an_open_transaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

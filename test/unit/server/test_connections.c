@@ -181,7 +181,7 @@ static void test_half_closed_client_gets_the_reply_to_long_work(void **state)
     assert_true(outlives_sweep(g));
     worker_fixture_free(g);
     g = worker_fixture_new();
-    g->f.orders.waits = true;
+    g->f.stubs.waits = true;
     c = client_send(g, "WAIT 1 0\r\n");
     assert_true(c->is_held);
     assert_int_equal(shutdown(g->client, SHUT_WR), 0);
@@ -213,12 +213,12 @@ static void test_started_command_completes_after_a_disconnect(void **state)
 {
     (void)state;
     struct worker_fixture *g = worker_fixture_new();
-    g->f.orders.waits = true;
+    g->f.stubs.waits = true;
     (void)client_send(g, "MULTI\r\nINCR a\r\nWAIT 1 0\r\nINCR b\r\nEXEC\r\nINCR c\r\n");
     hang_up(g);
     assert_true(exists(g, "a") && !exists(g, "b"));
-    assert_int_equal(g->f.orders.cancelled, 0);
-    g->f.orders.acked_done(g->f.orders.context, &g->f.orders.acked);
+    assert_int_equal(g->f.stubs.cancelled, 0);
+    g->f.stubs.acked_done(g->f.stubs.context, &g->f.stubs.acked);
     assert_true(exists(g, "b"));
     assert_null(g->set.all);
     worker_fixture_free(g);
@@ -232,7 +232,7 @@ static void test_started_command_completes_after_a_disconnect(void **state)
     (void)client_send(g, "FLUSHALL\r\n");
     hang_up(g);
     assert_true(keyspace_count(g->f.service.keyspace) > 0);
-    while (g->f.orders.turns > 0) g->f.orders.turn(g->f.orders.turn_context);
+    while (g->f.stubs.turns > 0) g->f.stubs.turn(g->f.stubs.turn_context);
     assert_int_equal(keyspace_count(g->f.service.keyspace), 0);
     assert_null(g->set.all);
     worker_fixture_free(g);
@@ -243,13 +243,13 @@ static void test_transaction_completes_when_a_slow_reader_is_closed(void **state
 {
     (void)state;
     struct worker_fixture *g = worker_fixture_new();
-    g->f.orders.waits = true;
+    g->f.stubs.waits = true;
     (void)client_send(g, "HELLO 3\r\nSUBSCRIBE news\r\nMULTI\r\n");
     for (int i = 0; i < 1000; i++) (void)client_send(g, "COMMAND\r\n");
     struct connection *c = client_send(g, "INCR a\r\nWAIT 1 0\r\nINCR b\r\nEXEC\r\n");
     assert_true(connection_unread_bytes(c) > UNREAD_BYTES_MAX);
     assert_true(exists(g, "a") && !exists(g, "b"));
-    g->f.orders.acked_done(g->f.orders.context, &g->f.orders.acked);
+    g->f.stubs.acked_done(g->f.stubs.context, &g->f.stubs.acked);
     for (int i = 0; i < 10; i++) (void)uv_run(&g->loop, UV_RUN_NOWAIT);
     assert_true(exists(g, "b"));
     assert_false(keyspace_has_work(g->f.service.keyspace)); /* else reassignments hang and writes are refused */
@@ -271,7 +271,7 @@ static void test_scans_are_skipped_after_a_disconnect(void **state)
     for (int i = 0; i < 1000; i++) (void)client_send(g, "KEYS x\r\n");
     (void)client_send(g, "INCR b\r\nEXEC\r\n");
     hang_up(g);
-    for (int steps = 0; g->f.orders.turns > 0 && steps < 100; steps++) g->f.orders.turn(g->f.orders.turn_context);
+    for (int steps = 0; g->f.stubs.turns > 0 && steps < 100; steps++) g->f.stubs.turn(g->f.stubs.turn_context);
     assert_true(exists(g, "b"));
     assert_null(g->set.all);
     worker_fixture_free(g);
@@ -282,13 +282,13 @@ static void test_shutdown_does_not_wait_for_a_transaction(void **state)
 {
     (void)state;
     struct worker_fixture *g = worker_fixture_new();
-    g->f.orders.waits = true;
+    g->f.stubs.waits = true;
     (void)client_send(g, "MULTI\r\nINCR a\r\nWAIT 1 0\r\nINCR b\r\nEXEC\r\n");
     hang_up(g);
     assert_non_null(g->set.all);
     connections_close_all(&g->set);
     assert_null(g->set.all);
-    assert_int_equal(g->f.orders.cancelled, 1);
+    assert_int_equal(g->f.stubs.cancelled, 1);
     assert_false(keyspace_has_work(g->f.service.keyspace));
     worker_fixture_free(g);
 }
@@ -335,14 +335,14 @@ static void test_ended_session_cancels_its_wait(void **state)
 {
     (void)state;
     struct worker_fixture *g = worker_fixture_new();
-    g->f.orders.waits = true;
+    g->f.stubs.waits = true;
     struct connection *c = client_send(g, "HELLO 3\r\nPSUBSCRIBE *\r\nWAIT 1 0\r\n");
     assert_true(c->is_held);
     for (uint32_t i = 0; i <= FEED_RECORDS; i++) /* overflows the feed */
         feed_note(keyspace_feed(g->f.service.keyspace), &(struct feed_record){ .cell = 1 });
-    herald_speak(g->f.service.events, 0);
+    dispatcher_run(g->f.service.events, 0);
     assert_int_equal(c->phase, PHASE_LINGERING);
-    assert_int_equal(g->f.orders.cancelled, 1);
+    assert_int_equal(g->f.stubs.cancelled, 1);
     worker_fixture_free(g);
 }
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* In a pipeline whose commands are nearly alike, only what differs is read. They mean what they mean one by one. */
-#include "test/unit/resp/resp_talk.h"
+/* The parser's fast path for similar commands in a pipeline gives the same results as sending them one by one. */
+#include "test/unit/resp/resp_client.h"
 
 #include "resp/parser.h"
 
 #include <stdio.h>
 
-/* Words of equal length stand beside each other: what is written alike is not alike. */
+/* Many arguments have equal lengths, so that different commands have the same framing. */
 static const char *const commands[][4] = {
     { "INCR", "a" },
     { "INCR", "b" },
@@ -53,7 +53,7 @@ static void test_commands_mean_the_same_in_a_pipeline(void **state)
     struct random random;
     random_init(&random, 3);
     for (int run = 0; run < 500; run++) {
-        struct talk *batch = talk_new(), *single = talk_new();
+        struct test_client *batch = test_client_new(), *single = test_client_new();
         struct buffer all = { 0 };
         size_t pick = 0;
         for (int i = 0; i < 100; i++) {
@@ -62,7 +62,7 @@ static void test_commands_mean_the_same_in_a_pipeline(void **state)
             put(&one, commands[pick]);
             put(&all, commands[pick]);
             assert_true(one.len > 0 && !one.failed && !all.failed);
-            single->o.consumed = 0; /* of this one */
+            single->o.consumed = 0;
             resp_feed_all(single->s, buffer_view(&one), &single->o);
             buffer_release(&one);
         }
@@ -71,17 +71,17 @@ static void test_commands_mean_the_same_in_a_pipeline(void **state)
         assert_true(bytes_equal(buffer_view(&batch->o.out), buffer_view(&single->o.out)));
         assert_int_equal(keyspace_count(batch->f.service.keyspace), keyspace_count(single->f.service.keyspace));
         buffer_release(&all);
-        talk_free(batch);
-        talk_free(single);
+        test_client_free(batch);
+        test_client_free(single);
     }
 }
 
-static void test_alike_is_what_differs_in_the_last_argument_alone(void **state)
+static void test_similar_commands_differ_only_in_the_last_argument(void **state)
 {
     (void)state;
     static const struct {
         const char *text;
-        bool is_alike;
+        bool is_similar;
     } next[] = {
         { "*2\r\n$4\r\nINCR\r\n$3\r\nabd\r\n", true },
         { "*2\r\n$4\r\nINCR\r\n$3\r\n\r\n\r\r\n*", true },
@@ -99,7 +99,7 @@ static void test_alike_is_what_differs_in_the_last_argument_alone(void **state)
     assert_int_equal(parser_next(&parser, first, &found), PARSED_COMMAND);
     for (size_t i = 0; i < sizeof next / sizeof next[0]; i++) {
         struct fenced input = fenced_copy(bytes_of_text(next[i].text));
-        assert_true(parser_is_alike(&parser, input.bytes, &found) == next[i].is_alike);
+        assert_true(parser_is_similar(&parser, input.bytes, &found) == next[i].is_similar);
         fenced_release(&input);
     }
     parser_release(&parser);
@@ -109,7 +109,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_commands_mean_the_same_in_a_pipeline),
-        cmocka_unit_test(test_alike_is_what_differs_in_the_last_argument_alone),
+        cmocka_unit_test(test_similar_commands_differ_only_in_the_last_argument),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/diagnostics/tally.h"
+#include "resp/diagnostics/command_stats.h"
 
 #include "base/alloc.h"
 #include "command/metric.h"
@@ -11,9 +11,9 @@
 static const char *const codes[] = { REPLY_ERRORS(X) };
 #undef X
 
-struct tally *tally_new(struct tallies *all)
+struct command_stats *command_stats_new(struct resp_stats *all)
 {
-    struct tally *t = mem_alloc_zero(1, sizeof *t);
+    struct command_stats *t = mem_alloc_zero(1, sizeof *t);
     if (!t) return NULL;
     spinlock_take(&all->lock);
     t->next = all->first;
@@ -22,16 +22,16 @@ struct tally *tally_new(struct tallies *all)
     return t;
 }
 
-void tallies_release(struct tallies *all)
+void resp_stats_release(struct resp_stats *all)
 {
     while (all->first) {
-        struct tally *t = all->first;
+        struct command_stats *t = all->first;
         all->first = t->next;
         mem_free(t);
     }
 }
 
-static void sum_add(struct tally_sum *sum, const struct command_tally *c)
+static void sum_add(struct call_totals *sum, const struct call_counts *c)
 {
     const uint64_t failed = atomic_load_explicit(&c->failed, memory_order_relaxed);
     sum->calls += atomic_load_explicit(&c->succeeded, memory_order_relaxed) + failed;
@@ -40,34 +40,34 @@ static void sum_add(struct tally_sum *sum, const struct command_tally *c)
     sum->us += atomic_load_explicit(&c->us, memory_order_relaxed);
 }
 
-static struct tally_sum sum_ever(struct tallies *all, uint32_t number)
+static struct call_totals lifetime_totals(struct resp_stats *all, uint32_t number)
 {
-    struct tally_sum sum = { 0 };
+    struct call_totals sum = { 0 };
     spinlock_take(&all->lock);
-    for (const struct tally *t = all->first; t; t = t->next) sum_add(&sum, &t->commands[number]);
+    for (const struct command_stats *t = all->first; t; t = t->next) sum_add(&sum, &t->commands[number]);
     spinlock_give(&all->lock);
     return sum;
 }
 
-struct tally_sum tallies_sum(struct tallies *all, uint32_t number)
+struct call_totals resp_stats_sum(struct resp_stats *all, uint32_t number)
 {
-    struct tally_sum since = { 0 }, ever = sum_ever(all, number);
+    struct call_totals since = { 0 }, lifetime = lifetime_totals(all, number);
     sum_add(&since, &all->since[number]);
-    return (struct tally_sum){ ever.calls - since.calls, ever.failed - since.failed, ever.rejected - since.rejected,
-                               ever.us - since.us };
+    return (struct call_totals){ lifetime.calls - since.calls, lifetime.failed - since.failed,
+                                 lifetime.rejected - since.rejected, lifetime.us - since.us };
 }
 
-static uint64_t errors_ever(struct tallies *all, enum reply_error error)
+static uint64_t lifetime_errors(struct resp_stats *all, enum reply_error error)
 {
     uint64_t sum = 0;
     spinlock_take(&all->lock);
-    for (struct tally *t = all->first; t; t = t->next)
+    for (struct command_stats *t = all->first; t; t = t->next)
         sum += atomic_load_explicit(&t->errors[error], memory_order_relaxed);
     spinlock_give(&all->lock);
     return sum;
 }
 
-bool tallies_count_script_error(struct tallies *all, const char *text)
+bool resp_stats_count_script_error(struct resp_stats *all, const char *text)
 {
     struct script_code code = { 0 };
     const size_t len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-.");
@@ -89,11 +89,11 @@ static void write_error(struct buffer *out, const char *code, uint64_t count)
     if (count > 0) buffer_printf(out, "errorstat_%s:count=%" PRIu64 "\r\n", code, count);
 }
 
-void tallies_write_errors(struct tallies *all, struct buffer *out)
+void resp_stats_write_errors(struct resp_stats *all, struct buffer *out)
 {
     for (enum reply_error error = 0; error < REPLY_ERROR_COUNT; error++) {
         const uint64_t since = atomic_load(&all->errors_since[error]);
-        write_error(out, codes[error], errors_ever(all, error) - since);
+        write_error(out, codes[error], lifetime_errors(all, error) - since);
     }
     struct script_code copy[SCRIPT_CODES_MAX];
     spinlock_take(&all->lock);
@@ -103,20 +103,20 @@ void tallies_write_errors(struct tallies *all, struct buffer *out)
     for (uint32_t i = 0; i < count; i++) write_error(out, copy[i].text, copy[i].count);
 }
 
-void tallies_reset(struct tallies *all)
+void resp_stats_reset(struct resp_stats *all)
 {
     spinlock_take(&all->lock);
     all->script_codes_count = 0;
     spinlock_give(&all->lock);
     for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
-        atomic_store(&all->errors_since[i], errors_ever(all, (enum reply_error)i));
+        atomic_store(&all->errors_since[i], lifetime_errors(all, (enum reply_error)i));
     }
-    for (uint32_t i = 0; i < TALLY_COMMANDS_MAX; i++) {
-        const struct tally_sum ever = sum_ever(all, i);
-        atomic_store(&all->since[i].succeeded, ever.calls - ever.failed);
-        atomic_store(&all->since[i].failed, ever.failed);
-        atomic_store(&all->since[i].rejected, ever.rejected);
-        atomic_store(&all->since[i].us, ever.us);
+    for (uint32_t i = 0; i < COMMAND_STATS_MAX; i++) {
+        const struct call_totals lifetime = lifetime_totals(all, i);
+        atomic_store(&all->since[i].succeeded, lifetime.calls - lifetime.failed);
+        atomic_store(&all->since[i].failed, lifetime.failed);
+        atomic_store(&all->since[i].rejected, lifetime.rejected);
+        atomic_store(&all->since[i].us, lifetime.us);
     }
 }
 
@@ -126,10 +126,10 @@ static void write_result(struct buffer *out, const char *command, const char *re
 }
 
 /* A command in use has all three series, because rate() misses the increase that creates a series. */
-static void write_command(struct tallies *all, struct buffer *out, const struct command *parent,
+static void write_command(struct resp_stats *all, struct buffer *out, const struct command *parent,
                           const struct command *c)
 {
-    const struct tally_sum sum = sum_ever(all, command_number(c));
+    const struct call_totals sum = lifetime_totals(all, command_number(c));
     if (sum.calls + sum.rejected == 0) return;
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     command_full_name(parent, c, name);
@@ -138,7 +138,7 @@ static void write_command(struct tallies *all, struct buffer *out, const struct 
     write_result(out, name, "rejected", sum.rejected);
 }
 
-void tallies_write_metrics(struct tallies *all, struct buffer *out)
+void resp_stats_write_metrics(struct resp_stats *all, struct buffer *out)
 {
     metric_header(out, "quipu_commands_total", "counter",
                   "Known Redis protocol commands, including those of scripts: ok, error, or rejected before they ran.");
@@ -151,5 +151,5 @@ void tallies_write_metrics(struct tallies *all, struct buffer *out)
                   "Redis protocol error replies by their first word; a script's own codes count as ERR.");
     for (enum reply_error error = 0; error < REPLY_ERROR_COUNT; error++)
         buffer_printf(out, "quipu_command_errors_total{code=\"%s\"} %" PRIu64 "\n", codes[error],
-                      errors_ever(all, error) + (error == REPLY_ERR ? atomic_load(&all->script_errors) : 0));
+                      lifetime_errors(all, error) + (error == REPLY_ERR ? atomic_load(&all->script_errors) : 0));
 }

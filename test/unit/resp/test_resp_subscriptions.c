@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Subscriptions: what is answered, what is heard, and what a client may do while it listens. The events themselves are
+/* Subscriptions: confirmations, messages, and the commands allowed while subscribed. The events themselves are tested
  * in test_feed.c; test_same_as_redis.py compares all of it with Redis. */
-#include "test/unit/resp/resp_talk.h"
+#include "test/unit/resp/resp_client.h"
 
 #include "keyspace/feed.h"
 #include "resp/pubsub/notify.h"
 
 #include <stdio.h>
 
-#define NOT_NOW(name)                                                                                                  \
+#define NOT_ALLOWED(name)                                                                                              \
     "-ERR Can't execute '" name "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this " \
     "context\r\n"
 
-static const struct conversation listening[] = {
+static const struct conversation subscribing[] = {
     { "channels and patterns are counted together",
-      SAYS("SUBSCRIBE a b a\r\nPSUBSCRIBE a*\r\nUNSUBSCRIBE b no\r\nUNSUBSCRIBE\r\nUNSUBSCRIBE\r\n"
+      WIRE("SUBSCRIBE a b a\r\nPSUBSCRIBE a*\r\nUNSUBSCRIBE b no\r\nUNSUBSCRIBE\r\nUNSUBSCRIBE\r\n"
            "PUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nGET a\r\n"),
-      SAYS("*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
+      WIRE("*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
            "*3\r\n$9\r\nsubscribe\r\n$1\r\nb\r\n:2\r\n"
            "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:2\r\n"
            "*3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:3\r\n"
@@ -28,23 +28,24 @@ static const struct conversation listening[] = {
            "*3\r\n$12\r\npunsubscribe\r\n$-1\r\n:0\r\n"
            "$-1\r\n"),
       false },
-    { "version 2 has no replies beside what is heard",
-      SAYS("SUBSCRIBE a\r\nGET a\r\nCLIENT ID\r\nNONSENSE\r\nGET\r\nPING\r\nPING x\r\nHELLO 3\r\nRESET\r\nPING\r\n"),
-      SAYS("*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n" NOT_NOW("get")
-               NOT_NOW("client|id") "-ERR unknown command 'NONSENSE', with args beginning with: \r\n"
-                                    "-ERR wrong number of arguments for 'get' command\r\n"
-                                    "*2\r\n$4\r\npong\r\n$0\r\n\r\n"
-                                    "*2\r\n$4\r\npong\r\n$1\r\nx\r\n" NOT_NOW("hello") "+RESET\r\n+PONG\r\n"),
+    { "RESP2 refuses most commands while subscribed",
+      WIRE("SUBSCRIBE a\r\nGET a\r\nCLIENT ID\r\nNONSENSE\r\nGET\r\nPING\r\nPING x\r\nHELLO 3\r\nRESET\r\nPING\r\n"),
+      WIRE("*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n" NOT_ALLOWED("get")
+               NOT_ALLOWED("client|id") "-ERR unknown command 'NONSENSE', with args beginning with: \r\n"
+                                        "-ERR wrong number of arguments for 'get' command\r\n"
+                                        "*2\r\n$4\r\npong\r\n$0\r\n\r\n"
+                                        "*2\r\n$4\r\npong\r\n$1\r\nx\r\n" NOT_ALLOWED("hello") "+RESET\r\n+PONG\r\n"),
       false },
-    { "who is there", SAYS("PUBSUB CHANNELS\r\nPUBSUB NUMSUB\r\nPUBSUB NUMSUB a b\r\nPUBSUB NUMPAT\r\nPUBLISH a b\r\n"),
-      SAYS("*0\r\n*0\r\n*4\r\n$1\r\na\r\n:0\r\n$1\r\nb\r\n:0\r\n:0\r\n"
+    { "PUBSUB without subscribers",
+      WIRE("PUBSUB CHANNELS\r\nPUBSUB NUMSUB\r\nPUBSUB NUMSUB a b\r\nPUBSUB NUMPAT\r\nPUBLISH a b\r\n"),
+      WIRE("*0\r\n*0\r\n*4\r\n$1\r\na\r\n:0\r\n$1\r\nb\r\n:0\r\n:0\r\n"
            "-ERR PUBLISH is not supported: channels carry only keyspace notifications\r\n"),
       false },
     { "the setting",
-      SAYS("CONFIG SET notify-keyspace-events KEAm\r\nCONFIG GET notify-keyspace-events\r\n"
+      WIRE("CONFIG SET notify-keyspace-events KEAm\r\nCONFIG GET notify-keyspace-events\r\n"
            "CONFIG SET notify-keyspace-events KQ\r\nCONFIG SET notify-keyspace-events K port 1\r\n"
            "CONFIG SET notify-keyspace-events ''\r\n"),
-      SAYS("+OK\r\n*2\r\n$22\r\nnotify-keyspace-events\r\n$4\r\nAKEm\r\n"
+      WIRE("+OK\r\n*2\r\n$22\r\nnotify-keyspace-events\r\n$4\r\nAKEm\r\n"
            "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class "
            "character. Use 'Ag$lshzxeKEtmdn'.\r\n"
            "-ERR CONFIG SET failed (possibly related to argument 'port') - can't set immutable config\r\n+OK\r\n"),
@@ -54,26 +55,26 @@ static const struct conversation listening[] = {
 static void test_subscriptions(void **state)
 {
     (void)state;
-    CONVERSE_ALL(listening);
+    CONVERSE_ALL(subscribing);
 }
 
-/* Version 3 marks what is pushed, so that everything else goes on. */
-static void test_version_3_goes_on_beside(void **state)
+/* RESP3 marks pushes, so all commands remain available. */
+static void test_resp3_allows_commands_while_subscribed(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     (void)ask(t, bytes_of_text("HELLO 3\r\n"));
     assert_answer(t, "SUBSCRIBE a\r\nPING\r\nINCR a\r\nPUBSUB CHANNELS\r\nPUBSUB CHANNELS b*\r\nUNSUBSCRIBE b\r\n",
                   ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n+PONG\r\n:1\r\n*1\r\n$1\r\na\r\n*0\r\n"
                   ">3\r\n$11\r\nunsubscribe\r\n$1\r\nb\r\n:1\r\n");
-    talk_free(t);
+    test_client_free(t);
 }
 
-/* Whoever subscribes waits for the lock under which channels lie. */
-static void test_a_slow_pattern_of_channels_keeps_nobody_waiting(void **state)
+/* Matching must not hold the channels' lock, which subscribing clients need. */
+static void test_slow_channel_pattern_yields_to_other_clients(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     static char name[2000], slow[64];
     struct buffer input = { 0 };
     memset(name, 'a', sizeof name - 1);
@@ -91,7 +92,7 @@ static void test_a_slow_pattern_of_channels_keeps_nobody_waiting(void **state)
     expect_out(t, "*0\r\n*1\r\n$1\r\nx\r\n");
     assert_true(slices >= 3);
     buffer_release(&input);
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void count_woken(void *context)
@@ -110,56 +111,56 @@ static void find_cell(void *context, const struct visit *visit)
     if (bytes_equal(visit->name, bytes_of_text(wanted->name))) wanted->cell = visit->cell;
 }
 
-static void note(struct talk *t, const char *name, uint32_t events)
+static void record_change(struct test_client *t, const char *name, uint32_t events)
 {
     struct keyspace *k = t->f.service.keyspace;
     const uint64_t hash = keyspace_hash(k, bytes_of_text(name));
-    struct seen seen;
+    struct seen reading;
     struct walk walk = { 0 };
     struct wanted_cell wanted = { .name = name };
-    assert_ok(keyspace_add(k, hash, bytes_of_text(name), 0, &seen));
+    assert_ok(keyspace_add(k, hash, bytes_of_text(name), 0, &reading));
     while (keyspace_walk(k, &walk, 1000, find_cell, &wanted)) continue;
     const struct feed_record record = { .cell = wanted.cell, .hash = (uint32_t)hash, .events = events };
     feed_note(keyspace_feed(k), &record);
 }
 
-static void expect_heard(struct talk *t, const char *expected)
+static void expect_messages(struct test_client *t, const char *expected)
 {
     uint32_t woken = 0;
     resp_session_set_wake(t->s, count_woken, &woken);
-    herald_speak(t->f.service.events, 0);
+    dispatcher_run(t->f.service.events, 0);
     assert_int_equal(woken, expected[0] != '\0');
     assert_answer(t, "", expected);
 }
 
-static void test_changes_are_heard_by_counter_by_event_and_by_pattern(void **state)
+static void test_changes_are_delivered_by_key_by_event_and_by_pattern(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     (void)ask(t, bytes_of_text("SUBSCRIBE __keyspace@0__:a\r\n"));
-    note(t, "a", FEED_SET);
-    expect_heard(t, ""); /* it is not switched on */
+    record_change(t, "a", FEED_SET);
+    expect_messages(t, ""); /* notifications are disabled */
     atomic_store(&keyspace_feed(t->f.service.keyspace)->classes, 0x7ff | 1u << 11 | 1u << 12); /* KEAn */
-    note(t, "a", FEED_SET | FEED_EXPIRE);
-    note(t, "b", FEED_SET);
-    expect_heard(t, "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:a\r\n$3\r\nset\r\n"
-                    "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:a\r\n$6\r\nexpire\r\n");
+    record_change(t, "a", FEED_SET | FEED_EXPIRE);
+    record_change(t, "b", FEED_SET);
+    expect_messages(t, "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:a\r\n$3\r\nset\r\n"
+                       "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:a\r\n$6\r\nexpire\r\n");
     (void)ask(t, bytes_of_text("UNSUBSCRIBE\r\nSUBSCRIBE __keyevent@0__:del\r\nPSUBSCRIBE __key*:b\r\n"));
-    note(t, "a", FEED_DEL);
-    note(t, "b", FEED_INCRBY);
-    expect_heard(t, "*3\r\n$7\r\nmessage\r\n$18\r\n__keyevent@0__:del\r\n$1\r\na\r\n"
-                    "*4\r\n$8\r\npmessage\r\n$8\r\n__key*:b\r\n$16\r\n__keyspace@0__:b\r\n$6\r\nincrby\r\n");
+    record_change(t, "a", FEED_DEL);
+    record_change(t, "b", FEED_INCRBY);
+    expect_messages(t, "*3\r\n$7\r\nmessage\r\n$18\r\n__keyevent@0__:del\r\n$1\r\na\r\n"
+                       "*4\r\n$8\r\npmessage\r\n$8\r\n__key*:b\r\n$16\r\n__keyspace@0__:b\r\n$6\r\nincrby\r\n");
     (void)ask(t, bytes_of_text("RESET\r\n"));
-    note(t, "b", FEED_DEL);
-    expect_heard(t, "");
-    talk_free(t);
+    record_change(t, "b", FEED_DEL);
+    expect_messages(t, "");
+    test_client_free(t);
 }
 
-/* Else a reader could fill the memory. */
-static void test_the_channels_of_a_connection_have_an_end(void **state)
+/* Otherwise a read-only user could exhaust the memory. */
+static void test_channels_per_connection_are_limited(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     char line[4200];
     uint32_t count = 0;
     do {
@@ -169,20 +170,20 @@ static void test_the_channels_of_a_connection_have_an_end(void **state)
     assert_int_equal(t->o.out.ptr[0], '-');
     (void)ask(t, bytes_of_text("UNSUBSCRIBE\r\n"));
     assert_int_equal(ask(t, bytes_of_text(line)).ptr[0], '*');
-    talk_free(t);
+    test_client_free(t);
 }
 
-static void test_who_misses_something_is_disconnected(void **state)
+static void test_subscriber_that_misses_changes_is_disconnected(void **state)
 {
     (void)state;
-    struct talk *t = talk_new();
+    struct test_client *t = test_client_new();
     (void)ask(t, bytes_of_text("PSUBSCRIBE *\r\n"));
     for (uint32_t i = 0; i <= FEED_RECORDS; i++)
         feed_note(keyspace_feed(t->f.service.keyspace), &(struct feed_record){ .cell = 1 });
-    herald_speak(t->f.service.events, 0);
+    dispatcher_run(t->f.service.events, 0);
     assert_answer(t, "", "");
     assert_true(t->o.close);
-    talk_free(t);
+    test_client_free(t);
 }
 
 static void test_classes_are_written_as_redis_writes_them(void **state)
@@ -204,11 +205,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_subscriptions),
-        cmocka_unit_test(test_version_3_goes_on_beside),
-        cmocka_unit_test(test_a_slow_pattern_of_channels_keeps_nobody_waiting),
-        cmocka_unit_test(test_changes_are_heard_by_counter_by_event_and_by_pattern),
-        cmocka_unit_test(test_the_channels_of_a_connection_have_an_end),
-        cmocka_unit_test(test_who_misses_something_is_disconnected),
+        cmocka_unit_test(test_resp3_allows_commands_while_subscribed),
+        cmocka_unit_test(test_slow_channel_pattern_yields_to_other_clients),
+        cmocka_unit_test(test_changes_are_delivered_by_key_by_event_and_by_pattern),
+        cmocka_unit_test(test_channels_per_connection_are_limited),
+        cmocka_unit_test(test_subscriber_that_misses_changes_is_disconnected),
         cmocka_unit_test(test_classes_are_written_as_redis_writes_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

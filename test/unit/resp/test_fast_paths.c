@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the hot paths do by hand, against the general way of doing the same, at every length and every bound. */
+/* Compares the hand-written fast paths with the general code, at every length and boundary. */
 #include "test/unit/testing.h"
 
 #include "base/short.h"
@@ -11,7 +11,7 @@
 
 #define LENGTH_MAX 40u
 
-static void test_short_bytes_are_copied_whole_and_differ_wherever_they_differ(void **state)
+static void test_short_copy_and_compare_cover_every_byte(void **state)
 {
     (void)state;
     static const char text[LENGTH_MAX + 1] = "0123456789abcdefghijklmnopqrstuvwxyzABCD";
@@ -51,7 +51,7 @@ static void expect_varint(int64_t value)
     buffer_release(&general);
 }
 
-static void test_varints_are_those_of_the_buffer(void **state)
+static void test_varints_match_the_buffer_encoding(void **state)
 {
     (void)state;
     for (unsigned bits = 0; bits < 63; bits++) {
@@ -75,7 +75,7 @@ static void expect_reply(int64_t value)
     buffer_release(&out);
 }
 
-static void test_numbers_are_answered_as_printf_writes_them(void **state)
+static void test_integer_replies_match_printf(void **state)
 {
     (void)state;
     for (int64_t base = 2; base <= 10; base += 8) {
@@ -92,9 +92,9 @@ static void test_numbers_are_answered_as_printf_writes_them(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_short_bytes_are_copied_whole_and_differ_wherever_they_differ),
-        cmocka_unit_test(test_varints_are_those_of_the_buffer),
-        cmocka_unit_test(test_numbers_are_answered_as_printf_writes_them),
+        cmocka_unit_test(test_short_copy_and_compare_cover_every_byte),
+        cmocka_unit_test(test_varints_match_the_buffer_encoding),
+        cmocka_unit_test(test_integer_replies_match_printf),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

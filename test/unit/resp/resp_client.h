@@ -1,30 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Talking to a session of the Redis protocol: whole conversations, cut at every byte, and single questions. */
-#ifndef QUIPU_TEST_UNIT_RESP_TALK_H
-#define QUIPU_TEST_UNIT_RESP_TALK_H
+/* A test client for a RESP session: whole conversations, split at every byte, and single requests. */
+#ifndef QUIPU_TEST_UNIT_RESP_RESP_CLIENT_H
+#define QUIPU_TEST_UNIT_RESP_RESP_CLIENT_H
 
 #include "test/unit/resp/resp_fixture.h"
 #include "test/unit/testing.h"
 
-/* --- Conversations: what a client sends, and all that it must get back. --- */
+/* --- Conversations: a client's input and the exact expected output --- */
 
 struct conversation {
     const char *name;
     struct bytes sent, expected;
     bool close;
 };
-#define SAYS(text)                                                                                                     \
+#define WIRE(text)                                                                                                     \
     {                                                                                                                  \
         (const uint8_t *)(text), sizeof(text) - 1                                                                      \
     }
-#define NO_ANSWER SAYS("")
-#define BROKEN(text) SAYS("-ERR Protocol error: " text "\r\n"), true
+#define NO_REPLY WIRE("")
+#define PROTOCOL_ERROR(text) WIRE("-ERR Protocol error: " text "\r\n"), true
 #define NOT_A_NUMBER "-ERR value is not an integer or out of range\r\n"
 #define OVERFLOW "-ERR increment or decrement would overflow\r\n"
 #define BAD_NAME "-ERR key must be 1 to 1024 bytes long\r\n"
 
-/* Sends a conversation in pieces: `cut` bytes first, then `step` bytes at a time, each time flush against an unmapped
- * page. access: as for any session. */
+/* Sends `cut` bytes first, then `step` bytes at a time. Each piece ends at an unmapped page, to catch overreads. access
+ * may be NULL. */
 static inline void converse_with(const struct conversation *c, size_t cut, size_t step, const struct access *access)
 {
     struct resp_fixture f;
@@ -66,17 +66,17 @@ static inline void converse_all(const struct conversation *list, size_t count)
 }
 #define CONVERSE_ALL(list) converse_all((list), sizeof(list) / sizeof(list)[0])
 
-/* --- One session for the tests below. --- */
+/* --- A single session --- */
 
-struct talk {
+struct test_client {
     struct resp_fixture f;
     struct resp_session *s;
     struct outcome o;
 };
 
-static inline struct talk *talk_new(void)
+static inline struct test_client *test_client_new(void)
 {
-    struct talk *t = calloc(1, sizeof *t);
+    struct test_client *t = calloc(1, sizeof *t);
     assert_non_null(t);
     resp_fixture_init(&t->f);
     t->s = resp_session_new(&t->f.service, &t->f.peer);
@@ -84,7 +84,7 @@ static inline struct talk *talk_new(void)
     return t;
 }
 
-static inline void talk_free(struct talk *t)
+static inline void test_client_free(struct test_client *t)
 {
     resp_session_free(t->s);
     buffer_release(&t->o.out);
@@ -92,25 +92,25 @@ static inline void talk_free(struct talk *t)
     free(t);
 }
 
-static inline struct bytes ask(struct talk *t, struct bytes input)
+static inline struct bytes ask(struct test_client *t, struct bytes input)
 {
     buffer_clear(&t->o.out);
     t->o.consumed = 0;
-    t->o.gate = 0;
+    t->o.wait_commit = 0;
     resp_feed_all(t->s, input, &t->o);
     assert_false(t->o.out.failed);
     return buffer_view(&t->o.out);
 }
 
-static inline void assert_answer(struct talk *t, const char *input, const char *expected)
+static inline void assert_answer(struct test_client *t, const char *input, const char *expected)
 {
     struct bytes answer = ask(t, bytes_of_text(input));
     if (bytes_equal(answer, bytes_of_text(expected))) return;
     fail_msg("\"%s\" was answered \"%.*s\"", input, (int)answer.len, (const char *)answer.ptr);
 }
 
-/* One call of feed with what is left of input; adds to the answer. */
-static inline struct session_result feed_rest(struct talk *t, struct bytes *input)
+/* Feeds the remaining input once, and appends to the output. */
+static inline struct session_result feed_rest(struct test_client *t, struct bytes *input)
 {
     static const uint8_t nothing[1];
     struct session_result result;
@@ -119,7 +119,7 @@ static inline struct session_result feed_rest(struct talk *t, struct bytes *inpu
     return result;
 }
 
-static inline void expect_out(struct talk *t, const char *expected)
+static inline void expect_out(struct test_client *t, const char *expected)
 {
     assert_true(bytes_equal(buffer_view(&t->o.out), bytes_of_text(expected)));
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is known of a single counter beyond its value, and what only Quipu does with it. */
+/* QUIPU.DRAIN, QUIPU.EXPLAIN and MEMORY USAGE: commands that use a key's per-replica state. */
 #include "command/remainder.h"
 #include "node/view.h"
 #include "resp/commands/counter.h"
@@ -45,7 +45,7 @@ static void put_node(struct reply *r, const struct view *view, const struct id12
         reply_bulk_text(r, m->node);
         return;
     }
-    reply_null(r); /* one that was forgotten, or that a node was before it lost its disk */
+    reply_null(r); /* a removed member, or a node's replica ID from before it lost its disk */
 }
 
 static void put_part(struct reply *r, const struct view *view, const struct explained_part *part)
@@ -68,15 +68,15 @@ static void put_explanation(struct resp_session *s, struct bytes name, const str
 {
     struct reply *r = &s->reply;
     const struct view *view = s->service->ops->view(s->service->server);
-    const bool is_mortal = e->seen.expires_ms > 0;
+    const bool has_ttl = e->seen.expires_ms > 0;
     char text[AMOUNT_TEXT_BYTES];
-    reply_map(r, is_mortal ? 6 : 5);
+    reply_map(r, has_ttl ? 6 : 5);
     reply_bulk_text(r, "name");
     reply_bulk(r, name);
     put_amount(r, "value", e->value);
     reply_bulk_text(r, "value_string");
     reply_bulk_text(r, amount_text(e->value, text));
-    if (is_mortal) {
+    if (has_ttl) {
         reply_bulk_text(r, "expires_at_ms");
         reply_integer(r, (int64_t)e->seen.expires_ms);
     }
@@ -107,15 +107,15 @@ void quipu_explain(struct resp_session *s, const struct request *q)
     explanation_release(&e);
 }
 
-/* MEMORY USAGE: SAMPLES is for values with parts, so any number will do. */
+/* MEMORY USAGE. The size is not sampled, so SAMPLES is only validated. */
 void keys_memory(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 2);
     int64_t samples;
     if (q->argc > 3) {
-        const bool is_sound = q->argc == 5 && arg_is(request_arg(q, 3), "samples");
-        if (!is_sound) reply_syntax_error(s);
-        if (!is_sound || !read_integer(s, request_arg(q, 4), &samples)) return;
+        const bool is_valid = q->argc == 5 && arg_is(request_arg(q, 3), "samples");
+        if (!is_valid) reply_syntax_error(s);
+        if (!is_valid || !read_integer(s, request_arg(q, 4), &samples)) return;
         if (samples < 0) {
             reply_syntax_error(s);
             return;
