@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Does one thing on a hot path so many times, for whoever counts its instructions (test/process/test_instructions.py):
- * two runs differ by the cost of the operations alone, whatever comes before them. One thread, no socket, no disk. */
+/* Repeats one hot-path operation COUNT times, for instruction counting (test/process/test_instructions.py). Setup costs
+ * cancel out in the difference between two runs. One thread, no socket, no disk. */
 #include "test/unit/resp/resp_fixture.h"
 
 #include "command/context.h"
@@ -19,7 +19,7 @@ struct bench {
     struct keyspace *keyspace;
     struct sample sample;
     struct resp_session *session;
-    struct buffer pipelines[COUNTERS / PIPELINE]; /* all counters, in turn */
+    struct buffer pipelines[COUNTERS / PIPELINE]; /* together they cover all counters */
     struct buffer out, block;
     struct batch batch;
     uint64_t commit, seq;
@@ -41,7 +41,7 @@ static void make_names(const struct keyspace *k)
     }
 }
 
-/* What the replica thread does with the counters that have changed. */
+/* Commits the changed counters, as the node thread does. */
 static void take_and_publish(struct bench *b)
 {
     static const struct id128 own = { { 0xab, 1 } };
@@ -100,19 +100,19 @@ static void feed(struct bench *b, request_writer *write_request, enum commits co
     }
 }
 
-/* Each change is an entry of the next commit: 64 at a time. */
+/* Each change becomes an entry of the next commit, 64 at a time. */
 static void encode(struct bench *b, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct name *name = &names[i % COUNTERS];
-        struct seen seen;
-        REQUIRE(keyspace_add(b->keyspace, name->hash, name->bytes, 1, &seen) == ERR_OK);
+        struct seen reading;
+        REQUIRE(keyspace_add(b->keyspace, name->hash, name->bytes, 1, &reading) == ERR_OK);
         if (i % PIPELINE == PIPELINE - 1) take_and_publish(b);
     }
 }
 
-/* A peer's entries, each newer than the last one of its counter; in batches, as gossip.c has them. */
-static void join(struct bench *b, uint32_t count)
+/* Merges a peer's entries, each newer than its counter's last, in batches as gossip.c does. */
+static void merge(struct bench *b, uint32_t count)
 {
     static const struct id128 peer = { { 0xcd, 1 } };
     uint32_t replica;
@@ -141,7 +141,7 @@ static void load_sample(struct bench *b)
         command_record_request(&context, bytes_of_text("key:0000000000"));
 }
 
-/* False: there is no such path. */
+/* False if the path is unknown. */
 static bool run(struct bench *b, const char *path, uint32_t count)
 {
     if (strcmp(path, "parse") == 0)
@@ -157,7 +157,7 @@ static bool run(struct bench *b, const char *path, uint32_t count)
     else if (strcmp(path, "encode") == 0)
         encode(b, count);
     else if (strcmp(path, "join") == 0)
-        join(b, count);
+        merge(b, count);
     else
         return false;
     return true;
@@ -177,6 +177,6 @@ int main(int argc, char **argv)
     b->session = resp_session_new(&b->fixture.service, &b->fixture.peer);
     REQUIRE(b->session);
     make_names(b->keyspace);
-    encode(b, COUNTERS); /* all are there */
+    encode(b, COUNTERS); /* creates all counters */
     return run(b, argv[1], (uint32_t)strtoul(argv[2], NULL, 10)) ? 0 : 2;
 }

@@ -26,7 +26,7 @@
 #define REQUEST_BYTES_MAX 256u
 #define CONNECTIONS_MAX 256u
 #define NS_PER_S 1000000000u
-#define PATIENCE_NS (UINT64_C(30) * NS_PER_S)
+#define DRAIN_TIMEOUT_NS (UINT64_C(30) * NS_PER_S)
 
 struct connection {
     int fd;
@@ -172,7 +172,7 @@ int main(int argc, char **argv)
     const uint64_t began_ns = clock_ns(CLOCK_MONOTONIC);
     (l.rate > 0 ? run_open_loop : run_closed_loop)(&l, began_ns, length_ns);
     while (l.answered < l.sent) {
-        if (receive(&l, PATIENCE_NS) == 0) errx(1, "the server does not answer");
+        if (receive(&l, DRAIN_TIMEOUT_NS) == 0) errx(1, "the server does not answer");
     }
     const double seconds = (double)(clock_ns(CLOCK_MONOTONIC) - began_ns) / NS_PER_S;
     if (l.latencies_ns) qsort(l.latencies_ns, l.answered, sizeof *l.latencies_ns, compare_numbers);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an increment costs in the keyspace alone, on one thread: one hot counter, and a million at random in batches of
- * 64 that are hashed and prefetched first, as a worker does with a pipeline. Commits are taken and published on the
- * same thread and are part of the time, which is the thread's CPU time. Then bytes a counter, at all fills that come up
- * on the way to a million. */
+/* Measures the cost of an increment in the keyspace alone, on one thread: one hot counter, and a million at random in
+ * batches of 64 that are hashed and prefetched first, as a worker does with a pipeline. Commits run on the same thread
+ * and are included in the time, which is the thread's CPU time. It then measures the bytes per counter at the load
+ * factors that occur while growing to a million. */
 #include "base/random.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
@@ -95,15 +95,15 @@ static struct bytes name_of(uint32_t number, char text[NAME_BYTES + 1])
 
 static void add(struct bench *b, struct bytes name, uint64_t hash)
 {
-    struct seen seen;
-    check(keyspace_add(b->keyspace, hash, name, 1, &seen));
+    struct seen reading;
+    check(keyspace_add(b->keyspace, hash, name, 1, &reading));
 }
 
 /* ADDS increments over `counters` names, with a commit after every commit_adds of them. */
-static void measure_adds(const char *title, uint32_t counters, uint32_t commit_adds, bool is_heard)
+static void measure_adds(const char *title, uint32_t counters, uint32_t commit_adds, bool has_feed)
 {
     struct bench b = bench_new(SHARDS);
-    if (is_heard) check(feed_start(keyspace_feed(b.keyspace)));
+    if (has_feed) check(feed_start(keyspace_feed(b.keyspace)));
     struct random random;
     random_init(&random, 7);
     char(*names)[NAME_BYTES + 1] = calloc(counters, sizeof *names);
@@ -169,7 +169,7 @@ int main(void)
 {
     measure_adds("1 hot counter, a commit each 4,096 adds", 1, 4096, false);
     measure_adds("1 M at random, a commit each 4,096 adds", COUNTERS, 4096, false);
-    measure_adds("... while somebody listens", COUNTERS, 4096, true);
+    measure_adds("... with the change feed on", COUNTERS, 4096, true);
     measure_adds("1 M at random, a commit each 262,144 adds", COUNTERS, 262144, false);
     for (uint32_t shards = 64; shards <= 1024; shards *= 4) measure_growth(shards);
     return 0;

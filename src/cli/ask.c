@@ -14,8 +14,8 @@ static json_t *parse(const struct answer *answer)
     return json_loadb((const char *)answer->body.ptr, answer->body.len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
 }
 
-/* What the node said in its problem (RFC 9457), or in the original's {"error":...}. */
-static void complain_status(const struct output *out, const struct question *q, const struct answer *answer)
+/* Reports the node's problem details (RFC 9457), or the basic API's {"error":...}. */
+static void report_status(const struct output *out, const struct question *q, const struct answer *answer)
 {
     json_t *problem = parse(answer);
     const char *detail = ask_text(problem, "detail");
@@ -27,8 +27,8 @@ static void complain_status(const struct output *out, const struct question *q, 
     if (q->not_integer && ask_text_is(problem, "title", fault_title(FAULT_NOT_INTEGER)))
         *q->not_integer = true;
     else
-        output_complain(out, "%s returned HTTP %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
-                        detail ? detail : "", advice ? "; " : "", advice ? advice : "");
+        output_error(out, "%s returned HTTP %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
+                     detail ? detail : "", advice ? "; " : "", advice ? advice : "");
     json_decref(problem);
 }
 
@@ -44,30 +44,30 @@ static json_t *take_answer(const struct output *out, const struct question *q, c
         return NULL;
     }
     if (answer->status != 200) {
-        complain_status(out, q, answer);
+        report_status(out, q, answer);
         return NULL;
     }
     json_t *value = parse(answer);
     if (!value) {
-        output_complain(out, "the response from %s is not JSON%s%s", q->node->text, q->unsure_text ? "; " : "",
-                        q->unsure_text ? q->unsure_text : "");
+        output_error(out, "the response from %s is not JSON%s%s", q->node->text, q->unsure_text ? "; " : "",
+                     q->unsure_text ? q->unsure_text : "");
     }
     return value;
 }
 
-struct silence {
+struct wait_notice {
     const char *node;
     bool is_shown;
 };
 
-/* Where the verb has nothing better to say. */
-static bool show_silence(void *context, uint32_t waited_s)
+/* The default progress display, for subcommands that supply none. */
+static bool show_waiting(void *context, uint32_t waited_s)
 {
-    struct silence *silence = context;
+    struct wait_notice *wait_notice = context;
     char text[128];
-    snprintf(text, sizeof text, "waiting for %.80s (%" PRIu32 " s)", silence->node, waited_s);
+    snprintf(text, sizeof text, "waiting for %.80s (%" PRIu32 " s)", wait_notice->node, waited_s);
     output_progress(text);
-    return silence->is_shown = true;
+    return wait_notice->is_shown = true;
 }
 
 /* False after a message. */
@@ -82,7 +82,7 @@ static bool call_node(const struct output *out, const struct question *q, struct
     if (path.failed || (q->body && !body)) {
         buffer_release(&path);
         free(body);
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
         return false;
     }
     struct call call = { .node = q->node,
@@ -96,18 +96,18 @@ static bool call_node(const struct output *out, const struct question *q, struct
                          .part = q->part,
                          .part_bytes = q->part_bytes,
                          .event_id = q->event_id };
-    struct silence silence = { .node = q->node->text };
+    struct wait_notice wait_notice = { .node = q->node->text };
     if (!q->waiting && !q->part) {
-        call.waiting = show_silence;
-        call.context = &silence;
+        call.waiting = show_waiting;
+        call.context = &wait_notice;
     }
     enum err err = client_call(&call, ret_answer, &failure);
-    if (silence.is_shown) output_progress(NULL);
+    if (wait_notice.is_shown) output_progress(NULL);
     buffer_release(&path);
     free(body);
     if (err == ERR_OK) return true;
     bool unsure = failure.maybe_done && q->unsure_text;
-    output_complain(out, "%s%s%s", failure.text, unsure ? "; " : "", unsure ? q->unsure_text : "");
+    output_error(out, "%s%s%s", failure.text, unsure ? "; " : "", unsure ? q->unsure_text : "");
     return false;
 }
 
@@ -144,16 +144,16 @@ bool ask_done(const struct output *out, const struct question *question, bool *r
     if (answer.status == 404 && question->may_be_missing)
         *ret_missing = true;
     else if (!done)
-        complain_status(out, question, &answer);
+        report_status(out, question, &answer);
     buffer_release(&answer.body);
     return done;
 }
 
-bool ask_parts(const struct output *out, const struct question *question)
+bool ask_streamed(const struct output *out, const struct question *question)
 {
     struct answer answer = { 0 };
     if (!call_node(out, question, &answer)) return false;
-    if (answer.status != 200) complain_status(out, question, &answer);
+    if (answer.status != 200) report_status(out, question, &answer);
     buffer_release(&answer.body);
     return answer.status == 200;
 }
@@ -200,8 +200,8 @@ bool hash_read(const json_t *hash, struct counter_shown *ret_hash)
     return named_read(hash, "length", ret_hash);
 }
 
-int ask_misfit(const struct output *out, const struct endpoint *node)
+int ask_report_unexpected(const struct output *out, const struct endpoint *node)
 {
-    output_complain(out, "unexpected response from %s; check that it runs a compatible version of Quipu", node->text);
+    output_error(out, "unexpected response from %s; check that it runs a compatible version of Quipu", node->text);
     return 1;
 }

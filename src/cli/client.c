@@ -27,9 +27,9 @@ struct exchange {
     struct failure *failure;
     uint64_t deadline_ms;
     int fd;
-    struct tls *tls;     /* NULL: without */
-    struct buffer plain; /* what it says */
-    bool is_asking;      /* some of the request may have left */
+    struct tls *tls;     /* NULL: plaintext */
+    struct buffer plain; /* decrypted input */
+    bool is_sending;     /* part of the request may have been sent */
     struct response response;
 };
 
@@ -53,7 +53,7 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* Whether fd was ready for `events` before the time came. */
+/* Whether fd became ready for `events` before until_ms. */
 static bool wait_until(int fd, short events, uint64_t until_ms)
 {
     for (;;) {
@@ -83,7 +83,7 @@ static int connect_one(const struct addrinfo *address, uint64_t until_ms)
     return -1;
 }
 
-/* Tries the addresses in turn; one that is silent leaves time for those behind it. */
+/* Tries the addresses in order, and divides the time so that an unresponsive one cannot use it all. */
 static enum err connect_any(struct exchange *x, const struct addrinfo *addresses)
 {
     unsigned left = 0;
@@ -98,7 +98,7 @@ static enum err connect_any(struct exchange *x, const struct addrinfo *addresses
     return fail(x, "cannot connect to %s: %s", x->call->node->text, strerror(errno != 0 ? errno : ETIMEDOUT));
 }
 
-/* The resolver has deadlines of its own, and no way to be given ours. */
+/* getaddrinfo has its own timeouts and cannot be given our deadline. */
 static enum err exchange_connect(struct exchange *x)
 {
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV }, *addresses = NULL;
@@ -144,10 +144,10 @@ static enum err send_all(struct exchange *x, struct bytes rest)
     while (rest.len > 0) {
         ssize_t sent = send(x->fd, rest.ptr, rest.len, MSG_NOSIGNAL);
         if (sent > 0) {
-            x->failure->maybe_done = x->is_asking;
+            x->failure->maybe_done = x->is_sending;
             rest = bytes_of(rest.ptr + sent, rest.len - (size_t)sent);
         } else if (sent < 0 && (errno == EPIPE || errno == ECONNRESET)) {
-            return ERR_OK; /* perhaps it has said why: read on */
+            return ERR_OK; /* the node may have sent an error response, so read on */
         } else if (sent < 0 && errno != EAGAIN && errno != EINTR) {
             return fail(x, "cannot send to %s: %s", x->call->node->text, strerror(errno));
         } else if (!wait_until(x->fd, POLLOUT, x->deadline_ms)) {
@@ -157,20 +157,20 @@ static enum err send_all(struct exchange *x, struct bytes rest)
     return ERR_OK;
 }
 
-/* What TLS has for the node. */
-static enum err send_coded(struct exchange *x)
+/* Sends the pending TLS output. */
+static enum err send_tls_output(struct exchange *x)
 {
-    struct buffer *coded = tls_output(x->tls);
-    const enum err err = send_all(x, buffer_view(coded));
-    buffer_clear(coded);
+    struct buffer *encrypted = tls_output(x->tls);
+    const enum err err = send_all(x, buffer_view(encrypted));
+    buffer_clear(encrypted);
     return err;
 }
 
 static enum err send_request(struct exchange *x, struct bytes request)
 {
-    x->is_asking = true;
+    x->is_sending = true;
     if (!x->tls) return send_all(x, request);
-    return tls_put(x->tls, request) == ERR_OK ? send_coded(x) : fail(x, "%s", err_text(ERR_NOMEM));
+    return tls_put(x->tls, request) == ERR_OK ? send_tls_output(x) : fail(x, "%s", err_text(ERR_NOMEM));
 }
 
 static enum err exchange_send(struct exchange *x)
@@ -188,26 +188,26 @@ static enum err exchange_send(struct exchange *x)
 
 /* Receiving */
 
-/* Whoever takes a body in parts has time anew with each. */
-static bool part_came(void *context, struct bytes part)
+/* Each part of a streamed body restarts the timeout. */
+static bool on_part(void *context, struct bytes part)
 {
     struct exchange *x = context;
     x->deadline_ms = now_ms() + CLIENT_SILENCE_MS;
     return x->call->part(x->call->context, part);
 }
 
-static enum err take(struct exchange *x, struct bytes came)
+static enum err parse_received(struct exchange *x, struct bytes received)
 {
     const char *node = x->call->node->text;
-    enum err err = response_take(&x->response, came);
+    enum err err = response_take(&x->response, received);
     if (err == ERR_OK) return ERR_OK;
     if (err == ERR_INVALID) return fail(x, "the response from %s is not HTTP: %s", node, response_fault(&x->response));
     if (err != ERR_TOO_LONG) return fail(x, "%s", err_text(err));
     return fail(x, "the response from %s is longer than %u bytes", node,
-                x->response.in_body ? RESPONSE_BODY_BYTES_MAX : RESPONSE_HEAD_BYTES_MAX);
+                x->response.in_body ? RESPONSE_BODY_BYTES_MAX : RESPONSE_HEADER_BYTES_MAX);
 }
 
-/* Whether something came before the deadline. */
+/* Whether data arrived before the deadline. */
 static bool wait_for_answer(struct exchange *x)
 {
     for (uint32_t waited_s = 1;; waited_s++) {
@@ -215,19 +215,19 @@ static bool wait_for_answer(struct exchange *x)
         bool is_last = !x->call->waiting || x->deadline_ms <= now + 1000;
         if (wait_until(x->fd, POLLIN, is_last ? x->deadline_ms : now + 1000)) return true;
         if (is_last) return false;
-        const bool goes_on = x->call->waiting(x->call->context, waited_s);
-        x->response.complete = !goes_on && x->response.in_body && x->call->part;
+        const bool keeps_waiting = x->call->waiting(x->call->context, waited_s);
+        x->response.complete = !keeps_waiting && x->response.in_body && x->call->part;
         if (x->response.complete) x->response.status = 200;
         if (x->response.complete) return true;
     }
 }
 
-/* The next bytes from the node; none are its end. */
-static enum err receive(struct exchange *x, uint8_t input[READ_BYTES], struct bytes *ret_came)
+/* Reads the next bytes from the node; an empty result means EOF. */
+static enum err receive(struct exchange *x, uint8_t input[READ_BYTES], struct bytes *ret_received)
 {
     const char *node = x->call->node->text;
     for (;;) {
-        /* The time is looked at even when there is always something to read. */
+        /* Check the deadline even if data is always available. */
         if (now_ms() >= x->deadline_ms || !wait_for_answer(x)) {
             return fail(x, "no complete response from %s within %" PRIu32 " s", node, x->call->timeout_ms / 1000);
         }
@@ -235,21 +235,21 @@ static enum err receive(struct exchange *x, uint8_t input[READ_BYTES], struct by
         ssize_t len = recv(x->fd, input, READ_BYTES, 0);
         if (len < 0 && (errno == EAGAIN || errno == EINTR)) continue;
         if (len < 0) return fail(x, "cannot read from %s: %s", node, strerror(errno));
-        *ret_came = bytes_of(input, (size_t)len);
+        *ret_received = bytes_of(input, (size_t)len);
         return ERR_OK;
     }
 }
 
-/* Makes plain what came. *ret_is_end: the node has said that this was all; over TLS nobody else can. */
-static enum err hear(struct exchange *x, struct bytes *came, bool *ret_is_end)
+/* Decrypts *received if TLS is on. *ret_is_end: a clean end of stream, which over TLS requires close_notify. */
+static enum err decrypt(struct exchange *x, struct bytes *received, bool *ret_is_end)
 {
-    *ret_is_end = came->len == 0 && !x->tls;
+    *ret_is_end = received->len == 0 && !x->tls;
     if (!x->tls) return ERR_OK;
-    if (came->len == 0) return fail(x, "%s closed the connection", x->call->node->text);
+    if (received->len == 0) return fail(x, "%s closed the connection", x->call->node->text);
     buffer_clear(&x->plain);
-    if (tls_take(x->tls, *came, &x->plain) != ERR_OK)
+    if (tls_take(x->tls, *received, &x->plain) != ERR_OK)
         return fail(x, "no response from %s: TLS: %s", x->call->node->text, tls_reason(x->tls));
-    *came = buffer_view(&x->plain);
+    *received = buffer_view(&x->plain);
     *ret_is_end = tls_has_ended(x->tls);
     return ERR_OK;
 }
@@ -259,11 +259,11 @@ static enum err exchange_receive(struct exchange *x)
     uint8_t input[READ_BYTES];
     struct response *r = &x->response;
     while (!r->complete) {
-        struct bytes came = { 0 };
+        struct bytes received = { 0 };
         bool is_end = false;
-        enum err err = receive(x, input, &came);
-        if (err == ERR_OK && !r->complete) err = hear(x, &came, &is_end);
-        if (err == ERR_OK && came.len > 0) err = take(x, came);
+        enum err err = receive(x, input, &received);
+        if (err == ERR_OK && !r->complete) err = decrypt(x, &received, &is_end);
+        if (err == ERR_OK && received.len > 0) err = parse_received(x, received);
         if (err != ERR_OK) return err;
         if (r->complete || !is_end) continue;
         response_end(r);
@@ -273,7 +273,7 @@ static enum err exchange_receive(struct exchange *x)
     return ERR_OK;
 }
 
-/* Nothing is asked before the node has shown that it is the one that is meant. */
+/* Completes the TLS handshake, so that no request is sent before the node is verified. */
 static enum err exchange_secure(struct exchange *x)
 {
     const struct endpoint *node = x->call->node;
@@ -281,17 +281,17 @@ static enum err exchange_secure(struct exchange *x)
         .keys = x->call->caller->tls, .is_client = true, .demand = TLS_VERIFY_REQUIRED, .host = node->host
     };
     uint8_t input[READ_BYTES];
-    struct bytes came = { 0 };
+    struct bytes received = { 0 };
     if (!options.keys) return ERR_OK;
     if (tls_new(&options, &x->tls) != ERR_OK) return fail(x, "%s", err_text(ERR_NOMEM));
     for (;;) {
-        const bool is_sound = tls_take(x->tls, came, &x->plain) == ERR_OK;
-        enum err err = send_coded(x); /* also an alert */
-        if (!is_sound) return fail(x, "TLS handshake with %s failed: %s", node->text, tls_reason(x->tls));
+        const bool is_valid = tls_take(x->tls, received, &x->plain) == ERR_OK;
+        enum err err = send_tls_output(x); /* including any alert */
+        if (!is_valid) return fail(x, "TLS handshake with %s failed: %s", node->text, tls_reason(x->tls));
         if (err != ERR_OK || tls_is_ready(x->tls)) return err;
-        err = receive(x, input, &came);
+        err = receive(x, input, &received);
         if (err != ERR_OK) return err;
-        if (came.len == 0) return fail(x, "TLS handshake with %s failed: it closed the connection", node->text);
+        if (received.len == 0) return fail(x, "TLS handshake with %s failed: it closed the connection", node->text);
     }
 }
 
@@ -299,7 +299,7 @@ static enum err call_once(const struct call *call, struct answer *ret_answer, st
 {
     *ret_failure = (struct failure){ 0 };
     struct exchange x = { .call = call, .failure = ret_failure, .deadline_ms = now_ms() + call->timeout_ms, .fd = -1 };
-    response_init(&x.response, call->part ? part_came : NULL, &x, call->part_bytes);
+    response_init(&x.response, call->part ? on_part : NULL, &x, call->part_bytes);
     enum err err = exchange_connect(&x);
     if (err == ERR_OK) err = exchange_secure(&x);
     if (err == ERR_OK) err = exchange_send(&x);
@@ -392,7 +392,7 @@ enum err client_stream_receive(struct client_stream *s, uint32_t timeout_ms, str
     for (bool is_end = false; received.len == 0;) {
         if (is_end) return fail(&s->exchange, "%s closed the connection", s->call.node->text);
         enum err err = receive(&s->exchange, s->input, &received);
-        if (err == ERR_OK) err = hear(&s->exchange, &received, &is_end);
+        if (err == ERR_OK) err = decrypt(&s->exchange, &received, &is_end);
         if (err != ERR_OK) return err;
     }
     *ret_bytes = received;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* connection: which node a subcommand connects to, as whom, and whether with TLS. A flag overrides its variable, and
- * otherwise the two have the same effect. The node's config file supplies what neither gives. */
+/* connection: which node a subcommand connects to, as which user, and whether with TLS. A flag overrides its variable,
+ * and otherwise the two have the same effect. The node's config file supplies the remaining values. */
 #ifndef QUIPU_CLI_CONNECTION_H
 #define QUIPU_CLI_CONNECTION_H
 

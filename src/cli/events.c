@@ -33,7 +33,7 @@ static void take_data(struct events *e, const char *data, size_t len)
     json_decref(key);
 }
 
-/* Copies what follows the field's name, if the line is that field and the text fits. */
+/* Copies the field's value, if the line holds that field and the value fits. */
 static bool take_field(const char *line, const char *field, char *ret_text, size_t cap)
 {
     const size_t len = strlen(field);
@@ -42,7 +42,7 @@ static bool take_field(const char *line, const char *field, char *ret_text, size
     return true;
 }
 
-/* An event's data is its last line here, as our server writes it. */
+/* Relies on the server writing an event's data as its last line. */
 static void take_line(struct events *e)
 {
     const char *line = (const char *)e->line.ptr;

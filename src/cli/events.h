@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* events: a node's server-sent events, as `GET /v1/watch` has them. Bytes in, counters out. */
+/* events: parses the server-sent events of `GET /v1/watch` into counters. */
 #ifndef QUIPU_CLI_EVENTS_H
 #define QUIPU_CLI_EVENTS_H
 
@@ -13,18 +13,18 @@
 #define SKIPPED_TYPES_TEXT "values that are not integers are not shown; pass --types all"
 
 struct events {
-    void (*value)(void *context, const json_t *counter); /* NULL: the data was no JSON */
-    void (*resync)(void *context);                       /* some changes were missed; NULL: nobody cares */
+    void (*value)(void *context, const json_t *counter); /* counter is NULL if the data was not JSON */
+    void (*resync)(void *context);                       /* some changes were missed; or NULL */
     void *context;
     const struct options *selection; /* events about other names are dropped (selection.h); NULL: none are */
-    char id[EVENT_ID_BYTES_MAX];     /* of the last event, for Last-Event-ID; empty: there was none */
+    char id[EVENT_ID_BYTES_MAX];     /* of the last event, for Last-Event-ID; empty if there was none */
     bool skipped_hash;               /* an event was about a hash, and so had no value */
     bool skipped_other;              /* the same for any other type */
     char event[16];
-    struct buffer line; /* the one that is coming in; the caller's to release */
+    struct buffer line; /* the incomplete line; the caller releases it */
 };
 
-/* False: that is not what a node sends. */
+/* False if a line is too long for a node's event, or memory runs out. */
 MUST_USE bool events_take(struct events *e, struct bytes part);
 
 /* The path that asks for the selected names (selection.h). ERR_NOMEM. */

@@ -6,7 +6,7 @@
 #include "cli/output.h"
 #include "command/data_type.h"
 
-/* Its views lie in the JSON object or in its buffers. Zero-initialize it, and release it also after a failure. */
+/* Its views point into the JSON object or its own buffers. Zero-initialize it, and release it even after a failure. */
 struct key_shown {
     struct bytes name;
     struct bytes value; /* or a placeholder such as "(3 members)"; empty for a member of a set */

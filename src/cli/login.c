@@ -4,8 +4,8 @@
 #include "access/lines.h"
 #include "access/password.h"
 #include "access/token.h"
+#include "cli/dispatch.h"
 #include "cli/nodes.h"
-#include "cli/verbs.h"
 #include "config/users_file.h"
 #include "http/json.h"
 #include "os/entropy.h"
@@ -37,15 +37,15 @@ static bool has_password(struct bytes text, bool is_terminal)
     return text.len > 0 && (is_terminal || login_find_password(text, &line));
 }
 
-/* On a terminal nobody sees what is typed. */
-static enum err read_secretly(struct buffer *text)
+/* Reads from standard input, with echo off on a terminal. */
+static enum err read_without_echo(struct buffer *text)
 {
     struct termios before, silent;
     const bool is_terminal = tcgetattr(STDIN_FILENO, &before) == 0;
     if (is_terminal) {
         silent = before;
         silent.c_lflag &= ~(tcflag_t)ECHO;
-        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent); /* at worst it is seen */
+        (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent); /* at worst the input is echoed */
         (void)fputs("password: ", stderr);
     }
     char line[LOGIN_TEXT_BYTES_MAX];
@@ -125,7 +125,7 @@ static bool read_password(const struct output *out, struct options *o, struct bu
     struct buffer text = { 0 };
     const char *path = o->token_file ? o->token_file : o->password_file;
     if (!path && !o->user) return true;
-    enum err err = path ? file_read_whole(path, LOGIN_TEXT_BYTES_MAX, &text) : read_secretly(&text);
+    enum err err = path ? file_read_whole(path, LOGIN_TEXT_BYTES_MAX, &text) : read_without_echo(&text);
     const bool is_utf16 = lines_are_utf16(buffer_view(&text));
     if (err == ERR_OK)
         err = is_utf16 ? ERR_INVALID : (o->token_file ? use_token : choose_password)(o, buffer_view(&text), ret_memory);
@@ -134,9 +134,9 @@ static bool read_password(const struct output *out, struct options *o, struct bu
         if (err == ERR_NOT_FOUND) reason = "the file is empty; put the password on its first line";
         if (err == ERR_INVALID) reason = is_utf16 ? LINES_UTF16_ERROR : "expected a token from quipu create-token";
         if (path)
-            output_complain(out, "%s file %s: %s", o->token_file ? "token" : "password", path, reason);
+            output_error(out, "%s file %s: %s", o->token_file ? "token" : "password", path, reason);
         else
-            output_complain(out, "no password was entered");
+            output_error(out, "no password was entered");
     }
     secret_release(&text);
     return err == ERR_OK;
@@ -146,40 +146,40 @@ bool login_read(const struct output *out, struct options *o, struct buffer *ret_
 {
     char error[TLS_KEYS_ERROR_BYTES];
     if (o->tls && tls_keys_read(&o->tls_files, &o->caller.tls, error) != ERR_OK) {
-        output_complain(out, "%s", error);
+        output_error(out, "%s", error);
         return false;
     }
     return nodes_choose(o, out) && read_password(out, o, ret_secret);
 }
 
-void login_forget(struct options *o, struct buffer *secret)
+void login_release(struct options *o, struct buffer *secret)
 {
     tls_keys_drop(o->caller.tls);
     secret_release(secret);
 }
 
-/* Making a hash */
+/* hash-password */
 
-int verb_hash_password(const struct options *o, struct output *out)
+int subcommand_hash_password(const struct options *o, struct output *out)
 {
     (void)o;
     struct buffer text = { 0 };
     char hash[PASSWORD_HASH_BYTES];
     const struct id128 salt = entropy_id();
-    enum err err = read_secretly(&text);
+    enum err err = read_without_echo(&text);
     struct line line;
     const bool is_found = login_find_password(buffer_view(&text), &line);
     if (err == ERR_OK) err = password_hash(line.padded, salt.bytes, hash);
     if (err == ERR_OK && line.padded.len != line.text.len)
-        output_complain(out, "warning: the leading or trailing blanks are part of the password");
+        output_error(out, "warning: the leading or trailing blanks are part of the password");
     else if (err == ERR_OK && !is_found)
-        output_complain(out, "warning: the password looks like a comment");
+        output_error(out, "warning: the password looks like a comment");
     secret_release(&text);
     if (err == ERR_OK)
         buffer_printf(&out->text, "%s\n", hash);
     else if (err == ERR_INVALID)
-        output_complain(out, "a password must be 1 to %u bytes long and contain no NUL", PASSWORD_BYTES_MAX);
+        output_error(out, "a password must be 1 to %u bytes long and contain no NUL", PASSWORD_BYTES_MAX);
     else
-        output_complain(out, "standard input: %s", err_text(err));
+        output_error(out, "standard input: %s", err_text(err));
     return err == ERR_OK ? EXIT_OK : EXIT_FAILED;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* login: as whom the client verbs ask, and the verb that makes what a users file has of a password. A password comes
- * from a file or standard input, never from an argument or a variable, which others can see. */
+/* login: the credentials of the client subcommands, and hash-password. A password comes from a file or standard input,
+ * never from an argument or a variable, which other users can see. */
 #ifndef QUIPU_CLI_LOGIN_H
 #define QUIPU_CLI_LOGIN_H
 
@@ -8,10 +8,10 @@
 #include "cli/options.h"
 #include "cli/output.h"
 
-/* Chooses o->node and fills in o->caller: reads the password file and the files for TLS, if there are any. login_forget
- * releases what that holds. False after a message. */
+/* Chooses o->node and fills in o->caller from the password file and the TLS files, if any. Release the result with
+ * login_release. False after a message. */
 bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret);
-void login_forget(struct options *o, struct buffer *secret);
+void login_release(struct options *o, struct buffer *secret);
 
 /* Finds the first line that is neither blank nor a comment. Passwords may start with #, so here a comment needs a blank
  * or nothing after its # signs. False: there is no such line, and *ret_line is the first line. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "os/address_space.h"
 
 #include <errno.h>
@@ -25,8 +25,8 @@ static void configure_allocator(void)
 /* It runs before the constructors of libraries, which allocate. */
 __attribute__((used, section(".preinit_array"))) static void (*const preinit)(void) = configure_allocator;
 
-/* Whoever closed one of the first three descriptors would find a socket or a journal in its place, and messages
- * written into it. What stands in fails as a closed one does: it cannot be read, or written. */
+/* If a standard descriptor is closed, a socket or the journal could take its number and receive messages. The
+ * placeholder is opened in the wrong direction, so using it still fails as on a closed descriptor. */
 static void descriptors_fill(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
@@ -38,6 +38,6 @@ static void descriptors_fill(void)
 int main(int argc, char **argv)
 {
     descriptors_fill();
-    (void)signal(SIGXFSZ, SIG_IGN); /* a file at its limit is a full disk */
-    return verbs_run(argc, argv);
+    (void)signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
+    return dispatch_command_line(argc, argv);
 }

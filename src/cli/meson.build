@@ -13,7 +13,7 @@ cli_sources = files(
   'replies.c',
   'response.c',
   'selection.c',
-  'verbs.c',
+  'dispatch.c',
 )
 main_source = files('main.c')
 subdir('commands')

@@ -31,6 +31,6 @@ bool nodes_choose(struct options *o, const struct output *out)
         if (answer.status == 200) return true;
         has_response = true;
     }
-    if (!has_response) output_complain(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
+    if (!has_response) output_error(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
     return has_response;
 }

@@ -71,7 +71,7 @@ static const struct {
     [VALUE_TYPES] = { "--types", "all, or a comma-separated list of " DATA_TYPE_NAMES },
 };
 
-/* "--node x" and "--node=x". ERR_NOT_FOUND: argv[*at] is no such option. */
+/* Parses "--node x" and "--node=x". ERR_NOT_FOUND: argv[*at] is not an option with a value. */
 static enum err take_value(char **argv, int *at, const char *values[VALUES_COUNT], bool has_own_match,
                            char ret_error[OPTIONS_ERROR_BYTES])
 {
@@ -127,19 +127,19 @@ static enum err resolve_keys(struct options *o, const char *const values[VALUES_
 }
 
 /* The words of serve are not options but settings, which it parses itself. */
-static bool verb_parses_itself(const struct options *o)
+static bool subcommand_parses_itself(const struct options *o)
 {
-    return o->verb && strcmp(o->verb, "serve") == 0;
+    return o->subcommand && strcmp(o->subcommand, "serve") == 0;
 }
 
-/* What is no option of all verbs may be one of its own. */
-static bool verb_has_options(const struct options *o)
+/* These subcommands have options of their own, so unknown options are passed on to them. */
+static bool subcommand_has_options(const struct options *o)
 {
-    return o->verb && (strcmp(o->verb, "bench") == 0 || is_either(o->verb, "import", "export") ||
-                       is_either(o->verb, "record", "usage"));
+    return o->subcommand && (strcmp(o->subcommand, "bench") == 0 || is_either(o->subcommand, "import", "export") ||
+                             is_either(o->subcommand, "record", "usage"));
 }
 
-/* False: the word is no option without a value. */
+/* False if the word is not a known switch. */
 static bool take_switch(struct options *o, const char *word)
 {
     bool *value = strcmp(word, "--json") == 0          ? &o->json
@@ -176,19 +176,19 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     const char *values[VALUES_COUNT] = { 0 }, *misplaced = NULL;
     bool options_ended = false;
     int at = 1;
-    for (; at < argc && !verb_parses_itself(&o); at++) {
+    for (; at < argc && !subcommand_parses_itself(&o); at++) {
         char *word = argv[at];
         if (options_ended || !looks_like_option(word)) {
-            o.literal_count += o.verb && options_ended;
-            if (o.verb)
+            o.literal_count += o.subcommand && options_ended;
+            if (o.subcommand)
                 argv[o.words_count++] = word;
             else
-                o.verb = word;
+                o.subcommand = word;
         } else if (strcmp(word, "--") == 0) {
             options_ended = true;
         } else if (!take_switch(&o, word)) {
-            const enum err err = take_value(argv, &at, values, verb_has_options(&o), ret_error);
-            if (err == ERR_NOT_FOUND && verb_has_options(&o))
+            const enum err err = take_value(argv, &at, values, subcommand_has_options(&o), ret_error);
+            if (err == ERR_NOT_FOUND && subcommand_has_options(&o))
                 argv[o.words_count++] = word;
             else if (err != ERR_OK)
                 return err == ERR_NOT_FOUND ? fail_unknown(word, ret_error) : err;
@@ -197,12 +197,12 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     if (o.json || o.tls) misplaced = o.json ? "--json" : "--tls";
     for (size_t i = VALUES_COUNT; i > 0; i--)
         if (values[i - 1]) misplaced = valued[i - 1].name;
-    if (verb_parses_itself(&o) && misplaced)
+    if (subcommand_parses_itself(&o) && misplaced)
         return options_fail(ret_error, "%s: client options do not apply to serve; put its settings after \"serve\"",
                             misplaced);
     for (; at < argc; at++) argv[o.words_count++] = argv[at];
     if (argc > 0) argv[o.words_count] = NULL;
-    if (o.verb && !o.help && !o.version && resolve_keys(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
+    if (o.subcommand && !o.help && !o.version && resolve_keys(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     store_values(&o, values);
     *ret_options = o;
     return ERR_OK;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* options: what all client verbs understand, wherever it stands on the command line. */
+/* options: the options common to all client subcommands, at any position on the command line. */
 #ifndef QUIPU_CLI_OPTIONS_H
 #define QUIPU_CLI_OPTIONS_H
 
@@ -19,7 +19,7 @@ struct connection_flags {
 };
 
 struct options {
-    const char *verb; /* NULL: none */
+    const char *subcommand; /* NULL: none */
     bool help, version, json;
     bool check;   /* status, verify and join: a warning is a failure */
     bool replace; /* create-token */
@@ -29,10 +29,10 @@ struct options {
     uint32_t nodes_count;
     uint16_t port;                    /* for hosts in the list that have none */
     const char *token_file;           /* or NULL */
-    const char *user, *password_file; /* the same; NULL: nobody logs in */
-    bool tls;                         /* the same: whether the node is to be asked over TLS */
-    struct tls_files tls_files;       /* then */
-    struct caller caller;             /* what login.h makes of all these */
+    const char *user, *password_file; /* NULL: no login */
+    bool tls;                         /* whether to connect with TLS */
+    struct tls_files tls_files;       /* valid if tls is set */
+    struct caller caller;             /* built from the above by login.h */
     uint32_t db;                      /* --db */
     bool has_db;                      /* whether --db or a URL in --node names one */
     const char *hash;                 /* --hash: names are fields of this hash; or NULL */
@@ -41,12 +41,12 @@ struct options {
     const char *match;                /* --match, except of import and export; or NULL */
     data_types types;                 /* --types; 0: only integers, as in release 0.3.0 */
     const char *sort;                 /* --sort of top; or NULL */
-    int words_count;                  /* what follows the verb: of serve all words, else those that are no options */
+    int words_count;                  /* words after the subcommand, without options (serve gets all) */
     int literal_count;                /* how many of the words follow "--" */
     char **words;                     /* words[words_count] is NULL */
 };
 
-/* Moves the words of argv together in place. ERR_INVALID with one line in ret_error: exit status 2. */
+/* Compacts argv in place. ERR_INVALID with one line in ret_error: exit status 2. */
 MUST_USE enum err options_parse(int argc, char **argv, struct options *ret_options,
                                 char ret_error[OPTIONS_ERROR_BYTES]);
 /* Writes the message. Always ERR_INVALID. */

@@ -18,16 +18,18 @@ static const char *const colour_codes[] = {
 };
 static const char colour_end[] = "\x1b[0m";
 
-static bool colour_is_welcome(void)
+static bool colour_is_allowed(void)
 {
     const char *no_color = getenv("NO_COLOR"), *term = getenv("TERM");
     return !(no_color && no_color[0] != '\0') && !(term && strcmp(term, "dumb") == 0);
 }
 
-void output_init(struct output *out, const char *verb, bool json)
+void output_init(struct output *out, const char *subcommand, bool json)
 {
     bool terminal = isatty(STDOUT_FILENO) == 1;
-    *out = (struct output){ .verb = verb, .json = json, .table = terminal, .colour = terminal && colour_is_welcome() };
+    *out = (struct output){
+        .subcommand = subcommand, .json = json, .table = terminal, .colour = terminal && colour_is_allowed()
+    };
 }
 
 enum err output_write(int fd, struct bytes text)
@@ -45,11 +47,11 @@ bool output_flush(struct output *out)
 {
     bool good = false;
     if (buffer_end(&out->text) != ERR_OK)
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
     else if (output_write(STDOUT_FILENO, buffer_view(&out->text)) == ERR_OK)
         good = true;
     else if (errno != EPIPE)
-        output_complain(out, "cannot write the output: %s", strerror(errno));
+        output_error(out, "cannot write the output: %s", strerror(errno));
     buffer_clear(&out->text);
     return good;
 }
@@ -61,8 +63,8 @@ bool output_end(struct output *out)
     return good;
 }
 
-/* Whole messages hold what was shown already, so a backslash stays one. */
-static void complain_show(struct buffer *line, struct bytes text)
+/* Messages contain text that is already escaped, so backslashes are not escaped again. */
+static void put_message_text(struct buffer *line, struct bytes text)
 {
     while (text.len > 0) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
@@ -81,7 +83,7 @@ void output_progress(const char *text)
     shown = text != NULL;
 }
 
-void output_complain(const struct output *out, const char *format, ...)
+void output_error(const struct output *out, const char *format, ...)
 {
     char message[1024];
     struct buffer line = { 0 };
@@ -91,14 +93,14 @@ void output_complain(const struct output *out, const char *format, ...)
     va_end(args);
     output_progress(NULL);
     buffer_text(&line, "quipu");
-    if (out->verb) {
+    if (out->subcommand) {
         buffer_text(&line, " ");
-        complain_show(&line, bytes_of_text(out->verb));
+        put_message_text(&line, bytes_of_text(out->subcommand));
     }
     buffer_text(&line, ": ");
-    complain_show(&line, bytes_of_text(message));
+    put_message_text(&line, bytes_of_text(message));
     buffer_text(&line, "\n");
-    /* Nobody is left to tell when standard error does not take it. */
+    /* A failure to write to standard error cannot be reported. */
     if (buffer_end(&line) == ERR_OK) (void)!output_write(STDERR_FILENO, buffer_view(&line));
     buffer_release(&line);
 }
@@ -185,7 +187,7 @@ static void put_cell(struct output *out, struct bytes text, size_t shown, size_t
     for (size_t i = shown; i < width; i++) buffer_u8(&out->text, ' ');
 }
 
-static void put_head(const struct sheet *t, struct output *out, size_t cells)
+static void put_header(const struct sheet *t, struct output *out, size_t cells)
 {
     for (size_t column = 0; column < t->columns; column++) {
         struct bytes title = bytes_of_text(t->titles[column]);
@@ -214,7 +216,7 @@ void sheet_end(struct sheet *t, struct output *out)
         out->text.failed = true;
     } else {
         REQUIRE(cells % t->columns == 0);
-        if (out->table) put_head(t, out, cells);
+        if (out->table) put_header(t, out, cells);
         for (size_t first = 0; first < cells; first += t->columns) put_row(t, out, cells, first);
     }
     sheet_release(t);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* output: what a verb says. Data is collected and written to standard output at the end; on a terminal it comes as
- * tables with a head and, unless NO_COLOR or a dumb terminal forbids it, in colour, and elsewhere as lines with tabs.
- * Messages go to standard error. Nothing unprintable gets through to either. */
+/* output: a subcommand's output. Data is buffered and written to standard output at the end. A terminal gets tables
+ * with a header, in colour unless NO_COLOR is set or TERM is dumb; anything else gets tab-separated lines. Messages go
+ * to standard error. Unprintable bytes are escaped on both. */
 #ifndef QUIPU_CLI_OUTPUT_H
 #define QUIPU_CLI_OUTPUT_H
 
@@ -13,25 +13,24 @@
 enum colour { COLOUR_NONE, COLOUR_STRONG, COLOUR_GOOD, COLOUR_WARN, COLOUR_BAD };
 
 struct output {
-    const char *verb; /* for messages; NULL before there is one */
-    bool json;        /* as --json */
+    const char *subcommand; /* for messages; NULL until it is known */
+    bool json;              /* as --json */
     bool table, colour;
     struct buffer text;
 };
 
-void output_init(struct output *out, const char *verb, bool json);
-/* Writes what was collected so far, for verbs that have much to say. False as below. */
+void output_init(struct output *out, const char *subcommand, bool json);
+/* Writes the buffered data, for subcommands with long output. Fails like output_end. */
 MUST_USE bool output_flush(struct output *out);
-/* Writes and releases what was collected. False after a message when it could not be written (after none when the
- * reader has gone). */
+/* Writes and releases the buffered data. False if the write failed, after a message unless the pipe was closed. */
 MUST_USE bool output_end(struct output *out);
 
-/* All of it; ERR_IO with errno. */
+/* Writes all of text. ERR_IO with errno. */
 MUST_USE enum err output_write(int fd, struct bytes text);
 
 /* One line on standard error: "quipu get: ...". */
-void output_complain(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* A line that the next one replaces, on standard error if that is a terminal; NULL wipes it. */
+void output_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Shows a line on standard error, if that is a terminal, replacing the previous one. NULL erases it. */
 void output_progress(const char *text);
 
 /* The ending of a regular English noun after this number. */
@@ -40,7 +39,7 @@ static inline const char *output_plural(uint64_t count)
     return count == 1 ? "" : "s";
 }
 
-/* Strangers' bytes, as they can be shown. */
+/* Appends untrusted bytes, escaped for display. */
 void output_shown(struct output *out, struct bytes text);
 void output_json(struct output *out, const json_t *value); /* and a line feed */
 
@@ -48,14 +47,14 @@ void output_json(struct output *out, const json_t *value); /* and a line feed */
 struct sheet {
     const char *const *titles;
     size_t columns;
-    struct buffer text;  /* of all cells, as shown */
-    struct buffer cells; /* struct cell after struct cell */
+    struct buffer text;  /* of all cells, escaped */
+    struct buffer cells; /* an array of struct cell */
 };
 
 void sheet_init(struct sheet *s, const char *const *titles, size_t columns);
 void sheet_cell(struct sheet *s, struct bytes text, enum colour colour);
 void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Adds the whole to out and releases t. */
+/* Appends the table to out and releases s. */
 void sheet_end(struct sheet *s, struct output *out);
 void sheet_release(struct sheet *s);
 

@@ -10,23 +10,23 @@ static void keep_text(struct replies *r, struct bytes part)
     r->text_len += len;
 }
 
-void replies_take(struct replies *r, struct bytes came)
+void replies_take(struct replies *r, struct bytes received)
 {
-    while (came.len > 0) {
+    while (received.len > 0) {
         if (!r->is_line) {
             r->is_line = true;
-            r->is_error = came.ptr[0] == '-';
+            r->is_error = received.ptr[0] == '-';
             r->text_len = 0;
-            came = bytes_of(came.ptr + 1, came.len - 1);
+            received = bytes_of(received.ptr + 1, received.len - 1);
             continue;
         }
-        const uint8_t *end = memchr(came.ptr, '\n', came.len);
-        const size_t len = end ? (size_t)(end - came.ptr) : came.len;
-        if (r->is_error) keep_text(r, bytes_of(came.ptr, len));
+        const uint8_t *end = memchr(received.ptr, '\n', received.len);
+        const size_t len = end ? (size_t)(end - received.ptr) : received.len;
+        if (r->is_error) keep_text(r, bytes_of(received.ptr, len));
         if (!end) return;
         if (r->text_len > 0 && r->text[r->text_len - 1] == '\r') r->text_len--;
         r->is_line = false;
         r->take(r->context, r->is_error, bytes_of(r->text, r->text_len));
-        came = bytes_of(came.ptr + len + 1, came.len - len - 1);
+        received = bytes_of(received.ptr + len + 1, received.len - len - 1);
     }
 }

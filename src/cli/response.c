@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/response.h"
 
-static int head_came(llhttp_t *parser)
+static int on_headers_complete(llhttp_t *parser)
 {
     struct response *r = parser->data;
     r->in_body = true;
@@ -10,7 +10,7 @@ static int head_came(llhttp_t *parser)
     return 0;
 }
 
-static int body_came(llhttp_t *parser, const char *at, size_t len)
+static int on_body(llhttp_t *parser, const char *at, size_t len)
 {
     struct response *r = parser->data;
     if (r->part && parser->status_code == 200) {
@@ -25,10 +25,10 @@ static int body_came(llhttp_t *parser, const char *at, size_t len)
     return r->body.failed ? -1 : 0;
 }
 
-static int message_came(llhttp_t *parser)
+static int on_message_complete(llhttp_t *parser)
 {
     struct response *r = parser->data;
-    if (parser->status_code / 100 == 1) { /* only news; the answer comes behind it */
+    if (parser->status_code / 100 == 1) { /* an interim response; the final one follows */
         r->in_body = false;
         return 0;
     }
@@ -39,23 +39,23 @@ static int message_came(llhttp_t *parser)
 
 void response_init(struct response *r, response_part *part, void *context, uint64_t *part_bytes)
 {
-    static const llhttp_settings_t settings = { .on_headers_complete = head_came,
-                                                .on_body = body_came,
-                                                .on_message_complete = message_came };
+    static const llhttp_settings_t settings = { .on_headers_complete = on_headers_complete,
+                                                .on_body = on_body,
+                                                .on_message_complete = on_message_complete };
     *r = (struct response){ .part = part, .context = context, .part_bytes = part_bytes };
     llhttp_init(&r->parser, HTTP_RESPONSE, &settings);
     r->parser.data = r;
 }
 
-enum err response_take(struct response *r, struct bytes came)
+enum err response_take(struct response *r, struct bytes received)
 {
-    if (!r->in_body) r->head_bytes += came.len;
-    const llhttp_errno_t err = llhttp_execute(&r->parser, (const char *)came.ptr, came.len);
+    if (!r->in_body) r->header_bytes += received.len;
+    const llhttp_errno_t err = llhttp_execute(&r->parser, (const char *)received.ptr, received.len);
     if (r->complete) return ERR_OK;
     if (r->body.failed) return ERR_NOMEM;
     if (r->too_long) return ERR_TOO_LONG;
     if (err != HPE_OK) return ERR_INVALID;
-    return !r->in_body && r->head_bytes > RESPONSE_HEAD_BYTES_MAX ? ERR_TOO_LONG : ERR_OK;
+    return !r->in_body && r->header_bytes > RESPONSE_HEADER_BYTES_MAX ? ERR_TOO_LONG : ERR_OK;
 }
 
 const char *response_fault(const struct response *r)
@@ -66,5 +66,5 @@ const char *response_fault(const struct response *r)
 
 void response_end(struct response *r)
 {
-    (void)llhttp_finish(&r->parser); /* message_came says whether that was a whole answer */
+    (void)llhttp_finish(&r->parser); /* on_message_complete sets `complete` if the response was whole */
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* subcommand: a row of the table in verbs.c, which drives dispatch, the checks of arguments, and the help. */
+/* subcommand: a row of the table in dispatch.c, which drives dispatch, the checks of arguments, and the help. */
 #ifndef QUIPU_CLI_SUBCOMMAND_H
 #define QUIPU_CLI_SUBCOMMAND_H
 

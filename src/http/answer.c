@@ -87,7 +87,7 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     a->is_fenced = fault == FAULT_FENCED;
     a->is_endless = false;
     a->body_follows = 0;
-    if (a->style == STYLE_ORIGINAL) {
+    if (a->style == STYLE_BASIC) {
         a->media = media_json;
         buffer_text(body, "{\"success\":false,\"error\":");
         json_write_text(body, text);
@@ -102,7 +102,7 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     buffer_text(body, ",\"indeterminate\":false}");
 }
 
-/* Bytes */
+/* Serialization */
 
 static void date_write(struct date *d, time_t now)
 {
@@ -111,7 +111,7 @@ static void date_write(struct date *d, time_t now)
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"
     };
     struct tm t = { .tm_wday = 4, .tm_mday = 1, .tm_year = 70 };
-    (void)gmtime_r(&now, &t); /* fails for a clock millions of years off, which is as good as none */
+    (void)gmtime_r(&now, &t); /* fails only if the clock is millions of years off */
     /* strftime would follow the locale */
     snprintf(d->text, sizeof d->text, "%s, %02u %s %04u %02u:%02u:%02u GMT", days[t.tm_wday], (unsigned)t.tm_mday % 100,
              months[t.tm_mon], (unsigned)(t.tm_year + 1900) % 10000, (unsigned)t.tm_hour % 100,
@@ -125,10 +125,10 @@ void date_set(struct date *d, uint64_t wall_us)
     d->second = second;
     date_write(d, (time_t)second);
     const int len =
-        snprintf(d->usual, sizeof d->usual,
+        snprintf(d->typical_head, sizeof d->typical_head,
                  "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate: %s\r\nContent-Length: ", d->text);
-    REQUIRE(len > 0 && (size_t)len < sizeof d->usual);
-    d->usual_len = (uint8_t)len;
+    REQUIRE(len > 0 && (size_t)len < sizeof d->typical_head);
+    d->typical_head_len = (uint8_t)len;
 }
 
 static const char *reason_of(unsigned status)
@@ -193,8 +193,7 @@ static void field_write(struct buffer *out, const char *name, const char *value)
     buffer_text(out, "\r\n");
 }
 
-/* What a browser wants to hear before it lets a page of another site send, and read. The methods are told to an OPTIONS
- * alone; it is the only one that asks for them. */
+/* The CORS headers. The methods and allowed headers are sent only in reply to a preflight (OPTIONS). */
 static void origin_write(const struct answer *a, struct buffer *out)
 {
     buffer_text(out, "Access-Control-Allow-Origin: ");
@@ -211,29 +210,29 @@ static void origin_write(const struct answer *a, struct buffer *out)
     field_write(out, "Access-Control-Max-Age", "600");
 }
 
-static bool is_usual(const struct answer *a, const struct answer_frame *frame)
+static bool is_typical(const struct answer *a, const struct answer_frame *frame)
 {
     const bool is_plain = a->status == 200 && a->media == media_json && !a->is_endless && !a->allow && !a->retry_after;
     return is_plain && !a->page && !a->consistency && a->origin.len == 0 && !frame->close && !frame->old_version &&
            !frame->without_body && !a->ignored_key;
 }
 
-/* A browser asks each time whether it still has the right one: after an update no old page talks to a new node. */
+/* no-cache makes browsers revalidate each time, so that after an upgrade no old page talks to a new node. */
 static void page_write(const struct page *page, struct buffer *out)
 {
     field_write(out, "ETag", page->tag);
     field_write(out, "Cache-Control", "no-cache");
     field_write(out, "Content-Security-Policy", page->policy);
     field_write(out, "X-Content-Type-Options", "nosniff");
-    field_write(out, "X-Frame-Options", "DENY"); /* for browsers that know no frame-ancestors */
+    field_write(out, "X-Frame-Options", "DENY"); /* for browsers without frame-ancestors */
     field_write(out, "Referrer-Policy", "same-origin");
 }
 
 void answer_write(const struct answer *a, const struct answer_frame *frame, struct buffer *out)
 {
-    if (a->body.failed) out->failed = true; /* half an answer is none */
-    if (is_usual(a, frame)) {
-        buffer_bytes(out, bytes_of(frame->date->usual, frame->date->usual_len));
+    if (a->body.failed) out->failed = true; /* never send a truncated response */
+    if (is_typical(a, frame)) {
+        buffer_bytes(out, bytes_of(frame->date->typical_head, frame->date->typical_head_len));
         buffer_decimal(out, (int64_t)a->body.len);
         buffer_text(out, "\r\n\r\n");
         buffer_bytes(out, buffer_view(&a->body));
@@ -244,11 +243,11 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
     buffer_u8(out, ' ');
     buffer_text(out, reason_of(a->status));
     buffer_text(out, "\r\n");
-    if (a->status != 204 && a->status != 304) { /* without a body, which no length may promise: RFC 9110, 8.6 */
+    if (a->status != 204 && a->status != 304) { /* no body, so no Content-Length: RFC 9110, 8.6 */
         if (a->media) field_write(out, "Content-Type", a->media);
         if (a->is_endless) {
             field_write(out, "Cache-Control", "no-store");
-            field_write(out, "X-Accel-Buffering", "no"); /* nginx would otherwise hold events back */
+            field_write(out, "X-Accel-Buffering", "no"); /* nginx would otherwise buffer the events */
         } else {
             buffer_text(out, "Content-Length: ");
             buffer_decimal(out, (int64_t)(a->body.len + a->body_follows));

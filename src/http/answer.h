@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* answer: what a request is told, before it is bytes. */
+/* answer: an HTTP response, and its serialization. */
 #ifndef QUIPU_HTTP_ANSWER_H
 #define QUIPU_HTTP_ANSWER_H
 
@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* How errors look: problem+json (RFC 9457), or as the original system's routes have them. */
-enum style { STYLE_PROBLEM, STYLE_ORIGINAL };
+/* The error format: problem+json (RFC 9457), or that of the basic API. */
+enum style { STYLE_PROBLEM, STYLE_BASIC };
 
 struct page;
 
@@ -19,37 +19,37 @@ struct answer {
     unsigned status;
     uint32_t route;          /* for router_path */
     const char *media;       /* NULL: no Content-Type */
-    const char *allow;       /* the methods there are, for 405 and OPTIONS */
-    const char *consistency; /* what a request for `fresh` or `exact` has got; otherwise NULL */
+    const char *allow;       /* the Allow header, for 405 and OPTIONS */
+    const char *consistency; /* the level given to a `fresh` or `exact` request; otherwise NULL */
     bool is_fenced;          /* it reports FAULT_FENCED, so nothing was applied */
-    struct bytes origin;     /* of another site whose page may read this; lives as long as the service */
+    struct bytes origin;     /* the allowed CORS origin, or empty; lives as long as the service */
     bool retry_after;
     bool ignored_key;        /* an increment ran without the id in its Idempotency-Key */
-    bool has_users;          /* pages that may ask may log in */
-    bool is_endless;         /* what follows the body comes as it happens, until the connection ends */
-    bool close;              /* what follows the request may be its missing body */
-    const struct page *page; /* what the body is, or would be to a browser that has it already; NULL: no page */
+    bool has_users;          /* CORS allows the Authorization header */
+    bool is_endless;         /* an event stream follows, until the connection closes */
+    bool close;              /* close the connection, for example if a body may be unread */
+    const struct page *page; /* the page whose headers to send, also with a 304; or NULL */
     struct buffer body;
-    uint64_t body_follows; /* bytes of it that come later */
+    uint64_t body_follows; /* further body bytes that are streamed later */
 };
 
-/* Makes it a 200 with an empty body; style and the body's memory stay. */
+/* Resets it to a 200 with an empty body, reusing the body's memory. */
 void answer_begin(struct answer *a, enum style style);
 void answer_release(struct answer *a);
-/* Replaces whatever it was. detail, for a person: NULL if the title says it all. */
+/* Turns it into an error response. `detail` is for humans, and NULL if the title is enough. */
 void answer_fail(struct answer *a, enum fault fault, const char *detail);
 
-/* What changes once a second. Zero-initialised is valid until date_set. */
+/* Header text that is cached for one second. Zero-initialize it, and call date_set before use. */
 struct date {
     uint64_t second;
-    char text[30];   /* of the Date field */
-    char usual[128]; /* how most answers begin, up to the length of their body */
-    uint8_t usual_len;
+    char text[30];          /* the Date header's value */
+    char typical_head[128]; /* the headers of a typical 200, up to the Content-Length value */
+    uint8_t typical_head_len;
 };
 void date_set(struct date *d, uint64_t wall_us);
 
 struct answer_frame {
-    bool without_body; /* to a HEAD */
+    bool without_body; /* for HEAD */
     bool close, old_version;
     const struct date *date;
 };

@@ -9,8 +9,8 @@
 
 void credentials_release(struct credentials *c)
 {
-    secret_release(&c->asked);
-    secret_release(&c->right);
+    secret_release(&c->pending);
+    secret_release(&c->cached);
 }
 
 static bool has_scheme(struct bytes field, const char *scheme)
@@ -41,15 +41,15 @@ bool credentials_take(struct credentials *c, const struct access *access, struct
 {
     uint8_t decoded[DECODED_BYTES_MAX];
     struct bytes name, password;
-    const bool is_known = c->known && secret_is_equal(field, buffer_view(&c->right));
-    c->user = is_known ? c->known : NULL;
+    const bool is_cached = c->cached_user && secret_is_equal(field, buffer_view(&c->cached));
+    c->user = is_cached ? c->cached_user : NULL;
     c->is_unchecked = false;
     c->error = NULL;
-    if (is_known) return false;
+    if (is_cached) return false;
     bool is_blocked = false;
     if (decode(field, decoded, &name, &password)) {
-        buffer_bytes(&c->asked, field);
-        is_blocked = !c->asked.failed && command_log_in(caller, access, name, password) == ERR_OK;
+        buffer_bytes(&c->pending, field);
+        is_blocked = !c->pending.failed && command_log_in(caller, access, name, password) == ERR_OK;
         c->is_unchecked = !is_blocked;
     } else if (has_scheme(field, "bearer ")) {
         c->error = "The token is malformed; create one with quipu create-token";
@@ -57,7 +57,7 @@ bool credentials_take(struct credentials *c, const struct access *access, struct
         c->error = "Authorization must be Basic, with a user name and password, or Bearer";
     }
     secret_wipe(decoded, sizeof decoded);
-    if (!is_blocked) secret_release(&c->asked);
+    if (!is_blocked) secret_release(&c->pending);
     return is_blocked;
 }
 
@@ -66,14 +66,14 @@ void credentials_note(struct credentials *c, enum err err, const struct user *us
     c->user = user;
     c->is_unchecked = err == ERR_FULL;
     if (err == ERR_INVALID)
-        c->error = has_scheme(buffer_view(&c->asked), "bearer ") ? "The token is wrong or was revoked"
-                                                                 : "The user name or password is wrong";
+        c->error = has_scheme(buffer_view(&c->pending), "bearer ") ? "The token is wrong or was revoked"
+                                                                   : "The user name or password is wrong";
     if (err != ERR_OK) {
-        secret_release(&c->asked);
+        secret_release(&c->pending);
         return;
     }
-    secret_release(&c->right);
-    c->right = c->asked;
-    c->known = user;
-    c->asked = (struct buffer){ 0 };
+    secret_release(&c->cached);
+    c->cached = c->pending;
+    c->cached_user = user;
+    c->pending = (struct buffer){ 0 };
 }

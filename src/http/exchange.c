@@ -5,13 +5,13 @@
 
 #include <stdatomic.h>
 
-uint32_t process_mark(const struct service *service)
+uint32_t process_tag(const struct service *service)
 {
-    static atomic_uint mark;
-    uint32_t old = atomic_load(&mark);
+    static atomic_uint tag;
+    uint32_t old = atomic_load(&tag);
     if (old != 0) return old;
-    const uint32_t drawn = (uint32_t)random_u64(service->random) | 1;
-    return atomic_compare_exchange_strong(&mark, &old, drawn) ? drawn : old;
+    const uint32_t generated = (uint32_t)random_u64(service->random) | 1;
+    return atomic_compare_exchange_strong(&tag, &old, generated) ? generated : old;
 }
 
 bool exchange_is_current(struct exchange *x)
@@ -74,7 +74,7 @@ static int hex_value(uint8_t byte)
     return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : -1;
 }
 
-/* The next byte behind its escape, -1 for a broken one. */
+/* The next decoded byte, or -1 for an invalid escape. */
 static int decode_byte(struct reader *r, bool plus_is_space)
 {
     uint8_t byte = reader_u8(r);
@@ -88,31 +88,31 @@ static int decode_byte(struct reader *r, bool plus_is_space)
 
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)
 {
-    const char *wrong = encoded.len == 0 ? "the counter's name is empty" : NULL;
+    const char *error = encoded.len == 0 ? "the counter's name is empty" : NULL;
     struct reader r;
     reader_init(&r, encoded);
     ret_name->len = 0;
-    while (!wrong && reader_left(&r) > 0) {
+    while (!error && reader_left(&r) > 0) {
         int byte = decode_byte(&r, plus_is_space);
         if (byte < 0) {
-            wrong = "invalid percent-encoding; write a literal % as %25";
+            error = "invalid percent-encoding; write a literal % as %25";
         } else if (ret_name->len == NAME_BYTES_MAX) {
-            wrong = "the counter's name is longer than 1,024 bytes";
+            error = "the counter's name is longer than 1,024 bytes";
         } else {
             ret_name->ptr[ret_name->len++] = (uint8_t)byte;
         }
     }
-    if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
-    return !wrong;
+    if (error) answer_fail(x->answer, FAULT_INVALID, error);
+    return !error;
 }
 
 bool exchange_permits(struct exchange *x, struct bytes name)
 {
-    const bool is_his = command_authorize_key(x->context, name);
-    if (is_his && !x->is_observer) command_record_request(x->context, name);
-    if (!is_his) x->answer->style = STYLE_PROBLEM;
-    if (!is_his) answer_fail(x->answer, FAULT_FORBIDDEN, "the key is outside the user's allowed prefixes");
-    return is_his;
+    const bool is_allowed = command_authorize_key(x->context, name);
+    if (is_allowed && !x->is_observer) command_record_request(x->context, name);
+    if (!is_allowed) x->answer->style = STYLE_PROBLEM;
+    if (!is_allowed) answer_fail(x->answer, FAULT_FORBIDDEN, "the key is outside the user's allowed prefixes");
+    return is_allowed;
 }
 
 bool exchange_counter(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)
@@ -140,34 +140,34 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
     return false;
 }
 
-void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *seen)
+void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *reading)
 {
-    counter_write(&x->answer->body, name, seen);
+    counter_write(&x->answer->body, name, reading);
 }
 
-void expiry_write(struct buffer *out, const struct seen *seen)
+void expiry_write(struct buffer *out, const struct seen *reading)
 {
-    if (seen->expires_ms == 0) return;
+    if (reading->expires_ms == 0) return;
     buffer_text(out, ",\"expires_at_ms\":");
-    buffer_decimal(out, seen->expires_ms < INT64_MAX ? (int64_t)seen->expires_ms : INT64_MAX);
+    buffer_decimal(out, reading->expires_ms < INT64_MAX ? (int64_t)reading->expires_ms : INT64_MAX);
 }
 
-void hash_write(struct buffer *out, struct bytes name, const struct seen *seen)
+void hash_write(struct buffer *out, struct bytes name, const struct seen *reading)
 {
     json_write_name(out, name);
     buffer_text(out, ",\"length\":");
-    buffer_decimal(out, seen->value);
-    expiry_write(out, seen);
+    buffer_decimal(out, reading->value);
+    expiry_write(out, reading);
 }
 
-void counter_write(struct buffer *out, struct bytes name, const struct seen *seen)
+void counter_write(struct buffer *out, struct bytes name, const struct seen *reading)
 {
-    REQUIRE(seen->form == VALUE_INTEGER);
+    REQUIRE(reading->form == VALUE_INTEGER);
     json_write_name(out, name);
     buffer_text(out, ",\"value\":");
-    buffer_decimal(out, seen->value);
+    buffer_decimal(out, reading->value);
     buffer_text(out, ",\"value_string\":\"");
-    buffer_decimal(out, seen->value);
+    buffer_decimal(out, reading->value);
     buffer_u8(out, '"');
-    expiry_write(out, seen);
+    expiry_write(out, reading);
 }

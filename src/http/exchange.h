@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* exchange: a request on its way to its answer, and what each route does with it. */
+/* exchange: one request with its response, and the helpers that route handlers share. */
 #ifndef QUIPU_HTTP_EXCHANGE_H
 #define QUIPU_HTTP_EXCHANGE_H
 
@@ -17,13 +17,13 @@
 struct exchange;
 typedef void handler(struct exchange *x);
 
-/* What a write asks for with ?ack= and ?timeout_ms=. */
+/* A write's ?ack= and ?timeout_ms= parameters. */
 struct ack_option {
     bool is_given;
     struct ack_wanted wanted;
 };
 
-/* The state of a handler that takes several turns. The session ends it with the answer or the connection. */
+/* The state of a handler that runs in several slices. The session releases it with the response or the connection. */
 struct task {
     void *state; /* NULL: there is none */
     void (*release)(void *state);
@@ -48,7 +48,7 @@ struct exchange {
     struct bytes field_segment; /* the {field}, likewise */
     struct answer *answer;
     struct ack_option *ack;
-    struct listing *listing; /* the session's, for an answer that takes several turns */
+    struct listing *listing; /* the session's, for a response that takes several slices */
     struct task *task;       /* the session's */
     handler *finish;         /* set by exchange_block: the answer comes later */
     bool preconditions_met;  /* a batch has tested them for all its counters, in its atomic section */
@@ -56,11 +56,11 @@ struct exchange {
     bool needs_data;         /* set by the router: the request depends on existing values */
     enum consistency level;  /* set by the router */
     bool is_deferred;        /* set by exchange_is_current: the handler runs again later */
-    bool streams;            /* set by a finish whose answer has a body that comes in parts, by backup_take */
-    struct watch *watch;     /* set by the handler whose answer has no end */
+    bool streams;            /* set by a finish handler whose body is streamed by backup_take */
+    struct watch *watch;     /* set by the handler of an event stream */
 };
 
-handler original_ping, original_peers, original_join, original_increment, original_count;
+handler basic_ping, basic_peers, basic_join, basic_increment, basic_count;
 handler route_get, route_set, route_delete, route_drain, route_increment, route_increments;
 handler route_hash_get, route_hash_delete, route_field_get, route_field_set, route_field_delete, route_field_increment;
 handler route_list, route_list_hashes, route_explain, route_top;
@@ -71,9 +71,9 @@ handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_
     metrics_get;
 handler openapi_get, dashboard_get, backup_get;
 
-/* Reads what a write says of ?ack=. False: the exchange was answered. */
+/* Parses a write's ?ack= and ?timeout_ms=. False: the exchange was answered. */
 bool ack_read(struct exchange *x);
-/* After the handler of a write: its answer may have to wait. */
+/* Call after a write's handler. With ?ack=, it delays the response until the peers acknowledge. */
 void ack_begin(struct exchange *x);
 
 /* `started` is the result of a blocking call (command/blocked.h). Answers with its error, or has the session call
@@ -96,22 +96,22 @@ struct name {
 };
 /* ERR_TOO_LONG. */
 MUST_USE enum err name_set(struct name *name, struct bytes bytes);
-/* Takes the percent escapes out of a part of the target. False: the exchange was answered. */
+/* Percent-decodes a part of the request target. False: the exchange was answered. */
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
-/* A counter's name in the path or the query, that the user may work with. False: the exchange was answered. */
+/* Decodes a counter's name from the path or the query, and authorizes it. False: the exchange was answered. */
 bool exchange_counter(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
-/* One from elsewhere. False: as above. */
+/* Authorizes a name that is already decoded. False: the exchange was answered. */
 bool exchange_permits(struct exchange *x, struct bytes name);
-/* The body as an object. False: the exchange was answered. *ret_root: NULL, or what the object's views lie in, for
- * json_decref. */
+/* Parses the body as an object. False: the exchange was answered. *ret_root is NULL, or the tree that the object's
+ * views point into, for json_decref. */
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root);
-/* A counter's members, as they stand between the braces. */
-void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *seen);
-void expiry_write(struct buffer *out, const struct seen *seen);                  /* nothing without a TTL */
-void hash_write(struct buffer *out, struct bytes name, const struct seen *seen); /* without its fields */
-void counter_write(struct buffer *out, struct bytes name, const struct seen *seen);
+/* Writes a counter's JSON members, without the braces. */
+void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *reading);
+void expiry_write(struct buffer *out, const struct seen *reading);                  /* nothing without a TTL */
+void hash_write(struct buffer *out, struct bytes name, const struct seen *reading); /* without its fields */
+void counter_write(struct buffer *out, struct bytes name, const struct seen *reading);
 
-/* For what a client may bring back, and only this process can read: a number for all its life, never 0. */
-uint32_t process_mark(const struct service *service);
+/* A random nonzero number, fixed for the process, that identifies its own cursors and event IDs. */
+uint32_t process_tag(const struct service *service);
 
 #endif

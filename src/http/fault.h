@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* fault: the one list of what can be wrong with a request, and how each is told to the client. */
+/* fault: all errors that a request can cause, and how each is reported to the client. */
 #ifndef QUIPU_HTTP_FAULT_H
 #define QUIPU_HTTP_FAULT_H
 
 #include "base/err.h"
 
-/* name, status, the code that stands in a problem's type, its title */
+/* name, status, the code in the problem's type URN, title */
 #define FAULT_LIST(X)                                                                                                  \
     X(MALFORMED, 400, "malformed-request", "The request is not well-formed HTTP")                                      \
     X(INVALID, 400, "invalid-argument", "Invalid argument")                                                            \
-    X(STRANGER, 401, "unauthenticated", "A user name and password are required")                                       \
+    X(UNAUTHENTICATED, 401, "unauthenticated", "A user name and password are required")                                \
     X(FORBIDDEN, 403, "forbidden", "Permission denied")                                                                \
     X(HOST, 403, "unknown-host", "The Host header is not allowed")                                                     \
     X(ORIGIN, 403, "unknown-origin", "The Origin header is not allowed")                                               \
@@ -48,7 +48,7 @@
 enum fault { FAULT_NONE, FAULT_LIST(X) FAULT_COUNT };
 #undef X
 
-/* What a request that a counter refused is told. err is not ERR_OK. */
+/* The fault for a command's error, which must not be ERR_OK. */
 enum fault fault_of_err(enum err err);
 const char *fault_title(enum fault fault);
 

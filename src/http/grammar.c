@@ -13,21 +13,21 @@ enum state {
     STATE_END
 };
 
-/* What a name or a method is made of. */
+/* The characters of a field name or a method. */
 static const bool is_token[256] = {
     ['0' ... '9'] = true, ['A' ... 'Z'] = true, ['a' ... 'z'] = true, ['!'] = true, ['#'] = true, ['$'] = true,
     ['%'] = true,         ['&'] = true,         ['\''] = true,        ['*'] = true, ['+'] = true, ['-'] = true,
     ['.'] = true,         ['^'] = true,         ['_'] = true,         ['`'] = true, ['|'] = true, ['~'] = true,
 };
 
-/* A field's value: anything but control characters; a tab is none here. Bytes from 0x80 on are opaque. */
+/* A field value: anything but control characters other than tab. Bytes from 0x80 on are opaque. */
 static const bool is_text[256] = {
     ['\t'] = true,
     [' ' ... '~'] = true,
     [0x80 ... 0xff] = true,
 };
 
-/* A target: printable ASCII; a fragment never leaves a client. */
+/* A request target: printable ASCII except '#', since clients never send a fragment. */
 static const bool is_target[256] = {
     ['!' ... '"'] = true,
     ['$' ... '~'] = true,
@@ -85,7 +85,7 @@ static enum fault scan_field(struct head_scan *h, uint8_t byte)
     return enter(h, STATE_NAME);
 }
 
-/* In a name or a value: what scan_run stopped at. */
+/* Handles the byte at which scan_run stopped. */
 static enum fault scan_byte(struct head_scan *h, uint8_t byte)
 {
     switch ((enum state)h->state) {
@@ -108,21 +108,22 @@ static enum fault scan_byte(struct head_scan *h, uint8_t byte)
     case STATE_END:
         break;
     }
-    REQUIRE(false); /* nobody scans on behind the end */
+    REQUIRE(false); /* scanning stops at STATE_END */
     return FAULT_MALFORMED;
 }
 
-/* What nearly all say, at once. */
-static void scan_usual_version(struct head_scan *h, struct bytes input)
+/* Fast path for HTTP/1.1. */
+static void scan_version_1_1(struct head_scan *h, struct bytes input)
 {
-    static const char usual[] = "HTTP/1.1\r\n";
-    const size_t len = sizeof usual - 1;
-    if (h->state != STATE_VERSION || h->part > 0 || input.len < len || memcmp(input.ptr, usual, len) != 0) return;
+    static const char version[] = "HTTP/1.1\r\n";
+    const size_t len = sizeof version - 1;
+    if (h->state != STATE_VERSION || h->part > 0 || input.len < len || memcmp(input.ptr, version, len) != 0) return;
     h->scanned += (uint32_t)len;
     (void)enter(h, STATE_FIELD);
 }
 
-/* Most of a head is parts whose bytes change nothing until they end, or are too many: that is for scan_byte to say. */
+/* Skips a run of bytes that cannot change the state. The delimiter, or the first byte over the limit, is left to
+ * scan_byte. */
 static void scan_run(struct head_scan *h, struct bytes input)
 {
     static const struct {
@@ -139,7 +140,7 @@ static void scan_run(struct head_scan *h, struct bytes input)
     const uint32_t left = runs[h->state].most - h->part, most = len < left ? len : left;
     const uint8_t *from = input.ptr + h->scanned;
     if (!is_part) {
-        scan_usual_version(h, bytes_of(from, len));
+        scan_version_1_1(h, bytes_of(from, len));
         return;
     }
     uint32_t run = 0;
@@ -162,7 +163,7 @@ enum fault head_scan(struct head_scan *h, struct bytes input, bool *ret_end)
     return FAULT_NONE;
 }
 
-/* Small texts */
+/* Field values */
 
 struct bytes bytes_trim(struct bytes text)
 {
@@ -176,8 +177,8 @@ static bool is_hex(uint8_t byte)
     return (byte >= '0' && byte <= '9') || (byte >= 'a' && byte <= 'f') || (byte >= 'A' && byte <= 'F');
 }
 
-/* The bytes of the name in front of the port, 0 if there is none. Narrower than RFC 3986: no comma or semicolon that
- * would look like a list, no escapes. */
+/* The length of the name before the port, or 0 if there is none. Stricter than RFC 3986: no escapes, and no comma or
+ * semicolon, which would look like a list. */
 static size_t host_name_len(struct bytes host)
 {
     size_t len = 0;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* grammar: the byte rules of RFC 9112 and RFC 9110 for a request's head, in their strict reading.
+/* grammar: strict syntax checks of a request head, by RFC 9112 and RFC 9110.
  *
- * llhttp says what a head means, but lets pass what two programs may read differently: a bare LF as the end of a line,
- * folded lines, a space before the colon, empty names, control characters. So every head passes here first, byte by
- * byte and each byte once, however it comes in pieces; llhttp sees whole heads of sound lines only. This is also where
- * a head is kept to its size. */
+ * llhttp parses heads, but tolerates input that two programs may read differently (request smuggling): a bare LF as a
+ * line ending, folded lines, a space before the colon, empty names, control characters. So every head is scanned here
+ * first, each byte once however the input is split, and llhttp sees only complete, valid heads. The size limits of a
+ * head are enforced here too. */
 #ifndef QUIPU_HTTP_GRAMMAR_H
 #define QUIPU_HTTP_GRAMMAR_H
 
@@ -16,22 +16,22 @@
 #include <stdint.h>
 
 #define HEAD_BYTES_MAX (16u << 10)
-#define TARGET_BYTES_MAX (8u << 10) /* a name of 1,024 bytes is 3,072 when all of it is escaped */
+#define TARGET_BYTES_MAX (8u << 10) /* a 1,024-byte name takes 3,072 when fully escaped */
 #define METHOD_BYTES_MAX 32u
 #define FIELDS_MAX 100u
 
 struct head_scan {
-    uint32_t scanned; /* bytes of the head that were looked at */
+    uint32_t scanned; /* bytes of the head scanned so far */
     uint32_t part;    /* bytes of the method, target, version or name that is being read */
     uint32_t fields;
     uint8_t state;
 };
 
 void head_scan_init(struct head_scan *h);
-/* For the fields behind the last chunk of a body: as a head without its first line. */
+/* For the trailer after a chunked body, which is like a head without a request line. */
 void head_scan_init_trailer(struct head_scan *h);
-/* input begins where the head begins; what was scanned by earlier calls is still there. *ret_end: the head is complete,
- * and ends after h->scanned bytes. A fault is found at the same byte however the input was cut. */
+/* `input` starts at the head's first byte, and includes the bytes scanned by earlier calls. *ret_end: the head is
+ * complete, and is h->scanned bytes long. A fault is found at the same byte however the input is split. */
 enum fault head_scan(struct head_scan *h, struct bytes input, bool *ret_end);
 
 /* A host name, IPv4 address or IPv6 address in brackets, with or without a port. No user, no path, not empty. */

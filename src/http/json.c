@@ -6,7 +6,7 @@
 #include <pthread.h>
 #include <stdio.h>
 
-/* The plain reader */
+/* The fast path */
 
 static bool is_space(uint8_t byte)
 {
@@ -39,7 +39,7 @@ static bool plain_text(struct reader *r, struct bytes *ret_text)
     return true;
 }
 
-/* What follows the digits is looked at by the caller: only a comma, a brace or a space can be right. */
+/* The caller checks the next byte: only a comma, a brace or a space may follow the digits. */
 static bool plain_integer(struct reader *r, int64_t *ret_integer)
 {
     const uint8_t *start = r->ptr;
@@ -83,8 +83,8 @@ bool json_read_plain(struct bytes body, struct json_object *ret_object)
 
 /* jansson */
 
-/* jansson goes down one call for each level and takes some hundred bytes for each object, so both are bounded first.
- * What stands in texts does not count; where the body is broken the answer does not matter. */
+/* jansson recurses for each level and allocates a few hundred bytes per object, so both are bounded first. Brackets in
+ * strings are ignored. For malformed JSON the result does not matter, since it is rejected anyway. */
 static const char *tree_too_large(struct bytes body)
 {
     uint32_t depth = 0, items = 0;
@@ -105,14 +105,13 @@ static const char *tree_too_large(struct bytes body)
     return NULL;
 }
 
-/* Without memory for a part of a body jansson calls it invalid, or takes it as if nothing were amiss; so what counts is
- * whether a request of its own failed, on this thread. */
-static _Thread_local bool ran_out;
+/* After a failed allocation jansson may report invalid JSON or even succeed, so failures are tracked per thread. */
+static _Thread_local bool allocation_failed;
 
 static void *tree_alloc(size_t bytes)
 {
     void *memory = mem_alloc(bytes);
-    if (!memory) ran_out = true;
+    if (!memory) allocation_failed = true;
     return memory;
 }
 
@@ -123,8 +122,8 @@ static void tree_setup(void)
 
 static const char not_json[] = "the body is not valid JSON";
 
-/* Before jansson sees it, which passes over a NUL byte behind a number. */
-static const char *tree_objection(struct bytes body)
+/* Checks that precede jansson, which ignores a NUL byte after a number. */
+static const char *tree_precheck(struct bytes body)
 {
     const bool has_nul = body.len > 0 && memchr(body.ptr, '\0', body.len);
     return has_nul ? not_json : tree_too_large(body);
@@ -140,7 +139,7 @@ static json_t *tree_load(struct bytes body, json_error_t *ret_error)
 const char *json_locate_error(struct bytes body, const char *detail, char room[JSON_DETAIL_BYTES])
 {
     json_error_t error;
-    if (detail != not_json || tree_objection(body)) return detail;
+    if (detail != not_json || tree_precheck(body)) return detail;
     json_decref(tree_load(body, &error));
     const bool has_more = json_error_code(&error) == json_error_end_of_input_expected;
     snprintf(room, JSON_DETAIL_BYTES, "%s at line %d, column %d%s", not_json, error.line, error.column,
@@ -152,15 +151,15 @@ enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_d
 {
     static pthread_once_t setup_once = PTHREAD_ONCE_INIT;
     REQUIRE(pthread_once(&setup_once, tree_setup) == 0);
-    const char *detail = tree_objection(body);
+    const char *detail = tree_precheck(body);
     if (detail) {
         *ret_detail = detail;
         return ERR_INVALID;
     }
     json_error_t error;
-    ran_out = false;
+    allocation_failed = false;
     json_t *root = tree_load(body, &error);
-    if (ran_out) {
+    if (allocation_failed) {
         json_decref(root);
         return ERR_NOMEM;
     }
@@ -175,7 +174,7 @@ enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_d
     case json_error_numeric_overflow:
         *ret_detail = "a number is out of range";
         break;
-    case json_error_null_byte_in_key: /* JSON, but no key here has one */
+    case json_error_null_byte_in_key: /* valid JSON, but no known key has one */
         *ret_detail = "a field name contains a NUL byte";
         break;
     default:
@@ -205,7 +204,7 @@ enum err json_read_object(json_t *value, struct json_object *ret_object)
             field.kind = JSON_KIND_TEXT;
             field.text = bytes_of(json_string_value(member), json_string_length(member));
         } else if (json_is_boolean(member)) {
-            field.kind = JSON_KIND_TRUTH;
+            field.kind = JSON_KIND_BOOLEAN;
             field.integer = json_is_true(member);
         }
         ret_object->fields[ret_object->count++] = field;
@@ -262,9 +261,9 @@ void json_quote_reals(struct bytes json, struct buffer *out)
     }
 }
 
-/* Texts */
+/* Strings */
 
-/* The length of the character at the front, 0 if it is no UTF-8: too long a form, a surrogate, over U+10FFFF, cut. */
+/* The length of the first character, or 0 if it is invalid: overlong, a surrogate, over U+10FFFF, or truncated. */
 static size_t utf8_step(struct bytes text)
 {
     uint8_t first = text.ptr[0];
@@ -365,7 +364,7 @@ enum err base64_read(struct bytes text, uint8_t *out, size_t cap, size_t *ret_le
             if (digit == 64) return ERR_INVALID;
             group = group << 6 | digit;
         }
-        if ((group & ((1u << (8 * padding)) - 1)) != 0) return ERR_INVALID; /* bits that nobody would see */
+        if ((group & ((1u << (8 * padding)) - 1)) != 0) return ERR_INVALID; /* nonzero padding bits */
         if (len + 3 - padding > cap) return ERR_TOO_LONG;
         for (size_t k = 0; k < 3 - padding; k++) out[len++] = (uint8_t)(group >> (16 - 8 * k));
     }

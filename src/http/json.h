@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* json: bodies read strictly, and the little that answers need written.
+/* json: strict parsing of request bodies, and helpers for writing responses.
  *
- * Every body of ours is an object of integers, texts and truths, or an array of such. json_object is what one says,
- * whoever read it: jansson, or json_read_plain, which knows only objects without escapes, nesting and repeats, and
- * costs no memory. What that one does not know it leaves to jansson, so that both agree on every body. */
+ * A body is an object of integers, strings and booleans, or an array of such objects. Two parsers produce a
+ * json_object: jansson, and json_read_plain, an allocation-free fast path for objects without escapes, nesting or
+ * duplicate keys. The fast path leaves everything else to jansson, so that both agree on every body. */
 #ifndef QUIPU_HTTP_JSON_H
 #define QUIPU_HTTP_JSON_H
 
@@ -16,14 +16,14 @@
 
 #define JSON_DEPTH_MAX 16u
 #define JSON_ITEMS_MAX 10000u /* objects and arrays in one body, besides the outermost */
-#define JSON_FIELDS_MAX 12u   /* more than any object of ours has */
+#define JSON_FIELDS_MAX 12u   /* more than any valid request has */
 
-enum json_kind { JSON_KIND_INTEGER, JSON_KIND_TEXT, JSON_KIND_TRUTH, JSON_KIND_REAL, JSON_KIND_OTHER };
+enum json_kind { JSON_KIND_INTEGER, JSON_KIND_TEXT, JSON_KIND_BOOLEAN, JSON_KIND_REAL, JSON_KIND_OTHER };
 
 struct json_field {
     struct bytes key;
     enum json_kind kind;
-    int64_t integer; /* of a truth: 1 is true */
+    int64_t integer; /* for a boolean, 1 is true */
     struct bytes text;
     double real; /* a number with a fraction or an exponent */
 };
@@ -33,27 +33,27 @@ struct json_object {
     uint32_t count;
 };
 
-/* Views into the body. False: it may be valid or not. */
+/* The result has views into the body. False means only that the fast path does not apply. */
 bool json_read_plain(struct bytes body, struct json_object *ret_object);
-/* The whole body as a tree, for json_decref. ERR_INVALID with *ret_detail saying why; ERR_NOMEM. */
+/* Parses the body into a tree, for json_decref. ERR_INVALID with the reason in *ret_detail; ERR_NOMEM. */
 MUST_USE enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_detail);
 /* Returns the detail from json_read_tree, with the position if it is a syntax error. */
 #define JSON_DETAIL_BYTES 128
 const char *json_locate_error(struct bytes body, const char *detail, char room[JSON_DETAIL_BYTES]);
-/* Views into the tree. ERR_INVALID: not an object, or one of more fields than any of ours. */
+/* The result has views into the tree. ERR_INVALID: not an object, or more than JSON_FIELDS_MAX fields. */
 MUST_USE enum err json_read_object(json_t *value, struct json_object *ret_object);
 
 /* Copies JSON, with quotes around each number that is not a 64-bit integer. jansson would round those to doubles. */
 void json_quote_reals(struct bytes json, struct buffer *out);
 
-void json_write_text(struct buffer *out, struct bytes utf8); /* quoted; what is not UTF-8 becomes U+FFFD */
-/* "name":"…" or, for bytes that are no UTF-8, "name_base64":"…" */
+void json_write_text(struct buffer *out, struct bytes utf8); /* quoted; invalid UTF-8 becomes U+FFFD */
+/* Writes "name":"…" or, for invalid UTF-8, "name_base64":"…" */
 void json_write_name(struct buffer *out, struct bytes name);
 /* The same for another key. */
 void json_write_member(struct buffer *out, const char *key, struct bytes bytes);
 
 void base64_write(struct buffer *out, struct bytes bytes);
-/* RFC 4648 with padding, in its one canonical form. ERR_TOO_LONG: over cap bytes. */
+/* Accepts only canonical, padded RFC 4648. ERR_TOO_LONG: over cap bytes. */
 MUST_USE enum err base64_read(struct bytes text, uint8_t *out, size_t cap, size_t *ret_len);
 bool utf8_is_valid(struct bytes text);
 

@@ -18,50 +18,50 @@ static void write_value(struct buffer *out, struct bytes value)
     json_write_member(out, "value", value);
 }
 
-void key_write(struct buffer *out, struct bytes name, const struct seen *seen, struct bytes value,
+void key_write(struct buffer *out, struct bytes name, const struct seen *reading, struct bytes value,
                size_t value_bytes_max)
 {
-    const enum data_type type = data_type_of_key(seen);
+    const enum data_type type = data_type_of_key(reading);
     json_write_name(out, name);
     buffer_printf(out, ",\"type\":\"%s\"", data_type_name(type));
     if (data_type_is_scalar(type) && value.len <= value_bytes_max) write_value(out, value);
     if (type == DATA_STRING) write_length(out, (int64_t)value.len);
-    if (type == DATA_HYPERLOGLOG) buffer_printf(out, ",\"value\":\"%" PRId64 "\"", seen->value);
-    if (data_type_has_members(type) && type != DATA_METER) write_length(out, seen->value);
-    expiry_write(out, seen);
+    if (type == DATA_HYPERLOGLOG) buffer_printf(out, ",\"value\":\"%" PRId64 "\"", reading->value);
+    if (data_type_has_members(type) && type != DATA_METER) write_length(out, reading->value);
+    expiry_write(out, reading);
 }
 
-enum err key_read_whole(struct command_context *c, struct key key, struct seen *ret_seen, struct buffer *text,
+enum err key_read_whole(struct command_context *c, struct key key, struct seen *ret_reading, struct buffer *text,
                         struct decimal_text *room, struct bytes *ret_value)
 {
-    enum err err = command_read(c, key, ret_seen, text);
+    enum err err = command_read(c, key, ret_reading, text);
     if (err != ERR_OK) return err;
-    *ret_value = ret_seen->type == KEY_COUNTER ? seen_bytes(ret_seen, text, room) : bytes_of(NULL, 0);
-    if (!ret_seen->exists || ret_seen->type != KEY_HYPERLOGLOG) return ERR_OK;
-    err = command_hll_count(c, key, ret_seen);
-    if (err == ERR_OK) ret_seen->type = KEY_HYPERLOGLOG; /* also if it has just become a string in Redis's format */
+    *ret_value = ret_reading->type == KEY_COUNTER ? seen_bytes(ret_reading, text, room) : bytes_of(NULL, 0);
+    if (!ret_reading->exists || ret_reading->type != KEY_HYPERLOGLOG) return ERR_OK;
+    err = command_hll_count(c, key, ret_reading);
+    if (err == ERR_OK) ret_reading->type = KEY_HYPERLOGLOG; /* also if it has just become a string in Redis's format */
     return err;
 }
 
-size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name, const struct seen *seen)
+size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name, const struct seen *reading)
 {
     struct buffer text = { 0 };
     struct decimal_text room;
-    struct seen now = *seen;
+    struct seen now = *reading;
     struct bytes value = { 0 };
     enum err err = ERR_OK;
-    if (seen->type == KEY_HYPERLOGLOG || seen->form != VALUE_INTEGER)
+    if (reading->type == KEY_HYPERLOGLOG || reading->form != VALUE_INTEGER)
         err = key_read_whole(c, command_lock_key(c, name), &now, &text, &room, &value);
-    else if (seen->type == KEY_COUNTER)
-        value = seen_bytes(seen, &text, &room);
+    else if (reading->type == KEY_COUNTER)
+        value = seen_bytes(reading, &text, &room);
     if (err == ERR_OK && now.exists) {
         key_write(out, name, &now, value, LISTED_VALUE_BYTES_MAX);
     } else {
         json_write_name(out, name);
-        buffer_printf(out, ",\"type\":\"%s\"", data_type_name(data_type_of_key(seen)));
+        buffer_printf(out, ",\"type\":\"%s\"", data_type_name(data_type_of_key(reading)));
     }
     buffer_release(&text);
-    return seen->type == KEY_HYPERLOGLOG ? HLL_REGISTERS : value.len;
+    return reading->type == KEY_HYPERLOGLOG ? HLL_REGISTERS : value.len;
 }
 
 struct bytes score_bytes(double score, struct score_room *room)

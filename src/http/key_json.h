@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* key_json: keys of any type in responses. A value is always a JSON string, so no parser rounds it. The functions write
- * what stands between the braces. */
+ * an object's members, without the braces. */
 #ifndef QUIPU_HTTP_KEY_JSON_H
 #define QUIPU_HTTP_KEY_JSON_H
 
@@ -10,14 +10,14 @@
 /* Lists and events give only the length of a longer value. */
 #define LISTED_VALUE_BYTES_MAX 1024u
 
-/* `value` is that of a counter, decimal or string. For a HyperLogLog, seen->value is the estimate. */
-void key_write(struct buffer *out, struct bytes name, const struct seen *seen, struct bytes value,
+/* `value` is that of a counter, decimal or string. For a HyperLogLog, reading->value is the estimate. */
+void key_write(struct buffer *out, struct bytes name, const struct seen *reading, struct bytes value,
                size_t value_bytes_max);
-/* Reads what key_write needs. The caller releases *text, of which *ret_value may be a view. */
-MUST_USE enum err key_read_whole(struct command_context *c, struct key key, struct seen *ret_seen, struct buffer *text,
-                                 struct decimal_text *room, struct bytes *ret_value);
-/* For a key from a scan or an event; it is read again if `seen` lacks its value. Returns the bytes read for that. */
-size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name, const struct seen *seen);
+/* Reads the inputs of key_write. The caller releases *text, of which *ret_value may be a view. */
+MUST_USE enum err key_read_whole(struct command_context *c, struct key key, struct seen *ret_reading,
+                                 struct buffer *text, struct decimal_text *room, struct bytes *ret_value);
+/* For a key from a scan or an event; it is read again if `reading` lacks its value. Returns the bytes read for that. */
+size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name, const struct seen *reading);
 
 /* The shortest text that reads back as this score. It is a view of *room. */
 struct score_room {

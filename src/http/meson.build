@@ -5,7 +5,7 @@ http_sources = files(
   'credentials.c',
   'exchange.c',
   'grammar.c',
-  'habit.c',
+  'header_cache.c',
   'idempotency_key.c',
   'json.c',
   'key_json.c',

@@ -59,10 +59,10 @@ enum fault precondition_apply(struct exchange *x, struct bytes name, const struc
     return precondition_apply_once(x, name, change, &(struct increment_id){ .use = ID_NONE }, ret_changed);
 }
 
-enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen)
+enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_reading)
 {
     if (!is_pending(x) && x->request->key.state == KEY_ABSENT) {
-        const enum err err = command_add(x->context, command_lock_key(x->context, name), delta, ret_seen);
+        const enum err err = command_add(x->context, command_lock_key(x->context, name), delta, ret_reading);
         return err == ERR_OK ? FAULT_NONE : fault_of_err(err);
     }
     const struct change change = { .kind = CHANGE_ADD, .amount = delta, .lower = INT64_MIN, .upper = INT64_MAX };
@@ -71,6 +71,6 @@ enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta
     const enum fault fault = precondition_apply_once(x, name, &change, &id, &changed);
     if (fault != FAULT_NONE) return fault;
     if (changed.after.form != VALUE_INTEGER) return FAULT_NOT_INTEGER; /* a late replay */
-    *ret_seen = changed.after;
+    *ret_reading = changed.after;
     return changed.done ? FAULT_NONE : FAULT_RANGE;
 }

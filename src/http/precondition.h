@@ -15,11 +15,11 @@ bool precondition_is_waived(const struct exchange *x, struct key key, const stru
  * ret_changed->before is set. */
 enum fault precondition_apply(struct exchange *x, struct bytes name, const struct change *change,
                               struct changed *ret_changed);
-/* The same for command_apply_once. A replay succeeds whatever the preconditions say by now. An optional id
- * that cannot be used becomes ID_NONE, which the response reports. */
+/* The same for command_apply_once. A replay succeeds even if the preconditions no longer hold. An optional id that
+ * cannot be used becomes ID_NONE, which the response reports. */
 enum fault precondition_apply_once(struct exchange *x, struct bytes name, const struct change *change,
                                    struct increment_id *id, struct changed *ret_changed);
 /* The same for command_add, with the id in the request's header if there is one. */
-enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen);
+enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_reading);
 
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/query.h"
 
-/* Cuts off what stands before the separator, and the separator. */
-static struct bytes cut(struct bytes *text, uint8_t separator)
+/* Removes the text up to and including the separator, and returns it without the separator. */
+static struct bytes take_until(struct bytes *text, uint8_t separator)
 {
     size_t len = 0;
     while (len < text->len && text->ptr[len] != separator) len++;
@@ -15,9 +15,9 @@ static struct bytes cut(struct bytes *text, uint8_t separator)
 bool query_next(struct bytes *query, struct parameter *ret_parameter)
 {
     while (query->len > 0) {
-        struct bytes value = cut(query, '&');
+        struct bytes value = take_until(query, '&');
         if (value.len == 0) continue;
-        ret_parameter->name = cut(&value, '=');
+        ret_parameter->name = take_until(&value, '=');
         ret_parameter->value = value;
         return true;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* query: the parameters behind a target's '?'. What is given out is still encoded. */
+/* query: the parameters after a target's '?'. Names and values are returned still percent-encoded. */
 #ifndef QUIPU_HTTP_QUERY_H
 #define QUIPU_HTTP_QUERY_H
 
@@ -14,7 +14,7 @@ struct parameter {
 
 /* Takes the next parameter off the front. False when there is none. */
 bool query_next(struct bytes *query, struct parameter *ret_parameter);
-/* The value of the last parameter of this name; *ret_times counts how often it is there. */
+/* The value of the last parameter with this name; *ret_times is the number of occurrences. */
 struct bytes query_find(struct bytes query, struct bytes name, uint32_t *ret_times);
 /* `names` are separated by ", ", and may be NULL. */
 bool name_is_listed(struct bytes name, const char *names);

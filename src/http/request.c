@@ -40,7 +40,7 @@ static enum fault take_authorization(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
-/* Stricter than the grammar by one: no leading zero, which some read as octal. */
+/* Stricter than the RFC: no leading zero, which some parsers read as octal. */
 static enum fault take_length(struct request *r, struct bytes value)
 {
     int64_t length;
@@ -58,7 +58,7 @@ static enum fault take_coding(struct request *r, struct bytes value)
     return r->is_chunked ? FAULT_NONE : request_refuse(r, FAULT_CODING, "Transfer-Encoding must be chunked");
 }
 
-/* charset is the one parameter that could change what the bytes mean. */
+/* Only the charset parameter could change the meaning of the bytes. */
 static bool parameters_are_utf8(struct bytes parameters)
 {
     while (parameters.len > 0) {
@@ -86,7 +86,7 @@ static enum fault take_media(struct request *r, struct bytes value)
     if (bytes_equal_folded(type, "application/json")) media = MEDIA_JSON;
     if (bytes_equal_folded(type, "application/x-www-form-urlencoded")) media = MEDIA_FORM;
     if (!parameters_are_utf8(parameters)) media = MEDIA_OTHER;
-    if (r->media != MEDIA_OTHER) r->media = media; /* a Content-Encoding before it has the last word */
+    if (r->media != MEDIA_OTHER) r->media = media; /* an earlier Content-Encoding takes precedence */
     return FAULT_NONE;
 }
 
@@ -138,7 +138,7 @@ static enum fault take_tags(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
-/* No tag of ours has a quote within, so one that is found anywhere in the list is an item of it. */
+/* Our tags contain no inner quotes, so a substring match is always a whole list item. */
 bool request_has_tag(const struct request *r, const char *tag)
 {
     const size_t len = strlen(tag);
@@ -148,7 +148,7 @@ bool request_has_tag(const struct request *r, const char *tag)
     return r->tags_len == 1 && r->tags[0] == '*';
 }
 
-/* The field whose name and value were read last. What is not named here means nothing to us; Connection is llhttp's. */
+/* Handles the field that was just parsed. Unlisted fields are ignored; llhttp handles Connection. */
 static enum fault take_field(struct request *r)
 {
     static const struct {
@@ -183,7 +183,7 @@ static struct request *request_of(llhttp_t *parser)
     return parser->data;
 }
 
-/* llhttp may hand a text over in parts; a whole head lies in one piece, so they are neighbours. */
+/* llhttp may deliver a token in parts. They are adjacent, because the head is contiguous. */
 static void extend(struct bytes *text, const char *at, size_t len)
 {
     if (text->len == 0) *text = bytes_of(at, 0);
@@ -197,7 +197,7 @@ static int on_url(llhttp_t *parser, const char *at, size_t len)
     return 0;
 }
 
-/* Keeps the fault for later: what llhttp returns has no room for it. */
+/* Stores the fault, since llhttp's return code cannot carry it. */
 static int stop_if(struct request *r, enum fault fault)
 {
     r->fault = fault;
@@ -276,7 +276,7 @@ static int on_head_complete(llhttp_t *parser)
     if (fault == FAULT_NONE) fault = check_head(r);
     r->head_complete = true;
     r->keep_alive = llhttp_should_keep_alive(parser);
-    parser->upgrade = 0; /* we offer nothing to change to */
+    parser->upgrade = 0; /* no protocol upgrade is supported */
     return stop_if(r, fault);
 }
 
@@ -357,7 +357,7 @@ static enum fault fault_of_parser(struct request *r, llhttp_errno_t error)
     return request_refuse(r, FAULT_MALFORMED, llhttp_get_error_reason(&r->parser));
 }
 
-/* "http://host/path" becomes its path; a proxy's form, which every server has to take. */
+/* Reduces an absolute-form target, "http://host/path", to its path. Servers must accept that form. */
 static bool target_to_origin(struct bytes *target)
 {
     static const char *const schemes[] = { "http://", "https://" };
@@ -373,12 +373,12 @@ static bool target_to_origin(struct bytes *target)
     return false;
 }
 
-/* Cuts the target into path and query. */
+/* Splits the target into path and query. */
 static enum fault request_split_target(struct request *r)
 {
     struct bytes target = r->target;
-    bool in_order = target.len > 0 && (target.ptr[0] == '/' || bytes_equal(target, bytes_of_text("*")));
-    if (!in_order && !target_to_origin(&target)) {
+    bool is_origin_form = target.len > 0 && (target.ptr[0] == '/' || bytes_equal(target, bytes_of_text("*")));
+    if (!is_origin_form && !target_to_origin(&target)) {
         return request_refuse(r, FAULT_MALFORMED, "the request target must be a path or an absolute URL");
     }
     const uint8_t *mark = target.len > 0 ? memchr(target.ptr, '?', target.len) : NULL;
@@ -395,8 +395,8 @@ enum fault request_read_head(struct request *r, struct bytes head)
     llhttp_errno_t error = llhttp_execute(&r->parser, (const char *)head.ptr, head.len);
     r->method = method_of(r->parser.method);
     if (error != HPE_OK || !r->head_complete) return fault_of_parser(r, error);
-    if (r->parser.method == HTTP_PRI) return FAULT_VERSION;            /* the beginning of HTTP/2 */
-    if (r->parser.method == HTTP_CONNECT) return FAULT_UNKNOWN_METHOD; /* what follows would not be HTTP */
+    if (r->parser.method == HTTP_PRI) return FAULT_VERSION;            /* the HTTP/2 preface */
+    if (r->parser.method == HTTP_CONNECT) return FAULT_UNKNOWN_METHOD; /* the bytes after it would not be HTTP */
     return request_split_target(r);
 }
 
@@ -412,30 +412,30 @@ struct request request_moved(const struct request *r, const uint8_t *from, const
     return moved;
 }
 
-static void request_become(struct request *r, const struct request *like)
+static void request_copy_parsed(struct request *r, const struct request *cached)
 {
     const struct buffer target_store = r->target_store, body_store = r->body_store;
-    *r = *like;
+    *r = *cached;
     r->target_store = target_store;
     r->body_store = body_store;
 }
 
-enum fault request_repeat(struct request *r, const struct request *like)
+enum fault request_repeat(struct request *r, const struct request *cached)
 {
-    request_become(r, like);
+    request_copy_parsed(r, cached);
     return request_split_target(r);
 }
 
-enum fault request_read_line(struct request *r, struct bytes line, const struct request *like)
+enum fault request_read_line(struct request *r, struct bytes line, const struct request *cached)
 {
-    request_become(r, like);
+    request_copy_parsed(r, cached);
     r->target = bytes_of(NULL, 0);
-    return request_read_head(r, line); /* which finds the fields read */
+    return request_read_head(r, line); /* parses only the line; the fields are cached */
 }
 
 enum fault request_keep(struct request *r)
 {
-    if (r->target_store.len > 0) return FAULT_NONE; /* it was kept already */
+    if (r->target_store.len > 0) return FAULT_NONE; /* already copied */
     buffer_bytes(&r->target_store, r->target);
     if (r->target_store.failed) return FAULT_MEMORY;
     r->target = buffer_view(&r->target_store);

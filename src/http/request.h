@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* request: one request, from its head's bytes to its body. What it says stays a view into the head until request_keep
- * is called, and into the body where that lies in the input in one piece. */
+/* request: parses one request's head and body. Fields are views into the head until request_keep is called. The body is
+ * a view into the input if it arrived in one piece. */
 #ifndef QUIPU_HTTP_REQUEST_H
 #define QUIPU_HTTP_REQUEST_H
 
@@ -39,14 +39,14 @@ struct request {
     bool has_length, is_chunked; /* neither: there is no body */
     uint64_t length;
     struct bytes path, query;                 /* still encoded; the query without its '?' */
-    struct bytes host, origin, authorization; /* views into the head for as long as it is there; empty for none */
+    struct bytes host, origin, authorization; /* views, valid as long as the head; empty if absent */
     struct bytes body;
-    char event_id[EVENT_ID_BYTES_MAX]; /* Last-Event-ID; a longer one is cut, and none of ours */
+    char event_id[EVENT_ID_BYTES_MAX]; /* Last-Event-ID, truncated; our own IDs always fit */
     uint8_t event_id_len;
-    char tags[TAGS_BYTES_MAX]; /* If-None-Match; of a longer list the beginning */
+    char tags[TAGS_BYTES_MAX]; /* If-None-Match, truncated */
     uint8_t tags_len;
     struct idempotency_key key;
-    const char *detail; /* of the fault, where there is more to say than its title */
+    const char *detail; /* of the fault, if its title is not enough */
 
     /* Private to request.c */
     enum fault fault;         /* found in a callback */
@@ -61,7 +61,7 @@ struct request {
 
 void request_init(struct request *r);
 void request_release(struct request *r);
-/* Forgets the last one; gives back memory that only a large one needed. */
+/* Resets it for the next request, and frees oversized buffers. */
 void request_clear(struct request *r);
 
 static inline bool request_is_conditional(const struct request *r)
@@ -69,25 +69,25 @@ static inline bool request_is_conditional(const struct request *r)
     return r->if_match != MATCH_NOT_GIVEN || r->if_none_match != MATCH_NOT_GIVEN;
 }
 
-/* Whether the client holds the version with this entity tag, quotes included. Weak or not is the same to a GET. */
+/* Whether If-None-Match has this entity tag, given with its quotes. Uses weak comparison, as for a GET. */
 bool request_has_tag(const struct request *r, const char *tag);
 
-/* head is whole and sound by the grammar. After any fault the connection cannot go on. */
+/* `head` must be complete and have passed head_scan. After any fault the connection must be closed. */
 enum fault request_read_head(struct request *r, struct bytes head);
-/* A copy of what was read of a head without a password, as if that had been at `to` and not at `from`. */
+/* Copies a parsed head that has no credentials, and rebases its views from `from` to `to`. */
 struct request request_moved(const struct request *r, const uint8_t *from, const uint8_t *to);
-/* As if the same head had been read again. The views of `like` have to outlive this request. */
-enum fault request_repeat(struct request *r, const struct request *like);
-/* The same with another first line; the version is HTTP/1.1 in both. */
-enum fault request_read_line(struct request *r, struct bytes line, const struct request *like);
-/* Copies what points into the head: the rest of the request comes in later calls. */
+/* Reuses the parsed head of `like`, whose views must outlive this request. */
+enum fault request_repeat(struct request *r, const struct request *cached);
+/* The same with another request line. Both must be HTTP/1.1. */
+enum fault request_read_line(struct request *r, struct bytes line, const struct request *cached);
+/* Copies the target out of the head, for a request that continues in later calls. */
 enum fault request_keep(struct request *r);
 /* The same for a complete request, with its body. */
 enum fault request_keep_whole(struct request *r);
-/* Takes the next part of a body of known length; returns how much of input belongs to it. The body is complete when its
- * length is r->length. */
+/* Takes the next part of a body of known length, and returns the bytes consumed. The body is complete when its length
+ * is r->length. */
 size_t request_read_body(struct request *r, struct bytes input, enum fault *ret_fault);
-/* The next part of a chunked one. *ret_last: the last chunk was read; fields and an empty line follow. */
+/* The same for a chunked body. *ret_last: the last chunk was read, and the trailer follows. */
 size_t request_read_chunks(struct request *r, struct bytes input, bool *ret_last, enum fault *ret_fault);
 
 #endif

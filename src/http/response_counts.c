@@ -13,7 +13,7 @@ static const char *const methods[METHODS] = {
     [METHOD_DELETE] = "DELETE", [METHOD_OPTIONS] = "OPTIONS", [METHOD_OTHER] = "other",
 };
 
-/* The last one stands for any status that is not listed. */
+/* The last entry counts all statuses that are not listed. */
 static const unsigned statuses[COUNTED_STATUSES] = { 200, 202, 204, 304, 400, 401, 403, 404, 405, 409, 411, 412,
                                                      413, 414, 415, 417, 422, 429, 431, 501, 503, 505, 507, 0 };
 

@@ -11,16 +11,16 @@ struct route {
     const char *path; /* {} is one segment that is not empty */
     enum style style;
     handler *get, *post, *put, *delete;
-    bool needs_body;   /* a POST; a PUT always does */
-    bool has_acks;     /* POST, PUT and DELETE change counters, and take ?ack= */
-    const char *query; /* parameters that it takes, as they are listed for a reader; NULL: none */
-    bool needs_data;   /* waits for the initial sync; increments decide by their body */
-    bool has_db;       /* takes ?db= */
-    bool repeats;      /* they may stand there several times */
-    bool any_host;     /* asked by monitoring under whatever name; says nothing of counters */
-    handler *probe;    /* for OPTIONS without Origin, which is HAProxy's default health check */
-    enum right look;   /* what a user needs for GET and HEAD, and ... */
-    enum right change; /* ... for the other methods */
+    bool needs_body;        /* a POST; a PUT always does */
+    bool has_acks;          /* POST, PUT and DELETE change counters, and take ?ack= */
+    const char *query;      /* the allowed parameters, separated by ", "; NULL: none */
+    bool needs_data;        /* waits for the initial sync; increments decide by their body */
+    bool has_db;            /* takes ?db= */
+    bool repeats;           /* query parameters may repeat */
+    bool any_host;          /* for monitoring, so any Host is accepted; reveals no counters */
+    handler *probe;         /* for OPTIONS without Origin, which is HAProxy's default health check */
+    enum right read_right;  /* required for GET and HEAD */
+    enum right write_right; /* required for the other methods */
 };
 
 /* A bare `option httpchk` asks for "/". A ready node answers as it does to any OPTIONS request. */
@@ -33,73 +33,74 @@ static void probe_root(struct exchange *x)
 }
 
 static const struct route routes[] = {
-    { "/increment", STYLE_ORIGINAL, .post = original_increment, .needs_body = true, .has_acks = true,
-      .change = RIGHT_WRITE },
-    { "/count", STYLE_ORIGINAL, .get = original_count, .needs_data = true, .look = RIGHT_READ },
+    { "/increment", STYLE_BASIC, .post = basic_increment, .needs_body = true, .has_acks = true,
+      .write_right = RIGHT_WRITE },
+    { "/count", STYLE_BASIC, .get = basic_count, .needs_data = true, .read_right = RIGHT_READ },
     { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .has_db = true, .has_acks = true,
-      .change = RIGHT_WRITE },
+      .write_right = RIGHT_WRITE },
     { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .has_db = true, .put = route_set, .delete = route_delete,
-      .needs_data = true, .has_acks = true, .look = RIGHT_READ, .change = RIGHT_WRITE },
+      .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
     { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .has_db = true, .needs_body = true, .has_acks = true,
-      .change = RIGHT_WRITE },
+      .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .has_db = true, .needs_data = true, .has_acks = true,
-      .change = RIGHT_WRITE },
+      .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .has_db = true, .needs_data = true,
-      .look = RIGHT_READ },
+      .read_right = RIGHT_READ },
     { "/v1/counters", STYLE_PROBLEM, .get = route_list, .has_db = true, .needs_data = true,
-      .query = "prefix, limit, cursor", .look = RIGHT_READ },
+      .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
     { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, .has_db = true,
-      .has_acks = true, .change = RIGHT_WRITE },
+      .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/hashes/{}/fields/{}", STYLE_PROBLEM, .get = route_field_get, .put = route_field_set,
-      .delete = route_field_delete, .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ,
-      .change = RIGHT_WRITE },
+      .delete = route_field_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
+      .write_right = RIGHT_WRITE },
     { "/v1/hashes/{}", STYLE_PROBLEM, .get = route_hash_get, .query = "limit, cursor", .delete = route_hash_delete,
-      .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ, .change = RIGHT_WRITE },
+      .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
     { "/v1/hashes", STYLE_PROBLEM, .get = route_list_hashes, .has_db = true, .needs_data = true,
-      .query = "prefix, limit, cursor", .look = RIGHT_READ },
+      .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
     { "/v1/keys/{}/increment", STYLE_PROBLEM, .post = route_key_increment, .has_db = true, .has_acks = true,
-      .change = RIGHT_WRITE },
+      .write_right = RIGHT_WRITE },
     { "/v1/keys/{}/members/{}/increment", STYLE_PROBLEM, .post = route_member_increment, .has_db = true,
-      .has_acks = true, .change = RIGHT_WRITE },
+      .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/keys/{}/members/{}", STYLE_PROBLEM, .get = route_member_get, .put = route_member_set,
-      .delete = route_member_delete, .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ,
-      .change = RIGHT_WRITE },
+      .delete = route_member_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
+      .write_right = RIGHT_WRITE },
     { "/v1/keys/{}/members", STYLE_PROBLEM, .post = route_members_add, .has_db = true, .needs_body = true,
-      .has_acks = true, .change = RIGHT_WRITE },
+      .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/keys/{}", STYLE_PROBLEM, .get = route_key_get, .query = "limit, cursor, order", .put = route_key_set,
-      .delete = route_key_delete, .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ,
-      .change = RIGHT_WRITE },
+      .delete = route_key_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
+      .write_right = RIGHT_WRITE },
     { "/v1/keys", STYLE_PROBLEM, .get = route_list_keys, .has_db = true, .needs_data = true,
-      .query = "prefix, types, limit, cursor", .look = RIGHT_READ },
+      .query = "prefix, types, limit, cursor", .read_right = RIGHT_READ },
     { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, .has_db = true, .has_acks = true,
-      .change = RIGHT_WRITE },
+      .write_right = RIGHT_WRITE },
     { "/v1/records", STYLE_PROBLEM, .post = route_records, .has_db = true, .needs_body = true, .has_acks = true,
-      .change = RIGHT_WRITE },
+      .write_right = RIGHT_WRITE },
     { "/v1/meters/{}", STYLE_PROBLEM, .get = route_meter_get, .query = "from, to, step, tz, round",
-      .delete = route_meter_delete, .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ,
-      .change = RIGHT_WRITE },
+      .delete = route_meter_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
+      .write_right = RIGHT_WRITE },
     { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters, .has_db = true, .needs_data = true,
-      .query = "match, from, to, step, tz, round, limit, cursor", .look = RIGHT_READ },
+      .query = "match, from, to, step, tz, round, limit, cursor", .read_right = RIGHT_READ },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
-      .repeats = true, .look = RIGHT_READ },
+      .repeats = true, .read_right = RIGHT_READ },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .has_db = true, .query = "sort, match, types, limit, prefixes_under",
-      .repeats = true, .look = RIGHT_READ },
-    { "/ping", STYLE_ORIGINAL, .get = original_ping, .any_host = true, .look = RIGHT_OPEN },
-    { "/peers", STYLE_ORIGINAL, .get = original_peers, .look = RIGHT_READ },
-    { "/join", STYLE_ORIGINAL, .post = original_join, .needs_body = true, .change = RIGHT_ADMIN },
-    { "/v1/cluster", STYLE_PROBLEM, .get = cluster_get, .look = RIGHT_READ },
-    { "/v1/cluster/members/{}", STYLE_PROBLEM, .delete = cluster_forget, .change = RIGHT_ADMIN },
-    { "/v1/cluster/leave", STYLE_PROBLEM, .post = cluster_leave, .change = RIGHT_ADMIN },
-    { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .look = RIGHT_READ_ALL },
-    { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .look = RIGHT_ADMIN },
-    { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .look = RIGHT_OPEN },
-    { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, .any_host = true, .look = RIGHT_OPEN },
-    { "/readyz/synced", STYLE_PROBLEM, .get = synced_get, .probe = synced_get, .any_host = true, .look = RIGHT_OPEN },
+      .repeats = true, .read_right = RIGHT_READ },
+    { "/ping", STYLE_BASIC, .get = basic_ping, .any_host = true, .read_right = RIGHT_OPEN },
+    { "/peers", STYLE_BASIC, .get = basic_peers, .read_right = RIGHT_READ },
+    { "/join", STYLE_BASIC, .post = basic_join, .needs_body = true, .write_right = RIGHT_ADMIN },
+    { "/v1/cluster", STYLE_PROBLEM, .get = cluster_get, .read_right = RIGHT_READ },
+    { "/v1/cluster/members/{}", STYLE_PROBLEM, .delete = cluster_forget, .write_right = RIGHT_ADMIN },
+    { "/v1/cluster/leave", STYLE_PROBLEM, .post = cluster_leave, .write_right = RIGHT_ADMIN },
+    { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .read_right = RIGHT_READ_ALL },
+    { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .read_right = RIGHT_ADMIN },
+    { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .read_right = RIGHT_OPEN },
+    { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, .any_host = true, .read_right = RIGHT_OPEN },
+    { "/readyz/synced", STYLE_PROBLEM, .get = synced_get, .probe = synced_get, .any_host = true,
+      .read_right = RIGHT_OPEN },
     { "/readyz/primary", STYLE_PROBLEM, .get = primary_get, .probe = primary_get, .any_host = true,
-      .look = RIGHT_OPEN },
-    { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .look = RIGHT_READ },
-    { "/", STYLE_PROBLEM, .get = dashboard_get, .probe = probe_root, .look = RIGHT_OPEN }, /* a static page */
-    { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .look = RIGHT_READ },
+      .read_right = RIGHT_OPEN },
+    { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .read_right = RIGHT_READ },
+    { "/", STYLE_PROBLEM, .get = dashboard_get, .probe = probe_root, .read_right = RIGHT_OPEN }, /* a static page */
+    { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .read_right = RIGHT_READ },
 };
 
 _Static_assert(sizeof routes / sizeof routes[0] < ROUTES_MAX, "raise ROUTES_MAX");
@@ -109,7 +110,7 @@ const char *router_path(uint32_t route)
     return route > 0 ? routes[route - 1].path : "other";
 }
 
-/* Cuts one segment, from its slash to the next, off the front. */
+/* Removes the first segment, with its leading slash, from the path. */
 static struct bytes segment_take(struct bytes *path)
 {
     size_t len = 1;
@@ -123,7 +124,7 @@ static bool path_matches(struct bytes path, const char *pattern, struct exchange
 {
     struct bytes *name = &x->segment;
     struct bytes wanted = bytes_of_text(pattern);
-    if (bytes_equal(path, wanted) && !memchr(path.ptr, '{', path.len)) return true; /* most have no name in them */
+    if (bytes_equal(path, wanted) && !memchr(path.ptr, '{', path.len)) return true; /* most paths have no {} */
     while (path.len > 0 && wanted.len > 0) {
         struct bytes segment = segment_take(&path), model = segment_take(&wanted);
         bool is_name = bytes_equal(model, bytes_of_text("{}"));
@@ -156,12 +157,12 @@ static handler *refuse_method(struct exchange *x, const char *allow)
     return refuse(x, FAULT_METHOD, NULL);
 }
 
-/* What a POST or PUT brings has to be JSON, said or unsaid; `curl -d`, as the original's users call it, says form. */
+/* A POST or PUT body must be JSON or unlabelled. The basic API also accepts the form type that `curl -d` sends. */
 static handler *check_body(struct exchange *x, const struct route *route, handler *handle)
 {
     const struct request *r = x->request;
     const bool has_body = r->length > 0 || r->body.len > 0; /* many libraries label an empty POST as a form */
-    if (has_body && (r->media == MEDIA_OTHER || (r->media == MEDIA_FORM && route->style != STYLE_ORIGINAL))) {
+    if (has_body && (r->media == MEDIA_OTHER || (r->media == MEDIA_FORM && route->style != STYLE_BASIC))) {
         return refuse(x, FAULT_MEDIA,
                       "the body must be application/json in UTF-8 (curl --json), without a Content-Encoding");
     }
@@ -180,7 +181,7 @@ static bool uses_counters(const struct route *route)
     return route->needs_data || route->has_acks;
 }
 
-/* The original's routes never minded what else stands there. False: answered. */
+/* Only /v1 routes reject unknown parameters; the basic API has always ignored them. False: answered. */
 static bool check_query(struct exchange *x, const struct route *route)
 {
     const struct bytes query = x->request->query;
@@ -194,7 +195,7 @@ static bool check_query(struct exchange *x, const struct route *route)
         const int shown = name.len < 40 ? (int)name.len : 40;
         const bool is_known = name_is_listed(name, allowed) || name_is_listed(name, common);
         uint32_t times = 1;
-        if (!route->repeats) (void)query_find(query, name, &times); /* not for each of a thousand */
+        if (!route->repeats) (void)query_find(query, name, &times); /* skipped for long repeated lists */
         if (is_known && times == 1) continue;
         if (is_known)
             snprintf(detail, sizeof detail, "duplicate query parameter %.*s", shown, (const char *)name.ptr);
@@ -268,35 +269,35 @@ static const char *methods_of(const struct route *route)
 static bool check_caller(struct exchange *x, const struct route *route)
 {
     const struct caller *caller = x->caller;
-    const bool host_is_right = caller->host_is_known || (route && route->any_host);
+    const bool is_host_allowed = caller->host_is_known || (route && route->any_host);
     x->answer->origin = caller->origin;
     x->answer->has_users = x->service->site->access != NULL;
-    if (!host_is_right)
+    if (!is_host_allowed)
         (void)refuse(x, FAULT_HOST, "this host name is not allowed; use an IP address or add it to --allow-host");
     else if (!caller->origin_is_known)
         (void)refuse(x, FAULT_ORIGIN, "this origin is not allowed; add it to --allow-origin");
-    return host_is_right && caller->origin_is_known;
+    return is_host_allowed && caller->origin_is_known;
 }
 
 /* False: answered. */
 static bool check_user(struct exchange *x, const struct route *route)
 {
-    const bool looks = x->request->method == METHOD_GET || x->request->method == METHOD_HEAD;
-    const enum right right = looks ? route->look : route->change;
-    const bool may = command_authorize(x->context, right);
+    const bool is_read = x->request->method == METHOD_GET || x->request->method == METHOD_HEAD;
+    const enum right right = is_read ? route->read_right : route->write_right;
+    const bool is_allowed = command_authorize(x->context, right);
     x->is_admin = right == RIGHT_ADMIN;
-    if (!may) x->answer->style = STYLE_PROBLEM; /* the original knew no users */
-    if (!may)
+    if (!is_allowed) x->answer->style = STYLE_PROBLEM; /* the basic API has no format for this error */
+    if (!is_allowed)
         (void)refuse(x,
                      x->context->user  ? FAULT_FORBIDDEN
                      : x->is_unchecked ? FAULT_LOGINS
-                                       : FAULT_STRANGER,
+                                       : FAULT_UNAUTHENTICATED,
                      x->login_error);
-    return may;
+    return is_allowed;
 }
 
-/* To OPTIONS, which browsers ask with before they let a page of another site send something. */
-static handler *tell_methods(struct exchange *x, const char *allow)
+/* Answers OPTIONS, including CORS preflights. */
+static handler *answer_options(struct exchange *x, const char *allow)
 {
     x->answer->status = 204;
     x->answer->allow = allow;
@@ -306,7 +307,7 @@ static handler *tell_methods(struct exchange *x, const char *allow)
 bool router_needs_user(struct exchange *x)
 {
     const struct route *route = route_find(x);
-    return route && route->look != RIGHT_OPEN && x->caller->origin_is_known;
+    return route && route->read_right != RIGHT_OPEN && x->caller->origin_is_known;
 }
 
 handler *router_find(struct exchange *x)
@@ -318,7 +319,7 @@ handler *router_find(struct exchange *x)
     if (r->method == METHOD_UNKNOWN) return refuse(x, FAULT_UNKNOWN_METHOD, NULL);
     if (!check_caller(x, route)) return NULL;
     if (bytes_equal(r->path, bytes_of_text("*"))) {
-        return r->method == METHOD_OPTIONS ? tell_methods(x, "GET, HEAD, POST, PUT, DELETE")
+        return r->method == METHOD_OPTIONS ? answer_options(x, "GET, HEAD, POST, PUT, DELETE")
                                            : refuse(x, FAULT_MALFORMED, NULL);
     }
     if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
@@ -329,7 +330,7 @@ handler *router_find(struct exchange *x)
         x->answer->allow = methods_of(route);
         return route->probe;
     }
-    if (r->method == METHOD_OPTIONS) return tell_methods(x, methods_of(route));
+    if (r->method == METHOD_OPTIONS) return answer_options(x, methods_of(route));
     handler *handle = handler_for(route, r->method);
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;

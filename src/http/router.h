@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* router: which route a path names, and whether a request may go there. */
+/* router: maps a path to its route, and checks whether the request is allowed there. */
 #ifndef QUIPU_HTTP_ROUTER_H
 #define QUIPU_HTTP_ROUTER_H
 
@@ -9,10 +9,10 @@
 
 /* The pattern of the route that router_find noted in an answer; "other" for 0, which means that none matched. */
 const char *router_path(uint32_t route);
-/* Finds the route before anything is decoded and begins the answer in its style. NULL: the request was answered
- * (unknown path, method, media, query), without a look at its body. Also sets x->segment. */
+/* Finds the route before any decoding, and begins the response in its style. NULL: the request was answered (unknown
+ * path, method, media type or query) without parsing its body. Also sets x->segment. */
 handler *router_find(struct exchange *x);
-/* Whether it matters who asks. */
+/* Whether the request's credentials have to be verified. */
 bool router_needs_user(struct exchange *x);
 
 #endif

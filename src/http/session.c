@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A session goes round: head, body, answer. A head stays with the caller until it is complete, so that it lies in one
- * piece; the scan remembers how far it looked. A body is taken as it comes, or not copied at all when it lies in the
- * input whole. Either way each byte is looked at a fixed number of times, also when they come one by one.
+/* A session cycles through head, body and response. The head stays in the caller's buffer until it is complete, so that
+ * it is contiguous, and the scan resumes where it stopped. The body is copied as it arrives, or not at all if the input
+ * holds all of it. Each byte is thus examined a bounded number of times, even if bytes arrive one by one.
  *
- * What breaks framing is answered once and ends the connection: what follows it could be read in two ways. */
+ * A framing error gets one response and closes the connection, because the input after it is ambiguous. */
 #include "http/session.h"
 
 #include "base/alloc.h"
@@ -15,33 +15,33 @@
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
-#include "http/habit.h"
+#include "http/header_cache.h"
 #include "http/precondition.h"
 #include "http/response_counts.h"
 #include "http/router.h"
 #include "http/routes/backup.h"
 #include "http/routes/watch.h"
 
-#define FEED_BYTES_MAX (64u << 10)  /* input of one call, about */
-#define FEED_OUT_BYTES (256u << 10) /* output of one call, about: an answer can be much longer than its request */
-#define BATCH_ITEM_BYTES_MIN 32u    /* of JSON, about */
+#define FEED_BYTES_MAX (64u << 10)  /* approximate input limit of one call */
+#define FEED_OUT_BYTES (256u << 10) /* approximate output limit; a response can be far longer than its request */
+#define BATCH_ITEM_BYTES_MIN 32u    /* of JSON, approximately */
 
 enum phase {
     PHASE_HEAD,
-    PHASE_LOGIN, /* the head was read, and who asks is being found out */
+    PHASE_LOGIN, /* the head is parsed, and the credentials are being verified */
     PHASE_BODY,
     PHASE_CHUNKS,
     PHASE_TRAILER,
     PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or to be admitted */
     PHASE_JOBS,     /* the request is executed, except for the jobs that it left */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
-    PHASE_STREAM,   /* the last answer, whose body comes in parts */
-    PHASE_WATCH,    /* the last answer, which has no end */
+    PHASE_STREAM,   /* the final response, whose body is streamed */
+    PHASE_WATCH,    /* the final response, an endless event stream */
     PHASE_CLOSED
 };
 
 /* One call of feed. */
-struct feeding {
+struct feed_state {
     struct bytes rest; /* input that is not consumed yet */
     struct buffer *out;
     struct session_result result;
@@ -52,8 +52,8 @@ struct http_session {
     enum phase phase;
     struct head_scan scan; /* of the head or the trailer */
     struct request request;
-    struct habit habit;
-    struct caller caller; /* of the request's head, which may be gone when it is answered */
+    struct header_cache header_cache;
+    struct caller caller; /* derived from the head, which may be gone before the response */
     struct credentials credentials;
     struct answer answer;
     struct ack_option ack;
@@ -91,13 +91,13 @@ void http_session_free(struct http_session *s)
     task_end(&s->task);
     watch_free(s->watch);
     request_release(&s->request);
-    habit_release(&s->habit);
+    header_cache_release(&s->header_cache);
     answer_release(&s->answer);
     credentials_release(&s->credentials);
     mem_free(s);
 }
 
-bool http_session_has_begun(const struct http_session *s)
+bool http_session_must_finish(const struct http_session *s)
 {
     return s->context.jobs != NULL;
 }
@@ -122,14 +122,14 @@ void http_session_move(struct http_session *s, const struct service *service)
     s->context.service = service;
 }
 
-bool http_session_is_stranger(const struct http_session *s)
+bool http_session_needs_login(const struct http_session *s)
 {
-    return s->context.service->site->access && !s->credentials.known;
+    return s->context.service->site->access && !s->credentials.cached_user;
 }
 
 bool http_session_is_revoked(const struct http_session *s)
 {
-    return user_is_revoked(s->credentials.known);
+    return user_is_revoked(s->credentials.cached_user);
 }
 
 static struct exchange session_exchange(struct http_session *s)
@@ -149,21 +149,21 @@ static struct exchange session_exchange(struct http_session *s)
     };
 }
 
-static void feed_consume(struct feeding *f, size_t len)
+static void feed_consume(struct feed_state *f, size_t len)
 {
     f->rest = bytes_of(f->rest.ptr + len, f->rest.len - len);
     f->result.consumed += len;
 }
 
 /* The output of this call waits for the commits that it depends on. */
-static void feed_gate(struct http_session *s, struct feeding *f)
+static void feed_await_commit(struct http_session *s, struct feed_state *f)
 {
     if (s->context.wait_commit > f->result.wait_commit) f->result.wait_commit = s->context.wait_commit;
     s->context.wait_commit = 0;
 }
 
-/* Puts the answer behind what is in out and makes ready for the next request. */
-static void session_answer(struct http_session *s, struct feeding *f)
+/* Appends the response to the output and prepares for the next request. */
+static void session_answer(struct http_session *s, struct feed_state *f)
 {
     const struct answer *a = &s->answer;
     bool draining = status_writes_refused(s->context.service) == ERR_CLOSED;
@@ -182,7 +182,7 @@ static void session_answer(struct http_session *s, struct feeding *f)
     stats_add(s->context.service->stats, STAT_http_requests, 1);
     if (a->status >= 400) stats_add(s->context.service->stats, STAT_http_errors, 1);
     if (s->context.service->responses) response_counts_add(s->context.service->responses, s->request.method, a);
-    feed_gate(s, f);
+    feed_await_commit(s, f);
     f->result.close = !keeps;
     s->phase = keeps ? PHASE_HEAD : PHASE_CLOSED;
     task_end(&s->task);
@@ -191,8 +191,8 @@ static void session_answer(struct http_session *s, struct feeding *f)
     head_scan_init(&s->scan);
 }
 
-/* Framing is lost. */
-static void session_refuse(struct http_session *s, enum fault fault, struct feeding *f)
+/* Answers a framing error and closes the connection. */
+static void session_refuse(struct http_session *s, enum fault fault, struct feed_state *f)
 {
     answer_begin(&s->answer, STYLE_PROBLEM);
     answer_fail(&s->answer, fault, s->request.detail);
@@ -201,8 +201,8 @@ static void session_refuse(struct http_session *s, enum fault fault, struct feed
     session_answer(s, f);
 }
 
-/* Writes the head, after which whatever is told follows. */
-static void session_watch(struct http_session *s, struct watch *watch, struct feeding *f)
+/* Writes the response head, after which the events follow. */
+static void session_watch(struct http_session *s, struct watch *watch, struct feed_state *f)
 {
     if (watch_begin(watch) != ERR_OK) {
         watch_free(watch);
@@ -212,12 +212,12 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
     }
     s->watch = watch;
     session_answer(s, f);
-    if (status_writes_refused(s->context.service) == ERR_CLOSED) return; /* the node ends, and this with it */
+    if (status_writes_refused(s->context.service) == ERR_CLOSED) return; /* the node is shutting down */
     f->result.close = false;
     s->phase = PHASE_WATCH;
 }
 
-static void session_defer(struct http_session *s, struct feeding *f)
+static void session_defer(struct http_session *s, struct feed_state *f)
 {
     s->phase = PHASE_DEFERRED;
     const enum fault fault = request_keep_whole(&s->request);
@@ -238,7 +238,7 @@ static bool reads_in_slices(const struct http_session *s, const struct exchange 
     return listing_has_more(&s->listing) || (x->finish && s->task.state);
 }
 
-static void session_conclude(struct http_session *s, const struct exchange *x, struct feeding *f)
+static void session_conclude(struct http_session *s, const struct exchange *x, struct feed_state *f)
 {
     s->finish = x->finish;
     if (x->finish && !reads_in_slices(s, x)) command_release_keys(&s->context);
@@ -248,7 +248,7 @@ static void session_conclude(struct http_session *s, const struct exchange *x, s
         session_answer(s, f);
 }
 
-static void session_run_jobs(struct http_session *s, struct feeding *f)
+static void session_run_jobs(struct http_session *s, struct feed_state *f)
 {
     enum err err = command_step_jobs(&s->context);
     if (err == ERR_PARTIAL && blocked_yield(&s->context.blocked, s->context.service) == ERR_OK) {
@@ -261,7 +261,7 @@ static void session_run_jobs(struct http_session *s, struct feeding *f)
     session_conclude(s, &x, f);
 }
 
-/* node/stall.h */
+/* Whether the request is a write in input that was abandoned during a stall; see node/stall.h. */
 static bool is_discarded(const struct exchange *x)
 {
     if (x->service->input != INPUT_ABANDONED || x->is_admin) return false;
@@ -321,7 +321,7 @@ static bool has_memory(struct exchange *x)
     return exchange_succeeded(x, command_admit(x->context, cost));
 }
 
-/* Leaves an answer, or sets x->is_deferred. */
+/* Produces a response, or sets x->is_deferred. */
 static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
 {
     if (is_discarded(x)) {
@@ -342,7 +342,7 @@ static void session_handle(struct http_session *s, struct exchange *x, handler *
 }
 
 /* The request is complete. */
-static void session_execute(struct http_session *s, struct feeding *f)
+static void session_execute(struct http_session *s, struct feed_state *f)
 {
     struct exchange x = session_exchange(s);
     handler *handle = router_find(&x);
@@ -358,16 +358,16 @@ static void session_execute(struct http_session *s, struct feeding *f)
     }
     if (handle) ack_begin(&x);
     /* An unauthenticated connection has a time limit, which would cut a kept-alive probe off in mid-request. */
-    if (handle && http_session_is_stranger(s)) s->answer.close = true;
+    if (handle && http_session_needs_login(s)) s->answer.close = true;
     if (x.watch)
         session_watch(s, x.watch, f);
     else
         session_conclude(s, &x, f);
 }
 
-/* Before a body comes: for a client that asks, and where not everybody may send one. False: it was told no, and whether
- * the body follows is unclear. */
-static bool session_admit(struct http_session *s, struct feeding *f)
+/* Checks the route before the body arrives, for Expect: 100-continue and on nodes with users. False: the request was
+ * refused, and the connection closes because the body may or may not follow. */
+static bool session_admit(struct http_session *s, struct feed_state *f)
 {
     struct exchange x = session_exchange(s);
     if (!router_find(&x)) {
@@ -379,13 +379,13 @@ static bool session_admit(struct http_session *s, struct feeding *f)
     return true;
 }
 
-/* The head was read; its bytes are still in front of f->rest, or what is needed of them was kept. */
-static void session_begin_body(struct http_session *s, struct feeding *f)
+/* Call after parsing the head. Its bytes still precede f->rest, or the needed parts have been copied. */
+static void session_begin_body(struct http_session *s, struct feed_state *f)
 {
     struct request *r = &s->request;
     const bool has_body = r->is_chunked || r->length > 0, is_whole = !r->is_chunked && f->rest.len >= r->length;
-    const bool asks = r->expects_continue || (s->context.service->site->access && !is_whole);
-    if (has_body && asks && !session_admit(s, f)) return;
+    const bool needs_admission = r->expects_continue || (s->context.service->site->access && !is_whole);
+    if (has_body && needs_admission && !session_admit(s, f)) return;
     if (is_whole) {
         enum fault fault = FAULT_NONE; /* nothing is copied, so nothing can fail */
         size_t used = request_read_body(r, f->rest, &fault);
@@ -398,8 +398,8 @@ static void session_begin_body(struct http_session *s, struct feeding *f)
     if (fault != FAULT_NONE) session_refuse(s, fault, f);
 }
 
-/* Finds out who asks, where that matters. */
-static void session_begin_login(struct http_session *s, struct feeding *f)
+/* Authenticates the request, if its route needs a user. */
+static void session_begin_login(struct http_session *s, struct feed_state *f)
 {
     struct exchange x = session_exchange(s);
     const struct access *access = s->context.service->site->access;
@@ -417,47 +417,47 @@ static void session_begin_login(struct http_session *s, struct feeding *f)
     session_refuse(s, fault, f);
 }
 
-/* Each step returns whether it got anywhere: if not, more input is needed. */
+/* Each step returns whether it made progress. If not, it needs more input or waits. */
 
-/* A head that was scanned. */
-static enum fault session_read_head(struct http_session *s, struct feeding *f)
+/* Parses a head that has passed the scan. */
+static enum fault session_read_head(struct http_session *s, struct feed_state *f)
 {
     const struct bytes head = bytes_of(f->rest.ptr, s->scan.scanned);
     const enum fault fault = request_read_head(&s->request, head);
     s->caller = site_caller(s->context.service->site, s->request.host, s->request.origin);
-    if (fault == FAULT_NONE) habit_note(&s->habit, head, &s->request, &s->caller);
+    if (fault == FAULT_NONE) header_cache_store(&s->header_cache, head, &s->request, &s->caller);
     feed_consume(f, head.len);
     return fault;
 }
 
-/* One whose fields are those that the client sent before. */
-static enum fault session_read_known(struct http_session *s, struct feeding *f, struct bytes line)
+/* Parses a head whose fields equal the cached ones. */
+static enum fault session_read_cached(struct http_session *s, struct feed_state *f, struct bytes line)
 {
-    const struct habit *h = &s->habit;
+    const struct header_cache *h = &s->header_cache;
     enum fault fault;
-    if (bytes_equal(line, habit_line(h))) {
+    if (bytes_equal(line, header_cache_line(h))) {
         fault = request_repeat(&s->request, &h->request);
     } else {
-        bool end; /* the scan does not get there */
+        bool end; /* stays false, since only one line is scanned */
         fault = head_scan(&s->scan, line, &end);
         if (fault == FAULT_NONE) fault = request_read_line(&s->request, line, &h->request);
     }
     s->caller = h->caller;
-    feed_consume(f, line.len + habit_fields(h).len);
+    feed_consume(f, line.len + header_cache_fields(h).len);
     return fault;
 }
 
-static bool step_head(struct http_session *s, struct feeding *f)
+static bool step_head(struct http_session *s, struct feed_state *f)
 {
     bool at_start = s->scan.scanned == 0;
     if (at_start && f->rest.len >= 2 && memcmp(f->rest.ptr, "\r\n", 2) == 0) {
-        feed_consume(f, 2); /* an empty line before a request means nothing: RFC 9112, 2.2 */
+        feed_consume(f, 2); /* ignore an empty line before a request: RFC 9112, 2.2 */
         return true;
     }
     if (at_start && f->rest.len == 1 && f->rest.ptr[0] == '\r') return false;
-    const struct bytes line = at_start ? habit_recognise(&s->habit, f->rest) : bytes_of(NULL, 0);
+    const struct bytes line = at_start ? header_cache_match(&s->header_cache, f->rest) : bytes_of(NULL, 0);
     bool end = line.len > 0;
-    enum fault fault = end ? session_read_known(s, f, line) : head_scan(&s->scan, f->rest, &end);
+    enum fault fault = end ? session_read_cached(s, f, line) : head_scan(&s->scan, f->rest, &end);
     if (fault == FAULT_NONE && !end) return false;
     if (fault == FAULT_NONE && line.len == 0) fault = session_read_head(s, f);
     if (fault != FAULT_NONE) {
@@ -470,7 +470,7 @@ static bool step_head(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_login(struct http_session *s, struct feeding *f)
+static bool step_login(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
@@ -479,7 +479,7 @@ static bool step_login(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_body(struct http_session *s, struct feeding *f)
+static bool step_body(struct http_session *s, struct feed_state *f)
 {
     if (f->rest.len == 0) return false;
     enum fault fault = FAULT_NONE;
@@ -492,7 +492,7 @@ static bool step_body(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_chunks(struct http_session *s, struct feeding *f)
+static bool step_chunks(struct http_session *s, struct feed_state *f)
 {
     if (f->rest.len == 0) return false;
     enum fault fault = FAULT_NONE;
@@ -507,8 +507,8 @@ static bool step_chunks(struct http_session *s, struct feeding *f)
     return true;
 }
 
-/* Fields behind a body are checked like others and then forgotten. */
-static bool step_trailer(struct http_session *s, struct feeding *f)
+/* Trailer fields are validated like headers and then discarded. */
+static bool step_trailer(struct http_session *s, struct feed_state *f)
 {
     bool end = false;
     enum fault fault = head_scan(&s->scan, f->rest, &end);
@@ -522,7 +522,7 @@ static bool step_trailer(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_deferred(struct http_session *s, struct feeding *f)
+static bool step_deferred(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
@@ -530,7 +530,7 @@ static bool step_deferred(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_jobs(struct http_session *s, struct feeding *f)
+static bool step_jobs(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = f->result.is_working = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
@@ -538,7 +538,7 @@ static bool step_jobs(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_wait(struct http_session *s, struct feeding *f)
+static bool step_wait(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
@@ -551,7 +551,7 @@ static bool step_wait(struct http_session *s, struct feeding *f)
     return true;
 }
 
-static bool step_stream(struct http_session *s, struct feeding *f)
+static bool step_stream(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
     f->result.is_streaming = f->result.is_working = f->result.wait || backup_take(&s->context.blocked, f->out);
@@ -559,17 +559,17 @@ static bool step_stream(struct http_session *s, struct feeding *f)
     return !f->result.is_streaming;
 }
 
-/* What a client says behind such a request means nothing. */
-static bool step_watch(struct http_session *s, struct feeding *f)
+/* Input after a watch request is discarded. */
+static bool step_watch(struct http_session *s, struct feed_state *f)
 {
     feed_consume(f, f->rest.len);
     watch_take(s->watch, f->out);
-    feed_gate(s, f);
+    feed_await_commit(s, f);
     f->result.is_subscribed = true;
     return false;
 }
 
-static bool session_step(struct http_session *s, struct feeding *f)
+static bool session_step(struct http_session *s, struct feed_state *f)
 {
     switch (s->phase) {
     case PHASE_HEAD:
@@ -599,14 +599,14 @@ static bool session_step(struct http_session *s, struct feeding *f)
     return false;
 }
 
-/* Whether the call has done its share; the caller comes back for the rest. Not before a step has said what a session
- * waits for, as nothing but that wakes it, nor before some input was used up: the answer that was waited for is there
- * then, and what was sent behind it would be left lying. */
-static bool session_yields(const struct http_session *s, const struct feeding *f, size_t out_bytes)
+/* Whether this call has used its budget; the caller comes back for the rest. It must not yield before a step has
+ * reported what the session waits for, since only that wakes it. Nor may it yield before consuming input: after an
+ * awaited response, the requests pipelined behind it would be left unprocessed. */
+static bool session_yields(const struct http_session *s, const struct feed_state *f, size_t out_bytes)
 {
-    const bool must_say = s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_JOBS ||
-                          s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
-    if (must_say || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
+    const bool must_report_wait = s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_JOBS ||
+                                  s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
+    if (must_report_wait || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
     return f->result.consumed >= FEED_BYTES_MAX || out_bytes >= FEED_OUT_BYTES;
 }
 
@@ -614,12 +614,12 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
                        struct session_result *ret_result)
 {
     static const uint8_t nothing[1];
-    struct feeding f = { .rest = input.len > 0 ? input : bytes_of(nothing, 0), .out = out };
+    struct feed_state f = { .rest = input.len > 0 ? input : bytes_of(nothing, 0), .out = out };
     size_t out_start = out->len;
     s->context.blocked.is_awake = true;
     barrier_note_input(&s->context.barrier, input.len);
     while (session_step(s, &f)) {
-        if (out->failed || f.result.close) break; /* nothing is executed whose answer cannot leave */
+        if (out->failed || f.result.close) break; /* execute nothing whose response cannot be sent */
         if (session_yields(s, &f, out->len - out_start)) break;
     }
     s->context.blocked.is_awake = false;

@@ -15,7 +15,7 @@ static bool is_same(struct bytes a, struct bytes b)
     return at == a.len && at == b.len;
 }
 
-/* Its place in the list, or empty. */
+/* The matching item of the comma-separated list, or empty. */
 static struct bytes find(const char *list, struct bytes wanted)
 {
     struct bytes rest = bytes_of_text(list ? list : "");
@@ -37,7 +37,7 @@ static bool is_below(struct bytes host, const char *domain)
     return host.len > end.len && is_same(bytes_of(host.ptr + host.len - end.len, end.len), end);
 }
 
-/* No name in DNS has a last part of digits alone, nor brackets. */
+/* No DNS name has brackets or an all-digit last label. */
 static bool is_address(struct bytes host)
 {
     size_t at = host.len;
@@ -51,7 +51,7 @@ static struct bytes without_port(struct bytes host)
     return colon ? bytes_of(host.ptr, (size_t)(colon - host.ptr)) : host;
 }
 
-/* Without the dot that stands for the root of all names. */
+/* Removes the trailing dot of a fully qualified name. */
 static struct bytes without_root(struct bytes name)
 {
     return name.len > 1 && name.ptr[name.len - 1] == '.' ? bytes_of(name.ptr, name.len - 1) : name;
@@ -60,7 +60,7 @@ static struct bytes without_root(struct bytes name)
 static bool host_is_known(const struct site *site, struct bytes host)
 {
     const struct bytes name = without_root(without_port(host));
-    if (name.len == 0 || is_address(name)) return true; /* no browser leaves it out */
+    if (name.len == 0 || is_address(name)) return true; /* browsers always send Host */
     if (is_same(name, bytes_of_text("localhost")) || is_below(name, ".localhost")) return true;
     for (size_t i = 0; i < 2; i++) {
         if (site->own[i] && is_same(name, without_root(bytes_of_text(site->own[i])))) return true;
@@ -73,7 +73,7 @@ static bool host_is_known(const struct site *site, struct bytes host)
 
 /* Origins */
 
-/* What stands behind "://", or empty. */
+/* The part after "://", or empty. */
 static struct bytes host_of(struct bytes origin)
 {
     size_t at = 0;
@@ -86,7 +86,7 @@ struct caller site_caller(const struct site *site, struct bytes host, struct byt
     struct caller caller = { .host_is_known = host_is_known(site, host), .origin_is_known = true };
     if (origin.len == 0) return caller;
     const struct bytes page = host_of(origin);
-    if (page.len > 0 && is_same(page, host)) return caller; /* a page of this node, perhaps behind a proxy with TLS */
+    if (page.len > 0 && is_same(page, host)) return caller; /* same origin, perhaps behind a TLS proxy */
     caller.origin = find(site->origins, origin);
     caller.origin_is_known = caller.origin.len > 0;
     return caller;

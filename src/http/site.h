@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* site: under which names this node is reached, and which pages in browsers may ask it.
+/* site: the host names by which this node may be reached, and the web origins that may call it.
  *
- * A page of a stranger runs behind the firewall, in the browser of somebody who may ask this node. Two rules keep it
- * out:
+ * A hostile page can run behind the firewall, in the browser of a user who can reach this node. Two checks keep it out:
  *
- *   Host    A stranger can let his own name point to this node (DNS rebinding); the browser then takes both for one
- *           site, and lets the page read everything. So a request has to name the node as its own people do. An address
- *           is always right, as nobody else decides where it leads.
- *   Origin  Browsers say which page a request comes from whenever it could change something. Programs say nothing.
+ *  (1) Host. An attacker can point their own name at this node (DNS rebinding); the browser then treats both as one
+ *      origin and lets the page read everything. So Host must be a known name of the node. An IP address is always
+ *      accepted, since it cannot be rebound.
+ *  (2) Origin. Browsers send it with every request that could change something. Other clients do not send it.
  *
- * Names that only a local network gives out (without a dot, below .local, .internal or .svc) are right where the node
- * listens beyond loopback: who can forge them reaches it anyway. */
+ * Local-network names (without a dot, or under .local, .internal or .svc) are accepted if the node listens beyond
+ * loopback, because an attacker who can forge them can reach it anyway. */
 #ifndef QUIPU_HTTP_SITE_H
 #define QUIPU_HTTP_SITE_H
 
@@ -21,22 +20,22 @@
 
 struct site {
     const char *own[2];          /* hosts of the node id and of the bind address */
-    const char *hosts, *origins; /* what the user allows besides: lists with commas, NULL for none */
+    const char *hosts, *origins; /* additionally allowed: comma-separated lists, or NULL */
     bool is_shared;              /* listens beyond loopback */
-    const struct access *access; /* NULL: nobody has to log in */
+    const struct access *access; /* NULL: no login is required */
 };
 
-/* Who asks, as far as that says it. */
+/* The result of the Host and Origin checks. */
 struct caller {
     bool host_is_known, origin_is_known;
-    struct bytes origin; /* of another site whose pages may ask and read, in the site's memory; else empty */
+    struct bytes origin; /* the allowed cross-site origin, in the site's memory; or empty */
 };
 
-/* host and origin as the request has them, empty for none. */
+/* host and origin are the header values, empty if absent. */
 struct caller site_caller(const struct site *site, struct bytes host, struct bytes origin);
 
-/* For the lists. A host: a name without a port. An origin: scheme://host or scheme://host:port, as browsers write it,
- * so without the scheme's own port, and no "null", which every page can be. */
+/* Validate the items of the lists. A host is a name without a port. An origin is scheme://host[:port] as browsers send
+ * it, so without the scheme's default port. "null" is invalid, since any page can have that origin. */
 bool site_host_is_valid(struct bytes host);
 bool site_origin_is_valid(struct bytes origin);
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* hiredis: counts at the nodes given as host:port until its input ends, ten increments in a pipeline. When a node is
- * gone it goes on at the next. Says "ready" when it has begun, and at the end how many increments were answered, and
- * how many not. */
+/* hiredis: increments on the nodes given as host:port, in pipelines of ten, until standard input ends. When a node
+ * fails it moves to the next. Prints "ready" after the first reply, and finally the numbers of acknowledged and
+ * unacknowledged increments. */
 #include <hiredis/hiredis.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { ROW = 10 };
+enum { PIPELINE = 10 };
 
 static redisContext *node_connect(char *node)
 {
@@ -19,13 +19,13 @@ static redisContext *node_connect(char *node)
     return redisConnectWithTimeout(host, (int)strtol(colon + 1, NULL, 10), (struct timeval){ .tv_sec = 2 });
 }
 
-/* Returns how many were answered. */
-static int count_row(redisContext *c)
+/* Returns the number of acknowledged increments. */
+static int run_pipeline(redisContext *c)
 {
     int answered = 0;
     redisReply *reply = NULL;
-    for (int i = 0; i < ROW; i++) redisAppendCommand(c, "INCR recipe");
-    while (answered < ROW && redisGetReply(c, (void **)&reply) == REDIS_OK) {
+    for (int i = 0; i < PIPELINE; i++) redisAppendCommand(c, "INCR recipe");
+    while (answered < PIPELINE && redisGetReply(c, (void **)&reply) == REDIS_OK) {
         answered += reply->type == REDIS_REPLY_INTEGER;
         freeReplyObject(reply);
     }
@@ -44,11 +44,11 @@ int main(int argc, char **argv)
     for (int at = 1; argc > 1 && !input_has_ended(); at = at + 1 < argc ? at + 1 : 1) {
         redisContext *c = node_connect(argv[at]);
         while (c && !c->err && !input_has_ended()) {
-            const int row = count_row(c);
-            if (answered == 0 && row > 0) puts("ready");
+            const int count = run_pipeline(c);
+            if (answered == 0 && count > 0) puts("ready");
             fflush(stdout);
-            answered += row;
-            unanswered += ROW - row;
+            answered += count;
+            unanswered += PIPELINE - count;
         }
         if (c) redisFree(c);
     }

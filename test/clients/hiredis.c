@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* hiredis: a pipeline and a transaction on the node given as host and port. Says what came of it. */
+/* hiredis: runs a pipeline and a transaction on the node given as host and port, and prints the results. */
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>

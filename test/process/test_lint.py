@@ -49,7 +49,7 @@ def test_clean_tree_has_no_findings(tmp_path):
     ("src/http/a.h", '#include "resp/session.h"', "layers"),
     ("src/server/a.h", '#include "keyspace/keyspace.h"', "layers"),
     ("src/server/a.h", '#include "cluster/membership.h"', "layers"),
-    ("src/server/a.h", '#include "cli/verbs.h"', "layers"),
+    ("src/server/a.h", '#include "cli/dispatch.h"', "layers"),
     ("src/resp/commands/a.c", "static void f(void) { keyspace_get(k, 0, name, &seen); }", "command-layer"),
     ("src/http/routes/a.c", "static void *f(void) { return x->service->keyspace; }", "command-layer"),
     ("src/http/a.c", "static bool f(void) { return user_has_name(user, name); }", "command-layer"),

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verb backup. */
+/* quipu backup: streams a node's backup to a file or to standard output. */
 #include "cli/ask.h"
 #include "cli/commands/saving.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "node/journal.h"
 #include "os/clock.h"
 #include "os/tar.h"
@@ -13,35 +13,36 @@
 #include <unistd.h>
 
 #define BEGIN_TIMEOUT_MS 60000 /* the node may have to wait for its disk */
-#define NODE_PATIENCE_MS 10000 /* with a client that takes nothing */
+#define NODE_TIMEOUT_MS 10000  /* after which the node drops a client that does not read */
 
-struct taking {
+struct download {
     struct progress progress;
     int fd;
-    int error;                     /* of the write that failed */
-    uint64_t longest_ms;           /* that a write took */
-    uint8_t head[TAR_BLOCK_BYTES]; /* the first bytes, as far as they have come */
-    size_t head_bytes;
-    bool is_other; /* it is no backup, whatever its status says: some server between may have a page for everything */
+    int error;                       /* of the write that failed */
+    uint64_t longest_ms;             /* the duration of the slowest write */
+    uint8_t header[TAR_BLOCK_BYTES]; /* the first tar header, as far as received */
+    size_t header_bytes;
+    bool is_invalid; /* not a backup despite the status; a proxy may answer 200 to any path */
 };
 
-/* So far. */
-static bool looks_right(struct taking *t, struct bytes part)
+/* Whether the bytes received so far can be the start of a backup. */
+static bool may_be_backup(struct download *t, struct bytes part)
 {
-    const size_t wanted = sizeof t->head - t->head_bytes, len = part.len < wanted ? part.len : wanted;
+    const size_t wanted = sizeof t->header - t->header_bytes, len = part.len < wanted ? part.len : wanted;
     struct tar_file file;
-    if (t->progress.total == 0) return false; /* nobody could see whether all has come */
+    if (t->progress.total == 0) return false; /* without a length, truncation would go unnoticed */
     if (len == 0) return true;
-    memcpy(t->head + t->head_bytes, part.ptr, len);
-    t->head_bytes += len;
-    return t->head_bytes < sizeof t->head || (tar_get_header(t->head, &file) == ERR_OK && journal_reads(file.name));
+    memcpy(t->header + t->header_bytes, part.ptr, len);
+    t->header_bytes += len;
+    return t->header_bytes < sizeof t->header ||
+           (tar_get_header(t->header, &file) == ERR_OK && journal_reads(file.name));
 }
 
 static bool take_part(void *context, struct bytes part)
 {
-    struct taking *t = context;
-    t->is_other = !looks_right(t, part);
-    if (t->is_other) return false;
+    struct download *t = context;
+    t->is_invalid = !may_be_backup(t, part);
+    if (t->is_invalid) return false;
     const uint64_t began_ms = clock_ms();
     if (output_write(t->fd, part) != ERR_OK) t->error = errno;
     const uint64_t took_ms = clock_ms() - began_ms;
@@ -50,8 +51,8 @@ static bool take_part(void *context, struct bytes part)
     return t->error == 0;
 }
 
-/* False after a message, or if nobody reads it any more. */
-static bool take(const struct options *o, const struct output *out, struct taking *t)
+/* False after a message, or silently if the output pipe was closed. */
+static bool download_backup(const struct options *o, const struct output *out, struct download *t)
 {
     const struct question q = { .node = &o->node,
                                 .caller = &o->caller,
@@ -61,16 +62,16 @@ static bool take(const struct options *o, const struct output *out, struct takin
                                 .part = take_part,
                                 .part_bytes = &t->progress.total,
                                 .context = t };
-    const bool was_answered = ask_parts(out, &q);
+    const bool is_received = ask_streamed(out, &q);
     output_progress(NULL);
-    if (!was_answered && t->longest_ms >= NODE_PATIENCE_MS)
-        output_complain(out, "the output blocked for %" PRIu64 " s, and the node times out after 10 s; use a file",
-                        t->longest_ms / 1000);
-    if (!was_answered) return false;
-    if (t->error != 0 && t->error != EPIPE) output_complain(out, "cannot write the backup: %s", strerror(t->error));
+    if (!is_received && t->longest_ms >= NODE_TIMEOUT_MS)
+        output_error(out, "the output blocked for %" PRIu64 " s, and the node times out after 10 s; use a file",
+                     t->longest_ms / 1000);
+    if (!is_received) return false;
+    if (t->error != 0 && t->error != EPIPE) output_error(out, "cannot write the backup: %s", strerror(t->error));
     if (t->error != 0) return false;
-    if (!t->is_other && t->head_bytes == sizeof t->head && t->progress.done == t->progress.total) return true;
-    (void)ask_misfit(out, &o->node);
+    if (!t->is_invalid && t->header_bytes == sizeof t->header && t->progress.done == t->progress.total) return true;
+    (void)ask_report_unexpected(out, &o->node);
     return false;
 }
 
@@ -78,8 +79,8 @@ static int save(const struct options *o, struct output *out, const char *name)
 {
     struct saved_file file;
     if (!saved_file_open(out, name, &file)) return EXIT_FAILED;
-    struct taking t = { .progress = { .what = "saved", .began_ms = clock_ms() }, .fd = file.fd };
-    if (!take(o, out, &t)) {
+    struct download t = { .progress = { .action = "saved", .began_ms = clock_ms() }, .fd = file.fd };
+    if (!download_backup(o, out, &t)) {
         saved_file_drop(&file);
         return EXIT_FAILED;
     }
@@ -97,13 +98,13 @@ static int save(const struct options *o, struct output *out, const char *name)
     return EXIT_OK;
 }
 
-int verb_backup(const struct options *o, struct output *out)
+int subcommand_backup(const struct options *o, struct output *out)
 {
     if (o->words_count > 0 && strcmp(o->words[0], "-") != 0) return save(o, out, o->words[0]);
     if (isatty(STDOUT_FILENO) == 1) {
-        output_complain(out, "cannot write a backup to a terminal; name a file, or redirect the output");
+        output_error(out, "cannot write a backup to a terminal; name a file, or redirect the output");
         return EXIT_USAGE;
     }
-    struct taking t = { .progress = { .what = "saved", .began_ms = clock_ms() }, .fd = STDOUT_FILENO };
-    return take(o, out, &t) ? EXIT_OK : EXIT_FAILED;
+    struct download t = { .progress = { .action = "saved", .began_ms = clock_ms() }, .fd = STDOUT_FILENO };
+    return download_backup(o, out, &t) ? EXIT_OK : EXIT_FAILED;
 }

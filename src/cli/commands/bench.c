@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verb bench: how fast a node counts, and how soon the others show it. A member has all that was counted before a
- * counter that it shows, since a node's entries come in their order. So one more increment tells when it has caught up.
- */
+/* quipu bench: measures a node's increment throughput and the replication lag. A node's entries replicate in order, so
+ * a member that shows one last increment has caught up with all earlier ones. */
 #include "cli/commands/bench.h"
 
 #include "cli/ask.h"
 #include "cli/commands/load.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "os/clock.h"
 #include "os/text.h"
 
@@ -33,7 +32,7 @@ struct bench {
 
 static const struct number_option {
     const char *name;
-    uint64_t min, max, usual;
+    uint64_t min, max, default_value;
 } numbers[] = {
     { "--connections", 1, 10000, 50 },
     { "--pipeline", 1, 10000, 1 },
@@ -42,7 +41,7 @@ static const struct number_option {
 };
 #define NUMBERS_COUNT (sizeof numbers / sizeof *numbers)
 
-/* *at: where the word stands; left at its value. False after a message. */
+/* Parses the option at words[*at] and leaves *at on its value. False after a message. */
 static bool read_number(struct output *out, char **words, int *at, uint64_t values[static NUMBERS_COUNT])
 {
     const char *word = words[*at];
@@ -54,19 +53,19 @@ static bool read_number(struct output *out, char **words, int *at, uint64_t valu
         if (value && value[0] >= '0' && value[0] <= '9') values[i] = strtoull(value, &end, 10);
         if (end && *end == '\0' && values[i] >= numbers[i].min && values[i] <= numbers[i].max) return true;
         text_show(bytes_of_text(value ? value : ""), shown, sizeof shown);
-        output_complain(out, "%s: \"%s\" is invalid; allowed: %" PRIu64 " to %" PRIu64, numbers[i].name, shown,
-                        numbers[i].min, numbers[i].max);
+        output_error(out, "%s: \"%s\" is invalid; allowed: %" PRIu64 " to %" PRIu64, numbers[i].name, shown,
+                     numbers[i].min, numbers[i].max);
         return false;
     }
     text_show(bytes_of_text(word), shown, sizeof shown);
-    output_complain(out, "unknown argument %s; see quipu bench --help", shown);
+    output_error(out, "unknown argument %s; see quipu bench --help", shown);
     return false;
 }
 
 static bool read_words(struct bench *b)
 {
     uint64_t values[NUMBERS_COUNT];
-    for (size_t i = 0; i < NUMBERS_COUNT; i++) values[i] = numbers[i].usual;
+    for (size_t i = 0; i < NUMBERS_COUNT; i++) values[i] = numbers[i].default_value;
     for (int i = 0; i < b->o->words_count; i++) {
         const char *word = b->o->words[i];
         if (strcmp(word, "http") == 0)
@@ -87,14 +86,14 @@ static bool read_words(struct bench *b)
 
 /* The load */
 
-static double a_second(const struct load_result *r)
+static double per_second(const struct load_result *r)
 {
     return r->took_us > 0 ? (double)r->counted * 1e6 / (double)r->took_us : 0;
 }
 
 static double percentile_ms(const struct load_result *r, double percent)
 {
-    const uint64_t us = histogram_percentile(&r->latency, percent); /* the end of a step, which may be above all */
+    const uint64_t us = histogram_percentile(&r->latency, percent); /* a bucket's upper bound, may exceed the maximum */
     return (double)(us < r->worst_us ? us : r->worst_us) / 1000;
 }
 
@@ -103,7 +102,7 @@ static void show_progress(void *context, const struct load_result *so_far)
     const struct bench *b = context;
     char text[128];
     snprintf(text, sizeof text, "%" PRIu64 " of %u s: %.0f increments per second, p99 %.2f ms",
-             so_far->took_us / 1000000, b->load.seconds, a_second(so_far), percentile_ms(so_far, 99));
+             so_far->took_us / 1000000, b->load.seconds, per_second(so_far), percentile_ms(so_far, 99));
     output_progress(text);
 }
 
@@ -112,11 +111,11 @@ static bool run_load(struct bench *b, struct load_result *ret_result)
     struct failure failure;
     enum err err = load_run(&b->load, ret_result, &failure);
     output_progress(NULL);
-    if (err != ERR_OK) output_complain(b->out, "%s", err == ERR_IO ? failure.text : err_text(err));
+    if (err != ERR_OK) output_error(b->out, "%s", err == ERR_IO ? failure.text : err_text(err));
     return err == ERR_OK;
 }
 
-/* How soon others show it */
+/* Replication lag */
 
 static bool ask_value(struct bench *b, const struct endpoint *node, bool counts, int64_t *ret_value)
 {
@@ -133,8 +132,8 @@ static bool ask_value(struct bench *b, const struct endpoint *node, bool counts,
     return is_there || missing;
 }
 
-/* Counts once on the node that was asked, and looks at the member until that shows it; at most that long, since the
- * looking takes time as well. False after a message. */
+/* Increments on the node under test and polls the member until it shows the value. The time is an upper bound, since it
+ * includes the polling. False after a message. */
 static bool probe(struct bench *b, const struct endpoint *member, uint64_t *ret_us)
 {
     int64_t wanted = 0, value = 0;
@@ -145,7 +144,7 @@ static bool probe(struct bench *b, const struct endpoint *member, uint64_t *ret_
         *ret_us = clock_us() - began;
         if (value >= wanted) return true;
     } while (*ret_us < LAG_MS_MAX * 1000);
-    output_complain(b->out, "%s has not caught up within %u s", member->text, LAG_MS_MAX / 1000);
+    output_error(b->out, "%s has not caught up within %u s", member->text, LAG_MS_MAX / 1000);
     return false;
 }
 
@@ -160,11 +159,11 @@ static bool probe_member(struct bench *b, const char *node)
         histogram_add(&lags, lag);
     }
     const double caught_up_ms = (double)caught_up / 1000, median_ms = (double)histogram_percentile(&lags, 50) / 1000,
-                 most_ms = (double)histogram_percentile(&lags, 100) / 1000;
+                 max_ms = (double)histogram_percentile(&lags, 100) / 1000;
     sheet_cell(&b->members, bytes_of_text(node), COLOUR_NONE);
     sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", caught_up_ms);
     sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", median_ms);
-    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", most_ms);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", max_ms);
     json_t *row = json_pack("{s:s,s:I,s:I,s:I}", "node", node, "caught_up_us", (json_int_t)caught_up, "visible_p50_us",
                             (json_int_t)histogram_percentile(&lags, 50), "visible_max_us",
                             (json_int_t)histogram_percentile(&lags, 100));
@@ -174,41 +173,41 @@ static bool probe_member(struct bench *b, const char *node)
 
 static bool probe_members(struct bench *b)
 {
-    bool missing = false, is_well = true;
+    bool missing = false, ok = true;
     const struct question q = { .node = &b->o->node, .caller = &b->o->caller, .method = "GET", .path = "/v1/cluster" };
     json_t *cluster = ask(b->out, &q, &missing);
     const char *self = ask_text(cluster, "node");
     const json_t *members = json_object_get(cluster, "members");
-    for (size_t i = 0; is_well && self && i < json_array_size(members); i++) {
+    for (size_t i = 0; ok && self && i < json_array_size(members); i++) {
         const char *node = ask_text(json_array_get(members, i), "node");
         const char *state = ask_text(json_array_get(members, i), "state");
-        if (node && state && strcmp(node, self) != 0 && strcmp(state, "alive") == 0) is_well = probe_member(b, node);
+        if (node && state && strcmp(node, self) != 0 && strcmp(state, "alive") == 0) ok = probe_member(b, node);
     }
-    if (cluster && !self) (void)ask_misfit(b->out, &b->o->node);
-    is_well &= self != NULL;
+    if (cluster && !self) (void)ask_report_unexpected(b->out, &b->o->node);
+    ok &= self != NULL;
     json_decref(cluster);
-    return is_well;
+    return ok;
 }
 
-/* What came of it */
+/* Results */
 
 static const struct {
     const char *name;
     double percent;
-} shares[] = { { "p50", 50 }, { "p90", 90 }, { "p99", 99 }, { "p99.9", 99.9 } };
+} percentiles[] = { { "p50", 50 }, { "p90", 90 }, { "p99", 99 }, { "p99.9", 99.9 } };
 
 static void show_json(struct bench *b)
 {
     const struct load_result *r = &b->result;
     json_t *latency = json_object();
-    for (size_t i = 0; i < sizeof shares / sizeof *shares; i++) {
-        const json_int_t us = (json_int_t)(percentile_ms(r, shares[i].percent) * 1000);
-        if (json_object_set_new(latency, shares[i].name, json_integer(us)) != 0) b->out->text.failed = true;
+    for (size_t i = 0; i < sizeof percentiles / sizeof *percentiles; i++) {
+        const json_int_t us = (json_int_t)(percentile_ms(r, percentiles[i].percent) * 1000);
+        if (json_object_set_new(latency, percentiles[i].name, json_integer(us)) != 0) b->out->text.failed = true;
     }
     if (json_object_set_new(latency, "max", json_integer((json_int_t)r->worst_us)) != 0) b->out->text.failed = true;
     json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:o,s:O}", "protocol", b->load.protocol == LOAD_HTTP ? "http" : "resp",
                             "increments", (json_int_t)r->counted, "refused", (json_int_t)r->refused, "per_second",
-                            (json_int_t)a_second(r), "latency_us", latency, "members", b->members_json);
+                            (json_int_t)per_second(r), "latency_us", latency, "members", b->members_json);
     if (all)
         output_json(b->out, all);
     else
@@ -224,13 +223,13 @@ static void show_table(struct bench *b)
     buffer_printf(&b->out->text,
                   "%" PRIu64 " increments in %.1f s: %.0f per second\n%s, %u connection%s, pipeline %u, %" PRIu64
                   " counter%s\n",
-                  r->counted, (double)r->took_us / 1e6, a_second(r), b->load.protocol == LOAD_HTTP ? "HTTP" : "RESP",
+                  r->counted, (double)r->took_us / 1e6, per_second(r), b->load.protocol == LOAD_HTTP ? "HTTP" : "RESP",
                   b->load.connections, output_plural(b->load.connections), b->load.pipeline, b->load.counters,
                   output_plural(b->load.counters));
     sheet_init(&latency, titles, sizeof titles / sizeof *titles);
-    for (size_t i = 0; i < sizeof shares / sizeof *shares; i++) {
-        sheet_cell(&latency, bytes_of_text(shares[i].name), COLOUR_NONE);
-        sheet_printf(&latency, COLOUR_NONE, "%.2f", percentile_ms(r, shares[i].percent));
+    for (size_t i = 0; i < sizeof percentiles / sizeof *percentiles; i++) {
+        sheet_cell(&latency, bytes_of_text(percentiles[i].name), COLOUR_NONE);
+        sheet_printf(&latency, COLOUR_NONE, "%.2f", percentile_ms(r, percentiles[i].percent));
     }
     sheet_cell(&latency, bytes_of_text("max"), COLOUR_NONE);
     sheet_printf(&latency, COLOUR_NONE, "%.2f", (double)r->worst_us / 1000);
@@ -256,32 +255,32 @@ static bool delete_all(struct bench *b)
     return run_load(b, &deleted) && (ask_done(b->out, &q, &missing) || missing);
 }
 
-int verb_bench(const struct options *o, struct output *out)
+int subcommand_bench(const struct options *o, struct output *out)
 {
     static const char *const titles[] = { "MEMBER", "CAUGHT UP", "LAG P50", "LAG MAX" };
     struct bench b = { .o = o, .out = out };
     b.load = (struct load_options){ .node = &o->node, .authorization = o->caller.authorization, .context = &b };
     if (!read_words(&b)) return EXIT_USAGE;
     if (o->caller.tls) {
-        output_complain(out, "TLS is not supported; omit --tls and use a node that accepts plaintext clients");
+        output_error(out, "TLS is not supported; omit --tls and use a node that accepts plaintext clients");
         return EXIT_USAGE;
     }
     b.load.tick = show_progress;
-    bool is_well = run_load(&b, &b.result);
+    bool ok = run_load(&b, &b.result);
     b.members_json = json_array();
     sheet_init(&b.members, titles, sizeof titles / sizeof *titles);
-    is_well = is_well && probe_members(&b);
-    if (is_well && o->json)
+    ok = ok && probe_members(&b);
+    if (ok && o->json)
         show_json(&b);
-    else if (is_well)
+    else if (ok)
         show_table(&b);
-    if (!is_well || o->json || json_array_size(b.members_json) == 0) sheet_release(&b.members);
+    if (!ok || o->json || json_array_size(b.members_json) == 0) sheet_release(&b.members);
     json_decref(b.members_json);
     if (b.result.refused > 0) {
         char shown[128];
         text_show(bytes_of_text(b.result.refusal), shown, sizeof shown);
-        output_complain(out, "%" PRIu64 " increments were refused; first error: %s", b.result.refused, shown);
+        output_error(out, "%" PRIu64 " increments were refused; first error: %s", b.result.refused, shown);
     }
-    if (!b.keeps && is_well) is_well = delete_all(&b);
-    return is_well && b.result.refused == 0 ? EXIT_OK : EXIT_FAILED;
+    if (!b.keeps && ok) ok = delete_all(&b);
+    return ok && b.result.refused == 0 ? EXIT_OK : EXIT_FAILED;
 }

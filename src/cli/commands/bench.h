@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bench: the options of that verb, for its help. */
+/* bench: the subcommand's options, for its help. */
 #ifndef QUIPU_CLI_BENCH_H
 #define QUIPU_CLI_BENCH_H
 

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verb check, and what it says of a data directory. */
+/* quipu check, and the report on a data directory. */
 #include "cli/commands/contents.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
-int contents_complain(const struct output *out, const char *directory, const struct files *files,
-                      const struct contents *contents, enum err err)
+int contents_report_error(const struct output *out, const char *directory, const struct files *files,
+                          const struct contents *contents, enum err err)
 {
     char text[INSPECT_TEXT_BYTES];
     inspect_refusal_text(files, &contents->journal, err, text);
     if (err == ERR_NOT_FOUND && !contents->journal.file[0])
         (void)snprintf(text, sizeof text, "no journal found; check that this is a data directory");
-    output_complain(out, "%s: %s", directory, text);
+    output_error(out, "%s: %s", directory, text);
     return EXIT_FAILED;
 }
 
@@ -33,7 +33,7 @@ static void put_contents(struct output *out, const char *directory, const struct
                       report->torn_bytes, output_plural(report->torn_bytes));
 }
 
-void contents_put_holes(struct output *out, const struct journal_report *report)
+void contents_put_corrupt_ranges(struct output *out, const struct journal_report *report)
 {
     char text[INSPECT_TEXT_BYTES];
     for (uint64_t i = 0; i < report->corrupt_count && i < JOURNAL_CORRUPT_RANGES_MAX; i++) {
@@ -49,26 +49,26 @@ void contents_put_holes(struct output *out, const struct journal_report *report)
 void contents_put_json(struct output *out, const struct contents *contents, const char *warning)
 {
     const struct journal_report *report = &contents->journal;
-    json_t *holes = json_array();
+    json_t *ranges = json_array();
     for (uint64_t i = 0; i < report->corrupt_count && i < JOURNAL_CORRUPT_RANGES_MAX; i++) {
-        const struct journal_corrupt_range *hole = &report->corrupt_ranges[i];
-        json_t *item = json_pack("{s:s,s:I,s:I}", "file", hole->file, "offset", (json_int_t)hole->offset, "bytes",
-                                 (json_int_t)hole->bytes);
-        if (json_array_append_new(holes, item) != 0) out->text.failed = true;
+        const struct journal_corrupt_range *range = &report->corrupt_ranges[i];
+        json_t *item = json_pack("{s:s,s:I,s:I}", "file", range->file, "offset", (json_int_t)range->offset, "bytes",
+                                 (json_int_t)range->bytes);
+        if (json_array_append_new(ranges, item) != 0) out->text.failed = true;
     }
     json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:O,s:s*}", "cluster", contents->cluster, "counters",
                             (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
                             (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
-                            (json_int_t)report->corrupt_count, "holes", holes, "warning", warning);
+                            (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning);
     if (all)
         output_json(out, all);
     else
         out->text.failed = true;
     json_decref(all);
-    json_decref(holes);
+    json_decref(ranges);
 }
 
-int verb_check(const struct options *o, struct output *out)
+int subcommand_check(const struct options *o, struct output *out)
 {
     const char *directory = o->words[0];
     struct files *files = NULL;
@@ -76,19 +76,19 @@ int verb_check(const struct options *o, struct output *out)
     errno = 0;
     enum err err = files_open_read_only(directory, &files);
     if (err != ERR_OK) {
-        const char *what = err == ERR_LOCKED ? "in use by a running node; stop the node first" : NULL;
-        output_complain(out, "%s: %s", directory, what ? what : errno != 0 ? strerror(errno) : err_text(err));
+        const char *reason = err == ERR_LOCKED ? "in use by a running node; stop the node first" : NULL;
+        output_error(out, "%s: %s", directory, reason ? reason : errno != 0 ? strerror(errno) : err_text(err));
         return EXIT_FAILED;
     }
     err = inspect(files, &contents);
     int status = contents.journal.corrupt_count > 0 ? EXIT_FAILED : EXIT_OK;
     if (err != ERR_OK) {
-        status = contents_complain(out, directory, files, &contents, err);
+        status = contents_report_error(out, directory, files, &contents, err);
     } else if (o->json) {
         contents_put_json(out, &contents, NULL);
     } else {
         put_contents(out, directory, &contents);
-        contents_put_holes(out, &contents.journal);
+        contents_put_corrupt_ranges(out, &contents.journal);
     }
     files_close(files);
     return status;

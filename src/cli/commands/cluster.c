@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs about nodes: peers, join, forget, leave. */
+/* The membership subcommands: peers, join, forget, leave. */
 #include "cli/ask.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "config/spelling.h"
 #include "os/clock.h"
 
@@ -11,13 +11,13 @@
 #define JOIN_WAIT_MS 5000u
 #define JOIN_POLL_MS 50u
 
-/* An array of node ids, as it is or one a line. */
+/* Prints an array of node IDs, as JSON or one per line. */
 static int show_nodes(const struct options *o, struct output *out, const json_t *nodes)
 {
     size_t count = json_array_size(nodes);
-    if (!json_is_array(nodes)) return ask_misfit(out, &o->node);
+    if (!json_is_array(nodes)) return ask_report_unexpected(out, &o->node);
     for (size_t i = 0; i < count; i++) {
-        if (!json_is_string(json_array_get(nodes, i))) return ask_misfit(out, &o->node);
+        if (!json_is_string(json_array_get(nodes, i))) return ask_report_unexpected(out, &o->node);
     }
     if (o->json) {
         output_json(out, nodes);
@@ -40,7 +40,7 @@ static int ask_nodes(const struct options *o, struct output *out, const struct q
     return status;
 }
 
-int verb_peers(const struct options *o, struct output *out)
+int subcommand_peers(const struct options *o, struct output *out)
 {
     return ask_nodes(o, out,
                      &(struct question){ .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers" });
@@ -61,10 +61,10 @@ static int report_join(const struct options *o, const struct output *out, const 
     const char *error = ask_text(contact, "error");
     if (!error || !error[0]) error = "no response";
     if (ask_text_is(contact, "state", "refused")) {
-        output_complain(out, "cannot join %s: %s", address, error);
+        output_error(out, "cannot join %s: %s", address, error);
         return EXIT_FAILED;
     }
-    output_complain(out, "%s is not joined yet: %s; the node will retry a few times", address, error);
+    output_error(out, "%s is not joined yet: %s; the node will retry a few times", address, error);
     return o->check ? EXIT_FAILED : EXIT_OK;
 }
 
@@ -88,18 +88,18 @@ static int await_join(const struct options *o, const struct output *out, const c
     return status;
 }
 
-int verb_join(const struct options *o, struct output *out)
+int subcommand_join(const struct options *o, struct output *out)
 {
     struct typed_address other;
     char shown[72];
     if (spelling_address(bytes_of_text(o->words[0]), 0, &other) != ERR_OK) {
         spelling_show(o->words[0], shown, sizeof shown);
-        output_complain(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
+        output_error(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
         return EXIT_USAGE;
     }
     json_t *body = json_pack("{s:s}", "id", other.endpoint.text);
     if (!body) {
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
         return EXIT_FAILED;
     }
     bool missing = false;
@@ -109,9 +109,10 @@ int verb_join(const struct options *o, struct output *out)
     json_t *peers = ask(out, &q, &missing);
     json_decref(body);
     if (!peers) return EXIT_FAILED;
-    const int status = json_is_array(peers) ? await_join(o, out, other.endpoint.text) : ask_misfit(out, &o->node);
+    const int status =
+        json_is_array(peers) ? await_join(o, out, other.endpoint.text) : ask_report_unexpected(out, &o->node);
     json_decref(peers);
-    return status == EXIT_OK ? verb_peers(o, out) : status;
+    return status == EXIT_OK ? subcommand_peers(o, out) : status;
 }
 
 /* Forget and leave */
@@ -132,7 +133,7 @@ static int show_gone(const struct options *o, struct output *out, const char *no
     return EXIT_OK;
 }
 
-int verb_forget(const struct options *o, struct output *out)
+int subcommand_forget(const struct options *o, struct output *out)
 {
     struct buffer path = { 0 };
     buffer_text(&path, "/v1/cluster/members/");
@@ -140,10 +141,10 @@ int verb_forget(const struct options *o, struct output *out)
     buffer_u8(&path, '\0');
     int status = EXIT_FAILED;
     if (o->words[0][0] == '\0') {
-        output_complain(out, "NODE is empty; give a node ID from quipu status");
+        output_error(out, "NODE is empty; give a node ID from quipu status");
         status = EXIT_USAGE;
     } else if (buffer_end(&path) != ERR_OK) {
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
     } else {
         struct question q = {
             .node = &o->node, .caller = &o->caller, .method = "DELETE", .path = (const char *)path.ptr
@@ -154,7 +155,7 @@ int verb_forget(const struct options *o, struct output *out)
     return status;
 }
 
-#define UNDRAINED_UNKNOWN (-1) /* the node did not say, or took too long */
+#define UNDRAINED_UNKNOWN (-1) /* the node did not report it, or timed out */
 
 /* In all databases. */
 static int64_t count_undrained(const struct options *o)
@@ -178,13 +179,13 @@ static void warn_of_undrained(const struct output *out, int64_t count)
     char counters[40] = "its counters";
     if (count == 0) return;
     if (count > 0) snprintf(counters, sizeof counters, "%" PRId64 " counter%s", count, output_plural((uint64_t)count));
-    output_complain(out,
-                    "warning: no member can drain what the node added to %s; if you bill with drains, start it again, "
-                    "drain it and repeat leave",
-                    counters);
+    output_error(out,
+                 "warning: no member can drain what the node added to %s; if you bill with drains, start it again, "
+                 "drain it and repeat leave",
+                 counters);
 }
 
-int verb_leave(const struct options *o, struct output *out)
+int subcommand_leave(const struct options *o, struct output *out)
 {
     struct question q = { .node = &o->node,
                           .caller = &o->caller,

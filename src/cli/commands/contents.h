@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* contents: what check and restore say of a data directory. check.c has them. */
+/* contents: the report of check and restore on a data directory. Implemented in check.c. */
 #ifndef QUIPU_CLI_CONTENTS_H
 #define QUIPU_CLI_CONTENTS_H
 
 #include "cli/output.h"
 #include "server/disk/inspect.h"
 
-/* Why inspect refused it. Always 1, the exit status. */
-int contents_complain(const struct output *out, const char *directory, const struct files *files,
-                      const struct contents *contents, enum err err);
-/* A line for each place that is damaged. */
-void contents_put_holes(struct output *out, const struct journal_report *report);
-/* All of it, as --json has it. The warning may be NULL. */
+/* Reports why inspect refused the directory. Returns 1, the exit status. */
+int contents_report_error(const struct output *out, const char *directory, const struct files *files,
+                          const struct contents *contents, enum err err);
+/* Prints one line per corrupt range. */
+void contents_put_corrupt_ranges(struct output *out, const struct journal_report *report);
+/* Prints the whole report for --json. The warning may be NULL. */
 void contents_put_json(struct output *out, const struct contents *contents, const char *warning);
 
 #endif

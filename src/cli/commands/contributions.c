@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The subcommands about the parts of a value: explain and drain. */
 #include "cli/ask.h"
+#include "cli/dispatch.h"
 #include "cli/transfer/cell.h"
-#include "cli/verbs.h"
 #include "os/clock.h"
 
 #include <inttypes.h>
@@ -14,7 +14,7 @@ static bool check_name(const struct options *o, const struct output *out)
 {
     const size_t len = strlen(o->words[0]);
     if (len >= 1 && len <= NAME_BYTES_MAX) return true;
-    output_complain(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
+    output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
     return false;
 }
 
@@ -31,7 +31,7 @@ static json_t *ask_about_key(const struct options *o, const struct output *out, 
     q.caller = &o->caller;
     q.db = o->db;
     q.path = (const char *)path.ptr;
-    if (path.failed) output_complain(out, "%s", err_text(ERR_NOMEM));
+    if (path.failed) output_error(out, "%s", err_text(ERR_NOMEM));
     json_t *answer = path.failed ? NULL : ask(out, &q, ret_missing);
     buffer_release(&path);
     return answer;
@@ -46,7 +46,7 @@ static const char *number_text(const json_t *object, const char *member, char ro
     return room;
 }
 
-int verb_drain(const struct options *o, struct output *out)
+int subcommand_drain(const struct options *o, struct output *out)
 {
     if (!check_name(o, out)) return EXIT_USAGE;
     const struct question q = { .method = "POST",
@@ -57,16 +57,16 @@ int verb_drain(const struct options *o, struct output *out)
     int64_t drained = 0;
     char room[NUMBER_BYTES];
     const char *remainder = number_text(answer, "remainder", room);
-    const int status = ask_integer(answer, "drained", &drained) ? EXIT_OK : ask_misfit(out, &o->node);
+    const int status = ask_integer(answer, "drained", &drained) ? EXIT_OK : ask_report_unexpected(out, &o->node);
     if (status == EXIT_OK && o->json) output_json(out, answer);
     if (status == EXIT_OK && !o->json) buffer_printf(&out->text, "%" PRId64 "\n", drained);
     if (remainder)
-        output_complain(out,
-                        "warning: %s remains that no member can drain: it was counted on a node that has left, "
-                        "lost its disk or was restored; see quipu explain",
-                        remainder);
+        output_error(out,
+                     "warning: %s remains that no member can drain: it was counted on a node that has left, "
+                     "lost its disk or was restored; see quipu explain",
+                     remainder);
     else if (status == EXIT_OK && drained == 0 && strchr(o->words[0], '*'))
-        output_complain(out, "NAME is one counter, not a pattern; quipu list finds the names");
+        output_error(out, "NAME is one counter, not a pattern; quipu list finds the names");
     json_decref(answer);
     return status;
 }
@@ -132,7 +132,7 @@ static void put_explanation(struct output *out, const json_t *key)
 }
 
 /* Only numbers have contributions. Of another key it prints the type, size and TTL. */
-int verb_explain(const struct options *o, struct output *out)
+int subcommand_explain(const struct options *o, struct output *out)
 {
     bool is_missing = false, is_other_type = false;
     if (!check_name(o, out)) return EXIT_USAGE;
@@ -143,9 +143,10 @@ int verb_explain(const struct options *o, struct output *out)
         json_object_del(key, "members");
         json_object_del(key, "cursor");
     }
-    if (is_missing) output_complain(out, "no key \"%s\"", o->words[0]);
+    if (is_missing) output_error(out, "no key \"%s\"", o->words[0]);
     if (!key) return EXIT_FAILED;
-    const int status = ask_text(key, is_other_type ? "type" : "value_string") ? EXIT_OK : ask_misfit(out, &o->node);
+    const int status =
+        ask_text(key, is_other_type ? "type" : "value_string") ? EXIT_OK : ask_report_unexpected(out, &o->node);
     if (status == EXIT_OK && o->json) output_json(out, key);
     if (status == EXIT_OK && !o->json) put_explanation(out, key);
     json_decref(key);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs about single counters and fields: get, incr, set, del, del-hash. With --types, an amount that has a
+/* The subcommands for single counters and fields: get, incr, set, del, del-hash. With --types, an amount that has a
  * fraction, or a counter that turns out to have one, they use /v1/keys, where values are strings. */
 #include "node/counters.h"
 #include "cli/ask.h"
+#include "cli/dispatch.h"
 #include "cli/key_shown.h"
 #include "cli/nodes.h"
-#include "cli/verbs.h"
 #include "config/spelling.h"
 #include "http/fault.h"
 #include "http/json.h"
@@ -28,19 +28,19 @@ static bool name_is_valid(const struct output *out, const char *name)
 {
     size_t len = strlen(name);
     if (len >= 1 && len <= NAME_BYTES_MAX) return true;
-    output_complain(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
+    output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
     return false;
 }
 
-/* What the words of the command line name. */
+/* The kind of object that the arguments name. */
 static const char *noun_of(const struct options *o)
 {
     if (o->types) return o->hash ? "member" : "key";
     if (o->hash) return "field";
-    return strcmp(o->verb, "del-hash") == 0 ? "hash" : "counter";
+    return strcmp(o->subcommand, "del-hash") == 0 ? "hash" : "counter";
 }
 
-/* The path of a counter, hash or field, and what follows. ERR_NOMEM after a message. */
+/* Builds the path of a counter, hash or field, followed by `rest`. ERR_NOMEM after a message. */
 static enum err counter_path(const struct options *o, const struct output *out, const char *name, const char *rest,
                              struct buffer *ret_path)
 {
@@ -55,7 +55,7 @@ static enum err counter_path(const struct options *o, const struct output *out, 
     buffer_text(ret_path, rest);
     buffer_u8(ret_path, '\0');
     enum err err = buffer_end(ret_path);
-    if (err != ERR_OK) output_complain(out, "%s", err_text(err));
+    if (err != ERR_OK) output_error(out, "%s", err_text(err));
     return err;
 }
 
@@ -63,7 +63,7 @@ static void show_missing(const struct options *o, struct output *out, const char
 {
     char shown[NAME_SHOWN_BYTES];
     text_show(bytes_of_text(name), shown, sizeof shown);
-    output_complain(out, "no %s \"%s\"", noun_of(o), shown);
+    output_error(out, "no %s \"%s\"", noun_of(o), shown);
 }
 
 /* After NOT_INTEGER: selects /v1/keys, if the counter or field holds a decimal. False after a message. */
@@ -81,13 +81,13 @@ static bool switch_to_decimal(struct options *o, const struct output *out, const
     }
     const char *value = ask_text(key, "value");
     const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
-    if (key && !is_decimal) output_complain(out, "the value is a string, not a number; " TYPES_HINT);
+    if (key && !is_decimal) output_error(out, "the value is a string, not a number; " TYPES_HINT);
     json_decref(key);
     buffer_release(&path);
     return is_decimal;
 }
 
-/* Shows a key or a member from /v1/keys, or else the integer in `member`. With a NULL sheet the value stands alone. */
+/* Shows a key or a member from /v1/keys, or else the integer in `member`. With a NULL sheet, prints only the value. */
 static int show_value(const struct options *o, struct output *out, struct sheet *sheet, const json_t *object,
                       const char *member)
 {
@@ -107,30 +107,30 @@ static int show_value(const struct options *o, struct output *out, struct sheet 
         buffer_u8(&out->text, '\n');
     }
     key_shown_release(&key);
-    return is_valid ? EXIT_OK : ask_misfit(out, &o->node);
+    return is_valid ? EXIT_OK : ask_report_unexpected(out, &o->node);
 }
 
-/* A collection that stands alone is shown with all its members. */
+/* A collection that is the only argument is shown with all its members. */
 static int show_read(const struct options *o, struct output *out, const char *name, struct sheet *sheet, json_t *object)
 {
     const char *type_name = o->types ? ask_text(object, "type") : NULL;
     enum data_type type;
     if (type_name && data_type_parse(bytes_of_text(type_name), &type) && !data_types_have(o->types, type)) {
-        output_complain(out, "the key has the type %s, which is not among --types", type_name);
+        output_error(out, "the key has the type %s, which is not among --types", type_name);
         return EXIT_FAILED;
     }
     if (!sheet && json_object_get(object, "members")) {
         struct options members = *o;
         members.hash = name;
         members.words_count = 0;
-        return verb_list(&members, out);
+        return subcommand_list(&members, out);
     }
-    (void)json_object_del(object, "members"); /* they fail if there is none */
+    (void)json_object_del(object, "members"); /* these fail only if the member is absent */
     (void)json_object_del(object, "cursor");
     return show_value(o, out, sheet, object, "value");
 }
 
-/* sheet NULL: the value stands alone. */
+/* With a NULL sheet, prints only the value. */
 static int get_one(const struct options *o, struct output *out, const char *name, struct sheet *sheet)
 {
     struct buffer path = { 0 };
@@ -158,25 +158,25 @@ static int get_one(const struct options *o, struct output *out, const char *name
     return not_integer ? NOT_INTEGER : status;
 }
 
-int verb_get(const struct options *o, struct output *out)
+int subcommand_get(const struct options *o, struct output *out)
 {
     static const char *const titles[] = { "NAME", "VALUE", "TYPE" };
     for (int i = 0; i < o->words_count; i++) {
         if (!name_is_valid(out, o->words[i])) return EXIT_USAGE;
     }
-    bool alone = o->words_count == 1;
+    bool is_single = o->words_count == 1;
     int status = EXIT_OK;
     struct sheet sheet;
     sheet_init(&sheet, titles, o->types && !o->hash ? 3 : 2);
     for (int i = 0; i < o->words_count; i++) {
         struct options own = *o;
-        int one = get_one(&own, out, o->words[i], alone ? NULL : &sheet);
+        int one = get_one(&own, out, o->words[i], is_single ? NULL : &sheet);
         if (one == NOT_INTEGER)
-            one = switch_to_decimal(&own, out, o->words[i]) ? get_one(&own, out, o->words[i], alone ? NULL : &sheet)
+            one = switch_to_decimal(&own, out, o->words[i]) ? get_one(&own, out, o->words[i], is_single ? NULL : &sheet)
                                                             : EXIT_FAILED;
         if (one != EXIT_OK) status = one;
     }
-    if (alone || o->json)
+    if (is_single || o->json)
         sheet_release(&sheet);
     else
         sheet_end(&sheet, out);
@@ -198,12 +198,12 @@ static bool read_amount(struct options *o, const struct output *out, const char 
     }
     char shown[72];
     text_show(bytes_of_text(word), shown, sizeof shown);
-    output_complain(out, "N: \"%s\" is invalid; allowed: a signed 64-bit integer, or a decimal such as 0.25%s", shown,
-                    advice);
+    output_error(out, "N: \"%s\" is invalid; allowed: a signed 64-bit integer, or a decimal such as 0.25%s", shown,
+                 advice);
     return false;
 }
 
-/* The body of a write of what read_amount has accepted. NULL without memory. */
+/* The request body for an amount that read_amount has accepted. NULL without memory. */
 static json_t *body_of(const struct options *o, const char *member, struct bytes amount, struct ttl_option ttl)
 {
     struct buffer text = { 0 };
@@ -231,18 +231,19 @@ static bool read_ttl(const struct options *o, const struct output *out, const ch
     if (!text) return true;
     text_show(bytes_of_text(text), shown, sizeof shown);
     if (o->ttl && word)
-        output_complain(out, "give either --ttl or the TTL argument, not both");
+        output_error(out, "give either --ttl or the TTL argument, not both");
     else if (o->ttl && bytes_to_int64(bytes_of_text(text), &ret_ttl->ms) == ERR_OK)
-        output_complain(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", shown);
+        output_error(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", shown);
     else if (spelling_duration(bytes_of_text(text), &ret_ttl->ms) != ERR_OK)
-        output_complain(out, "%s: \"%s\" is invalid; allowed: a duration such as 500ms, 60s or 7d",
-                        o->ttl ? "--ttl" : "TTL", shown);
+        output_error(out, "%s: \"%s\" is invalid; allowed: a duration such as 500ms, 60s or 7d",
+                     o->ttl ? "--ttl" : "TTL", shown);
     else
         return true;
     return false;
 }
 
-/* Sends a change of the first word's counter and shows a member of the answer. body: NULL without memory. */
+/* Sends a write to the counter named by the first word and shows `member` of the response. A NULL body means that
+ * memory ran out. */
 static int change_one(const struct options *o, struct output *out, const struct question *change, const char *rest,
                       const char *member)
 {
@@ -252,7 +253,7 @@ static int change_one(const struct options *o, struct output *out, const struct 
     bool missing = false, not_integer = false;
     json_t *counter = NULL;
     if (!q.body) {
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
     } else if (counter_path(o, out, o->words[0], rest, &path) == ERR_OK) {
         q.node = &o->node;
         q.caller = &o->caller;
@@ -268,16 +269,16 @@ static int change_one(const struct options *o, struct output *out, const struct 
     return not_integer ? NOT_INTEGER : status;
 }
 
-/* After a retry the increment must not be sent anew: an earlier attempt may have counted, under this id. */
+/* After a retry the increment must not be resent as a decimal: an earlier attempt may have counted under this id. */
 static int show_result(const struct options *o, struct output *out, json_t *response, bool is_retry)
 {
     const json_t *result = o->types ? response : json_array_get(json_object_get(response, "results"), 0);
     if (!o->types && !is_retry && ask_text_is(result, "error", fault_title(FAULT_NOT_INTEGER))) return NOT_INTEGER;
     if (ask_text(result, "error")) {
-        output_complain(out, "%s", ask_text(result, "error"));
+        output_error(out, "%s", ask_text(result, "error"));
         return EXIT_FAILED;
     }
-    if (json_is_true(json_object_get(result, "replayed"))) output_complain(out, "already counted");
+    if (json_is_true(json_object_get(result, "replayed"))) output_error(out, "already counted");
     return show_value(o, out, NULL, result, "value");
 }
 
@@ -309,7 +310,7 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
     json_t *body = with_id(o, plain, id, &error);
     if (!body && !o->id) return incr_without_id(o, out, plain);
     if (!body) {
-        output_complain(out, "--id: cannot encode the name and the id: %s", error.text);
+        output_error(out, "--id: cannot encode the name and the id: %s", error.text);
         return EXIT_FAILED;
     }
     char id_shown[NAME_SHOWN_BYTES];
@@ -330,7 +331,7 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
     for (uint32_t i = 0; !response && !refused && i < o->nodes_count; i++) {
         asked.node = nodes_at(o, i);
         if (strcmp(asked.node.text, o->node.text) == 0) continue;
-        output_complain(out, "retrying on %s with --id %s", asked.node.text, id_shown);
+        output_error(out, "retrying on %s with --id %s", asked.node.text, id_shown);
         response = ask(out, &q, &missing);
     }
     json_decref(body);
@@ -357,13 +358,13 @@ static int incr(const struct options *o, struct output *out, json_t *body)
 static int incr_by(const struct options *o, struct output *out, struct bytes delta, struct ttl_option ttl)
 {
     json_t *body = body_of(o, "delta", delta, ttl);
-    if (!body) output_complain(out, "%s", err_text(ERR_NOMEM));
+    if (!body) output_error(out, "%s", err_text(ERR_NOMEM));
     const int status = body ? incr(o, out, body) : EXIT_FAILED;
     json_decref(body);
     return status;
 }
 
-int verb_incr(const struct options *given, struct output *out)
+int subcommand_incr(const struct options *given, struct output *out)
 {
     struct options o = *given;
     struct decimal_text room;
@@ -372,11 +373,11 @@ int verb_incr(const struct options *given, struct output *out)
     if (!name_is_valid(out, o.words[0]) || !read_ttl(&o, out, NULL, &ttl)) return EXIT_USAGE;
     if (!read_amount(&o, out, o.words_count > 1 ? o.words[1] : "1", "", &room, &delta)) return EXIT_USAGE;
     if (o.id && o.hash) {
-        output_complain(out, "--id cannot be combined with --hash");
+        output_error(out, "--id cannot be combined with --hash");
         return EXIT_USAGE;
     }
     if (o.id && !id_is_valid(bytes_of_text(o.id))) {
-        output_complain(out, "--id is %zu bytes long; allowed: 1 to %d", strlen(o.id), ID_BYTES_MAX);
+        output_error(out, "--id is %zu bytes long; allowed: 1 to %d", strlen(o.id), ID_BYTES_MAX);
         return EXIT_FAILED;
     }
     const int status = incr_by(&o, out, delta, ttl);
@@ -384,7 +385,7 @@ int verb_incr(const struct options *given, struct output *out)
     return switch_to_decimal(&o, out, o.words[0]) ? incr_by(&o, out, delta, ttl) : EXIT_FAILED;
 }
 
-int verb_set(const struct options *given, struct output *out)
+int subcommand_set(const struct options *given, struct output *out)
 {
     struct options o = *given;
     struct decimal_text room;
@@ -402,11 +403,11 @@ int verb_set(const struct options *given, struct output *out)
     return status;
 }
 
-int verb_del(const struct options *o, struct output *out)
+int subcommand_del(const struct options *o, struct output *out)
 {
     int status = EXIT_OK;
     if (o->types && o->types != DATA_TYPES_ALL) {
-        output_complain(out, "--types: del takes only all");
+        output_error(out, "--types: del takes only all");
         return EXIT_USAGE;
     }
     for (int i = 0; i < o->words_count; i++) {

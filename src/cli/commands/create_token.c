@@ -4,7 +4,7 @@
 #include "access/lines.h"
 #include "access/password.h"
 #include "cli/commands/saving.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "config/spelling.h"
 #include "config/users_file.h"
 #include "os/entropy.h"
@@ -41,7 +41,7 @@ struct request {
 /* Always false. */
 static bool fail(const struct output *out, const char *path, enum err err)
 {
-    output_complain(out, "users file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
+    output_error(out, "users file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
     return false;
 }
 
@@ -52,12 +52,12 @@ static struct users *parse(const struct output *out, const char *path, const str
     struct users_diagnostic complaint = { 0 };
     const enum err err = text->failed ? ERR_NOMEM : users_parse(buffer_view(text), &users, &complaint);
     if (err == ERR_INVALID)
-        output_complain(out, "%s is unchanged; line %u: %s", path, complaint.line > 0 ? complaint.line : 1,
-                        complaint.reason);
+        output_error(out, "%s is unchanged; line %u: %s", path, complaint.line > 0 ? complaint.line : 1,
+                     complaint.reason);
     else if (err != ERR_OK)
         (void)fail(out, path, err);
     else if (warns && complaint.reason)
-        output_complain(out, "warning: %s, line %u: %s", path, complaint.line, complaint.reason);
+        output_error(out, "warning: %s, line %u: %s", path, complaint.line, complaint.reason);
     return users;
 }
 
@@ -79,7 +79,7 @@ static struct bytes take_field(struct bytes *line)
     return field;
 }
 
-/* Finds the user's line, and returns what follows the name. */
+/* Finds the user's line, and returns the fields after the name. */
 static bool find_user(struct bytes text, const char *name, struct bytes *ret_fields)
 {
     for (struct line line; lines_next(&text, &line);) {
@@ -95,7 +95,7 @@ static bool add_user(const struct request *r, const struct output *out, struct b
     const size_t before = text->len;
     struct bytes fields;
     if (find_user(buffer_view(text), r->name, &fields)) {
-        output_complain(out, "%s is already defined in %s; add --replace to give it a new token", r->name, r->path);
+        output_error(out, "%s is already defined in %s; add --replace to give it a new token", r->name, r->path);
         return false;
     }
     if (before > 0 && text->ptr[before - 1] != '\n') buffer_u8(text, '\n');
@@ -151,7 +151,7 @@ static bool replace_user(const struct request *r, const struct output *out, cons
     struct buffer result = { 0 };
     struct users *users = parse(out, r->path, text, false);
     const struct user *user = users ? users_find(users, bytes_of_text(r->name)) : NULL;
-    if (users && !user) output_complain(out, "%s has no user %s; omit --replace to add it", r->path, r->name);
+    if (users && !user) output_error(out, "%s has no user %s; omit --replace to add it", r->path, r->name);
     if (user) rewrite_user(r, buffer_view(text), user, &result);
     const bool is_replaced =
         user && is_valid(out, r->path, &result) && replace_file(out, r->path, buffer_view(&result));
@@ -196,26 +196,26 @@ static bool has_blank(const char *word)
     return word && strpbrk(word, " \t\r\n");
 }
 
-int verb_create_token(const struct options *o, struct output *out)
+int subcommand_create_token(const struct options *o, struct output *out)
 {
     struct request r = { o->words[0], o->words[1], o->words[2], o->words_count > 3 ? o->words[3] : NULL, "" };
     if (!r.role && !o->replace) {
-        output_complain(out, "missing argument ROLE; allowed: reader, writer, admin");
+        output_error(out, "missing argument ROLE; allowed: reader, writer, admin");
         return EXIT_USAGE;
     }
     if (r.name[0] == '\0' || r.name[strspn(r.name, NAME_CHARACTERS)] != '\0') {
-        output_complain(out, "NAME must consist of letters, digits, dashes, dots and underscores");
+        output_error(out, "NAME must consist of letters, digits, dashes, dots and underscores");
         return EXIT_USAGE;
     }
     if (has_blank(r.role) || has_blank(r.prefixes)) {
-        output_complain(out, "ROLE and PREFIXES cannot contain blanks; separate prefixes with commas");
+        output_error(out, "ROLE and PREFIXES cannot contain blanks; separate prefixes with commas");
         return EXIT_USAGE;
     }
     const struct id128 secret = entropy_id(), salt = entropy_id();
     char password[2 * sizeof secret.bytes + 1];
     id128_hex(&secret, password);
     const enum err err = password_hash(bytes_of_text(password), salt.bytes, r.hash);
-    if (err != ERR_OK) output_complain(out, "cannot hash the password: %s", err_text(err));
+    if (err != ERR_OK) output_error(out, "cannot hash the password: %s", err_text(err));
     if (err != ERR_OK || !update_file(&r, o->replace, out)) return EXIT_FAILED;
     buffer_printf(&out->text, o->json ? "{\"token\":\"%s.%s\"}\n" : "%s.%s\n", r.name, password);
     return EXIT_OK;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* export: writes keys to standard output, in a form that import restores. */
+#include "cli/dispatch.h"
 #include "cli/transfer/arguments.h"
 #include "cli/transfer/row_writer.h"
 #include "cli/transfer/scanner.h"
-#include "cli/verbs.h"
 #include "os/clock.h"
 
 #include <inttypes.h>
@@ -40,7 +40,7 @@ static bool find_databases(struct scanner *s, bool selected[DATABASES])
     return true;
 }
 
-int verb_export(const struct options *o, struct output *out)
+int subcommand_export(const struct options *o, struct output *out)
 {
     struct transfer_arguments arguments;
     if (!transfer_arguments_parse(o, out, &arguments)) return EXIT_USAGE;
@@ -51,7 +51,7 @@ int verb_export(const struct options *o, struct output *out)
                          .types = o->types,
                          .reads_absolute = true,
                          .is_quipu = true,
-                         .progress = { .what = "scanned", .unit = "keys", .began_ms = clock_ms() } };
+                         .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } };
     bool selected[DATABASES] = { 0 };
     selected[o->db] = true;
     bool ok = scanner_open(&s, &(struct pipeline_target){ .server = &o->node, .caller = &o->caller }) &&
@@ -63,8 +63,8 @@ int verb_export(const struct options *o, struct output *out)
     for (size_t i = 0; i < s.skipped_count; i++) {
         const struct skipped *skipped = &s.skipped[i];
         if (strcmp(skipped->reason, SKIP_GONE) == 0) continue;
-        output_complain(out, "omitted %" PRIu64 ": %s, such as \"%s\"%s", skipped->keys, skipped->reason,
-                        skipped->example, skipped->is_optional ? "; " SKIPPED_TYPE_HINT : "");
+        output_error(out, "omitted %" PRIu64 ": %s, such as \"%s\"%s", skipped->keys, skipped->reason, skipped->example,
+                     skipped->is_optional ? "; " SKIPPED_TYPE_HINT : "");
         ok &= skipped->is_optional;
     }
     return ok ? EXIT_OK : EXIT_FAILED;

@@ -2,11 +2,11 @@
 /* import: loads a file or a Redis database. A regular file is read twice, so that nothing is written unless all of it
  * is valid. A pipe may never end, so it is applied in batches as it arrives. */
 #include "cli/commands/saving.h"
+#include "cli/dispatch.h"
 #include "cli/transfer/import_redis.h"
 #include "cli/transfer/loader.h"
 #include "cli/transfer/row_history.h"
 #include "cli/transfer/row_reader.h"
-#include "cli/verbs.h"
 #include "command/glob.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -39,7 +39,7 @@ struct import {
 static void warn(void *context, uint64_t line, const char *text)
 {
     const struct import *m = context;
-    output_complain(m->out, "warning: %s, %s %" PRIu64 ": %s", m->name, row_unit(m->input.has_items), line, text);
+    output_error(m->out, "warning: %s, %s %" PRIu64 ": %s", m->name, row_unit(m->input.has_items), line, text);
 }
 
 static bool take_row(void *context, const struct row *parsed)
@@ -74,19 +74,21 @@ static bool take_row(void *context, const struct row *parsed)
 static bool fail_io(const struct import *m)
 {
     const bool may_be_address = errno == ENOENT && strchr(m->name, ':');
-    output_complain(m->out, "%s: %s%s", m->name, strerror(errno),
-                    may_be_address ? "; to copy from Redis, write redis://HOST:PORT" : "");
+    output_error(m->out, "%s: %s%s", m->name, strerror(errno),
+                 may_be_address ? "; to copy from Redis, write redis://HOST:PORT" : "");
     return false;
 }
 
 static bool feed(struct import *m, struct row_reader *reader)
 {
-    struct progress progress = { .what = m->writes ? "imported" : "checked", .began_ms = clock_ms(), .total = m->size };
+    struct progress progress = { .action = m->writes ? "imported" : "checked",
+                                 .began_ms = clock_ms(),
+                                 .total = m->size };
     uint8_t chunk[CHUNK_BYTES];
     for (;;) {
         const uint64_t left = m->limit - progress.done;
-        const ssize_t len = interruptions_noted() ? 0 : read(m->fd, chunk, left < sizeof chunk ? left : sizeof chunk);
-        if (interruptions_noted()) return false;
+        const ssize_t len = interruptions_pending() ? 0 : read(m->fd, chunk, left < sizeof chunk ? left : sizeof chunk);
+        if (interruptions_pending()) return false;
         if (len < 0) return fail_io(m);
         if (len == 0 && left > 0 && m->is_validated) return input_fail(&m->input, "the file shrank during the import");
         if (!row_reader_feed(reader, bytes_of(chunk, (size_t)len))) return false;
@@ -113,8 +115,8 @@ static bool read_pass(struct import *m)
     row_history_release(&m->history);
     output_progress(NULL);
     if (m->input.error[0])
-        output_complain(m->out, "%s, %s %" PRIu64 ": %s%s", m->name, row_unit(m->input.has_items), m->input.line,
-                        m->input.error, m->writes ? "" : " (nothing was imported)");
+        output_error(m->out, "%s, %s %" PRIu64 ": %s%s", m->name, row_unit(m->input.has_items), m->input.line,
+                     m->input.error, m->writes ? "" : " (nothing was imported)");
     return ok;
 }
 
@@ -130,9 +132,9 @@ static bool check_pass(struct import *m, enum loader_mode mode)
     m->loads = true;
     bool ok = loader_open(&m->loader);
     if (m->loader.is_offline && mode == LOADER_DRY_RUN)
-        output_complain(m->out, "warning: " LOADER_OFFLINE_WARNING ": %s", m->loader.node.failure.text);
+        output_error(m->out, "warning: " LOADER_OFFLINE_WARNING ": %s", m->loader.node.failure.text);
     ok = loader_close(&m->loader, ok && read_pass(m));
-    if (m->loader.refused > 0 && mode == LOADER_VALIDATE) output_complain(m->out, "nothing was imported");
+    if (m->loader.refused > 0 && mode == LOADER_VALIDATE) output_error(m->out, "nothing was imported");
     return ok;
 }
 
@@ -152,7 +154,7 @@ static bool import_file(struct import *m)
     m->loader = loader_of(m, LOADER_WRITE);
     if (!m->is_validated) m->loader.batch_rows = LOADER_SMALL_BATCH_ROWS;
     m->loads = m->writes = loader_open(&m->loader) && (!m->needs_resp || loader_require_resp(&m->loader));
-    interruptions_note();
+    interruptions_defer();
     return loader_close(&m->loader, m->writes && read_pass(m));
 }
 
@@ -179,7 +181,7 @@ static void report(const struct import *m)
     }
 }
 
-int verb_import(const struct options *o, struct output *out)
+int subcommand_import(const struct options *o, struct output *out)
 {
     struct import m = { .options = o, .out = out, .limit = UINT64_MAX };
     if (!transfer_arguments_parse(o, out, &m.arguments)) return EXIT_USAGE;
@@ -188,7 +190,7 @@ int verb_import(const struct options *o, struct output *out)
     m.name = is_stdin ? "standard input" : m.arguments.source;
     m.fd = is_stdin ? STDIN_FILENO : open(m.name, O_RDONLY | O_CLOEXEC);
     if (m.fd < 0 && strstr(m.name, "://")) { /* not quoted, since it may contain a password */
-        output_complain(out, "the URL must start with redis:// or rediss://");
+        output_error(out, "the URL must start with redis:// or rediss://");
         return EXIT_FAILED;
     }
     m.loader = loader_of(&m, LOADER_WRITE);
@@ -198,6 +200,6 @@ int verb_import(const struct options *o, struct output *out)
     if (ok)
         report(&m);
     else
-        interruptions_obey();
+        interruptions_raise();
     return ok ? EXIT_OK : EXIT_FAILED;
 }

@@ -2,10 +2,10 @@
 /* list, hashes: all counters, fields, hashes or keys, page by page; each page is written before the next is asked for.
  */
 #include "cli/ask.h"
+#include "cli/dispatch.h"
 #include "cli/events.h"
 #include "cli/key_shown.h"
 #include "cli/selection.h"
-#include "cli/verbs.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -24,7 +24,7 @@ struct list {
     time_t began_s;
 };
 
-/* The answer to the next page, or NULL after a message. With ret_missing, a 404 sets that instead. */
+/* Fetches the next page. NULL after a message; with ret_missing, a 404 sets that instead. */
 static json_t *ask_page(const struct list *l, bool *ret_missing)
 {
     const struct options *o = l->options;
@@ -51,7 +51,7 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
                                     .may_be_missing = ret_missing != NULL };
         page = ask(l->out, &q, ret_missing);
     } else {
-        output_complain(l->out, "%s", err_text(ERR_NOMEM));
+        output_error(l->out, "%s", err_text(ERR_NOMEM));
     }
     buffer_release(&path);
     return page;
@@ -92,12 +92,12 @@ static bool take_cursor(struct list *l, const json_t *page)
     const json_t *cursor = json_object_get(page, "cursor");
     const char *next = cursor ? json_string_value(cursor) : "";
     if (!next || strlen(next) >= sizeof l->cursor) return false;
-    if (cursor && strcmp(next, l->cursor) == 0) return false; /* it would go round for ever */
+    if (cursor && strcmp(next, l->cursor) == 0) return false; /* it would loop forever */
     memcpy(l->cursor, next, strlen(next) + 1);
     return true;
 }
 
-/* Also takes the cursor, which is empty after the last page. False: the answer is not what it should be. */
+/* Also takes the cursor, which is empty after the last page. False if the response is malformed. */
 static bool put_page(struct list *l, const json_t *page)
 {
     const struct options *o = l->options;
@@ -109,15 +109,15 @@ static bool put_page(struct list *l, const json_t *page)
     if (!json_is_array(counters) || !take_cursor(l, page)) return false;
     struct sheet sheet;
     sheet_init(&sheet, titles, o->types && !o->hash ? 3 : ask_text_is(page, "type", "set") ? 1 : 2);
-    bool is_sound = true;
+    bool is_valid = true;
     const uint64_t count_before = l->count;
-    for (size_t i = 0; i < json_array_size(counters) && is_sound; i++)
-        is_sound = (o->types ? put_key : put_counter)(l, &sheet, json_array_get(counters, i));
-    if (is_sound && !l->options->json && l->count > count_before)
+    for (size_t i = 0; i < json_array_size(counters) && is_valid; i++)
+        is_valid = (o->types ? put_key : put_counter)(l, &sheet, json_array_get(counters, i));
+    if (is_valid && !l->options->json && l->count > count_before)
         sheet_end(&sheet, l->out);
     else
         sheet_release(&sheet);
-    return is_sound;
+    return is_valid;
 }
 
 static void show_progress(const struct list *l)
@@ -146,27 +146,29 @@ static void warn_of_hashes(const struct options *o, struct output *out, struct s
         bool is_old_node = false; /* 0.2.0 has neither hashes nor their route */
         json_t *page = ask_page(&l, &is_old_node);
         const bool has_hash = has_selected_hash(&l, page);
-        if (has_hash) output_complain(out, SKIPPED_HASH_TEXT);
+        if (has_hash) output_error(out, SKIPPED_HASH_TEXT);
         has_more = page && !has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
         json_decref(page);
     }
 }
 
-static int complain_no_members(const struct output *out)
+static int report_no_members(const struct output *out)
 {
-    output_complain(out, "--hash: the key is not a hash, sorted set or set; read it with quipu get --types all");
+    output_error(out, "--hash: the key is not a hash, sorted set or set; read it with quipu get --types all");
     return EXIT_FAILED;
 }
 
-int verb_list(const struct options *o, struct output *out)
+int subcommand_list(const struct options *o, struct output *out)
 {
-    struct list l = { .options = o, .out = out, .lists_hashes = strcmp(o->verb, "hashes") == 0, .began_s = time(NULL) };
+    struct list l = {
+        .options = o, .out = out, .lists_hashes = strcmp(o->subcommand, "hashes") == 0, .began_s = time(NULL)
+    };
     int status = EXIT_OK;
     l.selector = selection_at(o, 0);
     if (l.selector.literal_kind == LITERAL_NAME) l.selector.literal_kind = LITERAL_PREFIX;
     const size_t prefix_len = selector_prefix(&l.selector).len;
     if (prefix_len > NAME_BYTES_MAX) {
-        output_complain(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len, (unsigned)NAME_BYTES_MAX);
+        output_error(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len, (unsigned)NAME_BYTES_MAX);
         return EXIT_USAGE;
     }
     do {
@@ -174,17 +176,17 @@ int verb_list(const struct options *o, struct output *out)
         if (!page)
             status = EXIT_FAILED;
         else if (o->hash && o->types && !json_object_get(page, "members"))
-            status = complain_no_members(out);
+            status = report_no_members(out);
         else if (!put_page(&l, page))
-            status = ask_misfit(out, &o->node);
+            status = ask_report_unexpected(out, &o->node);
         json_decref(page);
         output_progress(NULL);
         if (!output_flush(out)) status = EXIT_FAILED;
         if (status == EXIT_OK && l.cursor[0] != '\0') show_progress(&l);
     } while (status == EXIT_OK && l.cursor[0] != '\0');
-    if (l.has_skipped) output_complain(out, SKIPPED_TYPES_TEXT);
+    if (l.has_skipped) output_error(out, SKIPPED_TYPES_TEXT);
     if (status == EXIT_OK && !o->hash && !o->types && !l.lists_hashes) warn_of_hashes(o, out, l.selector);
     if (status == EXIT_OK && l.count == 0 && !l.selector.pattern && o->words_count > 0 && strpbrk(o->words[0], "?["))
-        output_complain(out, "no name has this prefix; to use ? or [ ] as wildcards, add --match before the pattern");
+        output_error(out, "no name has this prefix; to use ? or [ ] as wildcards, add --match before the pattern");
     return status;
 }

@@ -17,7 +17,7 @@
 
 #define READ_BYTES (64u << 10)
 #define LOGIN_BYTES_MAX 8192u
-#define SILENCE_S 10 /* without any answer */
+#define SILENCE_S 10 /* seconds without any reply before giving up */
 
 struct load;
 
@@ -26,10 +26,10 @@ struct client {
     uv_write_t write;
     struct load *load;
     struct buffer request;
-    uint32_t waiting; /* answers of the batch that have not come */
+    uint32_t waiting; /* outstanding replies of the batch */
     uint64_t sent_us;
     bool is_writing;
-    bool logs_in; /* the first answer is that to AUTH */
+    bool logs_in; /* the next reply is to AUTH */
     struct replies replies;
     llhttp_t parser;
 };
@@ -42,8 +42,8 @@ struct load {
     uv_loop_t loop;
     uv_timer_t timer;
     struct random random;
-    uint64_t began_us, next; /* next: counter to delete */
-    uint64_t answers_before; /* at the last tick, and how many ticks had none */
+    uint64_t began_us, next; /* next: the next counter to delete */
+    uint64_t replies_before; /* replies at the last tick; silent_s counts the ticks without new ones */
     uint32_t silent_s;
     uint32_t opened, working;
     bool has_ended;
@@ -88,7 +88,7 @@ static void put_command(struct load *l, struct buffer *out, uint64_t counter)
     buffer_text(out, o->deletes ? "\r\n" : "Content-Length: 0\r\n\r\n");
 }
 
-/* "Basic" and a name, a colon and a password in base64, as AUTH wants it. */
+/* Converts the HTTP Basic credentials into an AUTH command. */
 static bool put_login(struct client *c)
 {
     static const char scheme[] = "Basic ";
@@ -136,7 +136,7 @@ static void send_request(struct client *c)
     if (err) fail(c->load, "cannot send to", loop_strerror(err));
 }
 
-/* The next batch; without one the client has done its share. */
+/* Sends the next batch, or retires the client if no work is left. */
 static void send_batch(struct client *c)
 {
     struct load *l = c->load;
@@ -159,7 +159,7 @@ static void send_batch(struct client *c)
     }
 }
 
-/* Answers */
+/* Replies */
 
 static void note_refusal(struct load *l, struct bytes text)
 {
@@ -170,7 +170,7 @@ static void note_refusal(struct load *l, struct bytes text)
     r->refusal[len] = '\0';
 }
 
-static void note_answer(struct client *c, uint64_t now, bool is_refusal, struct bytes text)
+static void note_reply(struct client *c, uint64_t now, bool is_refusal, struct bytes text)
 {
     struct load_result *r = c->load->result;
     const uint64_t us = now - c->sent_us;
@@ -192,7 +192,7 @@ static void note_answer(struct client *c, uint64_t now, bool is_refusal, struct 
 
 static void take_reply(void *context, bool is_error, struct bytes text)
 {
-    note_answer(context, clock_us(), is_error, text);
+    note_reply(context, clock_us(), is_error, text);
 }
 
 static int on_message(llhttp_t *parser)
@@ -201,7 +201,7 @@ static int on_message(llhttp_t *parser)
     char text[24];
     const unsigned status = parser->status_code;
     const int len = snprintf(text, sizeof text, "status %u", status);
-    note_answer(c, clock_us(), status >= 300, bytes_of(text, (size_t)len));
+    note_reply(c, clock_us(), status >= 300, bytes_of(text, (size_t)len));
     return 0;
 }
 
@@ -231,15 +231,15 @@ static void give_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf
 static void on_tick(uv_timer_t *timer)
 {
     struct load *l = timer->data;
-    const uint64_t answers = l->result->counted + l->result->refused;
+    const uint64_t replies = l->result->counted + l->result->refused;
     l->result->took_us = clock_us() - l->began_us;
-    l->silent_s = answers == l->answers_before ? l->silent_s + 1 : 0;
-    l->answers_before = answers;
+    l->silent_s = replies == l->replies_before ? l->silent_s + 1 : 0;
+    l->replies_before = replies;
     if (l->silent_s >= SILENCE_S) fail(l, "no response from", "timed out after 10 s");
     if (!l->has_ended && l->options->tick) l->options->tick(l->options->context, l->result);
 }
 
-/* The whole */
+/* Setup */
 
 static bool open_client(struct load *l, struct client *c)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* load: connections that make one node count as fast as it answers. One thread, one loop, and what it measures is the
- * time from sending a batch of commands to each of their answers. */
+/* load: a closed-loop load generator for one node, on a single event loop. Latency is the time from sending a batch of
+ * commands to each of their replies. */
 #ifndef QUIPU_CLI_LOAD_H
 #define QUIPU_CLI_LOAD_H
 
@@ -11,10 +11,10 @@
 enum load_protocol { LOAD_RESP, LOAD_HTTP };
 
 struct load_result {
-    uint64_t counted, refused; /* answers: increments that count, and errors */
+    uint64_t counted, refused; /* replies: applied increments, and errors */
     uint64_t took_us, worst_us;
     struct histogram latency;
-    char refusal[256]; /* the first error, as the node put it */
+    char refusal[256]; /* the node's first error message */
 };
 
 typedef void load_tick(void *context, const struct load_result *so_far);
@@ -23,9 +23,9 @@ struct load_options {
     const struct endpoint *node;
     const char *authorization; /* as in struct caller */
     enum load_protocol protocol;
-    uint32_t connections, pipeline; /* commands that are sent at once */
-    uint64_t counters;              /* increments go to so many, at random; load_name says how they are called */
-    bool deletes;                   /* each of them once, in place of counting */
+    uint32_t connections, pipeline; /* pipeline: commands per batch */
+    uint64_t counters;              /* how many counters are incremented at random; named by LOAD_NAME */
+    bool deletes;                   /* delete each counter once instead of incrementing */
     uint32_t seconds;
     load_tick *tick; /* each second */
     void *context;
@@ -34,8 +34,7 @@ struct load_options {
 #define LOAD_NAME_BYTES 32
 #define LOAD_NAME "quipu-bench:%010" PRIu64
 
-/* ERR_IO after a connection broke or could not be made, with the reason in ret_failure; *ret_result tells how far it
- * came. ERR_NOMEM. */
+/* ERR_IO if a connection failed, with the reason in ret_failure and the partial results in *ret_result. ERR_NOMEM. */
 MUST_USE enum err load_run(const struct load_options *options, struct load_result *ret_result,
                            struct failure *ret_failure);
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verb restore. Files get their names when all are on disk, those that are read last first: whenever that ends in
- * the middle, what is missing shows, and no node takes a part for the whole. */
+/* quipu restore. Files get their final names only when all are on disk, in the reverse of the order in which recovery
+ * reads them. An interrupted restore thus leaves a detectable gap, and no node mistakes it for a complete one. */
 #include "cli/commands/contents.h"
 #include "cli/commands/saving.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "os/clock.h"
 #include "os/tar.h"
 
@@ -18,55 +18,55 @@
 #include <unistd.h>
 
 #define PART_BYTES (256u << 10)
-#define MARK_NAME "restored" FILES_UNFINISHED /* until it is known what the mark is to say */
-#define LOCK_NAME "lock"                      /* which a node leaves behind, also where it has written nothing */
+#define MARKER_NAME "restored" FILES_UNFINISHED /* until the marker's final name is known */
+#define LOCK_NAME "lock"                        /* left by a node even if it wrote nothing else */
 #define UNDRAINED_WARNING                                                                                              \
     "a restored cluster cannot drain the counts in the backup; quipu drain reports them as a remainder"
 
 struct restored {
-    char name[STORAGE_NAME_MAX], unnamed[STORAGE_NAME_MAX];
-    bool is_named;
+    char name[STORAGE_NAME_MAX], temporary_name[STORAGE_NAME_MAX];
+    bool is_renamed;
 };
 
-struct restoring {
+struct restore_state {
     const struct output *out;
     const char *archive, *directory;
     int fd; /* of the archive */
     struct files *files;
     struct storage storage;
-    struct buffer restored; /* struct restored after struct restored */
+    struct buffer restored; /* an array of struct restored */
     struct progress progress;
     uint8_t part[PART_BYTES];
 };
 
-static struct restored *restored_at(const struct restoring *r, size_t index)
+static struct restored *restored_at(const struct restore_state *r, size_t index)
 {
     return (struct restored *)(void *)r->restored.ptr + index;
 }
 
-static size_t restored_count(const struct restoring *r)
+static size_t restored_count(const struct restore_state *r)
 {
     return r->restored.len / sizeof(struct restored);
 }
 
 /* Always false. */
-static bool fail(const struct restoring *r, const char *what)
+static bool fail(const struct restore_state *r, const char *reason)
 {
-    output_complain(r->out, "%s: %s", r->archive, what);
+    output_error(r->out, "%s: %s", r->archive, reason);
     return false;
 }
 
-static bool fail_disk(const struct restoring *r, enum err err)
+static bool fail_disk(const struct restore_state *r, enum err err)
 {
     const int number = files_last_error(r->files);
-    output_complain(r->out, "%s: %s", r->directory, err == ERR_IO && number != 0 ? strerror(number) : err_text(err));
+    output_error(r->out, "%s: %s", r->directory, err == ERR_IO && number != 0 ? strerror(number) : err_text(err));
     return false;
 }
 
 /* Reading */
 
 /* Only the start of the archive identifies a file of another kind. It can be shorter than a tar header. */
-static bool fail_archive(const struct restoring *r, size_t len, const char *otherwise)
+static bool fail_archive(const struct restore_state *r, size_t len, const char *otherwise)
 {
     if (restored_count(r) > 0 || len < 5) return fail(r, otherwise);
     if (memcmp(r->part, "\x1f\x8b", 2) == 0)
@@ -78,10 +78,10 @@ static bool fail_archive(const struct restoring *r, size_t len, const char *othe
     return fail(r, otherwise);
 }
 
-static bool read_exactly(struct restoring *r, size_t len)
+static bool read_exactly(struct restore_state *r, size_t len)
 {
     for (size_t done = 0; done < len;) {
-        if (interruptions_noted()) return false;
+        if (interruptions_pending()) return false;
         ssize_t got = read(r->fd, r->part + done, len - done);
         if (got < 0 && errno == EINTR) continue;
         if (got < 0) return fail(r, strerror(errno));
@@ -92,7 +92,7 @@ static bool read_exactly(struct restoring *r, size_t len)
     return true;
 }
 
-static bool write_file(struct restoring *r, struct storage_file *file, uint64_t bytes)
+static bool write_file(struct restore_state *r, struct storage_file *file, uint64_t bytes)
 {
     for (uint64_t at = 0; at < bytes;) {
         const uint64_t left = bytes - at, padded = tar_padded(left);
@@ -106,18 +106,18 @@ static bool write_file(struct restoring *r, struct storage_file *file, uint64_t 
     return err == ERR_OK || fail_disk(r, err);
 }
 
-static bool restore_file(struct restoring *r, const struct tar_file *from)
+static bool restore_file(struct restore_state *r, const struct tar_file *from)
 {
-    struct restored restored = { .is_named = false };
+    struct restored restored = { .is_renamed = false };
     struct storage_file *file = NULL;
     if (!journal_reads(from->name)) return fail(r, "not a backup: the archive contains an unexpected file");
     const size_t len = strlen(from->name);
     memcpy(restored.name, from->name, len + 1);
-    memcpy(restored.unnamed, from->name, len);
-    memcpy(restored.unnamed + len, FILES_UNFINISHED, sizeof FILES_UNFINISHED);
+    memcpy(restored.temporary_name, from->name, len);
+    memcpy(restored.temporary_name + len, FILES_UNFINISHED, sizeof FILES_UNFINISHED);
     buffer_bytes(&r->restored, bytes_of(&restored, sizeof restored));
     enum err err = buffer_end(&r->restored);
-    if (err == ERR_OK) err = r->storage.ops->create(r->storage.disk, restored.unnamed, from->bytes, &file);
+    if (err == ERR_OK) err = r->storage.ops->create(r->storage.disk, restored.temporary_name, from->bytes, &file);
     if (err == ERR_EXISTS) return fail(r, "the archive contains a duplicate file");
     if (err != ERR_OK) return fail_disk(r, err);
     const bool is_written = write_file(r, file, from->bytes);
@@ -125,15 +125,15 @@ static bool restore_file(struct restoring *r, const struct tar_file *from)
     return is_written;
 }
 
-/* Tar programs fill the last of their larger blocks, and whoever writes to a pipe wants to get rid of all. */
-static void read_rest(struct restoring *r)
+/* Drains the padding that tar adds to its last record, so that a writer on a pipe does not get EPIPE. */
+static void read_rest(struct restore_state *r)
 {
     size_t done = 0;
     ssize_t got;
     while (done < PART_BYTES && (got = read(r->fd, r->part, PART_BYTES)) > 0) done += (size_t)got;
 }
 
-static bool restore_files(struct restoring *r)
+static bool restore_files(struct restore_state *r)
 {
     for (;;) {
         struct tar_file file;
@@ -150,78 +150,78 @@ static bool restore_files(struct restoring *r)
     return restored_count(r) > 0 || fail(r, "the archive is empty");
 }
 
-/* Naming */
+/* Renaming */
 
-/* By the number that a name ends with, the highest first; a snapshot stands before the segment of its number. */
-static int naming_order(const void *a, const void *b)
+/* Sorts by the number at the end of the name, highest first; a snapshot precedes the segment with the same number. */
+static int rename_order(const void *a, const void *b)
 {
     const char *left = ((const struct restored *)a)->name, *right = ((const struct restored *)b)->name;
     const int order = strcmp(strrchr(right, '-'), strrchr(left, '-'));
     return order != 0 ? order : strcmp(left, right);
 }
 
-/* Whenever this ends, no node starts on what is there before it is marked. */
-static bool name_files(struct restoring *r)
+/* The unfinished marker comes first, so that after an interruption no node starts on an unmarked directory. */
+static bool rename_files(struct restore_state *r)
 {
-    struct storage_file *mark = NULL;
-    enum err err = r->storage.ops->create(r->storage.disk, MARK_NAME, 0, &mark);
-    r->storage.ops->close(mark);
+    struct storage_file *marker = NULL;
+    enum err err = r->storage.ops->create(r->storage.disk, MARKER_NAME, 0, &marker);
+    r->storage.ops->close(marker);
     if (err != ERR_OK) return fail_disk(r, err);
-    qsort(r->restored.ptr, restored_count(r), sizeof(struct restored), naming_order);
+    qsort(r->restored.ptr, restored_count(r), sizeof(struct restored), rename_order);
     for (size_t i = 0; i < restored_count(r); i++) {
         struct restored *file = restored_at(r, i);
-        err = r->storage.ops->rename(r->storage.disk, file->unnamed, file->name);
+        err = r->storage.ops->rename(r->storage.disk, file->temporary_name, file->name);
         if (err != ERR_OK) return fail_disk(r, err);
-        file->is_named = true;
+        file->is_renamed = true;
     }
     return true;
 }
 
-static void remove_files(struct restoring *r)
+static void remove_files(struct restore_state *r)
 {
     enum err err = ERR_OK;
     for (size_t i = 0; i < restored_count(r); i++) {
         const struct restored *file = restored_at(r, i);
-        err = r->storage.ops->remove(r->storage.disk, file->is_named ? file->name : file->unnamed);
+        err = r->storage.ops->remove(r->storage.disk, file->is_renamed ? file->name : file->temporary_name);
     }
-    err = r->storage.ops->remove(r->storage.disk, MARK_NAME); /* last: see name_files */
-    (void)err;                                                /* what failed before is what counts */
+    err = r->storage.ops->remove(r->storage.disk, MARKER_NAME); /* last: see rename_files */
+    (void)err;                                                  /* the earlier failure is the one reported */
 }
 
 /* The directory */
 
-/* Absent, or nothing in it but what a file system or a node that never ran puts there. False after a message. */
-static bool is_free(const struct output *out, const char *path, bool *ret_is_there, bool *ret_is_locked)
+/* Whether the directory is absent, or holds only lost+found and a lock file. False after a message. */
+static bool is_free(const struct output *out, const char *path, bool *ret_exists, bool *ret_is_locked)
 {
     DIR *directory = opendir(path);
     const struct dirent *item;
-    *ret_is_there = directory || errno != ENOENT;
+    *ret_exists = directory || errno != ENOENT;
     *ret_is_locked = false;
-    if (!directory && *ret_is_there) output_complain(out, "%s: %s", path, strerror(errno));
-    if (!directory) return !*ret_is_there;
+    if (!directory && *ret_exists) output_error(out, "%s: %s", path, strerror(errno));
+    if (!directory) return !*ret_exists;
     bool is_free = true;
     while (is_free && (item = readdir(directory))) {
         const bool is_lock = strcmp(item->d_name, LOCK_NAME) == 0;
         *ret_is_locked |= is_lock;
         is_free = is_lock || strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0 ||
                   strcmp(item->d_name, "lost+found") == 0;
-        if (!is_free) output_complain(out, "%s: not empty: it contains %s; nothing was changed", path, item->d_name);
+        if (!is_free) output_error(out, "%s: not empty: it contains %s; nothing was changed", path, item->d_name);
     }
     closedir(directory);
     return is_free;
 }
 
-static void leave_as_it_was(const char *path, bool was_there, bool was_locked)
+static void undo_directory(const char *path, bool existed, bool was_locked)
 {
     char lock[PATH_MAX];
     const int len = snprintf(lock, sizeof lock, "%s/" LOCK_NAME, path);
     if (!was_locked && len > 0 && (size_t)len < sizeof lock) (void)unlink(lock);
-    if (!was_there) (void)rmdir(path);
+    if (!existed) (void)rmdir(path);
 }
 
 /* Outcome */
 
-static void put_outcome(const struct restoring *r, struct output *out, const struct contents *contents)
+static void put_outcome(const struct restore_state *r, struct output *out, const struct contents *contents)
 {
     output_shown(out, bytes_of_text(r->directory));
     buffer_printf(&out->text, ": %" PRIu64 " counter%s; start the node with: quipu serve --data-dir ",
@@ -232,76 +232,75 @@ static void put_outcome(const struct restoring *r, struct output *out, const str
         output_shown(out, bytes_of_text(contents->cluster));
     }
     buffer_text(&out->text, "\n");
-    contents_put_holes(out, &contents->journal);
+    contents_put_corrupt_ranges(out, &contents->journal);
 }
 
-/* A backup never ends in an unfinished write: what looks like one is damage. */
-static int tell(const struct restoring *r, struct output *out, const struct contents *contents)
+/* A backup never ends in a torn write, so an apparent one is corruption. */
+static int report_outcome(const struct restore_state *r, struct output *out, const struct contents *contents)
 {
-    const bool is_whole = contents->journal.corrupt_count == 0 && contents->journal.torn_bytes == 0;
+    const bool is_intact = contents->journal.corrupt_count == 0 && contents->journal.torn_bytes == 0;
     const char *warning = contents->counters > 0 ? UNDRAINED_WARNING : NULL;
     if (out->json)
         contents_put_json(out, contents, warning);
     else
         put_outcome(r, out, contents);
     if (warning && !out->json) buffer_printf(&out->text, "warning: %s\n", warning);
-    if (!is_whole)
-        output_complain(out, "%s: the backup is corrupt: the readable data was restored, but some is missing",
-                        r->archive);
-    return is_whole ? EXIT_OK : EXIT_FAILED;
+    if (!is_intact)
+        output_error(out, "%s: the backup is corrupt: the readable data was restored, but some is missing", r->archive);
+    return is_intact ? EXIT_OK : EXIT_FAILED;
 }
 
-/* Others may have gone on from this very state, so the node that starts here is to be another replica. */
-static enum err mark(const struct restoring *r, const struct contents *contents)
+/* Other nodes may have continued from this same state, so the node that starts here must become a new replica. */
+static enum err finish_marker(const struct restore_state *r, const struct contents *contents)
 {
     char name[STORAGE_NAME_MAX], replica[33];
     id128_hex(&contents->replica, replica);
     (void)snprintf(name, sizeof name, FILES_RESTORED "%s-%" PRIu64, replica, contents->own_seq);
-    return r->storage.ops->rename(r->storage.disk, MARK_NAME, name);
+    return r->storage.ops->rename(r->storage.disk, MARKER_NAME, name);
 }
 
-static int restore(struct restoring *r, struct output *out)
+static int restore(struct restore_state *r, struct output *out)
 {
     struct contents contents;
     r->storage = files_storage(r->files);
-    bool is_done = restore_files(r) && name_files(r);
+    bool is_done = restore_files(r) && rename_files(r);
     output_progress(NULL);
     enum err err = is_done ? inspect(r->files, &contents) : ERR_OK;
-    if (is_done && err == ERR_OK && !contents.cluster[0]) err = ERR_NOT_FOUND; /* not one record says whose it is */
-    if (is_done && err == ERR_OK) err = mark(r, &contents);
-    if (is_done) interruptions_obey(); /* all is there */
-    if (err != ERR_OK) (void)contents_complain(out, r->archive, r->files, &contents, err);
-    if (is_done && err == ERR_OK) return tell(r, out, &contents);
+    if (is_done && err == ERR_OK && !contents.cluster[0]) err = ERR_NOT_FOUND; /* no record names the cluster */
+    if (is_done && err == ERR_OK) err = finish_marker(r, &contents);
+    if (is_done) interruptions_raise(); /* the restore is complete */
+    if (err != ERR_OK) (void)contents_report_error(out, r->archive, r->files, &contents, err);
+    if (is_done && err == ERR_OK) return report_outcome(r, out, &contents);
     remove_files(r);
     return -1;
 }
 
-static int restore_into(struct restoring *r, struct output *out)
+static int restore_into(struct restore_state *r, struct output *out)
 {
-    bool was_there, was_locked;
-    if (!is_free(out, r->directory, &was_there, &was_locked)) return EXIT_FAILED;
-    interruptions_note();
+    bool existed, was_locked;
+    if (!is_free(out, r->directory, &existed, &was_locked)) return EXIT_FAILED;
+    interruptions_defer();
     errno = 0;
     enum err err = files_open(r->directory, &r->files);
     if (err != ERR_OK) {
-        output_complain(out, "%s: %s", r->directory, err == ERR_LOCKED || errno == 0 ? err_text(err) : strerror(errno));
+        output_error(out, "%s: %s", r->directory, err == ERR_LOCKED || errno == 0 ? err_text(err) : strerror(errno));
         return EXIT_FAILED;
     }
     const int status = restore(r, out);
     files_close(r->files);
-    if (status < 0) leave_as_it_was(r->directory, was_there, was_locked);
-    interruptions_obey();
+    if (status < 0) undo_directory(r->directory, existed, was_locked);
+    interruptions_raise();
     return status < 0 ? EXIT_FAILED : status;
 }
 
-int verb_restore(const struct options *o, struct output *out)
+int subcommand_restore(const struct options *o, struct output *out)
 {
-    static struct restoring r;
+    static struct restore_state r;
     struct stat about;
-    r = (struct restoring){ .out = out,
-                            .archive = o->words[0],
-                            .directory = o->words[1],
-                            .progress = { .what = "restored", .began_ms = clock_ms() } };
+    r = (struct restore_state){ .out = out,
+                                .archive = o->words[0],
+                                .directory = o->words[1],
+                                .progress = { .action = "restored", .began_ms = clock_ms() } };
     const bool is_input = strcmp(r.archive, "-") == 0;
     r.fd = is_input ? STDIN_FILENO : open(r.archive, O_RDONLY | O_CLOEXEC);
     if (r.fd < 0 || fstat(r.fd, &about) != 0) {

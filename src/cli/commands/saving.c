@@ -43,17 +43,17 @@ void progress_add(struct progress *p, uint64_t amount)
     if (p->done > 0 && p->done <= p->total) {
         const uint64_t left_s =
             (uint64_t)((uint128)(now_ms - p->began_ms) * (p->total - p->done) / p->done + 999) / 1000;
-        (void)snprintf(text, sizeof text, "%s %s of %s, %" PRIu64 " %%, %" PRIu64 ":%02" PRIu64 " left", p->what, done,
-                       total, p->done * 100 / p->total, left_s / 60, left_s % 60);
+        (void)snprintf(text, sizeof text, "%s %s of %s, %" PRIu64 " %%, %" PRIu64 ":%02" PRIu64 " left", p->action,
+                       done, total, p->done * 100 / p->total, left_s / 60, left_s % 60);
     } else {
-        (void)snprintf(text, sizeof text, "%s %s", p->what, done);
+        (void)snprintf(text, sizeof text, "%s %s", p->action, done);
     }
     output_progress(text);
 }
 
 /* Files */
 
-static char interrupted_name[PATH_MAX]; /* what to remove; empty: nothing */
+static char interrupted_name[PATH_MAX]; /* the file to remove, if not empty */
 static const int interruptions[] = { SIGINT, SIGTERM, SIGHUP };
 
 static void on_interruption(int number)
@@ -63,55 +63,55 @@ static void on_interruption(int number)
     (void)raise(number);
 }
 
-static void mind_interruptions(const char *name)
+static void remove_on_interruption(const char *name)
 {
     if (name) memcpy(interrupted_name, name, strlen(name) + 1);
     for (size_t i = 0; i < sizeof interruptions / sizeof *interruptions; i++)
-        if (signal(interruptions[i], name ? on_interruption : SIG_DFL) == SIG_IGN) /* as nohup has it */
+        if (signal(interruptions[i], name ? on_interruption : SIG_DFL) == SIG_IGN) /* respect nohup */
             (void)signal(interruptions[i], SIG_IGN);
 }
 
 static volatile sig_atomic_t interruption;
 
-static void on_noted(int number)
+static void on_deferred_signal(int number)
 {
     interruption = number;
 }
 
-void interruptions_note(void)
+void interruptions_defer(void)
 {
-    /* No SA_RESTART: who waits for input hears of it. */
-    const struct sigaction noting = { .sa_handler = on_noted, .sa_flags = (int)SA_RESETHAND };
+    /* No SA_RESTART, so that a blocked read returns. */
+    const struct sigaction deferring = { .sa_handler = on_deferred_signal, .sa_flags = (int)SA_RESETHAND };
     struct sigaction before;
     for (size_t i = 0; i < sizeof interruptions / sizeof *interruptions; i++)
-        if (sigaction(interruptions[i], &noting, &before) == 0 && before.sa_handler == SIG_IGN) /* as nohup has it */
+        if (sigaction(interruptions[i], &deferring, &before) == 0 && before.sa_handler == SIG_IGN) /* respect nohup */
             (void)signal(interruptions[i], SIG_IGN);
 }
 
-bool interruptions_noted(void)
+bool interruptions_pending(void)
 {
     return interruption != 0;
 }
 
-void interruptions_obey(void)
+void interruptions_raise(void)
 {
-    mind_interruptions(NULL);
+    remove_on_interruption(NULL);
     if (interruption != 0) (void)raise(interruption);
 }
 
 static bool fail(const struct output *out, const char *name)
 {
-    output_complain(out, "%s: %s", name, strerror(errno));
+    output_error(out, "%s: %s", name, strerror(errno));
     return false;
 }
 
-/* To what a link leads, which is to be replaced and not the link. False after a message. */
+/* Resolves symbolic links, so that the target is replaced and not the link. False after a message. */
 static bool find_name(const struct output *out, const char *name, char ret_name[PATH_MAX])
 {
     struct stat about;
     if (realpath(name, ret_name)) return true;
     if (errno == ENOENT && lstat(name, &about) == 0) {
-        output_complain(out, "%s: dangling symbolic link", name);
+        output_error(out, "%s: dangling symbolic link", name);
         return false;
     }
     const int len = snprintf(ret_name, PATH_MAX, "%s", name);
@@ -125,22 +125,22 @@ bool saved_file_open(const struct output *out, const char *name, struct saved_fi
     struct stat about;
     *ret_file = (struct saved_file){ .fd = -1 };
     if (!find_name(out, name, ret_file->name)) return false;
-    const int len = snprintf(ret_file->name_now, sizeof ret_file->name_now, "%s.XXXXXX", ret_file->name);
-    if (len < 0 || (size_t)len >= sizeof ret_file->name_now) {
+    const int len = snprintf(ret_file->temporary_name, sizeof ret_file->temporary_name, "%s.XXXXXX", ret_file->name);
+    if (len < 0 || (size_t)len >= sizeof ret_file->temporary_name) {
         errno = ENAMETOOLONG;
         return fail(out, name);
     }
     if (stat(name, &about) == 0 && !S_ISREG(about.st_mode)) {
-        output_complain(out, "%s: not a regular file", name);
+        output_error(out, "%s: not a regular file", name);
         return false;
     }
-    ret_file->fd = mkostemp(ret_file->name_now, O_CLOEXEC); /* for its owner alone */
+    ret_file->fd = mkostemp(ret_file->temporary_name, O_CLOEXEC); /* mode 0600 */
     if (ret_file->fd < 0) return fail(out, name);
-    mind_interruptions(ret_file->name_now);
+    remove_on_interruption(ret_file->temporary_name);
     return true;
 }
 
-/* The name lasts once its directory is on disk. */
+/* A rename is durable only after its directory is synced. */
 static int sync_folder_of(const char *name)
 {
     char path[PATH_MAX];
@@ -155,20 +155,20 @@ static int sync_folder_of(const char *name)
 
 bool saved_file_keep(const struct output *out, struct saved_file *file)
 {
-    const bool is_kept = fsync(file->fd) == 0 && rename(file->name_now, file->name) == 0;
+    const bool is_kept = fsync(file->fd) == 0 && rename(file->temporary_name, file->name) == 0;
     if (!is_kept) {
         (void)fail(out, file->name);
         saved_file_drop(file);
         return false;
     }
-    mind_interruptions(NULL);
+    remove_on_interruption(NULL);
     (void)close(file->fd);
     return sync_folder_of(file->name) == 0 || fail(out, file->name);
 }
 
 void saved_file_drop(struct saved_file *file)
 {
-    (void)unlink(file->name_now); /* what failed before is what counts */
-    mind_interruptions(NULL);
+    (void)unlink(file->temporary_name); /* the earlier failure is the one reported */
+    remove_on_interruption(NULL);
     (void)close(file->fd);
 }

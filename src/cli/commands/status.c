@@ -3,7 +3,7 @@
 #include "cli/commands/status.h"
 
 #include "cli/ask.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "os/clock.h"
 
 #include <inttypes.h>
@@ -35,16 +35,16 @@ static void put_rtt(struct sheet *t, const json_t *member)
         sheet_printf(t, COLOUR_NONE, "%.*f ms", rtt_ms < 10 ? 2 : 0, rtt_ms);
 }
 
-static void put_heard(struct sheet *t, const json_t *member, bool is_self)
+static void put_last_contact(struct sheet *t, const json_t *member, bool is_self)
 {
-    int64_t heard_ms = 0;
+    int64_t contact_ms = 0;
     if (is_self || json_is_false(json_object_get(member, "ever_heard")) ||
-        !ask_integer(member, "last_heard_ms", &heard_ms))
+        !ask_integer(member, "last_heard_ms", &contact_ms))
         sheet_printf(t, COLOUR_NONE, "-");
-    else if (heard_ms < 10000)
-        sheet_printf(t, COLOUR_NONE, "%" PRId64 " ms ago", heard_ms);
+    else if (contact_ms < 10000)
+        sheet_printf(t, COLOUR_NONE, "%" PRId64 " ms ago", contact_ms);
     else
-        sheet_printf(t, COLOUR_NONE, "%" PRId64 " s ago", heard_ms / 1000);
+        sheet_printf(t, COLOUR_NONE, "%" PRId64 " s ago", contact_ms / 1000);
 }
 
 static void put_lag(struct sheet *t, const json_t *member, bool is_terminal)
@@ -79,11 +79,11 @@ static void put_member(struct sheet *t, const json_t *member, bool is_self, bool
     sheet_cell(t, bytes_of_text(state), state_colour(state));
     if (!is_terminal) put_text(t, member, "address");
     if (!is_terminal || ask_text_is(member, "state", "alive")) put_rtt(t, member);
-    if (!is_terminal || !ask_text_is(member, "state", "alive")) put_heard(t, member, is_self);
+    if (!is_terminal || !ask_text_is(member, "state", "alive")) put_last_contact(t, member, is_self);
     put_lag(t, member, is_terminal);
 }
 
-/* report: a member's own /v1/cluster, or NULL. Programs keep the number of stored values that they always got. */
+/* report: a member's own /v1/cluster, or NULL. Piped output keeps the count of stored values, for compatibility. */
 static void put_figures(struct sheet *t, const json_t *report, bool is_terminal)
 {
     int64_t number = 0;
@@ -118,17 +118,17 @@ static void show_levels(struct output *out, const json_t *members)
     for (size_t i = 0; i < count; i++) {
         const json_t *first = json_array_get(members, i);
         const char *level = ask_text(first, "consistency"), *region = ask_text(first, "region");
-        size_t earlier = 0, alike = 0;
+        size_t earlier = 0, matching = 0;
         for (size_t k = 0; k < count; k++) {
-            alike += has_same_level(first, json_array_get(members, k));
-            if (k + 1 == i) earlier = alike;
+            matching += has_same_level(first, json_array_get(members, k));
+            if (k + 1 == i) earlier = matching;
         }
         if (!level || earlier > 0) continue;
         buffer_text(&out->text, "consistency ");
         output_shown(out, bytes_of_text(level));
         if (region) buffer_text(&out->text, ", region ");
         if (region) output_shown(out, bytes_of_text(region));
-        for (size_t k = i; k < count && alike < reported; k++) {
+        for (size_t k = i; k < count && matching < reported; k++) {
             const char *node = ask_text(json_array_get(members, k), "node");
             if (!node || !has_same_level(first, json_array_get(members, k))) continue;
             buffer_text(&out->text, k == i ? ": " : ", ");
@@ -155,7 +155,7 @@ static bool warn_of_settings(const struct output *out, const char *node, const j
 {
     for (size_t i = 0; i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));
-        if (name) output_complain(out, "member %s has a different %s; it must be the same on all nodes", node, name);
+        if (name) output_error(out, "member %s has a different %s; it must be the same on all nodes", node, name);
     }
     return json_array_size(names) > 0;
 }
@@ -163,7 +163,7 @@ static bool warn_of_settings(const struct output *out, const char *node, const j
 static bool warn_of_relay(const struct output *out, const char *self, const char *node, const char *relay)
 {
     if (!self || !relay) return false;
-    output_complain(out, "the link from %s to %s is broken or slow, and is relayed by %s", self, node, relay);
+    output_error(out, "the link from %s to %s is broken or slow, and is relayed by %s", self, node, relay);
     return true;
 }
 
@@ -173,12 +173,12 @@ bool status_warn(const struct output *out, const json_t *cluster)
     const char *state = ask_text(sync, "state");
     int64_t percent = 0;
     bool warned = state && strcmp(state, "idle") != 0 && ask_integer(sync, "percent", &percent);
-    if (warned) output_complain(out, "initial sync is %s: %" PRId64 " %% received", state, percent);
+    if (warned) output_error(out, "initial sync is %s: %" PRId64 " %% received", state, percent);
     for (size_t i = 0; i < json_array_size(contacts); i++) {
         const json_t *contact = json_array_get(contacts, i);
         const char *address = ask_text(contact, "address"), *error = ask_text(contact, "error");
         if (!address || !error || !json_is_true(json_object_get(contact, "unreached"))) continue;
-        output_complain(out, "configured peer %s has not been reached: %s", address, error[0] ? error : "connecting");
+        output_error(out, "configured peer %s has not been reached: %s", address, error[0] ? error : "connecting");
         warned = true;
     }
     const json_t *members = json_object_get(cluster, "members");
@@ -186,7 +186,7 @@ bool status_warn(const struct output *out, const json_t *cluster)
         const json_t *member = json_array_get(members, i);
         const char *node = ask_text(member, "node");
         if (node && json_is_true(json_object_get(member, "excused")))
-            output_complain(out, "member %s is excused: memory is freed without it until it returns", node);
+            output_error(out, "member %s is excused: memory is freed without it until it returns", node);
         if (node) warned |= warn_of_relay(out, ask_text(cluster, "node"), node, ask_text(member, "relay"));
         if (node) warned |= warn_of_settings(out, node, json_object_get(member, "differing_settings"));
     }
@@ -210,7 +210,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
     const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
     const char *replica = ask_text(cluster, "replica");
     const json_t *members = json_object_get(cluster, "members"), *member = NULL;
-    if (!self || !name || !replica || !json_is_array(members)) return ask_misfit(out, &o->node);
+    if (!self || !name || !replica || !json_is_array(members)) return ask_report_unexpected(out, &o->node);
     buffer_text(&out->text, "node ");
     output_shown(out, bytes_of_text(self));
     buffer_text(&out->text, ", cluster ");
@@ -237,14 +237,14 @@ static int show_status(const struct options *o, struct output *out, const json_t
     return EXIT_OK;
 }
 
-int verb_status(const struct options *o, struct output *out)
+int subcommand_status(const struct options *o, struct output *out)
 {
     bool missing = false;
     int status = EXIT_FAILED;
     struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
     json_t *cluster = ask(out, &q, &missing);
     if (cluster && o->json && !json_is_object(cluster)) {
-        status = ask_misfit(out, &o->node);
+        status = ask_report_unexpected(out, &o->node);
     } else if (cluster && o->json) {
         output_json(out, cluster);
         status = EXIT_OK;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* status: what `status` and `verify` both report of a node's /v1/cluster. */
+/* status: the warnings about a node's /v1/cluster that `status` and `verify` share. */
 #ifndef QUIPU_CLI_STATUS_H
 #define QUIPU_CLI_STATUS_H
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* top: the keys with the most requests or rejections in the cluster. The node ranks them; the change per second is the
- * difference between two of its answers. */
+ * difference between two of its responses. */
 #include "cli/commands/top.h"
 
 #include "cli/ask.h"
+#include "cli/dispatch.h"
 #include "cli/selection.h"
-#include "cli/verbs.h"
 #include "command/glob.h"
 #include "http/json.h"
 #include "os/clock.h"
@@ -24,7 +24,7 @@
 struct row {
     char name[NAME_SHOWN_BYTES], value[VALUE_SHOWN_BYTES];
     const char *type;
-    int64_t whole; /* of a number, or the length of anything else; released programs expect an integer */
+    int64_t whole; /* a number's integer part, otherwise the length; released clients expect an integer */
     double per_second;
     int64_t requests, rejections;
 };
@@ -32,7 +32,7 @@ struct row {
 struct top {
     const struct options *options;
     struct output *out;
-    json_t *latest, *previous; /* answers */
+    json_t *latest, *previous; /* responses */
     double seconds;            /* between them */
 };
 
@@ -48,7 +48,7 @@ static void put_literal_glob(struct buffer *path, const struct selector *s)
     if (s->literal_kind == LITERAL_PREFIX) buffer_u8(path, '*');
 }
 
-/* With more patterns than the node takes, it is asked for all keys, and only this side filters. */
+/* With more patterns than the node accepts, the request is unfiltered and only the client filters. */
 static void write_path(const struct options *o, const char *sort, struct buffer *path)
 {
     uint32_t globs = 0;
@@ -67,7 +67,7 @@ static void write_path(const struct options *o, const char *sort, struct buffer 
     buffer_u8(path, '\0');
 }
 
-/* The answer */
+/* The response */
 
 /* A member that is text, or else base64. Empty if it is neither. */
 static struct bytes bytes_member(const json_t *key, const char *member, const char *encoded,
@@ -86,7 +86,7 @@ static bool is_number(const json_t *key)
     return ask_text(key, "value") && !ask_text_is(key, "type", "string");
 }
 
-/* The same key in the previous answer; NULL if it was not there as a number. */
+/* The same key in the previous response; NULL if it was not there as a number. */
 static const json_t *find_previous(const struct top *t, const json_t *key)
 {
     const char *member = json_object_get(key, "name") ? "name" : "name_base64";
@@ -173,7 +173,7 @@ static void put_rows(const struct top *t)
     json_decref(rows);
 }
 
-/* On a screen it is a part of the heading, and elsewhere a message. */
+/* Reports the nodes that did not respond: in the heading on a screen, otherwise as a message. */
 static void put_missing_nodes(const struct top *t, bool is_screen)
 {
     const json_t *nodes = json_object_get(t->latest, "missing_nodes");
@@ -181,21 +181,21 @@ static void put_missing_nodes(const struct top *t, bool is_screen)
     char text[256] = "", more[40] = "";
     if (json_array_size(nodes) > 1) snprintf(more, sizeof more, " and %zu more", json_array_size(nodes) - 1);
     if (first) snprintf(text, sizeof text, "without %.100s%s: no answer", first, more);
-    if (first && !is_screen) output_complain(t->out, "%s", text);
+    if (first && !is_screen) output_error(t->out, "%s", text);
     if (!is_screen) return;
     buffer_text(&t->out->text, "\x1b[H\x1b[JRequests and rejected increments on all nodes, in the last minute\n");
     output_shown(t->out, bytes_of_text(text));
     buffer_u8(&t->out->text, '\n');
 }
 
-/* Takes over t->latest, the first answer. A single report waits for a third if the second has keys that the first
+/* Takes over t->latest, the first response. A single report waits for a third if the second has keys that the first
  * lacks, since their change is unknown until then. */
 static int follow(struct top *t, const struct question *q)
 {
     const bool is_screen = t->out->table && !t->out->json;
-    for (uint64_t answered_ms = clock_ms(), answers = 1; t->latest; answers++) {
-        if (!json_is_array(json_object_get(t->latest, "keys"))) return ask_misfit(t->out, q->node);
-        if (is_screen || answers > 2 || (answers == 2 && !has_new_numbers(t))) {
+    for (uint64_t received_ms = clock_ms(), responses = 1; t->latest; responses++) {
+        if (!json_is_array(json_object_get(t->latest, "keys"))) return ask_report_unexpected(t->out, q->node);
+        if (is_screen || responses > 2 || (responses == 2 && !has_new_numbers(t))) {
             put_missing_nodes(t, is_screen);
             put_rows(t);
             if (!output_flush(t->out) || !is_screen) return EXIT_OK;
@@ -204,18 +204,18 @@ static int follow(struct top *t, const struct question *q)
         json_decref(t->previous);
         t->previous = t->latest;
         t->latest = ask(t->out, q, NULL);
-        t->seconds = (double)(clock_ms() - answered_ms) / 1000;
-        answered_ms = clock_ms();
+        t->seconds = (double)(clock_ms() - received_ms) / 1000;
+        received_ms = clock_ms();
     }
     return EXIT_FAILED;
 }
 
-int verb_top(const struct options *o, struct output *out)
+int subcommand_top(const struct options *o, struct output *out)
 {
     const char *sort = o->sort ? o->sort : "requests";
     if (strcmp(sort, "change") == 0) return top_show_changes(o, out);
     if (strcmp(sort, "requests") != 0 && strcmp(sort, "rejections") != 0) {
-        output_complain(out, "--sort: \"%.40s\" is invalid; allowed: " TOP_SORTS, sort);
+        output_error(out, "--sort: \"%.40s\" is invalid; allowed: " TOP_SORTS, sort);
         return EXIT_USAGE;
     }
     struct buffer path = { 0 };
@@ -224,7 +224,7 @@ int verb_top(const struct options *o, struct output *out)
     struct question q = {
         .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
     };
-    if (path.failed) output_complain(out, "%s", err_text(ERR_NOMEM));
+    if (path.failed) output_error(out, "%s", err_text(ERR_NOMEM));
     if (!path.failed) t.latest = ask(out, &q, NULL);
     const int status = follow(&t, &q);
     json_decref(t.latest);

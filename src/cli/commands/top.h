@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* top: what its orders share. Each shows a table anew every period on a terminal, and once elsewhere. */
+/* top: shared by all sort orders. Each redraws its table every period on a terminal, and prints it once elsewhere. */
 #ifndef QUIPU_CLI_TOP_H
 #define QUIPU_CLI_TOP_H
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* top --sort change: which counters change fastest. It watches the node's changes. */
+/* top --sort change: the fastest-changing counters, from the node's event stream. */
 #include "cli/commands/top.h"
 
+#include "cli/dispatch.h"
 #include "cli/events.h"
-#include "cli/verbs.h"
 #include "os/clock.h"
 #include "os/text.h"
 
@@ -14,14 +14,14 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#define ROWS_MAX 100000u /* counters that are followed; later ones are not */
-#define LINES_USUAL 24u
-#define LINES_OF_HEAD 4u
+#define ROWS_MAX 100000u /* counters beyond this many are not tracked */
+#define LINES_DEFAULT 24u
+#define HEADER_LINES 4u
 #define NAME_SHOWN_BYTES (4 * NAME_BYTES_MAX + 8)
 #define SKIPPED_OTHER_TEXT "values that are not integers are not shown; leave out --sort change"
 
 struct row {
-    char *name; /* as it is shown, whole */
+    char *name; /* escaped for display, not truncated */
     int64_t value, before;
 };
 
@@ -31,13 +31,13 @@ struct top {
     struct events events;
     struct row *rows;
     uint32_t count, cap;
-    json_t *places; /* of names among the rows */
+    json_t *row_indexes; /* maps a name to its row index */
     uint64_t shown_ms;
-    bool has_begun; /* `before` is of a second ago */
-    bool is_misfit, is_over;
+    bool has_baseline; /* `before` is one period old */
+    bool is_malformed, is_over;
 };
 
-/* What changes */
+/* Tracking */
 
 static struct row *row_add(struct top *t, const char *name)
 {
@@ -50,7 +50,7 @@ static struct row *row_add(struct top *t, const char *name)
     }
     struct row *row = &t->rows[t->count];
     *row = (struct row){ .name = strdup(name) };
-    if (!row->name || json_object_set_new(t->places, name, json_integer(t->count)) != 0) {
+    if (!row->name || json_object_set_new(t->row_indexes, name, json_integer(t->count)) != 0) {
         free(row->name);
         return NULL;
     }
@@ -63,19 +63,19 @@ static void take_counter(void *context, const json_t *counter)
     struct top *t = context;
     struct counter_shown shown;
     char name[NAME_SHOWN_BYTES];
-    t->is_misfit |= !counter_read(counter, &shown);
-    if (t->is_misfit) return;
+    t->is_malformed |= !counter_read(counter, &shown);
+    if (t->is_malformed) return;
     text_show(shown.name, name, sizeof name);
-    const json_t *place = json_object_get(t->places, name);
-    struct row *row = place ? &t->rows[json_integer_value(place)] : row_add(t, name);
+    const json_t *row_index = json_object_get(t->row_indexes, name);
+    struct row *row = row_index ? &t->rows[json_integer_value(row_index)] : row_add(t, name);
     if (!row) return;
-    if (!place) row->before = shown.value; /* what it was a moment ago nobody has said */
+    if (!row_index) row->before = shown.value; /* its earlier value is unknown */
     row->value = shown.value;
 }
 
-/* What is shown */
+/* Display */
 
-/* May be more than 64 bits hold. */
+/* The difference may overflow 64 bits. */
 static double change_of(const struct row *row)
 {
     return (double)row->value - (double)row->before;
@@ -91,8 +91,8 @@ static int by_speed(const void *a, const void *b)
 uint32_t top_rows_wanted(const struct output *out)
 {
     struct winsize size;
-    const bool is_known = out->table && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > LINES_OF_HEAD;
-    return is_known ? size.ws_row - LINES_OF_HEAD : LINES_USUAL - LINES_OF_HEAD;
+    const bool is_known = out->table && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > HEADER_LINES;
+    return is_known ? size.ws_row - HEADER_LINES : LINES_DEFAULT - HEADER_LINES;
 }
 
 static void put_members(struct top *t)
@@ -142,16 +142,16 @@ static void put_rows(struct top *t, uint32_t lines, double seconds)
     sheet_end(&sheet, t->out);
 }
 
-/* Places change with the order. */
+/* Sorts the rows and updates their indexes. */
 static void sort_rows(struct top *t)
 {
     if (t->count > 0) qsort(t->rows, t->count, sizeof *t->rows, by_speed);
     for (uint32_t i = 0; i < t->count; i++) {
-        if (json_object_set_new(t->places, t->rows[i].name, json_integer(i)) != 0) t->is_over = true;
+        if (json_object_set_new(t->row_indexes, t->rows[i].name, json_integer(i)) != 0) t->is_over = true;
     }
 }
 
-/* Once a second. */
+/* Redraws at most once per period. */
 static void show(struct top *t)
 {
     const uint64_t now_ms = clock_ms();
@@ -163,24 +163,24 @@ static void show(struct top *t)
     sort_rows(t);
     if (is_screen) buffer_text(&t->out->text, "\x1b[H\x1b[J");
     if (is_screen) put_members(t);
-    if (t->has_begun && t->o->json)
+    if (t->has_baseline && t->o->json)
         put_json(t, lines, seconds);
-    else if (t->has_begun || is_screen)
+    else if (t->has_baseline || is_screen)
         put_rows(t, lines, seconds);
-    t->is_over |= !output_flush(t->out) || (t->has_begun && !is_screen);
-    t->has_begun = true;
+    t->is_over |= !output_flush(t->out) || (t->has_baseline && !is_screen);
+    t->has_baseline = true;
     for (uint32_t i = 0; i < t->count; i++) t->rows[i].before = t->rows[i].value;
 }
 
 static bool take_part(void *context, struct bytes part)
 {
     struct top *t = context;
-    t->is_misfit |= !events_take(&t->events, part);
+    t->is_malformed |= !events_take(&t->events, part);
     show(t);
-    return !t->is_misfit && !t->is_over;
+    return !t->is_malformed && !t->is_over;
 }
 
-static bool take_silence(void *context, uint32_t waited_s)
+static bool on_idle(void *context, uint32_t waited_s)
 {
     struct top *t = context;
     (void)waited_s;
@@ -190,33 +190,35 @@ static bool take_silence(void *context, uint32_t waited_s)
 
 int top_show_changes(const struct options *o, struct output *out)
 {
-    struct top t = { .o = o, .out = out, .events = { .value = take_counter, .selection = o }, .places = json_object() };
+    struct top t = {
+        .o = o, .out = out, .events = { .value = take_counter, .selection = o }, .row_indexes = json_object()
+    };
     struct buffer path = { 0 };
-    bool is_well = t.places && events_path(o, &path) == ERR_OK;
+    bool ok = t.row_indexes && events_path(o, &path) == ERR_OK;
     t.events.context = &t;
     t.shown_ms = clock_ms();
-    if (is_well) {
+    if (ok) {
         const struct question q = { .node = &o->node,
                                     .caller = &o->caller,
                                     .method = "GET",
                                     .db = o->db,
                                     .path = (const char *)path.ptr,
-                                    .waiting = take_silence,
+                                    .waiting = on_idle,
                                     .context = &t,
                                     .part = take_part };
-        is_well = ask_parts(out, &q);
+        ok = ask_streamed(out, &q);
     } else {
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
     }
-    if (t.events.skipped_hash) output_complain(out, SKIPPED_HASH_TEXT);
-    if (t.events.skipped_other) output_complain(out, SKIPPED_OTHER_TEXT);
-    if (t.is_misfit) (void)ask_misfit(out, &o->node);
-    const bool has_shown = t.is_over && !t.is_misfit;
-    if (is_well && !has_shown && !t.is_misfit) output_complain(out, "%s closed the connection", o->node.text);
+    if (t.events.skipped_hash) output_error(out, SKIPPED_HASH_TEXT);
+    if (t.events.skipped_other) output_error(out, SKIPPED_OTHER_TEXT);
+    if (t.is_malformed) (void)ask_report_unexpected(out, &o->node);
+    const bool has_shown = t.is_over && !t.is_malformed;
+    if (ok && !has_shown && !t.is_malformed) output_error(out, "%s closed the connection", o->node.text);
     buffer_release(&t.events.line);
     buffer_release(&path);
-    json_decref(t.places);
+    json_decref(t.row_indexes);
     for (uint32_t i = 0; i < t.count; i++) free(t.rows[i].name);
     free(t.rows);
-    return is_well && has_shown ? EXIT_OK : EXIT_FAILED;
+    return ok && has_shown ? EXIT_OK : EXIT_FAILED;
 }

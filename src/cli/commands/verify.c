@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verb verify: asks one node who is there, then each of these for the digest of what it shows. */
+/* quipu verify: gets the member list from one node, then compares the digests of all members' counters. */
 #include "cli/ask.h"
 #include "cli/commands/status.h"
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 #include "os/text.h"
 
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
 
-#define DIGEST_TIMEOUT_MS 60000 /* a node walks all its counters for it */
+#define DIGEST_TIMEOUT_MS 60000 /* a node scans all its counters to compute it */
 #define PROBE_TIMEOUT_MS 1000
 #define MEMBERS_COUNT_MAX 1024
 #define PROGRESS_AFTER_S 1
@@ -21,11 +21,11 @@ struct verify {
     struct output *out;
     const json_t *cluster; /* as the node of --node reported it */
     struct sheet sheet;
-    json_t *members; /* of the answer in JSON */
-    char digest[64]; /* the first that came; all others are compared with it */
+    json_t *members; /* for the JSON output */
+    char digest[64]; /* the first one received; the others are compared with it */
     uint32_t asked, answered, different;
-    size_t members_done, members_count; /* of the list, for the line of progress */
-    const char *node;                   /* that is asked now */
+    size_t members_done, members_count; /* for the progress line */
+    const char *node;                   /* the one being queried */
 };
 
 static bool digest_is_valid(const char *digest)
@@ -34,8 +34,8 @@ static bool digest_is_valid(const char *digest)
     return len > 0 && len < sizeof((struct verify *)0)->digest && strspn(digest, "0123456789abcdef") == len;
 }
 
-/* digest NULL: none came. */
-static void note(struct verify *v, const char *node, const char *digest, int64_t counters)
+/* Records a member's result. A NULL digest means no valid response. */
+static void record_digest(struct verify *v, const char *node, const char *digest, int64_t counters)
 {
     bool equal = digest && (v->answered == 0 || strcmp(digest, v->digest) == 0);
     if (digest && v->answered == 0) memcpy(v->digest, digest, strlen(digest) + 1);
@@ -53,7 +53,7 @@ static void note(struct verify *v, const char *node, const char *digest, int64_t
     if (json_array_append_new(v->members, member) != 0) v->out->text.failed = true;
 }
 
-/* One that is frozen holds us up for the whole time that a large one may take. */
+/* A hung node blocks for the whole timeout that a large one needs, so show which node is awaited. */
 static bool show_waiting(void *context, uint32_t waited_s)
 {
     const struct verify *v = context;
@@ -83,7 +83,7 @@ static void ask_digest(struct verify *v, const char *node)
     int64_t counters = 0;
     json_t *answer = NULL;
     if (endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
-        output_complain(v->out, "a member's node ID is not a valid address: %s", node);
+        output_error(v->out, "a member's node ID is not a valid address: %s", node);
     } else {
         if (needs_given_address(v, node, &endpoint)) endpoint = v->o->node;
         struct question q = { .node = &endpoint,
@@ -98,8 +98,8 @@ static void ask_digest(struct verify *v, const char *node)
     }
     const char *digest = ask_text(answer, "digest");
     bool valid = digest_is_valid(digest) && ask_integer(answer, "counters", &counters);
-    if (answer && !valid) ask_misfit(v->out, &endpoint);
-    note(v, node, valid ? digest : NULL, counters);
+    if (answer && !valid) ask_report_unexpected(v->out, &endpoint);
+    record_digest(v, node, valid ? digest : NULL, counters);
     json_decref(answer);
 }
 
@@ -159,7 +159,7 @@ static int show_verdict(struct verify *v)
     return equal ? EXIT_OK : EXIT_FAILED;
 }
 
-int verb_verify(const struct options *o, struct output *out)
+int subcommand_verify(const struct options *o, struct output *out)
 {
     static const char *const titles[] = { "NODE", "DIGEST", "COUNTERS" };
     bool missing = false;
@@ -169,7 +169,7 @@ int verb_verify(const struct options *o, struct output *out)
     const json_t *members = json_object_get(cluster, "members");
     struct verify v = { .o = o, .out = out, .cluster = cluster };
     if (cluster && (!json_is_array(members) || json_array_size(members) > MEMBERS_COUNT_MAX)) {
-        status = ask_misfit(out, &o->node);
+        status = ask_report_unexpected(out, &o->node);
     } else if (cluster) {
         v.members = json_array();
         sheet_init(&v.sheet, titles, sizeof titles / sizeof *titles);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* watch: counters as they change, one line each, until somebody ends it. When the connection does, another one goes on
- * where that was. */
+/* watch: prints one line per change until interrupted. After a disconnect it reconnects and resumes at the last
+ * event. */
+#include "cli/dispatch.h"
 #include "cli/events.h"
 #include "cli/key_shown.h"
-#include "cli/verbs.h"
 
 #include <inttypes.h>
 #include <time.h>
@@ -15,15 +15,15 @@ struct watch {
     const struct options *options;
     struct output *out;
     struct events events;
-    bool is_misfit, is_over; /* the reader has gone */
+    bool is_malformed, is_over; /* is_over: the output is closed */
 };
 
 static void put_counter(void *context, const json_t *counter)
 {
     struct watch *w = context;
     struct counter_shown shown;
-    w->is_misfit |= !counter_read(counter, &shown);
-    if (w->is_misfit) return;
+    w->is_malformed |= !counter_read(counter, &shown);
+    if (w->is_malformed) return;
     if (w->options->json) {
         output_json(w->out, counter);
         return;
@@ -39,10 +39,10 @@ static void put_key(void *context, const json_t *object)
 {
     struct watch *w = context;
     struct key_shown key = { 0 };
-    w->is_misfit |= !key_shown_read(object, &key);
-    if (!w->is_misfit && w->options->json) {
+    w->is_malformed |= !key_shown_read(object, &key);
+    if (!w->is_malformed && w->options->json) {
         output_json(w->out, object);
-    } else if (!w->is_misfit) {
+    } else if (!w->is_malformed) {
         output_shown(w->out, key.name);
         buffer_u8(&w->out->text, '\t');
         output_shown(w->out, key.value);
@@ -53,38 +53,38 @@ static void put_key(void *context, const json_t *object)
     key_shown_release(&key);
 }
 
-static void complain_missed(void *context)
+static void warn_of_missed(void *context)
 {
     const struct watch *w = context;
-    output_complain(w->out, "some changes were missed; showing current values for names without a *");
+    output_error(w->out, "some changes were missed; showing current values for names without a *");
 }
 
 static bool take_part(void *context, struct bytes part)
 {
     struct watch *w = context;
     const bool has_warned = w->events.skipped_hash, has_warned_of_others = w->events.skipped_other;
-    w->is_misfit |= !events_take(&w->events, part);
-    if (w->events.skipped_hash && !has_warned) output_complain(w->out, SKIPPED_HASH_TEXT);
-    if (w->events.skipped_other && !has_warned_of_others) output_complain(w->out, SKIPPED_TYPES_TEXT);
+    w->is_malformed |= !events_take(&w->events, part);
+    if (w->events.skipped_hash && !has_warned) output_error(w->out, SKIPPED_HASH_TEXT);
+    if (w->events.skipped_other && !has_warned_of_others) output_error(w->out, SKIPPED_TYPES_TEXT);
     w->is_over = !output_flush(w->out);
-    return !w->is_misfit && !w->is_over;
+    return !w->is_malformed && !w->is_over;
 }
 
-int verb_watch(const struct options *o, struct output *out)
+int subcommand_watch(const struct options *o, struct output *out)
 {
     struct timespec pause = { .tv_sec = RETRY_S };
     struct watch w = { .options = o,
                        .out = out,
                        .events = {
-                           .value = o->types ? put_key : put_counter, .resync = complain_missed, .selection = o } };
+                           .value = o->types ? put_key : put_counter, .resync = warn_of_missed, .selection = o } };
     struct buffer path = { 0 };
     w.events.context = &w;
     if (events_path(o, &path) != ERR_OK) {
-        output_complain(out, "%s", err_text(ERR_NOMEM));
+        output_error(out, "%s", err_text(ERR_NOMEM));
         buffer_release(&path);
         return EXIT_FAILED;
     }
-    for (bool goes_on = true; goes_on;) {
+    for (bool reconnects = true; reconnects;) {
         const struct question q = { .node = &o->node,
                                     .caller = &o->caller,
                                     .method = "GET",
@@ -94,15 +94,15 @@ int verb_watch(const struct options *o, struct output *out)
                                     .part = take_part,
                                     .event_id = w.events.id[0] ? w.events.id : NULL };
         buffer_clear(&w.events.line);
-        const bool was_let_in = ask_parts(out, &q);
-        w.is_misfit |= was_let_in && w.events.id[0] == '\0'; /* whatever that was */
-        goes_on = w.events.id[0] != '\0' && !w.is_misfit && !w.is_over;
-        if (was_let_in) pause.tv_sec = RETRY_S;
-        if (goes_on && was_let_in) output_complain(out, "%s closed the connection; reconnecting", o->node.text);
-        if (goes_on) (void)nanosleep(&pause, NULL);
+        const bool was_accepted = ask_streamed(out, &q);
+        w.is_malformed |= was_accepted && w.events.id[0] == '\0'; /* a node's stream always has an event ID */
+        reconnects = w.events.id[0] != '\0' && !w.is_malformed && !w.is_over;
+        if (was_accepted) pause.tv_sec = RETRY_S;
+        if (reconnects && was_accepted) output_error(out, "%s closed the connection; reconnecting", o->node.text);
+        if (reconnects) (void)nanosleep(&pause, NULL);
         if (pause.tv_sec < RETRY_S_MAX) pause.tv_sec *= 2;
     }
-    if (w.is_misfit) (void)ask_misfit(out, &o->node);
+    if (w.is_malformed) (void)ask_report_unexpected(out, &o->node);
     buffer_release(&w.events.line);
     buffer_release(&path);
     return EXIT_FAILED;

@@ -11,7 +11,7 @@ bool arguments_refuse(const struct output *out, const char *what, const char *va
 {
     char shown[SHOWN_BYTES];
     text_show(bytes_of_text(value), shown, sizeof shown);
-    output_complain(out, "%s: \"%s\" is invalid; allowed: %s", what, shown, allowed);
+    output_error(out, "%s: \"%s\" is invalid; allowed: %s", what, shown, allowed);
     return false;
 }
 
@@ -21,13 +21,13 @@ static bool take_option(const struct options *o, const struct output *out, const
     const size_t len = strcspn(word, "=");
     while (option->name && !bytes_equal(bytes_of(word, len), bytes_of_text(option->name))) option++;
     if (!option->name)
-        output_complain(out, "%.*s: unknown option; see quipu help %s", (int)len, word, o->verb);
+        output_error(out, "%.*s: unknown option; see quipu help %s", (int)len, word, o->subcommand);
     else if (*option->value)
-        output_complain(out, "%s can be given only once", option->name);
+        output_error(out, "%s can be given only once", option->name);
     else if (option->is_switch && word[len] == '=')
-        output_complain(out, "%s takes no value", option->name);
+        output_error(out, "%s takes no value", option->name);
     else if (!(*option->value = option->is_switch ? word : word[len] == '=' ? word + len + 1 : o->words[++*at]))
-        output_complain(out, "%s: a value is missing", option->name);
+        output_error(out, "%s: a value is missing", option->name);
     else
         return true;
     return false;
@@ -42,9 +42,9 @@ bool arguments_parse(const struct options *o, const struct output *out, const st
         } else if (count < arguments_max) {
             arguments[count++] = o->words[at];
         } else {
-            output_complain(
-                out, "too many arguments; quote a pattern so that the shell leaves it alone, or see quipu help %s",
-                o->verb);
+            output_error(out,
+                         "too many arguments; quote a pattern so that the shell leaves it alone, or see quipu help %s",
+                         o->subcommand);
             return false;
         }
     }

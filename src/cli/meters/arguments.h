@@ -12,11 +12,11 @@ struct own_option {
     bool is_switch;
 };
 
-/* The options end with one without a name. Fills `arguments`, whose unused items stay as they are. False after a
+/* `options` ends with an entry without a name. Fills `arguments` and leaves its unused items unchanged. False after a
  * message. */
 MUST_USE bool arguments_parse(const struct options *o, const struct output *out, const struct own_option *options,
                               const char **arguments, int arguments_max);
-/* Says that the value is invalid. Always false. */
+/* Reports an invalid value. Always false. */
 bool arguments_refuse(const struct output *out, const char *what, const char *value, const char *allowed);
 
 #endif

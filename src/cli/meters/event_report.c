@@ -36,10 +36,10 @@ static void report_refused(struct event_report *r)
 {
     const struct line_range range = r->refused;
     const char *unit = row_unit(r->input->has_items);
-    if (range.rows == 1) output_complain(r->out, "%s, %s %" PRIu64 ": %s", r->file, unit, range.first, r->refusal);
+    if (range.rows == 1) output_error(r->out, "%s, %s %" PRIu64 ": %s", r->file, unit, range.first, r->refusal);
     if (range.rows > 1)
-        output_complain(r->out, "%s, %ss %" PRIu64 " to %" PRIu64 ": %s (and %" PRIu64 " more like it)", r->file, unit,
-                        range.first, range.last, r->refusal, range.rows - 1);
+        output_error(r->out, "%s, %ss %" PRIu64 " to %" PRIu64 ": %s (and %" PRIu64 " more like it)", r->file, unit,
+                     range.first, range.last, r->refusal, range.rows - 1);
     r->refused.rows = 0;
 }
 

@@ -75,9 +75,9 @@ static bool connect_node(struct event_sender *s)
     const bool is_old = strstr(text, "quipu_version:0.4.");
     if (is_old && s->report->is_dry_run) pipeline_fail(&s->node, "%s runs release 0.4", s->address.text);
     if (is_old)
-        output_complain(s->report->out,
-                        "warning: %s runs release 0.4, so a run after its --id-window-ms counts the events again",
-                        s->address.text);
+        output_error(s->report->out,
+                     "warning: %s runs release 0.4, so a run after its --id-window-ms counts the events again",
+                     s->address.text);
     freeReplyObject(info);
     return !s->node.failed;
 }
@@ -173,9 +173,9 @@ static void read_confirmation(struct event_sender *s)
     redisReply *reply = pipeline_read(&s->node);
     if (reply && (reply->type != REDIS_REPLY_INTEGER || reply->integer == 0)) {
         s->awaits_peer = false;
-        output_complain(s->report->out,
-                        "warning: no peer of %s has confirmed the events; if its disk is lost, run the command again",
-                        s->address.text);
+        output_error(s->report->out,
+                     "warning: no peer of %s has confirmed the events; if its disk is lost, run the command again",
+                     s->address.text);
     }
     freeReplyObject(reply);
 }
@@ -212,11 +212,11 @@ static bool may_retry_failure(struct event_sender *s, struct retry *retry)
 {
     if (retry->failure_ms == 0) {
         retry->failure_ms = clock_ms();
-        output_complain(s->report->out, "%s; retrying, so events that it has recorded may be reported as duplicates",
-                        s->node.failure.text);
+        output_error(s->report->out, "%s; retrying, so events that it has recorded may be reported as duplicates",
+                     s->node.failure.text);
     }
     if (clock_ms() - retry->failure_ms < s->failure_timeout_ms) return true;
-    output_complain(s->report->out, "giving up: %s", s->node.failure.text);
+    output_error(s->report->out, "giving up: %s", s->node.failure.text);
     return false;
 }
 
@@ -226,10 +226,10 @@ static bool may_await_room(struct event_sender *s, struct retry *retry, size_t d
     if (due < retry->due_min)
         *retry = (struct retry){ .due_min = due, .progress_ms = clock_ms(), .pause_ms = PAUSE_MS_MIN };
     if (!s->has_waited_for_room)
-        output_complain(s->report->out, "waiting for room on %s: %s", s->address.text, s->no_room);
+        output_error(s->report->out, "waiting for room on %s: %s", s->address.text, s->no_room);
     s->has_waited_for_room = true;
     if (clock_ms() - retry->progress_ms < s->room_timeout_ms) return true;
-    output_complain(s->report->out, "giving up: %s still has no room: %s", s->address.text, s->no_room);
+    output_error(s->report->out, "giving up: %s still has no room: %s", s->address.text, s->no_room);
     return false;
 }
 
@@ -251,7 +251,7 @@ static bool await_outcomes(struct event_sender *s)
 
 static bool fail_without_memory(struct event_sender *s)
 {
-    output_complain(s->report->out, "%s", err_text(ERR_NOMEM));
+    output_error(s->report->out, "%s", err_text(ERR_NOMEM));
     s->has_failed = true;
     return false;
 }
@@ -297,9 +297,9 @@ bool event_sender_open(struct event_sender *s)
     for (uint32_t i = 1; !is_connected && i < s->options->nodes_count; i++) is_connected = connect_next_node(s);
     if (is_connected) return true;
     s->is_offline = s->report->is_dry_run;
-    output_complain(s->report->out, "%s%s%s", s->is_offline ? "warning: the rows are not checked against a node: " : "",
-                    s->node.failure.text,
-                    s->node.needs_http ? "; --file needs the Redis protocol, which an HTTP proxy does not pass" : "");
+    output_error(s->report->out, "%s%s%s", s->is_offline ? "warning: the rows are not checked against a node: " : "",
+                 s->node.failure.text,
+                 s->node.needs_http ? "; --file needs the Redis protocol, which an HTTP proxy does not pass" : "");
     return s->is_offline;
 }
 

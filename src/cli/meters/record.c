@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* record: one event for a meter, or a file of them. With several nodes the event has an id, and is retried on the
  * others. */
-#include "cli/meters/verbs.h"
+#include "cli/meters/subcommands.h"
 
 #include "cli/ask.h"
 #include "cli/meters/arguments.h"
@@ -29,7 +29,7 @@ static json_t *ask_nodes(const struct options *o, const struct output *out, cons
     for (uint32_t i = 0; !result && i < o->nodes_count; i++) {
         node = nodes_at(o, i);
         if (strcmp(node.text, o->node.text) == 0) continue;
-        output_complain(out, "retrying on %s with --id %s", node.text, ask_text(body, "id"));
+        output_error(out, "retrying on %s with --id %s", node.text, ask_text(body, "id"));
         result = ask(out, &q, &is_missing);
     }
     return result;
@@ -41,13 +41,13 @@ static int send_event(const struct options *o, struct output *out, const char *n
     buffer_text(&path, "/v1/meters/");
     client_escape(&path, bytes_of_text(name));
     buffer_bytes(&path, bytes_of("/record", sizeof "/record"));
-    if (path.failed) output_complain(out, "%s", err_text(ERR_NOMEM));
+    if (path.failed) output_error(out, "%s", err_text(ERR_NOMEM));
     json_t *result = path.failed ? NULL : ask_nodes(o, out, (const char *)path.ptr, body);
     buffer_release(&path);
     if (!result) return EXIT_FAILED;
     const json_t *replayed = json_object_get(result, "replayed");
-    const int status = json_is_boolean(replayed) ? EXIT_OK : ask_misfit(out, &o->node);
-    if (json_is_true(replayed)) output_complain(out, "already counted");
+    const int status = json_is_boolean(replayed) ? EXIT_OK : ask_report_unexpected(out, &o->node);
+    if (json_is_true(replayed)) output_error(out, "already counted");
     if (status == EXIT_OK && o->json) output_json(out, result);
     json_decref(result);
     return status;
@@ -59,7 +59,7 @@ static bool are_valid(const struct options *o, const struct output *out, const c
     decimal number;
     struct parsed_time time;
     if (!name) {
-        output_complain(out, "missing argument; usage: quipu record NAME [AMOUNT], or quipu record --file FILE");
+        output_error(out, "missing argument; usage: quipu record NAME [AMOUNT], or quipu record --file FILE");
         return false;
     }
     if (!key_name_is_valid(bytes_of_text(name))) return arguments_refuse(out, "NAME", name, "1 to 1024 bytes");
@@ -72,20 +72,20 @@ static bool are_valid(const struct options *o, const struct output *out, const c
 static int record_one(const struct options *o, struct output *out, const char *const words[2], const char *at)
 {
     if (!are_valid(o, out, words[0], words[1], at)) return EXIT_USAGE;
-    char drawn[33];
-    snprintf(drawn, sizeof drawn, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
-    const char *id = o->id ? o->id : o->nodes_count > 1 ? drawn : NULL;
+    char generated[33];
+    snprintf(generated, sizeof generated, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
+    const char *id = o->id ? o->id : o->nodes_count > 1 ? generated : NULL;
     json_error_t error;
     json_t *body = json_pack_ex(&error, 0, "{s:s,s:s*,s:s*}", "amount", words[1], "at", at, "id", id);
     /* jansson may leave out an optional string that is not UTF-8. */
     const bool is_encoded = body && (!id || json_object_get(body, "id"));
-    if (!is_encoded) output_complain(out, "cannot encode the event; --id must be UTF-8");
+    if (!is_encoded) output_error(out, "cannot encode the event; --id must be UTF-8");
     const int status = is_encoded ? send_event(o, out, words[0], body) : EXIT_FAILED;
     json_decref(body);
     return status;
 }
 
-int verb_record(const struct options *o, struct output *out)
+int subcommand_record(const struct options *o, struct output *out)
 {
     const char *words[] = { NULL, "1" };
     struct record_arguments a = { 0 };
@@ -106,13 +106,13 @@ int verb_record(const struct options *o, struct output *out)
     };
     if (!arguments_parse(o, out, options, words, 2)) return EXIT_USAGE;
     if (a.file && (words[0] || o->id)) {
-        output_complain(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
+        output_error(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
         return EXIT_USAGE;
     }
     if (a.file) return record_file(o, out, &a);
     for (const struct own_option *option = options; option->name; option++) {
         if (!*option->value || option->value == &a.at) continue;
-        output_complain(out, "%s needs --file", option->name);
+        output_error(out, "%s needs --file", option->name);
         return EXIT_USAGE;
     }
     return record_one(o, out, words, a.at);

@@ -2,11 +2,11 @@
 #include "cli/meters/record_file.h"
 
 #include "cli/commands/saving.h"
+#include "cli/dispatch.h"
 #include "cli/meters/arguments.h"
 #include "cli/meters/event_sender.h"
 #include "cli/transfer/arguments.h"
 #include "cli/transfer/row_reader.h"
-#include "cli/verbs.h"
 #include "command/meter/meters.h"
 #include "config/spelling.h"
 #include "os/clock.h"
@@ -60,7 +60,7 @@ static bool read_time_options(struct recording *r)
     struct event_time time;
     r->reader.default_time = bytes_of_text(a->at);
     const char *reason = event_time_read(r->reader.default_time, rules, &time);
-    if (reason) output_complain(r->out, "--at: \"%s\" %s", a->at, reason);
+    if (reason) output_error(r->out, "--at: \"%s\" %s", a->at, reason);
     return !reason;
 }
 
@@ -102,8 +102,8 @@ static bool read_options(struct recording *r)
 static void warn(void *context, uint64_t line, const char *text)
 {
     const struct recording *r = context;
-    output_complain(r->out, "warning: %s, %s %" PRIu64 ": %s", r->report.file, row_unit(r->reader.input.has_items),
-                    line, text);
+    output_error(r->out, "warning: %s, %s %" PRIu64 ": %s", r->report.file, row_unit(r->reader.input.has_items), line,
+                 text);
 }
 
 static bool take_row(void *context, const struct event_row *row)
@@ -113,7 +113,7 @@ static bool take_row(void *context, const struct event_row *row)
 
 static bool fail_io(const struct recording *r)
 {
-    output_complain(r->out, "%s: %s", r->report.file, strerror(errno));
+    output_error(r->out, "%s: %s", r->report.file, strerror(errno));
     return false;
 }
 
@@ -130,7 +130,7 @@ static bool await_input(struct recording *r, uint64_t *flushed_ms)
 
 static bool feed(struct recording *r, struct row_reader *rows)
 {
-    struct progress progress = { .what = "read", .began_ms = clock_ms() };
+    struct progress progress = { .action = "read", .began_ms = clock_ms() };
     uint64_t flushed_ms = progress.began_ms;
     uint8_t chunk[CHUNK_BYTES];
     struct stat about;
@@ -157,15 +157,15 @@ static bool load(struct recording *r)
     event_reader_release(&r->reader);
     output_progress(NULL);
     event_report_end(&r->report, is_finished);
-    if (is_finished && r->report.last_line == 0) output_complain(r->out, "warning: %s has no events", r->report.file);
+    if (is_finished && r->report.last_line == 0) output_error(r->out, "warning: %s has no events", r->report.file);
     if (in->error[0])
-        output_complain(r->out, "%s, %s %" PRIu64 ": %s; the rest of the file was not read", r->report.file,
-                        row_unit(in->has_items), in->line, in->error);
+        output_error(r->out, "%s, %s %" PRIu64 ": %s; the rest of the file was not read", r->report.file,
+                     row_unit(in->has_items), in->line, in->error);
     if (r->sender.has_failed && !r->report.is_dry_run)
-        output_complain(r->out,
-                        "the rows from %s %" PRIu64
-                        " on may not be recorded; run the same command again, which counts no row twice",
-                        row_unit(in->has_items), r->report.last_line + 1);
+        output_error(r->out,
+                     "the rows from %s %" PRIu64
+                     " on may not be recorded; run the same command again, which counts no row twice",
+                     row_unit(in->has_items), r->report.last_line + 1);
     return is_finished && r->report.counts[EVENT_REFUSED] == 0;
 }
 

@@ -16,10 +16,10 @@ struct report {
 
     struct buffer starts; /* int64_t, the same for all meters */
     struct buffer text;   /* of each meter: its name, then its amounts, each with a NUL */
-    struct buffer meters; /* where those are */
+    struct buffer meters; /* struct listed_meter, indexing `text` */
 };
 
-/* Adds the items of a page. ERR_INVALID if they are not what a node sends, ERR_NOMEM. */
+/* Adds the items of a page. ERR_INVALID if they are malformed, ERR_NOMEM. */
 MUST_USE enum err report_add(struct report *r, const json_t *meters);
 /* False after a message. */
 MUST_USE bool report_print(struct report *r, bool is_complete, struct output *out);

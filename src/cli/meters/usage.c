@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* usage: a report of the meters that match a pattern. Nothing is printed before all of it has been read. */
-#include "cli/meters/verbs.h"
+#include "cli/meters/subcommands.h"
 
 #include "cli/ask.h"
 #include "cli/meters/arguments.h"
@@ -85,7 +85,7 @@ static bool read_range(struct usage_command *u)
 {
     struct parsed_time time;
     if (!!u->from + !!u->month + !!u->last != 1 || (u->to && !u->from)) {
-        output_complain(u->out, "give one range: --from with an optional --to, --month or --last");
+        output_error(u->out, "give one range: --from with an optional --to, --month or --last");
         return false;
     }
     if (u->from && !calendar_parse(bytes_of_text(u->from), &time))
@@ -163,7 +163,7 @@ static json_t *ask_page(const struct usage_command *u, const char *cursor)
         .node = &u->o->node, .caller = &u->o->caller, .method = "GET", .db = u->o->db, .path = (const char *)path.ptr
     };
     bool is_missing = false;
-    if (path.failed) output_complain(u->out, "%s", err_text(ERR_NOMEM));
+    if (path.failed) output_error(u->out, "%s", err_text(ERR_NOMEM));
     json_t *page = path.failed ? NULL : ask(u->out, &q, &is_missing);
     buffer_release(&path);
     return page;
@@ -187,8 +187,8 @@ static bool take_page(struct usage_command *u, const json_t *page, const char *c
     const bool has_range = ask_integer(page, "from", &u->from_ms) && ask_integer(page, "to", &u->to_ms) &&
                            (uint64_t)u->from_ms <= METER_TIME_MAX && (uint64_t)u->to_ms <= METER_TIME_MAX;
     const enum err err = repeats || !has_range ? ERR_INVALID : report_add(&u->report, json_object_get(page, "meters"));
-    if (err == ERR_NOMEM) output_complain(u->out, "%s", err_text(err));
-    if (err == ERR_INVALID) (void)ask_misfit(u->out, &u->o->node);
+    if (err == ERR_NOMEM) output_error(u->out, "%s", err_text(err));
+    if (err == ERR_INVALID) (void)ask_report_unexpected(u->out, &u->o->node);
     if (!is_complete)
         snprintf(u->incomplete, sizeof u->incomplete, "%s", detail && detail[0] ? detail : "the node gives no reason");
     if (err == ERR_OK && !u->to) fix_end(u);
@@ -228,12 +228,12 @@ static bool await_report(struct usage_command *u)
         if (!u->incomplete[0]) return true;
         if (!u->complete && ends_in_ms > 0) {
             if (!u->last) /* which asks for the present */
-                output_complain(u->out, "warning: the range has not ended, so its sums can grow until %s",
-                                local_time(u, u->to_ms).text);
+                output_error(u->out, "warning: the range has not ended, so its sums can grow until %s",
+                             local_time(u, u->to_ms).text);
             return true;
         }
         if (!u->complete || left_ms <= 0 || ends_in_ms > left_ms) {
-            output_complain(u->out, "not complete: %s", u->incomplete);
+            output_error(u->out, "not complete: %s", u->incomplete);
             return !u->complete;
         }
         output_progress("waiting until the usage is complete");
@@ -252,7 +252,7 @@ static bool ask_local_time(struct usage_command *u, int64_t now_ms, int64_t *ret
     json_t *page = ask_page(u, NULL);
     const bool ok = ask_integer(page, "from", &from_ms) && ask_integer(page, "to", &to_ms) &&
                     from_ms > date_ms - day_ms && from_ms < to_ms && to_ms < date_ms + 2 * day_ms;
-    if (page && !ok) (void)ask_misfit(u->out, &u->o->node);
+    if (page && !ok) (void)ask_report_unexpected(u->out, &u->o->node);
     json_decref(page);
     if (!ok) return false;
     const int64_t since_ms = now_ms >= to_ms ? day_ms + now_ms - to_ms : now_ms - from_ms;
@@ -261,7 +261,7 @@ static bool ask_local_time(struct usage_command *u, int64_t now_ms, int64_t *ret
 }
 
 /* False after a message. */
-static bool settle_range(struct usage_command *u, bool has_zone)
+static bool resolve_range(struct usage_command *u, bool has_zone)
 {
     const int64_t now_ms = (int64_t)(clock_wall_us() / 1000);
     int64_t local_ms = now_ms + 1000 * (int64_t)time_zone_offset_s(u->report.zone, now_ms);
@@ -271,7 +271,7 @@ static bool settle_range(struct usage_command *u, bool has_zone)
     return true;
 }
 
-int verb_usage(const struct options *o, struct output *out)
+int subcommand_usage(const struct options *o, struct output *out)
 {
     struct time_zone zone = { 0 };
     struct usage_command u = { .o = o, .out = out, .pattern = "*", .timeout_ms = 60000, .report.zone = &zone };
@@ -283,16 +283,16 @@ int verb_usage(const struct options *o, struct output *out)
         !u.zone || time_zone_load(bytes_of_text(u.zone), zone_file_read, &file, &zone, detail) == ERR_OK;
     if (!has_zone) zone = (struct time_zone){ 0 };
     const bool is_done =
-        settle_range(&u, has_zone) && await_report(&u) && report_print(&u.report, !u.incomplete[0], out);
+        resolve_range(&u, has_zone) && await_report(&u) && report_print(&u.report, !u.incomplete[0], out);
     if (is_done && u.round)
-        output_complain(out, "range used: %s to %s", local_time(&u, u.from_ms).text, local_time(&u, u.to_ms).text);
+        output_error(out, "range used: %s to %s", local_time(&u, u.from_ms).text, local_time(&u, u.to_ms).text);
     if (is_done && !has_zone && u.by)
-        output_complain(out,
-                        "warning: this machine lacks the time zone %s, so the starts of its periods are shown in UTC; "
-                        "install tzdata",
-                        u.zone);
+        output_error(out,
+                     "warning: this machine lacks the time zone %s, so the starts of its periods are shown in UTC; "
+                     "install tzdata",
+                     u.zone);
     if (is_done && u.report.meters.len == 0)
-        output_complain(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
+        output_error(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
     report_release(&u.report);
     buffer_release(&file);
     return is_done ? EXIT_OK : EXIT_FAILED;

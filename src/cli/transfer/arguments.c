@@ -30,14 +30,14 @@ static bool take_option(const struct options *o, const struct output *out, int *
         if (!bytes_equal(bytes_of(word, known[i].has_value ? len : strlen(word)), bytes_of_text(known[i].name)))
             continue;
         if (values[i] && known[i].has_value) {
-            output_complain(out, "%s can be given only once", known[i].name);
+            output_error(out, "%s can be given only once", known[i].name);
             return false;
         }
         values[i] = !known[i].has_value ? word : word[len] == '=' ? word + len + 1 : o->words[++*at];
-        if (!values[i]) output_complain(out, "%s: a value is missing", word);
+        if (!values[i]) output_error(out, "%s: a value is missing", word);
         return values[i] != NULL;
     }
-    output_complain(out, "%.*s: unknown option; see quipu help %s", (int)len, word, o->verb);
+    output_error(out, "%.*s: unknown option; see quipu help %s", (int)len, word, o->subcommand);
     return false;
 }
 
@@ -49,11 +49,11 @@ bool transfer_arguments_read_layout(const struct output *out, const char *format
     for (enum file_format format = FILE_JSONL; format_name && format <= FILE_TSV; format++)
         if (bytes_equal_folded(bytes_of_text(format_name), formats[format])) a->format = format;
     if (format_name && a->format == FILE_DETECT) {
-        output_complain(out, "--format: \"%s\" is invalid; allowed: jsonl, csv, tsv", format_name);
+        output_error(out, "--format: \"%s\" is invalid; allowed: jsonl, csv, tsv", format_name);
         return false;
     }
     if (skip_text && (bytes_to_int64(bytes_of_text(skip_text), &skip) != ERR_OK || skip < 0)) {
-        output_complain(out, "--skip: \"%s\" is invalid; allowed: a number of lines", skip_text);
+        output_error(out, "--skip: \"%s\" is invalid; allowed: a number of lines", skip_text);
         return false;
     }
     a->skip = (uint64_t)skip;
@@ -75,14 +75,13 @@ static bool convert(const struct output *out, const char *const *values, struct 
 bool transfer_arguments_parse(const struct options *o, const struct output *out, struct transfer_arguments *a)
 {
     const char *values[OPTIONS_COUNT] = { 0 };
-    const bool exports = strcmp(o->verb, "export") == 0;
+    const bool exports = strcmp(o->subcommand, "export") == 0;
     *a = (struct transfer_arguments){ 0 };
     for (int at = 0; at < o->words_count; at++) {
         if (options_is_option(o, at)) {
             if (!take_option(o, out, &at, values)) return false;
         } else if (exports || a->source) {
-            output_complain(out, "too many arguments; usage: quipu %s",
-                            exports ? "export > FILE" : "import [FILE|URL]");
+            output_error(out, "too many arguments; usage: quipu %s", exports ? "export > FILE" : "import [FILE|URL]");
             return false;
         } else {
             a->source = o->words[at];
@@ -92,10 +91,10 @@ bool transfer_arguments_parse(const struct options *o, const struct output *out,
     const unsigned use = exports ? FOR_EXPORT : a->is_redis ? FOR_REDIS : FOR_FILE;
     for (size_t i = 0; i < OPTIONS_COUNT; i++) {
         if (!values[i] || known[i].uses & use) continue;
-        output_complain(out, "%s does not apply to %s", known[i].name,
-                        exports       ? "export"
-                        : a->is_redis ? "a Redis URL"
-                                      : "a file");
+        output_error(out, "%s does not apply to %s", known[i].name,
+                     exports       ? "export"
+                     : a->is_redis ? "a Redis URL"
+                                   : "a file");
         return false;
     }
     if (o->types) values[SET] = known[SET].name; /* most types cannot be added to */

@@ -2,7 +2,7 @@
 #include "cli/transfer/collection_reader.h"
 
 #define GROUP_FIELDS 1000
-#define MEMBER_MEMORY_BYTES_MAX 2048 /* what Redis needs for a member of NAME_BYTES_MAX, with a margin */
+#define MEMBER_MEMORY_BYTES_MAX 2048 /* Redis's memory for a member of NAME_BYTES_MAX, with a margin */
 #define FIELD_WITHOUT_TTL (-1)
 #define SKIP_LONG_FIELD "hash with a field name over 1024 bytes"
 #define SKIP_LONG_MEMBER "set or sorted set with a member over 1024 bytes"
@@ -60,7 +60,7 @@ static void request_size(const struct collection_reader *r, const struct scanned
     pipeline_integer(p, GROUP_FIELDS); /* exact for any collection that fits a group */
 }
 
-/* Redis cannot tell the length of a member without sending it. A table that has just lost most of its members looks
+/* Redis cannot report the length of a member without sending it. A table that has just lost most of its members looks
  * like a huge member too, so the size decides only where reading could evict keys. */
 static void read_size(const struct collection_reader *r, struct scanned_collection *key)
 {
@@ -132,7 +132,7 @@ static void measure_values(const struct collection_reader *r, struct group *g)
 
 /* Pages */
 
-/* Names and values in turn; of a set, only names. */
+/* Alternating names and values; for a set, only names. */
 static const redisReply *items_of(const struct scanned_collection *key)
 {
     return key->reply->element[1];

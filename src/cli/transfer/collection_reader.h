@@ -18,7 +18,7 @@
 
 enum collection_state { COLLECTION_READING, COLLECTION_COMPLETE, COLLECTION_SKIPPED };
 
-/* Whether the server tells the TTLs of single fields, which Redis has since 7.4. */
+/* Whether the server reports the TTLs of single fields, which Redis has since 7.4. */
 enum field_ttls { FIELD_TTLS_ASKED, FIELD_TTLS_UNSUPPORTED, FIELD_TTLS_REFUSED };
 
 struct scanned_collection {

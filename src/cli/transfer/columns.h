@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* columns: what the columns of a table, or the members of a JSON line, mean. Validates them and builds a row. */
+/* columns: interprets the columns of a table or the members of a JSON line. Validates them and builds a row. */
 #ifndef QUIPU_CLI_TRANSFER_COLUMNS_H
 #define QUIPU_CLI_TRANSFER_COLUMNS_H
 

@@ -3,13 +3,13 @@
 
 #include "access/lines.h"
 #include "access/password.h"
+#include "cli/dispatch.h"
 #include "cli/login.h"
 #include "cli/transfer/loader.h"
 #include "cli/transfer/redis_cluster.h"
 #include "cli/transfer/redis_status.h"
 #include "cli/transfer/redis_url.h"
 #include "cli/transfer/scanner.h"
-#include "cli/verbs.h"
 #include "config/users_file.h"
 #include "http/json.h"
 #include "os/clock.h"
@@ -51,7 +51,7 @@ static void warn(struct migration *m, const char *format, ...)
     m->warnings.failed |= quoted.failed;
     if (m->warnings.failed || m->warnings.len == 0 ||
         !memmem(m->warnings.ptr, m->warnings.len, quoted.ptr, quoted.len)) {
-        output_complain(m->out, "warning: %s", text);
+        output_error(m->out, "warning: %s", text);
         if (m->warnings.len > 0) buffer_u8(&m->warnings, ',');
         buffer_bytes(&m->warnings, buffer_view(&quoted));
     }
@@ -69,11 +69,11 @@ static bool read_password(struct migration *m)
     if (!path) return true;
     const enum err err = file_read_whole(path, PASSWORD_FILE_BYTES_MAX, &text);
     if (err != ERR_OK) {
-        output_complain(m->out, "password file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
+        output_error(m->out, "password file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
         return false;
     }
     const bool is_utf16 = lines_are_utf16(buffer_view(&text));
-    if (is_utf16) output_complain(m->out, "password file %s: %s", path, LINES_UTF16_ERROR);
+    if (is_utf16) output_error(m->out, "password file %s: %s", path, LINES_UTF16_ERROR);
     (void)login_find_password(buffer_view(&text), &line); /* a lone comment is taken as the password */
     secret_release(&m->url.password);
     buffer_bytes(&m->url.password, line.text);
@@ -89,7 +89,7 @@ static bool read_credentials(struct migration *m)
         .cert = "", .key = "", .ca = ca ? ca : "", .trusts_system = true, .ca_option = "--source-tls-ca"
     };
     if ((m->url.uses_tls || ca) && tls_keys_read(&files, &m->caller.tls, error) != ERR_OK) {
-        output_complain(m->out, "%s", error);
+        output_error(m->out, "%s", error);
         return false;
     }
     return read_password(m);
@@ -317,7 +317,7 @@ static bool migrate(struct migration *m)
     const bool is_dry_run = m->arguments->is_dry_run;
     const bool starts = inspect_source(m) && loader_open(&m->loader) && loader_require_resp(&m->loader);
     if (m->loader.is_offline) warn(m, LOADER_OFFLINE_WARNING ": %.400s", m->loader.node.failure.text);
-    interruptions_note();
+    interruptions_defer();
     bool ok = starts && copy_servers(m);
     scanner_close(&m->scanner, m->out);
     ok = loader_close(&m->loader, ok);
@@ -325,8 +325,8 @@ static bool migrate(struct migration *m)
     if (ok) (m->out->json ? report_json : report_text)(m, &m->out->text);
     redis_cluster_release(&m->cluster);
     buffer_release(&m->warnings);
-    if (!ok && starts && !is_dry_run) output_complain(m->out, "the copy is incomplete; it is safe to run it again");
-    if (!ok) interruptions_obey();
+    if (!ok && starts && !is_dry_run) output_error(m->out, "the copy is incomplete; it is safe to run it again");
+    if (!ok) interruptions_raise();
     return ok;
 }
 
@@ -341,7 +341,7 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
                      .match = arguments->match,
                      .types = o->types,
                      .rounds_floats = !data_types_have(o->types, DATA_STRING),
-                     .progress = { .what = "scanned", .unit = "keys", .began_ms = clock_ms() } },
+                     .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } },
         .loader = { .options = o,
                     .out = out,
                     .mode = arguments->is_dry_run ? LOADER_DRY_RUN : LOADER_WRITE,
@@ -351,9 +351,9 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
     const char *reason = redis_url_parse(arguments->source, &m.url);
     m.target_db = o->has_db ? o->db : m.url.db;
     if (reason)
-        output_complain(out, "invalid URL: %s; allowed: redis[s]://[[user]:password@]host[:port][/db]", reason);
+        output_error(out, "invalid URL: %s; allowed: redis[s]://[[user]:password@]host[:port][/db]", reason);
     else if (m.target_db >= DATABASES)
-        output_complain(out, "Quipu has no database %" PRIu32 "; choose one from 0 to 15 with --db", m.target_db);
+        output_error(out, "Quipu has no database %" PRIu32 "; choose one from 0 to 15 with --db", m.target_db);
     else
         status = migrate(&m) ? EXIT_OK : EXIT_FAILED;
     redis_url_release(&m.url);

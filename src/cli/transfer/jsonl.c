@@ -102,9 +102,9 @@ static bool read_object(struct input *in, struct bytes line)
     if (!root) root = load(line, &error); /* for the position of an error; a fraction is refused, not rounded */
     if (!root && in->has_items) return input_fail(in, "invalid JSON: %s", error.text);
     if (!root) {
-        const bool is_cut = json_error_code(&error) == json_error_premature_end_of_input;
+        const bool is_truncated = json_error_code(&error) == json_error_premature_end_of_input;
         return input_fail(in, "invalid JSON at column %d: %s%s", error.column, error.text,
-                          is_cut ? "; " ONE_PER_LINE : "");
+                          is_truncated ? "; " ONE_PER_LINE : "");
     }
     const bool ok = read_tree(in, &m, root);
     json_decref(root);

@@ -37,7 +37,7 @@ static void report_refusal(struct loader *l)
         snprintf(place, sizeof place, "%ss %" PRIu64 " to %" PRIu64 ": ", row_unit(l->has_items), first,
                  l->refusal.last_line);
     if (count > 1) snprintf(more, sizeof more, " and %" PRIu64 " more", count - 1);
-    output_complain(l->out, "%s%s%s %s %s: %s", place, l->refusal.name, more, verb, past_tense(l), l->refusal.reason);
+    output_error(l->out, "%s%s%s %s %s: %s", place, l->refusal.name, more, verb, past_tense(l), l->refusal.reason);
     l->refusal.count = 0;
 }
 
@@ -73,7 +73,7 @@ static bool check_batch(struct loader *l, struct row_batch *batch)
     const bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, objector) &&
                     meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, objector);
     report_refusal(l);
-    if (!ok) output_complain(l->out, "%s", l->node.failure.text);
+    if (!ok) output_error(l->out, "%s", l->node.failure.text);
     return ok;
 }
 
@@ -177,8 +177,8 @@ static void expire_collections(struct loader *l)
         if (redis_reply_is_error(reply, "")) {
             char name[128];
             text_show(row->name, name, sizeof name);
-            output_complain(l->out, "the %s %s was written without its TTL: %s", data_type_name(row->type), name,
-                            reply->str);
+            output_error(l->out, "the %s %s was written without its TTL: %s", data_type_name(row->type), name,
+                         reply->str);
             l->refused++;
         }
         freeReplyObject(reply);
@@ -191,10 +191,10 @@ static bool read_results(struct loader *l)
     expire_collections(l);
     if (!l->node.failed) return true;
     const uint64_t first = l->sent.rows[0].line, last = l->sent.rows[l->sent.count - 1].line;
-    output_complain(l->out, "%s", l->node.failure.text);
+    output_error(l->out, "%s", l->node.failure.text);
     if (last > 0)
-        output_complain(l->out, UNSURE ": %ss %" PRIu64 " to %" PRIu64 "%s", row_unit(l->has_items), first, last,
-                        l->sets ? "" : "; check their counters before you resume, or some may be added twice");
+        output_error(l->out, UNSURE ": %ss %" PRIu64 " to %" PRIu64 "%s", row_unit(l->has_items), first, last,
+                     l->sets ? "" : "; check their counters before you resume, or some may be added twice");
     return false;
 }
 
@@ -211,7 +211,7 @@ static bool prepare(struct loader *l, uint32_t db)
 {
     const bool ok =
         (pipeline_keep_alive(&l->node) || connect_node(l)) && (db == l->db || pipeline_select(&l->node, db));
-    if (!ok) output_complain(l->out, "%s", l->node.failure.text);
+    if (!ok) output_error(l->out, "%s", l->node.failure.text);
     l->db = db;
     return ok;
 }
@@ -242,11 +242,11 @@ static bool post_increments(struct loader *l)
                                 .db = l->sent.rows[0].db,
                                 .body = items,
                                 .unsure_text = UNSURE };
-    if (!items) output_complain(l->out, "%s", err_text(ERR_NOMEM));
+    if (!items) output_error(l->out, "%s", err_text(ERR_NOMEM));
     json_t *answer = items ? ask(l->out, &q, NULL) : NULL;
     const json_t *results = json_object_get(answer, "results");
     const bool ok = json_array_size(results) == l->sent.count;
-    if (answer && !ok) (void)ask_misfit(l->out, q.node);
+    if (answer && !ok) (void)ask_report_unexpected(l->out, q.node);
     for (size_t i = 0; ok && i < l->sent.count; i++) {
         const char *error = ask_text(json_array_get(results, i), "error");
         if (error) refuse(l, &l->sent.rows[i], error);
@@ -311,7 +311,7 @@ static bool allocate(struct row_batch *batch)
 bool loader_open(struct loader *l)
 {
     if (!allocate(&l->filling) || !allocate(&l->sent)) {
-        output_complain(l->out, "%s", err_text(ERR_NOMEM));
+        output_error(l->out, "%s", err_text(ERR_NOMEM));
         return false;
     }
     if (l->batch_rows == 0) l->batch_rows = BATCH_ROWS;
@@ -319,7 +319,7 @@ bool loader_open(struct loader *l)
     l->uses_http = l->node.needs_http;
     l->batch_rows = LOADER_SMALL_BATCH_ROWS;
     l->is_offline = !l->uses_http && l->mode != LOADER_WRITE;
-    if (!l->uses_http && !l->is_offline) output_complain(l->out, "%s", l->node.failure.text);
+    if (!l->uses_http && !l->is_offline) output_error(l->out, "%s", l->node.failure.text);
     return l->uses_http || l->is_offline;
 }
 
@@ -331,8 +331,8 @@ bool loader_is_plain(const struct loader *l, const struct row *row)
 bool loader_require_resp(const struct loader *l)
 {
     if (l->uses_http)
-        output_complain(l->out, "%s; setting values, TTLs and hashes needs a node's own address, not an HTTP proxy",
-                        l->node.failure.text);
+        output_error(l->out, "%s; setting values, TTLs and hashes needs a node's own address, not an HTTP proxy",
+                     l->node.failure.text);
     return !l->uses_http;
 }
 
@@ -369,7 +369,7 @@ static void report_resumption(const struct loader *l)
         snprintf(done, sizeof done, "%s 1 was", unit);
     else
         snprintf(done, sizeof done, "%ss 1 to %" PRIu64 " were", unit, last);
-    output_complain(l->out, "%s %s; resume with --skip %" PRIu64, done, past_tense(l), last);
+    output_error(l->out, "%s %s; resume with --skip %" PRIu64, done, past_tense(l), last);
 }
 
 bool loader_close(struct loader *l, bool is_complete)
@@ -381,8 +381,8 @@ bool loader_close(struct loader *l, bool is_complete)
     is_complete &= l->refused == 0;
     const uint64_t old_buckets = l->mode == LOADER_DRY_RUN ? l->meters.expired : l->old_buckets;
     if (old_buckets > 0)
-        output_complain(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
-                        l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
+        output_error(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
+                     l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
     if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
     mem_free(l->filling.rows);

@@ -39,7 +39,7 @@ struct loader {
     struct pipeline node;
     bool uses_http, failed;
     bool is_offline; /* a dry run without a node; node.failure says why */
-    bool has_items;  /* as the rows say */
+    bool has_items;  /* copied from the rows' is_item */
     uint32_t db;
     struct row_batch filling, sent;
     uint64_t acknowledged_line, refused;

@@ -59,7 +59,7 @@ static bool find_dropped(const struct meter_batch *b)
     return !b->node->failed;
 }
 
-/* They are in the order of time. */
+/* Reads the meter's stored buckets, in time order. */
 static bool read_leaves(struct pipeline *node, struct bytes name, struct buffer *leaves)
 {
     pipeline_command(node, "QUIPU.BUCKETS", 2);

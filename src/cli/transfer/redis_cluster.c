@@ -82,7 +82,7 @@ static bool collect_redirects(struct redis_cluster *c, struct pipeline *p, const
     return !p->failed;
 }
 
-/* The seed's address may be a load balancer's, so another primary is asked who has the seed's slots. */
+/* The seed's address may be a load balancer's, so another primary is asked for the owner of the seed's slots. */
 static bool discover_by_probes(struct redis_cluster *c, struct pipeline *p, const struct pipeline_target *seed)
 {
     if (!collect_redirects(c, p, seed->server)) return false;

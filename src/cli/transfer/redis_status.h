@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* redis_status: what kind of server a source is. INFO tells all of it, but the usual ACL rules for a migration forbid
- * INFO. HELLO needs no permission, and tells the mode and the role. */
+/* redis_status: what kind of server a source is. INFO reports all of it, but the usual ACL rules for a migration forbid
+ * INFO. HELLO needs no permission, and reports the mode and the role. */
 #ifndef QUIPU_CLI_TRANSFER_REDIS_STATUS_H
 #define QUIPU_CLI_TRANSFER_REDIS_STATUS_H
 

@@ -16,7 +16,7 @@ bool redis_url_detect(const char *text)
     return false;
 }
 
-/* A percent sign that starts no escape stands for itself. */
+/* A percent sign that starts no escape is kept literally. */
 static void percent_decode(const char *at, const char *end, struct buffer *out)
 {
     while (at < end) {

@@ -404,8 +404,8 @@ bool scanner_run(struct scanner *s, uint32_t db)
     queue_scan(&s->pages, bytes_of_text("0"));
     while (ok && !page.is_last) {
         struct key_page next = { 0 };
-        ok =
-            !interruptions_noted() && request_page(s, &next) && emit_page(s, &page) && pipeline_keep_alive(&s->details);
+        ok = !interruptions_pending() && request_page(s, &next) && emit_page(s, &page) &&
+             pipeline_keep_alive(&s->details);
         ok = ok && (!s->after_page || s->after_page(s->context));
         release_page(&page);
         page = next;
@@ -419,7 +419,7 @@ void scanner_close(struct scanner *s, const struct output *out)
 {
     output_progress(NULL);
     if (s->pages.failed || s->details.failed)
-        output_complain(out, "%s", s->pages.failed ? s->pages.failure.text : s->details.failure.text);
+        output_error(out, "%s", s->pages.failed ? s->pages.failure.text : s->details.failure.text);
     pipeline_close(&s->pages);
     pipeline_close(&s->details);
 }

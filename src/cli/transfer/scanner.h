@@ -40,7 +40,7 @@ struct scanner {
     struct skipped field_ttls; /* the hashes that were copied without the TTLs of their fields; no reason */
     struct skipped rounded;    /* by rounds_floats; no reason */
     enum field_ttls server_field_ttls;
-    bool may_lack_field_ttls; /* a server refused to tell them */
+    bool may_lack_field_ttls; /* a server refused HPTTL */
 };
 
 /* After scanner_close, another server can be opened; the counts add up. */

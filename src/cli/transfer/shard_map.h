@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shard_map: which primary of a Redis Cluster serves each slot. Parses the replies that tell; does no I/O.
+/* shard_map: which primary of a Redis Cluster serves each slot. Parses CLUSTER SLOTS and MOVED replies; does no I/O.
  *
- * `asked` is the server that replied. Its host stands in for an empty one, which a server announces if it is behind a
- * load balancer or does not know its address. */
+ * `asked` is the server that replied. Its host replaces an empty one, which a server announces if it is behind a load
+ * balancer or does not know its address. */
 #ifndef QUIPU_CLI_TRANSFER_SHARD_MAP_H
 #define QUIPU_CLI_TRANSFER_SHARD_MAP_H
 

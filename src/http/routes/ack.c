@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ?ack=n&timeout_ms=t on a write: it is answered when n peers have it on disk, or with 202 when the time is over. */
+/* ?ack=n&timeout_ms=t on a write: the response waits until n peers have it on disk, or is a 202 after the timeout. */
 #include "http/exchange.h"
 #include "http/query.h"
 
 #define TIMEOUT_MS_DEFAULT 5000
 
-/* False: it is there and no number from 0 to max. */
+/* False if the parameter is repeated, or is not an integer from 0 to max. */
 static bool read_number(struct bytes query, const char *name, int64_t max, int64_t *ret_number, bool *ret_given)
 {
     uint32_t times;
@@ -20,22 +20,22 @@ bool ack_read(struct exchange *x)
     const struct bytes query = x->request->query;
     int64_t peers = 0, timeout_ms = TIMEOUT_MS_DEFAULT;
     bool has_timeout;
-    const char *wrong = NULL;
-    if (!read_number(query, "ack", UINT32_MAX, &peers, &x->ack->is_given)) wrong = "ack must be a number of peers";
+    const char *error = NULL;
+    if (!read_number(query, "ack", UINT32_MAX, &peers, &x->ack->is_given)) error = "ack must be a number of peers";
     if (!read_number(query, "timeout_ms", UINT32_MAX, &timeout_ms, &has_timeout))
-        wrong = "timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely";
-    if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
+        error = "timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely";
+    if (error) answer_fail(x->answer, FAULT_INVALID, error);
     x->ack->wanted = (struct ack_wanted){ .peers = (uint32_t)peers, .timeout_ms = (uint64_t)timeout_ms };
-    return !wrong;
+    return !error;
 }
 
-/* Into the object that the write was answered with; to a DELETE that was nothing. */
+/* Adds "acked" to the write's response object, or creates the object for a DELETE. */
 static void ack_finish(struct exchange *x)
 {
     struct answer *a = x->answer;
     const uint32_t peers = x->context->blocked.result.acked.peers;
     if (a->body.len > 0) {
-        a->body.len--; /* its brace */
+        a->body.len--; /* drop the closing brace */
         buffer_text(&a->body, ",\"acked\":");
     } else {
         buffer_text(&a->body, "{\"acked\":");
@@ -57,7 +57,8 @@ void ack_begin(struct exchange *x)
         x->finish = ack_finish;
         return;
     }
-    /* No memory to wait with. The write is applied, and a client that saw a failure would repeat it. */
+    /* There is no memory to wait. Report no acks rather than a failure, or the client would repeat the applied
+     * write. */
     x->context->blocked.result.acked = (struct acked){ 0 };
     ack_finish(x);
 }

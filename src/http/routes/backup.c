@@ -7,14 +7,14 @@ struct download {
     const struct service *service;
     struct blocked *blocked;
     void *backup;
-    struct backup_progress news;
-    uint64_t left; /* bytes that the client has been promised */
+    struct backup_progress progress;
+    uint64_t left; /* bytes still owed under the Content-Length */
 };
 
-static void on_told(void *context, const struct backup_progress *news)
+static void on_progress(void *context, const struct backup_progress *progress)
 {
     struct download *d = context;
-    d->news = *news;
+    d->progress = *progress;
     blocked_progress(d->blocked);
 }
 
@@ -25,7 +25,7 @@ static void download_free(void *handle)
     mem_free(d);
 }
 
-static void ask_for_part(struct download *d)
+static void request_part(struct download *d)
 {
     blocked_prepare(d->blocked);
     d->service->ops->backup_next(d->backup);
@@ -45,22 +45,22 @@ static void refuse(struct exchange *x, enum err err)
                                       : "cannot read the node's data files; back up another node");
 }
 
-/* Its length is known. */
+/* Runs once the backup's length is known, or it has failed. */
 static void finish_backup(struct exchange *x)
 {
     struct download *d = x->context->blocked.handle;
     const enum err closing = status_writes_refused(x->service);
-    const enum err err = closing == ERR_CLOSED ? closing : d->news.err;
+    const enum err err = closing == ERR_CLOSED ? closing : d->progress.err;
     if (err != ERR_OK) {
         refuse(x, err);
     } else {
         x->answer->media = "application/x-tar";
-        x->answer->body_follows = d->left = d->news.bytes;
+        x->answer->body_follows = d->left = d->progress.bytes;
         x->answer->close = true;
         x->streams = x->request->method == METHOD_GET;
     }
     if (x->streams)
-        ask_for_part(d);
+        request_part(d);
     else
         blocked_cancel(&x->context->blocked);
 }
@@ -72,7 +72,7 @@ void backup_get(struct exchange *x)
     if (d) {
         blocked_prepare(&x->context->blocked);
         *d = (struct download){ .service = service, .blocked = &x->context->blocked };
-        d->backup = service->ops->backup(service->worker, on_told, d);
+        d->backup = service->ops->backup(service->worker, on_progress, d);
     }
     if (d && !d->backup) {
         mem_free(d);
@@ -84,12 +84,12 @@ void backup_get(struct exchange *x)
 bool backup_take(struct blocked *blocked, struct buffer *out)
 {
     struct download *d = blocked->handle;
-    const struct bytes part = d->news.part;
-    if (d->news.err != ERR_OK) return false;
+    const struct bytes part = d->progress.part;
+    if (d->progress.err != ERR_OK) return false;
     REQUIRE(part.len > 0 && part.len <= d->left);
     buffer_bytes(out, part);
     d->left -= part.len;
-    if (d->left > 0) ask_for_part(d);
+    if (d->left > 0) request_part(d);
     if (d->left == 0) stats_add(d->service->stats, STAT_backups, 1);
     return d->left > 0;
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* change: what a body asks of a counter. One table says which members there are, and each route which it takes. */
+/* change: parses the body of a counter write. One table defines all members, and each route names those it allows. */
 #ifndef QUIPU_HTTP_CHANGE_H
 #define QUIPU_HTTP_CHANGE_H
 
 #include "http/exchange.h"
 
-/* An instant that far away is a number that every reader of JSON keeps exactly. */
+/* Keeps the expiry time below 2^53, where every JSON parser is exact. */
 #define TTL_MS_MAX INT64_C(1000000000000000)
 
 /* Members of a body, as bits. */
@@ -27,25 +27,25 @@ enum member {
 #define MEMBERS_ITEM (MEMBERS_INCREMENT | MEMBER_NAME | MEMBER_NAME_BASE64 | MEMBER_ID)
 #define MEMBERS_SET (MEMBER_VALUE | MEMBER_TTL_MS)
 
-struct wish {
-    uint32_t given; /* which members there were */
+struct request_body {
+    uint32_t given; /* the members that were present */
     struct name name;
     struct increment_id id;
     int64_t delta, value, lower, upper, ttl_ms;
     bool saturate, only_new;
-    char wrong[256]; /* what is, and what is allowed; without a full stop */
+    char error[256]; /* the problem and the allowed values, without a full stop */
 };
 
-/* allowed: which members may be there. A name and a value have to be, where they may. False: ret_wish->wrong says why.
- */
-bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *ret_wish);
-/* Gives an increment this id, unless it has its own. False: wish->wrong says why it cannot have one. */
-bool wish_default_id(struct wish *wish, struct increment_id id);
-/* As an increment, or with a value as a SET; a time to live begins now. */
-struct change wish_change(const struct wish *wish);
+/* `allowed` is the set of permitted members; a name or a value is required if it is permitted. On false,
+ * ret_args->error gives the reason. */
+bool request_body_parse(const struct json_object *object, uint32_t allowed, struct request_body *ret_args);
+/* Gives an increment this id, unless it has its own. On false, args->error says why it cannot have one. */
+bool request_body_default_id(struct request_body *args, struct increment_id id);
+/* The change is a SET if there is a value, and otherwise an increment. A TTL starts now. */
+struct change request_body_to_change(const struct request_body *args);
 
 /* counters.c. Reads the body, which may be missing if no member is required. False: the exchange was answered. */
-bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish);
+bool exchange_read_body(struct exchange *x, uint32_t allowed, struct request_body *ret_args);
 /* Applies a CHANGE_DELETE to the key in the path, and answers. */
 void delete_key(struct exchange *x, const struct change *change, const char *detail_missing);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster as this node sees it and what a person changes of it, the check that all nodes agree, and health. */
+/* This node's view of the cluster, membership changes, the digest for verify, and health checks. */
 #include "command/admin.h"
 #include "http/exchange.h"
 
@@ -117,7 +117,7 @@ void cluster_get(struct exchange *x)
 
 /* Forget and leave */
 
-static enum fault fault_of_order(enum order_result result)
+static enum fault fault_of_admin_result(enum order_result result)
 {
     switch (result) {
     case ORDER_RESULT_UNKNOWN:
@@ -131,24 +131,25 @@ static enum fault fault_of_order(enum order_result result)
     }
 }
 
-static void order_finish(struct exchange *x)
+static void admin_request_finish(struct exchange *x)
 {
     enum order_result result = x->context->blocked.result.admin_request;
     if (result == ORDER_RESULT_DONE)
         x->answer->status = 204;
     else
-        answer_fail(x->answer, fault_of_order(result), order_result_text(result));
+        answer_fail(x->answer, fault_of_admin_result(result), order_result_text(result));
 }
 
-static void order_give(struct exchange *x, enum order_kind kind, struct bytes name)
+static void admin_request_submit(struct exchange *x, enum order_kind kind, struct bytes name)
 {
-    exchange_block(x, command_change_membership(x->context, kind, name), order_finish);
+    exchange_block(x, command_change_membership(x->context, kind, name), admin_request_finish);
 }
 
 void cluster_forget(struct exchange *x)
 {
     struct name node;
-    if (exchange_decode(x, x->segment, false, &node)) order_give(x, ORDER_FORGET, bytes_of(node.ptr, node.len));
+    if (exchange_decode(x, x->segment, false, &node))
+        admin_request_submit(x, ORDER_FORGET, bytes_of(node.ptr, node.len));
 }
 
 void cluster_leave(struct exchange *x)
@@ -156,7 +157,7 @@ void cluster_leave(struct exchange *x)
     if (x->request->body.len > 0)
         answer_fail(x->answer, FAULT_INVALID, "this route takes no parameters; send an empty body");
     else
-        order_give(x, ORDER_LEAVE, bytes_of(NULL, 0));
+        admin_request_submit(x, ORDER_LEAVE, bytes_of(NULL, 0));
 }
 
 /* Verify */
@@ -187,7 +188,7 @@ void verify_get(struct exchange *x)
 void live_get(struct exchange *x)
 {
     x->answer->media = "text/plain; charset=utf-8";
-    buffer_text(&x->answer->body, "ok\n"); /* that this loop turns is all that was asked */
+    buffer_text(&x->answer->body, "ok\n"); /* liveness only needs a responsive event loop */
 }
 
 void ready_get(struct exchange *x)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counters: /v1/counters/{name}, what can be done to one, and many increments in one request. */
+/* Counters: the routes under /v1/counters/{name}, and batches of increments. */
 #include "http/routes/change.h"
 
 #include "command/atomic.h"
@@ -12,15 +12,15 @@
 #define DETAIL_RANGE "the value would overflow a signed 64-bit integer; nothing was changed"
 #define DETAIL_MISSING "there is no such counter"
 
-bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish)
+bool exchange_read_body(struct exchange *x, uint32_t allowed, struct request_body *ret_args)
 {
     struct json_object object = { 0 };
     json_t *root = NULL;
     if (x->request->body.len > 0 && !exchange_read_object(x, &object, &root)) return false;
-    const bool is_sound = wish_read(&object, allowed, ret_wish);
+    const bool is_valid = request_body_parse(&object, allowed, ret_args);
     json_decref(root);
-    if (!is_sound) answer_fail(x->answer, FAULT_INVALID, ret_wish->wrong);
-    return is_sound;
+    if (!is_valid) answer_fail(x->answer, FAULT_INVALID, ret_args->error);
+    return is_valid;
 }
 
 static void refuse(struct exchange *x, enum fault fault)
@@ -28,10 +28,10 @@ static void refuse(struct exchange *x, enum fault fault)
     answer_fail(x->answer, fault, fault == FAULT_RANGE ? DETAIL_RANGE : NULL);
 }
 
-static void write_counter(struct exchange *x, struct bytes name, const struct seen *seen)
+static void write_counter(struct exchange *x, struct bytes name, const struct seen *reading)
 {
     buffer_u8(&x->answer->body, '{');
-    exchange_write_counter(x, name, seen);
+    exchange_write_counter(x, name, reading);
     buffer_u8(&x->answer->body, '}');
 }
 
@@ -39,14 +39,14 @@ void route_get(struct exchange *x)
 {
     struct name name;
     if (!exchange_counter(x, x->segment, false, &name)) return;
-    struct seen seen;
-    if (!exchange_succeeded(x,
-                            command_get(x->context, command_lock_key(x->context, bytes_of(name.ptr, name.len)), &seen)))
+    struct seen reading;
+    if (!exchange_succeeded(
+            x, command_get(x->context, command_lock_key(x->context, bytes_of(name.ptr, name.len)), &reading)))
         return;
-    if (seen.form != VALUE_INTEGER)
+    if (reading.form != VALUE_INTEGER)
         refuse(x, FAULT_NOT_INTEGER);
-    else if (seen.exists)
-        write_counter(x, bytes_of(name.ptr, name.len), &seen);
+    else if (reading.exists)
+        write_counter(x, bytes_of(name.ptr, name.len), &reading);
     else
         answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_MISSING);
 }
@@ -54,10 +54,10 @@ void route_get(struct exchange *x)
 void route_set(struct exchange *x)
 {
     struct name name;
-    struct wish wish;
+    struct request_body args;
     struct changed changed;
-    if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_SET, &wish)) return;
-    const struct change change = wish_change(&wish);
+    if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_SET, &args)) return;
+    const struct change change = request_body_to_change(&args);
     enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
     if (fault == FAULT_NONE)
         write_counter(x, bytes_of(name.ptr, name.len), &changed.after);
@@ -85,14 +85,14 @@ void route_delete(struct exchange *x)
     delete_key(x, &(struct change){ .kind = CHANGE_DELETE }, DETAIL_MISSING);
 }
 
-/* Of a counter that does not exist nothing is drained: who collects from many nodes need not ask first. */
+/* Draining a missing counter yields 0, so a collector that visits many nodes need not check first. */
 void route_drain(struct exchange *x)
 {
     static const struct change change = { .kind = CHANGE_DRAIN };
     struct name name;
-    struct wish wish;
+    struct request_body args;
     struct changed changed;
-    if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_NONE, &wish)) return;
+    if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_NONE, &args)) return;
     struct amount remainder;
     const struct key key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
     if (!exchange_succeeded(x, command_find_remainder(x->context, key, &remainder))) return;
@@ -114,33 +114,33 @@ void route_drain(struct exchange *x)
 
 /* Increments */
 
-/* Whether it was refused at the end of 64 bits, and not by a bound that the client gave. */
-static bool is_out_of_range(const struct wish *wish, int64_t value)
+/* Whether the increment was refused because of 64-bit overflow, rather than a bound that the client gave. */
+static bool is_out_of_range(const struct request_body *args, int64_t value)
 {
     int64_t sum;
-    const uint32_t bound = wish->delta > 0 ? MEMBER_UPPER : MEMBER_LOWER;
-    return __builtin_add_overflow(value, wish->delta, &sum) && !(wish->given & bound);
+    const uint32_t bound = args->delta > 0 ? MEMBER_UPPER : MEMBER_LOWER;
+    return __builtin_add_overflow(value, args->delta, &sum) && !(args->given & bound);
 }
 
-static bool has_condition(const struct wish *wish)
+static bool has_condition(const struct request_body *args)
 {
-    return wish->given & (MEMBER_LOWER | MEMBER_UPPER) || wish->only_new;
+    return args->given & (MEMBER_LOWER | MEMBER_UPPER) || args->only_new;
 }
 
 /* Writes the counter, unless there is an error. */
-static enum fault increment(struct exchange *x, struct wish *wish, struct bytes name)
+static enum fault increment(struct exchange *x, struct request_body *args, struct bytes name)
 {
-    struct changed changed = { .applied = wish->delta, .done = true };
+    struct changed changed = { .applied = args->delta, .done = true };
     enum fault fault;
-    struct increment_id *id = &wish->id;
-    if (id->use != ID_NONE || wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
-        const struct change change = wish_change(wish);
+    struct increment_id *id = &args->id;
+    if (id->use != ID_NONE || args->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
+        const struct change change = request_body_to_change(args);
         fault = precondition_apply_once(x, name, &change, id, &changed);
     } else {
-        fault = precondition_add(x, name, wish->delta, &changed.after);
+        fault = precondition_add(x, name, args->delta, &changed.after);
     }
     if (fault == FAULT_NONE && changed.after.form != VALUE_INTEGER) fault = FAULT_NOT_INTEGER; /* a late replay */
-    if (fault == FAULT_NONE && !changed.done && is_out_of_range(wish, changed.after.value)) fault = FAULT_RANGE;
+    if (fault == FAULT_NONE && !changed.done && is_out_of_range(args, changed.after.value)) fault = FAULT_RANGE;
     if (fault != FAULT_NONE) return fault;
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
@@ -155,21 +155,21 @@ static enum fault increment(struct exchange *x, struct wish *wish, struct bytes 
 void route_increment(struct exchange *x)
 {
     struct name name;
-    struct wish wish;
-    if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_INCREMENT, &wish)) return;
-    if (has_condition(&wish) && !exchange_is_current(x)) return;
+    struct request_body args;
+    if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_INCREMENT, &args)) return;
+    if (has_condition(&args) && !exchange_is_current(x)) return;
     if (x->request->key.state != KEY_ABSENT) {
         if (!exchange_check_key(x)) return;
-        if (!wish_default_id(&wish, exchange_header_id(x))) {
-            answer_fail(x->answer, FAULT_INVALID, wish.wrong);
+        if (!request_body_default_id(&args, exchange_header_id(x))) {
+            answer_fail(x->answer, FAULT_INVALID, args.error);
             return;
         }
     }
-    enum fault fault = increment(x, &wish, bytes_of(name.ptr, name.len));
+    enum fault fault = increment(x, &args, bytes_of(name.ptr, name.len));
     if (fault != FAULT_NONE) refuse(x, fault);
 }
 
-/* Many */
+/* Batches */
 
 struct batch {
     struct exchange *exchange;
@@ -177,30 +177,30 @@ struct batch {
     struct batch_ids ids; /* only with a valid Idempotency-Key */
 };
 
-static bool item_read(json_t *item, struct wish *ret_wish)
+static bool item_read(json_t *item, struct request_body *ret_args)
 {
     struct json_object object;
-    if (json_read_object(item, &object) == ERR_OK) return wish_read(&object, MEMBERS_ITEM, ret_wish);
-    snprintf(ret_wish->wrong, sizeof ret_wish->wrong, "must be a JSON object with known fields only");
+    if (json_read_object(item, &object) == ERR_OK) return request_body_parse(&object, MEMBERS_ITEM, ret_args);
+    snprintf(ret_args->error, sizeof ret_args->error, "must be a JSON object with known fields only");
     return false;
 }
 
-static bool derives_id(const struct exchange *x, const struct wish *wish)
+static bool derives_id(const struct exchange *x, const struct request_body *args)
 {
-    return x->request->key.state == KEY_VALID && !(wish->given & MEMBER_ID);
+    return x->request->key.state == KEY_VALID && !(args->given & MEMBER_ID);
 }
 
 /* Reads an item that batch_check has accepted. */
-static void batch_read_item(const struct batch *batch, size_t at, struct wish *ret_wish)
+static void batch_read_item(const struct batch *batch, size_t at, struct request_body *ret_args)
 {
     const struct exchange *x = batch->exchange;
     struct increment_id id = exchange_header_id(x);
-    REQUIRE(item_read(json_array_get(batch->items, at), ret_wish));
-    if (derives_id(x, ret_wish)) id.value = batch_ids_get(&batch->ids, x->request->key.id, at);
-    REQUIRE(wish_default_id(ret_wish, id));
+    REQUIRE(item_read(json_array_get(batch->items, at), ret_args));
+    if (derives_id(x, ret_args)) id.value = batch_ids_get(&batch->ids, x->request->key.id, at);
+    REQUIRE(request_body_default_id(ret_args, id));
 }
 
-/* Everything is looked at before anything is done. False: answered. */
+/* Validates every item before any is applied. False: answered. */
 static bool batch_check(struct batch *batch)
 {
     struct exchange *x = batch->exchange;
@@ -213,16 +213,16 @@ static bool batch_check(struct batch *batch)
         !exchange_succeeded(x, batch_ids_init(&batch->ids, json_array_size(items))))
         return false;
     for (size_t at = 0; at < json_array_size(items); at++) {
-        struct wish wish;
-        if (item_read(json_array_get(items, at), &wish) && wish_default_id(&wish, exchange_header_id(x))) {
-            const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
+        struct request_body args;
+        if (item_read(json_array_get(items, at), &args) && request_body_default_id(&args, exchange_header_id(x))) {
+            const struct bytes name = bytes_of(args.name.ptr, args.name.len);
             if (!exchange_permits(x, name)) return false;
-            if (derives_id(x, &wish) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
-            if (has_condition(&wish) && !exchange_is_current(x)) return false;
+            if (derives_id(x, &args) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
+            if (has_condition(&args) && !exchange_is_current(x)) return false;
             continue;
         }
-        char detail[sizeof wish.wrong + 64];
-        snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, wish.wrong);
+        char detail[sizeof args.error + 64];
+        snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, args.error);
         answer_fail(x->answer, FAULT_INVALID, detail);
         return false;
     }
@@ -234,10 +234,10 @@ static bool batch_check(struct batch *batch)
 static void batch_item(const struct batch *batch, size_t at)
 {
     struct exchange *x = batch->exchange;
-    struct wish wish;
-    batch_read_item(batch, at, &wish);
-    const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
-    enum fault fault = increment(x, &wish, name);
+    struct request_body args;
+    batch_read_item(batch, at, &args);
+    const struct bytes name = bytes_of(args.name.ptr, args.name.len);
+    enum fault fault = increment(x, &args, name);
     if (fault == FAULT_NONE) return;
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
@@ -262,10 +262,10 @@ static enum err batch_preflight(void *context, struct write_limits limits)
 {
     const struct batch *batch = context;
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
-        struct wish wish;
-        REQUIRE(item_read(json_array_get(batch->items, at), &wish));
-        const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
-        if (limits.refuses_ttls && wish.given & MEMBER_TTL_MS) return ERR_SKEWED;
+        struct request_body args;
+        REQUIRE(item_read(json_array_get(batch->items, at), &args));
+        const struct bytes name = bytes_of(args.name.ptr, args.name.len);
+        if (limits.refuses_ttls && args.given & MEMBER_TTL_MS) return ERR_SKEWED;
         if (limits.refuses_new_keys && command_would_create(batch->exchange->context, name)) return ERR_NOMEM;
     }
     return ERR_OK;
@@ -276,14 +276,14 @@ static bool batch_meets_preconditions(const struct batch *batch)
 {
     struct exchange *x = batch->exchange;
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
-        struct wish wish;
-        struct seen seen;
-        batch_read_item(batch, at, &wish);
-        const struct key key = command_lock_key(x->context, bytes_of(wish.name.ptr, wish.name.len));
-        if (!exchange_succeeded(x, command_get(x->context, key, &seen))) return false;
-        if (precondition_holds(x->request, seen.exists)) continue;
-        const struct change change = wish_change(&wish);
-        if (precondition_is_waived(x, key, &change, &wish.id)) continue;
+        struct request_body args;
+        struct seen reading;
+        batch_read_item(batch, at, &args);
+        const struct key key = command_lock_key(x->context, bytes_of(args.name.ptr, args.name.len));
+        if (!exchange_succeeded(x, command_get(x->context, key, &reading))) return false;
+        if (precondition_holds(x->request, reading.exists)) continue;
+        const struct change change = request_body_to_change(&args);
+        if (precondition_is_waived(x, key, &change, &args.id)) continue;
         char detail[96];
         snprintf(detail, sizeof detail, "item %zu: the precondition is false; nothing was applied", at);
         answer_fail(x->answer, FAULT_PRECONDITION, detail);

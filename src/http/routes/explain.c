@@ -19,7 +19,7 @@ void remainder_write(struct buffer *out, struct amount remainder)
     amount_write(out, remainder);
 }
 
-/* Null for one that was forgotten, or that a node was before it lost its disk. */
+/* Writes null for the replica of a removed member, or a node's former replica from before it lost its disk. */
 static void write_node(struct buffer *out, const struct view *view, const struct id128 *replica)
 {
     for (uint32_t i = 0; i < view->members_count; i++) {

@@ -75,12 +75,12 @@ void route_field_get(struct exchange *x)
 static void change_field(struct exchange *x, uint32_t members)
 {
     struct target t;
-    struct wish wish;
-    if (!target_read(x, &t) || !read_wish(x, members, &wish)) return;
-    if (wish.only_new && !exchange_is_current(x)) return;
-    const struct change change = wish_change(&wish);
+    struct request_body args;
+    if (!target_read(x, &t) || !exchange_read_body(x, members, &args)) return;
+    if (args.only_new && !exchange_is_current(x)) return;
+    const struct change change = request_body_to_change(&args);
     t.field.value = change.amount;
-    const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = wish.only_new };
+    const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = args.only_new };
     if (!target_write(x, &t, write)) return;
     if (change.kind == CHANGE_ADD) exchange_ignore_key(x);
     answer_field(x, &t);

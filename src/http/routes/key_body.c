@@ -67,7 +67,7 @@ bool key_body_read(struct exchange *x, const char *fields, struct key_body *ret_
         if (name_is_listed(field->key, "ttl_ms")) restore_integer(field);
         if (name_is_listed(field->key, OPTION_FIELDS)) options.fields[options.count++] = *field;
     }
-    return wish_read(&options, OPTION_MEMBERS, &b->options) || key_body_fail(b, "%s", b->options.wrong);
+    return request_body_parse(&options, OPTION_MEMBERS, &b->options) || key_body_fail(b, "%s", b->options.error);
 }
 
 void key_body_release(struct key_body *b)

@@ -10,8 +10,8 @@
 struct key_body {
     struct exchange *exchange;
     json_t *root;
-    struct wish options;  /* ttl_ms, only_new, saturate and id */
-    struct buffer copies; /* of the bytes that were handed out; it never moves */
+    struct request_body options; /* ttl_ms, only_new, saturate and id */
+    struct buffer copies;        /* of the bytes that were handed out; it never moves */
 };
 
 /* `fields` lists the allowed ones, separated by ", ". Call key_body_release also after false. */

@@ -31,16 +31,16 @@ static bool read_order(struct key_page *page)
 }
 
 /* False: the exchange was answered with an error. */
-static bool begin_key(const struct key_page *page, enum err err, const struct seen *seen, struct bytes value)
+static bool begin_key(const struct key_page *page, enum err err, const struct seen *reading, struct bytes value)
 {
     struct exchange *x = page->exchange;
     if (!exchange_succeeded(x, err)) return false;
-    if (!seen->exists) {
+    if (!reading->exists) {
         answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_NO_KEY);
         return false;
     }
     buffer_u8(&x->answer->body, '{');
-    key_write(&x->answer->body, page->key.name, seen, value, TEXT_BYTES_MAX);
+    key_write(&x->answer->body, page->key.name, reading, value, TEXT_BYTES_MAX);
     return true;
 }
 
@@ -61,10 +61,10 @@ static void end_members(const struct key_page *page, uint32_t next)
 static void write_unordered(const struct key_page *page, enum key_type type)
 {
     struct exchange *x = page->exchange;
-    struct seen seen;
+    struct seen reading;
     struct member_page members = { .cursor = page->cursor.cell };
-    const enum err err = command_scan_members(x->context, page->key, type, (uint32_t)page->limit, &members, &seen);
-    if (begin_key(page, err, &seen, bytes_of(NULL, 0))) {
+    const enum err err = command_scan_members(x->context, page->key, type, (uint32_t)page->limit, &members, &reading);
+    if (begin_key(page, err, &reading, bytes_of(NULL, 0))) {
         buffer_text(&x->answer->body, ",\"members\":[");
         for (struct member_value member; member_page_next(&members, &member);) {
             struct decimal_text room;
@@ -100,16 +100,16 @@ static void write_ranked(const struct key_page *page)
                                         .high.rank = end - 1,
                                         .is_reversed = !page->is_ascending,
                                         .defers = true };
-    struct seen seen;
+    struct seen reading;
     struct scored_page members = { 0 };
-    const enum err err = command_range_read(x->context, page->key, &range, &members, &seen);
+    const enum err err = command_range_read(x->context, page->key, &range, &members, &reading);
     if (err == ERR_PARTIAL) {
-        (void)command_sort_step(x->context, page->key); /* the next attempt tells whether that was enough */
+        (void)command_sort_step(x->context, page->key); /* the next attempt shows whether that was enough */
         x->is_deferred = exchange_succeeded(x, blocked_yield(&x->context->blocked, x->service));
-    } else if (begin_key(page, err, &seen, bytes_of(NULL, 0))) {
+    } else if (begin_key(page, err, &reading, bytes_of(NULL, 0))) {
         buffer_text(&x->answer->body, ",\"members\":[");
         if (exchange_succeeded(x, add_scored_members(&x->answer->body, &members)))
-            end_members(page, end < seen.value ? (uint32_t)end : 0);
+            end_members(page, end < reading.value ? (uint32_t)end : 0);
     }
     scored_page_release(&members);
 }
@@ -122,17 +122,17 @@ void route_key_get(struct exchange *x)
         !read_order(&page))
         return;
     page.key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
-    struct seen seen;
+    struct seen reading;
     struct buffer text = { 0 };
     struct decimal_text room;
     struct bytes value = { 0 };
-    const enum err err = key_read_whole(x->context, page.key, &seen, &text, &room, &value);
-    const enum key_type type = err == ERR_OK && seen.exists ? seen.type : KEY_COUNTER;
+    const enum err err = key_read_whole(x->context, page.key, &reading, &text, &room, &value);
+    const enum key_type type = err == ERR_OK && reading.exists ? reading.type : KEY_COUNTER;
     if (type == KEY_SORTED_SET)
         write_ranked(&page);
     else if (type == KEY_HASH || type == KEY_SET)
         write_unordered(&page, type);
-    else if (begin_key(&page, err, &seen, value))
+    else if (begin_key(&page, err, &reading, value))
         buffer_u8(&x->answer->body, '}');
     buffer_release(&text);
 }
@@ -153,7 +153,7 @@ static void set_value(struct exchange *x, struct bytes name, struct key_body *b)
         return;
     }
     b->options.given |= MEMBER_VALUE;
-    struct change change = wish_change(&b->options);
+    struct change change = request_body_to_change(&b->options);
     struct changed changed;
     change.any_type = true;
     change_set_value(&change, value_of_bytes(value));
@@ -187,8 +187,8 @@ static bool read_increment(struct key_body *b, struct change *ret_change)
     if (lower > upper) return key_body_fail(b, "lower must not exceed upper");
     const bool has_condition = lower > DECIMAL_MIN || upper < DECIMAL_MAX || b->options.only_new;
     if ((has_condition && !exchange_is_current(x)) || !exchange_check_key(x)) return false;
-    if (!wish_default_id(&b->options, exchange_header_id(x))) return key_body_fail(b, "%s", b->options.wrong);
-    *ret_change = wish_change(&b->options);
+    if (!request_body_default_id(&b->options, exchange_header_id(x))) return key_body_fail(b, "%s", b->options.error);
+    *ret_change = request_body_to_change(&b->options);
     change_set_decimal(ret_change, delta);
     ret_change->lower = decimal_whole(lower);
     ret_change->lower_fraction = decimal_fraction(lower);

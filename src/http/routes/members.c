@@ -32,7 +32,7 @@ struct member_request {
     struct field_write write;
     struct item one, *items; /* the member in the path, or those in the body */
     uint32_t count;
-    struct seen seen; /* a result: the key */
+    struct seen reading; /* a result: the key */
 };
 
 /* The four types. Each gets zeroed room for its own form of the items. */
@@ -42,7 +42,7 @@ static enum err write_hash(struct member_request *r, void *room)
     struct command_context *c = r->exchange->context;
     if (r->write.kind == CHANGE_ADD) {
         struct decimal_field field = { .name = r->one.name, .number = r->one.number };
-        const enum err err = command_field_add_decimal(c, r->key, &r->write, &field, &r->seen);
+        const enum err err = command_field_add_decimal(c, r->key, &r->write, &field, &r->reading);
         r->one.number = field.number;
         return err;
     }
@@ -51,7 +51,7 @@ static enum err write_hash(struct member_request *r, void *room)
         fields[i].name = r->items[i].name;
         if (r->write.kind == CHANGE_SET) member_value_set(&fields[i], r->items[i].value);
     }
-    const enum err err = command_fields_write(c, r->key, &r->write, fields, r->count, &r->seen);
+    const enum err err = command_fields_write(c, r->key, &r->write, fields, r->count, &r->reading);
     r->one.exists = fields[0].exists;
     return err;
 }
@@ -64,7 +64,7 @@ static enum err write_sorted_set(struct member_request *r, void *room)
                                        .keeps_ttl = r->write.keeps_ttl };
     for (uint32_t i = 0; i < r->count; i++)
         members[i] = (struct scored_member){ .name = r->items[i].name, .score = r->items[i].score };
-    const enum err err = command_scores_write(r->exchange->context, r->key, &write, members, r->count, &r->seen);
+    const enum err err = command_scores_write(r->exchange->context, r->key, &write, members, r->count, &r->reading);
     r->one.score = members[0].score;
     r->one.exists = members[0].exists;
     return err;
@@ -76,7 +76,7 @@ static enum err write_set(struct member_request *r, void *room)
     const struct set_write write = { r->write.kind == CHANGE_DELETE ? SET_REMOVE : SET_ADD, r->write.ttl_ms,
                                      r->write.keeps_ttl };
     for (uint32_t i = 0; i < r->count; i++) members[i].name = r->items[i].name;
-    const enum err err = command_set_write(r->exchange->context, r->key, &write, members, r->count, &r->seen);
+    const enum err err = command_set_write(r->exchange->context, r->key, &write, members, r->count, &r->reading);
     r->one.exists = members[0].exists;
     return err;
 }
@@ -89,7 +89,7 @@ static enum err write_hyperloglog(struct member_request *r, void *room)
         .elements = elements, .count = r->count, .ttl_ms = r->write.ttl_ms, .keeps_ttl = r->write.keeps_ttl
     };
     for (uint32_t i = 0; i < r->count; i++) elements[i] = r->items[i].name;
-    return command_hll_write(r->exchange->context, r->key, &write, &has_changed, &r->seen);
+    return command_hll_write(r->exchange->context, r->key, &write, &has_changed, &r->reading);
 }
 
 static const struct {
@@ -108,13 +108,13 @@ static enum err read_one(struct member_request *r, struct item *item, struct buf
     struct command_context *c = r->exchange->context;
     if (r->type == DATA_ZSET) {
         struct scored_member member = { .name = item->name };
-        const enum err err = command_scores_get(c, r->key, &member, 1, &r->seen);
+        const enum err err = command_scores_get(c, r->key, &member, 1, &r->reading);
         *item = (struct item){ .name = item->name, .score = member.score, .exists = member.exists };
         return err;
     }
     struct member_value member = { .name = item->name };
-    const enum err err = r->type == DATA_SET ? command_set_contains(c, r->key, &member, 1, &r->seen)
-                                             : command_fields_read(c, r->key, &member, 1, text, &r->seen);
+    const enum err err = r->type == DATA_SET ? command_set_contains(c, r->key, &member, 1, &r->reading)
+                                             : command_fields_read(c, r->key, &member, 1, text, &r->reading);
     *item = (struct item){ .name = item->name, .number = decimal_make(member.value, 0), .exists = member.exists };
     if (member.form != VALUE_INTEGER) item->value = member.text.ptr ? member.text : bytes_of_text("");
     return err;
@@ -136,8 +136,9 @@ static bool read_path(struct exchange *x, bool has_member, struct member_request
 static bool find_type(struct member_request *r)
 {
     struct exchange *x = r->exchange;
-    if (!exchange_succeeded(x, command_stat(x->context, r->key, &r->seen))) return false;
-    r->type = r->seen.exists ? data_type_of_key(&r->seen) : DATA_HASH; /* any type finds nothing in a missing key */
+    if (!exchange_succeeded(x, command_stat(x->context, r->key, &r->reading))) return false;
+    r->type =
+        r->reading.exists ? data_type_of_key(&r->reading) : DATA_HASH; /* any type finds nothing in a missing key */
     if (data_types_have(TYPES_WITH_MEMBERS, r->type)) return true;
     answer_fail(x->answer, FAULT_WRONG_TYPE, "the key is not a hash, sorted set or set");
     return false;
@@ -150,15 +151,16 @@ static enum err preflight(void *context, struct write_limits limits)
     return limits.refuses_new_keys && r->write.kind != CHANGE_DELETE ? ERR_NOMEM : ERR_OK;
 }
 
-/* They are about the member in the path, or else about the key. */
+/* Preconditions apply to the member in the path, or else to the key. */
 static bool meets_preconditions(struct member_request *r)
 {
     struct exchange *x = r->exchange;
     struct item present = { .name = r->one.name };
     const bool has_member = r->items == &r->one;
-    if (!exchange_succeeded(x, has_member ? read_one(r, &present, NULL) : command_stat(x->context, r->key, &r->seen)))
+    if (!exchange_succeeded(x,
+                            has_member ? read_one(r, &present, NULL) : command_stat(x->context, r->key, &r->reading)))
         return false;
-    const bool exists = has_member ? present.exists : r->seen.exists;
+    const bool exists = has_member ? present.exists : r->reading.exists;
     if (precondition_holds(x->request, exists) || (!exists && r->write.kind == CHANGE_DELETE)) return true;
     answer_fail(x->answer, FAULT_PRECONDITION, NULL);
     return false;
@@ -190,7 +192,7 @@ static void answer_one(const struct member_request *r, size_t value_bytes_max)
                                                     : decimal_format(r->one.number, &room.digits);
     buffer_u8(body, '{');
     member_write(body, r->one.name, r->type == DATA_SET ? NULL : &value, value_bytes_max);
-    expiry_write(body, &r->seen);
+    expiry_write(body, &r->reading);
     buffer_u8(body, '}');
 }
 
@@ -199,7 +201,7 @@ static void answer_one(const struct member_request *r, size_t value_bytes_max)
 static bool read_options(struct member_request *r, struct key_body *b, enum change_kind kind, data_types allowed)
 {
     r->write = (struct field_write){ .kind = kind,
-                                     .ttl_ms = wish_change(&b->options).at_ms,
+                                     .ttl_ms = request_body_to_change(&b->options).at_ms,
                                      .keeps_ttl = b->options.only_new };
     return key_body_type(b, allowed, &r->type);
 }
@@ -316,7 +318,7 @@ void route_members_add(struct exchange *x)
         read_options(&r, &body, CHANGE_SET, TYPES_WITH_MEMBERS | 1U << DATA_HYPERLOGLOG) && read_items(&r, &body) &&
         apply(&r)) {
         buffer_u8(&x->answer->body, '{');
-        (void)key_write_summary(x->context, &x->answer->body, r.key.name, &r.seen);
+        (void)key_write_summary(x->context, &x->answer->body, r.key.name, &r.reading);
         buffer_u8(&x->answer->body, '}');
     }
     mem_free(r.items);

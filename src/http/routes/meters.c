@@ -25,7 +25,7 @@ void route_meter_delete(struct exchange *x)
 /* Queries */
 
 /* The exchange's task, because a large meter is read in slices. */
-struct reading {
+struct meter_task {
     struct meter_query query;
     struct name name; /* of the meter that is being read */
 
@@ -35,29 +35,29 @@ struct reading {
     bool has_more;
 };
 
-static void reading_free(void *state)
+static void meter_task_free(void *state)
 {
-    struct reading *r = state;
+    struct meter_task *r = state;
     usage_range_release(&r->query.range);
     mem_free(r);
 }
 
 /* NULL: the exchange was answered. */
-static struct reading *reading_new(struct exchange *x)
+static struct meter_task *meter_task_new(struct exchange *x)
 {
     task_end(x->task); /* of an attempt that was deferred */
-    *x->task = (struct task){ mem_alloc_zero(1, sizeof(struct reading)), reading_free };
+    *x->task = (struct task){ mem_alloc_zero(1, sizeof(struct meter_task)), meter_task_free };
     return exchange_succeeded(x, x->task->state ? ERR_OK : ERR_NOMEM) ? x->task->state : NULL;
 }
 
-static enum err read_slice(struct exchange *x, struct reading *r)
+static enum err read_slice(struct exchange *x, struct meter_task *r)
 {
     return command_usage(x->context, command_lock_key(x->context, bytes_of(r->name.ptr, r->name.len)), &r->query);
 }
 
 /* The functions that return bool have answered or deferred the exchange if that is false. */
 
-/* A parameter without a value is as none, and leaves *ret_value alone. */
+/* An empty parameter counts as absent, and leaves *ret_value unchanged. */
 static bool read_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *ret_value)
 {
     uint32_t times;
@@ -149,7 +149,7 @@ static void write_completeness(struct exchange *x, struct meter_query *q)
 static void answer_usage(struct exchange *x)
 {
     struct buffer *out = &x->answer->body;
-    struct reading *r = x->task->state;
+    struct meter_task *r = x->task->state;
     struct meter_query *q = &r->query;
     const enum err err = read_slice(x, r);
     if (err == ERR_PARTIAL) exchange_block(x, blocked_yield(&x->context->blocked, x->service), answer_usage);
@@ -170,7 +170,7 @@ static void answer_usage(struct exchange *x)
 
 void route_meter_get(struct exchange *x)
 {
-    struct reading *r = reading_new(x);
+    struct meter_task *r = meter_task_new(x);
     if (r && exchange_counter(x, x->segment, false, &r->name) && query_begin(x, false, &r->query)) answer_usage(x);
 }
 
@@ -184,7 +184,7 @@ struct meter_page {
 };
 
 /* One slice. After the last, it completes the meter's item. */
-static enum err add_usage(struct exchange *x, struct reading *r)
+static enum err add_usage(struct exchange *x, struct meter_task *r)
 {
     struct buffer *out = &x->answer->body;
     struct meter_query *q = &r->query;
@@ -201,23 +201,23 @@ static enum err add_usage(struct exchange *x, struct reading *r)
     return ERR_OK;
 }
 
-static bool add_meter(void *context, struct bytes name, const struct seen *seen)
+static bool add_meter(void *context, struct bytes name, const struct seen *reading)
 {
     struct meter_page *page = context;
-    struct reading *r = page->x->task->state;
+    struct meter_task *r = page->x->task->state;
     struct buffer *out = &page->x->answer->body;
     if (page->err != ERR_OK) return false;
-    if (seen->type != KEY_METER) return true;
+    if (reading->type != KEY_METER) return true;
     if (r->count == r->limit || out->len >= PAGE_BYTES_MAX || page->work >= PAGE_WORK_MAX) return false;
     if (page->pattern.ptr && !glob_match_measured(page->pattern, name, &page->work)) return true;
     buffer_text(out, r->count++ > 0 ? ",{" : "{");
     json_write_name(out, name);
-    command_depend_on(page->x->context, seen->commit);
+    command_depend_on(page->x->context, reading->commit);
     if (r->query.range.count == 0) {
         buffer_u8(out, '}');
         return true;
     }
-    page->work += (uint64_t)seen->value;
+    page->work += (uint64_t)reading->value;
     r->query.usage = (struct usage){ 0 };
     page->err = name_set(&r->name, name);
     if (page->err == ERR_OK) page->err = add_usage(page->x, r);
@@ -226,7 +226,7 @@ static bool add_meter(void *context, struct bytes name, const struct seen *seen)
 
 static void finish_page(struct exchange *x)
 {
-    (void)x; /* it was written before the other clients had their turn */
+    (void)x; /* the page was written before the yield */
 }
 
 static void continue_page(struct exchange *x);
@@ -234,7 +234,7 @@ static void continue_page(struct exchange *x);
 /* `err` is the result of the latest slice. */
 static void end_page(struct exchange *x, enum err err)
 {
-    struct reading *r = x->task->state;
+    struct meter_task *r = x->task->state;
     struct buffer *out = &x->answer->body;
     if (err == ERR_PARTIAL) exchange_block(x, blocked_yield(&x->context->blocked, x->service), continue_page);
     if (err == ERR_PARTIAL || !query_succeeded(x, err, &r->query)) return;
@@ -262,10 +262,11 @@ static bool add_named_meter(struct meter_page *page)
         if (name.ptr[i] != '\0' && strchr("*?[\\", name.ptr[i])) return false;
     }
     if (name.len == 0) return false;
-    struct seen seen;
-    if (command_peek(c, command_lock_key(c, name), &seen) != ERR_OK) return true; /* a scan would not show it either */
-    command_depend_on(c, seen.commit);
-    if (seen.exists) (void)add_meter(page, name, &seen);
+    struct seen reading;
+    if (command_peek(c, command_lock_key(c, name), &reading) != ERR_OK)
+        return true; /* a scan would not show it either */
+    command_depend_on(c, reading.commit);
+    if (reading.exists) (void)add_meter(page, name, &reading);
     return true;
 }
 
@@ -273,7 +274,7 @@ void route_list_meters(struct exchange *x)
 {
     struct name pattern;
     struct meter_page page = { .x = x };
-    struct reading *r = reading_new(x);
+    struct meter_task *r = meter_task_new(x);
     if (!r) return;
     r->limit = 100;
     r->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };

@@ -142,7 +142,7 @@ static struct fraction read_rtt(const struct view_member *m)
 {
     return (struct fraction){ m->rtt_us, 1000000 };
 }
-static struct fraction read_heard(const struct view_member *m)
+static struct fraction read_silence(const struct view_member *m)
 {
     return (struct fraction){ m->last_heard_ms, 1000 };
 }
@@ -157,7 +157,7 @@ static const struct peer_metric peer_metrics[] = {
       read_lag_entries },
     { "quipu_replication_lag_seconds", "Age of the oldest entry that the peer has not acknowledged.", read_lag },
     { "quipu_peer_round_trip_seconds", "Last measured round-trip time to the peer, 0 if unknown.", read_rtt },
-    { "quipu_peer_silence_seconds", "Time since the last message from the peer.", read_heard },
+    { "quipu_peer_silence_seconds", "Time since the last message from the peer.", read_silence },
 };
 
 static void write_peer_metric(struct buffer *out, const struct view *view, const struct peer_metric *metric)

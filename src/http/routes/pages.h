@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pages: files that are served as they are. src/meson.build makes them part of the program. */
+/* pages: static files, which src/meson.build embeds in the program. */
 #ifndef QUIPU_HTTP_PAGES_H
 #define QUIPU_HTTP_PAGES_H
 
@@ -7,12 +7,12 @@
 
 extern const struct bytes page_openapi; /* openapi.json */
 
-/* A page for people, with its script and its style in it. */
+/* An HTML page with its script and style inline. */
 struct page {
     struct bytes body;
-    const char *tag;    /* its entity tag, quotes included: other bytes have another one */
-    const char *policy; /* Content-Security-Policy: that script and that style by their hashes, and nothing else */
+    const char *tag;    /* the entity tag, with quotes; changes with the content */
+    const char *policy; /* Content-Security-Policy: allows only that script and style, by hash */
 };
-extern const struct page page_dashboard; /* dashboard.html, which ./dev web makes of web/ */
+extern const struct page page_dashboard; /* dashboard.html, which ./dev web builds from web/ */
 
 #endif

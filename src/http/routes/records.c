@@ -14,10 +14,10 @@ struct item {
     struct meter_event event;
     bool has_name, has_optional_id; /* the latter from a lenient Idempotency-Key */
     bool lacks_offset;
-    char wrong[128]; /* room for what is wrong with it */
+    char error[128]; /* storage for an error message */
 };
 
-/* Reading. These return NULL, or what is wrong. */
+/* Parsing. These return NULL or an error message. */
 
 static const char *read_name(const struct json_field *field, bool is_base64, struct item *item)
 {
@@ -36,9 +36,9 @@ static const char *fields_allowed(bool is_named)
 
 static const char *reject_field(struct bytes key, bool is_named, struct item *item)
 {
-    snprintf(item->wrong, sizeof item->wrong, "unknown field \"%.*s\"; allowed: %s", key.len < 40 ? (int)key.len : 40,
+    snprintf(item->error, sizeof item->error, "unknown field \"%.*s\"; allowed: %s", key.len < 40 ? (int)key.len : 40,
              (const char *)key.ptr, fields_allowed(is_named));
-    return item->wrong;
+    return item->error;
 }
 
 static const char *read_field(const struct json_field *field, bool is_named, struct item *item)
@@ -72,11 +72,11 @@ static const char *read_field(const struct json_field *field, bool is_named, str
 /* Leaves the name alone unless the object has to have one. */
 static const char *read_item(const struct json_object *object, bool is_named, struct item *item)
 {
-    const char *wrong = NULL;
+    const char *error = NULL;
     item->event = (struct meter_event){ .amount = DECIMAL_ONE, .at_ms = METER_NOW };
     item->has_name = item->has_optional_id = item->lacks_offset = false;
-    for (uint32_t i = 0; i < object->count && !wrong; i++) wrong = read_field(&object->fields[i], is_named, item);
-    return wrong ? wrong : is_named && !item->has_name ? "name is missing" : NULL;
+    for (uint32_t i = 0; i < object->count && !error; i++) error = read_field(&object->fields[i], is_named, item);
+    return error ? error : is_named && !item->has_name ? "name is missing" : NULL;
 }
 
 static const char *read_tree_item(json_t *value, bool is_named, struct item *item)
@@ -147,21 +147,21 @@ static bool read_body(struct exchange *x, struct item *item)
     const bool is_plain = x->request->body.len == 0 || json_read_plain(x->request->body, &object);
     if (is_plain && !read_item(&object, false, item)) return true;
     json_t *root = read_tree(x);
-    const char *wrong = json_is_array(root) ? "this route takes one event; send a batch to POST /v1/records"
+    const char *error = json_is_array(root) ? "this route takes one event; send a batch to POST /v1/records"
                         : root              ? read_tree_item(root, false, item)
                                             : NULL;
-    if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
+    if (error) answer_fail(x->answer, FAULT_INVALID, error);
     json_decref(root);
-    return root && !wrong;
+    return root && !error;
 }
 
 static bool meets_precondition(struct exchange *x, const struct item *item)
 {
-    struct seen seen;
+    struct seen reading;
     if (!request_is_conditional(x->request)) return true;
     const struct key key = command_lock_key(x->context, bytes_of(item->name.ptr, item->name.len));
-    if (!exchange_succeeded(x, command_stat(x->context, key, &seen))) return false;
-    if (precondition_holds(x->request, seen.exists)) return true;
+    if (!exchange_succeeded(x, command_stat(x->context, key, &reading))) return false;
+    if (precondition_holds(x->request, reading.exists)) return true;
     answer_fail(x->answer, FAULT_PRECONDITION, NULL);
     return false;
 }
@@ -194,10 +194,10 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
     bool needs_ids = false;
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct item item;
-        const char *wrong = read_tree_item(json_array_get(items, at), true, &item);
-        if (wrong) {
+        const char *error = read_tree_item(json_array_get(items, at), true, &item);
+        if (error) {
             char detail[METER_DETAIL_BYTES];
-            snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, wrong);
+            snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, error);
             answer_fail(x->answer, FAULT_INVALID, detail);
             return false;
         }

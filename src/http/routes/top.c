@@ -15,7 +15,7 @@
 #define NODE_ROWS_MIN 200u /* a key that is busy overall may be well down the list of each node */
 #define SLICE_BYTES (256u << 10)
 #define SLICES_PER_CHECK 16u /* the dashboard abandons a scan whenever its filter changes */
-#define ROW_BYTES 512u       /* what looking a key up costs, measured like the bytes of a value */
+#define ROW_BYTES 512u       /* the cost of a key lookup, in bytes of value */
 
 static const struct sort {
     const char *name;
@@ -196,7 +196,7 @@ static void begin_scan(struct exchange *x, struct top *t)
 
 /* From the samples */
 
-static bool has_answered(struct bytes answers, const char *node)
+static bool has_responded(struct bytes answers, const char *node)
 {
     struct reader r;
     reader_init(&r, answers);
@@ -212,7 +212,7 @@ static void write_missing_nodes(struct exchange *x, struct bytes answers)
     const struct view *view = x->service->ops->view(x->service->server);
     uint32_t count = 0;
     for (uint32_t i = 0; i < view->ring_count; i++) {
-        if (view->ring[i]->is_self || has_answered(answers, view->ring[i]->node)) continue;
+        if (view->ring[i]->is_self || has_responded(answers, view->ring[i]->node)) continue;
         if (count++ > 0) buffer_u8(body, ',');
         json_write_text(body, bytes_of_text(view->ring[i]->node));
     }

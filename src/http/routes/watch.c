@@ -18,12 +18,12 @@ struct watched {
 struct watch {
     struct command_context *context; /* the session's */
     struct listener listener;
-    uint64_t after;   /* the change to go on from, or LISTEN_FROM_NOW */
+    uint64_t after;   /* the change to resume after, or LISTEN_FROM_NOW */
     data_types types; /* 0: only integers and the sizes of hashes, as in release 0.3.0 */
     struct watched *items;
-    uint32_t count, cap, added; /* added: the first ones, whose interests the herald has */
+    uint32_t count, cap, added; /* added: how many are registered with the dispatcher */
     struct buffer texts;
-    struct buffer out; /* not taken yet */
+    struct buffer out; /* pending events */
 };
 
 void watch_free(struct watch *w)
@@ -46,20 +46,20 @@ static struct bytes watched_text(const struct watch *w, const struct watched *it
 
 /* The request */
 
-/* A number is good for the process that gave it, whose mark stands before it. */
+/* An event ID is valid only in the process that issued it, whose tag precedes the number. */
 static uint64_t after_event(const struct service *service, struct bytes id)
 {
-    char mark[16];
-    const int len = snprintf(mark, sizeof mark, "%08" PRIx32 "-", process_mark(service));
+    char tag[16];
+    const int len = snprintf(tag, sizeof tag, "%08" PRIx32 "-", process_tag(service));
     int64_t number;
     if (id.len == 0) return LISTEN_FROM_NOW;
-    const bool is_ours = id.len > (size_t)len && memcmp(id.ptr, mark, (size_t)len) == 0;
+    const bool is_ours = id.len > (size_t)len && memcmp(id.ptr, tag, (size_t)len) == 0;
     if (!is_ours || bytes_to_int64(bytes_of(id.ptr + len, id.len - (size_t)len), &number) != ERR_OK || number < 0)
         return LISTEN_LOST;
     return (uint64_t)number;
 }
 
-static bool is_there(const struct watch *w, struct bytes text, bool is_prefix)
+static bool is_listed(const struct watch *w, struct bytes text, bool is_prefix)
 {
     for (uint32_t i = 0; i < w->count; i++) {
         if (w->items[i].is_prefix == is_prefix && bytes_equal(watched_text(w, &w->items[i]), text)) return true;
@@ -69,7 +69,7 @@ static bool is_there(const struct watch *w, struct bytes text, bool is_prefix)
 
 static enum err watch_add(struct watch *w, struct bytes text, bool is_prefix)
 {
-    if (is_there(w, text, is_prefix)) return ERR_OK;
+    if (is_listed(w, text, is_prefix)) return ERR_OK;
     if (w->count == w->cap) {
         const uint32_t cap = w->cap > 0 ? 2 * w->cap : 4;
         struct watched *items = mem_resize(w->items, cap * sizeof *items);
@@ -79,7 +79,7 @@ static enum err watch_add(struct watch *w, struct bytes text, bool is_prefix)
     }
     w->items[w->count++] = (struct watched){ .at = w->texts.len, .len = text.len, .is_prefix = is_prefix };
     w->listener.matches_all |= is_prefix;
-    if (!buffer_reserve(&w->texts, text.len + 1)) return ERR_NOMEM; /* an empty one has a place, too */
+    if (!buffer_reserve(&w->texts, text.len + 1)) return ERR_NOMEM; /* an empty prefix needs a valid pointer too */
     buffer_bytes(&w->texts, text);
     return w->texts.failed ? ERR_NOMEM : ERR_OK;
 }
@@ -115,10 +115,10 @@ void watch_get(struct exchange *x)
     }
     w->context = x->context;
     w->after = after_event(x->service, bytes_of(x->request->event_id, x->request->event_id_len));
-    const bool is_sound = watch_read(x, w);
-    if (is_sound) x->answer->media = "text/event-stream";
-    if (is_sound) x->answer->is_endless = x->answer->close = true;
-    if (is_sound && x->request->method == METHOD_GET)
+    const bool is_valid = watch_read(x, w);
+    if (is_valid) x->answer->media = "text/event-stream";
+    if (is_valid) x->answer->is_endless = x->answer->close = true;
+    if (is_valid && x->request->method == METHOD_GET)
         x->watch = w;
     else
         watch_free(w);
@@ -128,7 +128,7 @@ void watch_get(struct exchange *x)
 
 static void put_id(struct watch *w, uint64_t number)
 {
-    buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_mark(w->context->service), number);
+    buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_tag(w->context->service), number);
 }
 
 static void begin_event(struct watch *w, const char *event, uint64_t number)
@@ -141,16 +141,16 @@ static void begin_event(struct watch *w, const char *event, uint64_t number)
 /* The key is read again, because the feed reports a collection as missing when another type has replaced it. */
 static void put_key(struct watch *w, uint64_t number, struct bytes name)
 {
-    struct seen seen;
-    if (command_stat(w->context, command_lock_key(w->context, name), &seen) != ERR_OK) {
+    struct seen reading;
+    if (command_stat(w->context, command_lock_key(w->context, name), &reading) != ERR_OK) {
         w->out.failed = true; /* the user has lost access: close the stream */
-    } else if (!seen.exists) {
+    } else if (!reading.exists) {
         begin_event(w, "key", number);
         json_write_name(&w->out, name);
         buffer_text(&w->out, ",\"exists\":false}\n\n");
-    } else if (data_types_have(w->types, data_type_of_key(&seen))) {
+    } else if (data_types_have(w->types, data_type_of_key(&reading))) {
         begin_event(w, "key", number);
-        (void)key_write_summary(w->context, &w->out, name, &seen);
+        (void)key_write_summary(w->context, &w->out, name, &reading);
         buffer_text(&w->out, "}\n\n");
     } else if (number != LISTEN_LOST) {
         put_id(w, number);
@@ -158,22 +158,23 @@ static void put_key(struct watch *w, uint64_t number, struct bytes name)
     }
 }
 
-static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen, enum key_type type)
+static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *reading,
+                      enum key_type type)
 {
     if (w->types) {
         put_key(w, number, name);
         return;
     }
-    if (type == KEY_HASH || (type == KEY_COUNTER && seen->form == VALUE_INTEGER)) {
+    if (type == KEY_HASH || (type == KEY_COUNTER && reading->form == VALUE_INTEGER)) {
         begin_event(w, type == KEY_HASH ? "hash" : "value", number);
-        (type == KEY_HASH ? hash_write : counter_write)(&w->out, name, seen);
+        (type == KEY_HASH ? hash_write : counter_write)(&w->out, name, reading);
     } else {
         begin_event(w, "skipped", number);
         json_write_name(&w->out, name);
         buffer_printf(&w->out, ",\"type\":\"%s\",\"detail\":\"not an integer; add types=all to the query\"",
-                      data_type_name(data_type_of_key(&(struct seen){ .type = type, .form = seen->form })));
+                      data_type_name(data_type_of_key(&(struct seen){ .type = type, .form = reading->form })));
     }
-    buffer_text(&w->out, seen->exists ? "}\n\n" : ",\"exists\":false}\n\n");
+    buffer_text(&w->out, reading->exists ? "}\n\n" : ",\"exists\":false}\n\n");
 }
 
 /* A deleted counter, decimal or string has no type left, so it counts as each of them. */
@@ -191,19 +192,19 @@ static uint32_t names_count(const struct watch *w)
     return count;
 }
 
-/* Who breaks off before the last of them is to begin anew: only that one says where to go on. */
+/* Only the last name's event has a resumable ID, so a client that disconnects before it starts over. */
 static void put_names(struct watch *w, uint64_t number)
 {
     uint32_t left = names_count(w);
     for (uint32_t i = 0; i < w->count; i++) {
         const struct bytes name = watched_text(w, &w->items[i]);
-        struct seen seen;
+        struct seen reading;
         if (w->items[i].is_prefix) continue;
-        if (command_stat(w->context, command_lock_key(w->context, name), &seen) != ERR_OK) {
+        if (command_stat(w->context, command_lock_key(w->context, name), &reading) != ERR_OK) {
             w->out.failed = true; /* the user has lost access: close the stream */
             return;
         }
-        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen, seen.type);
+        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &reading, reading.type);
     }
 }
 
@@ -218,28 +219,28 @@ static bool watches(const struct watch *w, struct bytes name)
     return false;
 }
 
-static void on_told(void *context, const struct notification *told)
+static void on_notification(void *context, const struct notification *notification)
 {
     struct watch *w = context;
-    const struct listed *counter = told->counter;
-    switch (told->kind) {
+    const struct listed *counter = notification->counter;
+    switch (notification->kind) {
     case NOTIFICATION_LOST:
         buffer_text(&w->out, "event: resync\n");
-        put_id(w, names_count(w) > 0 ? LISTEN_LOST : told->number);
+        put_id(w, names_count(w) > 0 ? LISTEN_LOST : notification->number);
         buffer_text(&w->out, "data: {}\n\n");
-        put_names(w, told->number);
+        put_names(w, notification->number);
         break;
     case NOTIFICATION_BEGIN:
-        put_names(w, told->number);
+        put_names(w, notification->number);
         if (w->out.len > 0) break;
-        put_id(w, told->number); /* without data it is no event, but says where to go on */
+        put_id(w, notification->number); /* an ID without data is no event, but sets the resume point */
         buffer_text(&w->out, "\n");
         break;
     case NOTIFICATION_CHANGE:
         if (counter->db != w->context->db || !has_wanted_type(w, counter)) break;
         if (w->listener.matches_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
         command_record_read(w->context, &counter->seen);
-        put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->type);
+        put_value(w, notification->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->type);
         break;
     case NOTIFICATION_KEEPALIVE:
         buffer_text(&w->out, ":\n\n");
@@ -256,7 +257,7 @@ static void on_wake(void *context)
 enum err watch_begin(struct watch *w)
 {
     struct dispatcher *dispatcher = w->context->service->values;
-    w->listener.notify = on_told;
+    w->listener.notify = on_notification;
     w->listener.wake = on_wake;
     w->listener.context = w;
     enum err err = dispatcher_listen(dispatcher, &w->listener, w->after);

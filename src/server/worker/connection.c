@@ -62,7 +62,7 @@ static void on_closed(uv_handle_t *handle)
 /* A command that has started runs to completion, even if its client is gone. */
 static bool has_begun(const struct connection *c)
 {
-    if (c->protocol == PROTOCOL_HTTP) return http_session_has_begun(c->session.http);
+    if (c->protocol == PROTOCOL_HTTP) return http_session_must_finish(c->session.http);
     return c->protocol == PROTOCOL_RESP && resp_session_must_finish(c->session.resp);
 }
 
@@ -313,7 +313,7 @@ bool connection_needs_login(const struct connection *c)
 {
     if (!c->set->options.has_users || c->protocol == PROTOCOL_UNKNOWN) return false;
     return c->protocol == PROTOCOL_RESP ? resp_session_needs_login(c->session.resp)
-                                        : http_session_is_stranger(c->session.http);
+                                        : http_session_needs_login(c->session.http);
 }
 
 /* Feeds the session while it makes progress, and returns the bytes consumed. read_bytes of the input are new. */

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the command line reads of a node's answers: the same whatever pieces it comes in, and never a byte more than
- * came. */
+/* The CLI's response parsers give the same result however the input is split, and never read past its end. */
 #include "test/unit/testing.h"
 
 #include "cli/replies.h"
@@ -8,38 +7,38 @@
 
 #include <stdio.h>
 
-/* Gives `sent` in pieces of that size, each at the end of a page, for as long as take wants more. */
+/* Feeds `sent` in pieces of that size, each placed before a guard page, until take returns false. */
 static void send_pieces(const char *sent, size_t piece, bool (*take)(void *context, struct bytes part), void *context)
 {
     const size_t len = strlen(sent);
-    bool goes_on = true;
-    for (size_t at = 0; at < len && goes_on; at += piece) {
+    bool wants_more = true;
+    for (size_t at = 0; at < len && wants_more; at += piece) {
         struct fenced part = fenced_copy(bytes_of(sent + at, len - at < piece ? len - at : piece));
-        goes_on = take(context, part.bytes);
+        wants_more = take(context, part.bytes);
         fenced_release(&part);
     }
 }
 
 /* HTTP */
 
-struct heard {
+struct parse_state {
     struct response response;
     enum err err;
 };
 
-static bool hear(void *context, struct bytes part)
+static bool parse_part(void *context, struct bytes part)
 {
-    struct heard *h = context;
+    struct parse_state *h = context;
     h->err = response_take(&h->response, part);
     return h->err == ERR_OK && !h->response.complete;
 }
 
-static void assert_heard(const char *sent, unsigned status, const char *body)
+static void assert_parsed(const char *sent, unsigned status, const char *body)
 {
     for (size_t piece = 1; piece <= strlen(sent); piece++) {
-        struct heard h = { .err = ERR_OK };
+        struct parse_state h = { .err = ERR_OK };
         response_init(&h.response, NULL, NULL, NULL);
-        send_pieces(sent, piece, hear, &h);
+        send_pieces(sent, piece, parse_part, &h);
         assert_ok(h.err);
         if (!h.response.complete) response_end(&h.response);
         assert_true(h.response.complete);
@@ -49,26 +48,26 @@ static void assert_heard(const char *sent, unsigned status, const char *body)
     }
 }
 
-static void test_a_response_is_the_same_in_any_pieces(void **state)
+static void test_response_parses_the_same_in_any_pieces(void **state)
 {
     (void)state;
-    assert_heard("HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\n{\"value\": 5}", 200, "{\"value\": 5}");
-    assert_heard("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 404 Not Found\r\nTransfer-Encoding: chunked\r\n\r\n"
-                 "3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n",
-                 404, "abcde");
-    assert_heard("HTTP/1.1 503 Busy\r\nConnection: close\r\n\r\nuntil the end", 503, "until the end");
+    assert_parsed("HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\n{\"value\": 5}", 200, "{\"value\": 5}");
+    assert_parsed("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 404 Not Found\r\nTransfer-Encoding: chunked\r\n\r\n"
+                  "3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n",
+                  404, "abcde");
+    assert_parsed("HTTP/1.1 503 Busy\r\nConnection: close\r\n\r\nuntil the end", 503, "until the end");
 }
 
-static void test_what_is_no_response_is_refused_wherever_it_is_cut(void **state)
+static void test_malformed_response_is_refused_however_it_is_split(void **state)
 {
     (void)state;
     static const char *const sent[] = { "-ERR unknown command\r\n", "HTTP/1.1 2x0 OK\r\n\r\n",
                                         "HTTP/1.1 200 OK\r\nContent-Length: 1x\r\n\r\n" };
     for (size_t i = 0; i < sizeof sent / sizeof *sent; i++) {
         for (size_t piece = 1; piece <= strlen(sent[i]); piece++) {
-            struct heard h = { .err = ERR_OK };
+            struct parse_state h = { .err = ERR_OK };
             response_init(&h.response, NULL, NULL, NULL);
-            send_pieces(sent[i], piece, hear, &h);
+            send_pieces(sent[i], piece, parse_part, &h);
             assert_err(h.err, ERR_INVALID);
             assert_true(response_fault(&h.response)[0] != '\0');
             buffer_release(&h.response.body);
@@ -76,11 +75,11 @@ static void test_what_is_no_response_is_refused_wherever_it_is_cut(void **state)
     }
 }
 
-static void test_a_response_without_end_is_refused(void **state)
+static void test_oversized_response_is_refused(void **state)
 {
     (void)state;
     static const char *const heads[] = { "HTTP/1.1 200 OK\r\nX: ", "HTTP/1.1 200 OK\r\n\r\n" };
-    static const size_t most[] = { RESPONSE_HEAD_BYTES_MAX, RESPONSE_BODY_BYTES_MAX };
+    static const size_t most[] = { RESPONSE_HEADER_BYTES_MAX, RESPONSE_BODY_BYTES_MAX };
     for (int i = 0; i < 2; i++) {
         struct response r;
         response_init(&r, NULL, NULL, NULL);
@@ -99,7 +98,7 @@ static bool take_one(void *context, struct bytes part)
     return false;
 }
 
-static void test_whoever_takes_parts_may_stop(void **state)
+static void test_stream_consumer_can_stop(void **state)
 {
     (void)state;
     struct response r;
@@ -131,35 +130,35 @@ static void test_replies_are_the_same_in_any_pieces(void **state)
     (void)state;
     static const char sent[] = ":1\r\n:12345678901\r\n-OOM no room\r\n+OK\r\n-\r\n:3\r\n:unfinished";
     for (size_t piece = 1; piece < sizeof sent; piece++) {
-        struct buffer seen = { 0 };
-        struct replies replies = { .take = note_reply, .context = &seen };
+        struct buffer trace = { 0 };
+        struct replies replies = { .take = note_reply, .context = &trace };
         send_pieces(sent, piece, take_replies, &replies);
-        assert_true(bytes_equal(buffer_view(&seen), bytes_of_text("fine;fine;error OOM no room;fine;error ;fine;")));
-        buffer_release(&seen);
+        assert_true(bytes_equal(buffer_view(&trace), bytes_of_text("fine;fine;error OOM no room;fine;error ;fine;")));
+        buffer_release(&trace);
     }
 }
 
-static void test_an_error_without_end_is_cut(void **state)
+static void test_long_error_is_truncated(void **state)
 {
     (void)state;
-    struct buffer seen = { 0 };
-    struct replies replies = { .take = note_reply, .context = &seen };
+    struct buffer trace = { 0 };
+    struct replies replies = { .take = note_reply, .context = &trace };
     replies_take(&replies, bytes_of_text("-"));
     for (int i = 0; i < 1000; i++) replies_take(&replies, bytes_of_text("0123456789"));
     replies_take(&replies, bytes_of_text("\r\n"));
-    assert_int_equal(seen.len, sizeof "error ;" - 1 + REPLY_TEXT_BYTES_MAX);
-    buffer_release(&seen);
+    assert_int_equal(trace.len, sizeof "error ;" - 1 + REPLY_TEXT_BYTES_MAX);
+    buffer_release(&trace);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_response_is_the_same_in_any_pieces),
-        cmocka_unit_test(test_what_is_no_response_is_refused_wherever_it_is_cut),
-        cmocka_unit_test(test_a_response_without_end_is_refused),
-        cmocka_unit_test(test_whoever_takes_parts_may_stop),
+        cmocka_unit_test(test_response_parses_the_same_in_any_pieces),
+        cmocka_unit_test(test_malformed_response_is_refused_however_it_is_split),
+        cmocka_unit_test(test_oversized_response_is_refused),
+        cmocka_unit_test(test_stream_consumer_can_stop),
         cmocka_unit_test(test_replies_are_the_same_in_any_pieces),
-        cmocka_unit_test(test_an_error_without_end_is_cut),
+        cmocka_unit_test(test_long_error_is_truncated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

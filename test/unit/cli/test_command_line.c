@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the command line understands, and how it writes what it has to say. The verbs themselves are tested on the
- * program, in test/process/test_cli.py. */
+/* Option parsing and output formatting. The subcommands themselves are tested end to end, in
+ * test/process/test_cli.py. */
 #include "test/unit/testing.h"
 
 #include "cli/client.h"
@@ -24,7 +24,7 @@ struct parsed {
     char *words[WORDS_MAX];
 };
 
-/* Words are parted by spaces. */
+/* Splits the line at spaces. */
 static void parse(struct parsed *p, const char *line)
 {
     *p = (struct parsed){ 0 };
@@ -39,7 +39,7 @@ static void parse(struct parsed *p, const char *line)
     }
     p->err = options_parse(count, p->words, &p->options, p->error);
     const struct options *o = &p->options;
-    if (p->err == ERR_OK && o->verb && !o->help && !o->version)
+    if (p->err == ERR_OK && o->subcommand && !o->help && !o->version)
         p->err = connection_resolve(&p->options, &p->config, p->error);
 }
 
@@ -54,11 +54,11 @@ static void expect_words(const struct parsed *p, const char *expected)
     assert_null(p->options.words[p->options.words_count]);
 }
 
-static void test_options_may_stand_anywhere(void **state)
+static void test_options_may_appear_anywhere(void **state)
 {
     (void)state;
     static const struct {
-        const char *line, *verb, *words, *node;
+        const char *line, *subcommand, *words, *node;
         bool json;
     } cases[] = {
         { "get a b", "get", "a b", "localhost:8000", false },
@@ -76,7 +76,7 @@ static void test_options_may_stand_anywhere(void **state)
         struct parsed p;
         parse(&p, cases[i].line);
         assert_ok(p.err);
-        assert_string_equal(p.options.verb, cases[i].verb);
+        assert_string_equal(p.options.subcommand, cases[i].subcommand);
         expect_words(&p, cases[i].words);
         assert_string_equal(p.options.node.text, cases[i].node);
         assert_int_equal(p.options.json, cases[i].json);
@@ -108,7 +108,7 @@ static void test_node_comes_from_the_environment_if_not_from_the_line(void **sta
     parse(&p, "peers");
     assert_err(p.err, ERR_INVALID);
     assert_non_null(strstr(p.error, "NODE_ID: \"non:sense\""));
-    parse(&p, "peers --help"); /* who asks for help needs no node */
+    parse(&p, "peers --help"); /* --help needs no valid node */
     assert_ok(p.err);
     assert_true(p.options.help);
     assert_int_equal(setenv("NODE_ID", "", 1), 0);
@@ -117,7 +117,7 @@ static void test_node_comes_from_the_environment_if_not_from_the_line(void **sta
     assert_int_equal(unsetenv("NODE_ID"), 0);
 }
 
-static void test_what_is_not_understood_is_said_in_one_line(void **state)
+static void test_usage_errors_are_one_line(void **state)
 {
     (void)state;
     static const struct {
@@ -146,15 +146,15 @@ static void test_what_is_not_understood_is_said_in_one_line(void **state)
     }
 }
 
-static void test_no_words_is_no_verb(void **state)
+static void test_empty_command_line_has_no_subcommand(void **state)
 {
     (void)state;
     struct parsed p;
     parse(&p, "");
     assert_ok(p.err);
-    assert_null(p.options.verb);
+    assert_null(p.options.subcommand);
     parse(&p, "-h");
-    assert_true(p.err == ERR_OK && p.options.help && !p.options.verb);
+    assert_true(p.err == ERR_OK && p.options.help && !p.options.subcommand);
     parse(&p, "get -V");
     assert_true(p.err == ERR_OK && p.options.version);
 }
@@ -184,7 +184,7 @@ static void fill_sheet(struct sheet *sheet)
 static void test_a_pipe_gets_lines_with_tabs(void **state)
 {
     (void)state;
-    struct output out = { .verb = "status" };
+    struct output out = { .subcommand = "status" };
     struct sheet sheet;
     fill_sheet(&sheet);
     sheet_end(&sheet, &out);
@@ -195,7 +195,7 @@ static void test_a_pipe_gets_lines_with_tabs(void **state)
 static void test_a_terminal_gets_columns(void **state)
 {
     (void)state;
-    struct output out = { .verb = "status", .table = true };
+    struct output out = { .subcommand = "status", .table = true };
     struct sheet sheet;
     fill_sheet(&sheet);
     sheet_end(&sheet, &out);
@@ -208,7 +208,7 @@ static void test_colour_is_around_the_text_and_not_the_padding(void **state)
 {
     (void)state;
     static const char *const titles[] = { "S", "T" };
-    struct output out = { .verb = "status", .table = true, .colour = true };
+    struct output out = { .subcommand = "status", .table = true, .colour = true };
     struct sheet sheet;
     sheet_init(&sheet, titles, 2);
     sheet_cell(&sheet, bytes_of_text("up"), COLOUR_GOOD);
@@ -262,8 +262,8 @@ static void test_events_are_read_in_pieces_of_any_size(void **state)
         "event: value\ndata: {\"name\"\n\ndata: {\"name\":\"of no event\"}\n\n"
         "event: of a later version\ndata: {\"name\":\"b\"}\n\nid: 8\nevent: value\ndata: {\"name\":\"c\"}\n";
     for (size_t piece = 1; piece <= sizeof sent; piece++) {
-        struct buffer seen = { 0 };
-        struct events events = { .value = note_value, .resync = note_resync, .context = &seen };
+        struct buffer trace = { 0 };
+        struct events events = { .value = note_value, .resync = note_resync, .context = &trace };
         for (size_t at = 0; at < sizeof sent - 1; at += piece) {
             const size_t left = sizeof sent - 1 - at;
             struct fenced part = fenced_copy(bytes_of(sent + at, left < piece ? left : piece));
@@ -271,13 +271,13 @@ static void test_events_are_read_in_pieces_of_any_size(void **state)
             fenced_release(&part);
         }
         assert_string_equal(events.id, "8");
-        assert_true(bytes_equal(buffer_view(&seen), bytes_of_text("a resync ? c ")));
-        buffer_release(&seen);
+        assert_true(bytes_equal(buffer_view(&trace), bytes_of_text("a resync ? c ")));
+        buffer_release(&trace);
         buffer_release(&events.line);
     }
 }
 
-static void test_a_line_that_no_node_sends_is_no_event(void **state)
+static void test_oversized_event_line_is_refused(void **state)
 {
     (void)state;
     struct events events = { .value = note_value };
@@ -287,7 +287,7 @@ static void test_a_line_that_no_node_sends_is_no_event(void **state)
     buffer_release(&events.line);
 }
 
-/* A table is asked for memory all over; without it nothing half is written. */
+/* A table allocates in many places; a failure in any of them must mark the output as failed. */
 static enum err write_table(void *context)
 {
     (void)context;
@@ -312,18 +312,18 @@ int main(void)
     if (setenv("QUIPU_CONFIG", "/dev/null", 1) != 0) return 1;
     if (!freopen("/dev/null", "r", stdin)) return 1; /* on a terminal, --user would prompt */
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_options_may_stand_anywhere),
+        cmocka_unit_test(test_options_may_appear_anywhere),
         cmocka_unit_test(test_serve_keeps_its_words),
         cmocka_unit_test(test_node_comes_from_the_environment_if_not_from_the_line),
-        cmocka_unit_test(test_what_is_not_understood_is_said_in_one_line),
-        cmocka_unit_test(test_no_words_is_no_verb),
+        cmocka_unit_test(test_usage_errors_are_one_line),
+        cmocka_unit_test(test_empty_command_line_has_no_subcommand),
         cmocka_unit_test(test_a_pipe_gets_lines_with_tabs),
         cmocka_unit_test(test_a_terminal_gets_columns),
         cmocka_unit_test(test_colour_is_around_the_text_and_not_the_padding),
         cmocka_unit_test(test_json_is_ascii_and_one_line),
         cmocka_unit_test(test_names_are_escaped_for_a_path),
         cmocka_unit_test(test_events_are_read_in_pieces_of_any_size),
-        cmocka_unit_test(test_a_line_that_no_node_sends_is_no_event),
+        cmocka_unit_test(test_oversized_event_line_is_refused),
         cmocka_unit_test(test_running_out_of_memory_shows_in_the_output),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A process around an HTTP session, no socket: real counters; the test sets view, clock and verify. For fuzzing too. */
+/* An HTTP session with a real keyspace and no socket. Tests control the view, the clock and verify. Also for
+ * fuzzing. */
 #ifndef QUIPU_TEST_UNIT_HTTP_FIXTURE_H
 #define QUIPU_TEST_UNIT_HTTP_FIXTURE_H
 
@@ -30,7 +31,7 @@ static inline void world_init(struct world *w)
                                             .wall_us = world_wall_us,
                                             PLAYED_ORDERS };
     static const struct peer_info peer = { .id = 1, .address = "127.0.0.1:5000", .local = "127.0.0.1:8000" };
-    static const struct site site = { .is_shared = true }; /* names without a dot are known */
+    static const struct site site = { .is_shared = true }; /* accepts host names without a dot */
     *w = (struct world){ 0 };
     REQUIRE(replicas_new(&w->replicas) == ERR_OK);
     struct keyspace_options options = { .shards = 1, .hash_seed = 5, .replicas = w->replicas };
@@ -76,10 +77,10 @@ static inline void world_init(struct world *w)
     w->service.sample = &w->sample;
     w->service.site = &site;
     w->service.random = &w->random;
-    const struct dispatcher_options heralds = {
+    const struct dispatcher_options dispatcher_config = {
         .keyspace = w->service.keyspace, .period_ms = 50, .keepalive_ms = 15000, .is_latest = true
     };
-    REQUIRE(dispatcher_new(&heralds, &w->service.values) == ERR_OK);
+    REQUIRE(dispatcher_new(&dispatcher_config, &w->service.values) == ERR_OK);
     w->session = http_session_new(&w->service, &peer, world_woken, w);
     REQUIRE(w->session);
 }
@@ -87,7 +88,7 @@ static inline void world_init(struct world *w)
 static inline void world_release(struct world *w)
 {
     http_session_free(w->session);
-    REQUIRE(w->view.holders == 1); /* every view was given back */
+    REQUIRE(w->view.holders == 1); /* every view was released */
     dispatcher_free(w->service.values);
     sample_release(&w->sample);
     keyspace_free(w->service.keyspace);

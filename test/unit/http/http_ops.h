@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a session can ask of the process around it, as http_fixture.h plays it. */
+/* Stubs of the service operations, for http_fixture.h. */
 #ifndef QUIPU_TEST_UNIT_HTTP_OPS_H
 #define QUIPU_TEST_UNIT_HTTP_OPS_H
 
@@ -11,7 +11,7 @@
 #include "test/unit/node/order_fixture.h"
 
 struct world {
-    struct played_orders orders;
+    struct played_orders stub;
     struct service service;
     struct stats stats;
     struct sample sample;
@@ -20,18 +20,18 @@ struct world {
     struct view view;
     struct view_member members[4];
     struct view_replica view_replicas[1];
-    char joined[64]; /* what ops->join was asked last */
+    char joined[64]; /* the last address passed to ops->join */
     verify_done *verify_done;
     void *verify_context;
     uint32_t verifies_cancelled, woken;
     bool verify_at_once; /* done before ops->verify returns */
-    bool has_backups;    /* else there is no memory for one */
+    bool has_backups;    /* otherwise ops->backup fails for lack of memory */
     backup_callback *backup_callback;
     void *backup_context;
-    uint32_t backup_parts, backups_ended; /* parts asked for */
+    uint32_t backup_parts, backups_ended; /* backup_parts: parts requested */
     struct http_session *session;
-    struct buffer pending, out; /* what the session has not consumed; what it answered */
-    uint64_t gate;
+    struct buffer pending, out; /* unconsumed input; the session's output */
+    uint64_t wait_commit;
     bool closed, waits;
 };
 
@@ -86,11 +86,11 @@ static inline void world_verify_cancel(void *handle)
     ((struct world *)handle)->verifies_cancelled++;
 }
 
-/* The test tells. */
-static inline void *world_backup(void *worker, backup_callback *told, void *context)
+/* The test invokes the callback. */
+static inline void *world_backup(void *worker, backup_callback *callback, void *context)
 {
     struct world *w = worker;
-    w->backup_callback = told;
+    w->backup_callback = callback;
     w->backup_context = context;
     return w->has_backups ? w : NULL;
 }

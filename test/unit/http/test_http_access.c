@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HTTP where clients have to log in. */
+/* HTTP on a node that requires a login. */
 #include "test/unit/http/test_http_expect.h"
 
 #include "test/unit/access/access_fixture.h"
@@ -9,11 +9,12 @@
 #define EVE "Authorization: BASIC ZXZlOmV2ZSdz\r\n"
 #define ANN_WITH_ROBS "Authorization: Basic YW5uOnJvYidz\r\n"
 #define UNAUTHENTICATED(detail) PROBLEM("unauthenticated", "A user name and password are required", "401", detail)
-#define STRANGER UNAUTHENTICATED("A user name and password are required")
+#define NO_LOGIN UNAUTHENTICATED("A user name and password are required")
 #define WRONG UNAUTHENTICATED("The user name or password is wrong")
 #define NOT_BASIC UNAUTHENTICATED("Authorization must be Basic, with a user name and password, or Bearer")
 #define FORBIDDEN PROBLEM("forbidden", "Permission denied", "403", "Permission denied")
-#define NOT_HIS PROBLEM("forbidden", "Permission denied", "403", "the key is outside the user's allowed prefixes")
+#define OUTSIDE_PREFIXES                                                                                               \
+    PROBLEM("forbidden", "Permission denied", "403", "the key is outside the user's allowed prefixes")
 
 #define TOO_MANY                                                                                                       \
     PROBLEM("too-many-logins", "Too many concurrent logins; try again", "429", "Too many concurrent logins; try again")
@@ -40,25 +41,25 @@ static void test_only_health_and_the_page_are_open(void **state)
     begin(&w);
     static const char *const closed[] = { "GET /metrics",  "GET /openapi.json", "GET /peers",      "GET /count",
                                           "GET /v1/watch", "GET /v1/counters",  "GET /v1/cluster", "GET /v1/verify" };
-    for (size_t i = 0; i < sizeof closed / sizeof *closed; i++) ask_with(&w, closed[i], "", NULL, STRANGER);
+    for (size_t i = 0; i < sizeof closed / sizeof *closed; i++) ask_with(&w, closed[i], "", NULL, NO_LOGIN);
     assert_non_null(
         find_text(buffer_view(&w.out), "\r\nWWW-Authenticate: Basic realm=\"quipu\", charset=\"UTF-8\"\r\n"));
-    ask_with(&w, "POST /increment", "", "{}", STRANGER);
-    assert_true(http_session_is_stranger(w.session));
+    ask_with(&w, "POST /increment", "", "{}", NO_LOGIN);
+    assert_true(http_session_needs_login(w.session));
     assert_int_equal(keyspace_count(w.service.keyspace), 0);
     end(&w);
 }
 
-static void test_a_connection_pays_once(void **state)
+static void test_password_is_verified_once_per_connection(void **state)
 {
     (void)state;
     struct world w;
     begin(&w);
     for (int i = 0; i < 3; i++) ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
     assert_int_equal(access_stub.asked, 1);
-    assert_false(http_session_is_stranger(w.session));
-    ask_with(&w, "GET /v1/counters", ANN_WITH_ROBS, NULL, WRONG); /* what was right before does not help */
-    ask_with(&w, "GET /v1/counters", "", NULL, STRANGER);
+    assert_false(http_session_needs_login(w.session));
+    ask_with(&w, "GET /v1/counters", ANN_WITH_ROBS, NULL, WRONG); /* an earlier valid login does not help */
+    ask_with(&w, "GET /v1/counters", "", NULL, NO_LOGIN);
     ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
     assert_int_equal(access_stub.asked, 2);
     ask_with(&w, "POST /v1/cluster/leave", ANN, NULL, FORBIDDEN);
@@ -67,7 +68,7 @@ static void test_a_connection_pays_once(void **state)
     end(&w);
 }
 
-static void test_what_is_no_login_is_not_verified(void **state)
+static void test_malformed_credentials_are_not_verified(void **state)
 {
     (void)state;
     static const char *const fields[] = {
@@ -93,20 +94,20 @@ static void test_what_is_no_login_is_not_verified(void **state)
     end(&w);
 }
 
-/* Both the target and the body outlive the wait, however the request comes in pieces. */
+/* The target and the body must survive the wait, however the request is split. */
 static void test_a_request_waits_for_the_password(void **state)
 {
     (void)state;
     const char input[] =
         "POST /v1/counters/user%3A1/increment HTTP/1.1\r\n" HOST ANN
         "Content-Length: 11\r\n\r\n{\"delta\":5}GET /count?counter=user:1 HTTP/1.1\r\n" HOST ANN "\r\n";
-    for (size_t cut = 1; cut < sizeof input - 1; cut += 3) {
+    for (size_t split = 1; split < sizeof input - 1; split += 3) {
         struct world w;
         begin(&w);
         access_stub.waits = true;
-        world_send(&w, bytes_of(input, cut));
+        world_send(&w, bytes_of(input, split));
         if (w.waits) access_answer();
-        world_send(&w, bytes_of(input + cut, sizeof input - 1 - cut));
+        world_send(&w, bytes_of(input + split, sizeof input - 1 - split));
         if (w.waits) access_answer();
         world_send(&w, bytes_of(NULL, 0));
         assert_int_equal(access_stub.asked, 1);
@@ -116,7 +117,7 @@ static void test_a_request_waits_for_the_password(void **state)
     }
 }
 
-static void test_who_goes_away_meanwhile(void **state)
+static void test_disconnect_cancels_the_login(void **state)
 {
     (void)state;
     struct world w;
@@ -128,14 +129,14 @@ static void test_who_goes_away_meanwhile(void **state)
     assert_int_equal(access_stub.cancelled, 1);
 }
 
-/* A large body is refused before it comes. */
-static void test_no_body_is_taken_from_a_stranger(void **state)
+/* A large body is refused before it arrives. */
+static void test_unauthorized_body_is_not_read(void **state)
 {
     (void)state;
     struct world w;
     begin(&w);
     world_send_text(&w, "POST /v1/increments HTTP/1.1\r\n" HOST "Content-Length: 1000000\r\n\r\n[");
-    world_expect(&w, STRANGER "closed\n");
+    world_expect(&w, NO_LOGIN "closed\n");
     end(&w);
     begin(&w);
     world_send_text(&w, "POST /v1/increments HTTP/1.1\r\n" HOST ROB "Transfer-Encoding: chunked\r\n\r\n");
@@ -143,7 +144,7 @@ static void test_no_body_is_taken_from_a_stranger(void **state)
     end(&w);
 }
 
-static void test_names_of_others_are_refused(void **state)
+static void test_names_outside_the_prefixes_are_refused(void **state)
 {
     (void)state;
     static const struct {
@@ -166,7 +167,8 @@ static void test_names_of_others_are_refused(void **state)
     };
     struct world w;
     begin(&w);
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) ask_with(&w, rows[i].line, ANN, rows[i].body, NOT_HIS);
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        ask_with(&w, rows[i].line, ANN, rows[i].body, OUTSIDE_PREFIXES);
     assert_int_equal(keyspace_count(w.service.keyspace), 0);
     ask_with(&w, "PUT /v1/counters/x", EVE, "{\"value\":1}",
              "200 {\"name\":\"x\",\"value\":1,\"value_string\":\"1\"}\n");
@@ -179,7 +181,7 @@ static void test_names_of_others_are_refused(void **state)
     end(&w);
 }
 
-/* A browser sends the password along for pages of strangers, too. */
+/* A browser also sends stored credentials with requests from foreign pages. */
 static void test_a_login_does_not_help_a_foreign_page(void **state)
 {
     (void)state;
@@ -226,12 +228,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_health_and_the_page_are_open),
-        cmocka_unit_test(test_a_connection_pays_once),
-        cmocka_unit_test(test_what_is_no_login_is_not_verified),
+        cmocka_unit_test(test_password_is_verified_once_per_connection),
+        cmocka_unit_test(test_malformed_credentials_are_not_verified),
         cmocka_unit_test(test_a_request_waits_for_the_password),
-        cmocka_unit_test(test_who_goes_away_meanwhile),
-        cmocka_unit_test(test_no_body_is_taken_from_a_stranger),
-        cmocka_unit_test(test_names_of_others_are_refused),
+        cmocka_unit_test(test_disconnect_cancels_the_login),
+        cmocka_unit_test(test_unauthorized_body_is_not_read),
+        cmocka_unit_test(test_names_outside_the_prefixes_are_refused),
         cmocka_unit_test(test_a_login_does_not_help_a_foreign_page),
         cmocka_unit_test(test_open_routes_close_a_connection_without_a_login),
     };

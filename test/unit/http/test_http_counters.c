@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What can be done to a counter over HTTP besides adding, and lists of them. */
+/* Counter operations over HTTP other than plain increments, and listings. */
 #include "test/unit/http/test_http_expect.h"
 
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 #define INCREMENT "POST /v1/counters/a/increment"
 #define SKEWED "Cannot set a TTL: the node's clock is skewed or has not yet been checked against its peers"
 
-/* The fixture's clock stands at 784111777000 ms. */
+/* The fixture's clock starts at 784111777000 ms. */
 static void pass_ms(struct world *w, uint64_t ms)
 {
     keyspace_set_clock(w->service.keyspace, world_wall_us(w) + ms * 1000);
@@ -21,7 +21,7 @@ static void test_counter_is_set_and_deleted(void **state)
     world_init(&w);
     ask(&w, "DELETE /v1/counters/a", NULL, MISSING);
     ask(&w, "PUT /v1/counters/a", "{\"value\":7}", "200 {\"name\":\"a\",\"value\":7,\"value_string\":\"7\"}\n");
-    assert_true(w.gate > 0);
+    assert_true(w.wait_commit > 0);
     ask(&w, INCREMENT, "{}", "200 {\"name\":\"a\",\"value\":8,\"value_string\":\"8\",\"applied\":1}\n");
     ask(&w, "PUT /v1/counters/a", "{\"value\":-2}", "200 {\"name\":\"a\",\"value\":-2,\"value_string\":\"-2\"}\n");
     ask(&w, "DELETE /v1/counters/a", NULL, "204\n");
@@ -33,7 +33,7 @@ static void test_counter_is_set_and_deleted(void **state)
     world_release(&w);
 }
 
-static void test_counter_ends_after_its_time_to_live(void **state)
+static void test_counter_expires_after_its_ttl(void **state)
 {
     (void)state;
     struct world w;
@@ -61,18 +61,18 @@ static void test_counter_ends_after_its_time_to_live(void **state)
 static void test_increment_stays_within_its_bounds(void **state)
 {
     (void)state;
-    static const char full[] = "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":0}\n";
+    static const char expected[] = "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":0}\n";
     struct world w;
     world_init(&w);
     ask(&w, INCREMENT, "{\"delta\":9,\"upper\":10}",
         "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":9}\n");
-    ask(&w, INCREMENT, "{\"delta\":2,\"upper\":10}", full);
-    ask(&w, INCREMENT, "{\"delta\":-10,\"lower\":0}", full);
+    ask(&w, INCREMENT, "{\"delta\":2,\"upper\":10}", expected);
+    ask(&w, INCREMENT, "{\"delta\":-10,\"lower\":0}", expected);
     ask(&w, INCREMENT, "{\"delta\":2,\"upper\":10,\"saturate\":true}",
         "200 {\"name\":\"a\",\"value\":10,\"value_string\":\"10\",\"applied\":1}\n");
     ask(&w, INCREMENT, "{\"delta\":-99,\"lower\":-5,\"saturate\":true}",
         "200 {\"name\":\"a\",\"value\":-5,\"value_string\":\"-5\",\"applied\":-15}\n");
-    /* The end of 64 bits is no bound of the client's. */
+    /* A 64-bit overflow is an error, unlike a bound that the client gave. */
     ask(&w, INCREMENT, "{\"delta\":-9223372036854775807,\"upper\":5}",
         PROBLEM("out-of-range", "The value would overflow", "409",
                 "the value would overflow a signed 64-bit integer; nothing was changed"));
@@ -85,7 +85,7 @@ static void test_increment_stays_within_its_bounds(void **state)
     world_release(&w);
 }
 
-static void test_drain_takes_what_was_counted_here(void **state)
+static void test_drain_takes_the_local_contribution(void **state)
 {
     (void)state;
     struct world w;
@@ -99,7 +99,7 @@ static void test_drain_takes_what_was_counted_here(void **state)
     world_release(&w);
 }
 
-static void test_bad_wishes_are_told_what_is_allowed(void **state)
+static void test_invalid_requests_report_the_allowed_values(void **state)
 {
     (void)state;
     static const char ttl[] = INVALID("ttl_ms must be from 1 to 1000000000000000");
@@ -143,10 +143,10 @@ static void fill(struct world *w, const char *format, int count)
 {
     for (int i = 0; i < count; i++) {
         char text[NAME_BYTES_MAX + 1];
-        struct seen seen;
+        struct seen reading;
         const int len = snprintf(text, sizeof text, format, i);
         const struct bytes name = bytes_of(text, (size_t)len);
-        assert_ok(keyspace_add(w->service.keyspace, keyspace_hash(w->service.keyspace, name), name, i, &seen));
+        assert_ok(keyspace_add(w->service.keyspace, keyspace_hash(w->service.keyspace, name), name, i, &reading));
     }
 }
 
@@ -203,7 +203,7 @@ static void test_list_comes_in_pages(void **state)
     assert_int_equal(p.pages, 4);
     p = read_pages(&w, "limit=150&prefix=b%25");
     assert_int_equal(p.counters, 300);
-    assert_int_equal(p.pages, 2); /* a page that is full is the last one all the same, when nothing is left */
+    assert_int_equal(p.pages, 2); /* a full page has no cursor if nothing follows */
     ask(&w, "DELETE /v1/counters/a0", NULL, "204\n");
     assert_int_equal(read_pages(&w, "prefix=a&limit=1").counters, 1);
     world_release(&w);
@@ -218,11 +218,11 @@ static void test_page_is_bounded_work_and_bounded_bytes(void **state)
     struct pages p = read_pages(&w, "prefix=nothing");
     assert_int_equal(p.counters, 0);
     assert_int_equal(p.pages, 3);
-    /* Others are served between two of a pipeline. */
+    /* Other clients are served between two pipelined requests. */
     buffer_text(&w.pending, "GET /v1/counters?prefix=no HTTP/1.1\r\n" HOST "\r\nGET /count HTTP/1.1\r\n" HOST "\r\n");
     buffer_clear(&w.out);
     (void)world_feed(&w);
-    assert_true(w.waits && w.out.len == 0 && w.orders.turns == 1);
+    assert_true(w.waits && w.out.len == 0 && w.stub.turns == 1);
     world_send_text(&w, "");
     assert_int_equal(times_in(buffer_view(&w.out), "HTTP/1.1 200 OK"), 2);
     fill(&w, "%01024d", 1000);
@@ -232,7 +232,7 @@ static void test_page_is_bounded_work_and_bounded_bytes(void **state)
     world_release(&w);
 }
 
-static void test_cursor_of_elsewhere_is_refused(void **state)
+static void test_foreign_cursor_is_refused(void **state)
 {
     (void)state;
     static const char refusal[] =
@@ -245,7 +245,7 @@ static void test_cursor_of_elsewhere_is_refused(void **state)
     const uint8_t *at = find_text(buffer_view(&w.out), "\"cursor\":\"");
     assert_non_null(at);
     memcpy(cursor, at + 10, 20);
-    /* Any place is safe, also one that is not there. */
+    /* Any position is safe, even one that does not exist. */
     memcpy(cursor + 8, "ffffffffffff", 12);
     snprintf(line, sizeof line, "GET /v1/counters?cursor=%s", cursor);
     ask(&w, line, NULL, "200 {\"counters\":[]}\n");
@@ -261,7 +261,7 @@ static void test_cursor_of_elsewhere_is_refused(void **state)
 
 /* Explain */
 
-static void join(struct world *w, const struct id128 *id, uint64_t seq, int128 net)
+static void merge(struct world *w, const struct id128 *id, uint64_t seq, int128 net)
 {
     const struct bytes name = bytes_of_text("a");
     struct entry entry = { .seq = seq, .net = net };
@@ -275,16 +275,16 @@ static void join(struct world *w, const struct id128 *id, uint64_t seq, int128 n
 static void test_value_is_explained_replica_by_replica(void **state)
 {
     (void)state;
-    static const struct id128 peer = { { 2 } }, stranger = { { 3 } };
+    static const struct id128 peer = { { 2 } }, non_member = { { 3 } };
     struct world w;
     world_init(&w);
     w.members[1].replica = peer;
     w.view.ring = (struct view_member *[]){ &w.members[1] };
     w.view.ring_count = 1;
-    join(&w, &peer, 4, 30);
+    merge(&w, &peer, 4, 30);
     ask(&w, "PUT /v1/counters/a", "{\"value\":100}", "200 {\"name\":\"a\",\"value\":100,\"value_string\":\"100\"}\n");
-    join(&w, &peer, 9, 35);
-    join(&w, &stranger, 7, -((int128)1 << 70));
+    merge(&w, &peer, 9, 35);
+    merge(&w, &non_member, 7, -((int128)1 << 70));
     ask(&w, "GET /v1/counters/a/explain", NULL,
         "200 {\"name\":\"a\",\"value\":-9223372036854775808,\"value_string\":\"-9223372036854775808\","
         "\"remainder\":\"-1180591620717411303424\",\"assigned\":100,\"parts\":["
@@ -300,71 +300,71 @@ static void test_value_is_explained_replica_by_replica(void **state)
 static void test_refused_changes_have_their_status(void **state)
 {
     (void)state;
-    static const char full[] =
+    static const char expected[] =
         PROBLEM("disk-full", "No space is left on the disk", "507", "No space is left on the disk");
     struct world w;
     world_init(&w);
     fill(&w, "a", 1);
     keyspace_refuse_writes(w.service.keyspace, ERR_FULL);
-    ask(&w, "PUT /v1/counters/a", "{\"value\":1}", full);
-    ask(&w, "DELETE /v1/counters/a", NULL, full);
-    ask(&w, "POST /v1/counters/a/drain", NULL, full);
-    ask(&w, INCREMENT, "{\"upper\":9}", full);
+    ask(&w, "PUT /v1/counters/a", "{\"value\":1}", expected);
+    ask(&w, "DELETE /v1/counters/a", NULL, expected);
+    ask(&w, "POST /v1/counters/a/drain", NULL, expected);
+    ask(&w, INCREMENT, "{\"upper\":9}", expected);
     ask(&w, "GET /v1/counters", NULL, "200 {\"counters\":[{\"name\":\"a\",\"value\":0,\"value_string\":\"0\"}]}\n");
     world_release(&w);
 }
 
 /* ?ack= */
 
-static void test_a_write_says_how_many_peers_have_it(void **state)
+static void test_write_reports_its_ack_count(void **state)
 {
     (void)state;
     struct world w;
     world_init(&w);
-    w.orders.acked = (struct acked){ 2, true };
+    w.stub.acked = (struct acked){ 2, true };
     ask(&w, "POST /v1/counters/a/increment?ack=2", NULL,
         "200 {\"name\":\"a\",\"value\":1,\"value_string\":\"1\",\"applied\":1,\"acked\":2}\n");
-    assert_int_equal(w.orders.wanted.peers, 2);
-    assert_int_equal(w.orders.wanted.timeout_ms, 5000);
-    assert_int_equal(w.orders.wanted.commit, w.gate);
+    assert_int_equal(w.stub.wanted.peers, 2);
+    assert_int_equal(w.stub.wanted.timeout_ms, 5000);
+    assert_int_equal(w.stub.wanted.commit, w.wait_commit);
     ask(&w, "PUT /v1/counters/a?timeout_ms=70&ack=3", "{\"value\":4}",
         "202 {\"name\":\"a\",\"value\":4,\"value_string\":\"4\",\"acked\":2}\n");
-    assert_int_equal(w.orders.wanted.timeout_ms, 70);
+    assert_int_equal(w.stub.wanted.timeout_ms, 70);
     ask(&w, "POST /v1/counters/a/drain?ack=0", NULL, "200 {\"name\":\"a\",\"drained\":0,\"acked\":2}\n");
     ask(&w, "DELETE /v1/counters/a?ack=1", NULL, "200 {\"acked\":2}\n");
     ask(&w, "POST /increment?ack=3", "{}", "202 {\"success\":true,\"count\":1,\"acked\":2}\n");
     ask(&w, "POST /v1/increments?ack=1", "[]", "200 {\"results\":[],\"acked\":2}\n");
-    w.orders.is_out_of_memory = true; /* it is written all the same: who heard of a failure would write it again */
+    w.stub.is_out_of_memory = true; /* the write is applied, and an error would cause a retry */
     ask(&w, "POST /increment?ack=1", "{}", "202 {\"success\":true,\"count\":2,\"acked\":0}\n");
     world_release(&w);
 }
 
-static void test_only_what_was_written_is_waited_for(void **state)
+static void test_only_applied_writes_wait_for_acks(void **state)
 {
     (void)state;
     struct world w;
     world_init(&w);
-    w.orders.waits = true;
+    w.stub.waits = true;
     world_send_text(&w, "DELETE /v1/counters/none?ack=1 HTTP/1.1\r\n" HOST "\r\n");
     assert_false(w.waits);
     world_send_text(&w, "POST /v1/counters/a/increment?ack=1 HTTP/1.1\r\n" HOST "\r\n");
     assert_true(w.waits);
     world_release(&w);
-    assert_int_equal(w.orders.cancelled, 1);
+    assert_int_equal(w.stub.cancelled, 1);
     expect_post("/v1/counters/a/increment?ack=-1", "{}", INVALID("ack must be a number of peers"));
     expect_post("/v1/counters/a/increment?ack=", "{}", INVALID("ack must be a number of peers"));
     expect_post("/v1/counters/a/increment?ack=1&timeout_ms=1s", "{}",
                 INVALID("timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely"));
 }
 
-/* The server feeds a session again when there is more input, and else when it is woken, for which it has to wait. */
+/* The server feeds a session again only on new input or a wakeup, and only a session that reports a wait is woken. */
 static void test_a_long_request_is_waited_for_like_a_short_one(void **state)
 {
     (void)state;
     struct world w;
     struct buffer request = { 0 };
     world_init(&w);
-    w.orders.waits = true;
+    w.stub.waits = true;
     buffer_printf(&request,
                   "POST /v1/counters/a/increment?ack=1 HTTP/1.1\r\n" HOST "Content-Length: 70000\r\n\r\n%70000s", "{}");
     world_send(&w, buffer_view(&request));
@@ -374,13 +374,13 @@ static void test_a_long_request_is_waited_for_like_a_short_one(void **state)
     world_release(&w);
 }
 
-static void test_what_was_sent_behind_a_long_answer_is_answered(void **state)
+static void test_request_pipelined_after_a_long_response_is_answered(void **state)
 {
     (void)state;
     struct world w;
     struct buffer body = { 0 }, request = { 0 };
     world_init(&w);
-    w.orders.waits = true;
+    w.stub.waits = true;
     buffer_text(&body, "[{\"name\":\"a\"}");
     for (uint32_t i = 1; i < 8000; i++) buffer_text(&body, ",{\"name\":\"a\"}");
     buffer_printf(&request, "POST /v1/increments?ack=1 HTTP/1.1\r\n" HOST "Content-Length: %zu\r\n\r\n", body.len + 1);
@@ -388,7 +388,7 @@ static void test_what_was_sent_behind_a_long_answer_is_answered(void **state)
     buffer_text(&request, "]GET /livez HTTP/1.1\r\n" HOST "\r\n");
     world_send(&w, buffer_view(&request));
     assert_true(w.waits);
-    w.orders.acked_done(w.orders.context, &w.orders.acked);
+    w.stub.acked_done(w.stub.context, &w.stub.acked);
     assert_int_equal(w.woken, 1);
     world_send_text(&w, "");
     assert_true(w.out.len > 256 * 1024);
@@ -402,19 +402,19 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_counter_is_set_and_deleted),
-        cmocka_unit_test(test_counter_ends_after_its_time_to_live),
+        cmocka_unit_test(test_counter_expires_after_its_ttl),
         cmocka_unit_test(test_increment_stays_within_its_bounds),
-        cmocka_unit_test(test_drain_takes_what_was_counted_here),
-        cmocka_unit_test(test_bad_wishes_are_told_what_is_allowed),
+        cmocka_unit_test(test_drain_takes_the_local_contribution),
+        cmocka_unit_test(test_invalid_requests_report_the_allowed_values),
         cmocka_unit_test(test_list_comes_in_pages),
         cmocka_unit_test(test_page_is_bounded_work_and_bounded_bytes),
-        cmocka_unit_test(test_cursor_of_elsewhere_is_refused),
+        cmocka_unit_test(test_foreign_cursor_is_refused),
         cmocka_unit_test(test_value_is_explained_replica_by_replica),
         cmocka_unit_test(test_refused_changes_have_their_status),
-        cmocka_unit_test(test_a_write_says_how_many_peers_have_it),
-        cmocka_unit_test(test_only_what_was_written_is_waited_for),
+        cmocka_unit_test(test_write_reports_its_ack_count),
+        cmocka_unit_test(test_only_applied_writes_wait_for_acks),
         cmocka_unit_test(test_a_long_request_is_waited_for_like_a_short_one),
-        cmocka_unit_test(test_what_was_sent_behind_a_long_answer_is_answered),
+        cmocka_unit_test(test_request_pipelined_after_a_long_response_is_answered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

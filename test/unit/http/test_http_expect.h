@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Input and the trace that it must give, however it is cut into pieces. */
+/* Asserts that an input gives a trace, however the input is split. */
 #ifndef QUIPU_TEST_UNIT_TEST_HTTP_EXPECT_H
 #define QUIPU_TEST_UNIT_TEST_HTTP_EXPECT_H
 
@@ -12,37 +12,39 @@
            ",\"detail\":\"" detail "\",\"indeterminate\":false}\n"
 #define INVALID(detail) PROBLEM("invalid-argument", "Invalid argument", "400", detail)
 
-/* Sends input in pieces that end at each of the cuts: 0 for none, SIZE_MAX for one byte at a time. */
-static inline void transcript(struct bytes input, size_t cut, struct world *w)
+/* Sends the input to a new session, split at this offset: 0 for no split, SIZE_MAX for one byte at a time. */
+static inline void transcript(struct bytes input, size_t split, struct world *w)
 {
     world_init(w);
-    if (cut == SIZE_MAX) {
+    if (split == SIZE_MAX) {
         for (size_t at = 0; at < input.len; at++) world_send(w, bytes_of(input.ptr + at, 1));
     } else {
-        if (cut > 0) world_send(w, bytes_of(input.ptr, cut));
-        world_send(w, bytes_of(input.ptr + cut, input.len - cut));
+        if (split > 0) world_send(w, bytes_of(input.ptr, split));
+        world_send(w, bytes_of(input.ptr + split, input.len - split));
     }
 }
 
-static inline void assert_same_transcript(struct bytes input, size_t cut, const struct world *wanted)
+static inline void assert_same_transcript(struct bytes input, size_t split, const struct world *wanted)
 {
     struct world w;
-    transcript(input, cut, &w);
+    transcript(input, split, &w);
     assert_int_equal(w.out.len, wanted->out.len);
     if (w.out.len > 0) assert_memory_equal(w.out.ptr, wanted->out.ptr, w.out.len);
     assert_int_equal(w.closed, wanted->closed);
-    assert_int_equal(w.gate, wanted->gate);
+    assert_int_equal(w.wait_commit, wanted->wait_commit);
     assert_int_equal(keyspace_count(w.service.keyspace), keyspace_count(wanted->service.keyspace));
     world_release(&w);
 }
 
-/* Sends input to fresh sessions, whole, cut in two at every place, and byte by byte: all must give this trace. */
+/* Sends the input to new sessions: whole, split in two at up to 400 offsets, and byte by byte. All must give this
+ * trace. */
 static inline void expect_bytes(struct bytes input, const char *expected)
 {
     struct world whole;
     transcript(input, 0, &whole);
     world_expect(&whole, expected);
-    for (size_t cut = 1; cut < input.len; cut += 1 + input.len / 400) assert_same_transcript(input, cut, &whole);
+    for (size_t split = 1; split < input.len; split += 1 + input.len / 400)
+        assert_same_transcript(input, split, &whole);
     assert_same_transcript(input, SIZE_MAX, &whole);
     world_release(&whole);
 }
@@ -52,7 +54,7 @@ static inline void expect(const char *input, const char *expected)
     expect_bytes(bytes_of_text(input), expected);
 }
 
-/* As expect, for one request: lines are fields, each ended by \r\n. */
+/* As expect, for one request. Each line of `fields` ends with \r\n. */
 static inline void expect_request(const char *line, const char *fields, const char *body, const char *expected)
 {
     struct buffer input = { 0 };
@@ -82,7 +84,7 @@ static inline void expect_post(const char *target, const char *body, const char 
     buffer_release(&line);
 }
 
-/* Only the status, and "closed" where it applies, for a body whose wording is of no interest. */
+/* Compares only the status, and "closed" where it applies. */
 static inline void expect_status(const char *input, const char *expected)
 {
     struct world w;
@@ -95,13 +97,13 @@ static inline void expect_status(const char *input, const char *expected)
     assert_string_equal((const char *)trace.ptr, expected);
     buffer_release(&trace);
     struct bytes input_bytes = bytes_of_text(input);
-    for (size_t cut = 1; cut < input_bytes.len; cut++) assert_same_transcript(input_bytes, cut, &w);
+    for (size_t split = 1; split < input_bytes.len; split++) assert_same_transcript(input_bytes, split, &w);
     assert_same_transcript(input_bytes, SIZE_MAX, &w);
     assert_int_equal(keyspace_count(w.service.keyspace), 0); /* nothing was counted */
     world_release(&w);
 }
 
-/* Sends a request to a session that goes on, with more fields in its head, and compares its answer alone. */
+/* Sends a request with extra header fields on the existing session, and compares only its response. */
 static inline void ask_with(struct world *w, const char *line, const char *fields, const char *body,
                             const char *expected)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where requests begin and end, and what happens when that is unclear. */
+/* Request framing, and the rejection of ambiguous requests. */
 #include "test/unit/http/test_http_expect.h"
 
 #include "http/grammar.h"
@@ -23,7 +23,7 @@ static void expect_no_smuggling(const char *fields, const char *expected)
     expect_status(input, expected);
 }
 
-/* Sound requests */
+/* Valid requests */
 
 static void test_requests_in_one_packet_are_answered_in_order(void **state)
 {
@@ -32,7 +32,7 @@ static void test_requests_in_one_packet_are_answered_in_order(void **state)
            "200\n200 {\"count\":0}\n200 {\"success\":true,\"count\":1}\n200 {\"count\":1}\n200\n");
 }
 
-static void test_answer_to_the_byte(void **state)
+static void test_response_bytes_are_exact(void **state)
 {
     (void)state;
     struct world w;
@@ -42,7 +42,7 @@ static void test_answer_to_the_byte(void **state)
     assert_string_equal((const char *)w.out.ptr, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
                                                  "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\nContent-Length: 26\r\n\r\n"
                                                  "{\"success\":true,\"count\":1}");
-    assert_int_equal(w.gate, 1);
+    assert_int_equal(w.wait_commit, 1);
     world_release(&w);
 }
 
@@ -55,7 +55,7 @@ static void test_connection_is_kept_or_closed_as_asked(void **state)
     expect("GET /ping HTTP/1.0\r\nConnection: keep-alive\r\n\r\n" PING, "200\n200\n");
 }
 
-static void test_old_version_is_told_that_the_connection_stays(void **state)
+static void test_http_1_0_gets_a_keep_alive_header(void **state)
 {
     (void)state;
     struct world w;
@@ -77,7 +77,7 @@ static void test_head_is_answered_like_get_without_a_body(void **state)
     world_release(&w);
 }
 
-static void test_empty_lines_before_a_request_mean_nothing(void **state)
+static void test_empty_lines_before_a_request_are_ignored(void **state)
 {
     (void)state;
     expect("\r\n\r\n" PING "\r\n" PING, "200\n200\n");
@@ -85,7 +85,7 @@ static void test_empty_lines_before_a_request_mean_nothing(void **state)
     expect_malformed("\r" PING);
 }
 
-static void test_target_may_be_an_address(void **state)
+static void test_target_may_be_an_absolute_url(void **state)
 {
     (void)state;
     expect_get("http://localhost:8000/count", "200 {\"count\":0}\n");
@@ -112,7 +112,7 @@ static void test_body_of_a_get_is_skipped(void **state)
 
 /* Bodies */
 
-static void test_chunked_body_is_put_together(void **state)
+static void test_chunked_body_is_reassembled(void **state)
 {
     (void)state;
     expect("POST /increment HTTP/1.1\r\n" HOST "Transfer-Encoding: Chunked\r\n\r\n"
@@ -175,7 +175,7 @@ static void test_body_over_the_limit_is_refused_before_it_comes(void **state)
                   "413 closed");
 }
 
-/* A count of one behind spaces that fill the body up to the limit. */
+/* An increment by one, padded with spaces to the body limit. */
 static struct buffer largest_request(void)
 {
     static const char body[] = "{\"increment_count\":1}";
@@ -189,7 +189,7 @@ static struct buffer largest_request(void)
     return input;
 }
 
-/* Twice: what the first round leaves behind must not slow down the second. Quadratic work would take minutes. */
+/* Runs twice, since state left by the first round must not slow down the second. Quadratic work would take minutes. */
 static void test_largest_body_may_come_byte_by_byte(void **state)
 {
     (void)state;
@@ -227,7 +227,7 @@ static void test_body_that_never_ends_counts_nothing(void **state)
     world_release(&w);
 }
 
-static void test_body_that_is_expected_is_asked_for(void **state)
+static void test_expect_gets_100_continue(void **state)
 {
     (void)state;
     expect("POST /increment HTTP/1.1\r\n" HOST "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n{}" PING,
@@ -238,9 +238,9 @@ static void test_body_that_is_expected_is_asked_for(void **state)
            "200 {\"success\":true,\"count\":1}\nclosed\n");
 }
 
-/* Unsound ones */
+/* Invalid requests */
 
-static void test_host_must_be_there_once_and_be_one(void **state)
+static void test_exactly_one_valid_host_is_required(void **state)
 {
     (void)state;
     expect_malformed("GET /ping HTTP/1.1\r\n\r\n");
@@ -257,7 +257,7 @@ static void test_host_must_be_there_once_and_be_one(void **state)
     expect("GET /ping HTTP/1.1\r\nHost: my_node-1.example.\r\n\r\n", "200\n");
 }
 
-static void test_line_that_can_be_read_in_two_ways_is_refused(void **state)
+static void test_ambiguous_header_line_is_refused(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -281,7 +281,7 @@ static void test_line_that_can_be_read_in_two_ways_is_refused(void **state)
     world_release(&w);
 }
 
-static void test_request_line_is_taken_strictly(void **state)
+static void test_request_line_is_parsed_strictly(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -404,7 +404,7 @@ static void expect_after_fill(const char *before, size_t fill, const char *expec
     buffer_release(&input);
 }
 
-static void test_what_is_too_long_is_refused_while_it_comes(void **state)
+static void test_oversized_head_is_refused_before_it_ends(void **state)
 {
     (void)state;
     expect_after_fill("GET /", 1 << 20, "HTTP/1.1 414 ");
@@ -450,8 +450,8 @@ static void test_session_knows_when_it_is_within_a_head(void **state)
     world_release(&w);
 }
 
-/* One feed must not turn a small input into an answer without end. */
-static void test_long_answers_are_given_in_portions(void **state)
+/* One feed must not turn a small input into unbounded output. */
+static void test_output_per_feed_is_bounded(void **state)
 {
     (void)state;
     struct world w;
@@ -469,7 +469,7 @@ static void test_long_answers_are_given_in_portions(void **state)
     world_release(&w);
 }
 
-static void test_after_the_end_nothing_is_read(void **state)
+static void test_closed_session_reads_nothing(void **state)
 {
     (void)state;
     struct world w;
@@ -496,33 +496,33 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_requests_in_one_packet_are_answered_in_order),
-        cmocka_unit_test(test_answer_to_the_byte),
+        cmocka_unit_test(test_response_bytes_are_exact),
         cmocka_unit_test(test_connection_is_kept_or_closed_as_asked),
-        cmocka_unit_test(test_old_version_is_told_that_the_connection_stays),
+        cmocka_unit_test(test_http_1_0_gets_a_keep_alive_header),
         cmocka_unit_test(test_head_is_answered_like_get_without_a_body),
-        cmocka_unit_test(test_empty_lines_before_a_request_mean_nothing),
-        cmocka_unit_test(test_target_may_be_an_address),
+        cmocka_unit_test(test_empty_lines_before_a_request_are_ignored),
+        cmocka_unit_test(test_target_may_be_an_absolute_url),
         cmocka_unit_test(test_upgrades_are_ignored),
         cmocka_unit_test(test_body_of_a_get_is_skipped),
-        cmocka_unit_test(test_chunked_body_is_put_together),
+        cmocka_unit_test(test_chunked_body_is_reassembled),
         cmocka_unit_test(test_broken_chunks_end_the_connection),
         cmocka_unit_test(test_body_over_the_limit_is_refused_before_it_comes),
         cmocka_unit_test(test_largest_body_may_come_byte_by_byte),
         cmocka_unit_test(test_body_that_never_ends_counts_nothing),
-        cmocka_unit_test(test_body_that_is_expected_is_asked_for),
-        cmocka_unit_test(test_host_must_be_there_once_and_be_one),
-        cmocka_unit_test(test_line_that_can_be_read_in_two_ways_is_refused),
-        cmocka_unit_test(test_request_line_is_taken_strictly),
+        cmocka_unit_test(test_expect_gets_100_continue),
+        cmocka_unit_test(test_exactly_one_valid_host_is_required),
+        cmocka_unit_test(test_ambiguous_header_line_is_refused),
+        cmocka_unit_test(test_request_line_is_parsed_strictly),
         cmocka_unit_test(test_other_versions_are_refused),
         cmocka_unit_test(test_garbage_is_refused),
         cmocka_unit_test(test_length_is_one_plain_number),
         cmocka_unit_test(test_two_kinds_of_length_are_refused),
         cmocka_unit_test(test_only_chunked_is_a_transfer_coding),
-        cmocka_unit_test(test_what_is_too_long_is_refused_while_it_comes),
+        cmocka_unit_test(test_oversized_head_is_refused_before_it_ends),
         cmocka_unit_test(test_too_many_fields_are_refused),
         cmocka_unit_test(test_session_knows_when_it_is_within_a_head),
-        cmocka_unit_test(test_long_answers_are_given_in_portions),
-        cmocka_unit_test(test_after_the_end_nothing_is_read),
+        cmocka_unit_test(test_output_per_feed_is_bounded),
+        cmocka_unit_test(test_closed_session_reads_nothing),
         cmocka_unit_test(test_chunk_extensions_are_ignored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

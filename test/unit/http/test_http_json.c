@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-/* The plain reader against jansson */
+/* The fast path compared with jansson */
 
 static bool read_tree_object(struct bytes body, struct json_object *ret_object, json_t **ret_root)
 {
@@ -17,7 +17,7 @@ static bool read_tree_object(struct bytes body, struct json_object *ret_object, 
     return false;
 }
 
-/* What the plain reader takes, jansson takes too, and both read the same. Returns whether it took it. */
+/* If the fast path accepts the body, jansson must give the same result. Returns whether it was accepted. */
 static bool assert_both_agree(struct bytes body)
 {
     struct json_object plain, tree;
@@ -92,7 +92,7 @@ static void test_everything_else_is_left_to_jansson(void **state)
     assert_false(assert_both_agree(bytes_of(with_nul, 3)));
 }
 
-static void test_a_nul_byte_is_no_json(void **state)
+static void test_nul_byte_is_invalid_json(void **state)
 {
     (void)state;
     static const char bodies[][10] = { "1\0", "{\"a\":1\0}", "{\"a\":1}\0", "[1\0,2]", "\0{}", "[\"\0\"]" };
@@ -145,7 +145,7 @@ static void test_plain_reader_agrees_with_jansson_on_mutations(void **state)
     assert_in_range(taken, 10000, 39999);
 }
 
-static void test_objects_have_a_largest_size(void **state)
+static void test_object_size_is_limited(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
@@ -163,7 +163,7 @@ static void test_objects_have_a_largest_size(void **state)
     buffer_release(&body);
 }
 
-/* Texts */
+/* Strings */
 
 static void assert_written(struct bytes text, const char *expected)
 {
@@ -183,7 +183,7 @@ static void test_texts_are_escaped(void **state)
     assert_written(bytes_of(NULL, 0), "\"\"");
 }
 
-static void test_only_utf8_is_utf8(void **state)
+static void test_utf8_validation(void **state)
 {
     (void)state;
     static const char *const good[] = { "",
@@ -217,7 +217,7 @@ static void test_only_utf8_is_utf8(void **state)
 
 /* Names */
 
-static void test_names_come_back_from_base64(void **state)
+static void test_names_round_trip_through_base64(void **state)
 {
     (void)state;
     struct random r;
@@ -225,7 +225,7 @@ static void test_names_come_back_from_base64(void **state)
     for (size_t len = 1; len < 70; len++) {
         uint8_t name[70], back[70];
         for (size_t i = 0; i < len; i++) name[i] = (uint8_t)random_u64(&r);
-        name[0] = 0xff; /* no UTF-8 */
+        name[0] = 0xff; /* invalid UTF-8 */
         struct buffer out = { 0 };
         json_write_name(&out, bytes_of(name, len));
         static const char before[] = "\"name_base64\":\"";
@@ -239,7 +239,7 @@ static void test_names_come_back_from_base64(void **state)
     }
 }
 
-static void test_base64_has_one_form(void **state)
+static void test_base64_must_be_canonical(void **state)
 {
     (void)state;
     static const char *const bad[] = { "Y",        "YQ",   "YQ=",    "Y===", "====", "YR==", "YWJ=",
@@ -255,7 +255,7 @@ static void test_base64_has_one_form(void **state)
     assert_int_equal(len, 0);
 }
 
-/* Whichever request of jansson's own fails: a sound body is not called invalid. */
+/* Whichever of jansson's allocations fails, a valid body must not be reported as invalid. */
 static enum err read_tree_once(void *body)
 {
     const char *detail = NULL;
@@ -265,13 +265,13 @@ static enum err read_tree_once(void *body)
     return err;
 }
 
-static void test_no_memory_is_not_the_clients_fault(void **state)
+static void test_allocation_failure_is_not_reported_as_invalid(void **state)
 {
     (void)state;
     char body[] = "[{\"name\":\"\\u00fc and more\",\"delta\":123456789012},[true,null,1.5],\"text\",-7]";
     assert_true(each_allocation_fails(read_tree_once, body) > 10);
     char broken[] = "[{\"name\":\"x\"},";
-    assert_err(read_tree_once(broken), ERR_INVALID); /* and is told apart also afterwards */
+    assert_err(read_tree_once(broken), ERR_INVALID); /* invalid JSON is still recognized afterwards */
 }
 
 int main(void)
@@ -279,14 +279,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_common_bodies_need_no_tree),
         cmocka_unit_test(test_everything_else_is_left_to_jansson),
-        cmocka_unit_test(test_a_nul_byte_is_no_json),
+        cmocka_unit_test(test_nul_byte_is_invalid_json),
         cmocka_unit_test(test_plain_reader_agrees_with_jansson_on_mutations),
-        cmocka_unit_test(test_objects_have_a_largest_size),
+        cmocka_unit_test(test_object_size_is_limited),
         cmocka_unit_test(test_texts_are_escaped),
-        cmocka_unit_test(test_only_utf8_is_utf8),
-        cmocka_unit_test(test_names_come_back_from_base64),
-        cmocka_unit_test(test_base64_has_one_form),
-        cmocka_unit_test(test_no_memory_is_not_the_clients_fault),
+        cmocka_unit_test(test_utf8_validation),
+        cmocka_unit_test(test_names_round_trip_through_base64),
+        cmocka_unit_test(test_base64_must_be_canonical),
+        cmocka_unit_test(test_allocation_failure_is_not_reported_as_invalid),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

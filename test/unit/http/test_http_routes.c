@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What each route answers, body for body. */
+/* The exact response bodies of each route. */
 #include "test/unit/http/test_http_expect.h"
 
 #include "http/json.h"
@@ -10,9 +10,9 @@
 #define NO_JSON "the body is not valid JSON"
 #define NO_OBJECT "the body must be a JSON object with known fields only"
 
-/* The original's routes */
+/* The basic API */
 
-static void test_original_routes_answer_as_its_users_know_them(void **state)
+static void test_basic_routes_keep_their_responses(void **state)
 {
     (void)state;
     expect_get("/ping", "200\n");
@@ -28,7 +28,7 @@ static void test_original_routes_answer_as_its_users_know_them(void **state)
                    "200 {\"success\":true,\"count\":1}\n");
 }
 
-static void test_alone_means_an_empty_peer_list(void **state)
+static void test_single_node_has_an_empty_peer_list(void **state)
 {
     (void)state;
     struct world w;
@@ -105,7 +105,7 @@ static void test_bad_increments_are_refused(void **state)
     }
 }
 
-static void test_original_routes_can_name_a_counter(void **state)
+static void test_basic_routes_can_name_a_counter(void **state)
 {
     (void)state;
     struct world w;
@@ -220,7 +220,7 @@ static void test_bad_bodies_are_problems(void **state)
                 INVALID("a number is out of range"));
 }
 
-static void test_deep_bodies_are_refused_without_going_down(void **state)
+static void test_deep_bodies_are_refused_without_recursion(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
@@ -237,7 +237,7 @@ static void test_deep_bodies_are_refused_without_going_down(void **state)
     world_release(&w);
 }
 
-static void test_value_that_would_not_fit_changes_nothing(void **state)
+static void test_overflow_changes_nothing(void **state)
 {
     (void)state;
     struct world w;
@@ -295,7 +295,7 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
 {
     (void)state;
     static const struct {
-        const char *item, *wrong;
+        const char *item, *error;
     } cases[] = {
         { "{}", "the counter's name is missing" },
         { "5", "must be a JSON object with known fields only" },
@@ -313,7 +313,7 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
         world_init(&w);
         char body[256], expected[640];
         snprintf(body, sizeof body, "[{\"name\":\"z\"},{\"name\":\"y\"},%s]", cases[i].item);
-        snprintf(expected, sizeof expected, INVALID("item 2: %s; nothing was applied"), cases[i].wrong);
+        snprintf(expected, sizeof expected, INVALID("item 2: %s; nothing was applied"), cases[i].error);
         ask(&w, "POST /v1/increments", body, expected);
         assert_int_equal(keyspace_count(w.service.keyspace), 0);
         world_release(&w);
@@ -321,7 +321,7 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
     expect_post("/v1/increments", "{\"name\":\"a\"}", INVALID("the body must be a JSON array"));
 }
 
-static void test_batch_has_a_largest_size(void **state)
+static void test_batch_size_is_limited(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
@@ -413,7 +413,7 @@ static void test_verify_is_cancelled_with_its_session(void **state)
     assert_int_equal(w.verifies_cancelled, 1);
 }
 
-static void test_an_order_answers_with_what_came_of_it(void **state)
+static void test_admin_request_reports_its_result(void **state)
 {
     (void)state;
     static const struct {
@@ -426,13 +426,13 @@ static void test_an_order_answers_with_what_came_of_it(void **state)
     struct world w;
     world_init(&w);
     ask(&w, "DELETE /v1/cluster/members/localhost%3A8002", NULL, "204\n");
-    assert_int_equal(w.orders.kind, ORDER_FORGET);
-    assert_string_equal(w.orders.name, "localhost:8002");
+    assert_int_equal(w.stub.kind, ORDER_FORGET);
+    assert_string_equal(w.stub.name, "localhost:8002");
     ask(&w, "POST /v1/cluster/leave", NULL, "204\n");
-    assert_int_equal(w.orders.kind, ORDER_LEAVE);
-    assert_string_equal(w.orders.name, "");
+    assert_int_equal(w.stub.kind, ORDER_LEAVE);
+    assert_string_equal(w.stub.name, "");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        w.orders.result = rows[i].result;
+        w.stub.result = rows[i].result;
         buffer_clear(&w.out);
         world_send_text(&w, "DELETE /v1/cluster/members/x HTTP/1.1\r\n" HOST "\r\n");
         struct bytes out = buffer_view(&w.out);
@@ -441,30 +441,30 @@ static void test_an_order_answers_with_what_came_of_it(void **state)
         assert_non_null(find_text(out, order_result_text(rows[i].result)));
     }
     world_release(&w);
-    assert_int_equal(w.orders.cancelled, 0);
+    assert_int_equal(w.stub.cancelled, 0);
 }
 
-static void test_an_order_is_waited_for_and_cancelled_with_its_session(void **state)
+static void test_admin_request_is_awaited_and_cancelled_with_its_session(void **state)
 {
     (void)state;
     struct world w;
     world_init(&w);
-    w.orders.waits = true;
+    w.stub.waits = true;
     world_send_text(&w, "DELETE /v1/cluster/members/a:1 HTTP/1.1\r\n" HOST "\r\nGET /ping HTTP/1.1\r\n" HOST "\r\n");
     assert_true(w.waits);
     world_expect(&w, "");
-    w.orders.done(w.orders.context, ORDER_RESULT_DONE);
+    w.stub.done(w.stub.context, ORDER_RESULT_DONE);
     assert_int_equal(w.woken, 1);
     world_send_text(&w, "");
     world_expect(&w, "204\n200\n");
-    assert_null(find_text(buffer_view(&w.out), "204 No Content\r\nContent")); /* it has none, and says no length */
+    assert_null(find_text(buffer_view(&w.out), "204 No Content\r\nContent")); /* a 204 has no Content headers */
     world_send_text(&w, "POST /v1/cluster/leave HTTP/1.1\r\n" HOST "\r\n");
     assert_true(w.waits);
     world_release(&w);
-    assert_int_equal(w.orders.cancelled, 1);
+    assert_int_equal(w.stub.cancelled, 1);
 }
 
-static void test_health_says_what_a_balancer_needs(void **state)
+static void test_health_checks_report_readiness(void **state)
 {
     (void)state;
     struct world w;
@@ -565,8 +565,8 @@ static void test_page_is_sent_to_a_browser_that_lacks_it(void **state)
     world_release(&w);
 }
 
-/* Also with the answer that has no page: what it says replaces what the browser keeps. */
-static void test_page_may_run_nothing_but_itself(void **state)
+/* A 304 needs the headers too, because they replace those in the browser's cache. */
+static void test_page_has_security_headers(void **state)
 {
     (void)state;
     const char *const fields[] = { page_dashboard.policy, page_dashboard.tag, "Cache-Control: no-cache\r\n",
@@ -582,9 +582,9 @@ static void test_page_may_run_nothing_but_itself(void **state)
     world_release(&w);
 }
 
-/* What is not there */
+/* Unknown routes and invalid requests */
 
-static void test_unknown_routes_and_methods_are_told_apart(void **state)
+static void test_unknown_routes_and_methods_are_distinguished(void **state)
 {
     (void)state;
     static const char no_route[] = PROBLEM("not-found", "Not found", "404", "no such route");
@@ -617,7 +617,7 @@ static void expect_allow(const char *line, const char *allow)
     world_release(&w);
 }
 
-static void test_wrong_method_is_told_the_right_ones(void **state)
+static void test_wrong_method_gets_an_allow_header(void **state)
 {
     (void)state;
     expect_allow("POST /count", "GET, HEAD");
@@ -635,7 +635,7 @@ static void test_media_other_than_json_is_refused(void **state)
 {
     (void)state;
     static const struct {
-        const char *fields, *original, *v1;
+        const char *fields, *basic, *v1;
     } cases[] = {
         { "Content-Type: application/json\r\n", "200", "200" },
         { "Content-Type: Application/JSON ; Charset=\"UTF-8\"\r\n", "200", "200" },
@@ -656,13 +656,13 @@ static void test_media_other_than_json_is_refused(void **state)
             snprintf(input, sizeof input, "POST %s HTTP/1.1\r\n" HOST "%sContent-Length: 2\r\n\r\n{}",
                      v1 ? "/v1/counters/a/increment" : "/increment", cases[i].fields);
             world_send_text(&w, input);
-            assert_memory_equal(w.out.ptr + 9, v1 ? cases[i].v1 : cases[i].original, 3);
+            assert_memory_equal(w.out.ptr + 9, v1 ? cases[i].v1 : cases[i].basic, 3);
             world_release(&w);
         }
     }
 }
 
-static void test_missing_body_is_asked_for(void **state)
+static void test_missing_body_gets_411(void **state)
 {
     (void)state;
     expect_request("POST /increment", "", NULL, REFUSED("411", "A body is required") "closed\n");
@@ -680,22 +680,22 @@ static void test_unknown_query_parameters_are_refused(void **state)
     expect_get("/livez?verbose", "200 ok\n\n");
 }
 
-/* Memory, jansson's too. */
+/* Allocation failures, including jansson's. */
 
-struct memory_story {
+struct memory_scenario {
     struct world *w;
     const char *request;
 };
 
 static enum err feed_once(void *context)
 {
-    struct memory_story *story = context;
+    struct memory_scenario *scenario = context;
     struct buffer out = { 0 };
     struct session_result result;
     static const struct peer_info peer = { .id = 1 };
-    struct http_session *s = http_session_new(&story->w->service, &peer, NULL, NULL);
+    struct http_session *s = http_session_new(&scenario->w->service, &peer, NULL, NULL);
     if (!s) return ERR_NOMEM;
-    http_session_feed(s, bytes_of_text(story->request), &out, &result);
+    http_session_feed(s, bytes_of_text(scenario->request), &out, &result);
     bool refused = out.len > 12 && memcmp(out.ptr + 9, "507", 3) == 0;
     enum err err = out.failed || refused ? ERR_NOMEM : ERR_OK;
     http_session_free(s);
@@ -703,7 +703,7 @@ static enum err feed_once(void *context)
     return err;
 }
 
-static void test_running_out_of_memory_is_told_or_ends_the_connection(void **state)
+static void test_allocation_failure_is_reported_or_closes_the_connection(void **state)
 {
     (void)state;
     static const char *const requests[] = {
@@ -728,8 +728,8 @@ static void test_running_out_of_memory_is_told_or_ends_the_connection(void **sta
         "{\"name\":\"b\",\"value\":1,\"value_string\":\"1\",\"applied\":1},"
         "{\"name\":\"default\",\"value\":1,\"value_string\":\"1\",\"applied\":1}]}\n");
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
-        struct memory_story story = { &w, requests[i] };
-        assert_true(each_allocation_fails(feed_once, &story) > 1);
+        struct memory_scenario scenario = { &w, requests[i] };
+        assert_true(each_allocation_fails(feed_once, &scenario) > 1);
     }
     world_release(&w);
 }
@@ -784,40 +784,40 @@ static void test_increment_query_fills_in_for_the_body(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_original_routes_answer_as_its_users_know_them),
-        cmocka_unit_test(test_alone_means_an_empty_peer_list),
+        cmocka_unit_test(test_basic_routes_keep_their_responses),
+        cmocka_unit_test(test_single_node_has_an_empty_peer_list),
         cmocka_unit_test(test_join_is_passed_on),
         cmocka_unit_test(test_bad_join_is_refused),
         cmocka_unit_test(test_bad_increments_are_refused),
-        cmocka_unit_test(test_original_routes_can_name_a_counter),
+        cmocka_unit_test(test_basic_routes_can_name_a_counter),
         cmocka_unit_test(test_counter_is_counted_and_read),
         cmocka_unit_test(test_large_numbers_keep_all_digits),
         cmocka_unit_test(test_every_byte_of_a_name_may_be_escaped),
         cmocka_unit_test(test_bad_names_are_refused),
         cmocka_unit_test(test_bad_bodies_are_problems),
-        cmocka_unit_test(test_deep_bodies_are_refused_without_going_down),
-        cmocka_unit_test(test_value_that_would_not_fit_changes_nothing),
+        cmocka_unit_test(test_deep_bodies_are_refused_without_recursion),
+        cmocka_unit_test(test_overflow_changes_nothing),
         cmocka_unit_test(test_refused_writes_have_their_status),
         cmocka_unit_test(test_batch_is_answered_in_order),
         cmocka_unit_test(test_batch_with_one_bad_item_applies_nothing),
-        cmocka_unit_test(test_batch_has_a_largest_size),
+        cmocka_unit_test(test_batch_size_is_limited),
         cmocka_unit_test(test_cluster_lists_members_with_their_state),
         cmocka_unit_test(test_verify_answers_when_it_is_done),
         cmocka_unit_test(test_verify_may_be_done_at_once),
         cmocka_unit_test(test_verify_is_cancelled_with_its_session),
-        cmocka_unit_test(test_an_order_answers_with_what_came_of_it),
-        cmocka_unit_test(test_an_order_is_waited_for_and_cancelled_with_its_session),
-        cmocka_unit_test(test_health_says_what_a_balancer_needs),
+        cmocka_unit_test(test_admin_request_reports_its_result),
+        cmocka_unit_test(test_admin_request_is_awaited_and_cancelled_with_its_session),
+        cmocka_unit_test(test_health_checks_report_readiness),
         cmocka_unit_test(test_relayed_link_is_named),
         cmocka_unit_test(test_metrics_follow_the_exposition_format),
         cmocka_unit_test(test_page_is_sent_to_a_browser_that_lacks_it),
-        cmocka_unit_test(test_page_may_run_nothing_but_itself),
-        cmocka_unit_test(test_unknown_routes_and_methods_are_told_apart),
-        cmocka_unit_test(test_wrong_method_is_told_the_right_ones),
+        cmocka_unit_test(test_page_has_security_headers),
+        cmocka_unit_test(test_unknown_routes_and_methods_are_distinguished),
+        cmocka_unit_test(test_wrong_method_gets_an_allow_header),
         cmocka_unit_test(test_media_other_than_json_is_refused),
-        cmocka_unit_test(test_missing_body_is_asked_for),
+        cmocka_unit_test(test_missing_body_gets_411),
         cmocka_unit_test(test_unknown_query_parameters_are_refused),
-        cmocka_unit_test(test_running_out_of_memory_is_told_or_ends_the_connection),
+        cmocka_unit_test(test_allocation_failure_is_reported_or_closes_the_connection),
         cmocka_unit_test(test_options_on_readyz_reports_readiness),
         cmocka_unit_test(test_content_type_of_an_empty_body_is_ignored),
         cmocka_unit_test(test_increment_query_fills_in_for_the_body),

@@ -3,9 +3,9 @@
 
 #include "http/site.h"
 
-static const struct site alone = { .own = { "node1.example", "localhost" },
-                                   .hosts = "counters.example.org,Other",
-                                   .origins = "https://app.example.org,http://localhost:3000" };
+static const struct site loopback = { .own = { "node1.example", "localhost" },
+                                      .hosts = "counters.example.org,Other",
+                                      .origins = "https://app.example.org,http://localhost:3000" };
 
 static bool knows_host(const struct site *site, const char *host)
 {
@@ -15,27 +15,27 @@ static bool knows_host(const struct site *site, const char *host)
 static void test_node_is_known_by_its_names_and_by_addresses(void **state)
 {
     (void)state;
-    static const char *const right[] = {
+    static const char *const accepted[] = {
         "",         "localhost",  "LOCALHOST:8000", "localhost.:80",      "a.localhost",    "127.0.0.1:8000",
         "10.1.2.3", "[::1]:8000", "[::1]",          "Node1.example:9000", "node1.example.", "counters.example.org",
         "other:1"
     };
-    static const char *const wrong[] = { "evil.example",
-                                         "evil.example:8000",
-                                         "localhost.evil.example",
-                                         "127.0.0.1.evil.example",
-                                         "notlocalhost",
-                                         "example.org",
-                                         "a1.b1",
-                                         "counters.example.org.evil",
-                                         "node1",
-                                         "1.2.3.4a",
-                                         "node1.local" };
-    for (size_t i = 0; i < sizeof right / sizeof *right; i++) assert_true(knows_host(&alone, right[i]));
-    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) assert_false(knows_host(&alone, wrong[i]));
+    static const char *const rejected[] = { "evil.example",
+                                            "evil.example:8000",
+                                            "localhost.evil.example",
+                                            "127.0.0.1.evil.example",
+                                            "notlocalhost",
+                                            "example.org",
+                                            "a1.b1",
+                                            "counters.example.org.evil",
+                                            "node1",
+                                            "1.2.3.4a",
+                                            "node1.local" };
+    for (size_t i = 0; i < sizeof accepted / sizeof *accepted; i++) assert_true(knows_host(&loopback, accepted[i]));
+    for (size_t i = 0; i < sizeof rejected / sizeof *rejected; i++) assert_false(knows_host(&loopback, rejected[i]));
 }
 
-static void test_names_of_the_local_network_are_right_beyond_loopback(void **state)
+static void test_local_network_names_are_accepted_beyond_loopback(void **state)
 {
     (void)state;
     static const struct site shared = { .own = { "node1.example.", "::" }, .is_shared = true };
@@ -43,24 +43,24 @@ static void test_names_of_the_local_network_are_right_beyond_loopback(void **sta
                                          "quipu.prod.svc:8000" };
     for (size_t i = 0; i < sizeof local / sizeof *local; i++) {
         assert_true(knows_host(&shared, local[i]));
-        assert_false(knows_host(&alone, local[i]));
+        assert_false(knows_host(&loopback, local[i]));
     }
     assert_true(knows_host(&shared, "node1.example"));
     assert_false(knows_host(&shared, "evil.example"));
     assert_false(knows_host(&shared, "local.evil.example"));
 }
 
-/* Whose page may ask: nobody's for "no", the node's own for "own", else the origin that is told to the browser. */
+/* `expected` is "no" for a refused origin, "own" for the node's own, or else the origin sent in the CORS header. */
 static void expect_origin(const char *host, const char *origin, const char *expected)
 {
-    const struct caller caller = site_caller(&alone, bytes_of_text(host), bytes_of_text(origin));
+    const struct caller caller = site_caller(&loopback, bytes_of_text(host), bytes_of_text(origin));
     assert_int_equal(caller.origin_is_known, strcmp(expected, "no") != 0);
     const bool is_other = caller.origin_is_known && strcmp(expected, "own") != 0;
     assert_int_equal(caller.origin.len, is_other ? strlen(expected) : 0);
     if (is_other) assert_memory_equal(caller.origin.ptr, expected, caller.origin.len);
 }
 
-static void test_pages_ask_their_own_node_or_are_allowed_to(void **state)
+static void test_origin_must_be_the_node_or_allowed(void **state)
 {
     (void)state;
     expect_origin("localhost:8000", "", "own");
@@ -78,7 +78,7 @@ static void test_pages_ask_their_own_node_or_are_allowed_to(void **state)
     expect_origin("", "http://", "no");
 }
 
-static void test_lists_take_what_browsers_send(void **state)
+static void test_allow_lists_take_the_browser_format(void **state)
 {
     (void)state;
     static const char *const origins[] = { "http://a", "https://a.b:8443", "http://[::1]:3000", "http://a:443",
@@ -98,8 +98,8 @@ static void test_lists_take_what_browsers_send(void **state)
     assert_false(site_host_is_valid(bytes_of_text("")));
 }
 
-/* Sends a request to a node of the site above, whole and byte by byte; its answer has this status line and these
- * fields, one to a line. */
+/* Sends a request to a node with the site above, whole and byte by byte. The response must contain each line of
+ * `expected`. */
 static void expect_answer(const char *line, const char *fields, const char *body, const char *expected)
 {
     struct buffer input = { 0 };
@@ -107,22 +107,22 @@ static void expect_answer(const char *line, const char *fields, const char *body
     for (size_t step = input.len; step > 0; step = step > 1 ? 1 : 0) {
         struct world w;
         world_init(&w);
-        w.service.site = &alone;
+        w.service.site = &loopback;
         for (size_t at = 0; at < input.len; at += step) world_send(&w, bytes_of(input.ptr + at, step));
         char wanted[512];
         for (const char *rest = expected; *rest; rest += strcspn(rest, "\n") + 1) {
             snprintf(wanted, sizeof wanted, "%.*s\r\n", (int)strcspn(rest, "\n"), rest);
             if (!find_text(buffer_view(&w.out), wanted)) fail_msg("no %s in %.*s", wanted, (int)w.out.len, w.out.ptr);
         }
-        const bool is_told = find_text(buffer_view(&w.out), "Access-Control-") != NULL;
-        assert_int_equal(is_told, strstr(expected, "Access-Control-") != NULL);
+        const bool has_cors = find_text(buffer_view(&w.out), "Access-Control-") != NULL;
+        assert_int_equal(has_cors, strstr(expected, "Access-Control-") != NULL);
         assert_int_equal(keyspace_count(w.service.keyspace), strstr(expected, "200 OK") && body[0]);
         world_release(&w);
     }
     buffer_release(&input);
 }
 
-static void test_strangers_pages_change_and_read_nothing(void **state)
+static void test_foreign_pages_change_and_read_nothing(void **state)
 {
     (void)state;
     static const char evil[] = "Host: localhost:8000\r\nOrigin: http://evil.example\r\n";
@@ -144,7 +144,7 @@ static void test_monitoring_may_use_any_name(void **state)
     }
 }
 
-static void test_allowed_page_is_told_what_it_may_do(void **state)
+static void test_allowed_origin_gets_cors_headers(void **state)
 {
     (void)state;
     static const char page[] = "Host: localhost:8000\r\nOrigin: http://localhost:3000\r\n";
@@ -167,12 +167,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_node_is_known_by_its_names_and_by_addresses),
-        cmocka_unit_test(test_names_of_the_local_network_are_right_beyond_loopback),
-        cmocka_unit_test(test_pages_ask_their_own_node_or_are_allowed_to),
-        cmocka_unit_test(test_lists_take_what_browsers_send),
-        cmocka_unit_test(test_strangers_pages_change_and_read_nothing),
+        cmocka_unit_test(test_local_network_names_are_accepted_beyond_loopback),
+        cmocka_unit_test(test_origin_must_be_the_node_or_allowed),
+        cmocka_unit_test(test_allow_lists_take_the_browser_format),
+        cmocka_unit_test(test_foreign_pages_change_and_read_nothing),
         cmocka_unit_test(test_monitoring_may_use_any_name),
-        cmocka_unit_test(test_allowed_page_is_told_what_it_may_do),
+        cmocka_unit_test(test_allowed_origin_gets_cors_headers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

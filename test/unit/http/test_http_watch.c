@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /v1/watch: what a session says when its herald speaks. */
+/* GET /v1/watch: the events that a session writes when the dispatcher runs. */
 #include "test/unit/http/test_http_world.h"
 
 #include "keyspace/feed.h"
@@ -7,7 +7,7 @@
 
 #define HOST "Host: localhost:8000\r\n"
 
-/* A world whose counters are committed by hand. */
+/* A fixture in which the test triggers each commit. */
 struct watching {
     struct world w;
     uint64_t commit, seq, now_ms;
@@ -22,8 +22,8 @@ static void watching_init(struct watching *t)
 static void add(struct watching *t, const char *name, int64_t delta)
 {
     struct keyspace *k = t->w.service.keyspace;
-    struct seen seen;
-    assert_ok(keyspace_add(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), delta, &seen));
+    struct seen reading;
+    assert_ok(keyspace_add(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), delta, &reading));
 }
 
 static void commit(struct watching *t)
@@ -31,8 +31,8 @@ static void commit(struct watching *t)
     struct batch batch = { 0 };
     struct buffer out = { 0 };
     struct block_writer block;
-    const struct block_head head = { .kind = BLOCK_DELTA, .replica = { { 1 } }, .nonce = 5, .from = t->seq };
-    block_begin(&block, &out, &head);
+    const struct block_head header = { .kind = BLOCK_DELTA, .replica = { { 1 } }, .nonce = 5, .from = t->seq };
+    block_begin(&block, &out, &header);
     assert_ok(keyspace_take(t->w.service.keyspace, ++t->commit, t->seq + 1, &batch, &block));
     t->seq += batch.count;
     keyspace_publish(t->w.service.keyspace, &batch);
@@ -40,8 +40,8 @@ static void commit(struct watching *t)
     buffer_release(&out);
 }
 
-/* Lets the herald speak and compares what the client gets then; # stands for the mark of the process. */
-static void expect_told(struct watching *t, const char *expected)
+/* Runs the dispatcher and compares the client's output; # replaces the process tag. */
+static void expect_events(struct watching *t, const char *expected)
 {
     struct world *w = &t->w;
     buffer_clear(&w->out);
@@ -67,9 +67,9 @@ static void expect_told(struct watching *t, const char *expected)
     "event: value\nid: #-" id "\ndata: {\"name\":\"" name "\",\"value\":0,\"value_string\":\"0\",\"exists\":false}"    \
     "\n\n"
 
-#define ANEW "18446744073709551614" /* who comes back with that begins anew */
+#define LOST_ID "18446744073709551614" /* LISTEN_LOST: resuming from it causes a resync */
 
-static void test_names_are_told_as_they_are_and_then_as_they_change(void **state)
+static void test_names_get_initial_values_and_then_changes(void **state)
 {
     (void)state;
     struct watching t;
@@ -82,26 +82,26 @@ static void test_names_are_told_as_they_are_and_then_as_they_change(void **state
                                                    "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n"
                                                    "Connection: close\r\n\r\n");
     assert_false(t.w.closed);
-    t.w.gate = 0;
-    expect_told(&t, VALUE(ANEW, "a", "5") GONE("0", "b c"));
-    assert_int_equal(t.w.gate, 1); /* nobody sees the 5 before its commit is on disk */
-    expect_told(&t, "");
+    t.w.wait_commit = 0;
+    expect_events(&t, VALUE(LOST_ID, "a", "5") GONE("0", "b c"));
+    assert_int_equal(t.w.wait_commit, 1); /* the 5 is not sent before its commit is durable */
+    expect_events(&t, "");
     commit(&t);
     add(&t, "b c", 7);
     commit(&t);
     add(&t, "other", 7);
     commit(&t);
-    expect_told(&t, VALUE("1", "a", "5") VALUE("2", "b c", "7"));
-    expect_told(&t, "");
+    expect_events(&t, VALUE("1", "a", "5") VALUE("2", "b c", "7"));
+    expect_events(&t, "");
     t.now_ms += 15000;
-    expect_told(&t, ":\n\n"); /* a comment, so that nobody in between takes the connection for dead */
-    expect_told(&t, "");
-    world_send_text(&t.w, "GET /ping HTTP/1.1\r\n" HOST "\r\n"); /* means nothing any more */
-    expect_told(&t, "");
+    expect_events(&t, ":\n\n"); /* a keepalive comment, so that proxies keep the connection */
+    expect_events(&t, "");
+    world_send_text(&t.w, "GET /ping HTTP/1.1\r\n" HOST "\r\n"); /* is discarded */
+    expect_events(&t, "");
     world_release(&t.w);
 }
 
-static void test_a_prefix_is_told_from_its_first_change_on(void **state)
+static void test_prefix_gets_only_changes(void **state)
 {
     (void)state;
     struct watching t;
@@ -109,7 +109,7 @@ static void test_a_prefix_is_told_from_its_first_change_on(void **state)
     add(&t, "a:1", 5);
     commit(&t);
     world_send_text(&t.w, "GET /v1/watch?prefix=a:&name=b HTTP/1.1\r\n" HOST "\r\n");
-    expect_told(&t, GONE("0", "b"));
+    expect_events(&t, GONE("0", "b"));
     add(&t, "a:1", 1);
     add(&t, "a", 1);
     add(&t, "bb", 1);
@@ -137,15 +137,15 @@ static void test_everything_can_be_watched(void **state)
     struct watching t;
     watching_init(&t);
     world_send_text(&t.w, "GET /v1/watch?prefix= HTTP/1.1\r\n" HOST "\r\n");
-    expect_told(&t, "id: #-0\n\n");
+    expect_events(&t, "id: #-0\n\n");
     add(&t, "a", 1);
     commit(&t);
-    expect_told(&t, VALUE("1", "a", "1"));
+    expect_events(&t, VALUE("1", "a", "1"));
     world_release(&t.w);
 }
 
-/* Who he is, the connection knows by its first request. */
-static void test_a_user_is_told_of_his_counters_only(void **state)
+/* The stream keeps the user of the request that started it. */
+static void test_user_gets_only_permitted_counters(void **state)
 {
     (void)state;
     struct watching t;
@@ -153,18 +153,19 @@ static void test_a_user_is_told_of_his_counters_only(void **state)
     watching_init(&t);
     t.w.service.site = &site;
     world_send_text(&t.w, "GET /v1/watch?prefix= HTTP/1.1\r\n" HOST "Authorization: Basic YW5uOmFubidz\r\n\r\n");
-    expect_told(&t, "id: #-0\n\n");
+    expect_events(&t, "id: #-0\n\n");
     add(&t, "a", 1);
     commit(&t);
     add(&t, "user:1", 1);
     commit(&t);
-    expect_told(&t, VALUE("2", "user:1", "1"));
+    expect_events(&t, VALUE("2", "user:1", "1"));
     world_release(&t.w);
     access_end();
 }
 
-/* Begins anew with the Last-Event-ID that was told last, changed by `bend`. */
-static void come_back(struct watching *t, char bend)
+/* Reconnects with the first event ID in the output as Last-Event-ID. A nonzero `first_char` replaces its first
+ * character. */
+static void reconnect(struct watching *t, char first_char)
 {
     struct world *w = &t->w;
     static const struct peer_info peer = { .id = 2 };
@@ -172,7 +173,7 @@ static void come_back(struct watching *t, char bend)
     assert_non_null(id);
     struct buffer request = { 0 };
     buffer_text(&request, "GET /v1/watch?name=a HTTP/1.1\r\n" HOST "Last-Event-ID: ");
-    buffer_u8(&request, bend ? (uint8_t)bend : id[4]);
+    buffer_u8(&request, first_char ? (uint8_t)first_char : id[4]);
     for (const uint8_t *at = id + 5; *at != '\n'; at++) buffer_u8(&request, *at);
     buffer_text(&request, "\r\n\r\n");
     http_session_free(w->session);
@@ -182,38 +183,38 @@ static void come_back(struct watching *t, char bend)
     buffer_release(&request);
 }
 
-static void test_who_comes_back_is_told_what_changed_or_to_look_anew(void **state)
+static void test_reconnect_resumes_or_resyncs(void **state)
 {
     (void)state;
     struct watching t;
     watching_init(&t);
     world_send_text(&t.w, "GET /v1/watch?name=a HTTP/1.1\r\n" HOST "\r\n");
-    expect_told(&t, GONE("0", "a"));
+    expect_events(&t, GONE("0", "a"));
     add(&t, "a", 1);
     commit(&t);
-    expect_told(&t, VALUE("1", "a", "1"));
-    come_back(&t, 0);
-    expect_told(&t, "");
+    expect_events(&t, VALUE("1", "a", "1"));
+    reconnect(&t, 0);
+    expect_events(&t, "");
     add(&t, "a", 1);
     commit(&t);
-    expect_told(&t, VALUE("2", "a", "2"));
-    come_back(&t, 'x'); /* of another process */
-    expect_told(&t, "event: resync\nid: #-" ANEW "\ndata: {}\n\n" VALUE("2", "a", "2"));
+    expect_events(&t, VALUE("2", "a", "2"));
+    reconnect(&t, 'x'); /* an ID from another process */
+    expect_events(&t, "event: resync\nid: #-" LOST_ID "\ndata: {}\n\n" VALUE("2", "a", "2"));
     world_release(&t.w);
 }
 
-/* A break between two of the names that are told at once. */
-static void test_who_breaks_off_among_the_first_values_is_told_all_of_them(void **state)
+/* A disconnect between two of the initial values. */
+static void test_disconnect_among_initial_values_resends_all(void **state)
 {
     (void)state;
     struct watching t;
     watching_init(&t);
     world_send_text(&t.w, "GET /v1/watch?name=b&name=a HTTP/1.1\r\n" HOST "\r\n");
-    expect_told(&t, GONE(ANEW, "b") GONE("0", "a"));
-    come_back(&t, 0); /* as who has had the first of them, and listens to `a` */
-    expect_told(&t, "event: resync\nid: #-" ANEW "\ndata: {}\n\n" GONE("0", "a"));
-    come_back(&t, 0); /* as who has had the resync alone */
-    expect_told(&t, "event: resync\nid: #-" ANEW "\ndata: {}\n\n" GONE("0", "a"));
+    expect_events(&t, GONE(LOST_ID, "b") GONE("0", "a"));
+    reconnect(&t, 0); /* after only the first value; now watching `a` */
+    expect_events(&t, "event: resync\nid: #-" LOST_ID "\ndata: {}\n\n" GONE("0", "a"));
+    reconnect(&t, 0); /* after only the resync event */
+    expect_events(&t, "event: resync\nid: #-" LOST_ID "\ndata: {}\n\n" GONE("0", "a"));
     world_release(&t.w);
 }
 
@@ -230,7 +231,7 @@ static void refused(const char *target, const char *status)
     world_release(&w);
 }
 
-static void test_what_cannot_be_watched_is_refused(void **state)
+static void test_invalid_watch_is_refused(void **state)
 {
     (void)state;
     refused("GET /v1/watch", "400");
@@ -241,18 +242,18 @@ static void test_what_cannot_be_watched_is_refused(void **state)
     refused("HEAD /v1/watch?name=a", "200");
 }
 
-/* The nth request for memory fails. Returns whether there were as many. */
+/* Fails the nth allocation. Returns whether there were that many. */
 static bool watch_without_memory(const char *request, uint64_t nth)
 {
     struct world w;
     world_init(&w);
-    assert_non_null(buffer_reserve(&w.pending, 1024)); /* the server's buffers are not what this is about */
+    assert_non_null(buffer_reserve(&w.pending, 1024)); /* keep the server's buffers out of the count */
     assert_non_null(buffer_reserve(&w.out, 4096));
     mem_fail_at(nth);
     world_send_text(&w, request);
-    const bool has_failed = mem_requests() >= nth, is_told = has_failed && !mem_failure_was_tolerated();
+    const bool has_failed = mem_requests() >= nth, is_reported = has_failed && !mem_failure_was_tolerated();
     mem_fail_at(0);
-    if (is_told) {
+    if (is_reported) {
         assert_non_null(find_text(buffer_view(&w.out), "HTTP/1.1 507 "));
         assert_non_null(find_text(buffer_view(&w.out), "Content-Length: "));
         buffer_clear(&w.out);
@@ -263,7 +264,7 @@ static bool watch_without_memory(const char *request, uint64_t nth)
     return has_failed;
 }
 
-static void test_a_watch_that_finds_no_memory_can_be_tried_again(void **state)
+static void test_watch_can_be_retried_after_allocation_failure(void **state)
 {
     (void)state;
     static const char *const requests[] = { "GET /v1/watch?name=a&name=b HTTP/1.1\r\n" HOST "\r\n",
@@ -278,14 +279,14 @@ static void test_a_watch_that_finds_no_memory_can_be_tried_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names_are_told_as_they_are_and_then_as_they_change),
-        cmocka_unit_test(test_a_prefix_is_told_from_its_first_change_on),
+        cmocka_unit_test(test_names_get_initial_values_and_then_changes),
+        cmocka_unit_test(test_prefix_gets_only_changes),
         cmocka_unit_test(test_everything_can_be_watched),
-        cmocka_unit_test(test_a_user_is_told_of_his_counters_only),
-        cmocka_unit_test(test_who_comes_back_is_told_what_changed_or_to_look_anew),
-        cmocka_unit_test(test_who_breaks_off_among_the_first_values_is_told_all_of_them),
-        cmocka_unit_test(test_what_cannot_be_watched_is_refused),
-        cmocka_unit_test(test_a_watch_that_finds_no_memory_can_be_tried_again),
+        cmocka_unit_test(test_user_gets_only_permitted_counters),
+        cmocka_unit_test(test_reconnect_resumes_or_resyncs),
+        cmocka_unit_test(test_disconnect_among_initial_values_resends_all),
+        cmocka_unit_test(test_invalid_watch_is_refused),
+        cmocka_unit_test(test_watch_can_be_retried_after_allocation_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sending bytes to a session as the server would, and its answers as a trace, one line each: status, then body. */
+/* Feeds a session as the server would, and turns its responses into a trace of one line each: status, then body. */
 #ifndef QUIPU_TEST_UNIT_TEST_HTTP_WORLD_H
 #define QUIPU_TEST_UNIT_TEST_HTTP_WORLD_H
 
@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-/* One call of feed, with input that ends where its memory ends. Returns how much was consumed. */
+/* One call of feed, with the input at the end of its memory to catch overreads. Returns the bytes consumed. */
 static inline size_t world_feed(struct world *w)
 {
     struct session_result result = { 0 };
@@ -20,7 +20,7 @@ static inline size_t world_feed(struct world *w)
         fenced = fenced_copy(input);
         input = fenced.bytes;
     } else {
-        copy = malloc(input.len + !input.len); /* many small ones: ASan sees these */
+        copy = malloc(input.len + !input.len); /* cheaper for small inputs; ASan checks it */
         assert_non_null(copy);
         if (input.len > 0) memcpy(copy, input.ptr, input.len);
         input.ptr = copy;
@@ -31,7 +31,7 @@ static inline size_t world_feed(struct world *w)
     assert_false(w->out.failed);
     assert_true(result.consumed <= w->pending.len);
     buffer_drop(&w->pending, result.consumed);
-    if (result.wait_commit > w->gate) w->gate = result.wait_commit;
+    if (result.wait_commit > w->wait_commit) w->wait_commit = result.wait_commit;
     w->closed = result.close;
     w->waits = result.wait;
     return result.consumed;
@@ -42,9 +42,9 @@ static inline void world_send(struct world *w, struct bytes bytes)
     if (w->closed) return;
     buffer_bytes(&w->pending, bytes);
     do {
-        if (w->orders.turns > 0) w->orders.turn(w->orders.turn_context);
+        if (w->stub.turns > 0) w->stub.turn(w->stub.turn_context);
         while (world_feed(w) > 0 && !w->closed && !w->waits && w->pending.len > 0) continue;
-    } while (w->orders.turns > 0);
+    } while (w->stub.turns > 0);
 }
 
 static inline void world_send_text(struct world *w, const char *text)
@@ -62,7 +62,7 @@ static inline const uint8_t *find_text(struct bytes bytes, const char *text)
     return NULL;
 }
 
-/* The answers so far as a trace. */
+/* The responses so far as a trace. */
 static inline void world_trace(const struct world *w, struct buffer *trace)
 {
     struct bytes rest = buffer_view(&w->out);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The routes of the original system, on the counter named `default`, answered byte for byte as its users know them. */
+/* The basic API, which defaults to the counter named `default`. Its responses are kept compatible byte for byte. */
 #include "command/admin.h"
 #include "http/exchange.h"
 #include "http/precondition.h"
@@ -7,7 +7,7 @@
 
 static const char name_default[] = "default";
 
-void original_ping(struct exchange *x)
+void basic_ping(struct exchange *x)
 {
     x->answer->media = NULL;
 }
@@ -29,7 +29,7 @@ static void write_peers(struct exchange *x)
     view_drop(view);
 }
 
-void original_peers(struct exchange *x)
+void basic_peers(struct exchange *x)
 {
     write_peers(x);
 }
@@ -39,7 +39,7 @@ static bool key_is(const struct json_field *field, const char *key)
     return bytes_equal(field->key, bytes_of_text(key));
 }
 
-/* Asks for contact with what the object names. Returns what is wrong with it, or NULL. */
+/* Asks the node to connect to the address in the object. Returns the validation error, or NULL. */
 static const char *join(struct exchange *x, const struct json_object *object)
 {
     if (object->count != 1 || !key_is(&object->fields[0], "id")) return "the body must have exactly one field, id";
@@ -54,14 +54,14 @@ static const char *join(struct exchange *x, const struct json_object *object)
     return NULL;
 }
 
-void original_join(struct exchange *x)
+void basic_join(struct exchange *x)
 {
     struct json_object object;
     json_t *root;
     if (!exchange_read_object(x, &object, &root)) return;
-    const char *wrong = join(x, &object);
+    const char *error = join(x, &object);
     json_decref(root);
-    if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
+    if (error) answer_fail(x->answer, FAULT_INVALID, error);
 }
 
 /* Reads ?counter=; the name is empty if there is none. False: the exchange was answered. */
@@ -76,7 +76,7 @@ static bool query_read_counter(struct exchange *x, struct name *ret_name)
 }
 
 /* Zero and empty mean not given. */
-struct original_increment {
+struct basic_increment {
     int64_t count;
     struct bytes counter;
 };
@@ -87,9 +87,9 @@ static bool query_has_value(struct bytes query, const char *name)
     return query.len > 0 && query_find(query, bytes_of_text(name), &times).len > 0;
 }
 
-/* Fills in what the body left out. Release 0.2.0 ignores the query, so the body takes precedence and empty or unknown
- * parameters are no error. `room` holds the name. False: the exchange was answered. */
-static bool increment_complete(struct exchange *x, struct original_increment *i, struct name *room)
+/* Fills in the values missing from the body. Release 0.2.0 ignores the query, so the body takes precedence and empty or
+ * unknown parameters are no error. `room` holds the name. False: the exchange was answered. */
+static bool increment_complete(struct exchange *x, struct basic_increment *i, struct name *room)
 {
     const struct bytes query = x->request->query;
     if (i->counter.len == 0 && query_has_value(query, "counter")) {
@@ -109,7 +109,7 @@ static bool increment_complete(struct exchange *x, struct original_increment *i,
     return true;
 }
 
-static const char *increment_set(struct original_increment *i, const struct json_field *field)
+static const char *increment_set(struct basic_increment *i, const struct json_field *field)
 {
     if (key_is(field, "increment_count")) {
         i->count = field->integer;
@@ -127,19 +127,19 @@ static const char *increment_set(struct original_increment *i, const struct json
 
 static const char *increment(struct exchange *x, const struct json_object *object)
 {
-    struct original_increment i = { 0 };
+    struct basic_increment i = { 0 };
     for (uint32_t k = 0; k < object->count; k++) {
-        const char *wrong = increment_set(&i, &object->fields[k]);
-        if (wrong) return wrong;
+        const char *error = increment_set(&i, &object->fields[k]);
+        if (error) return error;
     }
     struct name name;
     if (!increment_complete(x, &i, &name)) return NULL;
-    struct seen seen;
+    struct seen reading;
     if (!exchange_permits(x, i.counter) || !exchange_check_key(x)) return NULL;
-    const enum fault fault = precondition_add(x, i.counter, i.count, &seen);
+    const enum fault fault = precondition_add(x, i.counter, i.count, &reading);
     if (fault == FAULT_NONE) {
         buffer_text(&x->answer->body, "{\"success\":true,\"count\":");
-        buffer_decimal(&x->answer->body, seen.value);
+        buffer_decimal(&x->answer->body, reading.value);
         buffer_u8(&x->answer->body, '}');
     } else {
         answer_fail(x->answer, fault, NULL);
@@ -147,29 +147,29 @@ static const char *increment(struct exchange *x, const struct json_object *objec
     return NULL;
 }
 
-void original_increment(struct exchange *x)
+void basic_increment(struct exchange *x)
 {
     struct json_object object;
     json_t *root;
     if (!exchange_read_object(x, &object, &root)) return;
-    const char *wrong = increment(x, &object);
+    const char *error = increment(x, &object);
     json_decref(root);
-    if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
+    if (error) answer_fail(x->answer, FAULT_INVALID, error);
 }
 
-void original_count(struct exchange *x)
+void basic_count(struct exchange *x)
 {
     struct name name;
     if (!query_read_counter(x, &name)) return;
     const struct bytes counter = name.len > 0 ? bytes_of(name.ptr, name.len) : bytes_of_text(name_default);
-    struct seen seen;
+    struct seen reading;
     if (!exchange_permits(x, counter)) return;
-    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, counter), &seen))) return;
-    if (seen.form != VALUE_INTEGER) {
+    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, counter), &reading))) return;
+    if (reading.form != VALUE_INTEGER) {
         answer_fail(x->answer, FAULT_NOT_INTEGER, NULL);
         return;
     }
     buffer_text(&x->answer->body, "{\"count\":");
-    buffer_decimal(&x->answer->body, seen.exists ? seen.value : 0);
+    buffer_decimal(&x->answer->body, reading.exists ? reading.value : 0);
     buffer_u8(&x->answer->body, '}');
 }

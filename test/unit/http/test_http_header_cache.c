@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client that says the same again, or nearly, gets the answers of one whose every head is read anew. */
+/* Requests that hit the header cache get the same responses as when every head is parsed in full. */
 #include "test/unit/http/test_http_expect.h"
 
-#include "http/habit.h"
+#include "http/header_cache.h"
 
 static const char *const lines[] = { "POST /increment HTTP/1.1\r\n",
                                      "POST /v1/counters/a/increment HTTP/1.1\r\n",
@@ -38,8 +38,8 @@ static const char *const fields[] = {
 
 #define PICK(list, random) list[random_below(random, sizeof(list) / sizeof(list)[0])]
 
-/* Mostly what was said before; a new line more often than new fields. */
-static void say_something(struct random *random, struct buffer *input)
+/* Mostly repeats the previous request, and changes the request line more often than the fields. */
+static void generate_requests(struct random *random, struct buffer *input)
 {
     const char *line = PICK(lines, random), *rest = PICK(fields, random);
     for (uint32_t i = 0; i < 30; i++) {
@@ -51,7 +51,7 @@ static void say_something(struct random *random, struct buffer *input)
     assert_ok(buffer_end(input));
 }
 
-static void test_a_head_means_the_same_after_any_other(void **state)
+static void test_cache_does_not_change_responses(void **state)
 {
     (void)state;
     struct random random;
@@ -59,41 +59,41 @@ static void test_a_head_means_the_same_after_any_other(void **state)
     uint64_t answers = 0;
     for (int i = 0; i < 1000; i++) {
         struct buffer input = { 0 };
-        struct world whole, anew; /* anew: no head is there when its first byte is looked at */
-        say_something(&random, &input);
+        struct world whole, uncached; /* fed byte by byte, which bypasses the cache */
+        generate_requests(&random, &input);
         world_init(&whole);
-        world_init(&anew);
+        world_init(&uncached);
         world_send(&whole, buffer_view(&input));
-        for (size_t at = 0; at < input.len; at++) world_send(&anew, bytes_of(input.ptr + at, 1));
-        assert_true(bytes_equal(buffer_view(&whole.out), buffer_view(&anew.out)));
-        assert_true(whole.closed == anew.closed && whole.gate == anew.gate);
+        for (size_t at = 0; at < input.len; at++) world_send(&uncached, bytes_of(input.ptr + at, 1));
+        assert_true(bytes_equal(buffer_view(&whole.out), buffer_view(&uncached.out)));
+        assert_true(whole.closed == uncached.closed && whole.wait_commit == uncached.wait_commit);
         answers += stats_get(&whole.stats, STAT_http_requests);
         world_release(&whole);
-        world_release(&anew);
+        world_release(&uncached);
         buffer_release(&input);
     }
-    assert_true(answers > 3000); /* they get on before something ends the connection */
+    assert_true(answers > 3000); /* connections survive long enough to use the cache */
 }
 
-static void test_what_is_remembered_holds_no_password(void **state)
+static void test_cache_holds_no_credentials(void **state)
 {
     (void)state;
-    struct habit habit = { .line_len = 0 };
+    struct header_cache header_cache = { .line_len = 0 };
     struct request request;
     const struct bytes head = bytes_of_text("GET / HTTP/1.1\r\n" HOST "Authorization: Basic YTpi\r\n\r\n");
     request_init(&request);
     assert_int_equal(request_read_head(&request, head), FAULT_NONE);
-    habit_note(&habit, head, &request, &(struct caller){ .host_is_known = true });
-    assert_int_equal(habit.head.cap, 0);
-    assert_int_equal(habit_recognise(&habit, head).len, 0);
+    header_cache_store(&header_cache, head, &request, &(struct caller){ .host_is_known = true });
+    assert_int_equal(header_cache.head.cap, 0);
+    assert_int_equal(header_cache_match(&header_cache, head).len, 0);
     request_release(&request);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_head_means_the_same_after_any_other),
-        cmocka_unit_test(test_what_is_remembered_holds_no_password),
+        cmocka_unit_test(test_cache_does_not_change_responses),
+        cmocka_unit_test(test_cache_holds_no_credentials),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

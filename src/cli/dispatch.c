@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 
 #include "access/password.h"
 #include "cli/commands/bench.h"
 #include "cli/connection.h"
 #include "cli/help.h"
 #include "cli/login.h"
-#include "cli/meters/verbs.h"
+#include "cli/meters/subcommands.h"
 #include "cli/transfer/arguments.h"
 #include "config/settings.h"
 #include "config/users_file.h"
@@ -22,8 +22,8 @@
 #error "the build says which version this is"
 #endif
 
-static int verb_serve(const struct options *o, struct output *out);
-static int verb_help(const struct options *o, struct output *out);
+static int subcommand_serve(const struct options *o, struct output *out);
+static int subcommand_help(const struct options *o, struct output *out);
 
 #define ON_NODE (CONNECTS | TAKES_JSON)
 #define ON_KEYS (ON_NODE | TAKES_DB)
@@ -32,21 +32,21 @@ static int verb_help(const struct options *o, struct output *out);
 #define LIST_DETAILS "PREFIX may end with *. " PATTERN_DETAILS
 #define WATCH_DETAILS "NAME* selects a prefix. " PATTERN_DETAILS
 
-static const struct subcommand verbs[] = {
-    { "serve", "[SETTING...]", verb_serve, 0, INT_MAX, TAKES_SETTINGS, "run a node",
+static const struct subcommand subcommands[] = {
+    { "serve", "[SETTING...]", subcommand_serve, 0, INT_MAX, TAKES_SETTINGS, "run a node",
       "A flag overrides its environment variable, which overrides the config file. If a flag is repeated, the last "
       "is used. BYTES and MS accept units, as in 2gb, 512MiB, 30s and 7d. A switch accepts true and false.",
       "  quipu serve --port 8001 --max-memory 2gb\n"
       "  NODE_ID=localhost:8002 PEERS=localhost:8001 quipu serve\n"
       "  quipu serve --config /etc/quipu/quipu.conf\n",
       NULL },
-    { "get", "NAME...", verb_get, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "print the values of counters",
+    { "get", "NAME...", subcommand_get, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "print the values of counters",
       "With --types, a single hash, sorted set or set is printed with its members.",
       "  quipu get hits\n"
       "  quipu get --hash views home about\n"
       "  quipu get --types all ranking\n",
       NULL },
-    { "incr", "NAME [N]", verb_incr, 1, 2, ON_KEYS | TAKES_HASH | TAKES_ID | TAKES_TTL | TAKES_TYPES,
+    { "incr", "NAME [N]", subcommand_incr, 1, 2, ON_KEYS | TAKES_HASH | TAKES_ID | TAKES_TTL | TAKES_TYPES,
       "add N (default: 1) to a counter and print the new value",
       "N may have a fraction. With --types zset, --hash names a sorted set.",
       "  quipu incr hits\n"
@@ -54,7 +54,7 @@ static const struct subcommand verbs[] = {
       "  quipu incr logins:ann 1 --ttl 60s\n"
       "  quipu incr usage:acme 250 --id order-17\n",
       NULL },
-    { "set", "NAME N [TTL]", verb_set, 2, 3, ON_KEYS | TAKES_HASH | TAKES_TTL | TAKES_TYPES,
+    { "set", "NAME N [TTL]", subcommand_set, 2, 3, ON_KEYS | TAKES_HASH | TAKES_TTL | TAKES_TYPES,
       "set a counter, optionally with a TTL",
       "N may have a fraction; with --types string, it is any text. TTL is a duration such as 60s or 7d, or a number of "
       "milliseconds.",
@@ -62,9 +62,9 @@ static const struct subcommand verbs[] = {
       "  quipu set plan:ann premium --types string\n"
       "  quipu set quota:ann 5 60s\n",
       NULL },
-    { "del", "NAME...", verb_del, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "delete counters",
+    { "del", "NAME...", subcommand_del, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "delete counters",
       "With --types all, a key may have any type.", "  quipu del hits stock\n", NULL },
-    { "record", "NAME [AMOUNT]", verb_record, 0, INT_MAX, ON_KEYS | TAKES_ID,
+    { "record", "NAME [AMOUNT]", subcommand_record, 0, INT_MAX, ON_KEYS | TAKES_ID,
       "add AMOUNT (default: 1) to a meter, or load a file of events",
       "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds; without an offset, it is "
       "in UTC. A file has a header with the columns name, amount, time and optionally id, and needs --tz for times "
@@ -73,113 +73,116 @@ static const struct subcommand verbs[] = {
       "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n"
       "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n",
       RECORD_OPTIONS },
-    { "usage", "[GLOB]", verb_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
+    { "usage", "[GLOB]", subcommand_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
       "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "
       "--last ends with the last "
       "whole hour, or day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
       "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n",
       USAGE_OPTIONS },
-    { "drain", "NAME", verb_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
+    { "drain", "NAME", subcommand_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
       "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n",
       NULL },
-    { "explain", "KEY", verb_explain, 1, 1, ON_KEYS, "print a key's value, TTL and each node's contribution",
+    { "explain", "KEY", subcommand_explain, 1, 1, ON_KEYS, "print a key's value, TTL and each node's contribution",
       "The remainder is the part that no member can drain.", "  quipu explain limit:ann\n", NULL },
-    { "list", "[PREFIX|PATTERN]", verb_list, 0, 1, ON_KEYS | TAKES_HASH | TAKES_MATCH | TAKES_TYPES,
+    { "list", "[PREFIX|PATTERN]", subcommand_list, 0, 1, ON_KEYS | TAKES_HASH | TAKES_MATCH | TAKES_TYPES,
       "list all counters, or those with a prefix or pattern", LIST_DETAILS,
       "  quipu list usage:\n"
       "  quipu list '*:acme' --types all\n"
       "  quipu list --match 'user:[0-9]'\n",
       NULL },
-    { "hashes", "[PREFIX|PATTERN]", verb_list, 0, 1, ON_KEYS | TAKES_MATCH, "list hashes with their number of fields",
-      LIST_DETAILS, "  quipu hashes 'views:*:2026'\n", NULL },
-    { "del-hash", "NAME...", verb_del, 1, INT_MAX, ON_KEYS, "delete hashes with all their fields", NULL,
+    { "hashes", "[PREFIX|PATTERN]", subcommand_list, 0, 1, ON_KEYS | TAKES_MATCH,
+      "list hashes with their number of fields", LIST_DETAILS, "  quipu hashes 'views:*:2026'\n", NULL },
+    { "del-hash", "NAME...", subcommand_del, 1, INT_MAX, ON_KEYS, "delete hashes with all their fields", NULL,
       "  quipu del-hash views\n", NULL },
-    { "watch", "[NAME|PATTERN...]", verb_watch, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_TYPES,
+    { "watch", "[NAME|PATTERN...]", subcommand_watch, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_TYPES,
       "print counters as they change", WATCH_DETAILS, "  quipu watch hits 'user:*' '*:acme'\n", NULL },
-    { "top", "[NAME|PATTERN...]", verb_top, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_SORT,
+    { "top", "[NAME|PATTERN...]", subcommand_top, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_SORT,
       "show the busiest or the most limited keys of the cluster",
       "Requests, and increments that a bound rejected, cover the last minute on all nodes. Under heavy traffic they "
       "are estimates. " WATCH_DETAILS,
       "  quipu top\n"
       "  quipu top 'limit:*' --sort rejections\n",
       NULL },
-    { "import", "[FILE|URL]", verb_import, 0, INT_MAX, ON_KEYS | TAKES_TYPES,
+    { "import", "[FILE|URL]", subcommand_import, 0, INT_MAX, ON_KEYS | TAKES_TYPES,
       "load a CSV, TSV or JSON Lines file, or copy from Redis",
       "The rows of a file, or of standard input, are added to the counters. A URL has the form "
       "redis://HOST:PORT/DB, or rediss:// for TLS.",
       "  quipu import counters.csv\n"
       "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n",
       IMPORT_OPTIONS },
-    { "export", "", verb_export, 0, INT_MAX, CONNECTS | TAKES_DB | TAKES_TYPES,
+    { "export", "", subcommand_export, 0, INT_MAX, CONNECTS | TAKES_DB | TAKES_TYPES,
       "write counters and hashes to standard output", "Without --db, all databases are exported.",
       "  quipu export --types all > keys.jsonl\n"
       "  quipu export --format csv --match '*:acme'\n",
       EXPORT_OPTIONS },
-    { "peers", "", verb_peers, 0, 0, ON_NODE, "list the node's connected peers", NULL,
+    { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers", NULL,
       "  quipu peers --node 10.0.0.1\n", NULL },
-    { "join", "HOST:PORT", verb_join, 1, 1, ON_NODE | NEEDS_ONE_NODE | TAKES_CHECK,
+    { "join", "HOST:PORT", subcommand_join, 1, 1, ON_NODE | NEEDS_ONE_NODE | TAKES_CHECK,
       "connect the node to another node and its cluster", NULL, "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n", NULL },
-    { "leave", "", verb_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE, "hand over the node's data, leave the cluster and stop",
+    { "leave", "", subcommand_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE,
+      "hand over the node's data, leave the cluster and stop",
       "A node that is started again rejoins. If a supervisor would restart it, as in a container, stop it there and"
       " use forget instead.",
       "  quipu leave --node 10.0.0.3\n", NULL },
-    { "forget", "NODE", verb_forget, 1, 1, ON_NODE, "remove a member that is permanently down; its counts are kept",
-      NULL, "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n", NULL },
-    { "status", "", verb_status, 0, 0, ON_NODE | TAKES_CHECK, "show the members of the cluster as the node sees them",
-      NULL,
+    { "forget", "NODE", subcommand_forget, 1, 1, ON_NODE,
+      "remove a member that is permanently down; its counts are kept", NULL,
+      "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n", NULL },
+    { "status", "", subcommand_status, 0, 0, ON_NODE | TAKES_CHECK,
+      "show the members of the cluster as the node sees them", NULL,
       "  quipu status --node 10.0.0.1,10.0.0.2 --token-file root.token\n"
       "  quipu status --config /etc/quipu/quipu.conf --check\n",
       NULL },
-    { "verify", "", verb_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",
+    { "verify", "", subcommand_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",
       "The exit status is 1 if they differ.", "  quipu verify --check\n", NULL },
-    { "bench", "[http|resp]", verb_bench, 0, INT_MAX, ON_NODE,
+    { "bench", "[http|resp]", subcommand_bench, 0, INT_MAX, ON_NODE,
       "measure increment throughput, latency and replication lag", NULL,
       "  quipu bench resp --pipeline 16 --seconds 10\n", BENCH_OPTIONS },
-    { "backup", "[FILE]", verb_backup, 0, 1, ON_NODE, "write a backup of the node's data",
+    { "backup", "[FILE]", subcommand_backup, 0, 1, ON_NODE, "write a backup of the node's data",
       "Without FILE, or with -, the backup goes to standard output.", "  quipu backup counters.tar\n", NULL },
-    { "restore", "FILE DIR", verb_restore, 2, 2, TAKES_JSON, "create a data directory from a backup",
+    { "restore", "FILE DIR", subcommand_restore, 2, 2, TAKES_JSON, "create a data directory from a backup",
       "If FILE is -, the backup is read from standard input.", "  quipu restore counters.tar /var/lib/quipu\n", NULL },
-    { "check", "DIR", verb_check, 1, 1, TAKES_JSON, "validate a stopped node's data directory",
+    { "check", "DIR", subcommand_check, 1, 1, TAKES_JSON, "validate a stopped node's data directory",
       "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n", NULL },
-    { "hash-password", "", verb_hash_password, 0, 0, 0, "hash a password from standard input for the users file", NULL,
-      "  quipu hash-password < password.txt\n", NULL },
-    { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", verb_create_token, 2, 4, TAKES_JSON | TAKES_REPLACE,
+    { "hash-password", "", subcommand_hash_password, 0, 0, 0, "hash a password from standard input for the users file",
+      NULL, "  quipu hash-password < password.txt\n", NULL },
+    { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", subcommand_create_token, 2, 4, TAKES_JSON | TAKES_REPLACE,
       "add a user to the users file and print its token",
       "ROLE is reader, writer or admin. PREFIXES is a comma-separated list; the default is all keys. Copy the file "
       "to every node and reload it.",
       "  quipu create-token users web writer page:,user: > web.token\n"
       "  quipu create-token --replace users web > new.token\n",
       NULL },
-    { "help", "[SUBCOMMAND]", verb_help, 0, 1, 0, "show help for a subcommand", NULL, "  quipu help serve\n", NULL },
+    { "help", "[SUBCOMMAND]", subcommand_help, 0, 1, 0, "show help for a subcommand", NULL, "  quipu help serve\n",
+      NULL },
 };
-#define VERBS_COUNT (sizeof verbs / sizeof *verbs)
+#define SUBCOMMANDS_COUNT (sizeof subcommands / sizeof *subcommands)
 
-static const struct subcommand *verb_find(const char *name)
+static const struct subcommand *subcommand_find(const char *name)
 {
-    for (size_t i = 0; i < VERBS_COUNT; i++) {
-        if (strcmp(name, verbs[i].name) == 0) return &verbs[i];
+    for (size_t i = 0; i < SUBCOMMANDS_COUNT; i++) {
+        if (strcmp(name, subcommands[i].name) == 0) return &subcommands[i];
     }
     return NULL;
 }
 
-/* Always the exit status. */
-static int complain_verb(const struct output *out, const char *name)
+/* Reports an unknown subcommand and returns the exit status. */
+static int report_unknown(const struct output *out, const char *name)
 {
-    const char *names[VERBS_COUNT];
+    const char *names[SUBCOMMANDS_COUNT];
     char shown[72];
     text_show(bytes_of_text(name), shown, sizeof shown);
-    for (size_t i = 0; i < VERBS_COUNT; i++) names[i] = verbs[i].name;
-    const char *nearest = text_nearest(name, names, VERBS_COUNT);
-    output_complain(out, "unknown subcommand \"%s\"; %s %s", shown, nearest ? "did you mean" : "see",
-                    nearest ? nearest : "quipu --help");
+    for (size_t i = 0; i < SUBCOMMANDS_COUNT; i++) names[i] = subcommands[i].name;
+    const char *nearest = text_nearest(name, names, SUBCOMMANDS_COUNT);
+    output_error(out, "unknown subcommand \"%s\"; %s %s", shown, nearest ? "did you mean" : "see",
+                 nearest ? nearest : "quipu --help");
     return EXIT_USAGE;
 }
 
-/* The option that was given although the verb would ignore it, or NULL. */
-static const char *misplaced_option(const struct subcommand *verb, const struct options *o)
+/* An option that was given although the subcommand would ignore it, or NULL. */
+static const char *misplaced_option(const struct subcommand *subcommand, const struct options *o)
 {
-    const unsigned lacks = ~verb->traits;
+    const unsigned lacks = ~subcommand->traits;
     if (o->id && lacks & TAKES_ID) return "--id";
     if (o->ttl && lacks & TAKES_TTL) return "--ttl";
     if (o->match && lacks & TAKES_MATCH) return "--match";
@@ -193,15 +196,15 @@ static const char *misplaced_option(const struct subcommand *verb, const struct 
 
 /* Help */
 
-static int verb_help(const struct options *o, struct output *out)
+static int subcommand_help(const struct options *o, struct output *out)
 {
     if (o->words_count == 0) {
-        help_overview(&out->text, verbs, VERBS_COUNT);
+        help_overview(&out->text, subcommands, SUBCOMMANDS_COUNT);
         return EXIT_OK;
     }
-    const struct subcommand *verb = verb_find(o->words[0]);
-    if (!verb) return complain_verb(out, o->words[0]);
-    help_subcommand(&out->text, verb);
+    const struct subcommand *subcommand = subcommand_find(o->words[0]);
+    if (!subcommand) return report_unknown(out, o->words[0]);
+    help_subcommand(&out->text, subcommand);
     return EXIT_OK;
 }
 
@@ -210,7 +213,7 @@ static void show_version(struct output *out)
     buffer_text(&out->text, "quipu " QUIPU_VERSION "\n");
 }
 
-/* Verbs */
+/* Running a subcommand */
 
 static int serve(const struct settings *settings, const struct output *out)
 {
@@ -222,9 +225,9 @@ static int serve(const struct settings *settings, const struct output *out)
     log_setup(settings->log_format, settings->log_level);
     if (users_file_read(settings, &users, file_error) != ERR_OK ||
         secrets_file_read(settings, &secrets, file_error) != ERR_OK)
-        output_complain(out, "%s", file_error);
+        output_error(out, "%s", file_error);
     else if (tls_context_open(settings, &tls, tls_error) != ERR_OK)
-        output_complain(out, "%s", tls_error);
+        output_error(out, "%s", tls_error);
     else
         status = serve_run(settings, &(struct guards){ users, tls, secrets });
     tls_context_close(tls);
@@ -233,18 +236,18 @@ static int serve(const struct settings *settings, const struct output *out)
     return status;
 }
 
-static int verb_serve(const struct options *o, struct output *out)
+static int subcommand_serve(const struct options *o, struct output *out)
 {
     struct settings settings;
     char error[SETTINGS_ERROR_BYTES];
     enum err err = settings_parse(o->words_count, o->words, environ, &settings, error);
     if (err != ERR_OK) {
-        output_complain(out, "%s", error);
+        output_error(out, "%s", error);
         return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;
     }
     int status = EXIT_OK;
     if (settings.action == SETTINGS_HELP)
-        help_subcommand(&out->text, verb_find("serve"));
+        help_subcommand(&out->text, subcommand_find("serve"));
     else if (settings.action == SETTINGS_VERSION)
         show_version(out);
     else
@@ -254,79 +257,79 @@ static int verb_serve(const struct options *o, struct output *out)
 }
 
 /* False after a message. */
-static bool check_usage(const struct subcommand *verb, const struct options *o, const struct output *out)
+static bool check_usage(const struct subcommand *subcommand, const struct options *o, const struct output *out)
 {
-    const char *misplaced = misplaced_option(verb, o);
-    const bool has_few = o->words_count < verb->words_min;
+    const char *misplaced = misplaced_option(subcommand, o);
+    const bool has_few = o->words_count < subcommand->words_min;
     if (misplaced)
-        output_complain(out, "%s does not apply to %s", misplaced, verb->name);
-    else if (o->nodes_count > 1 && verb->traits & NEEDS_ONE_NODE)
-        output_complain(out, "%s acts on one particular node; give --node a single address", verb->name);
+        output_error(out, "%s does not apply to %s", misplaced, subcommand->name);
+    else if (o->nodes_count > 1 && subcommand->traits & NEEDS_ONE_NODE)
+        output_error(out, "%s acts on one particular node; give --node a single address", subcommand->name);
     else if (o->match && o->words_count > 0)
-        output_complain(out, "give either --match or arguments, not both");
-    else if (has_few || o->words_count > verb->words_max)
-        output_complain(out, "%s; usage: quipu %s%s%s", has_few ? "missing argument" : "too many arguments", verb->name,
-                        verb->arguments[0] ? " " : "", verb->arguments);
+        output_error(out, "give either --match or arguments, not both");
+    else if (has_few || o->words_count > subcommand->words_max)
+        output_error(out, "%s; usage: quipu %s%s%s", has_few ? "missing argument" : "too many arguments",
+                     subcommand->name, subcommand->arguments[0] ? " " : "", subcommand->arguments);
     else
         return true;
     return false;
 }
 
-static int run_connected(const struct subcommand *verb, const struct options *o, struct output *out)
+static int run_connected(const struct subcommand *subcommand, const struct options *o, struct output *out)
 {
-    struct options known = *o;
+    struct options resolved = *o;
     struct client_settings config;
     struct buffer secret = { 0 };
     char error[OPTIONS_ERROR_BYTES];
-    const enum err err = connection_resolve(&known, &config, error);
+    const enum err err = connection_resolve(&resolved, &config, error);
     if (err != ERR_OK) {
-        output_complain(out, "%s", error);
+        output_error(out, "%s", error);
         return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;
     }
-    if (!check_usage(verb, &known, out)) return EXIT_USAGE;
-    const int status = login_read(out, &known, &secret) ? verb->run(&known, out) : EXIT_FAILED;
-    login_forget(&known, &secret);
+    if (!check_usage(subcommand, &resolved, out)) return EXIT_USAGE;
+    const int status = login_read(out, &resolved, &secret) ? subcommand->run(&resolved, out) : EXIT_FAILED;
+    login_release(&resolved, &secret);
     return status;
 }
 
 static int run(const struct options *o, struct output *out)
 {
-    const struct subcommand *verb = o->verb ? verb_find(o->verb) : NULL;
+    const struct subcommand *subcommand = o->subcommand ? subcommand_find(o->subcommand) : NULL;
     if (o->version) {
         show_version(out);
         return EXIT_OK;
     }
-    if (!o->verb && !o->help) {
-        output_complain(out, "missing subcommand; see quipu --help");
+    if (!o->subcommand && !o->help) {
+        output_error(out, "missing subcommand; see quipu --help");
         return EXIT_USAGE;
     }
-    if (!o->verb) {
-        help_overview(&out->text, verbs, VERBS_COUNT);
+    if (!o->subcommand) {
+        help_overview(&out->text, subcommands, SUBCOMMANDS_COUNT);
         return EXIT_OK;
     }
-    if (!verb) {
-        out->verb = NULL;
-        return complain_verb(out, o->verb);
+    if (!subcommand) {
+        out->subcommand = NULL;
+        return report_unknown(out, o->subcommand);
     }
-    if (o->help && verb->run != verb_help) {
-        help_subcommand(&out->text, verb);
+    if (o->help && subcommand->run != subcommand_help) {
+        help_subcommand(&out->text, subcommand);
         return EXIT_OK;
     }
-    if (verb->traits & CONNECTS) return run_connected(verb, o, out);
-    return check_usage(verb, o, out) ? verb->run(o, out) : EXIT_USAGE;
+    if (subcommand->traits & CONNECTS) return run_connected(subcommand, o, out);
+    return check_usage(subcommand, o, out) ? subcommand->run(o, out) : EXIT_USAGE;
 }
 
-int verbs_run(int argc, char **argv)
+int dispatch_command_line(int argc, char **argv)
 {
     struct options options;
     struct output out;
     char error[OPTIONS_ERROR_BYTES];
     if (options_parse(argc, argv, &options, error) != ERR_OK) {
         output_init(&out, NULL, false);
-        output_complain(&out, "%s", error);
+        output_error(&out, "%s", error);
         return EXIT_USAGE;
     }
-    output_init(&out, options.verb, options.json);
+    output_init(&out, options.subcommand, options.json);
     int status = run(&options, &out);
     bool written = output_end(&out);
     return written || status != EXIT_OK ? status : EXIT_FAILED;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which counters there are, page by page.
+/* Paged listings of counters, hashes, keys and the fields of a hash.
  *
- * A cursor says where the list goes on, and nothing is kept for it. A page ends when it is full, but also when much was
- * looked at and little fitted: it may be short, or empty, with more behind it. Counters lie in another order in each
- * process, so a cursor bears the mark of the one that it is from. */
+ * A cursor is a position, with no state on the node. A page ends when it is full or its scan budget is spent, so it may
+ * be short or empty although more follow. The order of keys differs between processes, so a cursor carries the tag of
+ * the process that issued it. */
 #include "command/listing.h"
 #include "command/scan.h"
 #include "http/key_json.h"
@@ -13,9 +13,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define PAGE_CELLS_MAX 16384u          /* some milliseconds when each is a cache miss */
-#define PAGE_CELLS_LONG 1024u          /* behind so many, others are served first */
-#define PAGE_BYTES_MAX (256u << 10)    /* about: names can be long */
+#define PAGE_CELLS_MAX 16384u          /* a few milliseconds if each is a cache miss */
+#define PAGE_CELLS_LONG 1024u          /* after this many, yield to other clients */
+#define PAGE_BYTES_MAX (256u << 10)    /* approximate; names can be long */
 #define PAGE_READ_BYTES_MAX (2u << 20) /* of values that are read to describe their keys */
 
 enum list_kind { LIST_COUNTERS, LIST_HASHES, LIST_KEYS };
@@ -32,7 +32,7 @@ struct page {
     size_t read_bytes;
 };
 
-/* A parameter without a value is as none. False: the exchange was answered. */
+/* An empty parameter counts as absent. False: the exchange was answered. */
 static bool page_read(struct exchange *x, struct page *page)
 {
     uint32_t times;
@@ -41,27 +41,27 @@ static bool page_read(struct exchange *x, struct page *page)
     return paging_read(x, &page->limit, &page->scan.cursor);
 }
 
-static bool page_add(void *context, struct bytes name, const struct seen *seen)
+static bool page_add(void *context, struct bytes name, const struct seen *reading)
 {
     struct page *page = context;
     struct command_context *c = page->exchange->context;
     struct buffer *body = &page->exchange->answer->body;
-    const enum data_type type = data_type_of_key(seen);
+    const enum data_type type = data_type_of_key(reading);
     if (!data_types_have(page->types, type)) {
         if (page->kind != LIST_COUNTERS || type == DATA_HASH) return true;
         page->skipped++;
-        command_depend_on(c, seen->commit);
+        command_depend_on(c, reading->commit);
         return true;
     }
     if (page->count == page->limit || body->len >= PAGE_BYTES_MAX || page->read_bytes >= PAGE_READ_BYTES_MAX)
         return false;
     buffer_text(body, page->count++ > 0 ? ",{" : "{");
     if (page->kind == LIST_KEYS)
-        page->read_bytes += key_write_summary(c, body, name, seen);
+        page->read_bytes += key_write_summary(c, body, name, reading);
     else
-        (page->kind == LIST_HASHES ? hash_write : counter_write)(body, name, seen);
+        (page->kind == LIST_HASHES ? hash_write : counter_write)(body, name, reading);
     buffer_u8(body, '}');
-    command_record_read(c, seen);
+    command_record_read(c, reading);
     return true;
 }
 
@@ -76,7 +76,7 @@ static void page_end(const struct page *page, bool has_more)
 
 static void finish_list(struct exchange *x)
 {
-    (void)x; /* all of it is written */
+    (void)x; /* the page was written before the yield */
 }
 
 static void list_keys(struct exchange *x, enum list_kind kind, data_types types)
@@ -131,7 +131,7 @@ static bool begin_hash(struct exchange *x, enum err err, struct bytes name, cons
     return true;
 }
 
-/* Returns how many it has left out. */
+/* Returns the number of fields skipped. */
 static uint64_t write_fields(struct buffer *body, struct member_page *fields)
 {
     uint64_t skipped = 0;
@@ -147,7 +147,7 @@ static uint64_t write_fields(struct buffer *body, struct member_page *fields)
 
 static void read_next_fields(struct exchange *x);
 
-static void go_on_listing(struct exchange *x, bool is_read)
+static void continue_listing(struct exchange *x, bool is_read)
 {
     if (is_read) x->listing->skipped += write_fields(&x->answer->body, &x->listing->page);
     if (is_read && listing_has_more(x->listing))
@@ -159,7 +159,7 @@ static void go_on_listing(struct exchange *x, bool is_read)
 
 static void read_next_fields(struct exchange *x)
 {
-    go_on_listing(x, hash_is_read(x, command_list_next(x->context, x->listing), &x->listing->key));
+    continue_listing(x, hash_is_read(x, command_list_next(x->context, x->listing), &x->listing->key));
 }
 
 static void read_page_of_fields(struct exchange *x, struct key key, struct page *page)
@@ -189,5 +189,5 @@ void route_hash_get(struct exchange *x)
     }
     x->listing->page.cursor = page.scan.cursor.cell;
     const enum err err = command_list_first(x->context, key, KEY_HASH, x->listing);
-    go_on_listing(x, begin_hash(x, err, key.name, &x->listing->key));
+    continue_listing(x, begin_hash(x, err, key.name, &x->listing->key));
 }

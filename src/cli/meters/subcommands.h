@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* verbs: the subcommands on meters. */
-#ifndef QUIPU_CLI_METERS_VERBS_H
-#define QUIPU_CLI_METERS_VERBS_H
+/* subcommands: record and usage, which work on meters. */
+#ifndef QUIPU_CLI_METERS_SUBCOMMANDS_H
+#define QUIPU_CLI_METERS_SUBCOMMANDS_H
 
-#include "cli/verbs.h"
+#include "cli/dispatch.h"
 
 #define RECORD_OPTIONS                                                                                                 \
     "  --at TIME  when it happened (default: now); with --file, for rows without a time\n"                             \
@@ -30,7 +30,7 @@
     "  --complete  wait until the sums are final, or exit with 1\n"                                                    \
     "  --timeout DURATION  how long --complete waits (default: 60s)\n"
 
-int verb_record(const struct options *o, struct output *out);
-int verb_usage(const struct options *o, struct output *out);
+int subcommand_record(const struct options *o, struct output *out);
+int subcommand_usage(const struct options *o, struct output *out);
 
 #endif
