@@ -48,7 +48,8 @@ static void take_and_publish(struct bench *b)
     struct block_writer w;
     buffer_clear(&b->block);
     b->batch.count = 0;
-    block_begin(&w, &b->block, &(struct block_head){ .kind = BLOCK_DELTA, .replica = own, .nonce = 1, .from = b->seq });
+    block_begin(&w, &b->block,
+                &(struct block_header){ .kind = BLOCK_DELTA, .replica = own, .incarnation_id = 1, .from = b->seq });
     REQUIRE(keyspace_take(b->keyspace, ++b->commit, b->seq + 1, &b->batch, &w) == ERR_OK);
     b->seq += b->batch.count;
     block_end(&w, b->seq);
@@ -105,7 +106,7 @@ static void encode(struct bench *b, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct name *name = &names[i % COUNTERS];
-        struct seen reading;
+        struct read_result reading;
         REQUIRE(keyspace_add(b->keyspace, name->hash, name->bytes, 1, &reading) == ERR_OK);
         if (i % PIPELINE == PIPELINE - 1) take_and_publish(b);
     }
@@ -125,8 +126,8 @@ static void merge(struct bench *b, uint32_t count)
         keyspace_prefetch(b->keyspace, hashes, PREFETCH_COUNT_MAX, cells);
         for (uint32_t i = 0; i < PREFETCH_COUNT_MAX; i++) {
             struct entry e = { .seq = first + i + 1, .net = first + i + 1 };
-            REQUIRE(keyspace_join_older(b->keyspace, replica, hashes[i], name[i].bytes, &e, NULL, 0, &cells[i]) ==
-                    ERR_OK);
+            REQUIRE(keyspace_merge_with_images(b->keyspace, replica, hashes[i], name[i].bytes, &e, NULL, 0,
+                                               &cells[i]) == ERR_OK);
         }
     }
 }

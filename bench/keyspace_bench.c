@@ -74,7 +74,7 @@ static void bench_take(struct bench *b)
     struct block_writer block;
     buffer_clear(&b->out);
     b->batch.count = 0;
-    block_begin(&block, &b->out, &(struct block_head){ .kind = BLOCK_DELTA, .replica = own_id, .from = b->seq });
+    block_begin(&block, &b->out, &(struct block_header){ .kind = BLOCK_DELTA, .replica = own_id, .from = b->seq });
     check(keyspace_take(b->keyspace, ++b->commit, b->seq + 1, &b->batch, &block));
     b->seq += b->batch.count;
     block_end(&block, b->seq);
@@ -95,7 +95,7 @@ static struct bytes name_of(uint32_t number, char text[NAME_BYTES + 1])
 
 static void add(struct bench *b, struct bytes name, uint64_t hash)
 {
-    struct seen reading;
+    struct read_result reading;
     check(keyspace_add(b->keyspace, hash, name, 1, &reading));
 }
 

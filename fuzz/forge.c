@@ -52,21 +52,21 @@ int128 forge_net(struct random *r)
     return one_in(r, 3) ? -net : net;
 }
 
-static struct stamp forge_timestamp(struct random *r, uint32_t replicas)
+static struct timestamp forge_timestamp(struct random *r, uint32_t replicas)
 {
-    return (struct stamp){ 1 + random_below(r, 9), 1 + (uint32_t)random_below(r, replicas) };
+    return (struct timestamp){ 1 + random_below(r, 9), 1 + (uint32_t)random_below(r, replicas) };
 }
 
 /* Sorted by index, without the owner. */
-static void forge_baselines(struct random *r, uint32_t owner, uint32_t replicas, struct base_list *ret_list)
+static void forge_baselines(struct random *r, uint32_t owner, uint32_t replicas, struct baseline_list *ret_list)
 {
-    struct replica_base *items = mem_alloc(replicas * sizeof *items);
+    struct replica_baseline *items = mem_alloc(replicas * sizeof *items);
     REQUIRE(items);
-    *ret_list = (struct base_list){ .items = items };
+    *ret_list = (struct baseline_list){ .items = items };
     for (uint32_t i = 1; i <= replicas; i++) {
         if (i == owner || one_in(r, 2)) continue;
         items[ret_list->count++] =
-            (struct replica_base){ .replica = i, .base = { 1 + random_below(r, 24), forge_net(r) } };
+            (struct replica_baseline){ .replica = i, .baseline = { 1 + random_below(r, 24), forge_net(r) } };
     }
 }
 
@@ -92,7 +92,7 @@ generation_id forge_generation(struct random *r)
 static struct ttl forge_ttl(struct random *r)
 {
     struct ttl ttl = { forge_recorded_generation(r), forge_time_us(r), EXPIRY_NEVER };
-    if (ttl.stamp < generation_born(ttl.since)) ttl.stamp = generation_born(ttl.since);
+    if (ttl.timestamp < generation_born(ttl.since)) ttl.timestamp = generation_born(ttl.since);
     if (!one_in(r, 4)) ttl.at_ms = forge_time_us(r) / 1000;
     return ttl;
 }
@@ -102,7 +102,7 @@ static struct assignment forge_assignment(struct random *r, uint32_t replicas)
 {
     struct assignment a = { .has_value = one_in(r, 2) };
     const bool is_created = a.has_value && one_in(r, 3);
-    if (!is_created || one_in(r, 2)) a.stamp = forge_timestamp(r, replicas);
+    if (!is_created || one_in(r, 2)) a.timestamp = forge_timestamp(r, replicas);
     if (!a.has_value) return a;
     a.value = (int64_t)random_u64(r) >> random_below(r, 64);
     a.generation = is_created ? forge_recorded_generation(r) : forge_generation(r);
@@ -138,26 +138,26 @@ struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     REQUIRE(x);
     x->add_seq = one_in(r, 2) ? seq : random_below(r, seq);
-    if (one_in(r, 2)) x->self_base = (struct base){ 1 + random_below(r, seq), forge_net(r) };
+    if (one_in(r, 2)) x->self_baseline = (struct baseline){ 1 + random_below(r, seq), forge_net(r) };
     x->after = one_in(r, 2);
     if (one_in(r, 2)) x->assigned = forge_assignment(r, replicas);
-    if (one_in(r, 2)) forge_baselines(r, owner, replicas, &x->bases);
+    if (one_in(r, 2)) forge_baselines(r, owner, replicas, &x->baselines);
     if (one_in(r, 3)) x->parts = forge_parts(r, seq);
     if (one_in(r, 2)) x->ttls.current = forge_ttl(r);
-    if (x->ttls.current.stamp > 0 && one_in(r, 3)) x->ttls.ended = forge_ttl(r);
+    if (x->ttls.current.timestamp > 0 && one_in(r, 3)) x->ttls.ended = forge_ttl(r);
     if (one_in(r, 4)) forge_legacy_ttl(r, owner, replicas, &x->legacy);
     return x;
 }
 
-static struct block_head forge_header(struct random *r, bool is_snapshot)
+static struct block_header forge_header(struct random *r, bool is_snapshot)
 {
-    struct block_head header = { .kind = is_snapshot ? BLOCK_SNAPSHOT : BLOCK_DELTA, .replica = forge_id(r) };
+    struct block_header header = { .kind = is_snapshot ? BLOCK_SNAPSHOT : BLOCK_DELTA, .replica = forge_id(r) };
     header.from = one_in(r, 2) ? 0 : forge_seq(r);
     if (is_snapshot) return header;
-    header.nonce = forge_incarnation_id(r);
-    header.base = forge_incarnation_id(r);
-    header.firm = one_in(r, 3) ? forge_seq(r) : 0;
-    header.pledged = one_in(r, 3) ? forge_seq(r) : header.firm;
+    header.incarnation_id = forge_incarnation_id(r);
+    header.prev_incarnation_id = forge_incarnation_id(r);
+    header.finalized = one_in(r, 3) ? forge_seq(r) : 0;
+    header.voted = one_in(r, 3) ? forge_seq(r) : header.finalized;
     return header;
 }
 
@@ -166,7 +166,7 @@ void forge_block(struct random *r, bool is_snapshot, struct buffer *out)
     struct replicas *replicas = NULL;
     REQUIRE(replicas_new(&replicas) == ERR_OK);
     uint32_t owner = 0;
-    struct block_head header = forge_header(r, is_snapshot);
+    struct block_header header = forge_header(r, is_snapshot);
     for (uint8_t i = 1; i <= FORGE_IDS; i++) {
         struct id128 id = peer_id(i);
         REQUIRE(replicas_intern(replicas, &id, &owner) == ERR_OK);
@@ -186,7 +186,7 @@ void forge_block(struct random *r, bool is_snapshot, struct buffer *out)
             entry.net %= 1000000;
         else
             entry.extras = forge_extras(r, entry.seq, owner, FORGE_IDS);
-        block_put_older(&w, replicas, forge_name(r, memory), &entry, before_images, before_images_count);
+        block_put_with_images(&w, replicas, forge_name(r, memory), &entry, before_images, before_images_count);
         extras_free(entry.extras);
         seq = entry.seq;
     }
@@ -222,8 +222,8 @@ static void forge_digest(struct random *r, struct buffer *out)
     for (uint64_t left = random_below(r, 5); left > 0; left--) {
         struct digest_item item = { .replica = forge_id(r), .known = forge_seq(r), .nonce = forge_incarnation_id(r) };
         item.durable = one_in(r, 2) ? item.known : forge_seq(r);
-        item.firm = one_in(r, 2) ? 0 : random_below(r, item.known + (item.known < UINT64_MAX));
-        item.pledged = one_in(r, 2) ? item.firm : item.known;
+        item.finalized = one_in(r, 2) ? 0 : random_below(r, item.known + (item.known < UINT64_MAX));
+        item.voted = one_in(r, 2) ? item.finalized : item.known;
         digest_put(out, &item);
     }
 }
@@ -238,18 +238,18 @@ static void forge_range_requests(struct random *r, struct buffer *out)
 
 static void forge_incarnations(struct random *r, struct buffer *out)
 {
-    struct trail history = { 0 };
+    struct incarnation_history history = { 0 };
     struct trail_item item = { .replica = forge_id(r), .known = forge_seq(r), .asks = one_in(r, 2) };
     uint64_t start = 0;
     if (one_in(r, 3)) item.gone = forge_incarnation_id(r);
     for (uint64_t left = random_below(r, 5); left > 0; left--) {
-        REQUIRE(trail_extend(&history, start, forge_incarnation_id(r)) == ERR_OK);
+        REQUIRE(incarnations_extend(&history, start, forge_incarnation_id(r)) == ERR_OK);
         start += 1 + random_below(r, 6);
     }
-    if (one_in(r, 3)) trail_set_firm(&history, random_below(r, 24));
-    if (one_in(r, 3)) trail_set_pledged(&history, random_below(r, 24));
+    if (one_in(r, 3)) incarnations_set_finalized(&history, random_below(r, 24));
+    if (one_in(r, 3)) incarnations_set_voted(&history, random_below(r, 24));
     trail_put(out, &item, &history);
-    trail_release(&history);
+    incarnations_release(&history);
 }
 
 void forge_history(struct random *r, uint8_t kind, struct buffer *out)

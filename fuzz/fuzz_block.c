@@ -11,10 +11,10 @@
 static enum err recode_entry(const struct block_reader *r, struct block_writer *w, struct replicas *replicas,
                              struct bytes name, const struct entry *entry)
 {
-    struct entry before_images[BLOCK_OLDER_MAX];
+    struct entry before_images[BEFORE_IMAGES_MAX];
     uint32_t count = 0;
-    enum err err = block_older(r, replicas, before_images, &count);
-    if (err == ERR_OK) block_put_older(w, replicas, name, entry, before_images, count);
+    enum err err = block_before_images(r, replicas, before_images, &count);
+    if (err == ERR_OK) block_put_with_images(w, replicas, name, entry, before_images, count);
     for (uint32_t i = 0; i < count; i++) extras_free(before_images[i].extras);
     return err;
 }
@@ -25,7 +25,7 @@ static bool recode(struct bytes block, struct replicas *replicas, struct buffer 
     struct block_reader r;
     if (block_open(&r, block) != ERR_OK) return false;
     struct block_writer w;
-    block_begin(&w, out, &r.head);
+    block_begin(&w, out, &r.header);
     struct bytes name;
     struct entry entry;
     enum err err;
@@ -34,7 +34,7 @@ static bool recode(struct bytes block, struct replicas *replicas, struct buffer 
         REQUIRE(recode_entry(&r, &w, replicas, name, &entry) == ERR_OK);
         extras_free(entry.extras);
     }
-    block_end(&w, r.head.to);
+    block_end(&w, r.header.to);
     return err == ERR_STALE;
 }
 
@@ -98,14 +98,14 @@ static bool vary(struct random *random, struct bytes block, struct buffer *out)
         struct block_writer w;
         struct bytes name;
         struct entry entry;
-        block_begin(&w, out, &r.head);
+        block_begin(&w, out, &r.header);
         while (block_next(&r, replicas, &name, &entry) == ERR_OK) {
             uint64_t dice = random_below(random, 4);
-            if (dice == 0 && r.older_count == 0) entry.net = forge_net(random);
+            if (dice == 0 && r.image_count == 0) entry.net = forge_net(random);
             if (dice != 1) REQUIRE(recode_entry(&r, &w, replicas, name, &entry) == ERR_OK);
             extras_free(entry.extras);
         }
-        block_end(&w, r.head.to);
+        block_end(&w, r.header.to);
     }
     replicas_free(replicas);
     return is_valid;

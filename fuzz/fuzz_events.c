@@ -92,10 +92,10 @@ static void check_sent(const struct world *w, const struct shared *bytes)
     if (frame.kind != FRAME_BLOCK) return;
     REQUIRE(block_check(frame.body) == ERR_OK);
     REQUIRE(block_open(&r, frame.body) == ERR_OK);
-    uint32_t replica = replicas_find(w->node->replicas, &r.head.replica);
+    uint32_t replica = replicas_find(w->node->replicas, &r.header.replica);
     REQUIRE(replica != REPLICA_NONE);
-    const struct known *version = replicas_known(w->node->replicas, replica);
-    REQUIRE(r.head.to <= (replica == w->node->own ? version->durable : version->known));
+    const struct replica_version *version = replicas_version(w->node->replicas, replica);
+    REQUIRE(r.header.to <= (replica == w->node->own ? version->durable : version->known));
 }
 
 static void execute_action(struct world *w, const struct action *a)
@@ -160,12 +160,12 @@ static void check_node(struct world *w)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = 0; i < NAMES; i++) {
-        struct seen reading;
+        struct read_result reading;
         keyspace_get(k, keyspace_hash(k, name_at(i)), name_at(i), &reading);
         REQUIRE(reading.value == expected(w, i));
     }
     for (uint32_t i = 1; i < replicas_count(w->node->replicas) && i < REPLICAS_CHECKED; i++) {
-        const struct known *version = replicas_known(w->node->replicas, i);
+        const struct replica_version *version = replicas_version(w->node->replicas, i);
         REQUIRE(version->durable <= version->known);
         REQUIRE(version->known >= w->known[i]);
         w->known[i] = version->known;
@@ -271,7 +271,7 @@ static void count_up(struct world *w)
     uint8_t dice = reader_u8(&w->in);
     uint32_t name = dice % NAMES;
     int64_t delta = (int64_t)(dice / NAMES) - 20;
-    struct seen reading;
+    struct read_result reading;
     enum err err = keyspace_add(k, keyspace_hash(k, name_at(name)), name_at(name), delta, &reading);
     REQUIRE(err == ERR_OK || err == ERR_FULL || err == ERR_FENCED || err == ERR_CLOSED);
     if (err == ERR_OK) {

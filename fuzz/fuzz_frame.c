@@ -19,7 +19,7 @@ static void count_one(struct lone *w)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes name = bytes_of_text("ours, and nobody else's");
-    struct seen reading;
+    struct read_result reading;
     REQUIRE(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading) == ERR_OK);
     REQUIRE(reading.value == 1);
     REQUIRE(lone_event(w, (struct event){ .kind = EVENT_DIRTY }) == ERR_OK);

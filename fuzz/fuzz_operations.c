@@ -35,7 +35,7 @@
 /* The seqs of the versions that the keyspace holds for one replica and counter. */
 struct held {
     uint64_t seq; /* 0: nothing */
-    uint64_t before_images[BLOCK_OLDER_MAX];
+    uint64_t before_images[BEFORE_IMAGES_MAX];
     uint32_t before_images_count;
 };
 
@@ -108,12 +108,14 @@ static bool is_pending(const struct counter *c)
     return c->dirty || c->in_flight > 0;
 }
 
-static uint32_t entries_of(const struct world *w, const struct counter *c, struct share ret_entries[REPLICAS + 1])
+static uint32_t entries_of(const struct world *w, const struct counter *c,
+                           struct replica_entry ret_entries[REPLICAS + 1])
 {
     uint32_t count = 0;
     for (uint32_t i = 1; i < w->count; i++) {
         if (c->held[i].seq == 0) continue;
-        ret_entries[count++] = (struct share){ i, *entry_of(w, i, (uint32_t)(c - w->counters), c->held[i].seq) };
+        ret_entries[count++] =
+            (struct replica_entry){ i, *entry_of(w, i, (uint32_t)(c - w->counters), c->held[i].seq) };
     }
     return count;
 }
@@ -128,7 +130,7 @@ static struct entry own_of(const struct world *w, const struct counter *c)
 
 /* A counter and the key that it belongs to. It borrows the model's extras. */
 struct key_view {
-    struct share entries[NAMES - FIELD_FIRST][REPLICAS + 1];
+    struct replica_entry entries[NAMES - FIELD_FIRST][REPLICAS + 1];
     struct counter_view view;
     struct lifetime lifetime;
     struct survey survey; /* of the key */
@@ -137,7 +139,7 @@ struct key_view {
 
 /* The writer's entry is the last. `missed` has a bit for each other replica that is left out. */
 static struct counter_view view_of(const struct world *w, uint32_t which, uint32_t writer, uint32_t missed,
-                                   struct share ret_entries[REPLICAS + 1])
+                                   struct replica_entry ret_entries[REPLICAS + 1])
 {
     const struct counter *c = &w->counters[which];
     uint32_t all = entries_of(w, c, ret_entries), count = 0;
@@ -147,7 +149,7 @@ static struct counter_view view_of(const struct world *w, uint32_t which, uint32
     }
     const struct write *last = replica_log_at(&w->logs[writer], which, UINT64_MAX);
     const struct entry entry = writer == w->own ? own_of(w, c) : last ? last->entry : (struct entry){ 0 };
-    ret_entries[count++] = (struct share){ writer, entry };
+    ret_entries[count++] = (struct replica_entry){ writer, entry };
     return (struct counter_view){ ret_entries, count };
 }
 
@@ -169,17 +171,17 @@ static void key_view_init(struct key_view *key, const struct world *w, uint32_t 
     }
 }
 
-static struct seen model_get(const struct world *w, const struct counter *c)
+static struct read_result model_get(const struct world *w, const struct counter *c)
 {
     struct key_view key;
     key_view_init(&key, w, (uint32_t)(c - w->counters), w->own, 0);
     const struct evaluation e = counter_evaluate(w->replicas, key.view, &key.lifetime);
-    return (struct seen){ .value = value_shown(e.value),
-                          .exists = survey_has_live(&e.survey),
-                          .expires_ms = survey_expires_ms(&e.survey),
-                          .commit = c->dirty           ? w->commit + 1
-                                    : c->in_flight > 0 ? c->commit
-                                                       : 0 };
+    return (struct read_result){ .value = value_clamped(e.value),
+                                 .exists = survey_has_live(&e.survey),
+                                 .expires_ms = survey_expires_ms(&e.survey),
+                                 .commit = c->dirty           ? w->commit + 1
+                                           : c->in_flight > 0 ? c->commit
+                                                              : 0 };
 }
 
 static void own_replace(struct counter *c, struct entry by)
@@ -188,7 +190,7 @@ static void own_replace(struct counter *c, struct entry by)
     c->own = by;
 }
 
-static void require_reading(struct seen got, struct seen expected)
+static void require_reading(struct read_result got, struct read_result expected)
 {
     REQUIRE(got.value == expected.value);
     REQUIRE(got.exists == expected.exists);
@@ -200,7 +202,7 @@ static void check_hash(struct world *w)
 {
     struct member_value fields[HEAD - FIELD_FIRST];
     struct key_view expected;
-    struct seen hash;
+    struct read_result hash;
     const struct key_ref key = hash_key(w);
     for (uint32_t i = FIELD_FIRST; i < HEAD; i++) fields[i - FIELD_FIRST].name = own_name_of(i);
     REQUIRE(keyspace_fields_get(w->keyspace, &key, fields, HEAD - FIELD_FIRST, &hash) == ERR_OK);
@@ -208,7 +210,7 @@ static void check_hash(struct world *w)
     REQUIRE(hash.exists == (expected.length > 0) && hash.value == expected.length);
     REQUIRE(hash.expires_ms == survey_expires_ms(&expected.survey));
     for (uint32_t i = FIELD_FIRST; i < HEAD; i++) {
-        const struct seen field = model_get(w, &w->counters[i]);
+        const struct read_result field = model_get(w, &w->counters[i]);
         REQUIRE(fields[i - FIELD_FIRST].value == field.value && fields[i - FIELD_FIRST].exists == field.exists);
         REQUIRE(hash.commit >= field.commit);
     }
@@ -220,7 +222,7 @@ static void check_counter(struct world *w, uint32_t which)
         check_hash(w);
         return;
     }
-    struct seen reading;
+    struct read_result reading;
     struct bytes name = name_of(which);
     keyspace_get(w->keyspace, keyspace_hash(w->keyspace, name), name, &reading);
     require_reading(reading, model_get(w, &w->counters[which]));
@@ -243,35 +245,36 @@ static uint64_t held_to(const struct world *w, uint32_t replica)
 static void raise_version(struct world *w, uint32_t replica)
 {
     uint64_t to = held_to(w, replica);
-    replicas_raise_known(w->replicas, replica, to, trail_nonce_at(replicas_trail(w->replicas, replica), to));
+    replicas_raise_known(w->replicas, replica, to, incarnations_writer_at(replicas_history(w->replicas, replica), to));
     replicas_raise_durable(w->replicas, replica, to);
 }
 
 static void check_history(const struct world *w, uint32_t replica)
 {
     const struct history *log = &w->logs[replica];
-    const struct trail *history = replicas_trail(w->replicas, replica);
-    REQUIRE(history->firm == log->finalized);
-    REQUIRE(history->count == (log->incarnations_count < TRAIL_BOOTS_MAX ? log->incarnations_count : TRAIL_BOOTS_MAX));
+    const struct incarnation_history *history = replicas_history(w->replicas, replica);
+    REQUIRE(history->finalized == log->finalized);
+    REQUIRE(history->count ==
+            (log->incarnations_count < INCARNATIONS_MAX ? log->incarnations_count : INCARNATIONS_MAX));
     for (uint32_t i = 1; i <= log->incarnations_count; i++) {
-        const struct boot *expected = &log->incarnations[log->incarnations_count - i];
+        const struct incarnation *expected = &log->incarnations[log->incarnations_count - i];
         if (expected->start < log->finalized) break;
-        REQUIRE(history->boots[history->count - i].start == expected->start);
-        REQUIRE(history->boots[history->count - i].nonce == expected->nonce);
+        REQUIRE(history->incarnations[history->count - i].start == expected->start);
+        REQUIRE(history->incarnations[history->count - i].id == expected->id);
     }
 }
 
 static void check_replica(struct world *w, uint32_t replica)
 {
-    const struct known *version = replicas_known(w->replicas, replica);
+    const struct replica_version *version = replicas_version(w->replicas, replica);
     check_history(w, replica);
     REQUIRE(version->known <= held_to(w, replica));
     REQUIRE(version->durable <= version->known);
-    REQUIRE(version->nonce == trail_nonce_at(replicas_trail(w->replicas, replica), version->known));
+    REQUIRE(version->incarnation_id == incarnations_writer_at(replicas_history(w->replicas, replica), version->known));
     for (int turn = 0; turn < 2; turn++) { /* the second pass undoes the first */
         for (uint32_t i = 0; i < NAMES; i++)
             replicas_note_entry(w->fingerprints, 1, 0, w->counters[i].held[replica].seq);
-        REQUIRE(turn > 0 || replicas_known(w->fingerprints, 1)->print == version->print);
+        REQUIRE(turn > 0 || replicas_version(w->fingerprints, 1)->fingerprint == version->fingerprint);
     }
 }
 
@@ -300,11 +303,11 @@ static bool is_plain(const struct entry *entry)
 }
 
 /* Provenance is dropped on finalization, which has its own unit tests. */
-static void drop_provenance(struct base_list *list)
+static void drop_provenance(struct baseline_list *list)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < list->count; i++) {
-        if (list->items[i].boot == 0) list->items[kept++] = list->items[i];
+        if (list->items[i].incarnation_id == 0) list->items[kept++] = list->items[i];
     }
     list->count = kept;
 }
@@ -317,7 +320,7 @@ static void require_version(const struct world *w, uint32_t replica, uint32_t wh
     REQUIRE(got->net == expected->net);
     REQUIRE(got->generation == expected->generation && got->position == expected->position);
     struct entry plain = entry_copy(got);
-    if (plain.extras) drop_provenance(&plain.extras->bases);
+    if (plain.extras) drop_provenance(&plain.extras->baselines);
     if (plain.extras) drop_provenance(&plain.extras->legacy.observed);
     REQUIRE(plain.extras ? extras_equal(plain.extras, expected->extras) : is_plain(expected));
     extras_free(plain.extras);
@@ -328,11 +331,11 @@ static void require_read(struct world *w, uint32_t replica, uint64_t seq, const 
                          struct bytes name, const struct entry *entry, const uint64_t *before_images,
                          uint32_t before_images_count)
 {
-    struct entry got[BLOCK_OLDER_MAX];
+    struct entry got[BEFORE_IMAGES_MAX];
     uint32_t which = which_of(name), count;
     require_version(w, replica, which, seq, entry);
     extras_free(entry->extras);
-    REQUIRE(block_older(r, w->replicas, got, &count) == ERR_OK);
+    REQUIRE(block_before_images(r, w->replicas, got, &count) == ERR_OK);
     REQUIRE(count == before_images_count);
     for (uint32_t i = 0; i < count; i++) {
         require_version(w, replica, which, before_images[i], &got[i]);
@@ -353,16 +356,16 @@ static void visit_one(void *context, const struct visit *visit)
     struct world *w = context;
     uint32_t which = which_of(visit->name), durable = 0;
     const struct counter *c = &w->counters[which];
-    struct seen expected = model_get(w, c);
+    struct read_result expected = model_get(w, c);
     REQUIRE(visit->value == expected.value);
     REQUIRE(visit->exists == expected.exists);
     for (uint32_t i = 1; i < w->count; i++) durable += c->held[i].seq > 0;
     REQUIRE(visit->count == durable);
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *got = &visit->shares[i];
+        const struct replica_entry *got = &visit->entries[i];
         const struct held *h = &c->held[got->replica];
-        struct entry before_images[BLOCK_OLDER_MAX];
-        uint32_t count = visit_older(visit, got, before_images), at = before_images_below(h, h->seq);
+        struct entry before_images[BEFORE_IMAGES_MAX];
+        uint32_t count = visit_before_images(visit, got, before_images), at = before_images_below(h, h->seq);
         require_version(w, got->replica, which, h->seq, &got->entry);
         REQUIRE(count == h->before_images_count - at);
         for (uint32_t k = 0; k < count; k++)
@@ -386,7 +389,7 @@ static void call_put(struct world *w, uint32_t which, uint32_t replica)
         h->before_images_count > 0 && dice % 2 ? h->before_images[dice / 2 % h->before_images_count] : h->seq;
     struct buffer out = { 0 };
     struct block_writer writer;
-    struct block_head header = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(w->replicas, replica) };
+    struct block_header header = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(w->replicas, replica) };
     block_begin(&writer, &out, &header);
     REQUIRE(!keyspace_put_entry(w->keyspace, c->cell, replica, h->seq + 1, &writer));
     REQUIRE(keyspace_put_entry(w->keyspace, c->cell, replica, seq, &writer));
@@ -419,7 +422,7 @@ static struct entry stored_own_entry(const struct world *w, uint32_t which)
     const uint64_t hash = keyspace_hash(w->keyspace, name);
     struct shard *s = keyspace_shard(w->keyspace, hash);
     struct counter_room room;
-    const struct share *own = view_find(shard_view(s, table_find(s, hash, name), &room), w->own);
+    const struct replica_entry *own = view_find(shard_view(s, table_find(s, hash, name), &room), w->own);
     REQUIRE(own);
     return entry_copy(&own->entry);
 }
@@ -434,12 +437,12 @@ static void model_add(struct world *w, uint32_t which, struct key_view *key, int
         REQUIRE(lifetime_end_ms(&key->lifetime, stored.generation) == key->survey.last_end_ms);
     else
         REQUIRE(stored.generation == lifetime_start(&key->lifetime, w->now_us));
-    struct entry *own = &key->view.shares[key->view.count - 1].entry;
-    const uint64_t seq_open = own->seq + !c->dirty;
+    struct entry *own = &key->view.entries[key->view.count - 1].entry;
+    const uint64_t pending_seq = own->seq + !c->dirty;
     *own = entry_copy(own);
-    REQUIRE(entry_enter(key->view, seq_open, stored.generation, &key->lifetime) == ERR_OK);
+    REQUIRE(entry_enter(key->view, pending_seq, stored.generation, &key->lifetime) == ERR_OK);
     own->position = stored.position;
-    REQUIRE(entry_add(own, seq_open, delta) == ERR_OK);
+    REQUIRE(entry_add(own, pending_seq, delta) == ERR_OK);
     own_replace(c, *own);
     c->dirty = true;
 }
@@ -453,7 +456,7 @@ static void call_add(struct world *w, uint32_t which)
     struct key_view key;
     key_view_init(&key, w, which, w->own, 0);
     const int128 exact = counter_evaluate(w->replicas, key.view, &key.lifetime).value + delta;
-    struct seen reading;
+    struct read_result reading;
     enum err err;
     WITH_RETRY(w, err,
                is_field(which) ? keyspace_field_add(w->keyspace, &hash, own_name_of(which), delta, &reading)
@@ -461,7 +464,7 @@ static void call_add(struct world *w, uint32_t which)
     bool leaves_range = (exact > INT64_MAX && delta > 0) || (exact < INT64_MIN && delta < 0);
     REQUIRE(err == (w->refused != ERR_OK ? w->refused : leaves_range ? ERR_RANGE : ERR_OK));
     if (err == ERR_OK) model_add(w, which, &key, delta);
-    if (err == ERR_OK) REQUIRE(reading.value == value_shown(exact));
+    if (err == ERR_OK) REQUIRE(reading.value == value_clamped(exact));
     if (w->refused == ERR_OK && !is_field(which)) require_reading(reading, model_get(w, &w->counters[which]));
     check_counter(w, which);
 }
@@ -476,9 +479,10 @@ static void model_adopt(struct world *w, uint32_t which)
 static void call_expire(struct world *w, uint32_t which, uint64_t at_ms)
 {
     const struct bytes name = which < FIELD_FIRST ? name_of(which) : bytes_of_text(HASH_KEY);
-    const struct change change = {
-        .kind = CHANGE_LIFE, .life = at_ms < EXPIRY_NEVER ? LIFE_ENDS : LIFE_FOREVER, .at_ms = at_ms, .any_type = true
-    };
+    const struct change change = { .kind = CHANGE_TTL,
+                                   .ttl = at_ms < EXPIRY_NEVER ? TTL_CHANGE_AT : TTL_CHANGE_PERSIST,
+                                   .at_ms = at_ms,
+                                   .any_type = true };
     struct changed changed;
     enum err err;
     WITH_RETRY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
@@ -497,13 +501,13 @@ static void call_set_if_absent(struct world *w, uint32_t which, int64_t value, u
         const struct key_ref key = hash_key(w);
         const struct field_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
         struct member_value field = { .name = own_name_of(which), .value = value };
-        struct seen hash;
+        struct read_result hash;
         WITH_RETRY(w, err, keyspace_fields_write(w->keyspace, &key, &write, &field, 1, &hash));
         REQUIRE(err == ERR_OK && field.exists == existed);
     } else {
         const struct bytes name = name_of(which);
-        const enum change_life life = at_ms < EXPIRY_NEVER ? LIFE_ENDS : LIFE_FOREVER;
-        const struct change change = { CHANGE_SET, value, .life = life, .at_ms = at_ms, .conditions = IF_ABSENT };
+        const enum ttl_change life = at_ms < EXPIRY_NEVER ? TTL_CHANGE_AT : TTL_CHANGE_PERSIST;
+        const struct change change = { CHANGE_SET, value, .ttl = life, .at_ms = at_ms, .conditions = IF_ABSENT };
         struct changed changed;
         WITH_RETRY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
         REQUIRE(err == ERR_OK && changed.done == !existed);
@@ -511,7 +515,7 @@ static void call_set_if_absent(struct world *w, uint32_t which, int64_t value, u
     }
     if (existed) return;
     model_adopt(w, which);
-    const struct seen after = model_get(w, &w->counters[which]);
+    const struct read_result after = model_get(w, &w->counters[which]);
     REQUIRE(after.exists && after.value == value);
 }
 
@@ -533,7 +537,7 @@ static void call_wait(struct world *w)
     const uint8_t dice = reader_u8(&w->in);
     advance_clock(w, (uint64_t)1000 << dice % 16);
     if (dice >= 128)
-        while (keyspace_end_due(w->keyspace, 3)) continue;
+        while (keyspace_expire(w->keyspace, 3)) continue;
 }
 
 /* The commit's next entry, as the model has it. */
@@ -542,12 +546,12 @@ static void own_write(struct world *w, uint32_t which)
     struct counter *c = &w->counters[which];
     struct history *log = &w->logs[w->own];
     REQUIRE(c->dirty); /* and so at most once in this commit */
-    struct share others[REPLICAS + 1];
+    struct replica_entry others[REPLICAS + 1];
     uint32_t count = 0, all = entries_of(w, c, others);
     for (uint32_t i = 0; i < all; i++) {
         if (others[i].replica != w->own) others[count++] = others[i];
     }
-    REQUIRE(entry_take_over(&c->own, c->own.seq, w->own, others, count) == ERR_OK);
+    REQUIRE(entry_adopt_foreign_baseline(&c->own, c->own.seq, w->own, others, count) == ERR_OK);
     entry_seal(&c->own, c->own.seq, log->seq + 1);
     const struct entry entry = entry_copy(&c->own);
     replica_log_append(log, which, entry);
@@ -565,12 +569,12 @@ static void call_take(struct world *w)
     if (w->flights_count == FLIGHTS) return;
     struct flight *f = &w->flights[(w->flights_first + w->flights_count++) % FLIGHTS];
     const struct history *log = &w->logs[w->own];
-    const struct trail *history = replicas_trail(w->replicas, w->own);
+    const struct incarnation_history *history = replicas_history(w->replicas, w->own);
     const uint64_t from = log->seq;
     *f = (struct flight){ .batch = { 0 } };
-    struct block_head header = { .kind = BLOCK_DELTA, .replica = *replicas_id(w->replicas, w->own), .from = from };
-    header.nonce = trail_nonce_at(history, from + 1);
-    header.base = trail_nonce_at(history, from);
+    struct block_header header = { .kind = BLOCK_DELTA, .replica = *replicas_id(w->replicas, w->own), .from = from };
+    header.incarnation_id = incarnations_writer_at(history, from + 1);
+    header.prev_incarnation_id = incarnations_writer_at(history, from);
     struct block_writer writer;
     enum err err;
     block_begin(&writer, &f->out, &header);
@@ -583,7 +587,7 @@ static void call_take(struct world *w)
     struct entry entry;
     REQUIRE(block_open(&r, buffer_view(&f->out)) == ERR_OK);
     while ((err = block_next(&r, w->replicas, &name, &entry)) == ERR_OK) {
-        uint64_t before_images[BLOCK_OLDER_MAX];
+        uint64_t before_images[BEFORE_IMAGES_MAX];
         uint32_t which = which_of(name);
         own_write(w, which);
         uint32_t count = replica_log_before_images(log, which, log->seq, log->finalized, before_images);
@@ -653,20 +657,21 @@ static bool is_over(const struct world *w, uint32_t replica)
 static void start_incarnation(struct world *w, uint32_t replica)
 {
     struct history *log = &w->logs[replica];
-    struct trail *history = replicas_trail(w->replicas, replica);
+    struct incarnation_history *history = replicas_history(w->replicas, replica);
     if (is_over(w, replica) || !replica_log_add_incarnation(log, ++w->incarnation_id)) return;
-    if (history->count >= TRAIL_LOOSE_MAX) /* as a peer of release 0.2.0 does */
-        trail_set_firm(history, history->boots[history->count - TRAIL_LOOSE_MAX].start + 1);
-    REQUIRE(trail_extend(history, log->seq, w->incarnation_id) == ERR_OK);
+    if (history->count >= INCARNATIONS_PROVISIONAL_MAX) /* as a peer of release 0.2.0 does */
+        incarnations_set_finalized(history,
+                                   history->incarnations[history->count - INCARNATIONS_PROVISIONAL_MAX].start + 1);
+    REQUIRE(incarnations_extend(history, log->seq, w->incarnation_id) == ERR_OK);
 }
 
 /* A reset that observes the entries held here, except those that may still be reassigned. */
 static void simulate_reset(const struct world *w, const struct peer_write *write, struct random *random)
 {
-    struct share others[REPLICAS + 1];
+    struct replica_entry others[REPLICAS + 1];
     uint32_t count = 0;
     for (uint32_t i = 0; i + 1 < write->view.count; i++) {
-        const struct share *other = &write->view.shares[i];
+        const struct replica_entry *other = &write->view.entries[i];
         if (!replica_log_is_provisional(&w->logs[other->replica], 0, other->entry.seq)) others[count++] = *other;
     }
     peer_reset(write, random, others, count);
@@ -684,7 +689,7 @@ static void simulate_write(struct world *w, uint32_t replica, uint32_t which)
     advance_clock(w, 1);
     key_view_init(&key, w, which, replica, random_below(&random, 2) ? 0 : (uint32_t)random_u64(&random));
     const struct peer_write write = { key.view, key.lifetime, key.survey, log->seq + 1, w->now_us };
-    struct entry *entry = &key.view.shares[key.view.count - 1].entry;
+    struct entry *entry = &key.view.entries[key.view.count - 1].entry;
     *entry = entry_copy(entry);
     const bool may_reset = !replica_log_is_provisional(log, 0, log->incarnations[log->incarnations_count - 1].start);
     const bool exists = counter_evaluate(w->replicas, key.view, &key.lifetime).survey.longest != 0;
@@ -697,7 +702,7 @@ static void simulate_write(struct world *w, uint32_t replica, uint32_t which)
         simulate_reset(w, &write, &random);
     else
         peer_add(&write, forge_net(&random) / (1 << 20) - entry->net);
-    entry_seal(entry, write.seq_open, write.seq_open);
+    entry_seal(entry, write.pending_seq, write.pending_seq);
     replica_log_append(log, which, *entry);
 }
 
@@ -711,15 +716,15 @@ static void deliver(struct world *w, uint32_t replica, uint32_t which, uint64_t 
     struct held held = { .seq = it->entry.seq };
     held.before_images_count = replica_log_before_images(
         log, which, held.seq, as_written ? it->finalized : log->finalized, held.before_images);
-    struct entry entry = entry_copy(&it->entry), before_images[BLOCK_OLDER_MAX];
+    struct entry entry = entry_copy(&it->entry), before_images[BEFORE_IMAGES_MAX];
     for (uint32_t i = 0; i < held.before_images_count; i++)
         before_images[i] = entry_copy(entry_of(w, replica, which, held.before_images[i]));
     struct bytes name = name_of(which);
     uint64_t hash = keyspace_hash(w->keyspace, name);
     enum err err;
     WITH_RETRY(w, err,
-               keyspace_join_older(w->keyspace, replica, hash, name, &entry, before_images, held.before_images_count,
-                                   &c->cell));
+               keyspace_merge_with_images(w->keyspace, replica, hash, name, &entry, before_images,
+                                          held.before_images_count, &c->cell));
     REQUIRE(err == ERR_OK);
     c->is_merged = true;
     if (held.seq > c->held[replica].seq) c->held[replica] = held;
@@ -751,8 +756,8 @@ static void call_finalize(struct world *w, uint32_t replica)
     uint8_t dice = reader_u8(&w->in);
     if (log->incarnations_count == 0) return;
     uint64_t finalized = log->incarnations[log->incarnations_count - 1 - dice % log->incarnations_count].start + 1;
-    trail_set_firm(replicas_trail(w->replicas, replica), finalized);
-    keyspace_prune(w->keyspace, replica);
+    incarnations_set_finalized(replicas_history(w->replicas, replica), finalized);
+    keyspace_prune_before_images(w->keyspace, replica);
     if (finalized > log->finalized) log->finalized = finalized;
     for (uint32_t i = 0; i < NAMES; i++) {
         struct held *h = &w->counters[i].held[replica];
@@ -769,8 +774,8 @@ static void call_finalize(struct world *w, uint32_t replica)
 static uint32_t part_of(struct world *w, uint32_t replica)
 {
     const struct history *log = &w->logs[replica];
-    struct id128 id =
-        trail_split_id(replicas_id(w->replicas, replica), log->incarnations[log->incarnations_count - 1].nonce);
+    struct id128 id = incarnations_reassigned_id(replicas_id(w->replicas, replica),
+                                                 log->incarnations[log->incarnations_count - 1].id);
     uint32_t part = replicas_find(w->replicas, &id);
     if (part != REPLICA_NONE) return part; /* already received, and it may have later writes */
     if (w->count > REPLICAS) return REPLICA_NONE;
@@ -802,15 +807,15 @@ static void held_reassign(struct counter *c, uint32_t which, const struct histor
 static uint32_t reassign_last(struct world *w, uint32_t replica)
 {
     struct history *log = &w->logs[replica];
-    const struct boot last = log->incarnations[log->incarnations_count - 1];
+    const struct incarnation last = log->incarnations[log->incarnations_count - 1];
     const uint32_t to = part_of(w, replica);
     if (to == REPLICA_NONE) return to;
     enum err err;
-    WITH_RETRY(w, err, keyspace_split(w->keyspace, replica, last.start, to));
+    WITH_RETRY(w, err, keyspace_reassign(w->keyspace, replica, last.start, to));
     REQUIRE(err == ERR_OK);
-    WITH_RETRY(w, err, replicas_split_last(w->replicas, replica, to));
+    WITH_RETRY(w, err, replicas_reassign_last(w->replicas, replica, to));
     REQUIRE(err == ERR_OK);
-    struct seen before[NAMES];
+    struct read_result before[NAMES];
     bool came_early[NAMES];
     for (uint32_t i = 0; i < NAMES; i++) {
         before[i] = model_get(w, &w->counters[i]);
@@ -822,7 +827,7 @@ static uint32_t reassign_last(struct world *w, uint32_t replica)
         if (!counted_twice) require_reading(model_get(w, &w->counters[i]), before[i]);
     }
     replica_log_remove_last(log);
-    replica_log_ensure_first(&w->logs[to], last.nonce);
+    replica_log_ensure_first(&w->logs[to], last.id);
     w->early_of[to] = REPLICA_NONE;
     return to;
 }
@@ -854,9 +859,9 @@ static void call_reassign_elsewhere(struct world *w, uint32_t replica)
     if (replica == w->own || is_over(w, replica) || !can_reassign(&w->logs[replica])) return;
     uint32_t part = part_of(w, replica);
     if (part == REPLICA_NONE) return;
-    struct trail *history = replicas_trail(w->replicas, part);
-    REQUIRE(trail_extend(history, 0, w->logs[part].incarnations[0].nonce) == ERR_OK);
-    trail_set_firm(history, 1);
+    struct incarnation_history *history = replicas_history(w->replicas, part);
+    REQUIRE(incarnations_extend(history, 0, w->logs[part].incarnations[0].id) == ERR_OK);
+    incarnations_set_finalized(history, 1);
     w->early_of[part] = replica;
 }
 
@@ -959,7 +964,7 @@ static void world_init(struct world *w)
     for (uint32_t i = 1; i <= REPLICAS_FIRST; i++) {
         start_incarnation(w, i);
         w->logs[i].finalized = i % 2;
-        trail_set_firm(replicas_trail(w->replicas, i), i % 2);
+        incarnations_set_finalized(replicas_history(w->replicas, i), i % 2);
     }
     keyspace_begin(w, how);
     for (uint32_t i = 0; i < how >> 4; i++) {

@@ -177,10 +177,10 @@ static enum err process_start(struct process *p)
     return err == ERR_OK ? process_sync(p) : err;
 }
 
-static struct seen read_ours(struct process *p)
+static struct read_result read_ours(struct process *p)
 {
     struct bytes name = bytes_of_text("ours");
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(p->node->keyspace, keyspace_hash(p->node->keyspace, name), name, &reading);
     return reading;
 }
@@ -188,7 +188,7 @@ static struct seen read_ours(struct process *p)
 static enum err count_ours(struct process *p, int64_t delta)
 {
     struct bytes name = bytes_of_text("ours");
-    struct seen reading;
+    struct read_result reading;
     enum err err = keyspace_add(p->node->keyspace, keyspace_hash(p->node->keyspace, name), name, delta, &reading);
     if (err == ERR_OK) err = process_step(p, (struct event){ .kind = EVENT_DIRTY });
     return err == ERR_OK ? process_sync(p) : err;
@@ -237,9 +237,9 @@ struct own_scan {
 static void visit_own(void *context, const struct visit *visit)
 {
     struct own_scan *scan = context;
-    const uint64_t known = replicas_known(scan->node->replicas, scan->node->own)->known;
+    const uint64_t known = replicas_version(scan->node->replicas, scan->node->own)->known;
     for (uint32_t i = 0; i < visit->count; i++)
-        scan->is_made_up |= visit->shares[i].replica == scan->node->own && visit->shares[i].entry.seq > known;
+        scan->is_made_up |= visit->entries[i].replica == scan->node->own && visit->entries[i].entry.seq > known;
 }
 
 /* A forged reassignment can fall in the middle of an incarnation, which leaves own entries above the replica's version.
@@ -252,14 +252,14 @@ static bool is_made_up(const struct process *p)
     return scan.is_made_up;
 }
 
-/* Provenance is encoded under an id derived from its baseline's (crdt/bases.h). A forged replica can have that very id,
- * and a list with both does not round-trip. Real ids are random and do not collide. */
+/* Provenance is encoded under an id derived from its baseline's (crdt/baselines.h). A forged replica can have that very
+ * id, and a list with both does not round-trip. Real ids are random and do not collide. */
 static bool has_provenance_id(const struct replicas *replicas)
 {
     const uint32_t count = replicas_count(replicas);
     for (uint32_t i = 1; i < count; i++) {
         for (uint32_t k = 1; k < count; k++) {
-            if (base_step_boot(replicas_id(replicas, i), replicas_id(replicas, k)) != 0) return true;
+            if (provenance_item_incarnation(replicas_id(replicas, i), replicas_id(replicas, k)) != 0) return true;
         }
     }
     return false;
@@ -275,7 +275,7 @@ static void check_opened(struct process *p)
     const bool is_checked = !is_made_up(p);
     enum err err = process_start(p);
     if (err == ERR_OK) {
-        struct seen before = read_ours(p);
+        struct read_result before = read_ours(p);
         err = count_ours(p, 1);
         REQUIRE(err == ERR_OK || (err == ERR_RANGE && before.value == INT64_MAX));
         int64_t counted = read_ours(p).value;

@@ -85,7 +85,7 @@ static void state_visit(void *context, const struct visit *visit)
     state_number(&w->state, (uint64_t)visit->value);
     state_number(&w->state, visit->exists);
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *stored = &visit->shares[i];
+        const struct replica_entry *stored = &visit->entries[i];
         const struct id128 *id = replicas_id(w->replicas, stored->replica);
         state_bytes(&w->state, bytes_of(id->bytes, sizeof id->bytes));
         state_number(&w->state, stored->entry.seq);
@@ -100,11 +100,11 @@ uint64_t node_state(struct node *n)
     struct walk walk = { 0 };
     while (keyspace_walk(n->keyspace, &walk, 64, state_visit, &w)) continue;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct known *version = replicas_known(n->replicas, i);
+        const struct replica_version *version = replicas_version(n->replicas, i);
         state_bytes(&w.state, bytes_of(replicas_id(n->replicas, i)->bytes, sizeof(struct id128)));
         state_number(&w.state, version->known);
         state_number(&w.state, version->durable);
-        state_number(&w.state, version->nonce);
+        state_number(&w.state, version->incarnation_id);
     }
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         state_bytes(&w.state, bytes_of_text(n->members.members[i].name));

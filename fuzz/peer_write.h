@@ -11,7 +11,7 @@ struct peer_write {
     struct counter_view view; /* the peer's entry is the last, and is modified */
     struct lifetime lifetime;
     struct survey survey;
-    uint64_t seq_open, timestamp;
+    uint64_t pending_seq, timestamp;
 };
 
 /* From 1 ms to a minute, or EXPIRY_NEVER. */
@@ -21,6 +21,6 @@ void peer_add(const struct peer_write *p, int128 delta);
 void peer_expire(const struct peer_write *p, uint64_t at_ms);
 void peer_set_if_absent(const struct peer_write *p, int64_t value);
 /* A SET or a DEL that observes `others`. */
-void peer_reset(const struct peer_write *p, struct random *r, const struct share *others, uint32_t count);
+void peer_reset(const struct peer_write *p, struct random *r, const struct replica_entry *others, uint32_t count);
 
 #endif

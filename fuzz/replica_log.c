@@ -43,13 +43,13 @@ void replica_log_append(struct history *h, uint32_t which, struct entry entry)
 bool replica_log_add_incarnation(struct history *h, uint64_t incarnation_id)
 {
     if (h->incarnations_count == REPLICA_LOG_INCARNATIONS_MAX) return false;
-    if (h->incarnations_count >= TRAIL_LOOSE_MAX) {
-        uint64_t finalized = h->incarnations[h->incarnations_count - TRAIL_LOOSE_MAX].start + 1;
+    if (h->incarnations_count >= INCARNATIONS_PROVISIONAL_MAX) {
+        uint64_t finalized = h->incarnations[h->incarnations_count - INCARNATIONS_PROVISIONAL_MAX].start + 1;
         if (h->finalized < finalized) h->finalized = finalized;
     }
     if (h->incarnations_count > 0 && h->incarnations[h->incarnations_count - 1].start == h->seq)
         h->incarnations_count--; /* it wrote nothing */
-    h->incarnations[h->incarnations_count++] = (struct boot){ h->seq, incarnation_id };
+    h->incarnations[h->incarnations_count++] = (struct incarnation){ h->seq, incarnation_id };
     if (h->finalized > h->seq) h->finalized = h->seq;
     return true;
 }
@@ -57,7 +57,7 @@ bool replica_log_add_incarnation(struct history *h, uint64_t incarnation_id)
 static bool is_same_value(const struct assignment *a, const struct assignment *b)
 {
     if (!a->has_value || !b->has_value || a->created != b->created) return false;
-    return a->created > 0 || stamp_equal(a->stamp, b->stamp);
+    return a->created > 0 || timestamp_equal(a->timestamp, b->timestamp);
 }
 
 static void keep_parts_since(struct part_list *parts, uint64_t start, int128 net_at_start)
@@ -77,36 +77,36 @@ static struct entry entry_since(const struct entry *entry, const struct write *b
     if (before) since.net -= before->entry.net;
     if (!x) return since;
     const struct extras *earlier = before && before->entry.extras ? before->entry.extras : &nothing;
-    struct base observed = { 0 };
+    struct baseline observed = { 0 };
     const bool was_open = entry_has_open_part(entry) && x->add_seq > start;
     if (is_same_value(&earlier->assigned, &x->assigned)) x->assigned = (struct assignment){ 0 }; /* `before` has it */
     keep_parts_since(&x->parts, start, before ? before->entry.net : 0);
     if (x->add_seq <= start) x->add_seq = 0;
-    if (x->self_base.seq <= start) {
-        if (x->self_base.seq > earlier->self_base.seq) observed = x->self_base;
-        x->self_base = (struct base){ 0 };
+    if (x->self_baseline.seq <= start) {
+        if (x->self_baseline.seq > earlier->self_baseline.seq) observed = x->self_baseline;
+        x->self_baseline = (struct baseline){ 0 };
     } else if (before) {
-        observed = (struct base){ before->entry.seq, before->entry.net };
-        x->self_base.net -= before->entry.net;
+        observed = (struct baseline){ before->entry.seq, before->entry.net };
+        x->self_baseline.net -= before->entry.net;
     }
     x->after = was_open && extras_have_boundary(x);
-    const struct replica_base item = { .replica = replica, .base = observed };
-    REQUIRE(observed.seq == 0 || base_list_add(&x->bases, &item, 1) == ERR_OK);
+    const struct replica_baseline item = { .replica = replica, .baseline = observed };
+    REQUIRE(observed.seq == 0 || baseline_list_add(&x->baselines, &item, 1) == ERR_OK);
     return since;
 }
 
 void replica_log_ensure_first(struct history *part, uint64_t incarnation_id)
 {
     if (part->incarnations_count > 0) return;
-    part->incarnations[part->incarnations_count++] = (struct boot){ 0, incarnation_id };
+    part->incarnations[part->incarnations_count++] = (struct incarnation){ 0, incarnation_id };
     part->finalized = 1; /* only that incarnation can start this replica */
 }
 
 void replica_log_copy_last(const struct history *h, uint32_t replica, struct history *ret_part)
 {
-    const struct boot last = h->incarnations[h->incarnations_count - 1];
+    const struct incarnation last = h->incarnations[h->incarnations_count - 1];
     replica_log_init(ret_part);
-    replica_log_ensure_first(ret_part, last.nonce);
+    replica_log_ensure_first(ret_part, last.id);
     for (uint32_t i = 0; i < h->writes_count; i++) {
         const struct write *it = &h->writes[i];
         if (it->entry.seq <= last.start) continue;
@@ -138,14 +138,14 @@ bool replica_log_is_provisional(const struct history *h, uint64_t from, uint64_t
 }
 
 uint32_t replica_log_before_images(const struct history *h, uint32_t which, uint64_t seq, uint64_t finalized,
-                                   uint64_t ret_seqs[BLOCK_OLDER_MAX])
+                                   uint64_t ret_seqs[BEFORE_IMAGES_MAX])
 {
     uint32_t count = 0;
     for (uint32_t i = h->incarnations_count; i-- > 0;) {
         if (h->incarnations[i].start >= seq || h->incarnations[i].start < finalized) continue;
         const struct write *previous = replica_log_at(h, which, h->incarnations[i].start);
         if (!previous || (count > 0 && previous->entry.seq == ret_seqs[count - 1])) continue;
-        REQUIRE(count < BLOCK_OLDER_MAX);
+        REQUIRE(count < BEFORE_IMAGES_MAX);
         ret_seqs[count++] = previous->entry.seq;
     }
     return count;

@@ -5,7 +5,7 @@
 #define QUIPU_FUZZ_REPLICA_LOG_H
 
 #include "crdt/block.h"
-#include "crdt/trail.h"
+#include "crdt/incarnations.h"
 
 #define REPLICA_LOG_WRITES_MAX 600u
 #define REPLICA_LOG_INCARNATIONS_MAX 90u
@@ -20,7 +20,7 @@ struct write {
 struct history {
     struct write *writes; /* in seq order */
     uint32_t writes_count, incarnations_count;
-    struct boot incarnations[REPLICA_LOG_INCARNATIONS_MAX];
+    struct incarnation incarnations[REPLICA_LOG_INCARNATIONS_MAX];
     uint64_t seq, finalized;
 };
 
@@ -30,7 +30,7 @@ struct entry entry_copy(const struct entry *entry);
 
 /* Takes ownership of the extras. */
 void replica_log_append(struct history *h, uint32_t which, struct entry entry);
-/* Starts an incarnation, keeping at most TRAIL_LOOSE_MAX provisional. Returns false if the log is full. */
+/* Starts an incarnation, keeping at most INCARNATIONS_PROVISIONAL_MAX provisional. Returns false if the log is full. */
 bool replica_log_add_incarnation(struct history *h, uint64_t incarnation_id);
 /* Copies the last incarnation's writes to a new log, with nets relative to its start. `replica` is the source's
  * index. */
@@ -47,7 +47,7 @@ bool replica_log_is_provisional(const struct history *h, uint64_t from, uint64_t
 /* The seqs of the entry's before-images, descending: the versions that were current when each earlier incarnation from
  * `finalized` on began. */
 uint32_t replica_log_before_images(const struct history *h, uint32_t which, uint64_t seq, uint64_t finalized,
-                                   uint64_t ret_seqs[BLOCK_OLDER_MAX]);
+                                   uint64_t ret_seqs[BEFORE_IMAGES_MAX]);
 /* Whether a node whose version covers this write must hold it or a later one: it is its counter's latest, or the
  * before-image of a provisional incarnation. */
 bool replica_log_is_live(const struct history *h, uint32_t at);

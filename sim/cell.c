@@ -16,31 +16,31 @@ cell_ref cell_of(const struct keyspace *k, struct bytes name)
     return number > 0 ? cell_ref_of(k, s, number) : 0;
 }
 
-uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct share **ret_entries)
+uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct replica_entry **ret_entries)
 {
     const cell_ref ref = cell_of(k, name);
     const struct cell *c = ref > 0 ? shard_cell(&k->shards[ref >> 32], (uint32_t)ref) : NULL;
-    if (!c || cell_is_compact(c)) return 0;
+    if (!c || cell_is_inline(c)) return 0;
     static struct counter_room room;
     const struct counter_view view = cell_view(&k->shards[ref >> 32], c, &room);
-    *ret_entries = view.shares;
+    *ret_entries = view.entries;
     return view.count;
 }
 
-static uint64_t baselines_sum(const struct replicas *replicas, const struct base_list *list)
+static uint64_t baselines_sum(const struct replicas *replicas, const struct baseline_list *list)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < list->count; i++) {
-        const struct replica_base *item = &list->items[i];
-        const uint64_t baseline[] = { item->base.seq, (uint64_t)item->base.net };
+        const struct replica_baseline *item = &list->items[i];
+        const uint64_t baseline[] = { item->baseline.seq, (uint64_t)item->baseline.net };
         const struct id128 *id = replicas_id(replicas, item->replica);
-        if (item->boot == 0)
+        if (item->incarnation_id == 0)
             sum += XXH3_64bits_withSeed(baseline, sizeof baseline, XXH3_64bits(id->bytes, sizeof id->bytes));
     }
     return sum;
 }
 
-static uint64_t timestamp_sum(const struct replicas *replicas, struct stamp timestamp)
+static uint64_t timestamp_sum(const struct replicas *replicas, struct timestamp timestamp)
 {
     const struct id128 *id = replicas_id(replicas, timestamp.replica);
     return XXH3_64bits_withSeed(id->bytes, sizeof id->bytes, timestamp.time);
@@ -65,12 +65,12 @@ uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *e
     const struct extras none = { .add_seq = entry->seq }, *x = entry->extras ? entry->extras : &none;
     const uint64_t facts[] = { x->add_seq,
                                x->after,
-                               x->self_base.seq,
-                               (uint64_t)x->self_base.net,
-                               timestamp_sum(replicas, x->assigned.stamp),
+                               x->self_baseline.seq,
+                               (uint64_t)x->self_baseline.net,
+                               timestamp_sum(replicas, x->assigned.timestamp),
                                x->assigned.has_value,
                                (uint64_t)x->assigned.value,
-                               baselines_sum(replicas, &x->bases),
+                               baselines_sum(replicas, &x->baselines),
                                entry_lifetime_sum(entry) };
     return XXH3_64bits(facts, sizeof facts);
 }

@@ -9,7 +9,7 @@ cell_ref cell_of(const struct keyspace *k, struct bytes name); /* 0: no cell */
 /* Visits one counter. Returns false if it has no cell. */
 bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor, void *context);
 /* The entries of an expanded counter, including pending writes; none for an inline one. Valid until the next call. */
-uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct share **ret_entries);
+uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct replica_entry **ret_entries);
 /* A hash of everything in an entry except its net, equal on all nodes. It excludes the provenance of baselines, which
  * each node drops when it learns of the finalization. */
 uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *entry);

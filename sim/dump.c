@@ -30,10 +30,10 @@ static void print_generation(const struct dump *d, generation_id g)
 
 static void print_ttl(const struct dump *d, const char *label, const struct ttl *ttl)
 {
-    if (ttl->stamp == 0) return;
+    if (ttl->timestamp == 0) return;
     fprintf(stderr, "; %s ", label);
     print_generation(d, ttl->since);
-    fprintf(stderr, " to %.3f", from_now(d, ttl->stamp));
+    fprintf(stderr, " to %.3f", from_now(d, ttl->timestamp));
     if (ttl->at_ms < EXPIRY_NEVER) fprintf(stderr, " at %.0f", from_now(d, ttl->at_ms * 1000));
 }
 
@@ -41,26 +41,26 @@ static void print_extras(const struct dump *d, const struct extras *x)
 {
     fprintf(stderr, "; added at %" PRIu64 "%s", x->add_seq, x->after ? ", open" : "");
     if (x->is_decimal) fputs(", decimal", stderr);
-    if (x->self_base.seq > 0)
-        fprintf(stderr, "; self baseline %" PRIu64 "=%" PRIx64, x->self_base.seq, (uint64_t)x->self_base.net);
+    if (x->self_baseline.seq > 0)
+        fprintf(stderr, "; self baseline %" PRIu64 "=%" PRIx64, x->self_baseline.seq, (uint64_t)x->self_baseline.net);
     for (const struct part *p = x->parts.items; x->parts.count > 0 && p < x->parts.items + x->parts.count; p++) {
         fprintf(stderr, "; part %" PRIu64 "=%" PRIx64 "%s ", p->seq, (uint64_t)p->net, p->is_decimal ? " decimal" : "");
         print_generation(d, p->generation);
     }
-    if (x->assigned.stamp.time > 0) fprintf(stderr, "; reset at %.3f", from_now(d, x->assigned.stamp.time));
+    if (x->assigned.timestamp.time > 0) fprintf(stderr, "; reset at %.3f", from_now(d, x->assigned.timestamp.time));
     if (x->assigned.has_value) {
         fprintf(stderr, "; value %" PRIx64 "%s ", (uint64_t)x->assigned.value, x->assigned.created > 0 ? " NX" : "");
         print_generation(d, x->assigned.generation);
         if (x->assigned.fraction != 0) fprintf(stderr, ", fraction %" PRId64, x->assigned.fraction);
         if (x->assigned.text) fprintf(stderr, ", text of %u bytes", x->assigned.text_len);
     }
-    for (uint32_t i = 0; i < x->bases.count; i++) {
-        const struct replica_base *b = &x->bases.items[i];
-        if (b->boot == 0)
+    for (uint32_t i = 0; i < x->baselines.count; i++) {
+        const struct replica_baseline *b = &x->baselines.items[i];
+        if (b->incarnation_id == 0)
             fprintf(stderr, "; baseline for %02x %" PRIu64, replicas_id(d->replicas, b->replica)->bytes[0],
-                    b->base.seq);
+                    b->baseline.seq);
         else
-            fprintf(stderr, ", provenance at %" PRIu64 " (part %d)", b->base.seq, (int)b->part);
+            fprintf(stderr, ", provenance at %" PRIu64 " (part %d)", b->baseline.seq, (int)b->resolved);
     }
     print_ttl(d, "TTL", &x->ttls.current);
     print_ttl(d, "ended", &x->ttls.ended);
@@ -71,10 +71,10 @@ static void print_counter(void *context, const struct visit *visit)
     const struct dump *d = context;
     const struct name_parts name = name_decode(visit->name);
     for (uint32_t i = 0; i < visit->count && bytes_equal(name.key, d->key); i++) {
-        const struct entry *entry = &visit->shares[i].entry;
+        const struct entry *entry = &visit->entries[i].entry;
         fprintf(stderr, "  %s%.*s replica %02x: %" PRIu64 "=%" PRIx64 " ", name.kind == NAME_HEAD ? "head" : "",
                 (int)name.field.len, name.field.len > 0 ? (const char *)name.field.ptr : "",
-                replicas_id(d->replicas, visit->shares[i].replica)->bytes[0], entry->seq, (uint64_t)entry->net);
+                replicas_id(d->replicas, visit->entries[i].replica)->bytes[0], entry->seq, (uint64_t)entry->net);
         print_generation(d, entry->generation);
         if (entry->position > 0) fprintf(stderr, "; position %u", entry->position);
         if (entry->extras) print_extras(d, entry->extras);

@@ -110,7 +110,7 @@ void sim_plan_at(struct sim *s, uint64_t delay_ms, uint32_t what, uint32_t node)
 MUST_USE enum err sim_add(struct sim *s, uint32_t node, const char *name, int64_t delta);
 /* A client's read, released by the same rule. With grow_only it must not return less than an earlier reply. */
 void sim_get(struct sim *s, uint32_t node, const char *name);
-struct seen sim_read(struct sim *s, uint32_t node, const char *name);
+struct read_result sim_read(struct sim *s, uint32_t node, const char *name);
 int64_t sim_value(struct sim *s, uint32_t node, const char *name);
 struct change; /* keyspace/change.h */
 struct named_amount;

@@ -49,27 +49,27 @@ MUTANTS = (
         "merge_by_maximum",
         "of two entries the one with the higher seq is the newer, not the one with the higher net",
         "src/keyspace/merge/merge.c",
-        "    ret_news->is_new = seq > before;\n",
-        "    ret_news->is_new = before == 0 || entry->net > old.net;\n",
+        "    ret_result->is_new = seq > before;\n",
+        "    ret_result->is_new = before == 0 || entry->net > old.net;\n",
         quick=True),
     Mutant(
         "last_one_wins",
         "an entry that comes late never takes the place of a newer one",
         "src/keyspace/merge/merge.c",
-        "    ret_news->is_new = seq > before;\n",
-        "    ret_news->is_new = seq != before;\n"),
+        "    ret_result->is_new = seq > before;\n",
+        "    ret_result->is_new = seq != before;\n"),
     Mutant(
         "short_way_takes_any_entry",
         "the short way of a plain entry is for newer ones alone",
         "src/keyspace/store/in_place.c",
-        "    if (share->entry.seq <= old.seq || ",
-        "    if (share->entry.seq == old.seq || "),
+        "    if (re->entry.seq <= old.seq || ",
+        "    if (re->entry.seq == old.seq || "),
     Mutant(
         "short_way_forgets_older_versions",
         "the short way of a commit is not for an entry that stood when a loose boot began",
         "src/keyspace/merge/commit.c",
-        "(durable > 0 && durable <= taking->stood)",
-        "(durable > 0 && durable < taking->stood)",
+        "(durable > 0 && durable <= encoder->image_seq_max)",
+        "(durable > 0 && durable < encoder->image_seq_max)",
         always=FORKS),
     Mutant(
         "supersedes_a_neighbour",
@@ -81,20 +81,22 @@ MUTANTS = (
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
         "src/keyspace/store/shard.c",
-        "    const generation_id longest = full_refresh(f, ROLE_COUNTER, by);\n",
-        "    const generation_id longest = f->has_extras || f->count < 2 ? full_refresh(f, ROLE_COUNTER, by) : 0;\n"),
+        "    const generation_id longest = expanded_refresh(f, ROLE_COUNTER, by);\n",
+        "    const generation_id longest = f->has_extras || f->count < 2 ? expanded_refresh(f, ROLE_COUNTER, by) "
+        ": 0;\n"),
     Mutant(
         "spill_publishes_pending",
         "what is pending is not in the durable entry, also when a cell becomes a full one",
         "src/keyspace/store/encoding.c",
-        "    f->shown = cell_whole(c);\n",
-        "    f->shown = cell_whole(c);\n    if (c->open) f->durable.net += cell_pending(s, c);\n"),
+        "    f->value = cell_whole(c);\n",
+        "    f->value = cell_whole(c);\n"
+        "    if (c->pending) f->durable.net += cell_pending(s, c);\n"),
     Mutant(
         "sum_forgets_what_was_there",
         "a peer's newer entry takes the place of its older one, and adds only what is more",
         "src/keyspace/store/in_place.c",
-        "entry_sum(&share->entry) - entry_sum(&old);",
-        "entry_sum(&share->entry);",
+        "entry_sum(&re->entry) - entry_sum(&old);",
+        "entry_sum(&re->entry);",
         quick=True),
     Mutant(
         "serialized_seals_what_is_durable",
@@ -122,20 +124,20 @@ MUTANTS = (
         "base_beyond_the_entry_counts",
         "a share whose known entry is older than what a reset has seen counts nothing",
         "src/crdt/contents.c",
-        "c->is_foreign && seq <= c->base.seq;",
-        "c->is_foreign && seq <= c->base.seq && c->base.seq <= c->view.shares[c->share].entry.seq;"),
+        "c->is_foreign && seq <= c->baseline.seq;",
+        "c->is_foreign && seq <= c->baseline.seq && c->baseline.seq <= c->view.entries[c->entry_index].entry.seq;"),
     Mutant(
         "second_reset_keeps_the_first_base",
         "a reset raises what an earlier one of its node had seen",
-        "src/crdt/bases.c",
-        "        const bool is_more = has_y && (!has_x || y->base.seq > x->base.seq);\n",
+        "src/crdt/baselines.c",
+        "        const bool is_more = has_y && (!has_x || y->baseline.seq > x->baseline.seq);\n",
         "        const bool is_more = has_y && !has_x;\n"),
     Mutant(
         "reset_and_increment_in_one_commit",
         "a counter that is incremented after its owner's reset exists, also if both are in one commit",
         "src/crdt/reset.c",
         "after = extras_have_boundary(own->extras);",
-        "after = extras_have_boundary(own->extras) && own->extras->self_base.seq < seq_open;"),
+        "after = extras_have_boundary(own->extras) && own->extras->self_baseline.seq < pending_seq;"),
     Mutant(
         "stamp_by_the_clock_alone",
         "an assignment is later than all that its node knew of, also if its clock is slow",
@@ -152,13 +154,13 @@ MUTANTS = (
         "taken_over_base_forgets_what_came_after",
         "a counter that was incremented after a reset exists, also when its owner has taken the reset's base over",
         "src/crdt/reset.c",
-        "    x->after = open_part_survives(own, base);\n",
+        "    x->after = open_part_survives(own, baseline);\n",
         "    x->after = false;\n"),
     Mutant(
         "drain_takes_all_that_shows",
         "a drain takes this node's own increments and nobody else's",
         "src/crdt/reset.c",
-        "if (share_is_former(replicas, &view.shares[i]) && !has_only",
+        "if (entry_is_former(replicas, &view.entries[i]) && !has_only",
         "if (replicas && !has_only"),
     Mutant(
         "drain_skips_former_ids",
@@ -182,14 +184,14 @@ MUTANTS = (
         "ownerless_finalized_without_votes",
         "a replica without an owner is finalized only after every member has voted",
         "src/node/replication/finalize.c",
-        "        have_all_voted &= claim.pledged >= vote;\n",
+        "        have_all_voted &= claim.voted >= vote;\n",
         ""),
     Mutant(
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
         "src/keyspace/ops/bulk_reset.c",
         "if (cell_exists(c)) err",
-        "if (seen.value != 0) err"),
+        "if (reading.value != 0) err"),
 
     # --- Conditions
 
@@ -197,8 +199,8 @@ MUTANTS = (
         "no_deadline_is_the_soonest",
         "for EXPIRE GT and LT a counter without a deadline ends never, not at once",
         "src/keyspace/ops/change.c",
-        "ends_ms = seen->expires_ms > 0 ? seen->expires_ms : EXPIRY_NEVER;",
-        "ends_ms = seen->expires_ms;"),
+        "expires_ms = reading->expires_ms > 0 ? reading->expires_ms : EXPIRY_NEVER;",
+        "expires_ms = reading->expires_ms;"),
     Mutant(
         "bounds_have_one_side",
         "INCREX stays above its lower bound too",
@@ -218,8 +220,8 @@ MUTANTS = (
         "read_after_the_end",
         "a read judges deadlines by the clock as it is",
         "src/keyspace/store/shard.c",
-        "    if (!times_are_fresh(times, by)) {\n",
-        "    if (!times_are_fresh(times, by) && number == 0) {\n"),
+        "    if (!times_are_current(times, by)) {\n",
+        "    if (!times_are_current(times, by) && number == 0) {\n"),
     Mutant(
         "set_keeps_the_deadline",
         "SET takes the deadline away unless told otherwise",
@@ -248,7 +250,7 @@ MUTANTS = (
         "begins_without_a_word",
         "an entry that may have been dropped says that it begins anew, so that older resets take nothing off it",
         "src/keyspace/gc/collect.c",
-        "    if (is_own && share->entry.seq > keyspace_gone(k))\n",
+        "    if (is_own && share->entry.seq > keyspace_dropped_seq(k))\n",
         "    if (is_own && share->entry.seq == UINT64_MAX)\n",
         always=("FORGET", "KILL", "START"),
         nodes=2),
@@ -281,13 +283,13 @@ MUTANTS = (
         "reply_waits_for_last_commit",
         "a reply waits for the commit that takes the change, not for the one before it",
         "src/keyspace/store/increment.c",
-        "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };",
-        "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number - 1 };"),
+        "    *ret_reading = (struct read_result){ .value = net, .exists = true, .commit = s->number };",
+        "    *ret_reading = (struct read_result){ .value = net, .exists = true, .commit = s->number - 1 };"),
     Mutant(
         "read_waits_for_nothing",
         "a read that shows what is pending waits like a write",
         "src/keyspace/store/shard.c",
-        "    return widen(shard_open_record(s, c->open)->commit, s->number);\n",
+        "    return widen(shard_pending_record(s, c->pending)->commit, s->number);\n",
         "    return widen(0, 0);\n"),
     Mutant(
         "commit_before_boot_is_synced",
@@ -320,9 +322,9 @@ MUTANTS = (
         "durability_not_told",
         "a peer hears when its entries have become durable here",
         "src/cluster/digest.c",
-        "    return item->known == claim->told_known && item->durable == claim->told_durable && "
-        "item->firm == claim->told_firm &&\n",
-        "    return item->known == claim->told_known && item->firm == claim->told_firm &&\n"),
+        "return item->known == claim->told_known && item->durable == claim->told_durable &&\n"
+        "           item->finalized == claim->told_firm &&",
+        "return item->known == claim->told_known && item->finalized == claim->told_firm &&"),
 
     # --- What comes in
 
@@ -392,7 +394,7 @@ MUTANTS = (
         "src/cluster/sweep.c",
         "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n",
         "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n"
-        "    if (g->runs_count == 0) to = g->want.to = replicas_known(s->replicas, g->want.replica)->known;\n"),
+        "    if (g->runs_count == 0) to = g->want.to = replicas_version(s->replicas, g->want.replica)->known;\n"),
     Mutant(
         "sweep_in_order_of_the_walk",
         "a sweep sends in order of seq",
@@ -505,7 +507,7 @@ MUTANTS = (
         "what stands behind a hole is not claimed before the peers have given what they have of the hole",
         "src/node/replication/apply.c",
         "    if (err == ERR_OK) note_settled(n, item);\n",
-        "    replicas_raise_known(n->replicas, item->replica, item->head.to, item->head.nonce);\n",
+        "    replicas_raise_known(n->replicas, item->replica, item->head.to, item->head.incarnation_id);\n",
         always=DAMAGE),
     Mutant(
         "unclaimed_stays_so",
@@ -518,14 +520,15 @@ MUTANTS = (
         "snapshot_forgets_the_unclaimed",
         "a snapshot's trails reach as far as its entries, also those that are not claimed yet",
         "src/node/records.c",
-        "known_reach(replicas_known(n->replicas, i)), 0,",
-        "replicas_known(n->replicas, i)->known, 0,",
+        "version_highest_seq(replicas_version(n->replicas, i)),\n"
+        "                                   0,",
+        "replicas_version(n->replicas, i)->known, 0,",
         always=DAMAGE),
     Mutant(
         "unclaimed_has_no_history",
         "another history is found also where it differs from what is not claimed yet",
         "src/node/replication/fork.c",
-        "known->durable : known_reach(known);",
+        "known->durable : version_highest_seq(known);",
         "known->durable : known->known;",
         always=DAMAGE + FORKS),
     Mutant(
@@ -549,22 +552,24 @@ MUTANTS = (
         "nonce_is_forgotten",
         "a peer's claim is of this history only if it names the boot that wrote that seq here",
         "src/node/replication/fork.c",
-        "        fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), item->nonce);\n",
-        "        fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), 0);\n",
+        "        fits = fits && !incarnations_differ(incarnations_writer_at(history, item->known), item->nonce);\n",
+        "        fits = fits && !incarnations_differ(incarnations_writer_at(history, item->known), 0);\n",
         always=FORKS),
     Mutant(
         "base_is_not_checked",
         "a block of another history is refused: its base is the boot that wrote what is here",
         "src/crdt/block_read.c",
-        "seq == head->from ? head->base : head->nonce);\n",
-        "seq == head->from ? 0 : head->nonce); /* it goes on from here */\n",
+        "seq == header->from ? header->prev_incarnation_id : header->incarnation_id);\n",
+        "seq == header->from ? 0 : header->incarnation_id); \n",
         always=FORKS, often=("START", *FORKS), nodes=4),
     Mutant(
         "split_without_older_versions",
         "the entries of a loose boot carry the versions that they superseded",
         "src/keyspace/merge/commit.c",
-        "    if (taking.loose && !trail_is_loose(taking.loose, 0, UINT64_MAX)) taking.loose = NULL;\n",
-        "    if (taking.loose && !trail_is_loose(taking.loose, seq_first, UINT64_MAX)) taking.loose = NULL;\n",
+        "if (encoder.provisional && !incarnations_have_provisional(encoder.provisional, 0, UINT64_MAX))\n"
+        "        encoder.provisional = NULL;",
+        "if (encoder.provisional && !incarnations_have_provisional(encoder.provisional, seq_first, UINT64_MAX)) e"
+        "ncoder.provisional = NULL;",
         always=FORKS),
     Mutant(
         "firm_at_once",
@@ -583,13 +588,14 @@ MUTANTS = (
         "a pledge is on disk before it is given",
         "src/node/replication/history.c",
         "        if (sync->vote.append == 0 || sync->vote.append > append) continue;\n",
-        "        if (append == 0 || (sync->vote.pledged == 0 && sync->vote.firm == 0)) continue;\n"),
+        "        if (append == 0 || (sync->vote.voted == 0 && sync->vote.finalized == 0)) continue;\n"),
     Mutant(
         "snapshot_forgets_older_versions",
         "a snapshot holds the superseded versions too",
         "src/keyspace/ops/snapshot_blocks.c",
-        "    block_put_older(&slot->writer, c->replicas, visit->name, &share->entry, older, older_count);\n",
-        "    block_put_older(&slot->writer, c->replicas, visit->name, &share->entry, older, 0 * older_count);\n",
+        "    block_put_with_images(&slot->writer, c->replicas, visit->name, &re->entry, images, image_count);\n",
+        "    block_put_with_images(&slot->writer, c->replicas, visit->name, &re->entry, images, 0 * image_count);"
+        "\n",
         always=FORKS),
 
     # --- Membership
@@ -774,7 +780,7 @@ MUTANTS = (
         "receipt_of_lost_write",
         "a later incarnation that reuses a seq does not put a lost receipt in force",
         "src/node/ids/receipt_sync.c",
-        "i + 1 < trail->count ? trail->boots[i + 1].start : UINT64_MAX",
+        "i + 1 < history->count ? history->incarnations[i + 1].start : UINT64_MAX",
         "UINT64_MAX",
         scenario="SIM-25"),
     Mutant(
@@ -788,7 +794,7 @@ MUTANTS = (
         "receipt_not_reassigned",
         "receipts follow their incarnation to a new replica",
         "src/node/ids/receipt_sync.c",
-        "trail_split_id(&log->writer, log->nonce)",
+        "incarnations_reassigned_id(&log->writer, log->nonce)",
         "log->writer",
         scenario="SIM-25c"),
     Mutant(

@@ -7,8 +7,8 @@ EXPIRY_MUTANTS = (
         "ttl_covers_every_older",
         "a TTL does not cover the generations that had ended when it was set",
         "src/crdt/lifetime.c",
-        "ttl->stamp > 0 && ttl->since <= g && ",
-        "ttl->stamp > 0 && ",
+        "ttl->timestamp > 0 && ttl->since <= g && ",
+        "ttl->timestamp > 0 && ",
         scenario="SIM-80h"),
     Mutant(
         "oldest_ttl_wins",
@@ -42,8 +42,9 @@ EXPIRY_MUTANTS = (
         "passed_ttl_forgotten",
         "a replica's record keeps covering the generations that its earlier TTLs ended",
         "src/crdt/lifetime.c",
-        "    const bool had_ended = own->ended.stamp > 0;\n",
-        "    const bool had_ended = own->ended.stamp > 0;\n    if (passed) return record;\n",
+        "    const bool had_ended = own->ended.timestamp > 0;\n",
+        "    const bool had_ended = own->ended.timestamp > 0;\n"
+        "    if (passed) return record;\n",
         scenario="SIM-80h"),
     Mutant(
         "passed_ttl_extended",
@@ -57,7 +58,7 @@ EXPIRY_MUTANTS = (
         "a write joins the live generation",
         "src/keyspace/store/write.c",
         "if (!survey_has_live(&state->survey)) return start_generation(state);",
-        "if (!survey_has_live(&state->survey) || state->stamp > 0) return start_generation(state);",
+        "if (!survey_has_live(&state->survey) || state->timestamp > 0) return start_generation(state);",
         scenario="SIM-80h"),
     Mutant(
         "write_moves_earlier_increments",
@@ -84,8 +85,8 @@ EXPIRY_MUTANTS = (
         "last_set_nx_wins",
         "of concurrent SET NX values, the earliest counts",
         "src/crdt/contents.c",
-        "value_precedes(replicas, &view.shares[h.share], assigner)",
-        "value_precedes(replicas, assigner, &view.shares[h.share])",
+        "value_precedes(replicas, &view.entries[h.entry_index], assigner)",
+        "value_precedes(replicas, assigner, &view.entries[h.entry_index])",
         scenario="SIM-80f"),
     Mutant(
         "deleted_set_nx_counts",

@@ -49,8 +49,8 @@ GC_MUTANTS = (
         "earlier_incarnations_wait",
         "earlier incarnations are finalized without delay",
         "src/node/replication/finalize.c",
-        "    if (trail_is_loose(trail, 0, n->boot_start))\n",
-        "    if (trail_is_loose(trail, 0, n->boot_start) && has_listened(n))\n",
+        "    if (incarnations_have_provisional(history, 0, n->boot_start))\n",
+        "    if (incarnations_have_provisional(history, 0, n->boot_start) && has_listened(n))\n",
         scenario="SIM-50d"),
     Mutant(
         "unverified_vote_skipped",
@@ -105,7 +105,7 @@ GC_MUTANTS = (
         "horizon_not_inherited",
         "a node takes over the GC horizon of its source",
         "src/node/gc/horizon.c",
-        "    replicas_raise_floor(n->replicas, replica, floor);\n",
+        "    replicas_raise_gc_horizon(n->replicas, replica, floor);\n",
         "",
         scenario="SIM-60c"),
     Mutant(
@@ -336,7 +336,7 @@ GC_MUTANTS = (
         "resync_skips_values",
         "an entry that holds only a SET is not a tombstone",
         "src/node/gc/reconcile.c",
-        "entry_is_bare(&share->entry)",
+        "entry_is_tombstone(&share->entry)",
         "share->entry.net == 0",
         scenario="SIM-50h"),
     Mutant(
@@ -350,14 +350,14 @@ GC_MUTANTS = (
         "baseline_outlives_retirement",
         "the baseline for a retired entry is collected",
         "src/crdt/gc/rules.c",
-        "return item->base.seq <= marks->horizons[item->replica] &&",
-        "return item->base.seq > marks->horizons[item->replica] &&",
+        "return item->baseline.seq <= marks->horizons[item->replica] &&",
+        "return item->baseline.seq > marks->horizons[item->replica] &&",
         scenario="SIM-70"),
     Mutant(
         "retirement_keeps_horizon",
         "retirement raises the replica's GC horizon",
         "src/node/gc/discards.c",
-        "            replicas_raise_floor(n->replicas, version.replica, version.seq);\n",
+        "            replicas_raise_gc_horizon(n->replicas, version.replica, version.seq);\n",
         "",
         scenario="SIM-70c"),
     Mutant(

@@ -49,8 +49,9 @@ TYPE_MUTANTS = (
         "sadd_skips_a_member",
         "SADD of an existing member survives a concurrent SREM",
         "src/keyspace/set/set.c",
-        "    struct seen added = { 0 };\n",
-        "    if (member->exists) return ERR_OK;\n    struct seen added = { 0 };\n",
+        "    struct read_result added = { 0 };\n",
+        "    if (member->exists) return ERR_OK;\n"
+        "    struct read_result added = { 0 };\n",
         scenario="SIM-82b"),
     Mutant(
         "store_skips_a_member",
@@ -101,7 +102,7 @@ TYPE_MUTANTS = (
         "score_index_misses_expiry",
         "a sorted set is ranked again when a part of it expires or returns",
         "src/keyspace/store/collection.c",
-        "    if (news.changes_liveness) invalidate_indexes(s, h);\n",
+        "    if (events.changes_liveness) invalidate_indexes(s, h);\n",
         "",
         scenario="SIM-81"),
     Mutant(
@@ -129,8 +130,8 @@ TYPE_MUTANTS = (
         "deletion_spares_unseen_members",
         "a DEL clears the members of a HyperLogLog that it has not seen",
         "src/keyspace/merge/merge.c",
-        "if (news.has_new_stamp) err =",
-        "if (news.has_new_stamp && !news.is_new) err =",
+        "if (result.has_new_timestamp) err =",
+        "if (result.has_new_timestamp && !result.is_new) err =",
         scenario="SIM-82b"),
     Mutant(
         "sketch_deletion_not_pinned",

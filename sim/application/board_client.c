@@ -122,7 +122,7 @@ static enum err add_groups(const struct board_client *c, struct keyspace *k, con
     for (uint32_t group = 0; group < BOARD_GROUPS; group++) {
         for (uint32_t i = 0; c->command.added >> group & 1 && i < group_size(group) && err == ERR_OK; i++) {
             char text[16];
-            struct seen seen;
+            struct read_result seen;
             const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "%c%u", 'A' + group, i));
             err = c->boards->type == KEY_SET
                       ? keyspace_set_write(k, key, &(struct set_write){ .kind = SET_ADD },

@@ -15,7 +15,7 @@ bool client_can_reach(const struct client *c, uint32_t node)
 {
     if (!sim_is_up(c->sim, node) || sim_machine(c->sim, node)->paused) return false;
     /* After a start, the server accepts no connection until it can set TTLs. */
-    return !keyspace_deadlines_refused(node_keyspace(sim_node(c->sim, node)));
+    return !keyspace_ttls_refused(node_keyspace(sim_node(c->sim, node)));
 }
 
 static void poll_barrier(struct client *c, uint32_t node)
@@ -86,7 +86,7 @@ static enum err write_key(struct keyspace *k, const struct key_ref *ref, const s
     change.any_type = change.kind != CHANGE_ADD;
     if (command->id > 0)
         return keyspace_add_once(k, ref->hash, name, &change, (struct request_id){ .low = command->id }, changed);
-    if (change.kind != CHANGE_ADD || change.life != LIFE_KEEP || change.is_decimal)
+    if (change.kind != CHANGE_ADD || change.ttl != TTL_CHANGE_KEEP || change.is_decimal)
         return keyspace_change(k, ref->hash, name, &change, changed);
     changed->done = true;
     return keyspace_add(k, ref->hash, name, change.amount, &changed->after);
@@ -120,7 +120,7 @@ struct key_view client_read(struct client *c, struct request *request, const str
     struct keyspace *k = node_keyspace(sim_node(c->sim, request->node));
     const struct key_ref ref = client_key_ref(k, key);
     struct name_buffer room;
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(k, ref.hash, key_stored_name(&ref, &room), &reading);
     c->sim->tally->reads++;
     request_wait_for(request, reading.commit);

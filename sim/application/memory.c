@@ -39,7 +39,7 @@ static void create_key(struct traffic *t, uint32_t number)
     const enum key_use use = number % USE_COUNT;
     const uint32_t turn = number / USE_COUNT;
     const struct change write = { .kind = use == USE_CACHE ? CHANGE_SET : CHANGE_ADD, .amount = 1 };
-    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = TTL_MS };
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = TTL_MS };
     send_command(t, turn, number, (struct client_command){ .change = write, .is_on_field = use == USE_HASH });
     send_command(t, turn, number, (struct client_command){ .change = expire });
 }
@@ -49,7 +49,7 @@ static void write_again(struct traffic *t, uint32_t number)
 {
     const enum key_use use = number % USE_COUNT;
     const uint32_t turn = number / USE_COUNT + 1;
-    const struct change add = { .kind = CHANGE_ADD, .amount = 1, .life = LIFE_LASTS, .at_ms = TTL_MS };
+    const struct change add = { .kind = CHANGE_ADD, .amount = 1, .ttl = TTL_CHANGE_AFTER, .at_ms = TTL_MS };
     if (use == USE_SHARED_LIMITER) send_command(t, turn, number, (struct client_command){ .change = add });
     if (use == USE_DELETED) send_command(t, turn, number, (struct client_command){ .change.kind = CHANGE_DELETE });
 }

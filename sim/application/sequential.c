@@ -13,9 +13,9 @@ enum reply { REPLY_DONE, REPLY_NOT_DONE, REPLY_WRONG_TYPE };
 static bool allows_expiry(const struct key_view *key, uint32_t conditions, uint64_t at_ms)
 {
     const uint64_t current_ms = key->expires_ms > 0 ? key->expires_ms : UINT64_MAX;
-    if (conditions & (key->expires_ms > 0 ? IF_IMMORTAL : IF_MORTAL)) return false;
-    if (conditions & IF_ENDS_LATER) return at_ms > current_ms;
-    return !(conditions & IF_ENDS_SOONER) || at_ms < current_ms;
+    if (conditions & (key->expires_ms > 0 ? IF_NO_TTL : IF_HAS_TTL)) return false;
+    if (conditions & IF_EXPIRES_LATER) return at_ms > current_ms;
+    return !(conditions & IF_EXPIRES_SOONER) || at_ms < current_ms;
 }
 
 static enum reply model_field(struct key_view *key, uint32_t field, const struct change *change)
@@ -44,8 +44,8 @@ static enum reply model_key(struct key_view *key, const struct change *change)
         key->exists = key->has_field[0] = true;
         key->values[0] += change->amount;
     }
-    if (change->life != LIFE_KEEP && allows_expiry(key, change->life_conditions, change->at_ms))
-        key->expires_ms = change->life == LIFE_ENDS ? change->at_ms : 0;
+    if (change->ttl != TTL_CHANGE_KEEP && allows_expiry(key, change->ttl_conditions, change->at_ms))
+        key->expires_ms = change->ttl == TTL_CHANGE_AT ? change->at_ms : 0;
     return REPLY_DONE;
 }
 
@@ -58,28 +58,28 @@ static uint32_t draw(struct random *random, uint32_t below)
 
 static struct client_command draw_command(const struct sequential *s, struct random *random)
 {
-    static const enum change_kind kinds[] = { CHANGE_ADD,  CHANGE_ADD,  CHANGE_ADD, CHANGE_ADD, CHANGE_LIFE,
-                                              CHANGE_LIFE, CHANGE_LIFE, CHANGE_SET, CHANGE_SET, CHANGE_DELETE };
+    static const enum change_kind kinds[] = { CHANGE_ADD, CHANGE_ADD, CHANGE_ADD, CHANGE_ADD, CHANGE_TTL,
+                                              CHANGE_TTL, CHANGE_TTL, CHANGE_SET, CHANGE_SET, CHANGE_DELETE };
     static const uint32_t ttls_ms[] = { 100, 300, 1000, 1000, 3000, 9000, 20000, 600000 };
-    static const uint32_t if_ttl[] = { 0, 0, 0, 0, IF_IMMORTAL, IF_MORTAL, IF_ENDS_LATER, IF_ENDS_SOONER };
+    static const uint32_t if_ttl[] = { 0, 0, 0, 0, IF_NO_TTL, IF_HAS_TTL, IF_EXPIRES_LATER, IF_EXPIRES_SOONER };
     static const uint32_t if_value[] = { 0, IF_ABSENT, 0, IF_PRESENT };
     const bool prefers_fields = s->model.exists ? s->model.is_hash : draw(random, 2) == 0;
     struct client_command command = { .change.kind = kinds[draw(random, 10)] };
     struct change *change = &command.change;
     change->amount = (int64_t)draw(random, 5) - 2;
     change->at_ms = s->client->now_ms + s->client->margin_ms + ttls_ms[draw(random, 8)];
-    command.is_on_field = change->kind != CHANGE_LIFE && (draw(random, 8) > 0) == prefers_fields;
+    command.is_on_field = change->kind != CHANGE_TTL && (draw(random, 8) > 0) == prefers_fields;
     command.field = draw(random, KEY_FIELDS);
     if (change->kind == CHANGE_SET) change->conditions = if_value[draw(random, command.is_on_field ? 2 : 4)];
     if (command.is_on_field) return command;
-    if (change->kind == CHANGE_SET) change->life = (enum change_life)draw(random, LIFE_ENDS + 1);
+    if (change->kind == CHANGE_SET) change->ttl = (enum ttl_change)draw(random, TTL_CHANGE_AT + 1);
     if (change->kind == CHANGE_ADD && draw(random, 4) == 0) { /* INCREX */
-        change->life = LIFE_ENDS;
-        change->life_conditions = draw(random, 2) == 0 ? IF_IMMORTAL : 0;
+        change->ttl = TTL_CHANGE_AT;
+        change->ttl_conditions = draw(random, 2) == 0 ? IF_NO_TTL : 0;
     }
-    if (change->kind == CHANGE_LIFE) {
-        change->life = draw(random, 5) == 0 ? LIFE_FOREVER : LIFE_ENDS;
-        change->conditions = change->life == LIFE_FOREVER ? IF_MORTAL : if_ttl[draw(random, 8)];
+    if (change->kind == CHANGE_TTL) {
+        change->ttl = draw(random, 5) == 0 ? TTL_CHANGE_PERSIST : TTL_CHANGE_AT;
+        change->conditions = change->ttl == TTL_CHANGE_PERSIST ? IF_HAS_TTL : if_ttl[draw(random, 8)];
     }
     return command;
 }
@@ -131,7 +131,7 @@ void sequential_write(struct sequential *s, uint32_t node, struct random *random
     if (s->client->sim->tally->prints_trace)
         printf("n%u %s: kind %d, field %d, amount %lld, life %d until %llu, conditions %u and %u\n", request.node,
                s->key.name, (int)change->kind, command.is_on_field ? (int)command.field : -1, (long long)change->amount,
-               (int)change->life, (unsigned long long)change->at_ms, change->conditions, change->life_conditions);
+               (int)change->ttl, (unsigned long long)change->at_ms, change->conditions, change->ttl_conditions);
     const enum reply reply = err == ERR_WRONG_TYPE ? REPLY_WRONG_TYPE : is_done ? REPLY_DONE : REPLY_NOT_DONE;
     const enum reply expected =
         command.is_on_field ? model_field(&s->model, command.field, change) : model_key(&s->model, change);

@@ -61,7 +61,7 @@ static bool discards(struct timeouts *t, uint32_t node, struct stall_client *c, 
 static void run_stale_write(struct timeouts *t, uint32_t node, const struct client_key *key)
 {
     static const struct change changes[] = { { .kind = CHANGE_DELETE },
-                                             { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 1 } };
+                                             { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 1 } };
     if (!client_can_reach(t->client, node)) return;
     struct request request = client_begin(t->client, node);
     bool is_done = false;

@@ -67,7 +67,7 @@ static enum err write_string(const struct target *t, const struct typed_command 
     if (command->verb == VERB_ADD) change_set_decimal(&change, decimal_of_quanta(command->quanta));
     if (command->verb == VERB_ASSIGN) {
         change_set_value(&change, value_of_bytes(assigned_bytes(command, &room)));
-        change.life = LIFE_FOREVER;
+        change.ttl = TTL_CHANGE_PERSIST;
     }
     return keyspace_change(t->k, t->ref.hash, key_stored_name(&t->ref, &name), &change, changed);
 }
@@ -214,7 +214,7 @@ static void read_members(const struct target *t, struct typed_view *view)
 {
     struct member_page page = { 0 };
     do {
-        struct seen reading;
+        struct read_result reading;
         REQUIRE(keyspace_scan_members(t->k, &t->ref, view->type, PAGE_MEMBERS, &page, &reading) == ERR_OK);
         request_wait_for(t->request, reading.commit);
         for (struct member_value m; member_page_next(&page, &m);) {
@@ -232,7 +232,7 @@ static void check_score(const struct target *t, const struct scored_member *list
     const struct sorted_range range = { .kind = RANGE_OF_MEMBER, .low.name = listed->name };
     struct scored_member member = { .name = listed->name };
     struct rank_span span;
-    struct seen reading;
+    struct read_result reading;
     REQUIRE(keyspace_scores_get(t->k, &t->ref, &member, 1, &reading) == ERR_OK);
     REQUIRE(keyspace_range_locate(t->k, &t->ref, &range, &span, &reading) == ERR_OK);
     expect(t, member.exists && member.score == listed->score, "SCORE_ORDER", "ZRANGE and ZSCORE disagree");
@@ -243,7 +243,7 @@ static void read_scores(const struct target *t, struct typed_view *view)
 {
     const struct sorted_range all = { .kind = RANGE_BY_RANK, .high.rank = -1 };
     struct scored_page page = { 0 };
-    struct seen reading;
+    struct read_result reading;
     double previous = 0;
     REQUIRE(keyspace_range_read(t->k, &t->ref, &all, &page, &reading) == ERR_OK);
     request_wait_for(t->request, reading.commit);
@@ -264,7 +264,7 @@ static void read_scores(const struct target *t, struct typed_view *view)
 static void read_string(const struct target *t, struct typed_view *view)
 {
     struct buffer text = { 0 };
-    struct seen reading;
+    struct read_result reading;
     REQUIRE(keyspace_read(t->k, &t->ref, &reading, &text) == ERR_OK);
     take_value(append_member(t, view, bytes_of_text("")), reading.form, reading.value, bytes_of(text.ptr, text.len));
     buffer_release(&text);
@@ -275,7 +275,7 @@ void typed_read(struct client *c, struct request *request, const struct client_k
     const struct target t = target_of(c, request, key);
     struct name_buffer room;
     const struct bytes name = key_stored_name(&t.ref, &room);
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(t.k, t.ref.hash, name, &reading);
     c->sim->tally->reads++;
     request_wait_for(request, reading.commit);
@@ -332,7 +332,7 @@ enum err typed_add_elements(struct client *c, struct request *request, const str
         items[i] = bytes_of(&numbers[i], sizeof *numbers);
     }
     const struct hll_write write = { .elements = items, .count = elements.count };
-    struct seen reading;
+    struct read_result reading;
     bool is_changed;
     const enum err err = keyspace_hll_write(t.k, &t.ref, &write, &is_changed, &reading);
     if (err != ERR_OK) return err;
@@ -345,7 +345,7 @@ void typed_read_sketch(struct client *c, struct request *request, const struct c
                        struct hll *ret_registers)
 {
     const struct target t = target_of(c, request, key);
-    struct seen reading;
+    struct read_result reading;
     *ret_registers = (struct hll){ 0 };
     REQUIRE(keyspace_hll_read(t.k, &t.ref, ret_registers, &reading) == ERR_OK);
     REQUIRE(keyspace_hll_count(t.k, &t.ref, &reading) == ERR_OK);

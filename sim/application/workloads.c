@@ -100,7 +100,9 @@ static void report(struct transaction *t, enum operation_kind kind)
 
 static bool expire(struct transaction *t, uint32_t ttl_ms, uint32_t conditions)
 {
-    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = ttl_ms, .conditions = conditions };
+    const struct change change = {
+        .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ttl_ms, .conditions = conditions
+    };
     const bool is_done = send_command(t, &(struct client_command){ .change = change });
     t->report.ttl_ms = is_done ? ttl_ms : 0;
     return is_done;
@@ -123,7 +125,7 @@ static bool set(struct transaction *t, uint32_t ttl_ms, uint32_t conditions)
     t->report.write = client_history_new_write(t->h, 0, false);
     const struct change change = { .kind = CHANGE_SET,
                                    .amount = client_history_amount(t->h, t->report.write),
-                                   .life = ttl_ms > 0 ? LIFE_LASTS : LIFE_FOREVER,
+                                   .ttl = ttl_ms > 0 ? TTL_CHANGE_AFTER : TTL_CHANGE_PERSIST,
                                    .at_ms = ttl_ms,
                                    .conditions = conditions };
     const bool is_done = send_command(t, &(struct client_command){ .change = change });
@@ -153,13 +155,13 @@ static void slide(struct transaction *t)
 static void move_gauge(struct transaction *t, bool is_home)
 {
     const bool is_negative = !is_home && draw(t->w, 4) > 0;
-    add_and_expire(t, is_negative, is_negative ? IF_IMMORTAL : 0);
+    add_and_expire(t, is_negative, is_negative ? IF_NO_TTL : 0);
 }
 
 static void count_or_collect(struct transaction *t, bool is_home)
 {
     if (!is_home || draw(t->w, 3) > 0)
-        add_and_expire(t, false, draw(t->w, 2) == 0 ? IF_IMMORTAL : 0);
+        add_and_expire(t, false, draw(t->w, 2) == 0 ? IF_NO_TTL : 0);
     else if (send_command(t, &(struct client_command){ .change.kind = CHANGE_DELETE }))
         report(t, OPERATION_DELETE);
 }
@@ -198,7 +200,7 @@ static void run_transaction(struct workloads *w, struct session *s, uint32_t nod
         slide(&t);
         break;
     case WORKLOAD_FIXED:
-        add_and_expire(&t, false, IF_IMMORTAL);
+        add_and_expire(&t, false, IF_NO_TTL);
         break;
     case WORKLOAD_GAUGE:
         move_gauge(&t, node == s->home);

@@ -65,7 +65,7 @@ static bool check_counts(struct linearizability *h, uint32_t node, const struct 
 
 static void check_register(struct linearizability *h, uint32_t node)
 {
-    const struct seen reading = sim_read(h->sim, node, REGISTER);
+    const struct read_result reading = sim_read(h->sim, node, REGISTER);
     if (reading.exists == (h->register_value != 0) && reading.value == h->register_value) return;
     oracle_fail(h->sim, node, "LINEARIZABLE", "the register reads %lld after n%u has written %lld",
                 (long long)reading.value, h->register_writer, (long long)h->register_value);
@@ -77,8 +77,10 @@ static void write_both(struct linearizability *h, uint32_t node, bool has_all)
     struct keyspace *k = node_keyspace(sim_node(h->sim, node));
     const struct bytes counter = bytes_of_text(COUNTER), name = bytes_of_text(REGISTER);
     const int64_t value = sim_random(h->sim, 3) == 0 ? 0 : 1 + sim_random(h->sim, 1000000);
-    const struct change change = { .kind = value ? CHANGE_SET : CHANGE_DELETE, .amount = value, .life = LIFE_FOREVER };
-    struct seen reading;
+    const struct change change = { .kind = value ? CHANGE_SET : CHANGE_DELETE,
+                                   .amount = value,
+                                   .ttl = TTL_CHANGE_PERSIST };
+    struct read_result reading;
     struct changed changed;
     REQUIRE(++own->last.of[node] < 1u << DIGIT_BITS);
     REQUIRE(keyspace_add(k, keyspace_hash(k, counter), counter, INT64_C(1) << node * DIGIT_BITS, &reading) == ERR_OK);

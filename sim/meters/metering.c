@@ -78,11 +78,11 @@ static bool holds_the_same(struct sim *s, uint32_t node, uint32_t peer)
 {
     const struct replicas *own = node_replicas(sim_node(s, node)), *other = node_replicas(sim_node(s, peer));
     for (uint32_t replica = 1; replica < replicas_count(own); replica++) {
-        const struct known *version = replicas_known(own, replica);
+        const struct replica_version *version = replicas_version(own, replica);
         const uint32_t same = replicas_find(other, replicas_id(own, replica));
-        if (known_reach(version) == 0) continue;
-        if (same == REPLICA_NONE || replicas_known(other, same)->durable < known_reach(version) ||
-            replicas_known(other, same)->print != version->print)
+        if (version_highest_seq(version) == 0) continue;
+        if (same == REPLICA_NONE || replicas_version(other, same)->durable < version_highest_seq(version) ||
+            replicas_version(other, same)->fingerprint != version->fingerprint)
             return false;
     }
     return true;

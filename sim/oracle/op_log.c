@@ -124,14 +124,15 @@ static void record_block(struct sim *s, uint32_t node, uint64_t append, struct b
     struct bytes name;
     struct entry entry;
     REQUIRE(block_open(&reader, block) == ERR_OK);
-    uint32_t incarnation = incarnation_find(&s->op_log, reader.head.nonce);
-    if (incarnation == 0) incarnation = incarnation_add(&s->op_log, reader.head.nonce, reader.head.from, node);
+    uint32_t incarnation = incarnation_find(&s->op_log, reader.header.incarnation_id);
+    if (incarnation == 0)
+        incarnation = incarnation_add(&s->op_log, reader.header.incarnation_id, reader.header.from, node);
     struct incarnation_ops *b = &s->op_log.incarnations[incarnation];
     while (block_next(&reader, s->registry.replicas, &name, &entry) == ERR_OK) {
         uint32_t counter = registry_counter(&s->registry, name);
         struct pending_op *pending = pending_of(p, counter);
         const struct cleared *cleared = cleared_commit(pending, incarnation, &entry);
-        const bool is_tombstone = entry_is_bare(&entry);
+        const bool is_tombstone = entry_is_tombstone(&entry);
         extras_free(entry.extras);
         if (entry.seq != b->start + b->count + 1 || b->machine != node)
             oracle_fail(s, node, "SEQ_RISES", "own seq %llu of incarnation %llx, which wrote %u from %llu on",
@@ -201,18 +202,19 @@ void op_log_check_block(struct sim *s, uint32_t node, struct bytes block)
     struct entry entry;
     if (!op_log_is_enabled(s)) return;
     if (block_open(&reader, block) != ERR_OK) oracle_fail(s, node, "SAME_BYTES", "it sends a corrupt block");
-    const struct incarnation_ops *b = &s->op_log.incarnations[incarnation_find(&s->op_log, reader.head.nonce)];
+    const struct incarnation_ops *b =
+        &s->op_log.incarnations[incarnation_find(&s->op_log, reader.header.incarnation_id)];
     while (block_next(&reader, s->registry.replicas, &name, &entry) == ERR_OK) {
         extras_free(entry.extras);
         s->tally->checks[CHECK_SENT_DURABLE]++;
-        if (reader.head.nonce == 0) continue;
+        if (reader.header.incarnation_id == 0) continue;
         if (entry.seq <= b->start || entry.seq > b->synced)
             oracle_fail(s, node, "SENT_DURABLE", "seq %llu of incarnation %llx, which has %llu to %llu on its disk",
-                        (unsigned long long)entry.seq, (unsigned long long)reader.head.nonce,
+                        (unsigned long long)entry.seq, (unsigned long long)reader.header.incarnation_id,
                         (unsigned long long)b->start + 1, (unsigned long long)b->synced);
         if (b->ops[entry.seq - b->start - 1].counter != registry_counter(&s->registry, name))
             oracle_fail(s, node, "SAME_BYTES", "seq %llu of incarnation %llx is another counter's",
-                        (unsigned long long)entry.seq, (unsigned long long)reader.head.nonce);
+                        (unsigned long long)entry.seq, (unsigned long long)reader.header.incarnation_id);
     }
 }
 
@@ -227,14 +229,14 @@ void look_begin(struct node_ops *l, struct sim *s, uint32_t node)
     view_drop(view);
     l->first = sim_grow(NULL, &l->first_cap, replicas_all, sizeof *l->first);
     for (uint32_t i = 1; i < replicas_all; i++) {
-        const struct trail *history = replicas_trail(replicas, i);
+        const struct incarnation_history *history = replicas_history(replicas, i);
         l->first[i] = count;
         for (uint32_t k = 0; k < history->count; k++) {
-            uint64_t to = k + 1 < history->count ? history->boots[k + 1].start : UINT64_MAX;
+            uint64_t to = k + 1 < history->count ? history->incarnations[k + 1].start : UINT64_MAX;
             l->ranges = sim_grow(l->ranges, &l->ranges_cap, count, sizeof *l->ranges);
-            l->ranges[count++] = (struct incarnation_range){ incarnation_find(&s->op_log, history->boots[k].nonce),
-                                                             history->boots[k].start, to };
-            if (history->boots[k].nonce == 0) l->is_whole = false;
+            l->ranges[count++] = (struct incarnation_range){ incarnation_find(&s->op_log, history->incarnations[k].id),
+                                                             history->incarnations[k].start, to };
+            if (history->incarnations[k].id == 0) l->is_whole = false;
         }
     }
     l->first[replicas_all] = count;
@@ -307,9 +309,9 @@ static void visit_collect(void *context, const struct visit *visit)
     const struct replicas *replicas = node_replicas(sim_node(l->s, l->node));
     uint32_t counter = registry_counter(&l->s->registry, visit->name);
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *stored = &visit->shares[i];
+        const struct replica_entry *stored = &visit->entries[i];
         uint64_t seq = stored->entry.seq;
-        const struct known *version = replicas_known(replicas, stored->replica);
+        const struct replica_version *version = replicas_version(replicas, stored->replica);
         const bool is_below = seq <= version->durable || (seq > version->known && seq <= version->unclaimed);
         const bool is_durable = is_below && !(l->is_cautious && version->filling > 0);
         for (uint32_t k = l->first[stored->replica]; k < l->first[stored->replica + 1]; k++) {
@@ -541,7 +543,7 @@ static void visit_check(void *context, const struct visit *visit)
     const struct op_log_machine *p = machine_log(s, l->node);
     int128 value = counter < p->pending_cap ? p->pending[counter].total : 0;
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *stored = &visit->shares[i];
+        const struct replica_entry *stored = &visit->entries[i];
         if (stored->entry.seq == 0) continue;
         const bool is_own = stored->replica == l->own; /* counted below, with all its writes */
         alone.count = 0;
@@ -560,7 +562,7 @@ static void visit_check(void *context, const struct visit *visit)
         return;
     }
     s->tally->checks[CHECK_READ_EXACT]++;
-    if (visit->value != value_shown(value))
+    if (visit->value != value_clamped(value))
         oracle_fail(s, l->node, "READ_EXACT", "%s shows %lld, expected %lld", s->registry.counters[counter].name,
                     (long long)visit->value, (long long)value);
 }

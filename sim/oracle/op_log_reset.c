@@ -93,7 +93,7 @@ static void parts_find(const struct node_ops *l, uint32_t counter, const struct 
     struct op_part *now = NULL;
     p->count = 0;
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *stored = &visit->shares[i];
+        const struct replica_entry *stored = &visit->entries[i];
         /* A node that returns with an old disk may know that everything was cleared, but not by which replica. */
         if (stored->replica != l->own) parts_of_replica(l, counter, stored->replica, stored->entry.seq, p);
     }
@@ -340,9 +340,9 @@ void cleared_explain(const struct op_log *d, uint32_t counter)
 
 static void explain_assigned(const struct assignment *a)
 {
-    if (a->stamp.time == 0) return;
+    if (a->timestamp.time == 0) return;
     fprintf(stderr, "; assigned %s%lld at %llu", a->has_value ? "" : "none, ", (long long)a->value,
-            (unsigned long long)a->stamp.time);
+            (unsigned long long)a->timestamp.time);
 }
 
 /* Prints the state behind a failure. */
@@ -361,16 +361,16 @@ static void explain(const struct node_ops *l, const struct parts *p, const struc
         fprintf(stderr, "%s\n", part->is_latest ? "; latest" : "");
     }
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *stored = &visit->shares[i];
+        const struct replica_entry *stored = &visit->entries[i];
         const struct extras *x = stored->entry.extras;
         fprintf(stderr, "replica %u: seq %llu, net %lld, self baseline %llu, %lld; baselines", stored->replica,
                 (unsigned long long)stored->entry.seq, (long long)stored->entry.net,
-                (unsigned long long)(x ? x->self_base.seq : 0), (long long)(x ? x->self_base.net : 0));
-        for (uint32_t k = 0; x && k < x->bases.count; k++) {
-            const struct replica_base *item = &x->bases.items[k];
-            fprintf(stderr, " %u%s:%llu,%lld", item->replica, item->boot ? "*" : "", (unsigned long long)item->base.seq,
-                    (long long)item->base.net);
-            if (item->part) fprintf(stderr, "->%u", item->part);
+                (unsigned long long)(x ? x->self_baseline.seq : 0), (long long)(x ? x->self_baseline.net : 0));
+        for (uint32_t k = 0; x && k < x->baselines.count; k++) {
+            const struct replica_baseline *item = &x->baselines.items[k];
+            fprintf(stderr, " %u%s:%llu,%lld", item->replica, item->incarnation_id ? "*" : "",
+                    (unsigned long long)item->baseline.seq, (long long)item->baseline.net);
+            if (item->resolved) fprintf(stderr, "->%u", item->resolved);
         }
         if (x) explain_assigned(&x->assigned);
         fprintf(stderr, "; incarnations");
@@ -386,8 +386,8 @@ static bool is_reassigned_elsewhere(const struct node_ops *l, uint32_t replica)
 {
     const struct replicas *replicas = node_replicas(sim_node(l->s, l->node));
     for (uint32_t k = l->first[replica]; k < l->first[replica + 1]; k++) {
-        const struct id128 id = trail_split_id(replicas_id(replicas, replica),
-                                               l->s->op_log.incarnations[l->ranges[k].incarnation].incarnation_id);
+        const struct id128 id = incarnations_reassigned_id(
+            replicas_id(replicas, replica), l->s->op_log.incarnations[l->ranges[k].incarnation].incarnation_id);
         if (l->ranges[k].incarnation != 0 && replicas_find(replicas, &id) != REPLICA_NONE) return true;
     }
     return false;
@@ -407,7 +407,8 @@ static bool is_from_before(const struct parts *p, const struct op_part *part)
 /* Divergent histories can assign at the same timestamp. Then a delete wins, and otherwise the larger value. */
 static bool beats(const struct sim *s, const struct assignment *a, const struct assignment *b)
 {
-    if (!stamp_equal(a->stamp, b->stamp)) return stamp_is_later(s->registry.replicas, a->stamp, b->stamp);
+    if (!timestamp_equal(a->timestamp, b->timestamp))
+        return timestamp_is_later(s->registry.replicas, a->timestamp, b->timestamp);
     return b->has_value && (!a->has_value || a->value > b->value);
 }
 
@@ -453,7 +454,7 @@ static bool is_owner_record_lost(const struct op_log *d, uint32_t counter, const
 static bool matches_without_baselines(const struct node_ops *l, uint32_t counter, const struct parts *p, uint32_t from,
                                       struct shown sum, const struct visit *visit)
 {
-    if (from == p->count) return visit->value == value_shown(sum.value) && visit->exists == sum.exists;
+    if (from == p->count) return visit->value == value_clamped(sum.value) && visit->exists == sum.exists;
     struct shown without = sum;
     bool is_gone = false;
     uint32_t end = from;
@@ -480,14 +481,14 @@ void cleared_check(const struct node_ops *l, uint32_t counter, const struct visi
     /* Until it has caught up, a node with an old disk holds resets of entries that the others have collected. */
     if (s->options.has_gc && s->disks_old + s->disks_copied > 0 && (!s->is_quiescent || has_excluded_node(s))) return;
     for (uint32_t i = 0; i < visit->count; i++) {
-        if (is_reassigned_elsewhere(l, visit->shares[i].replica)) return;
+        if (is_reassigned_elsewhere(l, visit->entries[i].replica)) return;
     }
     parts_find(l, counter, visit, &p);
     for (uint32_t i = 0; i < p.count; i++) {
         const struct cleared *c = p.items[i].cleared;
         if (c && c->assigns) return;
         const bool holds = p.items[i].is_latest || !s->options.has_gc;
-        if (c && holds && c->assigned.stamp.time > 0 && beats(s, &c->assigned, &assigned) &&
+        if (c && holds && c->assigned.timestamp.time > 0 && beats(s, &c->assigned, &assigned) &&
             !is_from_before(&p, &p.items[i]))
             assigned = c->assigned;
         struct cleared_prefix most;
@@ -498,11 +499,11 @@ void cleared_check(const struct node_ops *l, uint32_t counter, const struct visi
     const int128 value = sum.value + set.value;
     const bool exists = sum.exists || set.exists;
     s->tally->checks[CHECK_READ_RESET]++;
-    if (visit->value == value_shown(value) && visit->exists == exists) return;
+    if (visit->value == value_clamped(value) && visit->exists == exists) return;
     const bool may_lack_baselines = s->options.has_gc && s->disks_old + s->disks_copied > 0;
     if (may_lack_baselines && matches_without_baselines(l, counter, &p, 0, set, visit)) return;
     explain(l, &p, visit);
-    if (visit->value != value_shown(value))
+    if (visit->value != value_clamped(value))
         oracle_fail(s, l->node, "READ_RESET", "%s shows %lld, its operations add up to %lld",
                     s->registry.counters[counter].name, (long long)visit->value, (long long)value);
     if (visit->exists != exists)

@@ -32,12 +32,12 @@ void oracle_fail(struct sim *s, uint32_t node, const char *check, const char *fo
 /* --- reading blocks --- */
 
 /* Skips provenance, which each node drops when it learns of the finalization. */
-static uint64_t baselines_digest(const struct base_list *list, uint64_t digest)
+static uint64_t baselines_digest(const struct baseline_list *list, uint64_t digest)
 {
     for (uint32_t i = 0; i < list->count; i++) {
-        const struct replica_base *item = &list->items[i];
-        if (item->boot != 0) continue;
-        uint64_t baseline[] = { digest, item->replica, item->base.seq, (uint64_t)item->base.net };
+        const struct replica_baseline *item = &list->items[i];
+        if (item->incarnation_id != 0) continue;
+        uint64_t baseline[] = { digest, item->replica, item->baseline.seq, (uint64_t)item->baseline.net };
         digest = XXH3_64bits(baseline, sizeof baseline);
     }
     return digest;
@@ -49,13 +49,13 @@ static uint32_t extras_digest(const struct entry *entry)
     if (!x) return (uint32_t)entry_lifetime_sum(entry) & ~1u;
     uint64_t facts[] = { x->add_seq,
                          (uint64_t)x->after,
-                         x->self_base.seq,
-                         (uint64_t)x->self_base.net,
-                         x->assigned.stamp.time,
-                         x->assigned.stamp.replica,
+                         x->self_baseline.seq,
+                         (uint64_t)x->self_baseline.net,
+                         x->assigned.timestamp.time,
+                         x->assigned.timestamp.replica,
                          (uint64_t)x->assigned.value,
                          entry_lifetime_sum(entry) };
-    uint64_t digest = baselines_digest(&x->bases, XXH3_64bits(facts, sizeof facts));
+    uint64_t digest = baselines_digest(&x->baselines, XXH3_64bits(facts, sizeof facts));
     return (uint32_t)digest | 1;
 }
 
@@ -64,8 +64,8 @@ bool oracle_block_begin(struct sim *s, uint32_t node, struct block_reader *reade
 {
     enum err err = block_open(reader, block);
     if (err != ERR_OK) oracle_fail(s, node, "SAME_BYTES", "a block that it wrote has an invalid header");
-    *ret_origin = registry_origin(&s->registry, &reader->head.replica);
-    return reader->head.kind == BLOCK_DELTA;
+    *ret_origin = registry_origin(&s->registry, &reader->header.replica);
+    return reader->header.kind == BLOCK_DELTA;
 }
 
 bool oracle_block_next(struct sim *s, uint32_t node, struct block_reader *reader, uint64_t *ret_seq,
@@ -80,9 +80,9 @@ bool oracle_block_next(struct sim *s, uint32_t node, struct block_reader *reader
     *ret_entry = (struct origin_entry){ .net = entry.net,
                                         .counter = registry_counter(&s->registry, name),
                                         .extras = extras_digest(&entry),
-                                        .assigned = entry.extras ? entry.extras->assigned.stamp.time : 0,
+                                        .assigned = entry.extras ? entry.extras->assigned.timestamp.time : 0,
                                         .has_value = entry.extras && entry.extras->assigned.has_value,
-                                        .is_tombstone = entry_is_bare(&entry) };
+                                        .is_tombstone = entry_is_tombstone(&entry) };
     extras_free(entry.extras);
     return true;
 }
@@ -171,7 +171,7 @@ static void append_own(struct sim *s, uint32_t node, struct bytes block, struct 
         fact_add(&m->ledger, a, &(struct fact){ origin, entry.counter, seq, 0 });
     }
     const struct origin_log *l = &s->registry.origins[origin];
-    if (reader.head.nonce != l->incarnations[l->incarnations_count - 1].incarnation_id)
+    if (reader.header.incarnation_id != l->incarnations[l->incarnations_count - 1].incarnation_id)
         oracle_fail(s, node, "NONCE_KNOWN", "its own block lacks this incarnation's id");
 }
 
@@ -183,8 +183,8 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
     uint64_t seq;
     if (oracle_block_begin(s, node, &reader, block, &origin)) {
         a->spans = sim_grow(a->spans, &a->spans_cap, a->spans_count, sizeof *a->spans);
-        a->spans[a->spans_count++] = (struct span){ origin, reader.head.from, reader.head.to };
-        sim_trace(s, node, "appends block from, to", reader.head.from, reader.head.to);
+        a->spans[a->spans_count++] = (struct span){ origin, reader.header.from, reader.header.to };
+        sim_trace(s, node, "appends block from, to", reader.header.from, reader.header.to);
     }
     while (oracle_block_next(s, node, &reader, &seq, &entry)) {
         oracle_check_entry(s, node, origin, seq, &entry);
@@ -312,7 +312,8 @@ void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin)
     const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
     uint32_t index = replicas_find(replicas, replicas_id(s->registry.replicas, origin));
     if (index == REPLICA_NONE) return;
-    const uint64_t known = replicas_known(replicas, index)->known, gc_horizon = replicas_known(replicas, index)->floor;
+    const uint64_t known = replicas_version(replicas, index)->known,
+                   gc_horizon = replicas_version(replicas, index)->gc_horizon;
     s->tally->checks[CHECK_CLAIM_HELD]++;
     if (known < l->versions[origin])
         oracle_fail(s, node, "CLAIM_HELD", "origin %u was known up to %llu, now to %llu", origin,
@@ -450,9 +451,9 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
 static void check_history_limits(struct sim *s, uint32_t node)
 {
     struct node *n = sim_node(s, node);
-    const struct trail *history = replicas_trail(node_replicas(n), cell_own(node_keyspace(n)));
+    const struct incarnation_history *history = replicas_history(node_replicas(n), cell_own(node_keyspace(n)));
     uint32_t provisional = 0;
-    for (uint32_t i = 0; i < history->count; i++) provisional += history->boots[i].start >= history->firm;
+    for (uint32_t i = 0; i < history->count; i++) provisional += history->incarnations[i].start >= history->finalized;
     if (history->count > ROTATION_BOOTS_MAX || provisional > ROTATION_PROVISIONAL_MAX)
         oracle_fail(s, node, "SETTLED", "its replica has %u incarnations, %u of them provisional", history->count,
                     provisional);

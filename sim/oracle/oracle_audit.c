@@ -91,7 +91,7 @@ static int64_t value_of(const struct sim *s, const struct ledger *l, uint32_t co
         if (origin != l->own) value += entry->net;
     }
     *ret_entries = entries;
-    return value_shown(value);
+    return value_clamped(value);
 }
 
 int64_t oracle_value(struct sim *s, uint32_t node, uint32_t counter)
@@ -111,7 +111,7 @@ static const char *name_of(const struct sim *s, uint32_t counter)
     return s->registry.counters[counter].name;
 }
 
-static void check_entry(struct sim *s, uint32_t node, uint32_t counter, const struct share *stored)
+static void check_entry(struct sim *s, uint32_t node, uint32_t counter, const struct replica_entry *stored)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     uint32_t origin = oracle_origin_of(s, node, stored->replica);
@@ -119,7 +119,7 @@ static void check_entry(struct sim *s, uint32_t node, uint32_t counter, const st
     const uint64_t held = known.seq;
     s->tally->checks[CHECK_SEQ_RISES]++;
     /* node/gc/discards.c: what others have dropped is bare here too, or was before. */
-    if (known.collected > held && stored->entry.seq <= held + 1 && entry_is_bare(&stored->entry)) return;
+    if (known.collected > held && stored->entry.seq <= held + 1 && entry_is_tombstone(&stored->entry)) return;
     if (known.collected > held)
         oracle_fail(s, node, "SEQ_RISES", "%s of origin %u has seq %llu, and was a tombstone at %llu",
                     name_of(s, counter), origin, (unsigned long long)stored->entry.seq,
@@ -141,8 +141,8 @@ static void check_counter(struct sim *s, uint32_t node, uint32_t counter, const 
     uint32_t expected, count = 0;
     int64_t value = value_of(s, l, counter, &expected);
     for (uint32_t i = 0; i < visit->count; i++) {
-        check_entry(s, node, counter, &visit->shares[i]);
-        count += !s->options.has_gc || !entry_is_bare(&visit->shares[i].entry);
+        check_entry(s, node, counter, &visit->entries[i]);
+        count += !s->options.has_gc || !entry_is_tombstone(&visit->entries[i].entry);
     }
     if (count != expected)
         oracle_fail(s, node, "SEQ_RISES", "%s has %u entries, expected %u", name_of(s, counter), count, expected);
@@ -228,9 +228,9 @@ void oracle_audit(struct sim *s, uint32_t node)
     }
     for (uint32_t i = 1; i < replicas_count(node_replicas(m->node)); i++) {
         uint32_t origin = oracle_origin_of(s, node, i);
-        uint64_t known = replicas_known(node_replicas(m->node), i)->known;
+        uint64_t known = replicas_version(node_replicas(m->node), i)->known;
         ledger_fit_origin(&m->ledger, origin);
-        if (s->options.has_gc) check_complete(s, node, origin, replicas_known(node_replicas(m->node), i)->complete);
+        if (s->options.has_gc) check_complete(s, node, origin, replicas_version(node_replicas(m->node), i)->complete);
         if (known != m->ledger.versions[origin])
             oracle_fail(s, node, "CLAIM_HELD", "origin %u is known up to %llu, expected %llu", origin,
                         (unsigned long long)known, (unsigned long long)m->ledger.versions[origin]);
@@ -249,13 +249,13 @@ static void visit_recovered(void *context, const struct visit *visit)
     uint32_t counter = registry_counter(&x->s->registry, visit->name);
     ledger_fit_counter(l, counter);
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct entry *entry = &visit->shares[i].entry;
-        uint32_t origin = oracle_origin_of(x->s, x->node, visit->shares[i].replica);
+        const struct entry *entry = &visit->entries[i].entry;
+        uint32_t origin = oracle_origin_of(x->s, x->node, visit->entries[i].replica);
         const struct origin_log *truth = &x->s->registry.origins[origin];
-        const uint64_t known = replicas_known(replicas, visit->shares[i].replica)->known;
+        const uint64_t known = replicas_version(replicas, visit->entries[i].replica)->known;
         const bool is_ahead = entry->seq > known; /* the following journal record was torn */
         const bool is_substitute =
-            entry_is_bare(entry) && (is_ahead || origin_tombstone_from(truth, counter, entry->seq) != entry->seq);
+            entry_is_tombstone(entry) && (is_ahead || origin_tombstone_from(truth, counter, entry->seq) != entry->seq);
         struct held_version *held = ledger_held(l, origin, counter);
         held->seq = entry->seq - is_substitute;
         if (is_substitute) held->collected = origin_tombstone_from(truth, counter, entry->seq); /* node/gc/discards.c */
@@ -295,7 +295,7 @@ static void truncate_own_origin(struct sim *s, uint32_t node, uint32_t own, bool
     struct ledger *l = &m->ledger;
     struct origin_log *origin = &s->registry.origins[own];
     uint32_t index = replicas_find(node_replicas(m->node), replicas_id(s->registry.replicas, own));
-    uint64_t recovered = replicas_known(node_replicas(m->node), index)->known;
+    uint64_t recovered = replicas_version(node_replicas(m->node), index)->known;
     uint64_t safe = killed ? origin->written : origin->synced;
     s->tally->checks[CHECK_RECOVERED]++;
     if (recovered < safe || recovered > origin->count)

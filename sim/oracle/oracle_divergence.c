@@ -77,7 +77,7 @@ void oracle_note_durable(struct sim *s, uint32_t node)
     const uint32_t own = cell_own(node_keyspace(m->node));
     l->kept_before = id128_equal(&l->kept_id, replicas_id(replicas, own)) ? l->kept : 0;
     l->kept_id = *replicas_id(replicas, own);
-    l->kept = replicas_known(replicas, own)->durable;
+    l->kept = replicas_version(replicas, own)->durable;
 }
 
 /* Each block proves that the previous one was synced, so one flipped bit can silently lose only the last block. */
@@ -85,7 +85,7 @@ void oracle_check_corruption(struct sim *s, uint32_t node, uint64_t corrupt_rang
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
-    const uint64_t found = replicas_known(replicas, replicas_find(replicas, &l->kept_id))->known;
+    const uint64_t found = replicas_version(replicas, replicas_find(replicas, &l->kept_id))->known;
     const bool is_checked =
         l->is_flipped && l->ended < END_LOST && corrupt_ranges == 0 && s->disks_old + s->disks_copied == 0;
     /* A zeroed sector at the end of the journal looks like a torn tail, and so rolls the disk back. */

@@ -16,11 +16,11 @@ static void check_block(struct sim *s, uint32_t node, struct bytes body)
         oracle_fail(s, node, "SENT_DURABLE", "it sent a block that is not a delta");
     struct ledger *l = &sim_machine(s, node)->ledger;
     ledger_fit_origin(l, origin);
-    if (reader.head.to > l->versions[origin])
+    if (reader.header.to > l->versions[origin])
         oracle_fail(s, node, "DIGEST_TRUE", "a block of origin %u goes to %llu, known is %llu", origin,
-                    (unsigned long long)reader.head.to, (unsigned long long)l->versions[origin]);
-    sim_trace(s, node, "sends block from, to", reader.head.from, reader.head.to);
-    oracle_check_incarnation_id(s, node, origin, reader.head.nonce, reader.head.to);
+                    (unsigned long long)reader.header.to, (unsigned long long)l->versions[origin]);
+    sim_trace(s, node, "sends block from, to", reader.header.from, reader.header.to);
+    oracle_check_incarnation_id(s, node, origin, reader.header.incarnation_id, reader.header.to);
     while (oracle_block_next(s, node, &reader, &seq, &entry)) oracle_check_entry(s, node, origin, seq, &entry);
 }
 

@@ -15,10 +15,10 @@ static void past_version_raise(struct ledger *l, uint64_t incarnation_id, uint64
 }
 
 /* The last seq of incarnation i that version `known` covers; 0: none. */
-static uint64_t incarnation_known(const struct trail *history, uint32_t i, uint64_t known)
+static uint64_t incarnation_known(const struct incarnation_history *history, uint32_t i, uint64_t known)
 {
-    const uint64_t end = i + 1 < history->count ? history->boots[i + 1].start : UINT64_MAX;
-    return known <= history->boots[i].start ? 0 : known < end ? known : end;
+    const uint64_t end = i + 1 < history->count ? history->incarnations[i + 1].start : UINT64_MAX;
+    return known <= history->incarnations[i].start ? 0 : known < end ? known : end;
 }
 
 /* Earlier versions that the node has not regained yet remain required. */
@@ -29,10 +29,10 @@ void oracle_exiting(struct sim *s, uint32_t node)
     if (!s->options.grow_only) return;
     if (!l->is_behind) l->past_versions_count = 0;
     for (uint32_t replica = 1; replica < replicas_count(replicas); replica++) {
-        const struct trail *history = replicas_trail(replicas, replica);
+        const struct incarnation_history *history = replicas_history(replicas, replica);
         for (uint32_t i = 0; i < history->count; i++) {
-            const uint64_t to = incarnation_known(history, i, known_reach(replicas_known(replicas, replica)));
-            if (to > 0) past_version_raise(l, history->boots[i].nonce, to);
+            const uint64_t to = incarnation_known(history, i, version_highest_seq(replicas_version(replicas, replica)));
+            if (to > 0) past_version_raise(l, history->incarnations[i].id, to);
         }
     }
 }
@@ -61,10 +61,11 @@ void oracle_note_incomplete(struct sim *s, uint32_t node, const struct action *a
         struct block_reader block;
         if (r->kind != RECORD_PEER) continue;
         REQUIRE(block_open(&block, bytes_of(r->bytes->ptr, r->bytes->len)) == ERR_OK);
-        const struct known *version = replicas_known(replicas, replicas_find(replicas, &block.head.replica));
-        if (block.head.count > 0 || block.head.to > version->unclaimed) continue;
+        const struct replica_version *version =
+            replicas_version(replicas, replicas_find(replicas, &block.header.replica));
+        if (block.header.count > 0 || block.header.to > version->unclaimed) continue;
         s->incomplete = sim_grow(s->incomplete, &s->incomplete_cap, s->incomplete_count, sizeof *s->incomplete);
-        s->incomplete[s->incomplete_count++] = block.head.nonce;
+        s->incomplete[s->incomplete_count++] = block.header.incarnation_id;
     }
 }
 
@@ -72,7 +73,7 @@ void oracle_note_incomplete(struct sim *s, uint32_t node, const struct action *a
 static bool is_incomplete(const struct sim *s, uint64_t incarnation_id)
 {
     for (uint32_t i = 0; i < s->incomplete_count; i++) {
-        if (!nonces_differ(s->incomplete[i], incarnation_id)) return true;
+        if (!incarnations_differ(s->incomplete[i], incarnation_id)) return true;
     }
     return false;
 }
@@ -82,10 +83,11 @@ static uint64_t highest_seq(const struct replicas *replicas, uint64_t incarnatio
 {
     uint64_t most = 0;
     for (uint32_t replica = 1; replica < replicas_count(replicas); replica++) {
-        const struct trail *history = replicas_trail(replicas, replica);
-        const uint64_t known = replicas_known(replicas, replica)->known;
+        const struct incarnation_history *history = replicas_history(replicas, replica);
+        const uint64_t known = replicas_version(replicas, replica)->known;
         for (uint32_t i = 0; i < history->count; i++) {
-            const uint64_t to = history->boots[i].nonce == incarnation_id ? incarnation_known(history, i, known) : 0;
+            const uint64_t to =
+                history->incarnations[i].id == incarnation_id ? incarnation_known(history, i, known) : 0;
             if (to > most) most = to;
         }
     }

@@ -28,21 +28,23 @@ static bool is_idle(struct sim *s, uint32_t node)
 static bool vector_agrees(struct sim *s, uint32_t one, uint32_t other, char problem[PROBLEM_BYTES])
 {
     const struct replicas *a = node_replicas(sim_node(s, one)), *b = node_replicas(sim_node(s, other));
-    static const struct known none;
+    static const struct replica_version none;
     for (uint32_t i = 1; i < replicas_count(a); i++) {
         uint32_t at = replicas_find(b, replicas_id(a, i));
-        const struct known *here = replicas_known(a, i), *there = at == REPLICA_NONE ? &none : replicas_known(b, at);
+        const struct replica_version *here = replicas_version(a, i),
+                                     *there = at == REPLICA_NONE ? &none : replicas_version(b, at);
         /* Divergent histories may have the same length, and even the same sums. */
-        const bool is_diverged = here->known > 0 && nonces_differ(here->nonce, there->nonce) && s->guessed == 0;
-        const bool same = here->known == there->known && here->print == there->print && !is_diverged;
+        const bool is_diverged =
+            here->known > 0 && incarnations_differ(here->incarnation_id, there->incarnation_id) && s->guessed == 0;
+        const bool same = here->known == there->known && here->fingerprint == there->fingerprint && !is_diverged;
         if (same && here->known == here->durable && there->known == there->durable) continue;
         char id[33];
         id128_hex(replicas_id(a, i), id);
         snprintf(problem, PROBLEM_BYTES,
                  "of %.8s n%u has %llu (%llu on disk, fingerprint %llx), n%u %llu (%llu on disk, fingerprint %llx)%s",
                  id, one, (unsigned long long)here->known, (unsigned long long)here->durable,
-                 (unsigned long long)here->print, other, (unsigned long long)there->known,
-                 (unsigned long long)there->durable, (unsigned long long)there->print,
+                 (unsigned long long)here->fingerprint, other, (unsigned long long)there->known,
+                 (unsigned long long)there->durable, (unsigned long long)there->fingerprint,
                  is_diverged ? ", from another incarnation" : "");
         return false;
     }
@@ -87,8 +89,8 @@ static bool was_guessed(const struct sim *s)
 /* Even after data loss, nothing may count twice. */
 static bool value_allowed(const struct sim *s, const struct counter_record *f, int64_t shown, bool all)
 {
-    if ((all || s->options.grow_only) && shown > value_shown(f->acknowledged + f->maybe_max)) return false;
-    return !all || shown >= value_shown(f->acknowledged + f->maybe_min);
+    if ((all || s->options.grow_only) && shown > value_clamped(f->acknowledged + f->maybe_max)) return false;
+    return !all || shown >= value_clamped(f->acknowledged + f->maybe_min);
 }
 
 static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYTES])
@@ -101,7 +103,7 @@ static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYT
     for (uint32_t c = 0; c < s->registry.counters_count; c++) {
         const struct counter_record *f = &s->registry.counters[c];
         if (!counter_record_holds_value(f)) continue;
-        const struct seen here = sim_read(s, first, f->name);
+        const struct read_result here = sim_read(s, first, f->name);
         if (sums_up && !f->may_lack_drain && !value_allowed(s, f, here.value, all)) {
             snprintf(problem, PROBLEM_BYTES, "n%u shows %.99s as %lld; acknowledged %lld, unacknowledged %lld to %lld",
                      first, f->name, (long long)here.value, (long long)f->acknowledged, (long long)f->maybe_min,
@@ -110,7 +112,7 @@ static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYT
         }
         for (uint32_t i = first + 1; i < s->options.nodes; i++) {
             if (!takes_part(sim_machine(s, i))) continue;
-            const struct seen there = sim_read(s, i, f->name);
+            const struct read_result there = sim_read(s, i, f->name);
             const bool is_same = there.value == here.value && there.exists == here.exists;
             if (is_same && there.expires_ms == here.expires_ms) continue;
             snprintf(problem, PROBLEM_BYTES, "n%u shows %.99s as %lld%s until %llu, n%u as %lld%s until %llu", i,
@@ -151,15 +153,15 @@ void entries_sum_visit(void *context, const struct visit *visit)
     struct entries_sum *p = context;
     const bool holds_value = visit->name.len > 0 && name_holds_value(visit->name);
     /* Skip cells that are empty or await collection. */
-    if (!(visit->exists && holds_value) && (p->values_only || gc_has_only_tombstones(visit->shares, visit->count)))
+    if (!(visit->exists && holds_value) && (p->values_only || gc_has_only_tombstones(visit->entries, visit->count)))
         return;
     uint64_t name = XXH3_64bits(visit->name.ptr, visit->name.len);
     uint64_t value[] = { name, (uint64_t)visit->value, visit->exists };
     if (holds_value) p->sum += XXH3_64bits(value, sizeof value);
     if (p->values_only) return;
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *stored = &visit->shares[i];
-        if (stored->entry.seq == 0 || entry_is_bare(&stored->entry)) continue;
+        const struct replica_entry *stored = &visit->entries[i];
+        if (stored->entry.seq == 0 || entry_is_tombstone(&stored->entry)) continue;
         const struct id128 *id = replicas_id(p->replicas, stored->replica);
         uint64_t entry[] = { name, stored->entry.seq, (uint64_t)stored->entry.net,
                              entry_extras_sum(p->replicas, &stored->entry) };
@@ -188,7 +190,7 @@ uint64_t oracle_seqs_of(struct sim *s, uint32_t node)
 {
     const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
     uint64_t seqs = 0;
-    for (uint32_t i = 1; i < replicas_count(replicas); i++) seqs += replicas_known(replicas, i)->known;
+    for (uint32_t i = 1; i < replicas_count(replicas); i++) seqs += replicas_version(replicas, i)->known;
     return seqs;
 }
 

@@ -18,7 +18,7 @@ struct add {
 struct reset {
     uint32_t cleared[ORIGINS_MAX]; /* number of increments, by origin */
     struct assignment assigned;    /* the timestamp's replica is an origin */
-    struct stamp overwritten;      /* the latest that its node knew, even if collected since */
+    struct timestamp overwritten;  /* the latest that its node knew, even if collected since */
 };
 
 /* One replica's commands on one counter. */
@@ -80,13 +80,13 @@ void reset_oracle_release(struct registry *r)
 
 /* --- what a node knows --- */
 
-static bool is_beaten(const struct counter_state *v, struct stamp timestamp)
+static bool is_beaten(const struct counter_state *v, struct timestamp timestamp)
 {
     for (uint32_t i = 1; i < v->origins; i++) {
         const struct command_log *p = v->of[i].command_log;
         if (p->resets_count == 0) continue;
-        const struct stamp last = p->resets[p->resets_count - 1].assigned.stamp;
-        if (last.time > 0 && stamp_is_later(v->s->registry.replicas, last, timestamp)) return true;
+        const struct timestamp last = p->resets[p->resets_count - 1].assigned.timestamp;
+        if (last.time > 0 && timestamp_is_later(v->s->registry.replicas, last, timestamp)) return true;
     }
     return false;
 }
@@ -96,9 +96,10 @@ static bool is_dropped(const struct counter_state *v, uint32_t origin, const str
 {
     const struct origin_entry *entry = v->of[origin].entry;
     if (v->of[origin].is_retired) return true;
-    if (!entry || entry->assigned >= last->assigned.stamp.time || entry->resets == 0) return false;
+    if (!entry || entry->assigned >= last->assigned.timestamp.time || entry->resets == 0) return false;
     if (entry->assigned > 0) return false;
-    return v->of[origin].command_log->resets[entry->resets - 1].assigned.stamp.time == last->assigned.stamp.time;
+    return v->of[origin].command_log->resets[entry->resets - 1].assigned.timestamp.time ==
+           last->assigned.timestamp.time;
 }
 
 /* An owner drops a value only once all nodes had a later assignment. A node that starts from old versions may have the
@@ -106,15 +107,15 @@ static bool is_dropped(const struct counter_state *v, uint32_t origin, const str
 static void state_drop_assigned(struct counter_state *v, uint32_t origin)
 {
     struct assignment *a = &v->assigned;
-    if (a->has_value && a->stamp.replica == origin && is_beaten(v, a->stamp))
-        *a = (struct assignment){ .stamp = a->stamp };
+    if (a->has_value && a->timestamp.replica == origin && is_beaten(v, a->timestamp))
+        *a = (struct assignment){ .timestamp = a->timestamp };
 }
 
 /* Whether the last assignment that this node remembers is still in its owner's entry. */
 static bool last_is_stored(const struct counter_state *v)
 {
-    const struct origin_entry *entry = v->of[v->assigned.stamp.replica].entry;
-    return entry && !v->of[v->assigned.stamp.replica].is_retired && entry->assigned >= v->assigned.stamp.time;
+    const struct origin_entry *entry = v->of[v->assigned.timestamp.replica].entry;
+    return entry && !v->of[v->assigned.timestamp.replica].is_retired && entry->assigned >= v->assigned.timestamp.time;
 }
 
 /* Whether this reset's node knew the last assignment that we remember, and that was already collected. The reset then
@@ -123,7 +124,7 @@ static bool last_is_stored(const struct counter_state *v)
 static bool was_dropped_before(const struct counter_state *v, const struct reset *r)
 {
     return v->s->options.has_gc && !last_is_stored(v) &&
-           !stamp_is_later(v->s->registry.replicas, v->assigned.stamp, r->overwritten);
+           !timestamp_is_later(v->s->registry.replicas, v->assigned.timestamp, r->overwritten);
 }
 
 /* What the line was given may not have been heard of when its owner was struck off. What beat or ended it went then,
@@ -149,19 +150,20 @@ static void state_apply_resets(struct counter_state *v, uint32_t origin)
         const uint32_t cleared = r->cleared[i] < v->of[i].adds ? r->cleared[i] : v->of[i].adds;
         if (cleared > v->of[i].cleared) v->of[i].cleared = cleared;
     }
-    if (r->assigned.stamp.time == 0) return;
+    if (r->assigned.timestamp.time == 0) return;
     if (is_dropped(v, origin, r)) {
         state_drop_assigned(v, origin);
         return;
     }
-    if (stamp_is_later(v->s->registry.replicas, r->assigned.stamp, v->assigned.stamp) || was_dropped_before(v, r)) {
+    if (timestamp_is_later(v->s->registry.replicas, r->assigned.timestamp, v->assigned.timestamp) ||
+        was_dropped_before(v, r)) {
         v->assigned = r->assigned;
     } else if (may_come_back(v, origin, r)) {
         v->revived[v->revived_count++] = r->assigned.value;
     }
     /* GC can remove an overwritten value and keep its timestamp, after which the later reset may go first. */
     const struct origin_entry *entry = v->of[origin].entry;
-    if (entry && entry->assigned == r->assigned.stamp.time && !entry->has_value) state_drop_assigned(v, origin);
+    if (entry && entry->assigned == r->assigned.timestamp.time && !entry->has_value) state_drop_assigned(v, origin);
 }
 
 static void state_init(struct counter_state *v, struct sim *s, uint32_t node, uint32_t counter)
@@ -227,41 +229,42 @@ static void range_add_assigned(const struct counter_state *v, struct range *r)
 static bool range_has(const struct range *r, int64_t value)
 {
     for (uint32_t i = 0; i < r->assigned_count; i++) {
-        if (value == value_shown(r->counted + r->assigned[i])) return true;
+        if (value == value_clamped(r->counted + r->assigned[i])) return true;
     }
     return false;
 }
 
-static void explain_baselines(struct sim *s, uint32_t node, const char *what, const struct base_list *list)
+static void explain_baselines(struct sim *s, uint32_t node, const char *what, const struct baseline_list *list)
 {
     for (uint32_t i = 0; list && i < list->count; i++) {
-        const struct replica_base *item = &list->items[i];
-        fprintf(stderr, ", %s%s of origin %u: %llu, %lld", item->boot > 0 ? "provenance of a " : "", what,
-                oracle_origin_of(s, node, item->replica), (unsigned long long)item->base.seq,
-                (long long)item->base.net);
+        const struct replica_baseline *item = &list->items[i];
+        fprintf(stderr, ", %s%s of origin %u: %llu, %lld", item->incarnation_id > 0 ? "provenance of a " : "", what,
+                oracle_origin_of(s, node, item->replica), (unsigned long long)item->baseline.seq,
+                (long long)item->baseline.net);
     }
 }
 
-static void explain_entry(struct sim *s, uint32_t node, const struct share *stored)
+static void explain_entry(struct sim *s, uint32_t node, const struct replica_entry *stored)
 {
     const struct entry *entry = &stored->entry;
     const struct extras *x = entry->extras;
     fprintf(stderr, "origin %u has seq %llu, net %lld", oracle_origin_of(s, node, stored->replica),
             (unsigned long long)entry->seq, (long long)entry->net);
-    if (x && x->self_base.seq > 0)
-        fprintf(stderr, ", self baseline %llu, %lld", (unsigned long long)x->self_base.seq,
-                (long long)x->self_base.net);
-    if (x && x->assigned.stamp.time > 0)
+    if (x && x->self_baseline.seq > 0)
+        fprintf(stderr, ", self baseline %llu, %lld", (unsigned long long)x->self_baseline.seq,
+                (long long)x->self_baseline.net);
+    if (x && x->assigned.timestamp.time > 0)
         fprintf(stderr, ", assigned %lld at %llu by origin %u", (long long)x->assigned.value,
-                (unsigned long long)x->assigned.stamp.time, oracle_origin_of(s, node, x->assigned.stamp.replica));
+                (unsigned long long)x->assigned.timestamp.time,
+                oracle_origin_of(s, node, x->assigned.timestamp.replica));
     if (x) fprintf(stderr, ", last added to at %llu%s", (unsigned long long)x->add_seq, x->after ? ", after" : "");
-    explain_baselines(s, node, "base", x ? &x->bases : NULL);
+    explain_baselines(s, node, "base", x ? &x->baselines : NULL);
     fprintf(stderr, "\n");
 }
 
 void oracle_explain(struct sim *s, uint32_t node, uint32_t counter)
 {
-    const struct share *entries;
+    const struct replica_entry *entries;
     const struct counter_record *f = &s->registry.counters[counter];
     const uint32_t count = cell_entries(node_keyspace(sim_node(s, node)), bytes_of(f->name, f->name_len), &entries);
     if (count > 0)
@@ -278,7 +281,7 @@ static void explain(const struct counter_state *v, const struct range *r)
                 v->s->registry.origins[i].owner, v->of[i].adds, v->of[i].cleared, (long long)sum_of(v, i),
                 v->of[i].resets);
     fprintf(stderr, "assigned %lld at %llu; there may be", (long long)(v->assigned.has_value ? v->assigned.value : 0),
-            (unsigned long long)v->assigned.stamp.time);
+            (unsigned long long)v->assigned.timestamp.time);
     for (uint32_t i = 0; i < r->assigned_count; i++) fprintf(stderr, " %lld", (long long)r->assigned[i]);
     fprintf(stderr, "\n");
 }
@@ -321,7 +324,7 @@ void oracle_check_drained(struct sim *s, uint32_t node, uint32_t counter, int64_
     for (uint32_t i = 1; i < v.origins; i++) {
         if (is_local(s, node, i)) range_add_origin(&v, i, &r);
     }
-    if (taken != value_shown(r.counted))
+    if (taken != value_clamped(r.counted))
         oracle_fail(s, node, "READ_RESET", "%lld were drained of %s, expected %lld", (long long)taken, v.record->name,
                     (long long)r.counted);
 }
@@ -347,7 +350,7 @@ void reset_oracle_add(struct sim *s, uint32_t node, uint32_t counter, int64_t de
 static const struct extras *own_extras(struct sim *s, uint32_t node, uint32_t counter)
 {
     const struct counter_record *f = &s->registry.counters[counter];
-    const struct share *entries;
+    const struct replica_entry *entries;
     const uint32_t count = cell_entries(node_keyspace(sim_node(s, node)), bytes_of(f->name, f->name_len), &entries);
     for (uint32_t i = 0; i < count; i++) {
         if (oracle_origin_of(s, node, entries[i].replica) == sim_machine(s, node)->ledger.own)
@@ -359,7 +362,7 @@ static const struct extras *own_extras(struct sim *s, uint32_t node, uint32_t co
 static uint64_t own_timestamp(struct sim *s, uint32_t node, uint32_t counter)
 {
     const struct extras *x = own_extras(s, node, counter);
-    return x ? x->assigned.stamp.time : 0;
+    return x ? x->assigned.timestamp.time : 0;
 }
 
 /* A timestamp that the node has collected does not constrain its next one. */
@@ -371,7 +374,7 @@ void reset_oracle_prepare(struct sim *s, uint32_t node, uint32_t counter)
 
 /* The timestamp of the assignment just made. It must not precede the node's clock, and must follow all that the node
  * knows. */
-static struct stamp checked_timestamp(struct sim *s, uint32_t node, uint32_t counter)
+static struct timestamp checked_timestamp(struct sim *s, uint32_t node, uint32_t counter)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     const uint64_t given = own_timestamp(s, node, counter), now_us = sim_expiry_clock_ms(s, node) * 1000;
@@ -386,7 +389,7 @@ static struct stamp checked_timestamp(struct sim *s, uint32_t node, uint32_t cou
     if (given < least)
         oracle_fail(s, node, "STAMP_LATER", "%s was assigned at %llu, expected at least %llu",
                     s->registry.counters[counter].name, (unsigned long long)given, (unsigned long long)least);
-    return (struct stamp){ given, l->own };
+    return (struct timestamp){ given, l->own };
 }
 
 bool reset_oracle_has_all(struct sim *s, uint32_t node)
@@ -413,11 +416,11 @@ void reset_oracle_command(struct sim *s, uint32_t node, uint32_t counter, const 
     p->resets_count++;
     sim_trace(s, node, command->clears_all ? "resets" : "drains", counter, 0);
     if (!command->clears_all) return;
-    r->assigned = (struct assignment){ .stamp = checked_timestamp(s, node, counter),
+    r->assigned = (struct assignment){ .timestamp = checked_timestamp(s, node, counter),
                                        .has_value = command->has_value,
                                        .value = command->value };
-    r->overwritten = v.assigned.stamp;
-    p->timestamp = r->assigned.stamp.time;
+    r->overwritten = v.assigned.timestamp;
+    p->timestamp = r->assigned.timestamp.time;
 }
 
 /* --- commits and recovery --- */
@@ -428,7 +431,7 @@ static bool is_copied_reset(const struct counter_state *v, const struct origin_e
     for (uint32_t origin = 1; origin < v->origins && v->s->options.has_gc && !entry->has_value; origin++) {
         for (uint32_t i = 0; i < v->of[origin].resets; i++) {
             const struct assignment *a = &v->of[origin].command_log->resets[i].assigned;
-            if (a->has_value && a->stamp.time == entry->assigned) return true;
+            if (a->has_value && a->timestamp.time == entry->assigned) return true;
         }
     }
     return false;
@@ -474,7 +477,7 @@ void reset_oracle_check_quiescent(struct sim *s, uint32_t node)
     keyspace_tick_clock(k, sim_wall_ms(s, node) * 1000, sim_node_ms(s, node) * 1000);
     for (uint32_t c = 0; c < s->registry.counters_count; c++) {
         const struct bytes name = bytes_of(s->registry.counters[c].name, s->registry.counters[c].name_len);
-        struct seen reading;
+        struct read_result reading;
         if (!is_checked(s, c)) continue;
         keyspace_get(k, keyspace_hash(k, name), name, &reading);
         oracle_check_read(s, node, c, reading.value, reading.exists, true);

@@ -18,7 +18,7 @@ enum cleared_kind { CLEARED_INCREMENTS, CLEARED_VALUE, CLEARED_GENERATION };
 struct cleared {
     enum cleared_kind kind;
     uint32_t replica;
-    struct base base;         /* increments: the baseline of another replica */
+    struct baseline base;     /* increments: the baseline of another replica */
     uint64_t value_time;      /* a value: when it was written */
     generation_id generation; /* that has ended */
 };
@@ -30,16 +30,16 @@ static struct {
     uint32_t count, ttl_records;
 } before;
 
-static uint64_t value_time(const struct share *share)
+static uint64_t value_time(const struct replica_entry *share)
 {
     const struct assignment *a = &share->entry.extras->assigned;
-    return a->created > 0 ? a->created : a->stamp.time;
+    return a->created > 0 ? a->created : a->timestamp.time;
 }
 
 static uint32_t count_ttl_records(struct counter_view view)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < view.count; i++) count += extras_have_ttl(view.shares[i].entry.extras);
+    for (uint32_t i = 0; i < view.count; i++) count += extras_have_ttl(view.entries[i].entry.extras);
     return count;
 }
 
@@ -53,7 +53,7 @@ static bool holds_value(const struct gc_subject *g, uint32_t which)
 {
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; contents_next(&contents, &h);) {
-        if (h.share == which && h.kind == HOLDING_VALUE) return true;
+        if (h.entry_index == which && h.kind == HOLDING_VALUE) return true;
     }
     return false;
 }
@@ -61,9 +61,9 @@ static bool holds_value(const struct gc_subject *g, uint32_t which)
 static void note_cleared(const struct gc_subject *g)
 {
     for (uint32_t i = 0; i < g->view.count; i++) {
-        const struct share *share = &g->view.shares[i];
+        const struct replica_entry *share = &g->view.entries[i];
         bool is_foreign;
-        const struct base base = shares_base(g->view.shares, g->view.count, i, &is_foreign);
+        const struct baseline base = entries_baseline(g->view.entries, g->view.count, i, &is_foreign);
         if (is_foreign) note((struct cleared){ CLEARED_INCREMENTS, share->replica, .base = base });
         if (share->entry.extras && share->entry.extras->assigned.has_value && !holds_value(g, i))
             note((struct cleared){ CLEARED_VALUE, share->replica, .value_time = value_time(share) });
@@ -72,14 +72,15 @@ static void note_cleared(const struct gc_subject *g)
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; before.ttl_records > 0 && contents_next(&contents, &h);) {
         if (!lifetime_is_live(g->lifetime, h.generation))
-            note((struct cleared){ CLEARED_GENERATION, g->view.shares[h.share].replica, .generation = h.generation });
+            note((struct cleared){ CLEARED_GENERATION, g->view.entries[h.entry_index].replica,
+                                   .generation = h.generation });
     }
 }
 
 /* Returns what has come back in a holding that counts, or NULL. */
 static const char *revived(const struct gc_subject *g, const struct holding *h, const struct cleared *c)
 {
-    const struct share *share = &g->view.shares[h->share];
+    const struct replica_entry *share = &g->view.entries[h->entry_index];
     if (share->replica != c->replica) return NULL;
     if (c->kind == CLEARED_GENERATION) /* unless a TTL was extended, which is allowed */
         return h->generation == c->generation && count_ttl_records(g->view) < before.ttl_records ? "an expired count"
@@ -87,7 +88,7 @@ static const char *revived(const struct gc_subject *g, const struct holding *h, 
     if (h->kind == HOLDING_VALUE)
         return c->kind == CLEARED_VALUE && value_time(share) == c->value_time ? "a hidden value" : NULL;
     bool is_foreign;
-    const struct base base = shares_base(g->view.shares, g->view.count, h->share, &is_foreign);
+    const struct baseline base = entries_baseline(g->view.entries, g->view.count, h->entry_index, &is_foreign);
     if (c->kind != CLEARED_INCREMENTS || base.seq >= c->base.seq) return NULL;
     return h->seq <= c->base.seq || base.net != c->base.net ? "a deleted increment" : NULL;
 }
@@ -110,10 +111,10 @@ static void trace_entries(const struct gc_subject *g, struct bytes key, bool is_
 {
     printf("n%u at %" PRIu64 " ms, %.*s %s:\n", before.node, before.sim->now_ms, (int)key.len, (const char *)key.ptr,
            is_done ? "after" : "before");
-    for (const struct share *share = g->view.shares; share < g->view.shares + g->view.count; share++) {
+    for (const struct replica_entry *share = g->view.entries; share < g->view.entries + g->view.count; share++) {
         const struct extras *x = share->entry.extras ? share->entry.extras : &(struct extras){ 0 };
         printf("  replica %u: seq %" PRIu64 ", %u baselines, reset at %" PRIu64 ", value %d created at %" PRIu64 "\n",
-               share->replica, share->entry.seq, x->bases.count, x->assigned.stamp.time, x->assigned.has_value,
+               share->replica, share->entry.seq, x->baselines.count, x->assigned.timestamp.time, x->assigned.has_value,
                x->assigned.created);
     }
 }
@@ -123,7 +124,7 @@ static void observe(struct shard *s, uint32_t number, bool is_done)
     if (!is_done) before.count = 0;
     if (number == 0 || (is_done && before.count == 0)) return;
     const struct cell *c = shard_cell(s, number);
-    if (cell_is_free(c) || (!is_done && (cell_is_compact(c) || cell_is_sum(c)))) return;
+    if (cell_is_free(c) || (!is_done && (cell_is_inline(c) || cell_is_sum(c)))) return;
     struct gc_room room;
     const struct gc_subject subject = shard_gc_subject(s, number, keyspace_view(s->keyspace, s), NULL, &room);
     struct name_buffer name;

@@ -46,7 +46,7 @@ void votes_started(struct sim *s, uint32_t node)
     p->unvoted_to = 0;
     for (uint32_t i = 0; i < p->on_disk_cap; i++) p->on_disk[i] = 0;
     for (uint32_t i = 1; i < replicas_count(replicas); i++)
-        note_on_disk(p, registry_origin(&s->registry, replicas_id(replicas, i)), replicas_trail(replicas, i)->pledged);
+        note_on_disk(p, registry_origin(&s->registry, replicas_id(replicas, i)), replicas_history(replicas, i)->voted);
     const struct view *view = sim_view(s, node);
     for (uint32_t i = 0; i < s->options.nodes; i++)
         *relation_of(p, i) = (struct relation){ .was_member = is_member(s, view, i) };
@@ -135,12 +135,12 @@ void votes_record(struct sim *s, uint32_t node, uint64_t append, uint8_t kind, s
     if (kind == RECORD_PLEDGES) record_votes(s, node, append, record);
     if (kind != RECORD_OWN && kind != RECORD_PEER) return;
     if (block_open(&reader, record) != ERR_OK) return; /* other checks report that */
-    const struct block_head *header = &reader.head;
+    const struct block_header *header = &reader.header;
     const uint32_t origin = registry_origin(&s->registry, &header->replica);
-    note_pending(&m->votes, append, origin, header->pledged);
+    note_pending(&m->votes, append, origin, header->voted);
     if (origin != m->ledger.own || kind != RECORD_OWN) return;
     const struct origin_log *own = &s->registry.origins[origin];
-    if (own->incarnations_count > 0 && header->pledged <= own->incarnations[own->incarnations_count - 1].after)
+    if (own->incarnations_count > 0 && header->voted <= own->incarnations[own->incarnations_count - 1].after)
         m->votes.unvoted_to = header->to;
 }
 
@@ -171,11 +171,11 @@ void votes_check_digest(struct sim *s, uint32_t node, uint32_t to, struct bytes 
         const uint32_t origin = registry_origin(&s->registry, &item.replica);
         note_on_disk(p, origin, 0);
         p->sent = sim_grow(p->sent, &p->sent_cap, origin, sizeof *p->sent);
-        if (item.pledged > p->sent[origin]) p->sent[origin] = item.pledged;
+        if (item.voted > p->sent[origin]) p->sent[origin] = item.voted;
         s->tally->checks[CHECK_PLEDGE_KEPT]++;
-        if (item.pledged > p->on_disk[origin])
+        if (item.voted > p->on_disk[origin])
             oracle_fail(s, node, "PLEDGE_KEPT",
                         "it sends a vote for origin %u below %llu, but on disk it is below %llu", origin,
-                        (unsigned long long)item.pledged, (unsigned long long)p->on_disk[origin]);
+                        (unsigned long long)item.voted, (unsigned long long)p->on_disk[origin]);
     }
 }

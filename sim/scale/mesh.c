@@ -252,7 +252,7 @@ void mesh_counter_name(uint32_t counter, char ret_name[8])
 void mesh_add_name(struct mesh *m, uint32_t node, const char *name)
 {
     struct keyspace *k = node_keyspace(m->members[node].node);
-    struct seen reading;
+    struct read_result reading;
     REQUIRE(keyspace_add(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), 1, &reading) == ERR_OK);
     m->increments++;
     step(m, node, &(struct event){ .kind = EVENT_DIRTY });
@@ -273,7 +273,7 @@ void mesh_add(struct mesh *m, uint32_t node, uint32_t counter)
 int64_t mesh_value(const struct mesh *m, uint32_t node, const char *name)
 {
     struct keyspace *k = node_keyspace(m->members[node].node);
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), &reading);
     return reading.value;
 }
@@ -282,7 +282,7 @@ uint64_t mesh_known(const struct mesh *m, uint32_t node, uint32_t of)
 {
     const struct replicas *r = node_replicas(m->members[node].node);
     const uint32_t replica = replicas_find(r, &m->members[of].replica);
-    return replica == REPLICA_NONE ? 0 : replicas_known(r, replica)->known;
+    return replica == REPLICA_NONE ? 0 : replicas_version(r, replica)->known;
 }
 
 static void load(struct mesh *m, uint32_t node)

@@ -129,7 +129,7 @@ static void load(struct bench *b)
     struct probes probes;
     phase(b, "load");
     b->m->per_second = b->plan.per_second;
-    if (!mesh_run_ms(b->m, 2000)) return; /* until all have written and voted (crdt/trail.h) */
+    if (!mesh_run_ms(b->m, 2000)) return; /* until all have written and voted (crdt/incarnations.h) */
     probes_init(&probes, b->m, b->plan.real);
     struct totals before = totals_now(b);
     uint64_t began_ms = b->m->now_ms;
@@ -207,7 +207,7 @@ static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
         for (uint32_t c = 0; c < MESH_COUNTERS; c++) {
             if (member->touched_ms[c] >= since_ms) bytes += entry_bytes(member->nets[c]);
         }
-        if (bytes > 0) half[i >= lower] += bytes + BLOCK_HEAD_BYTES + FRAME_HEAD_BYTES;
+        if (bytes > 0) half[i >= lower] += bytes + BLOCK_HEADER_BYTES + FRAME_HEAD_BYTES;
     }
     if (b->plan.real < b->m->nodes) return half[1];
     return half[0] * (b->m->nodes - lower) + half[1] * lower;

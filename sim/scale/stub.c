@@ -77,7 +77,7 @@ static void put_digest_entry(struct mesh *m, struct buffer *body, uint32_t node)
     if (p->advertised > 0) {
         item.known = item.durable = p->advertised;
         item.nonce = p->incarnation_id;
-        item.firm = item.pledged = 1;
+        item.finalized = item.voted = 1;
         item.print = p->writes[p->advertised].fingerprint;
     }
     digest_put(body, &item);
@@ -89,7 +89,7 @@ static void put_confirmation(struct mesh *m, struct buffer *body, struct played 
     if (p->received > 0) {
         item.known = item.durable = p->received;
         item.nonce = p->peer_incarnation_id;
-        item.firm = item.pledged = 1;
+        item.finalized = item.voted = 1;
     }
     digest_put(body, &item);
     p->confirmed = p->received;
@@ -103,14 +103,14 @@ static void send_delta(struct mesh *m, const struct played *sender, uint32_t own
     struct block_writer w;
     char name[8];
     block_begin(&w, &body,
-                &(struct block_head){ .kind = BLOCK_DELTA,
-                                      .replica = m->members[owner].replica,
-                                      .nonce = p->incarnation_id,
-                                      .base = from > 0 ? p->incarnation_id : 0,
-                                      .firm = 1,
-                                      .pledged = 1,
-                                      .from = from,
-                                      .to = to });
+                &(struct block_header){ .kind = BLOCK_DELTA,
+                                        .replica = m->members[owner].replica,
+                                        .incarnation_id = p->incarnation_id,
+                                        .prev_incarnation_id = from > 0 ? p->incarnation_id : 0,
+                                        .finalized = 1,
+                                        .voted = 1,
+                                        .from = from,
+                                        .to = to });
     for (uint32_t seq = from + 1; seq <= to; seq++) {
         const struct written *written = &p->writes[seq];
         if (written->superseded > 0 && written->superseded <= to) continue;
@@ -154,7 +154,7 @@ static void on_block(struct played *p, struct bytes body)
 {
     struct block_reader reader;
     REQUIRE(block_open(&reader, body) == ERR_OK);
-    if (reader.head.to > p->received) p->received = reader.head.to;
+    if (reader.header.to > p->received) p->received = reader.header.to;
 }
 
 static void on_first_digest(struct mesh *m, uint32_t node, struct bytes body)
@@ -247,7 +247,7 @@ void stub_peer_add(struct mesh *m, uint32_t node, uint32_t counter)
     p->writes = mesh_grow(p->writes, p->seq, &p->writes_cap, sizeof *p->writes);
     p->writes[before].superseded = p->seq;
     const uint64_t fingerprint =
-        p->writes[p->seq - 1].fingerprint ^ replicas_print_of(before) ^ replicas_print_of(p->seq);
+        p->writes[p->seq - 1].fingerprint ^ replicas_fingerprint_of(before) ^ replicas_fingerprint_of(p->seq);
     p->writes[p->seq] =
         (struct written){ .counter = counter, .net = p->writes[before].net + 1, .fingerprint = fingerprint };
 }

@@ -21,7 +21,7 @@ static uint64_t known_of(struct sim *s, uint32_t node, const struct id128 *repli
 {
     const struct replicas *replicas = node_replicas(sim_node(s, node));
     uint32_t index = replicas_find(replicas, replica);
-    return index == REPLICA_NONE ? 0 : replicas_known(replicas, index)->known;
+    return index == REPLICA_NONE ? 0 : replicas_version(replicas, index)->known;
 }
 
 /* Corrupts a random bit or sector of a random file. */

@@ -63,7 +63,7 @@ static bool change_key(struct sim *s, uint32_t node, uint32_t key, struct change
 
 static void expire(struct sim *s, uint32_t node, uint64_t ttl_ms)
 {
-    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = ttl_ms };
+    const struct change change = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ttl_ms };
     scenario_expect(s, change_key(s, node, 0, change), "EXPIRE is accepted");
 }
 
@@ -71,7 +71,7 @@ static void increment(struct hash_fixture *t, uint32_t node, uint32_t field)
 {
     struct keyspace *k = keyspace_at(t->sim, node);
     const struct key_ref ref = key_at(k, 0);
-    struct seen reading;
+    struct read_result reading;
     const enum err err = keyspace_field_add(k, &ref, field_at(field), 1, &reading);
     scenario_expect(t->sim, has_written(t->sim, node, err), "HINCRBY is accepted");
     t->totals[field]++;
@@ -82,7 +82,7 @@ static void expect_totals(struct hash_fixture *t, const char *what)
     for (uint32_t node = 0; node < NODES; node++) {
         struct keyspace *k = keyspace_at(t->sim, node);
         const struct key_ref ref = key_at(k, 0);
-        struct seen hash;
+        struct read_result hash;
         int64_t length = 0;
         uint64_t expiring;
         const uint64_t keys = keyspace_count_keys(k, 0, &expiring);
@@ -187,7 +187,7 @@ static bool counter_exists(struct sim *s, uint32_t node)
 {
     struct keyspace *k = keyspace_at(s, node);
     const struct key_ref ref = key_at(k, 1);
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(k, ref.hash, ref.name, &reading);
     return reading.exists;
 }
@@ -195,7 +195,7 @@ static bool counter_exists(struct sim *s, uint32_t node)
 void scenario_concurrent_creation(uint64_t seed, struct tally *tally)
 {
     const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };
-    const struct change ttl = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = TTL_MS };
+    const struct change ttl = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = TTL_MS };
     struct hash_fixture t = begin(seed, tally);
     struct sim *s = t.sim;
     isolate(s, 1);
@@ -213,7 +213,7 @@ void scenario_concurrent_creation(uint64_t seed, struct tally *tally)
 void scenario_late_expiry(uint64_t seed, struct tally *tally)
 {
     const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };
-    const struct change ttl = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = TTL_MS };
+    const struct change ttl = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = TTL_MS };
     struct hash_fixture t = begin(seed, tally);
     struct sim *s = t.sim;
     increment(&t, 0, 0);
@@ -276,16 +276,16 @@ static void any_command(struct hash_fixture *t, uint32_t node)
     const uint32_t key = draw(t, KEYS), choice = draw(t, 20);
     const struct key_ref ref = key_at(k, key);
     const enum change_kind kind = kinds[draw(t, 4)];
-    struct seen hash;
+    struct read_result hash;
     if (choice < 11) {
         struct member_value field = { .name = field_at(draw(t, 4)), .value = 1 };
         (void)has_written(t->sim, node,
                           keyspace_fields_write(k, &ref, &(struct field_write){ .kind = kind }, &field, 1, &hash));
     } else if (choice < 17) {
-        const enum change_life life = draw(t, 8) ? LIFE_LASTS : LIFE_FOREVER;
+        const enum ttl_change life = draw(t, 8) ? TTL_CHANGE_AFTER : TTL_CHANGE_PERSIST;
         (void)change_key(
             t->sim, node, key,
-            (struct change){ .kind = CHANGE_LIFE, .life = life, .at_ms = 1 + draw(t, 1 + draw(t, 10 * TTL_MS)) });
+            (struct change){ .kind = CHANGE_TTL, .ttl = life, .at_ms = 1 + draw(t, 1 + draw(t, 10 * TTL_MS)) });
     } else if (choice < 19) {
         (void)change_key(
             t->sim, node, key,
@@ -302,7 +302,7 @@ static int64_t fields_checksum(struct keyspace *k, const struct key_ref *ref)
     uint64_t sum = 0;
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = field_at(i) };
-        struct seen hash;
+        struct read_result hash;
         REQUIRE(keyspace_fields_get(k, ref, &field, 1, &hash) == ERR_OK);
         sum = (sum * 1009 + (uint64_t)field.value) % 1000000007;
     }
@@ -312,7 +312,7 @@ static int64_t fields_checksum(struct keyspace *k, const struct key_ref *ref)
 static bool keys_agree(struct sim *s)
 {
     for (uint32_t key = 0; key < KEYS; key++) {
-        struct seen reading[NODES];
+        struct read_result reading[NODES];
         for (uint32_t node = 0; node < NODES; node++) {
             struct keyspace *k = keyspace_at(s, node);
             const struct key_ref ref = key_at(k, key);

@@ -94,7 +94,7 @@ static const struct change delete = { .kind = CHANGE_DELETE };
 
 static struct change expire(uint64_t ttl_ms)
 {
-    return (struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = ttl_ms };
+    return (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ttl_ms };
 }
 
 /* Isolates `loser`. Both nodes then add 10 under the id. */
@@ -201,7 +201,8 @@ static void duplicate_that_expires_first(struct sim *s)
     duplicate(s, 1, 2, 12);
     (void)apply(s, 2, expire(120000), 0);
     sim_run_ms(s, 2000);
-    (void)apply(s, 1, (struct change){ .kind = CHANGE_SET, .amount = 100, .life = LIFE_LASTS, .at_ms = 3600000 }, 0);
+    (void)apply(s, 1, (struct change){ .kind = CHANGE_SET, .amount = 100, .ttl = TTL_CHANGE_AFTER, .at_ms = 3600000 },
+                0);
     ids_heal(s);
     sim_run_ms(s, 120000);
     expect_value(s, 100, "no correction outlives its duplicate");

@@ -81,7 +81,7 @@ static void other_command(struct request_log *h, uint32_t node, uint32_t counter
 {
     struct change change = { .kind = h->mix == MIX_DELETES ? CHANGE_DELETE : CHANGE_DRAIN };
     struct changed changed;
-    if (h->mix == MIX_TTLS) change = (struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 86400000 };
+    if (h->mix == MIX_TTLS) change = (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 86400000 };
     sim_machine(h->s, node)->crash = CRASH_NONE;
     if (ids_apply(h->s, node, name_of(counter), change, 0, &changed) != ERR_OK) return;
     ids_commit(h->s, node);

@@ -108,7 +108,7 @@ static int64_t late_sum(const struct lone *l, const struct op_set *known, uint32
 static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool is_final)
 {
     const struct op_set *known = &l->known[node];
-    const struct seen reading = sim_read(l->sim, node, lone_name(counter));
+    const struct read_result reading = sim_read(l->sim, node, lone_name(counter));
     const int64_t slack = is_final ? late_sum(l, known, counter) : 0;
     int64_t sum = 0;
     uint32_t adds = 0, resets = 0;
@@ -209,11 +209,11 @@ static void lone_act(struct lone *l, uint32_t node)
         op.assigns = counter >= ASSIGNED && lone_draw(l, 2) == 0;
         const bool has_ttl = lone_draw(l, 4) == 0 && s->options.skew_ms > 0;
         if (op.assigns) {
-            change = (struct change){ .kind = CHANGE_SET, .amount = 1000 * op.amount, .life = LIFE_FOREVER };
+            change = (struct change){ .kind = CHANGE_SET, .amount = 1000 * op.amount, .ttl = TTL_CHANGE_PERSIST };
             op.amount = change.amount;
         } else if (has_ttl) {
             op.expires = true;
-            change = (struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 1 + lone_draw(l, TTL_MS) };
+            change = (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1 + lone_draw(l, TTL_MS) };
         }
         if (has_ttl) l->expiry_ms[counter] = sim_now_ms(s) + TTL_MS + 100;
         err = sim_change(s, node, lone_name(counter), &change);

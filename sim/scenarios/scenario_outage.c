@@ -35,12 +35,12 @@ static void apply(struct sim *s, uint32_t node, const char *name, struct change 
 static void expire(struct sim *s, uint32_t node, const char *name, uint64_t ttl_ms)
 {
     apply(s, node, name,
-          (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = sim_expiry_clock_ms(s, node) + ttl_ms });
+          (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = sim_expiry_clock_ms(s, node) + ttl_ms });
 }
 
 static void persist(struct sim *s, uint32_t node, const char *name)
 {
-    apply(s, node, name, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
+    apply(s, node, name, (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST });
 }
 
 static void restart(struct sim *s, uint32_t node)
@@ -212,7 +212,7 @@ static void set_in_partition(uint64_t seed, struct tally *tally)
     scenario_add(s, 0, "k", -5);
     sim_run_ms(s, 1000);
     sim_isolate(s, 2);
-    apply(s, 2, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER });
+    apply(s, 2, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .ttl = TTL_CHANGE_PERSIST });
     sim_run_ms(s, 500);
     scenario_delete(s, 0, "k");
     sim_run_ms(s, 2 * PHASE_MS);
@@ -222,7 +222,7 @@ static void set_in_partition(uint64_t seed, struct tally *tally)
 static void delete_assigned(uint64_t seed, struct tally *tally)
 {
     struct sim *s = outage_scenario_begin(3, seed, tally);
-    apply(s, 0, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER });
+    apply(s, 0, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .ttl = TTL_CHANGE_PERSIST });
     sim_run_ms(s, 1000);
     sim_isolate(s, 2);
     sim_run_ms(s, PHASE_MS);

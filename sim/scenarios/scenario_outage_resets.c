@@ -153,7 +153,7 @@ void scenario_overwritten_before_an_outage(uint64_t seed, struct tally *tally)
 static void expire_on_node_0(struct client *c, const struct client_key *key)
 {
     const struct client_command expire = { .change = {
-                                               .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 2 * PHASE_MS } };
+                                               .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 2 * PHASE_MS } };
     struct request request = client_begin(c, 0);
     bool is_done;
     scenario_expect(c->sim, client_write(c, &request, key, &expire, &is_done) == ERR_OK && is_done, "the TTL is set");

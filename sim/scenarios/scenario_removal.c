@@ -153,7 +153,7 @@ static bool has_finalized_leaver(struct sim *s, uint32_t node)
     const struct replicas *replicas = node_replicas(sim_node(s, node));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (registry_origin(&s->registry, replicas_id(replicas, i)) == sim_machine(s, LEAVER)->ledger.own)
-            return trail_is_firm_at(replicas_trail(replicas, i), 1);
+            return incarnations_are_finalized_at(replicas_history(replicas, i), 1);
     }
     return false;
 }

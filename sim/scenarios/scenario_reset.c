@@ -365,13 +365,13 @@ void scenario_old_disk_beside_an_empty_one(uint64_t seed, struct tally *tally)
 }
 
 /* The node's version and GC horizon for n0's replica. */
-static const struct known *version_of_first(struct sim *s, uint32_t node)
+static const struct replica_version *version_of_first(struct sim *s, uint32_t node)
 {
     const struct view *view = sim_view(s, 0);
     const struct id128 id = view->replica;
     view_drop(view);
     const struct replicas *replicas = node_replicas(sim_node(s, node));
-    return replicas_known(replicas, replicas_find(replicas, &id)); /* zeros if it is unknown */
+    return replicas_version(replicas, replicas_find(replicas, &id)); /* zeros if it is unknown */
 }
 
 static bool has_received_gc_horizons(struct sim *s)
@@ -390,7 +390,7 @@ static bool has_old_entries(struct sim *s)
 
 static bool is_past_the_gc_horizon(struct sim *s)
 {
-    return version_of_first(s, 3)->known >= version_of_first(s, 0)->floor;
+    return version_of_first(s, 3)->known >= version_of_first(s, 0)->gc_horizon;
 }
 
 /* SIM-8f: an empty node has fetched collected entries from an old disk, and knows that it needs a resync. The owner

@@ -218,8 +218,8 @@ void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
     scenario_add(s, 0, "k", 5);
     scenario_add(s, 1, "garbage", 1);
     sim_run_ms(s, 1000);
-    const struct change expire = { .kind = CHANGE_LIFE,
-                                   .life = LIFE_ENDS,
+    const struct change expire = { .kind = CHANGE_TTL,
+                                   .ttl = TTL_CHANGE_AT,
                                    .at_ms = sim_expiry_clock_ms(s, 1) + 110000 };
     scenario_expect(s, sim_change(s, 1, "k", &expire) == ERR_OK, "the TTL is accepted");
     sim_run_ms(s, 1000);

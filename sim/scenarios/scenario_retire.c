@@ -29,8 +29,8 @@ static struct sim *begin(uint64_t seed, uint32_t retention_ms, struct tally *tal
 
 static void expire(struct sim *s, uint32_t node, const char *name, uint64_t ttl_ms)
 {
-    const struct change change = { .kind = CHANGE_LIFE,
-                                   .life = LIFE_ENDS,
+    const struct change change = { .kind = CHANGE_TTL,
+                                   .ttl = TTL_CHANGE_AT,
                                    .at_ms = sim_expiry_clock_ms(s, node) + ttl_ms };
     scenario_expect(s, sim_change(s, node, name, &change) == ERR_OK, "the TTL is accepted");
 }
@@ -59,7 +59,7 @@ static void expect_value(struct sim *s, const char *name, int64_t value, const c
 void scenario_retirement(uint64_t seed, struct tally *tally)
 {
     static const char *const names[] = { "expired", "expired later", "missed", "live", "deleted" };
-    const struct change set = { .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER };
+    const struct change set = { .kind = CHANGE_SET, .amount = 9, .ttl = TTL_CHANGE_PERSIST };
     const int64_t amount = seed % 4 >= 2 ? -5 : 5;
     struct sim *s = begin(seed, RETENTION_MS, tally);
     scenario_expect(s, sim_change(s, 2, "assigned", &set) == ERR_OK, "the SET is accepted");

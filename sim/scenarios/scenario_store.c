@@ -65,7 +65,7 @@ uint32_t scenario_writers(struct sim *s, uint32_t node)
 {
     const struct replicas *replicas = node_replicas(sim_node(s, node));
     uint32_t count = 0;
-    for (uint32_t i = 1; i < replicas_count(replicas); i++) count += replicas_known(replicas, i)->known > 0;
+    for (uint32_t i = 1; i < replicas_count(replicas); i++) count += replicas_version(replicas, i)->known > 0;
     return count;
 }
 

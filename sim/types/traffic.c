@@ -393,7 +393,7 @@ static void write_key(struct transaction *x, uint32_t member, uint32_t delete_on
     else
         write_member(x, member);
     if (draw(x->t, k->ttl_ms == LONG_TTL_MS ? 4 : 2) == 0)
-        change_key(x, &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = k->ttl_ms });
+        change_key(x, &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = k->ttl_ms });
     client_end(x->t->client, &x->request);
 }
 

@@ -6,12 +6,12 @@ static struct key_ref key_of_field(const struct keyspace *k, const struct name_p
     return key_in_db(parts->key, keyspace_hash_key(k, parts->key), parts->db);
 }
 
-enum err add_by_name(struct keyspace *k, struct bytes name, int64_t delta, struct seen *ret_reading)
+enum err add_by_name(struct keyspace *k, struct bytes name, int64_t delta, struct read_result *ret_reading)
 {
     if (!name_is_of_field(name)) return keyspace_add(k, keyspace_hash(k, name), name, delta, ret_reading);
     const struct name_parts parts = name_decode(name);
     const struct key_ref key = key_of_field(k, &parts);
-    *ret_reading = (struct seen){ .exists = true };
+    *ret_reading = (struct read_result){ .exists = true };
     return keyspace_field_add(k, &key, parts.field, delta, ret_reading);
 }
 
@@ -24,7 +24,7 @@ enum err change_by_name(struct keyspace *k, struct bytes name, const struct chan
     const struct key_ref key = key_of_field(k, &parts);
     const struct field_write write = { .kind = change->kind, .conditions = change->conditions };
     struct member_value field = { .name = parts.field, .value = change->amount };
-    struct seen whole;
+    struct read_result whole;
     *ret_changed = (struct changed){ 0 };
     keyspace_get(k, hash, name, &ret_changed->before);
     const enum err err = keyspace_fields_write(k, &key, &write, &field, 1, &whole);

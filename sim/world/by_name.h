@@ -11,7 +11,7 @@ static inline bool name_is_of_field(struct bytes name)
 }
 
 /* As keyspace_add and keyspace_change. A field can only be set or deleted. */
-MUST_USE enum err add_by_name(struct keyspace *k, struct bytes name, int64_t delta, struct seen *ret_reading);
+MUST_USE enum err add_by_name(struct keyspace *k, struct bytes name, int64_t delta, struct read_result *ret_reading);
 MUST_USE enum err change_by_name(struct keyspace *k, struct bytes name, const struct change *change,
                                  struct changed *ret_changed);
 

@@ -13,7 +13,7 @@ static void operation_add(struct sim *s, struct machine *m, const struct operati
     m->waiting[m->waiting_count++].id = ++s->operations;
 }
 
-static void check_shown(struct sim *s, uint32_t node, uint32_t counter, const struct seen *reading)
+static void check_shown(struct sim *s, uint32_t node, uint32_t counter, const struct read_result *reading)
 {
     if (s->options.unchecked) return;
     if (s->options.commands) {
@@ -63,8 +63,8 @@ static void record_delete(struct sim *s, uint32_t node, uint32_t counter)
 
 /* A newly created counter must not inherit an earlier TTL, unless the node that set it had seen writes that this one
  * lacks. */
-static void check_created(struct sim *s, uint32_t node, uint32_t counter, const struct seen *before,
-                          const struct seen *after)
+static void check_created(struct sim *s, uint32_t node, uint32_t counter, const struct read_result *before,
+                          const struct read_result *after)
 {
     if (before->exists || s->options.skew_ms == 0) return;
     s->tally->checks[CHECK_READ_IN_TIME]++;
@@ -78,7 +78,7 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
 {
     struct machine *m = sim_machine(s, node);
     struct keyspace *k = node_keyspace(m->node);
-    struct seen before = { .exists = true }, reading;
+    struct read_result before = { .exists = true }, reading;
     REQUIRE(delta != 0);
     sim_tick_clock(s, node);
     if (s->options.skew_ms > 0) keyspace_get(k, keyspace_hash(k, name), name, &before);
@@ -105,8 +105,8 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
 static void check_expiry(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
                          const struct changed *changed)
 {
-    if (change->life != LIFE_ENDS || change->at_ms <= sim_expiry_clock_ms(s, node) + 2 * s->options.skew_ms) return;
-    if ((change->life_conditions & IF_IMMORTAL && changed->before.expires_ms > 0) || !reset_oracle_has_all(s, node))
+    if (change->ttl != TTL_CHANGE_AT || change->at_ms <= sim_expiry_clock_ms(s, node) + 2 * s->options.skew_ms) return;
+    if ((change->ttl_conditions & IF_NO_TTL && changed->before.expires_ms > 0) || !reset_oracle_has_all(s, node))
         return;
     s->tally->checks[CHECK_READ_IN_TIME]++;
     if (changed->after.expires_ms != change->at_ms)
@@ -123,10 +123,10 @@ static void record_change(struct sim *s, uint32_t node, uint32_t counter, const 
                                                   .has_value = change->kind == CHANGE_SET,
                                                   .value = change->amount };
     const int64_t delta = change->kind == CHANGE_ADD ? changed->applied : 0;
-    const bool sets_ttl = change->kind == CHANGE_LIFE || change->life == LIFE_ENDS || change->life == LIFE_LASTS;
+    const bool sets_ttl = change->kind == CHANGE_TTL || change->ttl == TTL_CHANGE_AT || change->ttl == TTL_CHANGE_AFTER;
     s->registry.counters[counter].may_expire |= sets_ttl || change->conditions & IF_ABSENT;
     check_expiry(s, node, counter, change, changed);
-    if (change->kind == CHANGE_LIFE) return; /* it need not rewrite the counter's entry */
+    if (change->kind == CHANGE_TTL) return; /* it need not rewrite the counter's entry */
     if (change->kind == CHANGE_ADD && !sets_ttl) check_created(s, node, counter, &changed->before, &changed->after);
     note_change(s, node, counter, change->kind == CHANGE_ADD, delta);
     if (change->kind == CHANGE_ADD) reset_oracle_add(s, node, counter, delta);
@@ -137,17 +137,17 @@ static void record_change(struct sim *s, uint32_t node, uint32_t counter, const 
 
 /* Whether the change must apply, given the state that the reply reports (which is checked separately). No TTL counts as
  * an infinite one. */
-static bool should_apply(const struct change *change, const struct seen *found)
+static bool should_apply(const struct change *change, const struct read_result *found)
 {
     const uint64_t expiry_ms = found->expires_ms > 0 ? found->expires_ms : EXPIRY_NEVER;
     const int128 sum = (int128)found->value + change->amount;
     if (change->kind == CHANGE_ADD) return change->saturate || (sum >= change->lower && sum <= change->upper);
     if (change->kind == CHANGE_SET) return !(change->conditions & (found->exists ? IF_ABSENT : IF_PRESENT));
-    if (!found->exists || change->kind != CHANGE_LIFE) return found->exists;
-    if (change->life == LIFE_FOREVER) return expiry_ms < EXPIRY_NEVER;
-    if (change->conditions & (expiry_ms < EXPIRY_NEVER ? IF_IMMORTAL : IF_MORTAL)) return false;
-    if (change->conditions & IF_ENDS_LATER) return change->at_ms > expiry_ms;
-    return !(change->conditions & IF_ENDS_SOONER) || change->at_ms < expiry_ms;
+    if (!found->exists || change->kind != CHANGE_TTL) return found->exists;
+    if (change->ttl == TTL_CHANGE_PERSIST) return expiry_ms < EXPIRY_NEVER;
+    if (change->conditions & (expiry_ms < EXPIRY_NEVER ? IF_NO_TTL : IF_HAS_TTL)) return false;
+    if (change->conditions & IF_EXPIRES_LATER) return change->at_ms > expiry_ms;
+    return !(change->conditions & IF_EXPIRES_SOONER) || change->at_ms < expiry_ms;
 }
 
 /* A sum outside int64 is shown saturated, so its exact value is unknown. */
@@ -161,7 +161,7 @@ static bool is_right_amount(const struct change *change, int64_t before, int64_t
 static void check_done(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
                        const struct changed *changed)
 {
-    const struct seen *before = &changed->before, *after = &changed->after;
+    const struct read_result *before = &changed->before, *after = &changed->after;
     const int128 sum = (int128)before->value + changed->applied;
     bool is_right = changed->done == should_apply(change, before);
     if (change->kind == CHANGE_DRAIN) /* oracle_check_drained checks the amount */
@@ -208,7 +208,7 @@ static bool read_exists(struct sim *s, uint32_t node, struct bytes name)
 {
     struct keyspace *k = node_keyspace(sim_node(s, node));
     const uint32_t counter = registry_counter(&s->registry, name);
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(k, keyspace_hash(k, name), name, &reading);
     ledger_fit_counter(&sim_machine(s, node)->ledger, counter);
     check_shown(s, node, counter, &reading);
@@ -249,7 +249,7 @@ enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
     struct machine *m = sim_machine(s, node);
     struct keyspace *k = node_keyspace(m->node);
     const uint32_t count = s->registry.counters_count;
-    struct seen *reading = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *reading);
+    struct read_result *reading = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *reading);
     struct flush flush = { .shard = 0 };
     enum err err = ERR_OK;
     sim_tick_clock(s, node);
@@ -278,7 +278,7 @@ uint64_t oracle_read(struct sim *s, uint32_t node, struct bytes name)
 {
     struct machine *m = sim_machine(s, node);
     struct keyspace *k = node_keyspace(m->node);
-    struct seen reading;
+    struct read_result reading;
     sim_tick_clock(s, node);
     keyspace_get(k, keyspace_hash(k, name), name, &reading);
     s->tally->reads++;
@@ -378,10 +378,10 @@ void sim_get(struct sim *s, uint32_t node, const char *name)
     oracle_wait(s, node, commit);
 }
 
-struct seen sim_read(struct sim *s, uint32_t node, const char *name)
+struct read_result sim_read(struct sim *s, uint32_t node, const char *name)
 {
     struct keyspace *k = node_keyspace(sim_machine(s, node)->node);
-    struct seen reading;
+    struct read_result reading;
     sim_tick_clock(s, node);
     keyspace_get(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), &reading);
     return reading;

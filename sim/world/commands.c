@@ -60,7 +60,7 @@ static struct change set_of(struct run *r)
 {
     return (struct change){ .kind = CHANGE_SET,
                             .amount = (int64_t)run_draw(r, 2000) - 1000,
-                            .life = LIFE_FOREVER,
+                            .ttl = TTL_CHANGE_PERSIST,
                             .conditions = (uint32_t[]){ 0, 0, IF_ABSENT, IF_PRESENT }[run_draw(r, 4)] };
 }
 
@@ -74,15 +74,15 @@ static struct change increx_of(struct run *r)
                             .lower = -bound,
                             .upper = bound,
                             .saturate = run_draw(r, 2) == 0,
-                            .life_conditions = run_draw(r, 2) == 0 ? IF_IMMORTAL : 0 };
+                            .ttl_conditions = run_draw(r, 2) == 0 ? IF_NO_TTL : 0 };
 }
 
 static struct change expire_of(struct run *r)
 {
     static const uint32_t conditions[] = {
-        0, 0, 0, IF_IMMORTAL, IF_MORTAL, IF_ENDS_LATER, IF_ENDS_SOONER, IF_MORTAL | IF_ENDS_SOONER
+        0, 0, 0, IF_NO_TTL, IF_HAS_TTL, IF_EXPIRES_LATER, IF_EXPIRES_SOONER, IF_HAS_TTL | IF_EXPIRES_SOONER
     };
-    return (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .conditions = conditions[run_draw(r, 8)] };
+    return (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .conditions = conditions[run_draw(r, 8)] };
 }
 
 static struct change change_of(struct run *r, uint32_t node, enum command command)
@@ -91,9 +91,9 @@ static struct change change_of(struct run *r, uint32_t node, enum command comman
     if (command == COMMAND_SET) change = set_of(r);
     if (command == COMMAND_INCREX) change = increx_of(r);
     if (command == COMMAND_EXPIRE) change = expire_of(r);
-    if (command == COMMAND_PERSIST) change = (struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER };
+    if (command == COMMAND_PERSIST) change = (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST };
     const bool may_set_ttl = command == COMMAND_SET || command == COMMAND_INCREX;
-    if (may_set_ttl && r->sim->options.skew_ms > 0) change.life = (enum change_life)run_draw(r, 3);
+    if (may_set_ttl && r->sim->options.skew_ms > 0) change.ttl = (enum ttl_change)run_draw(r, 3);
     change.at_ms = sim_expiry_clock_ms(r->sim, node) + 1 + run_draw(r, 1 + run_draw(r, TTL_MS_MAX));
     if (command == COMMAND_EXPIRE && run_draw(r, 16) == 0) change.at_ms -= TTL_MS_MAX + 1; /* deletes it */
     return change;
@@ -163,7 +163,8 @@ static bool is_provisional_everywhere(struct sim *s, const struct id128 *replica
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct replicas *replicas = node_replicas(sim_node(s, i));
-        if (!trail_is_loose(replicas_trail(replicas, replicas_find(replicas, replica)), 0, UINT64_MAX)) return false;
+        if (!incarnations_have_provisional(replicas_history(replicas, replicas_find(replicas, replica)), 0, UINT64_MAX))
+            return false;
     }
     return true;
 }
@@ -217,7 +218,7 @@ void commands_end(struct run *r)
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (is_provisional_everywhere(s, replicas_id(replicas, i))) return;
         /* Its owner was lost during a transfer (COMPOUND_FAULTS.md). */
-        const struct known *version = replicas_known(replicas, i);
+        const struct replica_version *version = replicas_version(replicas, i);
         if (version->complete < version->known && has_ownerless) return;
     }
     for (uint32_t i = 0; i < s->options.nodes && !has_ended; i++) {

@@ -58,7 +58,7 @@ static struct sweep *scan_everything(struct node *n)
     uint32_t count = replicas_count(replicas) - 1, cap = 0;
     struct sweep_want *ranges = sim_grow(NULL, &cap, count, sizeof *ranges);
     for (uint32_t i = 0; i < count; i++)
-        ranges[i] = (struct sweep_want){ .replica = i + 1, .to = replicas_known(replicas, i + 1)->known };
+        ranges[i] = (struct sweep_want){ .replica = i + 1, .to = replicas_version(replicas, i + 1)->known };
     struct sweep *scan;
     REQUIRE(sweep_new(node_keyspace(n), replicas, ranges, count, &scan) == ERR_OK);
     free(ranges);

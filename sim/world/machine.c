@@ -68,7 +68,7 @@ static void apply_restore_marker(struct machine *m)
     const uint32_t own = m->node->own;
     struct restored *r = &m->restored;
     if (r->is_new)
-        *r = (struct restored){ .replica = *replicas_id(replicas, own), .seq = replicas_known(replicas, own)->known };
+        *r = (struct restored){ .replica = *replicas_id(replicas, own), .seq = replicas_version(replicas, own)->known };
     node_was_restored(m->node, &r->replica, r->seq);
 }
 

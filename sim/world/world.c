@@ -165,9 +165,9 @@ static bool sends_part_of_delta(struct sim *s, const struct machine *m, const st
     if (frame.kind != FRAME_BLOCK) return false;
     REQUIRE(block_open(&reader, frame.body) == ERR_OK);
     const struct replicas *replicas = node_replicas(m->node);
-    const struct block_head *header = &reader.head;
+    const struct block_header *header = &reader.header;
     return header->count < header->to - header->from &&
-           header->to < replicas_known(replicas, replicas_find(replicas, &header->replica))->known;
+           header->to < replicas_version(replicas, replicas_find(replicas, &header->replica))->known;
 }
 
 /* Triggers a planned crash between two actions. */

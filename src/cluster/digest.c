@@ -61,8 +61,8 @@ enum err digest_take(struct digest *d, struct replicas *replicas, struct bytes b
         d->claims[replica].durable = item.durable;
         d->claims[replica].nonce = item.nonce;
         d->claims[replica].print = item.print;
-        d->claims[replica].firm = item.firm;
-        d->claims[replica].pledged = item.pledged;
+        d->claims[replica].finalized = item.finalized;
+        d->claims[replica].voted = item.voted;
         d->claims[replica].gone = false;
     }
     d->heard_whole = true;
@@ -71,33 +71,34 @@ enum err digest_take(struct digest *d, struct replicas *replicas, struct bytes b
 
 struct digest_item digest_item_of(const struct replicas *replicas, uint32_t replica)
 {
-    const struct known *known = replicas_known(replicas, replica);
-    const struct trail *trail = replicas_trail(replicas, replica);
+    const struct replica_version *known = replicas_version(replicas, replica);
+    const struct incarnation_history *history = replicas_history(replicas, replica);
     return (struct digest_item){
         .replica = *replicas_id(replicas, replica),
         .known = known->known,
         /* What was missing below is in the fingerprint as soon as it is held: nobody may rely on that yet. */
         .durable = known->filling > 0 ? 0 : known->durable,
-        .nonce = known->nonce,
+        .nonce = known->incarnation_id,
         /* Nothing is known of a boot that has not written. */
-        .firm = trail->firm_kept < known->known ? trail->firm_kept : known->known,
-        .pledged = trail->pledged_kept < known->known ? trail->pledged_kept : known->known,
-        .print = known->print,
+        .finalized = history->finalized_durable < known->known ? history->finalized_durable : known->known,
+        .voted = history->voted_durable < known->known ? history->voted_durable : known->known,
+        .print = known->fingerprint,
     };
 }
 
 static bool is_told(const struct claim *claim, const struct digest_item *item)
 {
-    return item->known == claim->told_known && item->durable == claim->told_durable && item->firm == claim->told_firm &&
-           item->pledged == claim->told_pledged && item->print == claim->told_print;
+    return item->known == claim->told_known && item->durable == claim->told_durable &&
+           item->finalized == claim->told_firm && item->voted == claim->told_pledged &&
+           item->print == claim->told_print;
 }
 
 static void note_told(struct claim *claim, const struct digest_item *item)
 {
     claim->told_known = item->known;
     claim->told_durable = item->durable;
-    claim->told_firm = item->firm;
-    claim->told_pledged = item->pledged;
+    claim->told_firm = item->finalized;
+    claim->told_pledged = item->voted;
     claim->told_print = item->print;
 }
 
@@ -113,7 +114,7 @@ enum err digest_tell(struct digest *d, const struct replicas *replicas, uint32_t
     REQUIRE(d->told_whole || only == REPLICA_NONE);
     for (uint32_t i = first; i < last; i++) {
         struct digest_item item = digest_item_of(replicas, i);
-        if (!d->knows_bare) item.print ^= replicas_known(replicas, i)->bare;
+        if (!d->knows_bare) item.print ^= replicas_version(replicas, i)->tombstone_fingerprint;
         if (is_told(&d->claims[i], &item)) continue;
         digest_put(out, &item);
         note_told(&d->claims[i], &item);

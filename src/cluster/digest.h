@@ -18,16 +18,16 @@ struct checkpoint {
 };
 
 struct claim {
-    uint64_t known, durable, nonce, print, firm, pledged;                   /* said by the peer */
+    uint64_t known, durable, nonce, print, finalized, voted;                /* said by the peer */
     uint64_t told_known, told_durable, told_firm, told_pledged, told_print; /* said to the peer */
     uint64_t trail_told_ms;       /* when the peer was sent the replica's trail last */
     bool gone;                    /* it claims what was split off the replica: it is no source */
     uint64_t floor;               /* up to there it has dropped some of it */
-    bool is_part;                 /* it says that it may lack some of what it claims (known_is_partial) */
+    bool is_part;                 /* it says that it may lack some of what it claims (version_is_partial) */
     bool alarmed;                 /* that it has another history for good was said on this link */
     struct checkpoint checkpoint; /* the last one received */
     uint64_t told_checkpoint;     /* a checksum of the last one sent */
-    uint64_t collected;           /* its known_collected, from a checkpoint that is in the local history */
+    uint64_t collected;           /* its version_collected, from a checkpoint that is in the local history */
 };
 
 /* What the peer says of the replica is of the history that is here: nothing was found so far that does not fit. */

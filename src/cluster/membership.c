@@ -218,7 +218,7 @@ static void member_strike(struct membership *m, uint32_t member)
     struct member *who = &m->members[member];
     who->state = MEMBER_LEFT;
     who->asking = who->met = false;
-    who->confirmed = who->lag_since_ms = who->pledged = 0;
+    who->confirmed = who->lag_since_ms = who->voted = 0;
     who->checked = false; /* what it brings back may be another history */
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         struct contact *c = &m->contacts[i];

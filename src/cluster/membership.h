@@ -73,7 +73,7 @@ struct member {
     uint64_t lag_since_ms;          /* since when that is less than what there is; 0: it is not */
     uint64_t lag_mark, lag_mark_ms; /* own entries above that seq are younger than that time */
     bool checked;                   /* what it has of this node's replica was compared with what is here */
-    uint64_t pledged;               /* of this node's replica, as it says */
+    uint64_t voted;                 /* of this node's replica, as it says */
 
     /* Written by readiness.c. */
     uint32_t differing_settings; /* as last logged */

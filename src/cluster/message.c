@@ -73,8 +73,8 @@ void digest_put(struct buffer *out, const struct digest_item *item)
     buffer_u64(out, item->known);
     buffer_u64(out, item->durable);
     buffer_u64(out, item->nonce);
-    buffer_u64(out, item->firm);
-    buffer_u64(out, item->pledged);
+    buffer_u64(out, item->finalized);
+    buffer_u64(out, item->voted);
     buffer_u64(out, item->print);
 }
 
@@ -94,8 +94,8 @@ bool digest_next(struct reader *items, struct digest_item *ret_item)
     ret_item->known = reader_u64(items);
     ret_item->durable = reader_u64(items);
     ret_item->nonce = reader_u64(items);
-    ret_item->firm = reader_u64(items);
-    ret_item->pledged = reader_u64(items);
+    ret_item->finalized = reader_u64(items);
+    ret_item->voted = reader_u64(items);
     ret_item->print = reader_u64(items);
     return true;
 }
@@ -193,46 +193,46 @@ bool floor_next(struct reader *items, struct floor_item *ret_item)
     return true;
 }
 
-void trail_put(struct buffer *out, const struct trail_item *item, const struct trail *trail)
+void trail_put(struct buffer *out, const struct trail_item *item, const struct incarnation_history *history)
 {
     buffer_id(out, &item->replica);
     buffer_u64(out, item->known);
     buffer_u64(out, item->gone);
     buffer_u8(out, item->asks);
-    buffer_u64(out, trail->firm);
-    buffer_u64(out, trail->pledged);
-    buffer_u8(out, (uint8_t)trail->count);
-    for (uint32_t i = 0; i < trail->count; i++) {
-        buffer_u64(out, trail->boots[i].start);
-        buffer_u64(out, trail->boots[i].nonce);
+    buffer_u64(out, history->finalized);
+    buffer_u64(out, history->voted);
+    buffer_u8(out, (uint8_t)history->count);
+    for (uint32_t i = 0; i < history->count; i++) {
+        buffer_u64(out, history->incarnations[i].start);
+        buffer_u64(out, history->incarnations[i].id);
     }
 }
 
-enum err trail_next(struct reader *items, struct trail_item *ret_item, struct trail *ret_trail)
+enum err trail_next(struct reader *items, struct trail_item *ret_item, struct incarnation_history *ret_trail)
 {
-    struct trail trail = { 0 };
+    struct incarnation_history history = { 0 };
     struct trail_item item = { .replica = reader_id(items) };
     item.known = reader_u64(items);
     item.gone = reader_u64(items);
     uint8_t asks = reader_u8(items);
     item.asks = asks == 1;
-    uint64_t firm = reader_u64(items), pledged = reader_u64(items);
+    uint64_t finalized = reader_u64(items), voted = reader_u64(items);
     uint8_t count = reader_u8(items);
-    if (items->failed || id128_is_zero(&item.replica) || asks > 1 || count > TRAIL_BOOTS_MAX) return ERR_CORRUPT;
+    if (items->failed || id128_is_zero(&item.replica) || asks > 1 || count > INCARNATIONS_MAX) return ERR_CORRUPT;
     for (uint8_t i = 0; i < count; i++) {
-        struct boot boot = { .start = reader_u64(items) };
-        boot.nonce = reader_u64(items);
-        bool rises = i == 0 || boot.start > trail.boots[i - 1].start;
-        enum err err = items->failed || !rises ? ERR_CORRUPT : trail_extend(&trail, boot.start, boot.nonce);
+        struct incarnation boot = { .start = reader_u64(items) };
+        boot.id = reader_u64(items);
+        bool rises = i == 0 || boot.start > history.incarnations[i - 1].start;
+        enum err err = items->failed || !rises ? ERR_CORRUPT : incarnations_extend(&history, boot.start, boot.id);
         if (err != ERR_OK) {
-            trail_release(&trail);
+            incarnations_release(&history);
             return err;
         }
     }
-    trail_set_firm(&trail, firm);
-    trail_set_pledged(&trail, pledged);
+    incarnations_set_finalized(&history, finalized);
+    incarnations_set_voted(&history, voted);
     *ret_item = item;
-    *ret_trail = trail;
+    *ret_trail = history;
     return ERR_OK;
 }
 

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "cluster/link.h"
-#include "crdt/trail.h"
+#include "crdt/incarnations.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -46,9 +46,9 @@ uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);
 struct digest_item {
     struct id128 replica;
     uint64_t known, durable;
-    uint64_t nonce;         /* of the boot that wrote seq known */
-    uint64_t firm, pledged; /* see crdt/trail.h; not above known */
-    uint64_t print;         /* of the entries, see crdt/replicas.h */
+    uint64_t nonce;            /* of the boot that wrote seq known */
+    uint64_t finalized, voted; /* see crdt/incarnations.h; not above known */
+    uint64_t print;            /* of the entries, see crdt/replicas.h */
 };
 #define DIGEST_ITEM_BYTES 64u
 /* whole: what is not named is not known. Else only changes since the last digest on this link. */
@@ -117,9 +117,9 @@ struct trail_item {
     uint64_t gone; /* nonce of a boot that was split off the replica, with all after it; 0: none is named */
     bool asks;     /* the receiver is to show its own */
 };
-void trail_put(struct buffer *out, const struct trail_item *item, const struct trail *trail);
+void trail_put(struct buffer *out, const struct trail_item *item, const struct incarnation_history *history);
 /* *ret_trail is to be released. ERR_CORRUPT, ERR_NOMEM. Several may stand one after the other. */
-MUST_USE enum err trail_next(struct reader *items, struct trail_item *ret_item, struct trail *ret_trail);
+MUST_USE enum err trail_next(struct reader *items, struct trail_item *ret_item, struct incarnation_history *ret_trail);
 
 struct member_item {
     struct bytes node;

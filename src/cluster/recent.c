@@ -140,18 +140,18 @@ enum err recent_write_delta(const struct recent *r, const struct recent_request 
                             uint64_t *ret_to)
 {
     REQUIRE(request->from >= r->floor && request->from < r->top);
-    const struct trail *trail = replicas_trail(request->replicas, request->replica);
-    struct block_head head = { .kind = BLOCK_DELTA,
-                               .replica = *replicas_id(request->replicas, request->replica),
-                               .nonce = trail_nonce_at(trail, request->from + 1),
-                               .base = trail_nonce_at(trail, request->from),
-                               .firm = trail->firm,
-                               .pledged = trail->pledged,
-                               .from = request->from };
+    const struct incarnation_history *history = replicas_history(request->replicas, request->replica);
+    struct block_header head = { .kind = BLOCK_DELTA,
+                                 .replica = *replicas_id(request->replicas, request->replica),
+                                 .incarnation_id = incarnations_writer_at(history, request->from + 1),
+                                 .prev_incarnation_id = incarnations_writer_at(history, request->from),
+                                 .finalized = history->finalized,
+                                 .voted = history->voted,
+                                 .from = request->from };
     struct block_writer writer;
     size_t start = out->len;
     block_begin(&writer, out, &head);
-    uint64_t boot_end = trail_end_after(trail, request->from);
+    uint64_t boot_end = incarnations_end_after(history, request->from);
     uint64_t to = boot_end < r->top ? boot_end : r->top;
     const uint32_t first = first_above(r, request->from);
     for (uint32_t i = first; i < r->count; i++) {

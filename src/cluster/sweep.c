@@ -189,25 +189,25 @@ static enum err gather(struct sweep *s, struct gathered *g, uint64_t seq, cell_r
 /* All members have heard of it, and some have let go of it. Who has an older one instead finds that out by itself
  * (node/gc/reconcile.h). It may have been made up there, and its seq be another counter's. One beside which older
  * versions are kept is not gone anywhere: if the boot is split off they are there again. */
-static bool is_gone_elsewhere(const struct sweep *s, const struct sweep_want *want, const struct share *share,
-                              uint32_t older_count)
+static bool is_gone_elsewhere(const struct sweep *s, const struct sweep_want *want, const struct replica_entry *share,
+                              uint32_t image_count)
 {
-    return want->has_floor && older_count == 0 && entry_is_bare(&share->entry) &&
-           share->entry.seq <= replicas_known(s->replicas, share->replica)->floor;
+    return want->has_floor && image_count == 0 && entry_is_tombstone(&share->entry) &&
+           share->entry.seq <= replicas_version(s->replicas, share->replica)->gc_horizon;
 }
 
 static void visit_counter(void *context, const struct visit *visit)
 {
     struct sweep *s = context;
     for (uint32_t i = 0; i < visit->count && s->err == ERR_OK; i++) {
-        const struct share *share = &visit->shares[i];
+        const struct replica_entry *share = &visit->entries[i];
         uint16_t at = share->replica < s->index_count ? s->index[share->replica] : 0;
         if (at == 0) continue;
-        struct entry older[BLOCK_OLDER_MAX];
-        const uint32_t older_count = visit_older(visit, share, older);
-        if (is_gone_elsewhere(s, &s->gathered[at - 1].want, share, older_count)) continue;
+        struct entry older[BEFORE_IMAGES_MAX];
+        const uint32_t image_count = visit_before_images(visit, share, older);
+        if (is_gone_elsewhere(s, &s->gathered[at - 1].want, share, image_count)) continue;
         s->err = gather(s, &s->gathered[at - 1], share->entry.seq, visit->cell);
-        for (uint32_t k = 0; k < older_count && s->err == ERR_OK; k++)
+        for (uint32_t k = 0; k < image_count && s->err == ERR_OK; k++)
             s->err = gather(s, &s->gathered[at - 1], older[k].seq, visit->cell);
     }
 }
@@ -269,16 +269,16 @@ static void run_prefetch(const struct sweep *s, const struct run *r)
 }
 
 /* Its from is how far the last one went. */
-static struct block_head delta_head(const struct sweep *s, const struct sweep_want *want)
+static struct block_header delta_head(const struct sweep *s, const struct sweep_want *want)
 {
-    const struct trail *trail = replicas_trail(s->replicas, want->replica);
-    return (struct block_head){ .kind = BLOCK_DELTA,
-                                .replica = *replicas_id(s->replicas, want->replica),
-                                .nonce = trail_nonce_at(trail, want->from + 1),
-                                .base = trail_nonce_at(trail, want->from),
-                                .firm = trail->firm,
-                                .pledged = trail->pledged,
-                                .from = want->from };
+    const struct incarnation_history *history = replicas_history(s->replicas, want->replica);
+    return (struct block_header){ .kind = BLOCK_DELTA,
+                                  .replica = *replicas_id(s->replicas, want->replica),
+                                  .incarnation_id = incarnations_writer_at(history, want->from + 1),
+                                  .prev_incarnation_id = incarnations_writer_at(history, want->from),
+                                  .finalized = history->finalized,
+                                  .voted = history->voted,
+                                  .from = want->from };
 }
 
 enum err sweep_write_delta(struct sweep *s, uint32_t bytes_goal, struct buffer *out, bool *ret_done)
@@ -286,11 +286,11 @@ enum err sweep_write_delta(struct sweep *s, uint32_t bytes_goal, struct buffer *
     REQUIRE(s->is_walked && s->current < s->count);
     struct gathered *g = &s->gathered[s->current];
     if (!g->is_merging) merge_begin(s, g);
-    struct block_head head = delta_head(s, &g->want);
+    struct block_header head = delta_head(s, &g->want);
     struct block_writer writer;
     size_t start = out->len;
     block_begin(&writer, out, &head);
-    uint64_t boot_end = trail_end_after(replicas_trail(s->replicas, g->want.replica), head.from);
+    uint64_t boot_end = incarnations_end_after(replicas_history(s->replicas, g->want.replica), head.from);
     if (boot_end > g->want.to) boot_end = g->want.to;
     uint64_t to = head.from;
     bool is_cut = false;

@@ -6,7 +6,7 @@
 
 bool command_would_create(const struct command_context *c, struct bytes name)
 {
-    struct seen reading;
+    struct read_result reading;
     if (command_peek(c, command_key(c, name), &reading) != ERR_OK) return false;
     if (!reading.exists) return true;
     return reading.type == KEY_METER && meter_reserve_state(c->service->keyspace, 0) == RESERVE_EXHAUSTED;
@@ -17,7 +17,7 @@ bool command_would_grow(const struct command_context *c, struct bytes name, size
     if (text_len == 0 || command_check_key(c, RIGHT_READ, name) != ERR_OK) return command_would_create(c, name);
     const struct key_ref key = command_key_ref(c, command_key(c, name));
     struct buffer text = { 0 };
-    struct seen reading;
+    struct read_result reading;
     const enum err err = keyspace_read(c->service->keyspace, &key, &reading, &text);
     const bool grows = err != ERR_OK || reading.form != VALUE_TEXT || text_len > text.len;
     buffer_release(&text);
@@ -28,7 +28,7 @@ static enum err check_limits(const struct keyspace *keyspace, write_preflight *p
 {
     const enum err refused = keyspace_writes_refused(keyspace);
     if (refused != ERR_OK) return refused;
-    const struct write_limits limits = { .refuses_ttls = keyspace_deadlines_refused(keyspace),
+    const struct write_limits limits = { .refuses_ttls = keyspace_ttls_refused(keyspace),
                                          .refuses_new_keys = keyspace_is_full(keyspace) };
     const bool has_limit = limits.refuses_ttls || limits.refuses_new_keys;
     return has_limit ? preflight(context, limits) : ERR_OK;

@@ -10,14 +10,16 @@ static struct key stored_key(const struct command_context *c, struct key key, st
     return (struct key){ key_stored_name(&ref, room), ref.hash };
 }
 
-void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_reading)
+void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash,
+                         struct read_result *ret_reading)
 {
     struct name_buffer room;
     const struct key key = stored_key(c, (struct key){ name, hash }, &room);
     keyspace_get(c->service->keyspace, key.hash, key.name, ret_reading);
 }
 
-enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_reading, struct buffer *text)
+enum err command_read_text(struct command_context *c, struct key key, struct read_result *ret_reading,
+                           struct buffer *text)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = keyspace_read(c->service->keyspace, &ref, ret_reading, text);
@@ -26,7 +28,7 @@ enum err command_read_text(struct command_context *c, struct key key, struct see
 }
 
 enum err command_add_encoded(const struct command_context *c, struct bytes name, uint64_t hash, int64_t delta,
-                             struct seen *ret_reading)
+                             struct read_result *ret_reading)
 {
     struct name_buffer room;
     const struct key key = stored_key(c, (struct key){ name, hash }, &room);
@@ -115,7 +117,7 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
 static bool is_meter(const struct command_context *c, struct key key, uint32_t db)
 {
     struct name_buffer room;
-    struct seen seen;
+    struct read_result seen;
     if (!key_name_is_valid(key.name)) return false;
     const struct key_ref ref = key_in_db(key.name, key.hash, db);
     keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &seen);
@@ -150,11 +152,11 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
     if (err != ERR_OK) return err;
     const struct key_ref ref = command_key_ref(c, key);
     err = keyspace_explain(c->service->keyspace, &ref, ret_explanation);
-    if (err == ERR_OK) command_depend_on(c, ret_explanation->seen.commit);
+    if (err == ERR_OK) command_depend_on(c, ret_explanation->reading.commit);
     return err;
 }
 
-enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_reading)
+enum err command_peek(const struct command_context *c, struct key key, struct read_result *ret_reading)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err == ERR_OK) command_get_encoded(c, key.name, key.hash, ret_reading);
@@ -168,9 +170,9 @@ bool command_snapshot_key(const struct command_context *c, struct key key, uint3
     return keyspace_fingerprint_step(c->service->keyspace, &ref, snapshot, slice);
 }
 
-bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db, const struct seen *snapshot)
+bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db, const struct read_result *snapshot)
 {
-    struct seen now;
+    struct read_result now;
     const struct key_ref ref = key_in_db(key.name, key.hash, db);
     keyspace_fingerprint(c->service->keyspace, &ref, &now);
     if (now.exists == snapshot->exists && now.form == snapshot->form && now.value == snapshot->value &&

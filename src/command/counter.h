@@ -38,9 +38,10 @@ static inline bool command_key_is_plain(const struct command_context *c, struct 
 {
     return __builtin_expect(c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX, 1);
 }
-void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_reading);
+void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash,
+                         struct read_result *ret_reading);
 MUST_USE enum err command_add_encoded(const struct command_context *c, struct bytes name, uint64_t hash, int64_t delta,
-                                      struct seen *ret_reading);
+                                      struct read_result *ret_reading);
 
 static inline lock_set command_lock_of(const struct command_context *c, uint64_t hash)
 {
@@ -69,14 +70,14 @@ static inline void command_record_lookup(const struct command_context *c, bool e
 }
 
 /* Rules (2) and (3) for a value that is shown to the client. Also for values from a notification or a scan. */
-static inline void command_record_read(struct command_context *c, const struct seen *reading)
+static inline void command_record_read(struct command_context *c, const struct read_result *reading)
 {
     command_depend_on(c, reading->commit);
     stats_add(c->service->stats, STAT_reads, 1);
 }
 
 /* Reads a key of either type. */
-MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct seen *ret_reading)
+MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct read_result *ret_reading)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
@@ -89,17 +90,17 @@ MUST_USE static inline enum err command_stat(struct command_context *c, struct k
     return ERR_OK;
 }
 
-MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_reading)
+MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct read_result *ret_reading)
 {
     const enum err err = command_stat(c, key, ret_reading);
     return err == ERR_OK && ret_reading->type != KEY_COUNTER ? ERR_WRONG_TYPE : err;
 }
 
 /* keyspace_read, after a command_stat of the key. */
-MUST_USE enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_reading,
+MUST_USE enum err command_read_text(struct command_context *c, struct key key, struct read_result *ret_reading,
                                     struct buffer *text);
 /* command_stat, which also leaves a value that is not an integer in *text (keyspace_read). The caller releases it. */
-MUST_USE static inline enum err command_read(struct command_context *c, struct key key, struct seen *ret_reading,
+MUST_USE static inline enum err command_read(struct command_context *c, struct key key, struct read_result *ret_reading,
                                              struct buffer *text)
 {
     const enum err err = command_stat(c, key, ret_reading);
@@ -115,7 +116,8 @@ static inline bool result_reveals_key(enum err err)
 
 /* The fast path of command_apply, for an increment without bounds, conditions or a TTL. */
 __attribute__((always_inline)) MUST_USE static inline enum err command_add(struct command_context *c, struct key key,
-                                                                           int64_t delta, struct seen *ret_reading)
+                                                                           int64_t delta,
+                                                                           struct read_result *ret_reading)
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
@@ -150,7 +152,7 @@ bool command_copy_has_meter(const struct command_context *c, const struct copy_r
 MUST_USE enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation);
 
 /* For a decision of the server itself, whose result is not shown to the client. */
-MUST_USE enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_reading);
+MUST_USE enum err command_peek(const struct command_context *c, struct key key, struct read_result *ret_reading);
 
 /* Optimistic locking; call command_check_key first. The first function records a key's state like
  * keyspace_fingerprint_step; that state must not be shown to the client. The second checks whether the value, TTL or
@@ -158,6 +160,7 @@ MUST_USE enum err command_peek(const struct command_context *c, struct key key, 
 struct fingerprint;
 bool command_snapshot_key(const struct command_context *c, struct key key, uint32_t db, struct fingerprint *snapshot,
                           struct key_slice *slice);
-bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db, const struct seen *snapshot);
+bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db,
+                             const struct read_result *snapshot);
 
 #endif

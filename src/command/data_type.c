@@ -16,7 +16,7 @@ enum data_type data_type_of_form(enum value_form form)
     return form == VALUE_INTEGER ? DATA_COUNTER : form == VALUE_DECIMAL ? DATA_DECIMAL : DATA_STRING;
 }
 
-enum data_type data_type_of_key(const struct seen *key)
+enum data_type data_type_of_key(const struct read_result *key)
 {
     static const enum data_type collections[KEY_TYPES] = { [KEY_HASH] = DATA_HASH,
                                                            [KEY_SORTED_SET] = DATA_ZSET,

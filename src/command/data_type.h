@@ -48,7 +48,7 @@ static inline bool data_type_has_members(enum data_type type)
 
 const char *data_type_name(enum data_type type);
 enum data_type data_type_of_form(enum value_form form);
-enum data_type data_type_of_key(const struct seen *key);
+enum data_type data_type_of_key(const struct read_result *key);
 
 /* These ignore letter case, and return false for an unknown name. The list has commas, and may contain "all". */
 bool data_type_parse(struct bytes name, enum data_type *ret_type);

@@ -168,9 +168,9 @@ static void read_by_name(struct dispatcher *d, const struct interest *i)
     if (d->counter.name_len == 0) return;
     struct name_buffer room;
     const struct key_ref key = key_in_db(i->name, keyspace_hash_key(k, i->name), i->db);
-    keyspace_get(k, key.hash, key_stored_name(&key, &room), &d->counter.seen);
+    keyspace_get(k, key.hash, key_stored_name(&key, &room), &d->counter.reading);
     d->counter.db = i->db;
-    d->counter.type = d->counter.seen.type;
+    d->counter.type = d->counter.reading.type;
 }
 
 static void deliver_change(struct dispatcher *d, const struct pending_change *change)
@@ -179,7 +179,7 @@ static void deliver_change(struct dispatcher *d, const struct pending_change *ch
     struct interest *i = d->interests_cap > 0 ? *interest_bucket(d, change->record.hash) : NULL;
     while (i && i->hash != change->record.hash) i = i->next;
     if (!i && d->all_count == 0) return;
-    const bool is_available = keyspace_look(d->options.keyspace, &change->record, &d->counter);
+    const bool is_available = keyspace_read_feed_key(d->options.keyspace, &change->record, &d->counter);
     for (; i; i = i->next) {
         struct listener *l = i->listener;
         /* A listener may set matches_all in mid-round, and all_count does not reflect that yet. */

@@ -11,7 +11,7 @@ static enum err check(const struct command_context *c, enum right right, struct 
 }
 
 enum err command_fields_read(struct command_context *c, struct key key, struct member_value *fields, uint32_t count,
-                             struct buffer *text, struct seen *ret_hash)
+                             struct buffer *text, struct read_result *ret_hash)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = check(c, RIGHT_READ, key, fields, count);
@@ -22,7 +22,8 @@ enum err command_fields_read(struct command_context *c, struct key key, struct m
     return err;
 }
 
-static enum err record_write(struct command_context *c, enum err err, const struct seen *reading, uint32_t increments)
+static enum err record_write(struct command_context *c, enum err err, const struct read_result *reading,
+                             uint32_t increments)
 {
     if (err != ERR_OK) command_audit_refusal(c, err);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, increments);
@@ -31,7 +32,7 @@ static enum err record_write(struct command_context *c, enum err err, const stru
 }
 
 enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
-                              struct member_value *fields, uint32_t count, struct seen *ret_hash)
+                              struct member_value *fields, uint32_t count, struct read_result *ret_hash)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = check(c, RIGHT_WRITE, key, fields, count);
@@ -44,7 +45,7 @@ enum err command_field_add(struct command_context *c, struct key key, struct byt
                            int64_t *ret_value)
 {
     const struct key_ref ref = command_key_ref(c, key);
-    struct seen reading;
+    struct read_result reading;
     enum err err = check(c, RIGHT_WRITE, key, &(struct member_value){ .name = field }, 1);
     if (err != ERR_OK) return err;
     err = keyspace_field_add(c->service->keyspace, &ref, field, delta, &reading);
@@ -53,7 +54,7 @@ enum err command_field_add(struct command_context *c, struct key key, struct byt
 }
 
 enum err command_field_add_decimal(struct command_context *c, struct key key, const struct field_write *write,
-                                   struct decimal_field *field, struct seen *ret_hash)
+                                   struct decimal_field *field, struct read_result *ret_hash)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = check(c, RIGHT_WRITE, key, &(struct member_value){ .name = field->name }, 1);
@@ -66,7 +67,7 @@ bool command_would_grow_field(const struct command_context *c, struct key key, s
     const struct key_ref ref = command_key_ref(c, key);
     struct member_value one = { .name = field };
     struct buffer text = { 0 };
-    struct seen hash;
+    struct read_result hash;
     const bool is_read =
         check(c, RIGHT_READ, key, &one, 1) == ERR_OK &&
         keyspace_fields_read(c->service->keyspace, &ref, &one, 1, text_len > 0 ? &text : NULL, &hash) == ERR_OK;

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/hyperloglog.h"
 
-static enum err record_read(struct command_context *c, enum err err, const struct seen *key)
+static enum err record_read(struct command_context *c, enum err err, const struct read_result *key)
 {
     command_record_read(c, key);
     command_record_lookup(c, key->exists);
     return err;
 }
 
-enum err command_hll_count(struct command_context *c, struct key key, struct seen *ret_key)
+enum err command_hll_count(struct command_context *c, struct key key, struct read_result *ret_key)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     return err == ERR_OK ? record_read(c, keyspace_hll_count(c->service->keyspace, &ref, ret_key), ret_key) : err;
 }
 
-enum err command_hll_read(struct command_context *c, struct key key, struct hll *h, struct seen *ret_key)
+enum err command_hll_read(struct command_context *c, struct key key, struct hll *h, struct read_result *ret_key)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
@@ -23,7 +23,7 @@ enum err command_hll_read(struct command_context *c, struct key key, struct hll 
 }
 
 enum err command_hll_write(struct command_context *c, struct key key, const struct hll_write *write, bool *ret_changed,
-                           struct seen *ret_key)
+                           struct read_result *ret_key)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);

@@ -8,10 +8,11 @@
 #include "command/counter.h"
 
 /* The value in *ret_key is the estimate. */
-MUST_USE enum err command_hll_count(struct command_context *c, struct key key, struct seen *ret_key);
+MUST_USE enum err command_hll_count(struct command_context *c, struct key key, struct read_result *ret_key);
 /* Merges the key's sketch, if it exists, into *h. */
-MUST_USE enum err command_hll_read(struct command_context *c, struct key key, struct hll *h, struct seen *ret_key);
+MUST_USE enum err command_hll_read(struct command_context *c, struct key key, struct hll *h,
+                                   struct read_result *ret_key);
 MUST_USE enum err command_hll_write(struct command_context *c, struct key key, const struct hll_write *write,
-                                    bool *ret_changed, struct seen *ret_key);
+                                    bool *ret_changed, struct read_result *ret_key);
 
 #endif

@@ -50,7 +50,7 @@ static bool is_too_large(const struct command_context *c, struct key key)
     if (!key_name_is_valid(key.name)) return false;
     const struct key_ref ref = command_key_ref(c, key);
     struct name_buffer room;
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &reading);
     return reading.type != KEY_COUNTER && reading.value > KEY_CLAIM_MEMBERS_MAX;
 }

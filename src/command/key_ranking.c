@@ -25,7 +25,7 @@ static struct explanation explain(struct slice *s, struct bytes name)
 }
 
 /* False for a key that has no size. */
-static bool find_size(struct slice *s, struct bytes name, struct seen reading, decimal *ret_size)
+static bool find_size(struct slice *s, struct bytes name, struct read_result reading, decimal *ret_size)
 {
     const enum data_type type = data_type_of_key(&reading);
     if (type == DATA_STRING || type == DATA_METER) return false;
@@ -55,7 +55,7 @@ static int128 find_undrained(struct slice *s, struct bytes name)
     return local.whole;
 }
 
-static int128 score_of(struct slice *s, struct bytes name, const struct seen *reading)
+static int128 score_of(struct slice *s, struct bytes name, const struct read_result *reading)
 {
     decimal size;
     switch (s->request->order) {
@@ -73,7 +73,7 @@ static int128 score_of(struct slice *s, struct bytes name, const struct seen *re
     return 0;
 }
 
-static bool visit(void *context, struct bytes name, const struct seen *reading)
+static bool visit(void *context, struct bytes name, const struct read_result *reading)
 {
     struct slice *s = context;
     const struct key_ranking *r = s->request;

@@ -2,7 +2,7 @@
 #include "command/listing.h"
 
 enum err command_scan_members(struct command_context *c, struct key key, enum key_type type, uint32_t count_max,
-                              struct member_page *page, struct seen *ret_key)
+                              struct member_page *page, struct read_result *ret_key)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = command_check_key(c, RIGHT_READ, key.name);
@@ -20,7 +20,7 @@ enum err command_sample_members(struct command_context *c, struct key key, struc
                                 struct member_page *page)
 {
     const struct key_ref ref = command_key_ref(c, key);
-    struct seen reading;
+    struct read_result reading;
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     const bool is_first_slice = sample->stage == SAMPLE_NOT_BEGUN;

@@ -13,7 +13,7 @@ struct listing {
     enum key_type type;
     struct buffer order;
     struct member_page page; /* the latest */
-    struct seen key;         /* as of that page. If it does not exist any more, the earlier pages are void */
+    struct read_result key;  /* as of that page. If it does not exist any more, the earlier pages are void */
     uint64_t skipped;        /* for the caller: members that it has left out */
 };
 
@@ -31,6 +31,6 @@ MUST_USE enum err command_sample_members(struct command_context *c, struct key k
                                          struct member_page *page);
 /* One page. Errors are those of command_check_key and keyspace_scan_members. */
 MUST_USE enum err command_scan_members(struct command_context *c, struct key key, enum key_type type,
-                                       uint32_t count_max, struct member_page *page, struct seen *ret_key);
+                                       uint32_t count_max, struct member_page *page, struct read_result *ret_key);
 
 #endif

@@ -12,7 +12,7 @@ struct write_cost command_write_cost(const struct command_context *c, struct key
 
 struct write_cost command_flush_cost(const struct command_context *c)
 {
-    const uint64_t counters = keyspace_bytes_lately(c->service->keyspace) / cost_of_members(1, 0, 0).stored;
+    const uint64_t counters = keyspace_bytes_cached(c->service->keyspace) / cost_of_members(1, 0, 0).stored;
     return (struct write_cost){ .working = cost_of_members(counters, 0, 0).working };
 }
 

@@ -12,7 +12,7 @@ struct ranked {
     int128 score;
     struct bytes name;
     uint64_t counts[SAMPLE_KINDS]; /* in a ranking by activity */
-    struct seen reading;           /* in a ranking of stored keys */
+    struct read_result reading;    /* in a ranking of stored keys */
 };
 
 /* Starts as zeroes, with a limit from 1 to RANKING_ROWS_MAX. */

@@ -20,11 +20,11 @@ bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor 
             const struct listed *counter = &batch.keys[i];
             const struct bytes name = bytes_of(counter->name, counter->name_len);
             if (!command_authorize_key(c, name)) continue;
-            if (counter->seen.exists && !visitor(context, name, &counter->seen)) {
+            if (counter->reading.exists && !visitor(context, name, &counter->reading)) {
                 scan->cursor = counter->at;
                 return true;
             }
-            command_depend_on(c, counter->seen.commit); /* leaving out a deleted counter reveals its deletion */
+            command_depend_on(c, counter->reading.commit); /* leaving out a deleted counter reveals its deletion */
         }
     }
     return has_more;
@@ -36,7 +36,7 @@ static void copy_key(void *context, const struct visit *visit)
     struct listed *copy = context;
     const struct name_parts parts = name_decode(visit->name);
     copy->db = parts.db;
-    copy->seen = (struct seen){ .exists = true, .commit = visit->commit };
+    copy->reading = (struct read_result){ .exists = true, .commit = visit->commit };
     copy->name_len = parts.kind == NAME_HEAD ? 0 : parts.key.len;
     memcpy(copy->name, parts.key.ptr, copy->name_len);
 }
@@ -48,7 +48,7 @@ enum err command_random_key(struct command_context *c, struct walk *cursor, stru
     for (uint32_t i = 0; i < RANDOM_KEY_CELLS; i++) {
         if (!keyspace_visit_any(keyspace, cursor, 1, copy_key, ret_counter)) continue;
         if (ret_counter->db != c->db || ret_counter->name_len == 0) continue;
-        command_depend_on(c, ret_counter->seen.commit);
+        command_depend_on(c, ret_counter->reading.commit);
         return ERR_OK;
     }
     uint64_t volatile_keys;

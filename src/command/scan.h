@@ -13,7 +13,7 @@ struct key_scan {
 };
 
 /* Runs with no lock held. Returning false declines the counter and stops the scan; the next call starts with it. */
-typedef bool key_visitor(void *context, struct bytes name, const struct seen *reading);
+typedef bool key_visitor(void *context, struct bytes name, const struct read_result *reading);
 
 /* False when the scan has reached the end. */
 bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor *visitor, void *context);

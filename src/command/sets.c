@@ -4,7 +4,7 @@
 #include "command/jobs.h"
 
 enum err command_set_contains(struct command_context *c, struct key key, struct member_value *members, uint32_t count,
-                              struct seen *ret_set)
+                              struct read_result *ret_set)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = command_check_key(c, RIGHT_READ, key.name);
@@ -16,7 +16,7 @@ enum err command_set_contains(struct command_context *c, struct key key, struct 
 }
 
 enum err command_set_write(struct command_context *c, struct key key, const struct set_write *write,
-                           struct member_value *members, uint32_t count, struct seen *ret_set)
+                           struct member_value *members, uint32_t count, struct read_result *ret_set)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
@@ -54,7 +54,7 @@ bool command_would_create_set_member(const struct command_context *c, struct key
 {
     const struct key_ref ref = command_key_ref(c, key);
     struct member_value one = { .name = member };
-    struct seen set;
+    struct read_result set;
     return command_check_key(c, RIGHT_READ, key.name) == ERR_OK &&
            keyspace_set_contains(c->service->keyspace, &ref, &one, 1, &set) == ERR_OK && !one.exists;
 }

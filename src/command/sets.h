@@ -7,9 +7,9 @@
 #include "command/counter.h"
 
 MUST_USE enum err command_set_contains(struct command_context *c, struct key key, struct member_value *members,
-                                       uint32_t count, struct seen *ret_set);
+                                       uint32_t count, struct read_result *ret_set);
 MUST_USE enum err command_set_write(struct command_context *c, struct key key, const struct set_write *write,
-                                    struct member_value *members, uint32_t count, struct seen *ret_set);
+                                    struct member_value *members, uint32_t count, struct read_result *ret_set);
 MUST_USE enum err command_set_move(struct command_context *c, struct key from, struct key to,
                                    struct member_value *member);
 /* It may leave jobs in the context (jobs.h), which keep writing to *popped. */

@@ -3,7 +3,7 @@
 
 #include "command/jobs.h"
 
-static enum err record_read(struct command_context *c, enum err err, const struct seen *set)
+static enum err record_read(struct command_context *c, enum err err, const struct read_result *set)
 {
     if (err == ERR_PARTIAL) return err;
     command_record_read(c, set);
@@ -12,7 +12,7 @@ static enum err record_read(struct command_context *c, enum err err, const struc
 }
 
 enum err command_scores_get(struct command_context *c, struct key key, struct scored_member *members, uint32_t count,
-                            struct seen *ret_set)
+                            struct read_result *ret_set)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
@@ -21,7 +21,7 @@ enum err command_scores_get(struct command_context *c, struct key key, struct sc
 }
 
 enum err command_scores_write(struct command_context *c, struct key key, const struct score_write *write,
-                              struct scored_member *members, uint32_t count, struct seen *ret_set)
+                              struct scored_member *members, uint32_t count, struct read_result *ret_set)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
@@ -40,13 +40,13 @@ bool command_would_create_scored(const struct command_context *c, struct key key
 {
     const struct key_ref ref = command_key_ref(c, key);
     struct scored_member one = { .name = member };
-    struct seen set;
+    struct read_result set;
     return command_check_key(c, RIGHT_READ, key.name) == ERR_OK &&
            keyspace_scores_get(c->service->keyspace, &ref, &one, 1, &set) == ERR_OK && !one.exists;
 }
 
 enum err command_range_locate(struct command_context *c, struct key key, const struct sorted_range *range,
-                              struct rank_span *ret_span, struct seen *ret_set)
+                              struct rank_span *ret_span, struct read_result *ret_set)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
@@ -55,7 +55,7 @@ enum err command_range_locate(struct command_context *c, struct key key, const s
 }
 
 enum err command_range_read(struct command_context *c, struct key key, const struct sorted_range *range,
-                            struct scored_page *page, struct seen *ret_set)
+                            struct scored_page *page, struct read_result *ret_set)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);

@@ -8,17 +8,17 @@
 #include "command/counter.h"
 
 MUST_USE enum err command_scores_get(struct command_context *c, struct key key, struct scored_member *members,
-                                     uint32_t count, struct seen *ret_set);
+                                     uint32_t count, struct read_result *ret_set);
 MUST_USE enum err command_scores_write(struct command_context *c, struct key key, const struct score_write *write,
-                                       struct scored_member *members, uint32_t count, struct seen *ret_set);
+                                       struct scored_member *members, uint32_t count, struct read_result *ret_set);
 /* For a preflight (atomic.h). */
 bool command_would_create_scored(const struct command_context *c, struct key key, struct bytes member);
 
 MUST_USE enum err command_range_locate(struct command_context *c, struct key key, const struct sorted_range *range,
-                                       struct rank_span *ret_span, struct seen *ret_set);
+                                       struct rank_span *ret_span, struct read_result *ret_set);
 /* Further pages come from scored_page_turn. */
 MUST_USE enum err command_range_read(struct command_context *c, struct key key, const struct sorted_range *range,
-                                     struct scored_page *page, struct seen *ret_set);
+                                     struct scored_page *page, struct read_result *ret_set);
 /* Sorts one slice, after a range with `defers` has failed with ERR_PARTIAL. True once the range can be retried. */
 bool command_sort_step(const struct command_context *c, struct key key);
 

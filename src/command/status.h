@@ -35,7 +35,7 @@ static inline uint64_t status_db_size(const struct service *service, uint32_t db
 /* Counters with a TTL, and how many have expired since the process started. */
 static inline uint64_t status_volatile_count(const struct service *service, uint64_t *ret_expired)
 {
-    return keyspace_count_mortal(service->keyspace, ret_expired);
+    return keyspace_count_volatile(service->keyspace, ret_expired);
 }
 
 static inline uint64_t status_key_bytes(const struct service *service)

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* block: a run of one replica's entries as bytes, the same bytes in the journal and on the wire.
+/* block: a run of one replica's entries, in the encoding that both the journal and the peer protocol use.
  *
- *   kind u8 | replica id 16 | nonce u64 | base u64 | firm u64 | pledged u64 |
+ *   kind u8 | replica id 16 | incarnation id u64 | previous incarnation id u64 | finalized u64 | voted u64 |
  *   from u64 | to u64 | count u32 | entries
  *
- * BLOCK_DELTA holds every live entry with from < seq <= to, in rising order of seq, and says so: whoever knows the
- * replica up to `from` knows it up to `to` afterwards, if it knows the same history (crdt/trail.h): one boot, of that
- * nonce, wrote all of (from, to], and seq `from` was written by that of nonce `base` (0: nobody knows, or from is 0).
- * BLOCK_SNAPSHOT holds entries in any order and claims nothing; its nonce, base, firm and pledged are 0.
+ * BLOCK_DELTA holds every live entry with from < seq <= to, in seq order. It advances a version vector entry from
+ * `from` to `to`, if the receiver has the same history (crdt/incarnations.h). One incarnation wrote all of (from, to],
+ * and the previous incarnation ID names the writer of seq `from` (0: unknown, or from is 0). BLOCK_SNAPSHOT holds
+ * entries in any order and advances nothing; its four history fields are 0.
  *
- *   entry: seq step, signed varint (from the entry before, at first from `from`) | name length varint, name |
- *          flags u8 | net, signed varint | generation u64 by flag | extras by flag | older versions by flag
+ *   entry: seq difference, signed varint (from the previous entry, or `from`) | name length varint, name |
+ *          flags u8 | net, signed varint | generation u64 by flag | extras by flag | before-images by flag
  *
- * Older versions: those that it superseded and that a loose boot, one starting at or above firm, came between. No net
- * of an entry that has them is beyond NET_MAX / 2, so that the difference of any two is a net.
+ * Before-images are the superseded versions that were current when a provisional incarnation (one that starts at or
+ * above `finalized`) began. An entry that has them keeps all nets within NET_MAX / 2, so their differences are valid
+ * nets.
  *
- * FORMATS.md has the extras and a worked example. An entry's bytes can be skipped or copied, not guessed:
- * unknown flags are damage, new ones need a feature bit of the link and a new journal version. */
+ * FORMATS.md has the extras and a worked example. Unknown flags count as corruption, so a new flag needs a link feature
+ * bit and a new journal version. */
 #ifndef QUIPU_COUNT_BLOCK_H
 #define QUIPU_COUNT_BLOCK_H
 
@@ -27,73 +28,76 @@
 
 #include <stdint.h>
 
-#define BLOCK_HEAD_BYTES (1 + 16 + 6 * 8 + 4)
-#define BLOCK_OLDER_MAX 32u /* as many boots can be loose */
+#define BLOCK_HEADER_BYTES (1 + 16 + 6 * 8 + 4)
+#define BEFORE_IMAGES_MAX 32u /* one for each provisional incarnation */
 
 enum block_kind { BLOCK_DELTA = 1, BLOCK_SNAPSHOT = 2 };
 
-struct block_head {
+struct block_header {
     enum block_kind kind;
     struct id128 replica;
-    uint64_t nonce, base, firm, pledged, from, to; /* firm, pledged: of the writer's trail */
+    /* finalized, voted: from the writer's history */
+    uint64_t incarnation_id, prev_incarnation_id, finalized, voted, from, to;
     uint32_t count;
 };
 
-/* The delta is of the history that the trail tells, by a seq from its `from` to its `to` that the trail reaches. */
-bool block_fits(const struct block_head *head, const struct trail *trail, uint64_t seq);
+/* Whether the delta agrees with the history at `seq`, which is in [from, to] and which the history covers. */
+bool block_matches_history(const struct block_header *header, const struct incarnation_history *history, uint64_t seq);
 
-/* Writing: begin, put any number of entries, end. Errors are remembered by the buffer. */
+/* Writing: begin, put any number of entries, end. The buffer records any error. */
 struct block_writer {
     struct buffer *out;
-    size_t at;              /* where the head begins */
-    struct block_head head; /* its `to` and count are not used */
+    size_t at;                  /* offset of the header */
+    struct block_header header; /* its `to` and count are not used */
     uint64_t seq_last, seq_max;
     uint32_t count;
 };
 
-void block_begin(struct block_writer *w, struct buffer *out, const struct block_head *head);
-/* Room in the buffer that is certainly enough to put this entry, and each older version with it: reserve it, and
- * block_put cannot fail. */
+void block_begin(struct block_writer *w, struct buffer *out, const struct block_header *header);
+/* Upper bounds for the encoded size of an entry, and of each before-image. With that much reserved, block_put cannot
+ * fail. */
 size_t block_put_bytes(struct bytes name, const struct entry *entry);
-size_t block_older_bytes(const struct entry *older);
-/* replicas gives the ids that extras name. Without memory the buffer ends after the entry before, marked as failed. */
+size_t block_version_bytes(const struct entry *version);
+/* `replicas` supplies the IDs for the extras. Without memory, the buffer ends after the previous entry and is marked
+ * failed. */
 void block_put(struct block_writer *w, const struct replicas *replicas, struct bytes name, const struct entry *entry);
-/* With older versions, falling in seq, at most BLOCK_OLDER_MAX. */
-void block_put_older(struct block_writer *w, const struct replicas *replicas, struct bytes name,
-                     const struct entry *entry, const struct entry *older, uint32_t count);
-/* The same for a plain entry (entry.h) without older versions. Its seq is less than 2^63 from the last. */
+/* The same with up to BEFORE_IMAGES_MAX before-images, newest first. */
+void block_put_with_images(struct block_writer *w, const struct replicas *replicas, struct bytes name,
+                           const struct entry *entry, const struct entry *images, uint32_t count);
+/* The same for a plain entry (entry.h) without before-images. Its seq is less than 2^63 from the previous one. */
 void block_put_plain(struct block_writer *w, struct bytes name, const struct entry *entry);
-/* Fills in count, and `to` where it became known only now. */
+/* Writes the count and `to` into the header. */
 void block_end(struct block_writer *w, uint64_t to);
 
-/* Reading. The head and every bound are checked before anything is handed out: ERR_CORRUPT for anything that
- * block_put could not have written in this kind of block, a step back or a seq outside (from, to] among them. */
+/* Reading. The header and all bounds are checked before anything is returned. Bytes that block_put could not have
+ * written in this kind of block give ERR_CORRUPT, such as a seq that is out of order or outside (from, to]. */
 struct block_reader {
-    struct block_head head;
+    struct block_header header;
     struct reader rest;
     uint64_t seq_last;
     uint32_t left;
-    struct reader older; /* versions of the entry handed out last, still as bytes */
-    uint32_t older_count;
+    struct reader images; /* of the last returned entry, still encoded */
+    uint32_t image_count;
 };
 
 MUST_USE enum err block_open(struct block_reader *r, struct bytes block);
-/* ERR_STALE at the end of a sound block. replicas takes in ids that extras name. The caller owns ret_entry->extras
- * after OK; the name is a view into the block. After ERR_NOMEM and ERR_TOO_LONG (more ids than replicas holds) the call
- * may be repeated; an ERR_CORRUPT stays. */
+/* ERR_STALE at the end of a valid block. Adds the IDs in the extras to `replicas`. The caller owns ret_entry->extras;
+ * the name points into the block. The call may be retried after ERR_NOMEM and ERR_TOO_LONG (too many replica IDs), but
+ * ERR_CORRUPT is permanent. */
 MUST_USE enum err block_next(struct block_reader *r, struct replicas *replicas, struct bytes *ret_name,
                              struct entry *ret_entry);
-/* The older versions of the entry that block_next handed out last, falling in seq. The caller owns their extras.
- * ERR_NOMEM, ERR_TOO_LONG: there are none, and the call may be repeated. */
-MUST_USE enum err block_older(const struct block_reader *r, struct replicas *replicas,
-                              struct entry ret_older[BLOCK_OLDER_MAX], uint32_t *ret_count);
-/* Passes over sound entries that are plain and have no older versions, if any come next. */
+/* The before-images of the entry that block_next last returned, newest first. The caller owns their extras. After
+ * ERR_NOMEM or ERR_TOO_LONG it returns none, and may be retried. */
+MUST_USE enum err block_before_images(const struct block_reader *r, struct replicas *replicas,
+                                      struct entry ret_images[BEFORE_IMAGES_MAX], uint32_t *ret_count);
+/* Skips any valid plain entries without before-images that come next. */
 void block_skip_plain(struct block_reader *r);
-/* Reads the whole block without keeping anything. Replicas that extras name are not taken in. */
+/* Validates the whole block, without allocating or adding replica IDs. */
 MUST_USE enum err block_check(struct bytes block);
 
-/* Of versions falling in seq, superseded by one of seq `seq`, moves those to the front that a split may need, and
- * returns how many: each that stood when a loose boot began. The others stand behind them. */
-uint32_t older_select(struct entry *versions, uint32_t count, uint64_t seq, const struct trail *trail);
+/* `versions` are newest first, and superseded by version `seq`. Moves those that a reassignment may need to the front,
+ * and returns their number: each one that was current when a provisional incarnation began. */
+uint32_t before_images_select(struct entry *versions, uint32_t count, uint64_t seq,
+                              const struct incarnation_history *history);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading blocks, in two steps: parse checks all of an entry and keeps views; build takes in ids and asks for memory,
- * which damaged bytes therefore never do. A plain entry (entry.h) has a fast path. */
+/* Reading blocks takes two passes over an entry. Parsing validates it and keeps views; building adds replica IDs and
+ * allocates. Corrupt bytes therefore cause neither. A plain entry (entry.h) has a fast path. */
 #include "base/alloc.h"
 #include "base/little_endian.h"
 #include "base/varint.h"
 #include "crdt/block_format.h"
 #include "crdt/replicas.h"
 
-#define ENTRY_BYTES_MIN 5 /* step, name length, name, flags, net */
-#define BASE_BYTES_MIN 18 /* id, seq, net */
-#define PART_BYTES_MIN 3  /* generation, seq, net */
+#define ENTRY_BYTES_MIN 5     /* seq difference, name length, name, flags, net */
+#define BASELINE_BYTES_MIN 18 /* id, seq, net */
+#define PART_BYTES_MIN 3      /* generation, seq, net */
 
-/* A list that was found sound, still as bytes. */
+/* A validated list, still encoded. */
 struct parsed_list {
     struct reader items;
     uint32_t count;
@@ -20,12 +20,12 @@ struct parsed_list {
 struct parsed {
     struct bytes name;
     struct entry entry;   /* without extras */
-    unsigned fields;      /* 0: compact, and what follows is not set */
-    struct extras extras; /* without lists and without the replicas of its stamps; its text is in the block */
+    unsigned fields;      /* 0: there are no extras, and the members below are not set */
+    struct extras extras; /* without lists or the replicas of timestamps; its text is in the block */
     struct id128 assigned_by, legacy_by;
-    struct parsed_list bases, observed, closed;
+    struct parsed_list baselines, observed, closed;
     bool has_wide_part; /* with a net beyond half the range */
-    struct parsed_list older;
+    struct parsed_list images;
 };
 
 static void reader_expect(struct reader *in, bool holds)
@@ -40,36 +40,37 @@ static int128 reader_net(struct reader *in)
     return net;
 }
 
-/* An item of a list, and the last base so far, to which steps belong. */
+/* An item of a list, and the ID of the latest baseline, to which provenance items belong. */
 struct list_item {
-    struct id128 id, base_id;
-    struct base base;
-    uint64_t boot;
+    struct id128 id, baseline_id;
+    struct baseline baseline;
+    uint64_t incarnation_id;
 };
 
 static void read_item(struct reader *in, struct list_item *item)
 {
     item->id = reader_id(in);
-    item->base.seq = reader_varint(in);
-    item->base.net = reader_net(in);
-    item->boot = id128_is_zero(&item->base_id) ? 0 : base_step_boot(&item->base_id, &item->id);
-    if (item->boot == 0) item->base_id = item->id;
+    item->baseline.seq = reader_varint(in);
+    item->baseline.net = reader_net(in);
+    item->incarnation_id =
+        id128_is_zero(&item->baseline_id) ? 0 : provenance_item_incarnation(&item->baseline_id, &item->id);
+    if (item->incarnation_id == 0) item->baseline_id = item->id;
 }
 
 static struct parsed_list parse_list(struct reader *in, const struct id128 *owner)
 {
     uint64_t count = reader_varint(in);
-    reader_expect(in, count > 0 && count <= reader_left(in) / BASE_BYTES_MIN);
+    reader_expect(in, count > 0 && count <= reader_left(in) / BASELINE_BYTES_MIN);
     struct parsed_list list = { *in, (uint32_t)count };
-    struct list_item item = { .boot = 0 };
-    struct base base = { 0 };
+    struct list_item item = { .incarnation_id = 0 };
+    struct baseline baseline = { 0 };
     for (uint64_t i = 0; i < count && !in->failed; i++) {
         const struct id128 before = item.id;
         read_item(in, &item);
-        reader_expect(in, item.base.seq > 0 && !id128_equal(&item.id, owner));
+        reader_expect(in, item.baseline.seq > 0 && !id128_equal(&item.id, owner));
         reader_expect(in, memcmp(before.bytes, item.id.bytes, sizeof before.bytes) < 0);
-        reader_expect(in, item.boot == 0 || is_step_sound(item.base, base));
-        if (item.boot == 0) base = item.base;
+        reader_expect(in, item.incarnation_id == 0 || provenance_is_valid(item.baseline, baseline));
+        if (item.incarnation_id == 0) baseline = item.baseline;
     }
     return list;
 }
@@ -81,7 +82,7 @@ static uint64_t parse_seq_back(struct reader *in, uint64_t seq, uint64_t back_mi
     return seq - back;
 }
 
-static uint64_t parse_stamp(struct reader *in, const struct id128 *owner, bool is_by_id, struct id128 *ret_by)
+static uint64_t parse_timestamp(struct reader *in, const struct id128 *owner, bool is_by_id, struct id128 *ret_by)
 {
     uint64_t time = reader_varint(in);
     *ret_by = is_by_id ? reader_id(in) : *owner;
@@ -107,16 +108,16 @@ static uint64_t parse_count(struct reader *in, uint64_t max)
 /* A difference from `near`, whose result must be from min to max. */
 static uint64_t parse_near(struct reader *in, uint64_t near, uint64_t min, uint64_t max)
 {
-    const int128 step = reader_signed(in);
-    reader_expect(in, step >= (int128)min - near && step <= (int128)max - near);
-    return in->failed ? min : (uint64_t)(near + step);
+    const int128 difference = reader_signed(in);
+    reader_expect(in, difference >= (int128)min - near && difference <= (int128)max - near);
+    return in->failed ? min : (uint64_t)(near + difference);
 }
 
 static struct ttl parse_ttl(struct reader *in, const struct entry *entry)
 {
     struct ttl ttl = { .since = parse_near(in, entry->generation, GENERATION_LEGACY_FIRST, GENERATION_MAX) };
-    const bool overflows = __builtin_add_overflow(generation_born(ttl.since), reader_varint(in), &ttl.stamp);
-    reader_expect(in, !overflows && ttl.stamp > 0);
+    const bool overflows = __builtin_add_overflow(generation_born(ttl.since), reader_varint(in), &ttl.timestamp);
+    reader_expect(in, !overflows && ttl.timestamp > 0);
     ttl.at_ms = reader_varint(in) - 1;
     return ttl;
 }
@@ -187,39 +188,39 @@ static void parse_extras(struct reader *in, const struct id128 *owner, uint8_t f
     struct extras *x = &p->extras;
     p->extras = (struct extras){ 0 };
     p->has_wide_part = false;
-    p->bases = p->observed = p->closed = (struct parsed_list){ .count = 0 };
+    p->baselines = p->observed = p->closed = (struct parsed_list){ .count = 0 };
     p->fields = reader_u16(in);
     if (flags & FLAG_VALUES) p->fields |= (unsigned)reader_u8(in) << 16;
     reader_expect(in, p->fields > UINT16_MAX || !(flags & FLAG_VALUES));
-    reader_expect(in, p->fields != 0 && fields_meant(p->fields) == p->fields);
+    reader_expect(in, p->fields != 0 && fields_meaningful(p->fields) == p->fields);
     x->after = p->fields & EXTRA_AFTER;
     x->assigned.has_value = p->fields & EXTRA_VALUE;
     x->legacy.is_exempt = p->fields & EXTRA_LEGACY_EXEMPT;
     x->add_seq = p->fields & EXTRA_ADD_SEQ ? parse_seq_back(in, seq, 1, 0) : seq;
-    if (p->fields & EXTRA_SELF_BASE) {
-        x->self_base.seq = parse_seq_back(in, seq, 0, 1);
-        x->self_base.net = reader_net(in);
+    if (p->fields & EXTRA_SELF_BASELINE) {
+        x->self_baseline.seq = parse_seq_back(in, seq, 0, 1);
+        x->self_baseline.net = reader_net(in);
     }
     if (p->fields & EXTRA_ASSIGNED)
-        x->assigned.stamp.time = parse_stamp(in, owner, p->fields & EXTRA_ASSIGNED_BY, &p->assigned_by);
+        x->assigned.timestamp.time = parse_timestamp(in, owner, p->fields & EXTRA_ASSIGNED_BY, &p->assigned_by);
     if (p->fields & EXTRA_VALUE) x->assigned.value = parse_value(in);
     if (p->fields & EXTRA_LEGACY_TTL) {
-        x->legacy.set.time = parse_stamp(in, owner, p->fields & EXTRA_LEGACY_TTL_BY, &p->legacy_by);
+        x->legacy.set.time = parse_timestamp(in, owner, p->fields & EXTRA_LEGACY_TTL_BY, &p->legacy_by);
         x->legacy.at_ms = reader_varint(in) - 1;
     }
-    if (p->fields & EXTRA_BASES) p->bases = parse_list(in, owner);
+    if (p->fields & EXTRA_BASELINES) p->baselines = parse_list(in, owner);
     if (p->fields & EXTRA_LEGACY_OBSERVED) p->observed = parse_list(in, owner);
     parse_lifetime(in, p);
     if (flags & FLAG_VALUES) parse_values(in, p);
 }
 
-static uint64_t parse_seq(struct reader *in, const struct block_head *head, uint64_t seq_last)
+static uint64_t parse_seq(struct reader *in, const struct block_header *header, uint64_t seq_last)
 {
-    int128 step = reader_signed(in);
-    bool in_range = step >= -(int128)UINT64_MAX && step <= UINT64_MAX;
-    int128 seq = in_range ? seq_last + step : 0;
-    int128 above = head->kind == BLOCK_DELTA ? seq_last : head->from;
-    reader_expect(in, seq > above && seq <= head->to);
+    int128 difference = reader_signed(in);
+    bool in_range = difference >= -(int128)UINT64_MAX && difference <= UINT64_MAX;
+    int128 seq = in_range ? seq_last + difference : 0;
+    int128 above = header->kind == BLOCK_DELTA ? seq_last : header->from;
+    reader_expect(in, seq > above && seq <= header->to);
     return (uint64_t)seq;
 }
 
@@ -235,8 +236,8 @@ static void parse_version(struct reader *in, const struct id128 *owner, uint8_t 
     if (!in->failed && flags & FLAG_EXTRAS) parse_extras(in, owner, flags, p);
 }
 
-/* Reads one more version, older than the one of *seq, which becomes its own. */
-static void parse_older(struct reader *in, const struct id128 *owner, uint64_t *seq, struct parsed *p)
+/* Reads the next before-image, whose seq is below *seq, and stores that seq there. */
+static void parse_before_image(struct reader *in, const struct id128 *owner, uint64_t *seq, struct parsed *p)
 {
     *seq = parse_seq_back(in, *seq, 1, 1);
     p->entry = (struct entry){ .seq = *seq };
@@ -245,20 +246,20 @@ static void parse_older(struct reader *in, const struct id128 *owner, uint64_t *
     parse_version(in, owner, flags, p);
 }
 
-static bool parsed_is_half(const struct parsed *p)
+static bool parsed_is_within_half_range(const struct parsed *p)
 {
-    return is_half(&p->entry, p->fields ? &p->extras : NULL) && !(p->fields && p->has_wide_part);
+    return is_within_half_range(&p->entry, p->fields ? &p->extras : NULL) && !(p->fields && p->has_wide_part);
 }
 
 static struct parsed_list parse_versions(struct reader *in, const struct id128 *owner, uint64_t seq)
 {
     uint8_t count = reader_u8(in);
-    reader_expect(in, count > 0 && count <= BLOCK_OLDER_MAX);
+    reader_expect(in, count > 0 && count <= BEFORE_IMAGES_MAX);
     struct parsed_list list = { *in, count };
-    struct parsed older;
+    struct parsed image;
     for (uint8_t i = 0; i < count && !in->failed; i++) {
-        parse_older(in, owner, &seq, &older);
-        reader_expect(in, parsed_is_half(&older));
+        parse_before_image(in, owner, &seq, &image);
+        reader_expect(in, parsed_is_within_half_range(&image));
     }
     return list;
 }
@@ -272,51 +273,53 @@ static inline bool name_from_block(struct bytes *name, uint8_t flags)
     return true;
 }
 
-static enum err parse_entry(struct reader *in, const struct block_head *head, uint64_t seq_last, struct parsed *p)
+static enum err parse_entry(struct reader *in, const struct block_header *header, uint64_t seq_last, struct parsed *p)
 {
-    p->entry = (struct entry){ .seq = parse_seq(in, head, seq_last) };
+    p->entry = (struct entry){ .seq = parse_seq(in, header, seq_last) };
     p->name = reader_string(in, STORED_NAME_BYTES_MAX);
     uint8_t flags = reader_u8(in);
-    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_OLDER | FLAG_SCOPED | FLAG_GENERATION | FLAG_VALUES)) == 0 &&
-                          name_from_block(&p->name, flags));
-    parse_version(in, &head->replica, flags, p);
-    p->older = (struct parsed_list){ .count = 0 };
-    if (!in->failed && flags & FLAG_OLDER) {
-        reader_expect(in, parsed_is_half(p));
-        p->older = parse_versions(in, &head->replica, p->entry.seq);
+    reader_expect(in,
+                  (flags & ~(FLAG_EXTRAS | FLAG_BEFORE_IMAGES | FLAG_SCOPED | FLAG_GENERATION | FLAG_VALUES)) == 0 &&
+                      name_from_block(&p->name, flags));
+    parse_version(in, &header->replica, flags, p);
+    p->images = (struct parsed_list){ .count = 0 };
+    if (!in->failed && flags & FLAG_BEFORE_IMAGES) {
+        reader_expect(in, parsed_is_within_half_range(p));
+        p->images = parse_versions(in, &header->replica, p->entry.seq);
     }
     return in->failed ? ERR_CORRUPT : ERR_OK;
 }
 
 enum err block_open(struct block_reader *r, struct bytes block)
 {
-    struct block_head *head = &r->head;
+    struct block_header *header = &r->header;
     struct reader in;
     reader_init(&in, block);
     uint8_t kind = reader_u8(&in);
-    head->kind = (enum block_kind)kind;
-    head->replica = reader_id(&in);
-    head->nonce = reader_u64(&in);
-    head->base = reader_u64(&in);
-    head->firm = reader_u64(&in);
-    head->pledged = reader_u64(&in);
-    head->from = reader_u64(&in);
-    head->to = reader_u64(&in);
-    head->count = reader_u32(&in);
-    reader_expect(&in, (kind == BLOCK_DELTA || kind == BLOCK_SNAPSHOT) && !id128_is_zero(&head->replica));
-    reader_expect(&in, kind == BLOCK_DELTA || head_is_bare(head));
-    reader_expect(&in, head->from <= head->to && head->count <= reader_left(&in) / ENTRY_BYTES_MIN);
+    header->kind = (enum block_kind)kind;
+    header->replica = reader_id(&in);
+    header->incarnation_id = reader_u64(&in);
+    header->prev_incarnation_id = reader_u64(&in);
+    header->finalized = reader_u64(&in);
+    header->voted = reader_u64(&in);
+    header->from = reader_u64(&in);
+    header->to = reader_u64(&in);
+    header->count = reader_u32(&in);
+    reader_expect(&in, (kind == BLOCK_DELTA || kind == BLOCK_SNAPSHOT) && !id128_is_zero(&header->replica));
+    reader_expect(&in, kind == BLOCK_DELTA || header_has_no_history(header));
+    reader_expect(&in, header->from <= header->to && header->count <= reader_left(&in) / ENTRY_BYTES_MIN);
     if (in.failed) return ERR_CORRUPT;
     reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
-    r->seq_last = head->from;
-    r->left = head->count;
-    r->older_count = 0;
+    r->seq_last = header->from;
+    r->left = header->count;
+    r->image_count = 0;
     return ERR_OK;
 }
 
-bool block_fits(const struct block_head *head, const struct trail *trail, uint64_t seq)
+bool block_matches_history(const struct block_header *header, const struct incarnation_history *history, uint64_t seq)
 {
-    return !nonces_differ(trail_nonce_at(trail, seq), seq == head->from ? head->base : head->nonce);
+    return !incarnations_differ(incarnations_writer_at(history, seq),
+                                seq == header->from ? header->prev_incarnation_id : header->incarnation_id);
 }
 
 /* Extras that consist of a position. */
@@ -327,14 +330,15 @@ static inline bool read_position(const uint8_t **at, const uint8_t *end, uint64_
     return varint_get(at, end, ret_position) && *ret_position > 0 && *ret_position <= UINT32_MAX;
 }
 
-/* False: there is none, or it is not plain, or not sound. Nothing was read then, and parse_entry has the last word.
+/* Returns false, and consumes nothing, at the end or if the entry is not plain or not valid; parse_entry then decides.
  * Flattened, so that checking a name does not store its parts. */
 __attribute__((flatten)) static inline bool read_plain(struct block_reader *r, struct bytes *ret_name,
                                                        struct entry *ret_entry)
 {
     const uint8_t *at = r->rest.ptr, *const end = r->rest.end;
-    uint64_t step, len, net, seq, position = 0;
-    if (r->left == 0 || r->rest.failed || !varint_get(&at, end, &step) || !varint_get(&at, end, &len)) return false;
+    uint64_t difference, len, net, seq, position = 0;
+    if (r->left == 0 || r->rest.failed || !varint_get(&at, end, &difference) || !varint_get(&at, end, &len))
+        return false;
     if (len >= (size_t)(end - at)) return false;
     const unsigned other_flags = at[len] & ~(unsigned)(FLAG_SCOPED | FLAG_GENERATION);
     if (other_flags != 0 && other_flags != FLAGS_OF_POSITION) return false;
@@ -342,8 +346,8 @@ __attribute__((flatten)) static inline bool read_plain(struct block_reader *r, s
     if (!name_from_block(&name, at[len])) return false;
     const bool has_generation = at[len] & FLAG_GENERATION;
     at += len + 1;
-    if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(step), &seq)) return false;
-    if (seq <= (r->head.kind == BLOCK_DELTA ? r->seq_last : r->head.from) || seq > r->head.to) return false;
+    if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(difference), &seq)) return false;
+    if (seq <= (r->header.kind == BLOCK_DELTA ? r->seq_last : r->header.from) || seq > r->header.to) return false;
     generation_id generation = GENERATION_UNRECORDED;
     if (has_generation) {
         if ((size_t)(end - at) < sizeof generation) return false;
@@ -355,7 +359,7 @@ __attribute__((flatten)) static inline bool read_plain(struct block_reader *r, s
     r->rest.ptr = at;
     r->seq_last = seq;
     r->left--;
-    r->older_count = 0;
+    r->image_count = 0;
     *ret_name = name;
     *ret_entry =
         (struct entry){ .seq = seq, .net = unzigzag(net), .generation = generation, .position = (uint32_t)position };
@@ -369,35 +373,35 @@ void block_skip_plain(struct block_reader *r)
     while (read_plain(r, &name, &entry)) continue;
 }
 
-/* Parses the next entry and moves on; ERR_STALE at the end. */
+/* Parses the next entry and advances; ERR_STALE at the end. */
 static enum err block_parse(struct block_reader *r, struct parsed *p)
 {
     if (r->left == 0) return reader_end(&r->rest) == ERR_OK ? ERR_STALE : ERR_CORRUPT;
-    enum err err = parse_entry(&r->rest, &r->head, r->seq_last, p);
+    enum err err = parse_entry(&r->rest, &r->header, r->seq_last, p);
     if (err != ERR_OK) return err;
     r->seq_last = p->entry.seq;
     r->left--;
     return ERR_OK;
 }
 
-static enum err build_list(struct parsed_list parsed, struct replicas *replicas, struct base_list *ret_list)
+static enum err build_list(struct parsed_list parsed, struct replicas *replicas, struct baseline_list *ret_list)
 {
     if (parsed.count == 0) return ERR_OK;
-    struct replica_base *items = mem_alloc(parsed.count * sizeof *items);
+    struct replica_baseline *items = mem_alloc(parsed.count * sizeof *items);
     if (!items) return ERR_NOMEM;
-    struct base_list list = { items, parsed.count, .has_steps = false };
-    struct list_item item = { .boot = 0 };
+    struct baseline_list list = { items, parsed.count, .has_provenance = false };
+    struct list_item item = { .incarnation_id = 0 };
     for (uint32_t i = 0; i < parsed.count; i++) {
         read_item(&parsed.items, &item);
-        items[i] = (struct replica_base){ .boot = item.boot, .base = item.base };
-        enum err err = replicas_intern(replicas, &item.base_id, &items[i].replica);
+        items[i] = (struct replica_baseline){ .incarnation_id = item.incarnation_id, .baseline = item.baseline };
+        enum err err = replicas_intern(replicas, &item.baseline_id, &items[i].replica);
         if (err != ERR_OK) {
             mem_free(items);
             return err;
         }
-        list.has_steps |= item.boot != 0;
+        list.has_provenance |= item.incarnation_id != 0;
     }
-    base_list_sort(&list);
+    baseline_list_sort(&list);
     *ret_list = list;
     return ERR_OK;
 }
@@ -418,10 +422,10 @@ static enum err build_fields(const struct parsed *p, struct replicas *replicas, 
     x->assigned.text = NULL;
     enum err err = p->fields & EXTRA_TEXT ? assignment_set_value(&x->assigned, &assigned) : ERR_OK;
     if (err == ERR_OK && p->fields & EXTRA_ASSIGNED)
-        err = replicas_intern(replicas, &p->assigned_by, &x->assigned.stamp.replica);
+        err = replicas_intern(replicas, &p->assigned_by, &x->assigned.timestamp.replica);
     if (err == ERR_OK && p->fields & EXTRA_LEGACY_TTL)
         err = replicas_intern(replicas, &p->legacy_by, &x->legacy.set.replica);
-    if (err == ERR_OK) err = build_list(p->bases, replicas, &x->bases);
+    if (err == ERR_OK) err = build_list(p->baselines, replicas, &x->baselines);
     if (err == ERR_OK) err = build_list(p->observed, replicas, &x->legacy.observed);
     if (err == ERR_OK && p->closed.count > 0) err = build_closed_parts(p, &x->parts);
     return err;
@@ -455,15 +459,15 @@ static enum err read_any(struct block_reader *r, struct replicas *replicas, stru
     enum err err = block_parse(r, &p);
     if (err == ERR_OK && has_extras(&p)) {
         err = build_extras(&p, replicas, &p.entry.extras);
-        if (err != ERR_OK) { /* it can be asked for again */
+        if (err != ERR_OK) { /* rewind, so that the call can be retried */
             r->rest = rest;
             r->seq_last = seq_last;
             r->left++;
         }
     }
     if (err != ERR_OK) return err;
-    r->older = p.older.items;
-    r->older_count = p.older.count;
+    r->images = p.images.items;
+    r->image_count = p.images.count;
     *ret_name = p.name;
     *ret_entry = p.entry;
     return ERR_OK;
@@ -474,22 +478,22 @@ enum err block_next(struct block_reader *r, struct replicas *replicas, struct by
     return read_plain(r, ret_name, ret_entry) ? ERR_OK : read_any(r, replicas, ret_name, ret_entry);
 }
 
-enum err block_older(const struct block_reader *r, struct replicas *replicas, struct entry ret_older[BLOCK_OLDER_MAX],
-                     uint32_t *ret_count)
+enum err block_before_images(const struct block_reader *r, struct replicas *replicas,
+                             struct entry ret_images[BEFORE_IMAGES_MAX], uint32_t *ret_count)
 {
-    struct reader in = r->older;
+    struct reader in = r->images;
     uint64_t seq = r->seq_last;
-    for (uint32_t i = 0; i < r->older_count; i++) {
+    for (uint32_t i = 0; i < r->image_count; i++) {
         struct parsed p;
-        parse_older(&in, &r->head.replica, &seq, &p);
+        parse_before_image(&in, &r->header.replica, &seq, &p);
         enum err err = has_extras(&p) ? build_extras(&p, replicas, &p.entry.extras) : ERR_OK;
         if (err != ERR_OK) {
-            while (i > 0) extras_free(ret_older[--i].extras);
+            while (i > 0) extras_free(ret_images[--i].extras);
             return err;
         }
-        ret_older[i] = p.entry;
+        ret_images[i] = p.entry;
     }
-    *ret_count = r->older_count;
+    *ret_count = r->image_count;
     return ERR_OK;
 }
 

@@ -3,45 +3,46 @@
 
 #include "crdt/legacy/legacy_ttl.h"
 
-struct share *view_find(struct counter_view view, uint32_t replica)
+struct replica_entry *view_find(struct counter_view view, uint32_t replica)
 {
     for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].replica == replica) return &view.shares[i];
+        if (view.entries[i].replica == replica) return &view.entries[i];
     }
     return NULL;
 }
 
-bool view_has_doubtful_base(struct counter_view view)
+bool view_has_ignored_baseline(struct counter_view view)
 {
     for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].entry.extras && view.shares[i].entry.extras->bases.has_parts) return true;
+        if (view.entries[i].entry.extras && view.entries[i].entry.extras->baselines.has_divergent) return true;
     }
     return false;
 }
 
-generation_id share_part_generation(struct counter_view view, uint32_t which, generation_id recorded)
+generation_id entry_part_generation(struct counter_view view, uint32_t which, generation_id recorded)
 {
-    return recorded == GENERATION_UNRECORDED ? legacy_part_generation(view.shares, view.count, which) : recorded;
+    return recorded == GENERATION_UNRECORDED ? legacy_part_generation(view.entries, view.count, which) : recorded;
 }
 
-/* Iterating. The steps of a share are its closed parts, its open part and its value. */
+/* Iterating. The steps of an entry are its closed parts, its open part and its value. */
 
 static uint32_t closed_count(const struct entry *entry)
 {
     return entry->extras ? entry->extras->parts.count : 0;
 }
 
-static void enter_share(struct contents *c, uint32_t which)
+static void enter_entry(struct contents *c, uint32_t which)
 {
-    c->share = which;
+    c->entry_index = which;
     c->step = 0;
-    if (which < c->view.count) c->base = shares_base(c->view.shares, c->view.count, which, &c->is_foreign);
+    if (which < c->view.count) c->baseline = entries_baseline(c->view.entries, c->view.count, which, &c->is_foreign);
 }
 
-/* A foreign base saw whole commits. The owner removes the parts that its own base covers, so it clears none here. */
+/* A foreign baseline covers whole commits. The self baseline clears nothing here, since the owner removes the parts
+ * that it covers. */
 static bool is_cleared(const struct contents *c, uint64_t seq)
 {
-    return c->is_foreign && seq <= c->base.seq;
+    return c->is_foreign && seq <= c->baseline.seq;
 }
 
 /* The net before the first increment of the part that no reset has observed. */
@@ -49,12 +50,12 @@ static int128 net_before(const struct contents *c, const struct entry *entry, ui
 {
     const struct part *previous = part > 0 ? &entry->extras->parts.items[part - 1] : NULL;
     if (previous && !is_cleared(c, previous->seq)) return previous->net;
-    return c->base.seq > 0 ? c->base.net : 0;
+    return c->baseline.seq > 0 ? c->baseline.net : 0;
 }
 
 static inline bool take_part(const struct contents *c, uint32_t index, struct holding *ret_holding)
 {
-    const struct entry *entry = &c->view.shares[c->share].entry;
+    const struct entry *entry = &c->view.entries[c->entry_index].entry;
     const bool is_open = index == closed_count(entry);
     if (is_open && !entry_has_open_part(entry)) return false;
     const struct extras *x = entry->extras;
@@ -63,9 +64,9 @@ static inline bool take_part(const struct contents *c, uint32_t index, struct ho
                 : x->parts.items[index];
     if (part.generation == GENERATION_DISCARDED || is_cleared(c, part.seq)) return false;
     *ret_holding = (struct holding){ .kind = is_open ? HOLDING_OPEN_PART : HOLDING_CLOSED_PART,
-                                     .share = c->share,
+                                     .entry_index = c->entry_index,
                                      .part = index,
-                                     .generation = share_part_generation(c->view, c->share, part.generation),
+                                     .generation = entry_part_generation(c->view, c->entry_index, part.generation),
                                      .amount = part.net - net_before(c, entry, index),
                                      .is_decimal = part.is_decimal,
                                      .seq = part.seq };
@@ -74,32 +75,32 @@ static inline bool take_part(const struct contents *c, uint32_t index, struct ho
 
 static inline bool take_value(const struct contents *c, struct holding *ret_holding)
 {
-    const struct share *share = &c->view.shares[c->share];
-    if (!share->entry.extras || !share->entry.extras->assigned.has_value) return false;
-    const struct assignment *a = &share->entry.extras->assigned;
-    const uint64_t reset_at = c->latest_reset ? c->latest_reset->entry.extras->assigned.stamp.time : 0;
-    if (a->created > 0 ? a->created <= reset_at : share != c->latest_reset) return false;
-    *ret_holding = (struct holding){ .kind = HOLDING_VALUE, .share = c->share, .amount = a->value };
+    const struct replica_entry *re = &c->view.entries[c->entry_index];
+    if (!re->entry.extras || !re->entry.extras->assigned.has_value) return false;
+    const struct assignment *a = &re->entry.extras->assigned;
+    const uint64_t reset_at = c->latest_reset ? c->latest_reset->entry.extras->assigned.timestamp.time : 0;
+    if (a->created > 0 ? a->created <= reset_at : re != c->latest_reset) return false;
+    *ret_holding = (struct holding){ .kind = HOLDING_VALUE, .entry_index = c->entry_index, .amount = a->value };
     ret_holding->generation = a->generation == GENERATION_UNRECORDED
-                                  ? legacy_value_generation(c->view.shares, c->view.count, a->stamp.time)
+                                  ? legacy_value_generation(c->view.entries, c->view.count, a->timestamp.time)
                                   : a->generation;
     return true;
 }
 
 struct contents contents_of(const struct replicas *replicas, struct counter_view view)
 {
-    struct contents c = { .view = view, .latest_reset = shares_latest_reset(replicas, view.shares, view.count) };
-    enter_share(&c, 0);
+    struct contents c = { .view = view, .latest_reset = entries_latest_reset(replicas, view.entries, view.count) };
+    enter_entry(&c, 0);
     return c;
 }
 
 bool contents_next(struct contents *c, struct holding *ret_holding)
 {
-    while (c->share < c->view.count) {
+    while (c->entry_index < c->view.count) {
         const uint32_t step = c->step++;
-        const bool is_part = step <= closed_count(&c->view.shares[c->share].entry);
+        const bool is_part = step <= closed_count(&c->view.entries[c->entry_index].entry);
         const bool is_held = is_part ? take_part(c, step, ret_holding) : take_value(c, ret_holding);
-        if (!is_part) enter_share(c, c->share + 1);
+        if (!is_part) enter_entry(c, c->entry_index + 1);
         if (is_held) return true;
     }
     return false;
@@ -109,11 +110,11 @@ bool contents_next(struct contents *c, struct holding *ret_holding)
 
 struct lifetime counter_lifetime(const struct replicas *replicas, struct counter_view view, uint64_t wall_ms)
 {
-    struct lifetime l = { .holders = view.shares, .holders_count = view.count, .wall_ms = wall_ms, .now_ms = wall_ms };
+    struct lifetime l = { .holders = view.entries, .holders_count = view.count, .wall_ms = wall_ms, .now_ms = wall_ms };
     bool has_legacy = false;
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct extras *x = view.shares[i].entry.extras;
-        lifetime_note_birth(&l, view.shares[i].entry.generation);
+        const struct extras *x = view.entries[i].entry.extras;
+        lifetime_note_birth(&l, view.entries[i].entry.generation);
         if (!x) continue;
         lifetime_note_birth(&l, x->assigned.generation);
         lifetime_note_record(&l, &x->ttls);
@@ -123,10 +124,11 @@ struct lifetime counter_lifetime(const struct replicas *replicas, struct counter
     return l;
 }
 
-static bool value_precedes(const struct replicas *replicas, const struct share *a, const struct share *b)
+static bool value_precedes(const struct replicas *replicas, const struct replica_entry *a,
+                           const struct replica_entry *b)
 {
-    return stamp_is_later(replicas, (struct stamp){ b->entry.extras->assigned.created, b->replica },
-                          (struct stamp){ a->entry.extras->assigned.created, a->replica });
+    return timestamp_is_later(replicas, (struct timestamp){ b->entry.extras->assigned.created, b->replica },
+                              (struct timestamp){ a->entry.extras->assigned.created, a->replica });
 }
 
 __attribute__((noinline)) void amount_add(int128 *whole, int64_t *fraction, int128 more_whole, int128 more_fraction)
@@ -140,7 +142,7 @@ __attribute__((noinline)) void amount_add(int128 *whole, int64_t *fraction, int1
     *fraction += borrow * DECIMAL_ONE;
 }
 
-/* Rule (5). `decimals` is what is still to be added to the whole amounts in *e. */
+/* Rule (5). `decimals` is the sum of the decimal parts, which *e does not include yet. */
 __attribute__((noinline)) static void evaluate_rich(struct evaluation *e, int128 decimals, bool has_increments)
 {
     const struct value assigned = e->assigned ? assignment_value(e->assigned) : value_of_integer(0);
@@ -159,21 +161,21 @@ __attribute__((flatten)) struct evaluation counter_evaluate_for(const struct rep
                                                                 uint32_t which)
 {
     struct evaluation e = { 0 };
-    const struct share *assigner = NULL;
+    const struct replica_entry *assigner = NULL;
     int128 decimals = 0;
     bool has_increments = false;
     struct contents c = contents_of(replicas, view);
     for (struct holding h; contents_next(&c, &h);) {
         const uint64_t end_ms = survey_add(&e.survey, l, h.generation);
         if (end_ms <= l->now_ms) continue;
-        if (h.kind == HOLDING_OPEN_PART && h.share == which) e.open_end_ms = end_ms;
+        if (h.kind == HOLDING_OPEN_PART && h.entry_index == which) e.open_end_ms = end_ms;
         has_increments |= h.kind != HOLDING_VALUE;
         if (h.is_decimal)
             decimals += h.amount;
         else if (h.kind != HOLDING_VALUE)
             e.value += h.amount;
-        else if (!assigner || value_precedes(replicas, &view.shares[h.share], assigner))
-            assigner = &view.shares[h.share];
+        else if (!assigner || value_precedes(replicas, &view.entries[h.entry_index], assigner))
+            assigner = &view.entries[h.entry_index];
     }
     const struct assignment *a = e.assigned = assigner ? &assigner->entry.extras->assigned : NULL;
     if (a) e.value += a->value;
@@ -181,12 +183,12 @@ __attribute__((flatten)) struct evaluation counter_evaluate_for(const struct rep
     return e;
 }
 
-struct contribution share_contribution(struct counter_view view, uint32_t which, const struct lifetime *l)
+struct contribution entry_contribution(struct counter_view view, uint32_t which, const struct lifetime *l)
 {
     struct contribution sum = { 0 };
     struct contents c = { .view = view };
-    enter_share(&c, which);
-    for (uint32_t index = 0; index <= closed_count(&view.shares[which].entry); index++) {
+    enter_entry(&c, which);
+    for (uint32_t index = 0; index <= closed_count(&view.entries[which].entry); index++) {
         struct holding h;
         if (!take_part(&c, index, &h) || !lifetime_is_live(l, h.generation)) continue;
         if (h.is_decimal || sum.fraction != 0)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* contents: what the entries of one counter hold, and what a read shows of that. A member of a collection is a counter
- * here. Everything is a pure function of the shares, which are in any order with each replica at most once.
+ * here. Everything is a pure function of the entries, which are in any order with each replica at most once.
  *
  *  (1) A part is held unless a reset observed it or its owner discarded it.
  *  (2) The value of the latest SET is held, and hides all earlier ones even after it has expired. So is the value of
  *      every SET NX since the latest SET or DEL.
- *  (3) What is held counts while its generation lives. Of several such values, the SET or the earliest SET NX counts.
+ *  (3) A held part or value counts while its generation lives. Of several such values, the SET or the earliest SET NX
+ *      counts.
  *  (4) The counter exists if anything counts.
  *  (5) Text reads unchanged unless increments count too. They are added to text that is a number; other text hides
  *      them, as if they had preceded its SET. */
@@ -15,21 +16,21 @@
 #include "crdt/lifetime.h"
 
 struct counter_view {
-    struct share *shares;
+    struct replica_entry *entries;
     uint32_t count;
 };
 
-/* The replica's share, or NULL. */
-struct share *view_find(struct counter_view view, uint32_t replica);
+/* The replica's entry, or NULL. */
+struct replica_entry *view_find(struct counter_view view, uint32_t replica);
 
-/* Some baseline may be set aside (base_list_doubt) without a new evaluation of the counter. */
-bool view_has_doubtful_base(struct counter_view view);
+/* Whether baseline_list_ignore_divergent may have disabled a baseline since the counter was last evaluated. */
+bool view_has_ignored_baseline(struct counter_view view);
 
 enum holding_kind { HOLDING_CLOSED_PART, HOLDING_OPEN_PART, HOLDING_VALUE };
 
 struct holding {
     enum holding_kind kind;
-    uint32_t share;           /* its index */
+    uint32_t entry_index;
     uint32_t part;            /* the index of a closed part */
     generation_id generation; /* neither unrecorded nor discarded */
     int128 amount;            /* of a part, in its unit; of a value, its whole part */
@@ -37,12 +38,12 @@ struct holding {
     uint64_t seq;             /* of a part's last increment */
 };
 
-/* An iterator over the holdings: share by share, with parts from the oldest and then the value. */
+/* An iterator over the holdings: entry by entry, with parts from the oldest and then the value. */
 struct contents {
     struct counter_view view;
-    const struct share *latest_reset;
-    uint32_t share, step;
-    struct base base; /* of the current share */
+    const struct replica_entry *latest_reset;
+    uint32_t entry_index, step;
+    struct baseline baseline; /* of the current entry */
     bool is_foreign;
 };
 
@@ -57,8 +58,8 @@ struct evaluation {
     int64_t fraction;                  /* as decimal_fraction */
     enum value_form form;              /* VALUE_TEXT: it reads as `assigned` */
     struct survey survey;              /* the counter exists if survey_has_live */
-    const struct assignment *assigned; /* that counts, or NULL; in the shares */
-    uint64_t open_end_ms; /* when the open part of the share that was asked about ends; 0: it does not count */
+    const struct assignment *assigned; /* the one that counts, or NULL; points into the entries */
+    uint64_t open_end_ms;              /* when the open part of entries[which] ends; 0: it does not count */
 };
 
 struct evaluation counter_evaluate_for(const struct replicas *replicas, struct counter_view view,
@@ -74,7 +75,7 @@ static inline struct evaluation counter_evaluate(const struct replicas *replicas
 static inline struct value evaluation_value(const struct evaluation *e)
 {
     if (e->form == VALUE_TEXT) return assignment_value(e->assigned);
-    return (struct value){ .form = e->form, .integer = value_shown(e->value), .fraction = e->fraction };
+    return (struct value){ .form = e->form, .integer = value_clamped(e->value), .fraction = e->fraction };
 }
 
 /* Adds to a whole part and a fraction, which keep the same sign. The fraction that is added may have any size. */
@@ -85,14 +86,14 @@ struct contribution {
     int64_t fraction;
     bool exists;
 };
-/* The increments of view.shares[which] that count. */
-struct contribution share_contribution(struct counter_view view, uint32_t which, const struct lifetime *l);
-/* The generation of one of its parts, from the one that is recorded. */
-generation_id share_part_generation(struct counter_view view, uint32_t which, generation_id recorded);
+/* The increments of view.entries[which] that count. */
+struct contribution entry_contribution(struct counter_view view, uint32_t which, const struct lifetime *l);
+/* The effective generation of one of its parts, given the recorded one. */
+generation_id entry_part_generation(struct counter_view view, uint32_t which, generation_id recorded);
 
-static inline generation_id share_open_generation(struct counter_view view, uint32_t which)
+static inline generation_id entry_open_generation(struct counter_view view, uint32_t which)
 {
-    return share_part_generation(view, which, view.shares[which].entry.generation);
+    return entry_part_generation(view, which, view.entries[which].entry.generation);
 }
 
 #endif

@@ -34,7 +34,6 @@ void assignment_replace(struct assignment *a, struct assignment replacement)
     *a = replacement;
 }
 
-/* Orders values in some way that is the same on every node. */
 int assignment_compare(const struct assignment *a, const struct assignment *b)
 {
     if (a->value != b->value) return a->value > b->value ? 1 : -1;
@@ -49,7 +48,7 @@ int assignment_compare(const struct assignment *a, const struct assignment *b)
 void extras_free(struct extras *extras)
 {
     if (!extras) return;
-    if (extras->bases.items) mem_free(extras->bases.items);
+    if (extras->baselines.items) mem_free(extras->baselines.items);
     if (extras->parts.items) mem_free(extras->parts.items);
     if (extras->legacy.observed.items) mem_free(extras->legacy.observed.items);
     if (extras->assigned.text) assignment_replace(&extras->assigned, (struct assignment){ 0 });
@@ -59,8 +58,8 @@ void extras_free(struct extras *extras)
 size_t extras_bytes(const struct extras *extras)
 {
     if (!extras) return 0;
-    const size_t bases = (size_t)extras->bases.count + extras->legacy.observed.count;
-    return sizeof *extras + bases * sizeof(struct replica_base) + extras->parts.count * sizeof(struct part) +
+    const size_t baselines = (size_t)extras->baselines.count + extras->legacy.observed.count;
+    return sizeof *extras + baselines * sizeof(struct replica_baseline) + extras->parts.count * sizeof(struct part) +
            extras->assigned.text_len;
 }
 
@@ -81,12 +80,12 @@ enum err extras_copy(const struct extras *extras, struct extras **ret_copy)
     struct extras *copy = mem_alloc(sizeof *copy);
     if (!copy) return ERR_NOMEM;
     *copy = *extras;
-    copy->bases.items = copy->legacy.observed.items = NULL;
+    copy->baselines.items = copy->legacy.observed.items = NULL;
     copy->parts.items = NULL;
     copy->assigned.text = NULL;
-    const struct base_list *observed = &extras->legacy.observed;
-    enum err err = extras->bases.count > 0 ? base_list_copy(&extras->bases, &copy->bases) : ERR_OK;
-    if (err == ERR_OK && observed->count > 0) err = base_list_copy(observed, &copy->legacy.observed);
+    const struct baseline_list *observed = &extras->legacy.observed;
+    enum err err = extras->baselines.count > 0 ? baseline_list_copy(&extras->baselines, &copy->baselines) : ERR_OK;
+    if (err == ERR_OK && observed->count > 0) err = baseline_list_copy(observed, &copy->legacy.observed);
     if (err == ERR_OK && extras->parts.count > 0) err = part_list_copy(&extras->parts, &copy->parts);
     if (err == ERR_OK && extras->assigned.text)
         err = text_copy(assignment_value(&extras->assigned).text, &copy->assigned);
@@ -101,7 +100,7 @@ enum err extras_copy(const struct extras *extras, struct extras **ret_copy)
 static bool assignment_equal(const struct assignment *a, const struct assignment *b)
 {
     if (a->has_value != b->has_value) return false;
-    if ((a->stamp.time > 0 || b->stamp.time > 0) && !stamp_equal(a->stamp, b->stamp)) return false;
+    if ((a->timestamp.time > 0 || b->timestamp.time > 0) && !timestamp_equal(a->timestamp, b->timestamp)) return false;
     return !a->has_value ||
            (assignment_compare(a, b) == 0 && a->generation == b->generation && a->created == b->created);
 }
@@ -120,32 +119,32 @@ static bool parts_equal(const struct part_list *a, const struct part_list *b)
 static bool legacy_ttl_equal(const struct legacy_ttl *a, const struct legacy_ttl *b)
 {
     if (a->set.time == 0 && b->set.time == 0) return true;
-    return stamp_equal(a->set, b->set) && a->at_ms == b->at_ms && a->is_exempt == b->is_exempt &&
-           base_list_equal(&a->observed, &b->observed);
+    return timestamp_equal(a->set, b->set) && a->at_ms == b->at_ms && a->is_exempt == b->is_exempt &&
+           baseline_list_equal(&a->observed, &b->observed);
 }
 
 bool extras_equal(const struct extras *a, const struct extras *b)
 {
     if (!a || !b) return a == b;
-    if (a->add_seq != b->add_seq || a->self_base.seq != b->self_base.seq) return false;
-    if (a->self_base.seq > 0 && a->self_base.net != b->self_base.net) return false;
+    if (a->add_seq != b->add_seq || a->self_baseline.seq != b->self_baseline.seq) return false;
+    if (a->self_baseline.seq > 0 && a->self_baseline.net != b->self_baseline.net) return false;
     if (extras_have_boundary(a) && a->after != b->after) return false;
     if (a->is_decimal != b->is_decimal) return false;
     return assignment_equal(&a->assigned, &b->assigned) && parts_equal(&a->parts, &b->parts) &&
            memcmp(&a->ttls, &b->ttls, sizeof a->ttls) == 0 && legacy_ttl_equal(&a->legacy, &b->legacy) &&
-           base_list_equal(&a->bases, &b->bases);
+           baseline_list_equal(&a->baselines, &b->baselines);
 }
 
-bool entry_is_bare(const struct entry *entry)
+bool entry_is_tombstone(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    return x && entry->net == 0 && x->self_base.seq == entry->seq && x->self_base.net == 0 && !x->after &&
-           !extras_assign(x) && !extras_have_ttl(x) && x->bases.count == 0 && x->parts.count == 0;
+    return x && entry->net == 0 && x->self_baseline.seq == entry->seq && x->self_baseline.net == 0 && !x->after &&
+           !extras_have_assignment(x) && !extras_have_ttl(x) && x->baselines.count == 0 && x->parts.count == 0;
 }
 
-/* All shares of a counter */
+/* All entries of a counter */
 
-bool stamp_is_later(const struct replicas *replicas, struct stamp a, struct stamp b)
+bool timestamp_is_later(const struct replicas *replicas, struct timestamp a, struct timestamp b)
 {
     if (a.time != b.time) return a.time > b.time;
     if (a.replica == b.replica) return false;
@@ -154,71 +153,77 @@ bool stamp_is_later(const struct replicas *replicas, struct stamp a, struct stam
 
 bool assignment_hides(const struct replicas *replicas, const struct assignment *reset, const struct assignment *value)
 {
-    if (!value->has_value || reset->stamp.time == 0) return false;
-    if (value->created > 0) return reset->stamp.time >= value->created;
-    if (stamp_equal(reset->stamp, value->stamp)) return !reset->has_value || reset->created > 0;
-    return stamp_is_later(replicas, reset->stamp, value->stamp);
+    if (!value->has_value || reset->timestamp.time == 0) return false;
+    if (value->created > 0) return reset->timestamp.time >= value->created;
+    if (timestamp_equal(reset->timestamp, value->timestamp)) return !reset->has_value || reset->created > 0;
+    return timestamp_is_later(replicas, reset->timestamp, value->timestamp);
 }
 
-static struct base base_raised(struct base base, const struct base_list *list, const struct share *share)
+static struct baseline baseline_raised(struct baseline baseline, const struct baseline_list *list,
+                                       const struct replica_entry *re)
 {
-    if (list->count == 0) return base;
-    const struct base seen = base_list_seen(list, share->replica, share->entry.seq);
-    return seen.seq > base.seq ? seen : base;
+    if (list->count == 0) return baseline;
+    const struct baseline observed = baseline_list_effective(list, re->replica, re->entry.seq);
+    return observed.seq > baseline.seq ? observed : baseline;
 }
 
-struct base shares_foreign_base(const struct share *shares, uint32_t count, const struct share *share)
+struct baseline entries_foreign_baseline(const struct replica_entry *entries, uint32_t count,
+                                         const struct replica_entry *re)
 {
-    struct base best = { 0 };
+    struct baseline best = { 0 };
     for (uint32_t i = 0; i < count; i++) {
-        const struct extras *extras = shares[i].entry.extras;
-        if (extras && shares[i].replica != share->replica) best = base_raised(best, &extras->bases, share);
+        const struct extras *extras = entries[i].entry.extras;
+        if (extras && entries[i].replica != re->replica) best = baseline_raised(best, &extras->baselines, re);
     }
     return best;
 }
 
-struct base shares_base(const struct share *shares, uint32_t count, uint32_t which, bool *ret_is_foreign)
+struct baseline entries_baseline(const struct replica_entry *entries, uint32_t count, uint32_t which,
+                                 bool *ret_is_foreign)
 {
-    const struct extras *extras = shares[which].entry.extras;
-    const struct base self = extras ? extras->self_base : (struct base){ 0 };
+    const struct extras *extras = entries[which].entry.extras;
+    const struct baseline self = extras ? extras->self_baseline : (struct baseline){ 0 };
     *ret_is_foreign = false;
     if (count == 1) return self;
-    const struct base foreign = shares_foreign_base(shares, count, &shares[which]);
+    const struct baseline foreign = entries_foreign_baseline(entries, count, &entries[which]);
     *ret_is_foreign = foreign.seq > 0 && foreign.seq >= self.seq;
     return *ret_is_foreign ? foreign : self;
 }
 
-/* At the same stamp "none" wins: a SET that has ended is gone. Two histories of one replica can have set two values at
- * it: the larger one wins. */
+/* At equal timestamps "none" wins, so an expired SET stays deleted. Divergent histories of one replica can assign two
+ * values at one timestamp; the larger wins. */
 static bool reset_is_later(const struct replicas *replicas, const struct assignment *a, const struct assignment *b)
 {
-    if (!stamp_equal(a->stamp, b->stamp)) return stamp_is_later(replicas, a->stamp, b->stamp);
+    if (!timestamp_equal(a->timestamp, b->timestamp)) return timestamp_is_later(replicas, a->timestamp, b->timestamp);
     if (!a->has_value || a->created > 0) return true;
     if (!b->has_value || b->created > 0) return false;
     const int order = assignment_compare(a, b);
     return order != 0 ? order > 0 : a->generation > b->generation;
 }
 
-const struct share *shares_latest_reset(const struct replicas *replicas, const struct share *shares, uint32_t count)
+const struct replica_entry *entries_latest_reset(const struct replicas *replicas, const struct replica_entry *entries,
+                                                 uint32_t count)
 {
-    const struct share *latest = NULL;
+    const struct replica_entry *latest = NULL;
     for (uint32_t i = 0; i < count; i++) {
-        const struct extras *x = shares[i].entry.extras;
-        if (!x || x->assigned.stamp.time == 0) continue;
-        if (!latest || reset_is_later(replicas, &x->assigned, &latest->entry.extras->assigned)) latest = &shares[i];
+        const struct extras *x = entries[i].entry.extras;
+        if (!x || x->assigned.timestamp.time == 0) continue;
+        if (!latest || reset_is_later(replicas, &x->assigned, &latest->entry.extras->assigned)) latest = &entries[i];
     }
     return latest;
 }
 
-struct stamp shares_observed_stamp(const struct replicas *replicas, const struct share *shares, uint32_t count)
+struct timestamp entries_observed_timestamp(const struct replicas *replicas, const struct replica_entry *entries,
+                                            uint32_t count)
 {
-    const struct share *reset = shares_latest_reset(replicas, shares, count);
-    struct stamp stamp = reset ? reset->entry.extras->assigned.stamp : (struct stamp){ 0 };
+    const struct replica_entry *reset = entries_latest_reset(replicas, entries, count);
+    struct timestamp timestamp = reset ? reset->entry.extras->assigned.timestamp : (struct timestamp){ 0 };
     for (uint32_t i = 0; i < count; i++) {
-        const struct extras *x = shares[i].entry.extras;
-        if (x && x->assigned.created > stamp.time) stamp = (struct stamp){ x->assigned.created, shares[i].replica };
+        const struct extras *x = entries[i].entry.extras;
+        if (x && x->assigned.created > timestamp.time)
+            timestamp = (struct timestamp){ x->assigned.created, entries[i].replica };
     }
-    return stamp;
+    return timestamp;
 }
 
 static uint64_t later_of(uint64_t a, uint64_t b)
@@ -226,23 +231,23 @@ static uint64_t later_of(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-uint64_t shares_latest_stamp(const struct share *shares, uint32_t count)
+uint64_t entries_latest_timestamp(const struct replica_entry *entries, uint32_t count)
 {
     uint64_t latest = 0;
     generation_id youngest = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct extras *x = shares[i].entry.extras;
-        youngest = later_of(youngest, shares[i].entry.generation);
+        const struct extras *x = entries[i].entry.extras;
+        youngest = later_of(youngest, entries[i].entry.generation);
         if (!x) continue;
         youngest = later_of(youngest, x->assigned.generation);
         for (uint32_t p = 0; p < x->parts.count; p++) youngest = later_of(youngest, x->parts.items[p].generation);
-        latest = later_of(latest, later_of(x->assigned.stamp.time, x->assigned.created));
-        latest = later_of(latest, later_of(x->ttls.current.stamp, x->legacy.set.time));
+        latest = later_of(latest, later_of(x->assigned.timestamp.time, x->assigned.created));
+        latest = later_of(latest, later_of(x->ttls.current.timestamp, x->legacy.set.time));
     }
     return later_of(latest, generation_born(youngest));
 }
 
-int64_t value_shown(int128 value)
+int64_t value_clamped(int128 value)
 {
     if (value > INT64_MAX) return INT64_MAX;
     if (value < INT64_MIN) return INT64_MIN;

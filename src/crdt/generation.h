@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* generation: one life of a key, from a write to the absent key until its expiry. Every increment and value belongs to
- * one (docs/internals/EXPIRY.md).
+/* generation: one period of a key's existence, from a write to the absent key until its expiry. Every increment and
+ * value belongs to one (docs/internals/EXPIRY.md).
  *
  * A generation is a number, and older ones are smaller:
  *
  *   0                    none recorded: written before format version 4 (legacy/legacy_ttl.h)
  *   1                    discarded increments, which never count
- *   2 .. 2^48 - 1        what legacy_ttl.h makes of 0: the Unix time in ms at which it expires, or the last for never
+ *   2 .. 2^48 - 1        derived from 0 by legacy_ttl.h: the Unix time of its expiry in ms, or the last for never
  *   2^48 .. 2^63 - 1     2^48 + 2 * HLC time of its birth + `enum generation_origin` */
 #ifndef QUIPU_CRDT_GENERATION_H
 #define QUIPU_CRDT_GENERATION_H
@@ -25,7 +25,7 @@ typedef uint64_t generation_id;
 
 #define EXPIRY_NEVER UINT64_MAX
 
-/* What its creator knew. */
+/* Whether its creator knew of a running TTL. */
 enum generation_origin {
     ORIGIN_WITHOUT_TTL, /* no TTL was running, so one that arrives later is concurrent */
     ORIGIN_AFTER_TTL,   /* the TTL of a deleted or overwritten value was still running, and must not apply */
@@ -59,14 +59,14 @@ static inline enum generation_origin generation_origin(generation_id g)
     return (enum generation_origin)(g % 2);
 }
 
-/* One EXPIRE or PERSIST. It covers the generations from `since` on that were born up to `stamp`. */
+/* One EXPIRE or PERSIST. It covers the generations from `since` on that were born up to `timestamp`. */
 struct ttl {
     generation_id since;
-    uint64_t stamp; /* HLC time; 0: there is no TTL */
-    uint64_t at_ms; /* Unix time, or EXPIRY_NEVER */
+    uint64_t timestamp; /* HLC time; 0: there is no TTL */
+    uint64_t at_ms;     /* Unix time, or EXPIRY_NEVER */
 };
 
-/* What one replica has said about the expiry of a key. */
+/* The TTLs that one replica has set on a key. */
 struct ttl_record {
     struct ttl current;
     struct ttl ended; /* its earlier TTLs, which have passed, as one range. Only with `current` */

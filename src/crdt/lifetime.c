@@ -4,7 +4,7 @@
 /* A total order, since two replicas, or two histories of one, can use the same timestamp. */
 static bool ttl_is_newer(const struct ttl *a, const struct ttl *b)
 {
-    if (a->stamp != b->stamp) return a->stamp > b->stamp;
+    if (a->timestamp != b->timestamp) return a->timestamp > b->timestamp;
     return a->at_ms != b->at_ms ? a->at_ms > b->at_ms : a->since > b->since;
 }
 
@@ -20,12 +20,12 @@ static inline const struct ttl *ttl_at(const struct lifetime *l, uint32_t slot)
     slot -= l->legacy_count;
     const struct extras *x = l->holders[slot / 2].entry.extras;
     const struct ttl *ttl = !x ? NULL : slot % 2 == 0 ? &x->ttls.current : &x->ttls.ended;
-    return ttl && ttl->stamp > 0 ? ttl : NULL;
+    return ttl && ttl->timestamp > 0 ? ttl : NULL;
 }
 
 static inline bool ttl_covers(const struct ttl *ttl, generation_id g)
 {
-    return ttl->stamp > 0 && ttl->since <= g && generation_born(g) <= ttl->stamp;
+    return ttl->timestamp > 0 && ttl->since <= g && generation_born(g) <= ttl->timestamp;
 }
 
 /* A persistent legacy entry has not adopted the TTL, so it was written after that had passed. */
@@ -66,8 +66,8 @@ static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, gene
     uint64_t end_ms = EXPIRY_NEVER;
     for (uint32_t slot = 0; slot < slots_count(l); slot++) {
         const struct ttl *ttl = ttl_at(l, slot);
-        if (!ttl || ttl->stamp <= known_to || (oldest && !ttl_is_newer(oldest, ttl))) continue;
-        const generation_id last_covered = generation_make(ttl->stamp, ORIGIN_AFTER_TTL);
+        if (!ttl || ttl->timestamp <= known_to || (oldest && !ttl_is_newer(oldest, ttl))) continue;
+        const generation_id last_covered = generation_make(ttl->timestamp, ORIGIN_AFTER_TTL);
         const struct ttl *extension = covering_ttl(l, last_covered);
         const uint64_t at_ms = (extension ? extension : ttl)->at_ms;
         if (at_ms <= born / 1000) continue;
@@ -110,7 +110,7 @@ uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
     return end_ms;
 }
 
-generation_id lifetime_start(const struct lifetime *l, uint64_t stamp)
+generation_id lifetime_start(const struct lifetime *l, uint64_t timestamp)
 {
     bool runs = false;
     for (uint32_t slot = 0; slot < slots_count(l) && !runs; slot++) {
@@ -122,7 +122,7 @@ generation_id lifetime_start(const struct lifetime *l, uint64_t stamp)
         const struct extras *x = l->holders[i].entry.extras;
         runs = x && x->legacy.set.time > 0 && x->legacy.at_ms > l->now_ms;
     }
-    return generation_make(stamp, runs ? ORIGIN_AFTER_TTL : ORIGIN_WITHOUT_TTL);
+    return generation_make(timestamp, runs ? ORIGIN_AFTER_TTL : ORIGIN_WITHOUT_TTL);
 }
 
 /* The newest TTL that has passed, of `from` and those after it; or NULL. */
@@ -139,19 +139,19 @@ static const struct ttl *newest_passed(const struct lifetime *l, const struct tt
 /* The TTL that is replaced may cover writes that have not arrived, so its range stays covered. */
 struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_record *own, struct ttl ttl)
 {
-    REQUIRE(ttl.since >= GENERATION_LEGACY_FIRST && generation_born(ttl.since) <= ttl.stamp);
+    REQUIRE(ttl.since >= GENERATION_LEGACY_FIRST && generation_born(ttl.since) <= ttl.timestamp);
     /* A legacy generation drops to its entry's own TTL when a 0.3.0 node restarts the key, so cover that too. */
     if (l->legacy_count > 0 && generation_is_legacy(ttl.since) && l->legacy[0].since < ttl.since &&
         lifetime_is_live(l, l->legacy[0].since))
         ttl.since = l->legacy[0].since;
     struct ttl_record record = { ttl, own->ended };
-    if (own->current.stamp == 0 || own->current.since >= ttl.since) return record;
+    if (own->current.timestamp == 0 || own->current.since >= ttl.since) return record;
     const struct ttl *passed = newest_passed(l, &own->current);
     if (!passed) {
         record.current.since = own->current.since;
         return record;
     }
-    const bool had_ended = own->ended.stamp > 0;
+    const bool had_ended = own->ended.timestamp > 0;
     record.ended = *newer_of(had_ended ? &own->ended : NULL, passed);
     record.ended.since = had_ended && own->ended.since < own->current.since ? own->ended.since : own->current.since;
     return record;

@@ -19,7 +19,7 @@
 
 /* Zero-initialized, it has no TTL and its time is 0: every generation lives. */
 struct lifetime {
-    const struct share *holders; /* the entries with the key's TTL records; borrowed */
+    const struct replica_entry *holders; /* the entries with the key's TTL records; borrowed */
     uint32_t holders_count;
     uint32_t legacy_count;
     struct ttl legacy[LEGACY_TTLS_MAX]; /* these cover only legacy generations */
@@ -34,7 +34,7 @@ uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g);
 static inline void lifetime_note_record(struct lifetime *l, const struct ttl_record *record)
 {
     const uint64_t passed_ms = record->ended.at_ms, limit_ms = l->wall_ms + KEY_TIME_AHEAD_MS_MAX;
-    if (passed_ms > l->now_ms && passed_ms <= limit_ms && record->current.stamp / 1000 <= limit_ms)
+    if (passed_ms > l->now_ms && passed_ms <= limit_ms && record->current.timestamp / 1000 <= limit_ms)
         l->now_ms = passed_ms;
 }
 
@@ -52,9 +52,9 @@ static inline bool lifetime_is_live(const struct lifetime *l, generation_id g)
 
 /* The generations that hold something of a key, summarized. Zero-initialized is empty. */
 struct survey {
-    generation_id longest; /* the live one that ends last, the youngest among equals; 0: none lives */
-    generation_id joined;  /* what a write without a TTL enters: `longest`, unless that only follows a later TTL */
-    generation_id oldest;  /* of the live ones */
+    generation_id longest;        /* the live one that ends last, the youngest among equals; 0: none lives */
+    generation_id joined;         /* for a write without a TTL: `longest`, unless that only follows a later TTL */
+    generation_id oldest;         /* of the live ones */
     generation_id oldest_certain; /* the same, but without those whose own TTL may be yet to arrive */
     uint64_t first_end_ms;        /* of the live ones */
     uint64_t last_end_ms;
@@ -76,7 +76,7 @@ static inline bool survey_allows_write(const struct survey *s, generation_id g, 
     return end_ms == s->last_end_ms && (g == s->joined || g >= s->oldest_certain || end_ms == EXPIRY_NEVER);
 }
 
-/* What the key reports; 0: it is persistent or absent. */
+/* The expiry time that clients see; 0: the key is persistent or absent. */
 static inline uint64_t survey_expires_ms(const struct survey *s)
 {
     return s->last_end_ms < EXPIRY_NEVER ? s->last_end_ms : 0;
@@ -88,9 +88,9 @@ static inline uint64_t survey_until_ms(const struct survey *s)
     return survey_has_live(s) ? s->first_end_ms : EXPIRY_NEVER;
 }
 
-/* --- For writers. `stamp` is later than every timestamp of the key. --- */
+/* --- For writers. `timestamp` is later than every timestamp of the key. --- */
 
-generation_id lifetime_start(const struct lifetime *l, uint64_t stamp);
+generation_id lifetime_start(const struct lifetime *l, uint64_t timestamp);
 /* The writer's record after it has set `ttl`. */
 struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_record *own, struct ttl ttl);
 /* When a TTL of that length, set now, ends. */

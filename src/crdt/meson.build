@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 crdt_sources = files(
-  'bases.c',
+  'baselines.c',
   'block_read.c',
   'block_write.c',
   'contents.c',
@@ -14,6 +14,6 @@ crdt_sources = files(
   'name.c',
   'replicas.c',
   'reset.c',
-  'trail.c',
+  'incarnations.c',
   'value.c',
 )

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ids live in chunks that never move, so that another thread can read one while the replica thread adds more: it was
- * handed the index after the id was written, and a store of count (release) follows each id. The hash table and the
- * version vector are the replica thread's alone. */
+/* IDs are stored in chunks that never move, so other threads can read one while the node thread adds more. A reader
+ * gets an index only after its ID was written, and a release store of `count` follows each ID. Only the node thread
+ * uses the hash table and the version vector. */
 #include "crdt/replicas.h"
 
 #include "base/alloc.h"
@@ -17,14 +17,14 @@
 
 struct chunk {
     struct id128 ids[CHUNK_SLOTS];
-    struct known known[CHUNK_SLOTS];
-    struct trail trails[CHUNK_SLOTS];
+    struct replica_version versions[CHUNK_SLOTS];
+    struct incarnation_history histories[CHUNK_SLOTS];
     _Atomic(uint64_t) former_to[CHUNK_SLOTS];
 };
 
 struct replicas {
     _Atomic uint32_t count; /* one past the highest index; at most REPLICAS_MAX + 1 */
-    bool has_forks;         /* some replica may have one */
+    bool has_divergences;   /* false if no replica has a recorded divergence */
     struct chunk *chunks[CHUNKS_MAX];
     uint16_t *table; /* open addressing, linear probing, at most half full; REPLICA_NONE is free */
     uint32_t table_slots;
@@ -55,7 +55,7 @@ void replicas_free(struct replicas *r)
 {
     if (!r) return;
     for (uint32_t i = 0; i < CHUNKS_MAX; i++) {
-        for (uint32_t k = 0; r->chunks[i] && k < CHUNK_SLOTS; k++) trail_release(&r->chunks[i]->trails[k]);
+        for (uint32_t k = 0; r->chunks[i] && k < CHUNK_SLOTS; k++) incarnations_release(&r->chunks[i]->histories[k]);
         mem_free(r->chunks[i]);
     }
     mem_free(r->table);
@@ -134,36 +134,36 @@ const struct id128 *replicas_id(const struct replicas *r, uint32_t index)
     return &chunk_of(r, index)->ids[index % CHUNK_SLOTS];
 }
 
-static struct known *known_of(const struct replicas *r, uint32_t index)
+static struct replica_version *version_of(const struct replicas *r, uint32_t index)
 {
     REQUIRE(index < replicas_count_own(r));
-    return &chunk_of(r, index)->known[index % CHUNK_SLOTS];
+    return &chunk_of(r, index)->versions[index % CHUNK_SLOTS];
 }
 
-const struct known *replicas_known(const struct replicas *r, uint32_t index)
+const struct replica_version *replicas_version(const struct replicas *r, uint32_t index)
 {
-    return known_of(r, index);
+    return version_of(r, index);
 }
 
-void replicas_raise_known(struct replicas *r, uint32_t index, uint64_t seq, uint64_t nonce)
+void replicas_raise_known(struct replicas *r, uint32_t index, uint64_t seq, uint64_t incarnation_id)
 {
     REQUIRE(index != REPLICA_NONE);
-    struct known *known = known_of(r, index);
-    if (seq <= known->known) return;
-    known->known = seq;
-    known->nonce = nonce;
+    struct replica_version *version = version_of(r, index);
+    if (seq <= version->known) return;
+    version->known = seq;
+    version->incarnation_id = incarnation_id;
 }
 
 void replicas_raise_durable(struct replicas *r, uint32_t index, uint64_t seq)
 {
     REQUIRE(index != REPLICA_NONE);
-    struct known *known = known_of(r, index);
-    REQUIRE(seq <= known->known);
-    if (seq > known->durable) known->durable = seq;
+    struct replica_version *version = version_of(r, index);
+    REQUIRE(seq <= version->known);
+    if (seq > version->durable) version->durable = seq;
 }
 
 /* The finaliser of splitmix64 (Steele, Lea, Flood 2014). */
-uint64_t replicas_print_of(uint64_t seq)
+uint64_t replicas_fingerprint_of(uint64_t seq)
 {
     if (seq == 0) return 0;
     seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
@@ -173,104 +173,104 @@ uint64_t replicas_print_of(uint64_t seq)
 
 void replicas_note_filling(struct replicas *r, uint32_t index, bool is_on_disk)
 {
-    struct known *known = known_of(r, index);
-    REQUIRE(!is_on_disk || known->filling > 0);
-    known->filling += is_on_disk ? -1u : 1u;
+    struct replica_version *version = version_of(r, index);
+    REQUIRE(!is_on_disk || version->filling > 0);
+    version->filling += is_on_disk ? -1u : 1u;
 }
 
 void replicas_note_entry(struct replicas *r, uint32_t index, uint64_t before, uint64_t after)
 {
-    known_of(r, index)->print ^= replicas_print_of(before) ^ replicas_print_of(after);
+    version_of(r, index)->fingerprint ^= replicas_fingerprint_of(before) ^ replicas_fingerprint_of(after);
 }
 
-void replicas_note_bare(struct replicas *r, uint32_t index, uint64_t seq)
+void replicas_note_tombstone(struct replicas *r, uint32_t index, uint64_t seq)
 {
-    known_of(r, index)->bare ^= replicas_print_of(seq);
-    known_of(r, index)->print ^= replicas_print_of(seq);
+    version_of(r, index)->tombstone_fingerprint ^= replicas_fingerprint_of(seq);
+    version_of(r, index)->fingerprint ^= replicas_fingerprint_of(seq);
 }
 
-void replicas_raise_floor(struct replicas *r, uint32_t index, uint64_t seq)
+void replicas_raise_gc_horizon(struct replicas *r, uint32_t index, uint64_t seq)
 {
-    struct known *known = known_of(r, index);
-    if (seq > known->floor) known->floor = seq;
+    struct replica_version *version = version_of(r, index);
+    if (seq > version->gc_horizon) version->gc_horizon = seq;
 }
 
 void replicas_set_unclaimed(struct replicas *r, uint32_t index, uint64_t seq)
 {
-    known_of(r, index)->unclaimed = seq;
+    version_of(r, index)->unclaimed = seq;
 }
 
 void replicas_raise_complete(struct replicas *r, uint32_t index, uint64_t seq)
 {
-    struct known *known = known_of(r, index);
-    if (seq > known->complete && seq <= known->known) known->complete = seq;
+    struct replica_version *version = version_of(r, index);
+    if (seq > version->complete && seq <= version->known) version->complete = seq;
 }
 
 void replicas_reset_complete(struct replicas *r, uint32_t index)
 {
-    known_of(r, index)->complete = 0;
-    known_of(r, index)->is_tracked = true;
+    version_of(r, index)->complete = 0;
+    version_of(r, index)->is_tracked = true;
 }
 
 void replicas_set_tracked(struct replicas *r, uint32_t index, bool is_tracked)
 {
-    known_of(r, index)->is_tracked = is_tracked;
+    version_of(r, index)->is_tracked = is_tracked;
 }
 
-struct trail *replicas_trail(const struct replicas *r, uint32_t index)
+struct incarnation_history *replicas_history(const struct replicas *r, uint32_t index)
 {
     REQUIRE(index != REPLICA_NONE && index < replicas_count_own(r));
-    return &chunk_of(r, index)->trails[index % CHUNK_SLOTS];
+    return &chunk_of(r, index)->histories[index % CHUNK_SLOTS];
 }
 
-void replicas_note_fork(struct replicas *r, uint32_t index, uint64_t fork)
+void replicas_note_divergence(struct replicas *r, uint32_t index, uint64_t divergence)
 {
-    struct known *known = known_of(r, index);
-    if (known->fork_end == 0 || fork < known->fork_end) known->fork_end = fork + 1;
-    r->has_forks = true;
+    struct replica_version *version = version_of(r, index);
+    if (version->divergence_end == 0 || divergence < version->divergence_end) version->divergence_end = divergence + 1;
+    r->has_divergences = true;
 }
 
-uint32_t replicas_take_fork(struct replicas *r, uint64_t *ret_fork)
+uint32_t replicas_take_divergence(struct replicas *r, uint64_t *ret_divergence)
 {
-    for (uint32_t i = 1; r->has_forks && i < replicas_count_own(r); i++) {
-        struct known *known = known_of(r, i);
-        if (known->fork_end == 0) continue;
-        *ret_fork = known->fork_end - 1;
-        known->fork_end = 0;
+    for (uint32_t i = 1; r->has_divergences && i < replicas_count_own(r); i++) {
+        struct replica_version *version = version_of(r, i);
+        if (version->divergence_end == 0) continue;
+        *ret_divergence = version->divergence_end - 1;
+        version->divergence_end = 0;
         return i;
     }
-    r->has_forks = false;
+    r->has_divergences = false;
     return REPLICA_NONE;
 }
 
-enum err replicas_split_last(struct replicas *r, uint32_t index, uint32_t to)
+enum err replicas_reassign_last(struct replicas *r, uint32_t index, uint32_t to)
 {
-    struct known *from = known_of(r, index), *rest = known_of(r, to);
-    struct trail *trail = replicas_trail(r, index), *rest_trail = replicas_trail(r, to);
-    REQUIRE(trail->count > 0);
-    const uint64_t start = trail->boots[trail->count - 1].start;
-    struct trail split;
-    enum err err = trail_split_last(trail, &split);
+    struct replica_version *from = version_of(r, index), *rest = version_of(r, to);
+    struct incarnation_history *history = replicas_history(r, index), *rest_history = replicas_history(r, to);
+    REQUIRE(history->count > 0);
+    const uint64_t start = history->incarnations[history->count - 1].start;
+    struct incarnation_history reassigned;
+    enum err err = incarnations_reassign_last(history, &reassigned);
     if (err != ERR_OK) return err;
-    if (rest_trail->count == 0) { /* else more was heard of it already */
-        trail_release(rest_trail);
-        *rest_trail = split;
+    if (rest_history->count == 0) { /* otherwise the new replica's history has already arrived */
+        incarnations_release(rest_history);
+        *rest_history = reassigned;
     } else {
-        trail_release(&split);
+        incarnations_release(&reassigned);
     }
     if (from->known > start && from->known > rest->known) rest->known = from->known;
     if (from->durable > start && from->durable > rest->durable) rest->durable = from->durable;
-    if (from->floor > start && from->floor > rest->floor) rest->floor = from->floor;
-    if (from->floor > start) from->floor = start;
+    if (from->gc_horizon > start && from->gc_horizon > rest->gc_horizon) rest->gc_horizon = from->gc_horizon;
+    if (from->gc_horizon > start) from->gc_horizon = start;
     if (from->unclaimed > start && from->unclaimed > rest->unclaimed) rest->unclaimed = from->unclaimed;
     if (from->unclaimed > start) from->unclaimed = start;
     if (from->complete > start && from->complete > rest->complete) rest->complete = from->complete;
     if (from->complete > start) from->complete = start;
     rest->is_tracked |= from->is_tracked;
-    rest->nonce = trail_nonce_at(rest_trail, rest->known);
+    rest->incarnation_id = incarnations_writer_at(rest_history, rest->known);
     if (from->known > start) from->known = start;
     if (from->durable > start) from->durable = start;
-    from->nonce = trail_nonce_at(trail, from->known);
+    from->incarnation_id = incarnations_writer_at(history, from->known);
     return ERR_OK;
 }
 

@@ -4,42 +4,42 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 
-enum err entry_add(struct entry *own, uint64_t seq_open, int128 delta)
+enum err entry_add(struct entry *own, uint64_t pending_seq, int128 delta)
 {
-    REQUIRE(seq_open >= own->seq);
+    REQUIRE(pending_seq >= own->seq);
     int128 net = own->net + delta;
     if (net > NET_MAX || net < -NET_MAX) return ERR_RANGE;
     own->net = net;
-    own->seq = seq_open;
+    own->seq = pending_seq;
     if (own->extras) {
-        own->extras->add_seq = seq_open;
+        own->extras->add_seq = pending_seq;
         own->extras->after = extras_have_boundary(own->extras);
     }
     return ERR_OK;
 }
 
-enum err entry_renew(struct entry *own, uint64_t seq_open)
+enum err entry_renew(struct entry *own, uint64_t pending_seq)
 {
-    REQUIRE(seq_open >= own->seq);
+    REQUIRE(pending_seq >= own->seq);
     if (own->extras) {
-        base_list_settle(&own->extras->bases);
+        baseline_list_apply_reassignments(&own->extras->baselines);
     } else {
         struct extras *extras = mem_alloc(sizeof *extras);
         if (!extras) return ERR_NOMEM;
         *extras = (struct extras){ .add_seq = own->seq };
         own->extras = extras;
     }
-    own->seq = seq_open;
+    own->seq = pending_seq;
     return ERR_OK;
 }
 
-/* A change in several steps works on a renewed copy, so that it can fail until the last. */
-static enum err draft_begin(const struct entry *own, uint64_t seq_open, struct entry *ret_draft)
+/* A change in several steps works on a renewed copy, so that a failure at any step changes nothing. */
+static enum err draft_begin(const struct entry *own, uint64_t pending_seq, struct entry *ret_draft)
 {
     *ret_draft = *own;
     ret_draft->extras = NULL;
     const enum err err = extras_copy(own->extras, &ret_draft->extras);
-    return err == ERR_OK ? entry_renew(ret_draft, seq_open) : err;
+    return err == ERR_OK ? entry_renew(ret_draft, pending_seq) : err;
 }
 
 /* Keeps the draft if err is ERR_OK. Returns err. */
@@ -78,7 +78,7 @@ static bool has_ended(const struct lifetime *l, const struct part *part)
     return part->generation >= GENERATION_LEGACY_FIRST && !lifetime_is_live(l, part->generation);
 }
 
-/* The newest pair goes, because an absent member can have extended only the generations from before it left. */
+/* Merges the newest pair, because an absent member can have extended only the generations from before it left. */
 static void merge_ended_pair(struct part_list *parts, const struct lifetime *l)
 {
     for (uint32_t i = parts->count - 1; i > 0; i--) {
@@ -90,16 +90,16 @@ static void merge_ended_pair(struct part_list *parts, const struct lifetime *l)
     }
 }
 
-enum err entry_enter(struct counter_view view, uint64_t seq_open, generation_id g, const struct lifetime *l)
+enum err entry_enter(struct counter_view view, uint64_t pending_seq, generation_id g, const struct lifetime *l)
 {
-    struct entry *own = &view.shares[view.count - 1].entry;
+    struct entry *own = &view.entries[view.count - 1].entry;
     const bool has_open_part = entry_has_open_part(own);
     /* The generation of any other unrecorded part can change with a peer's entry, so it takes no new increments. */
     const bool stays_unrecorded = has_open_part && g == GENERATION_LEGACY_PERSISTENT;
-    if (own->generation == g || (stays_unrecorded && share_open_generation(view, view.count - 1) == g)) return ERR_OK;
+    if (own->generation == g || (stays_unrecorded && entry_open_generation(view, view.count - 1) == g)) return ERR_OK;
     if (has_open_part) {
         struct entry draft;
-        enum err err = draft_begin(own, seq_open, &draft);
+        enum err err = draft_begin(own, pending_seq, &draft);
         if (err == ERR_OK) err = close_open_part(&draft);
         if (draft_end(own, &draft, err) != ERR_OK) return err;
         if (own->extras->parts.count > CLOSED_PARTS_GOAL) merge_ended_pair(&own->extras->parts, l);
@@ -108,11 +108,11 @@ enum err entry_enter(struct counter_view view, uint64_t seq_open, generation_id 
     return ERR_OK;
 }
 
-enum err entry_enter_decimal(struct counter_view view, uint64_t seq_open, generation_id g, const struct lifetime *l)
+enum err entry_enter_decimal(struct counter_view view, uint64_t pending_seq, generation_id g, const struct lifetime *l)
 {
-    struct entry draft, *own = &view.shares[view.count - 1].entry;
-    if (own->extras && own->extras->is_decimal) return entry_enter(view, seq_open, g, l);
-    enum err err = draft_begin(own, seq_open, &draft);
+    struct entry draft, *own = &view.entries[view.count - 1].entry;
+    if (own->extras && own->extras->is_decimal) return entry_enter(view, pending_seq, g, l);
+    enum err err = draft_begin(own, pending_seq, &draft);
     if (err == ERR_OK && entry_has_open_part(own)) err = close_open_part(&draft);
     if (draft_end(own, &draft, err) != ERR_OK) return err;
     own->extras->is_decimal = true;
@@ -120,7 +120,7 @@ enum err entry_enter_decimal(struct counter_view view, uint64_t seq_open, genera
     return ERR_OK;
 }
 
-/* Joins neighbouring discarded parts, and turns a leading one into the self base. */
+/* Merges adjacent discarded parts, and turns a leading one into the self baseline. */
 static void parts_compact(struct extras *x)
 {
     struct part_list *parts = &x->parts;
@@ -130,18 +130,18 @@ static void parts_compact(struct extras *x)
             parts_remove(parts, i - 1, 1);
     }
     if (parts->count == 0 || parts->items[0].generation != GENERATION_DISCARDED) return;
-    x->self_base.net = parts->items[0].net;
-    if (parts->items[0].seq > x->self_base.seq) x->self_base.seq = parts->items[0].seq;
+    x->self_baseline.net = parts->items[0].net;
+    if (parts->items[0].seq > x->self_baseline.seq) x->self_baseline.seq = parts->items[0].seq;
     parts_remove(parts, 0, 1);
 }
 
-/* The view has the entry as it was, which legacy generations depend on. */
+/* The view must have the entry from before the change, because legacy generations depend on it. */
 static enum err discard_parts(struct counter_view view, struct entry *own, generation_filter *selects,
                               const void *context)
 {
     const uint32_t which = view.count - 1;
     struct extras *x = own->extras;
-    const bool discards_open = entry_has_open_part(own) && selects(context, share_open_generation(view, which));
+    const bool discards_open = entry_has_open_part(own) && selects(context, entry_open_generation(view, which));
     if (discards_open && close_open_part(own) != ERR_OK) return ERR_NOMEM;
     if (discards_open)
         x->parts.items[x->parts.count - 1] =
@@ -149,7 +149,7 @@ static enum err discard_parts(struct counter_view view, struct entry *own, gener
     for (uint32_t i = 0; i < x->parts.count; i++) {
         struct part *part = &x->parts.items[i];
         if (part->generation == GENERATION_DISCARDED) continue;
-        if (selects(context, share_part_generation(view, which, part->generation)))
+        if (selects(context, entry_part_generation(view, which, part->generation)))
             part->generation = GENERATION_DISCARDED;
     }
     parts_compact(x);
@@ -158,25 +158,25 @@ static enum err discard_parts(struct counter_view view, struct entry *own, gener
 
 enum err entry_discard(struct counter_view view, generation_filter *selects, const void *context)
 {
-    return discard_parts(view, &view.shares[view.count - 1].entry, selects, context);
+    return discard_parts(view, &view.entries[view.count - 1].entry, selects, context);
 }
 
 /* Resets */
 
-/* Raises the bases to what others hold now, keeping those for shares that are not among them. */
-static enum err bases_observe(struct base_list *bases, const struct share *others, uint32_t count)
+/* Raises the baselines to the current versions of `others`, and keeps those for other replicas. */
+static enum err baselines_observe(struct baseline_list *baselines, const struct replica_entry *others, uint32_t count)
 {
-    struct base_list seen = { .items = mem_alloc(count * sizeof *seen.items) };
-    if (!seen.items) return ERR_NOMEM;
+    struct baseline_list observed = { .items = mem_alloc(count * sizeof *observed.items) };
+    if (!observed.items) return ERR_NOMEM;
     for (uint32_t i = 0; i < count; i++) {
         const struct entry *entry = &others[i].entry;
         if (entry->seq == 0) continue;
-        seen.items[seen.count++] =
-            (struct replica_base){ .replica = others[i].replica, .base = { entry->seq, entry->net } };
+        observed.items[observed.count++] =
+            (struct replica_baseline){ .replica = others[i].replica, .baseline = { entry->seq, entry->net } };
     }
-    base_list_sort(&seen);
-    enum err err = base_list_raise(bases, &seen);
-    mem_free(seen.items);
+    baseline_list_sort(&observed);
+    enum err err = baseline_list_raise(baselines, &observed);
+    mem_free(observed.items);
     return err;
 }
 
@@ -184,7 +184,7 @@ static void clear_increments(struct entry *own)
 {
     struct extras *x = own->extras;
     parts_remove(&x->parts, 0, x->parts.count);
-    x->self_base = (struct base){ own->seq, own->net };
+    x->self_baseline = (struct baseline){ own->seq, own->net };
     x->after = x->is_decimal = false;
 }
 
@@ -195,13 +195,13 @@ void entry_zero(struct entry *own)
     clear_increments(own);
 }
 
-enum err entry_observe_reset(struct entry *own, uint64_t seq_open, const struct share *others, uint32_t count,
-                             const struct assignment *assigned)
+enum err entry_observe_reset(struct entry *own, uint64_t pending_seq, const struct replica_entry *others,
+                             uint32_t count, const struct assignment *assigned)
 {
     struct entry draft;
-    enum err err = count == 0 ? entry_renew(own, seq_open) : draft_begin(own, seq_open, &draft);
+    enum err err = count == 0 ? entry_renew(own, pending_seq) : draft_begin(own, pending_seq, &draft);
     if (count > 0)
-        err = draft_end(own, &draft, err == ERR_OK ? bases_observe(&draft.extras->bases, others, count) : err);
+        err = draft_end(own, &draft, err == ERR_OK ? baselines_observe(&draft.extras->baselines, others, count) : err);
     if (err != ERR_OK) return err;
     clear_increments(own);
     assignment_replace(&own->extras->assigned, *assigned);
@@ -211,18 +211,18 @@ enum err entry_observe_reset(struct entry *own, uint64_t seq_open, const struct 
 
 /* Drains */
 
-bool share_is_former(const struct replicas *replicas, const struct share *share)
+bool entry_is_former(const struct replicas *replicas, const struct replica_entry *re)
 {
-    return share->entry.seq > 0 && share->entry.seq <= replicas_former_to(replicas, share->replica);
+    return re->entry.seq > 0 && re->entry.seq <= replicas_former_to(replicas, re->replica);
 }
 
-struct contribution shares_local(const struct replicas *replicas, struct counter_view view, uint32_t own,
-                                 const struct lifetime *l)
+struct contribution entries_local(const struct replicas *replicas, struct counter_view view, uint32_t own,
+                                  const struct lifetime *l)
 {
     struct contribution sum = { 0 };
     for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].replica != own && !share_is_former(replicas, &view.shares[i])) continue;
-        const struct contribution one = share_contribution(view, i, l);
+        if (view.entries[i].replica != own && !entry_is_former(replicas, &view.entries[i])) continue;
+        const struct contribution one = entry_contribution(view, i, l);
         amount_add(&sum.amount, &sum.fraction, one.amount, one.fraction);
         sum.exists |= one.exists;
     }
@@ -236,82 +236,83 @@ static bool selects_live(const void *lifetime, generation_id g)
 
 static bool has_only_ended_parts(struct counter_view view, uint32_t which, const struct lifetime *l)
 {
-    return !share_contribution(view, which, l).exists &&
-           share_contribution(view, which, &(struct lifetime){ 0 }).exists;
+    return !entry_contribution(view, which, l).exists &&
+           entry_contribution(view, which, &(struct lifetime){ 0 }).exists;
 }
 
-enum err shares_drain(const struct replicas *replicas, struct counter_view view, uint64_t seq_open,
-                      const struct lifetime *l)
+enum err entries_drain(const struct replicas *replicas, struct counter_view view, uint64_t pending_seq,
+                       const struct lifetime *l)
 {
-    struct entry draft, *own = &view.shares[view.count - 1].entry;
-    enum err err = draft_begin(own, seq_open, &draft);
+    struct entry draft, *own = &view.entries[view.count - 1].entry;
+    enum err err = draft_begin(own, pending_seq, &draft);
     for (uint32_t i = 0; i + 1 < view.count && err == ERR_OK; i++) {
-        if (share_is_former(replicas, &view.shares[i]) && !has_only_ended_parts(view, i, l))
-            err = bases_observe(&draft.extras->bases, &view.shares[i], 1);
+        if (entry_is_former(replicas, &view.entries[i]) && !has_only_ended_parts(view, i, l))
+            err = baselines_observe(&draft.extras->baselines, &view.entries[i], 1);
     }
     if (err == ERR_OK) err = discard_parts(view, &draft, selects_live, l);
     return draft_end(own, &draft, err);
 }
 
-/* Taking over a foreign base */
+/* Adopting a foreign baseline */
 
-static bool open_part_survives(const struct entry *own, struct base base)
+static bool open_part_survives(const struct entry *own, struct baseline baseline)
 {
-    return entry_has_open_part(own) && own->extras->add_seq > base.seq;
+    return entry_has_open_part(own) && own->extras->add_seq > baseline.seq;
 }
 
-bool entry_covers(const struct entry *own, struct base base)
+bool entry_covers(const struct entry *own, struct baseline baseline)
 {
     const struct extras *x = own->extras;
-    if (!x || x->self_base.seq < base.seq) return false;
-    if (x->self_base.seq > base.seq) return true;
-    if (x->parts.count > 0 && x->parts.items[0].seq <= base.seq) return false;
-    return x->self_base.net == base.net && x->after == open_part_survives(own, base);
+    if (!x || x->self_baseline.seq < baseline.seq) return false;
+    if (x->self_baseline.seq > baseline.seq) return true;
+    if (x->parts.count > 0 && x->parts.items[0].seq <= baseline.seq) return false;
+    return x->self_baseline.net == baseline.net && x->after == open_part_survives(own, baseline);
 }
 
-void entry_adopt_base(struct entry *own, struct base base)
+void entry_adopt_baseline(struct entry *own, struct baseline baseline)
 {
     struct extras *x = own->extras;
     uint32_t cleared = 0;
-    while (cleared < x->parts.count && x->parts.items[cleared].seq <= base.seq) cleared++;
-    x->after = open_part_survives(own, base);
-    x->self_base = base;
+    while (cleared < x->parts.count && x->parts.items[cleared].seq <= baseline.seq) cleared++;
+    x->after = open_part_survives(own, baseline);
+    x->self_baseline = baseline;
     parts_remove(&x->parts, 0, cleared);
     parts_compact(x);
 }
 
-enum err entry_take_over(struct entry *own, uint64_t seq_open, uint32_t own_replica, const struct share *others,
-                         uint32_t count)
+enum err entry_adopt_foreign_baseline(struct entry *own, uint64_t pending_seq, uint32_t own_replica,
+                                      const struct replica_entry *others, uint32_t count)
 {
-    const struct base base = shares_foreign_base(others, count, &(struct share){ own_replica, *own });
-    /* No peer can have seen seq_open or more of this owner. */
-    if (base.seq == 0 || base.seq >= seq_open || entry_covers(own, base)) return ERR_OK;
-    const enum err err = entry_renew(own, seq_open);
-    if (err == ERR_OK) entry_adopt_base(own, base);
+    const struct baseline baseline =
+        entries_foreign_baseline(others, count, &(struct replica_entry){ own_replica, *own });
+    /* No peer can have observed a version at or above pending_seq. */
+    if (baseline.seq == 0 || baseline.seq >= pending_seq || entry_covers(own, baseline)) return ERR_OK;
+    const enum err err = entry_renew(own, pending_seq);
+    if (err == ERR_OK) entry_adopt_baseline(own, baseline);
     return err;
 }
 
 /* Committing */
 
-static bool says_nothing(const struct extras *x, uint64_t seq)
+static bool extras_are_redundant(const struct extras *x, uint64_t seq)
 {
-    return x->add_seq == seq && !extras_have_boundary(x) && !extras_assign(x) && !extras_have_ttl(x) &&
-           x->bases.count == 0 && !x->is_decimal;
+    return x->add_seq == seq && !extras_have_boundary(x) && !extras_have_assignment(x) && !extras_have_ttl(x) &&
+           x->baselines.count == 0 && !x->is_decimal;
 }
 
-void entry_seal(struct entry *own, uint64_t seq_open, uint64_t seq)
+void entry_seal(struct entry *own, uint64_t pending_seq, uint64_t seq)
 {
-    REQUIRE(own->seq == seq_open);
-    REQUIRE(seq >= seq_open);
+    REQUIRE(own->seq == pending_seq);
+    REQUIRE(seq >= pending_seq);
     own->seq = seq;
     struct extras *x = own->extras;
     if (!x) return;
-    if (x->add_seq == seq_open) x->add_seq = seq;
-    if (x->self_base.seq == seq_open) x->self_base.seq = seq;
+    if (x->add_seq == pending_seq) x->add_seq = seq;
+    if (x->self_baseline.seq == pending_seq) x->self_baseline.seq = seq;
     for (uint32_t i = 0; i < x->parts.count; i++) {
-        if (x->parts.items[i].seq == seq_open) x->parts.items[i].seq = seq;
+        if (x->parts.items[i].seq == pending_seq) x->parts.items[i].seq = seq;
     }
-    if (!says_nothing(x, seq)) return;
+    if (!extras_are_redundant(x, seq)) return;
     extras_free(x);
     own->extras = NULL;
 }

@@ -140,19 +140,19 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
     return false;
 }
 
-void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *reading)
+void exchange_write_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
 {
     counter_write(&x->answer->body, name, reading);
 }
 
-void expiry_write(struct buffer *out, const struct seen *reading)
+void expiry_write(struct buffer *out, const struct read_result *reading)
 {
     if (reading->expires_ms == 0) return;
     buffer_text(out, ",\"expires_at_ms\":");
     buffer_decimal(out, reading->expires_ms < INT64_MAX ? (int64_t)reading->expires_ms : INT64_MAX);
 }
 
-void hash_write(struct buffer *out, struct bytes name, const struct seen *reading)
+void hash_write(struct buffer *out, struct bytes name, const struct read_result *reading)
 {
     json_write_name(out, name);
     buffer_text(out, ",\"length\":");
@@ -160,7 +160,7 @@ void hash_write(struct buffer *out, struct bytes name, const struct seen *readin
     expiry_write(out, reading);
 }
 
-void counter_write(struct buffer *out, struct bytes name, const struct seen *reading)
+void counter_write(struct buffer *out, struct bytes name, const struct read_result *reading)
 {
     REQUIRE(reading->form == VALUE_INTEGER);
     json_write_name(out, name);

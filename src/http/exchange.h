@@ -106,10 +106,10 @@ bool exchange_permits(struct exchange *x, struct bytes name);
  * views point into, for json_decref. */
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root);
 /* Writes a counter's JSON members, without the braces. */
-void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *reading);
-void expiry_write(struct buffer *out, const struct seen *reading);                  /* nothing without a TTL */
-void hash_write(struct buffer *out, struct bytes name, const struct seen *reading); /* without its fields */
-void counter_write(struct buffer *out, struct bytes name, const struct seen *reading);
+void exchange_write_counter(struct exchange *x, struct bytes name, const struct read_result *reading);
+void expiry_write(struct buffer *out, const struct read_result *reading);                  /* nothing without a TTL */
+void hash_write(struct buffer *out, struct bytes name, const struct read_result *reading); /* without its fields */
+void counter_write(struct buffer *out, struct bytes name, const struct read_result *reading);
 
 /* A random nonzero number, fixed for the process, that identifies its own cursors and event IDs. */
 uint32_t process_tag(const struct service *service);

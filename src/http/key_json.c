@@ -18,7 +18,7 @@ static void write_value(struct buffer *out, struct bytes value)
     json_write_member(out, "value", value);
 }
 
-void key_write(struct buffer *out, struct bytes name, const struct seen *reading, struct bytes value,
+void key_write(struct buffer *out, struct bytes name, const struct read_result *reading, struct bytes value,
                size_t value_bytes_max)
 {
     const enum data_type type = data_type_of_key(reading);
@@ -31,29 +31,30 @@ void key_write(struct buffer *out, struct bytes name, const struct seen *reading
     expiry_write(out, reading);
 }
 
-enum err key_read_whole(struct command_context *c, struct key key, struct seen *ret_reading, struct buffer *text,
+enum err key_read_whole(struct command_context *c, struct key key, struct read_result *ret_reading, struct buffer *text,
                         struct decimal_text *room, struct bytes *ret_value)
 {
     enum err err = command_read(c, key, ret_reading, text);
     if (err != ERR_OK) return err;
-    *ret_value = ret_reading->type == KEY_COUNTER ? seen_bytes(ret_reading, text, room) : bytes_of(NULL, 0);
+    *ret_value = ret_reading->type == KEY_COUNTER ? reading_bytes(ret_reading, text, room) : bytes_of(NULL, 0);
     if (!ret_reading->exists || ret_reading->type != KEY_HYPERLOGLOG) return ERR_OK;
     err = command_hll_count(c, key, ret_reading);
     if (err == ERR_OK) ret_reading->type = KEY_HYPERLOGLOG; /* also if it has just become a string in Redis's format */
     return err;
 }
 
-size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name, const struct seen *reading)
+size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name,
+                         const struct read_result *reading)
 {
     struct buffer text = { 0 };
     struct decimal_text room;
-    struct seen now = *reading;
+    struct read_result now = *reading;
     struct bytes value = { 0 };
     enum err err = ERR_OK;
     if (reading->type == KEY_HYPERLOGLOG || reading->form != VALUE_INTEGER)
         err = key_read_whole(c, command_lock_key(c, name), &now, &text, &room, &value);
     else if (reading->type == KEY_COUNTER)
-        value = seen_bytes(reading, &text, &room);
+        value = reading_bytes(reading, &text, &room);
     if (err == ERR_OK && now.exists) {
         key_write(out, name, &now, value, LISTED_VALUE_BYTES_MAX);
     } else {

@@ -11,13 +11,14 @@
 #define LISTED_VALUE_BYTES_MAX 1024u
 
 /* `value` is that of a counter, decimal or string. For a HyperLogLog, reading->value is the estimate. */
-void key_write(struct buffer *out, struct bytes name, const struct seen *reading, struct bytes value,
+void key_write(struct buffer *out, struct bytes name, const struct read_result *reading, struct bytes value,
                size_t value_bytes_max);
 /* Reads the inputs of key_write. The caller releases *text, of which *ret_value may be a view. */
-MUST_USE enum err key_read_whole(struct command_context *c, struct key key, struct seen *ret_reading,
+MUST_USE enum err key_read_whole(struct command_context *c, struct key key, struct read_result *ret_reading,
                                  struct buffer *text, struct decimal_text *room, struct bytes *ret_value);
 /* For a key from a scan or an event; it is read again if `reading` lacks its value. Returns the bytes read for that. */
-size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name, const struct seen *reading);
+size_t key_write_summary(struct command_context *c, struct buffer *out, struct bytes name,
+                         const struct read_result *reading);
 
 /* The shortest text that reads back as this score. It is a view of *room. */
 struct score_room {

@@ -59,7 +59,7 @@ enum fault precondition_apply(struct exchange *x, struct bytes name, const struc
     return precondition_apply_once(x, name, change, &(struct increment_id){ .use = ID_NONE }, ret_changed);
 }
 
-enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_reading)
+enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct read_result *ret_reading)
 {
     if (!is_pending(x) && x->request->key.state == KEY_ABSENT) {
         const enum err err = command_add(x->context, command_lock_key(x->context, name), delta, ret_reading);

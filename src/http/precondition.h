@@ -20,6 +20,6 @@ enum fault precondition_apply(struct exchange *x, struct bytes name, const struc
 enum fault precondition_apply_once(struct exchange *x, struct bytes name, const struct change *change,
                                    struct increment_id *id, struct changed *ret_changed);
 /* The same for command_add, with the id in the request's header if there is one. */
-enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_reading);
+enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct read_result *ret_reading);
 
 #endif

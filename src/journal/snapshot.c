@@ -15,7 +15,7 @@
 
 struct snapshot {
     struct snapshot_options options;
-    struct collector *collector;
+    struct snapshot_blocks *collector;
     struct receipt_scan receipts;
     struct storage_file *file;
     struct file_id file_id;
@@ -90,7 +90,7 @@ enum err snapshot_begin(const struct snapshot_options *options, struct snapshot 
     s->file_id = (struct file_id){ SEGMENT_SNAPSHOT_MAGIC, j->id, segment->number };
     s->first_block = segment->first_block;
     j->snapshot_under_way = true;
-    err = collector_new(options->keyspace, options->replicas, ENTRIES_BYTES, &s->collector);
+    err = snapshot_blocks_new(options->keyspace, options->replicas, ENTRIES_BYTES, &s->collector);
     if (err == ERR_OK) err = begin_file(s);
     if (err != ERR_OK) {
         snapshot_free(s);
@@ -150,7 +150,7 @@ enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done)
 {
     if (FORCE(SNAPSHOT_FAILS)) return ERR_FULL;
     bool is_walked = s->is_walked;
-    enum err err = is_walked ? ERR_OK : collector_step(s->collector, cells_max, take_block, s, &is_walked);
+    enum err err = is_walked ? ERR_OK : snapshot_blocks_step(s->collector, cells_max, take_block, s, &is_walked);
     if (err == ERR_OK && is_walked) err = take_receipts(s, cells_max);
     if (err == ERR_OK) err = write_pending(s, 0);
     if (err != ERR_OK) return err;
@@ -271,7 +271,7 @@ void snapshot_free(struct snapshot *s)
     (void)err; /* the snapshot is valid regardless; removal is retried before the next one */
     j->snapshot_under_way = false;
     CHECK_INVARIANTS(journal_check(j));
-    collector_free(s->collector);
+    snapshot_blocks_free(s->collector);
     buffer_release(&s->pending);
     buffer_release(&s->trailer);
     mem_free(s);

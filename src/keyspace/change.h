@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every change of a counter that is more than an increment, decided and done in one call on what this node knows.
- * keyspace_add and keyspace_get (keyspace.h) are the fast ways of the two most frequent cases.
+/* change: any write to a counter, with its conditions checked and applied atomically against this node's state.
+ * keyspace_add and keyspace_get (keyspace.h) are fast paths for the two most frequent cases.
  *
- * A reset (SET, DELETE) clears what this node has seen, and nothing else: increments that it had not seen survive. So
- * the value after a SET is what was set on this node, and may be more once the others' have come in. */
+ * A reset (SET, DELETE) clears only the increments that this node has observed. After a SET the value is therefore the
+ * assigned one, until concurrent increments arrive from other nodes and are added to it. */
 #ifndef QUIPU_COUNT_KEYSPACE_CHANGE_H
 #define QUIPU_COUNT_KEYSPACE_CHANGE_H
 
@@ -14,33 +14,32 @@ struct key_job;
 struct request_id;
 
 enum change_kind {
-    CHANGE_NOTHING, /* a read with the same answer */
-    CHANGE_ADD,     /* amount is added, if the value stays within [lower, upper]; makes the counter */
-    CHANGE_SET,     /* reset, then amount is assigned; makes the counter */
+    CHANGE_NOTHING, /* only reads, and reports the same result fields */
+    CHANGE_ADD,     /* adds amount, if the value stays within [lower, upper]; creates the counter */
+    CHANGE_SET,     /* reset, then amount is assigned; creates the counter */
     CHANGE_DELETE,  /* reset */
-    CHANGE_DRAIN,   /* this node's own increments are taken out; others' stay, and so does an assigned value */
-    CHANGE_LIFE,    /* the deadline alone */
+    CHANGE_DRAIN,   /* removes this node's increments; those of others stay, as does an assigned value */
+    CHANGE_TTL,     /* changes only the TTL */
     CHANGE_SPLICE,  /* a SET, keeping the TTL, of the present bytes with `text` written at the offset `amount` */
 };
 #define SPLICE_AT_END (-1)
 
-/* What becomes of the deadline; for ADD, SET and LIFE. */
-enum change_life {
-    LIFE_KEEP,    /* INCR, SET KEEPTTL */
-    LIFE_FOREVER, /* SET, PERSIST */
-    LIFE_ENDS,    /* at at_ms; a time that has passed deletes the counter */
-    LIFE_LASTS,   /* for at_ms, above 0, from the moment of the change */
+/* The effect on the TTL, for CHANGE_ADD, CHANGE_SET and CHANGE_TTL. */
+enum ttl_change {
+    TTL_CHANGE_KEEP,    /* INCR, SET KEEPTTL */
+    TTL_CHANGE_PERSIST, /* SET, PERSIST */
+    TTL_CHANGE_AT,      /* at at_ms; a time that has passed deletes the counter */
+    TTL_CHANGE_AFTER,   /* after at_ms, which is above 0, from the time of the change */
 };
 
-/* Any number of them; all must hold. */
+/* Flags; all that are set must hold. */
 enum change_condition {
-    IF_ABSENT = 1,   /* SET NX */
-    IF_PRESENT = 2,  /* SET XX */
-    IF_IMMORTAL = 4, /* EXPIRE NX, INCREX ENX: there is no deadline */
-    IF_MORTAL = 8,   /* EXPIRE XX, PERSIST's answer: there is one */
-    IF_ENDS_LATER =
-        16, /* EXPIRE GT: the new one is later than the deadline there is. None counts as never, as in Redis */
-    IF_ENDS_SOONER = 32, /* EXPIRE LT */
+    IF_ABSENT = 1,          /* SET NX */
+    IF_PRESENT = 2,         /* SET XX */
+    IF_NO_TTL = 4,          /* EXPIRE NX, INCREX ENX */
+    IF_HAS_TTL = 8,         /* EXPIRE XX, PERSIST */
+    IF_EXPIRES_LATER = 16,  /* EXPIRE GT. No TTL counts as an infinite one, as in Redis */
+    IF_EXPIRES_SOONER = 32, /* EXPIRE LT */
 };
 
 struct change {
@@ -48,18 +47,18 @@ struct change {
     int64_t amount;       /* of ADD and SET */
     int64_t lower, upper; /* of ADD: INT64_MIN and INT64_MAX where there are no bounds; lower <= upper */
     int64_t fraction, lower_fraction, upper_fraction; /* as decimal_fraction, for the three above */
-    bool is_decimal;            /* ADD takes any number as the value, and otherwise only an integer */
+    bool is_decimal;            /* ADD accepts any number as the current value, instead of only an integer */
     enum value_form form;       /* of SET */
     struct bytes text;          /* of SET with VALUE_TEXT, and of SPLICE */
     struct buffer *text_before; /* unless NULL, an earlier value that is not an integer is appended to it */
-    bool saturate;              /* ADD goes to the bound that it would cross, instead of nowhere */
-    enum change_life life;
-    uint64_t at_ms;           /* of LIFE_ENDS: Unix time; of LIFE_LASTS: how long */
-    uint32_t conditions;      /* else nothing changes */
-    uint32_t life_conditions; /* else the deadline stays as it is, and the rest happens */
-    bool any_type;            /* SET, DELETE and LIFE also apply to a collection; otherwise that is ERR_WRONG_TYPE */
-    bool leaves_job;          /* the caller takes the steps of any changed.job */
-    enum key_type only_type;  /* with any_type, unless it is KEY_COUNTER: other types are ERR_WRONG_TYPE */
+    bool saturate;              /* ADD stops at a bound that it would cross, instead of being rejected */
+    enum ttl_change ttl;
+    uint64_t at_ms;          /* TTL_CHANGE_AT: a Unix time; TTL_CHANGE_AFTER: a duration */
+    uint32_t conditions;     /* if these fail, nothing changes */
+    uint32_t ttl_conditions; /* if these fail, the TTL stays and the rest is applied */
+    bool any_type;           /* SET, DELETE and TTL also apply to a collection; otherwise that is ERR_WRONG_TYPE */
+    bool leaves_job;         /* the caller runs any changed.job */
+    enum key_type only_type; /* with any_type, unless it is KEY_COUNTER: other types are ERR_WRONG_TYPE */
 };
 
 static inline void change_set_value(struct change *change, struct value value)
@@ -78,20 +77,19 @@ static inline void change_set_decimal(struct change *change, decimal amount)
 }
 
 struct changed {
-    struct seen before, after; /* without a change they are equal. The reply waits for after.commit */
-    int64_t applied;           /* ADD: what was added; DRAIN: what was taken out; SPLICE: the new length */
-    bool done; /* false: nothing changed, as a condition or a bound did not hold, DELETE or LIFE found no counter, or
-                * DRAIN no increments of this node */
-    bool is_rejected;      /* a bound left nothing of an ADD, saturated or not. Overflow is not a bound */
-    bool is_replay;        /* of keyspace_add_once: an earlier request has done it */
+    struct read_result before, after; /* without a change they are equal. The reply waits for after.commit */
+    int64_t applied;                  /* ADD: the amount added; DRAIN: the amount removed; SPLICE: the new length */
+    bool done; /* false: a condition or bound failed, DELETE or TTL found no counter, or DRAIN no local increments */
+    bool is_rejected;      /* a bound blocked the whole ADD, saturated or not. Overflow is not a bound */
+    bool is_replay;        /* of keyspace_add_once: an earlier request applied it */
     struct key_job *job;   /* deletes the members of a large collection; the reply waits for it. Usually NULL */
     struct key_slice work; /* of deleting members */
     int64_t applied_fraction;
-    decimal number; /* of a decimal ADD: the value afterwards, even if a past deadline has deleted it */
+    decimal number; /* of a decimal ADD: the new value, even if an expiry in the past has deleted it */
 };
 
-/* ERR_RANGE: a saturated ADD whose `applied` would not fit, or this node's share would be beyond what an entry holds.
- * ERR_SKEWED: a deadline is to be set and the node's clock is known to be wrong.
+/* ERR_RANGE: the `applied` of a saturated ADD would not fit, or the own entry would exceed NET_MAX.
+ * ERR_SKEWED: it would set a TTL while the node's clock is known to be wrong.
  * ERR_NOT_INTEGER, ERR_NOT_NUMBER: an ADD cannot use the value. ERR_VALUE_TOO_LONG: beyond TEXT_BYTES_MAX.
  * ERR_NOMEM also if text would grow beyond the memory limit.
  * ERR_FULL, ERR_FENCED, ERR_CLOSED, ERR_NOMEM, ERR_INVALID as for keyspace_add. After an error nothing has changed. */
@@ -104,17 +102,16 @@ MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct by
 
 /* keyspace_get, which also replaces the contents of *text by the bytes of a decimal or of text. A HyperLogLog is shown
  * as text in the format of Redis, here and with `text_before`. ERR_NOMEM. */
-MUST_USE enum err keyspace_read(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen,
+MUST_USE enum err keyspace_read(struct keyspace *k, const struct key_ref *key, struct read_result *ret_reading,
                                 struct buffer *text);
 /* The bytes of the value that was read; empty if there is none. */
-struct bytes seen_bytes(const struct seen *seen, const struct buffer *text, struct decimal_text *room);
+struct bytes reading_bytes(const struct read_result *reading, const struct buffer *text, struct decimal_text *room);
 
 /* key_job_finish for changed->job. */
 MUST_USE enum err changed_finish(struct changed *changed);
 
-/* SETs of several counters (MSET), if_absent: if none of them exists (MSETNX); at one moment for everybody on this
- * node. Of two for one name the later holds. *ret_done: they were set. *ret_commit is what the reply waits for. After
- * an error nothing has changed; errors as above. */
+/* MSET, or with if_absent MSETNX, atomically on this node. If a name is repeated, the last value wins. *ret_done: the
+ * counters were set. The reply waits for *ret_commit. Fails like keyspace_change, and then changes nothing. */
 struct named_amount {
     struct bytes name;
     int64_t amount;
@@ -123,45 +120,46 @@ struct named_amount {
 };
 MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
                                    bool *ret_done, uint64_t *ret_commit);
-/* The same, but it leaves the large collections that it replaces to the list *ret_jobs, also after an error. */
+/* The same, but deleting the large collections that it replaces is left to the list *ret_jobs, also after an error. */
 MUST_USE enum err keyspace_start_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count,
                                          bool if_absent, bool *ret_done, uint64_t *ret_commit,
                                          struct key_job **ret_jobs);
 
-/* FLUSHALL: deletes each counter that exists, in slices, while others are served. A counter that is made meanwhile may
- * stay. Zero-initialised is the beginning; call it until it has ended. What is refused is refused by the first call,
- * and that may be one for no cells. Under a memory limit it pauses for commits, except in a section. */
+/* FLUSHALL: deletes every counter, in slices, while other clients are served. A counter that is created meanwhile may
+ * survive. Start from zeroes, and call keyspace_flush until has_ended. Only the first call can be refused, and it may
+ * have a cells_max of 0. Under a memory limit it pauses for commits, except in a section. */
 struct flush {
-    uint32_t spared_dbs; /* one bit for each database that is to stay */
+    uint32_t spared_dbs; /* one bit for each database to keep */
     uint32_t shard, cell, end;
     uint32_t uncommitted; /* cells visited since a commit last took the deletions */
     bool is_under_way, has_ended;
     bool has_deleted_meter;
-    uint64_t commit; /* what the reply waits for */
+    uint64_t commit; /* the reply waits for it */
 };
 MUST_USE enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max);
-/* For who does not call it until it has ended. */
+/* Abandons a flush that has not ended. */
 void keyspace_flush_end(struct keyspace *k, struct flush *flush);
 
-/* Writes in several steps that are made all or none: begin, see that nothing refuses them, and end. Meanwhile the node
- * neither leaves its cluster nor changes its own replica, which both need that nothing more is written. */
+/* These enclose a write in several steps that must not be refused halfway: begin, check that writes are allowed, write,
+ * and end. Meanwhile the node neither leaves its cluster nor changes its replica ID, since both need writes to have
+ * stopped. */
 void keyspace_begin_work(struct keyspace *k);
 void keyspace_end_work(struct keyspace *k);
-/* After writes were refused: once it is false, no more come. */
+/* Once writes are refused and this returns false, no further write can happen. */
 bool keyspace_has_work(const struct keyspace *k);
 
-/* The time by which deadlines are judged and changes stamped, in microseconds since 1970. */
+/* Sets the clock for expiry and timestamps, in Unix microseconds. */
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us);
-/* What the wall clock shows. Whoever runs a loop tells it once a turn; any thread may. One that jumps says nothing
- * here: the replica thread finds out what that means. */
+/* Reports the wall clock. Any thread may call it, and each event loop does once per iteration. Jumps are ignored here,
+ * and left to the node thread. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
-/* The time is by so much another than the wall clock's. */
+/* Sets the offset that is added to the wall clock. */
 void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t monotonic_us);
 uint64_t keyspace_clock_ms(const struct keyspace *k);
-/* Whether deadlines are refused, as this node's clock is far from its peers'. */
-void keyspace_refuse_deadlines(struct keyspace *k, bool refused);
-bool keyspace_deadlines_refused(const struct keyspace *k);
-/* Whether memory is at its limit: a write that would make a counter is refused. */
+/* Setting a TTL is refused while this node's clock is far from its peers'. */
+void keyspace_refuse_ttls(struct keyspace *k, bool refused);
+bool keyspace_ttls_refused(const struct keyspace *k);
+/* Whether the memory limit is reached, so that writes that would create a counter are refused. */
 bool keyspace_is_full(const struct keyspace *k);
 
 #endif

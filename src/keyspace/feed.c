@@ -16,7 +16,8 @@ enum err feed_start(struct feed *f)
     if (feed_is_on(f)) return ERR_OK;
     struct feed_record *records = mem_alloc(FEED_RECORDS * sizeof *records), *none = NULL;
     if (!records) return ERR_NOMEM;
-    if (!atomic_compare_exchange_strong(&f->records, &none, records)) mem_free(records); /* another was faster */
+    /* another thread won the race */
+    if (!atomic_compare_exchange_strong(&f->records, &none, records)) mem_free(records);
     return ERR_OK;
 }
 
@@ -35,11 +36,11 @@ enum err feed_read(struct feed *f, uint64_t after, uint32_t max, struct feed_rec
     const struct feed_record *records = atomic_load_explicit(&f->records, memory_order_acquire);
     spinlock_take(&f->lock);
     const uint64_t last = atomic_load_explicit(&f->last, memory_order_relaxed);
-    const bool is_there = after <= last && last - after <= FEED_RECORDS;
-    const uint32_t count = is_there && last - after < max ? (uint32_t)(last - after) : max;
-    for (uint32_t i = 0; is_there && i < count; i++) ret_records[i] = records[(after + 1 + i) & (FEED_RECORDS - 1)];
+    const bool is_available = after <= last && last - after <= FEED_RECORDS;
+    const uint32_t count = is_available && last - after < max ? (uint32_t)(last - after) : max;
+    for (uint32_t i = 0; is_available && i < count; i++) ret_records[i] = records[(after + 1 + i) & (FEED_RECORDS - 1)];
     spinlock_give(&f->lock);
-    if (!is_there) return ERR_STALE;
+    if (!is_available) return ERR_STALE;
     *ret_count = count;
     return ERR_OK;
 }

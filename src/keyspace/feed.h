@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* feed: which counters have changed, for those who want to be told: the last FEED_RECORDS changes in a ring.
+/* feed: a ring of the last FEED_RECORDS changes, for notifications.
  *
- * Workers, who make most changes, note nothing. A change is noted when a commit with it is on disk (once a counter and
- * commit, however often it was changed), when a peer's block is joined, and when a deadline passes: by the replica
- * thread, or by whoever reads a counter whose time has come. So nothing is told that a restart could take back, an
- * increment costs the same whether somebody listens or not, and a hot counter does not fill the ring. (1) Changes are
- * numbered 1, 2, 3 ... from when somebody first listened; before that nothing is kept. (2) A record does not say the
- * value. Who reads that after the record sees this change, or a later one. (3) Nobody waits for a reader: the ring goes
- * over what he has not read, and he is told that (ERR_STALE). (4) The lock is held for copying a few records, inside
- * that of a shard or alone. */
+ * Local writes do not touch it. A change is recorded when its commit is durable (once per counter and commit), when a
+ * peer's block is merged, and when a key expires, by the node thread or by the reader that finds it expired. So a
+ * restart cannot undo a reported change, an increment costs the same with or without subscribers, and a hot counter
+ * does not fill the ring.
+ *  (1) Changes are numbered from 1, starting at feed_start. Nothing is recorded before.
+ *  (2) A record has no value. Reading the key after the record shows this change or a later one.
+ *  (3) Writers never wait for a reader. A reader whose records were overwritten gets ERR_STALE.
+ *  (4) The lock is held only to copy a few records, and may be taken inside a shard's. */
 #ifndef QUIPU_COUNT_FEED_H
 #define QUIPU_COUNT_FEED_H
 
@@ -21,7 +21,7 @@
 
 #define FEED_RECORDS (64u << 10) /* 1 MiB, some 50 ms at a million changes a second */
 
-/* What happened, in Redis's words; several at once when they are in one commit. */
+/* Named as in Redis. The events of one commit are combined. */
 enum feed_event {
     FEED_NEW = 1,
     FEED_SET = 2,
@@ -40,24 +40,24 @@ enum feed_event {
     FEED_SREM = 1 << 14,
     FEED_PFADD = 1 << 15,
     FEED_RECORD = 1 << 16,
-    FEED_FRACTION = 1 << 17, /* beside the event of an increment: its amount was not whole */
+    FEED_FRACTION = 1 << 17, /* accompanies an increment whose amount was not an integer */
 };
 
 struct feed_record {
     uint64_t cell;   /* a cell_ref */
-    uint32_t hash;   /* the low half of the key's */
-    uint32_t events; /* 0: the value alone is another */
+    uint32_t hash;   /* the low half of the key's hash */
+    uint32_t events; /* 0: the value changed without an event */
 };
 
 struct feed {
     struct spinlock lock;
     _Atomic(uint64_t) last;                /* the number of the newest record */
-    _Atomic(struct feed_record *) records; /* NULL: nobody has listened so far */
-    atomic_uint classes;                   /* resp/pubsub/notify.h: what subscribers are told, for the whole process */
+    _Atomic(struct feed_record *) records; /* NULL before feed_start */
+    atomic_uint classes;                   /* the enabled event classes of the whole process (resp/pubsub/notify.h) */
 };
 
 void feed_release(struct feed *f);
-/* From now on changes are noted. Any thread, any number of times. ERR_NOMEM. */
+/* Starts recording. Idempotent, and safe from any thread. ERR_NOMEM. */
 MUST_USE enum err feed_start(struct feed *f);
 static inline bool feed_is_on(const struct feed *f)
 {
@@ -67,10 +67,10 @@ static inline uint64_t feed_last(const struct feed *f)
 {
     return atomic_load(&f->last);
 }
-/* Only while it is on. */
+/* Only after feed_start. */
 void feed_note(struct feed *f, const struct feed_record *record);
-/* Copies the records behind number `after`, at most `max`; *ret_count is 0 when there are no more. ERR_STALE: the next
- * one is gone, or there never was a number `after`. */
+/* Copies up to `max` records that follow number `after`; *ret_count is 0 if there are none. ERR_STALE: the next one was
+ * overwritten, or `after` is in the future. */
 MUST_USE enum err feed_read(struct feed *f, uint64_t after, uint32_t max, struct feed_record *ret_records,
                             uint32_t *ret_count);
 

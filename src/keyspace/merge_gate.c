@@ -6,12 +6,12 @@ static bool may_merge(const struct merge_gate *g)
     return g->state == MERGE_GATE_CLOSED && g->inside == 0;
 }
 
-/* No section is at the door then: those that waited there count as earlier ones. */
-static void close_if_due(struct merge_gate *g)
+/* No section is blocked on wait_lock then, since those that waited count as earlier ones. */
+static void close_if_drained(struct merge_gate *g)
 {
     if (g->state != MERGE_GATE_REQUESTED || g->earlier > 0) return;
     g->state = MERGE_GATE_CLOSED;
-    spinlock_take(&g->door);
+    spinlock_take(&g->wait_lock);
 }
 
 uint32_t merge_gate_enter(struct merge_gate *g)
@@ -25,8 +25,8 @@ uint32_t merge_gate_enter(struct merge_gate *g)
         g->inside++;
     spinlock_give(&g->lock);
     if (waits) {
-        spinlock_take(&g->door);
-        spinlock_give(&g->door);
+        spinlock_take(&g->wait_lock);
+        spinlock_give(&g->wait_lock);
     }
     return ticket;
 }
@@ -37,7 +37,7 @@ bool merge_gate_leave(struct merge_gate *g, uint32_t ticket)
     REQUIRE(g->inside > 0);
     g->inside--;
     if (ticket != g->requests) g->earlier--;
-    close_if_due(g);
+    close_if_drained(g);
     const bool was_last = may_merge(g);
     spinlock_give(&g->lock);
     return was_last;
@@ -58,7 +58,7 @@ bool merge_gate_close(struct merge_gate *g)
         g->state = MERGE_GATE_REQUESTED;
         g->requests++;
         g->earlier = g->inside;
-        close_if_due(g);
+        close_if_drained(g);
     }
     const bool is_granted = may_merge(g);
     spinlock_give(&g->lock);
@@ -72,6 +72,6 @@ void merge_gate_open(struct merge_gate *g)
     g->state = MERGE_GATE_OPEN;
     g->inside = g->waiting;
     g->waiting = 0;
-    spinlock_give(&g->door);
+    spinlock_give(&g->wait_lock);
     spinlock_give(&g->lock);
 }

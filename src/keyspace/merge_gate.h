@@ -19,8 +19,8 @@ enum merge_gate_state { MERGE_GATE_OPEN, MERGE_GATE_REQUESTED, MERGE_GATE_CLOSED
 
 /* Zero-initialized is open. */
 struct merge_gate {
-    struct spinlock lock; /* of the members below */
-    struct spinlock door; /* held while the gate is closed; sections wait on it */
+    struct spinlock lock;      /* of the members below */
+    struct spinlock wait_lock; /* held while the gate is closed; sections wait on it */
     enum merge_gate_state state;
     uint32_t inside, waiting;
     uint32_t earlier;  /* the sections inside that entered before the request */

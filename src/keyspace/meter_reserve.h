@@ -10,7 +10,7 @@ enum reserve_state { RESERVE_UNUSED, RESERVE_IN_USE, RESERVE_EXHAUSTED };
 
 /* A quarter of the memory limit, and at least 1 MiB; 0 without a limit. */
 uint64_t meter_reserve_bytes(const struct keyspace *k);
-/* What it would be with this much more memory in use. */
+/* The state with this much more memory in use. */
 enum reserve_state meter_reserve_state(const struct keyspace *k, uint64_t more_bytes);
 
 #endif

@@ -28,7 +28,7 @@ void keyspace_begin_section(struct keyspace *k, lock_set locks);
 void keyspace_end_section(struct keyspace *k, lock_set locks);
 /* The calling thread's clock. */
 uint64_t keyspace_clock_us(const struct keyspace *k);
-/* now_ms, or the earliest frozen clock: no later write is judged by an earlier time. */
+/* now_ms, or the earliest frozen clock: no later write evaluates expiry at an earlier time. */
 uint64_t keyspace_oldest_clock_ms(struct keyspace *k, uint64_t now_ms);
 
 extern _Thread_local uint64_t section_clock; /* private: with CLOCK_FROZEN, or 0 outside a section */

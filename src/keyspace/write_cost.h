@@ -32,7 +32,7 @@ static inline void cost_add(struct write_cost *cost, struct write_cost more)
     cost->working += more.working;
 }
 
-/* What a write intends to do with one key or member. */
+/* The intended effect of a write on one key or member. */
 struct planned_write {
     enum key_type type; /* KEY_COUNTER: it concerns the key as a whole, of whatever type */
     struct bytes member;
@@ -40,10 +40,10 @@ struct planned_write {
     bool creates;         /* if it is missing */
     bool deletes, copies; /* the members of a whole key */
 };
-/* Its cost, given what the key holds now. */
+/* Its cost, given the key's current contents. */
 struct write_cost keyspace_write_cost(struct keyspace *k, const struct key_ref *key, const struct planned_write *write);
 
-/* Whether the process can allocate so much more. */
+/* Whether the process can allocate that many more bytes. */
 typedef bool memory_probe(uint64_t bytes);
 /* Switches rule (2) on. */
 void keyspace_cap_memory(struct keyspace *k, memory_probe *probe);

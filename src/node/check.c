@@ -7,7 +7,7 @@ static const char *check_replicas(const struct node *n)
 {
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         const struct replica_sync *sync = &n->syncs[i];
-        const struct known *known = replicas_known(n->replicas, i);
+        const struct replica_version *known = replicas_version(n->replicas, i);
         if (known->durable > known->known) return "only merged entries count as durable";
         if (i != n->own && known->known > sync->accepted) return "node.h (4): only accepted blocks are claimed";
         if (sync->recent.top > known->known) return "node.h (3), (4): the backlog holds only claimed entries";
@@ -37,7 +37,7 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
         return "outage.h (1): an absent member gets no entries";
     if (!link_is_present(n, l) && (l->lanes.sweep || l->resync.is_peer_current))
         return "outage.h (5): a member on probation gets no entries, and is not current";
-    if (l->lanes.sweep_own_to > replicas_known(n->replicas, n->own)->durable)
+    if (l->lanes.sweep_own_to > replicas_version(n->replicas, n->own)->durable)
         return "node.h (3): a full sync sends only synced entries";
     return NULL;
 }
@@ -54,7 +54,7 @@ static const char *check_client_state(const struct node *n)
 const char *node_check(const struct node *n)
 {
     if (n->own == REPLICA_NONE || n->own >= n->syncs_count) return "the node has a replica id";
-    const struct known *own = replicas_known(n->replicas, n->own);
+    const struct replica_version *own = replicas_version(n->replicas, n->own);
     if (own->unclaimed > own->known) return "salvage.h (3): the node's replica has no hole";
     const char *violation = NULL;
 #define X(name)                                                                                                        \

@@ -99,13 +99,13 @@ static enum err commit_take(struct node *n, struct commit *c)
 {
     struct buffer out = { 0 };
     struct block_writer writer;
-    struct block_head head = {
+    struct block_header head = {
         .kind = BLOCK_DELTA,
         .replica = *replicas_id(n->replicas, n->own),
-        .nonce = n->nonce,
-        .base = trail_nonce_at(replicas_trail(n->replicas, n->own), n->own_seq),
-        .firm = replicas_trail(n->replicas, n->own)->firm,
-        .pledged = replicas_trail(n->replicas, n->own)->pledged,
+        .incarnation_id = n->nonce,
+        .prev_incarnation_id = incarnations_writer_at(replicas_history(n->replicas, n->own), n->own_seq),
+        .finalized = replicas_history(n->replicas, n->own)->finalized,
+        .voted = replicas_history(n->replicas, n->own)->voted,
         .from = n->own_seq,
     };
     static const uint8_t frame_head[FRAME_HEAD_BYTES];
@@ -184,7 +184,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     for (uint32_t i = 0; i < c->incoming.count; i++)
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
     if (c->incoming.discards.len > 0) records[count++] = records_discards(n, buffer_view(&c->incoming.discards));
-    /* Behind the entries that they are about: a boot that begins is loose (trail_extend). */
+    /* Behind the entries that they are about: a boot that begins is loose (incarnations_extend). */
     if (staging_take_request(n, RECORD_PLEDGES)) records[count++] = records_pledges(n, c->number);
     a->as.append.number = c->number;
     a->as.append.records = records;
@@ -268,7 +268,7 @@ static void commit_offer(struct node *n, struct commit *c)
  * memory as the counters do. Else a peer that stops reading would cost a node with a few busy counters 16 MB. */
 static void limit_places(const struct node *n, struct recent *recent)
 {
-    uint64_t places = keyspace_bytes_lately(n->keyspace) / 2 / sizeof(struct recent_place);
+    uint64_t places = keyspace_bytes_cached(n->keyspace) / 2 / sizeof(struct recent_place);
     if (places < RECENT_OWN_BASE) places = RECENT_OWN_BASE;
     if (places > RECENT_OWN_MAX) places = RECENT_OWN_MAX;
     recent_limit(recent, (uint32_t)places);
@@ -350,7 +350,7 @@ static const char *check_commits(const struct node *n)
 {
     const struct commit_progress *c = &n->commits;
     const struct commit_queue *queue = n->commit_queue;
-    const struct known *own = replicas_known(n->replicas, n->own);
+    const struct replica_version *own = replicas_version(n->replicas, n->own);
     if (c->synced > c->written || c->written > c->appended) return "node.h (2): synced <= written <= appended";
     if (queue->count != c->appended - c->synced) return "node.h (2): each unsynced append has a commit";
     if (c->appended - (n->config.durability_sync ? c->synced : c->written) > 1)

@@ -89,8 +89,8 @@ static enum err recover_vector(struct node *n, struct bytes record)
         enum err err = replicas_intern(n->replicas, &item.replica, &replica);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         /* In a snapshot of 0.1.0 that was a fingerprint. */
-        if (item.known == 0 || item.print <= item.known) replicas_raise_floor(n->replicas, replica, item.print);
-        if (item.known == 0) initial_sync_recover(n, item.firm != 0);
+        if (item.known == 0 || item.print <= item.known) replicas_raise_gc_horizon(n->replicas, replica, item.print);
+        if (item.known == 0) initial_sync_recover(n, item.finalized != 0);
         /* With a hole in the snapshot it may claim what is not there. */
         if (!salvage_is_damaged(n)) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
         checkpoint_recover(n, replica, &item);
@@ -100,19 +100,19 @@ static enum err recover_vector(struct node *n, struct bytes record)
 }
 
 /* It takes the place of the one that blocks have made if it reaches further, if there is none yet, or after damage. */
-static enum err recover_trail(struct node *n, const struct trail_item *item, struct trail *trail)
+static enum err recover_trail(struct node *n, const struct trail_item *item, struct incarnation_history *history)
 {
     uint32_t replica;
     enum err err = replicas_intern(n->replicas, &item->replica, &replica);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     if (salvage_is_damaged(n)) err = salvage_meet(n, replica);
     if (err != ERR_OK) return err;
-    const bool is_more = item->known > known_reach(replicas_known(n->replicas, replica));
-    if (!is_more && !salvage_is_damaged(n) && replicas_trail(n->replicas, replica)->count > 0) return ERR_OK;
+    const bool is_more = item->known > version_highest_seq(replicas_version(n->replicas, replica));
+    if (!is_more && !salvage_is_damaged(n) && replicas_history(n->replicas, replica)->count > 0) return ERR_OK;
     if (is_more) replicas_set_unclaimed(n->replicas, replica, item->known);
-    trail_release(replicas_trail(n->replicas, replica));
-    *replicas_trail(n->replicas, replica) = *trail;
-    *trail = (struct trail){ 0 };
+    incarnations_release(replicas_history(n->replicas, replica));
+    *replicas_history(n->replicas, replica) = *history;
+    *history = (struct incarnation_history){ 0 };
     return ERR_OK;
 }
 
@@ -123,10 +123,10 @@ static enum err recover_trails(struct node *n, struct bytes record)
     reader_init(&items, record);
     while (err == ERR_OK && reader_left(&items) > 0) {
         struct trail_item item;
-        struct trail trail = { 0 };
-        err = trail_next(&items, &item, &trail);
-        if (err == ERR_OK) err = recover_trail(n, &item, &trail);
-        trail_release(&trail);
+        struct incarnation_history history = { 0 };
+        err = trail_next(&items, &item, &history);
+        if (err == ERR_OK) err = recover_trail(n, &item, &history);
+        incarnations_release(&history);
     }
     return err;
 }
@@ -138,12 +138,12 @@ static enum err recover_pledges(struct node *n, struct bytes record)
     while (reader_left(&r) > 0) {
         uint32_t replica;
         struct id128 id = reader_id(&r);
-        uint64_t pledged = reader_u64(&r), firm = reader_u64(&r);
+        uint64_t voted = reader_u64(&r), finalized = reader_u64(&r);
         enum err err = r.failed ? ERR_CORRUPT : replicas_intern(n->replicas, &id, &replica);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-        trail_set_pledged(replicas_trail(n->replicas, replica), pledged);
+        incarnations_set_voted(replicas_history(n->replicas, replica), voted);
         /* With a split in the hole it may be about another history, and could not be taken back. Peers say it anew. */
-        if (salvage_is_intact(n, replica)) history_finalize(n, replica, firm);
+        if (salvage_is_intact(n, replica)) history_finalize(n, replica, finalized);
     }
     return ERR_OK;
 }
@@ -152,20 +152,21 @@ static enum err recover_pledges(struct node *n, struct bytes record)
  * which there were. */
 static bool is_split_possible(const struct node *n, uint32_t replica, uint64_t fork, bool is_own)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     if (salvage_is_damaged(n)) return true;
     if (is_own && (known->unclaimed > known->known || n->recovery->own_to > known->known)) return false;
-    return fork >= known_reach(known) || trail_boot_from(replicas_trail(n->replicas, replica), fork);
+    return fork >= version_highest_seq(known) || incarnations_find_start(replicas_history(n->replicas, replica), fork);
 }
 
 /* A boot that had written nothing when its trail was recorded has given its place to the one that split. Elsewhere, on
  * a later state of this disk, it may have written. */
 static enum err replace_idle_boot(struct node *n, uint32_t replica, uint64_t nonce)
 {
-    struct trail *trail = replicas_trail(n->replicas, replica);
-    const uint64_t reach = known_reach(replicas_known(n->replicas, replica));
-    return trail->count > 0 && trail->boots[trail->count - 1].start == reach ? trail_extend(trail, reach, nonce)
-                                                                             : ERR_OK;
+    struct incarnation_history *history = replicas_history(n->replicas, replica);
+    const uint64_t reach = version_highest_seq(replicas_version(n->replicas, replica));
+    return history->count > 0 && history->incarnations[history->count - 1].start == reach
+               ? incarnations_extend(history, reach, nonce)
+               : ERR_OK;
 }
 
 static enum err recover_split(struct node *n, struct bytes record)
@@ -193,17 +194,17 @@ static enum err recover_block(struct node *n, uint8_t kind, struct bytes record)
     enum err err = block_open(&reader, record);
     bool is_first = !n->recovery->has_identity && !salvage_is_damaged(n); /* the identity comes before all else */
     if (err == ERR_OK && is_first) err = ERR_CORRUPT;
-    if (err == ERR_OK) err = replicas_intern(n->replicas, &reader.head.replica, &item.replica);
+    if (err == ERR_OK) err = replicas_intern(n->replicas, &reader.header.replica, &item.replica);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-    if (item.replica == n->own && reader.head.to > n->recovery->own_to) n->recovery->own_to = reader.head.to;
-    item.head = reader.head;
+    if (item.replica == n->own && reader.header.to > n->recovery->own_to) n->recovery->own_to = reader.header.to;
+    item.head = reader.header;
     if (kind == RECORD_OWN) err = salvage_note_own(n, item.replica);
     item.bytes = err == ERR_OK ? shared_copy(record) : NULL;
     if (!item.bytes) return ERR_NOMEM;
     err = salvage_is_damaged(n) ? salvage_block(n, kind, &item) : apply_block(n, &item);
     shared_drop(item.bytes);
     n->recovery->ahead_read += record.len;
-    keyspace_foresee(n->keyspace, n->recovery->ahead_read, n->recovery->ahead_bytes);
+    keyspace_size_hint(n->keyspace, n->recovery->ahead_read, n->recovery->ahead_bytes);
     return err;
 }
 
@@ -263,11 +264,11 @@ static enum err take_identity(struct node *n)
 /* Own entries come without a gap, or a seq would be given twice; and there is always a next one. */
 static enum err check_own(const struct node *n)
 {
-    const struct known *own = replicas_known(n->replicas, n->own);
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
+    const struct replica_version *own = replicas_version(n->replicas, n->own);
+    const struct incarnation_history *history = replicas_history(n->replicas, n->own);
     if (n->recovery->own_to > own->known && !salvage_is_damaged(n)) return ERR_CORRUPT;
     if (own->unclaimed > own->known || own->known > OWN_SEQ_MAX) return ERR_CORRUPT;
-    return trail->count > 0 && trail->boots[trail->count - 1].start > own->known ? ERR_CORRUPT : ERR_OK;
+    return history->count > 0 && history->incarnations[history->count - 1].start > own->known ? ERR_CORRUPT : ERR_OK;
 }
 
 /* All that was recovered has been synced by the journal before it opened. */
@@ -276,17 +277,17 @@ static enum err settle_recovered(struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         struct replica_sync *sync = sync_of(n, i);
         if (!sync) return ERR_NOMEM;
-        uint64_t known = replicas_known(n->replicas, i)->known;
+        uint64_t known = replicas_version(n->replicas, i)->known;
         replicas_raise_durable(n->replicas, i, known);
         sync->accepted = known;
         recent_init(&sync->recent, i == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known);
-        keyspace_prune(n->keyspace, i);
-        trail_keep(replicas_trail(n->replicas, i), replicas_trail(n->replicas, i)->firm,
-                   replicas_trail(n->replicas, i)->pledged);
+        keyspace_prune_before_images(n->keyspace, i);
+        incarnations_set_durable(replicas_history(n->replicas, i), replicas_history(n->replicas, i)->finalized,
+                                 replicas_history(n->replicas, i)->voted);
     }
-    n->own_seq = n->boot_start = replicas_known(n->replicas, n->own)->known;
+    n->own_seq = n->boot_start = replicas_version(n->replicas, n->own)->known;
     keyspace_set_own(n->keyspace, n->own); /* with what is known of it by now */
-    keyspace_foresee(n->keyspace, 0, 0);   /* from now on nobody knows */
+    keyspace_size_hint(n->keyspace, 0, 0); /* from now on nobody knows */
     history_start(n);
     fork_restored(n);
     return n->failed ? ERR_NOMEM : ERR_OK;

@@ -151,7 +151,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->view_version++; /* it may have become another replica */
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->clock_ms = wall_ms;
-    while (keyspace_end_due(n->keyspace, UINT32_MAX)) continue;
+    while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
     chase_plan_round(n);
     n->actions = actions;
     membership_forgive(&n->members, now_ms);
@@ -351,7 +351,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
                  event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
                  has_lost_tunnel;
-    if (timed || n->wake.has_due_keys) n->wake.has_due_keys = keyspace_end_due(n->keyspace, EXPIRIES_PER_STEP);
+    if (timed || n->wake.has_due_keys) n->wake.has_due_keys = keyspace_expire(n->keyspace, EXPIRIES_PER_STEP);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;

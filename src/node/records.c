@@ -15,13 +15,13 @@ static struct record record_from(struct node *n, uint8_t kind, struct buffer *bo
 
 static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     return (struct digest_item){ .replica = *replicas_id(n->replicas, replica),
-                                 .print = known->floor,
-                                 .nonce = known_is_partial(known),
+                                 .print = known->gc_horizon,
+                                 .nonce = version_is_partial(known),
                                  .durable = known->complete,
-                                 .pledged = known->is_tracked ? COMPLETE_TRACKED : COMPLETE_UNTRACKED,
-                                 .firm = initial_sync_is_unfinished(n) };
+                                 .voted = known->is_tracked ? COMPLETE_TRACKED : COMPLETE_UNTRACKED,
+                                 .finalized = initial_sync_is_unfinished(n) };
 }
 
 struct record records_floors(struct node *n)
@@ -30,7 +30,7 @@ struct record records_floors(struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct digest_item item = floor_item_of(n, i);
         const bool carries_marker = i != n->own && initial_sync_take_marker(n); /* one item is enough */
-        if (item.print > 0 || item.durable > 0 || item.pledged == COMPLETE_TRACKED || carries_marker)
+        if (item.print > 0 || item.durable > 0 || item.voted == COMPLETE_TRACKED || carries_marker)
             digest_put(&out, &item);
     }
     return record_from(n, RECORD_VECTOR, &out);
@@ -74,32 +74,34 @@ static void write_vector(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         struct digest_item item = digest_item_of(n->replicas, i);
-        item.print = replicas_known(n->replicas, i)->floor; /* nobody needs that of the entries */
-        if (item.known > 0) digest_put(out, &item);         /* else hearsay, from a digest or another's reset */
+        item.print = replicas_version(n->replicas, i)->gc_horizon; /* nobody needs that of the entries */
+        if (item.known > 0) digest_put(out, &item);                /* else hearsay, from a digest or another's reset */
         const struct digest_item ahead = floor_item_of(n, i);
-        const bool has_state = item.known > 0 || item.print > 0 || ahead.pledged == COMPLETE_TRACKED;
-        if ((has_state && i != n->own) || ahead.firm) digest_put(out, &ahead); /* see recover_vector */
+        const bool has_state = item.known > 0 || item.print > 0 || ahead.voted == COMPLETE_TRACKED;
+        if ((has_state && i != n->own) || ahead.finalized) digest_put(out, &ahead); /* see recover_vector */
     }
 }
 
 static void write_trails(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        struct trail_item item = { *replicas_id(n->replicas, i), known_reach(replicas_known(n->replicas, i)), 0,
-                                   false };
-        struct trail trail = *replicas_trail(n->replicas, i);
+        struct trail_item item = { *replicas_id(n->replicas, i), version_highest_seq(replicas_version(n->replicas, i)),
+                                   0, false };
+        struct incarnation_history history = *replicas_history(n->replicas, i);
         /* What came of a peer's later boots is not in the journal yet, and may never be. */
-        while (i != n->own && trail.count > 0 && trail.boots[trail.count - 1].start >= item.known) trail.count--;
-        if (item.known > 0 || i == n->own) trail_put(out, &item, &trail);
+        while (i != n->own && history.count > 0 && history.incarnations[history.count - 1].start >= item.known)
+            history.count--;
+        if (item.known > 0 || i == n->own) trail_put(out, &item, &history);
     }
 }
 
 struct record records_trail(struct node *n)
 {
     const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
-    const struct trail trail = history_own_with_vote(n); /* or it would undo a vote earlier in the journal */
+    const struct incarnation_history history =
+        history_own_with_vote(n); /* or it would undo a vote earlier in the journal */
     struct buffer out = { 0 };
-    trail_put(&out, &item, &trail);
+    trail_put(&out, &item, &history);
     return record_from(n, RECORD_TRAILS, &out);
 }
 

@@ -51,7 +51,7 @@ enum err rotation_take_new_id(struct node *n)
 
 static uint64_t last_seq(const struct node *n, uint32_t replica)
 {
-    return known_reach(replicas_known(n->replicas, replica));
+    return version_highest_seq(replicas_version(n->replicas, replica));
 }
 
 uint64_t rotation_tag(const struct node *n, uint32_t former)
@@ -90,12 +90,13 @@ static uint32_t mark_predecessor(struct node *n, uint32_t replica)
 /* An incarnation that wrote nothing is not counted: the next one takes its slot. */
 static bool is_due(const struct node *n)
 {
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
-    uint32_t boots = 0, provisional = 0;
-    for (; boots < trail->count && trail->boots[boots].start < last_seq(n, n->own); boots++)
-        provisional += trail->boots[boots].start >= trail->firm;
-    return boots >= ROTATION_BOOTS_MAX || provisional >= ROTATION_PROVISIONAL_MAX ||
-           (boots > 0 && FORCE(NEW_REPLICA_ID));
+    const struct incarnation_history *history = replicas_history(n->replicas, n->own);
+    uint32_t incarnations = 0, provisional = 0;
+    for (; incarnations < history->count && history->incarnations[incarnations].start < last_seq(n, n->own);
+         incarnations++)
+        provisional += history->incarnations[incarnations].start >= history->finalized;
+    return incarnations >= ROTATION_BOOTS_MAX || provisional >= ROTATION_PROVISIONAL_MAX ||
+           (incarnations > 0 && FORCE(NEW_REPLICA_ID));
 }
 
 /* A node without members finalizes by itself, so it must not write under an id that the original may still use. A
@@ -115,7 +116,7 @@ static enum err rotate(struct node *n)
     const struct id128 id = is_backup ? n->rotation->offered : successor_id(n, former, n->rotation->offered);
     const enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err;
-    trail_cut(replicas_trail(n->replicas, former), last_seq(n, former));
+    incarnations_truncate(replicas_history(n->replicas, former), last_seq(n, former));
     n->has_new_id = true;
     return ERR_OK;
 }
@@ -135,7 +136,7 @@ enum err rotation_switch(struct node *n)
     little_endian_store(n->rotation->offered.bytes, random_u64(&n->random), sizeof(uint64_t));
     enum err err = rotate(n);
     /* No entry lies above that sequence number, so this only makes the keyspace treat them as another replica's. */
-    if (err == ERR_OK) err = keyspace_split(n->keyspace, former, n->own_seq, n->own);
+    if (err == ERR_OK) err = keyspace_reassign(n->keyspace, former, n->own_seq, n->own);
     if (err != ERR_OK) return err;
     keyspace_set_own(n->keyspace, n->own);
     mark_predecessor(n, n->own);

@@ -11,11 +11,11 @@
 #ifndef QUIPU_NODE_ROTATION_H
 #define QUIPU_NODE_ROTATION_H
 
-#include "crdt/trail.h"
+#include "crdt/incarnations.h"
 #include "node/part.h"
 
 /* Incarnations per replica id. One slot stays free for a split of the running incarnation (fork.c, begin_anew). */
-#define ROTATION_BOOTS_MAX (TRAIL_BOOTS_MAX - 1)
+#define ROTATION_BOOTS_MAX (INCARNATIONS_MAX - 1)
 /* Provisional incarnations per replica id. With n of them, a peer catches up on (n+1)(n+2)/2 versions of a counter. */
 #define ROTATION_PROVISIONAL_MAX 8u
 

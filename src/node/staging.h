@@ -12,7 +12,7 @@
 struct incoming {
     struct shared *bytes; /* the block */
     uint32_t replica;
-    struct block_head head;
+    struct block_header head;
     bool claims; /* it raised what is known of the replica */
 };
 

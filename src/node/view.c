@@ -90,7 +90,7 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     shown->is_replaced = m->successor != 0;
     shown->is_stopped = m->has_shut_down || m->has_no_listener;
     shown->differing_settings = readiness_differing_settings(n, m);
-    uint64_t own = replicas_known(n->replicas, n->own)->durable;
+    uint64_t own = replicas_version(n->replicas, n->own)->durable;
     shown->lag_entries = own > m->confirmed ? own - m->confirmed : 0;
     if (shown->lag_entries > 0 && m->lag_since_ms > 0 && now_ms > m->lag_since_ms)
         shown->lag_ms = now_ms - m->lag_since_ms;
@@ -112,7 +112,7 @@ static void show_self(const struct node *n, struct view_member *shown)
 static void show_replicas(const struct node *n, struct view *v)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct known *known = replicas_known(n->replicas, i);
+        const struct replica_version *known = replicas_version(n->replicas, i);
         if (known->known == 0) continue;
         v->replicas[v->replicas_count++] =
             (struct view_replica){ *replicas_id(n->replicas, i), known->known, known->durable, rotation_tag(n, i) };

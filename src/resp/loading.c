@@ -9,7 +9,7 @@
  * would leave a rate limit that never resets. A transaction is rejected whole, which has no such effect. */
 static bool may_set_ttl(struct resp_session *s, const struct request *q)
 {
-    struct seen reading;
+    struct read_result reading;
     int64_t ttl;
     if (transaction_length(s) >= 0 || bytes_to_int64(request_arg(q, 2), &ttl) != ERR_OK || ttl <= 0) return false;
     return command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &reading) == ERR_OK && reading.exists;

@@ -56,7 +56,7 @@ static bool makes_field(struct resp_session *s, const struct request *q)
 
 static bool copies_text(const struct resp_session *s, const struct request *q)
 {
-    struct seen source;
+    struct read_result source;
     return q->command->handler == keys_copy &&
            command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &source) == ERR_OK &&
            source.form == VALUE_TEXT;

@@ -268,7 +268,7 @@ static bool watched_has_changed(struct resp_session *s)
     for (uint32_t i = 0; i < t->watched_count; i++) {
         const struct watched *w = &t->watched[i];
         const struct key key = { watched_name(t, w), w->hash };
-        if (i >= t->snapshots || command_key_has_changed(&s->context, key, w->db, &w->snapshot.seen)) return true;
+        if (i >= t->snapshots || command_key_has_changed(&s->context, key, w->db, &w->snapshot.reading)) return true;
     }
     return false;
 }
@@ -323,7 +323,7 @@ static bool may_miss_ttl_key(struct resp_session *s)
     bool misses = false;
     for (uint32_t i = 0; i < t->queued_count && !misses; i++) {
         const struct request q = queued_request(t, i);
-        struct seen reading;
+        struct read_result reading;
         follow_select(s, &q);
         if (!(q.command->traits & TRAIT_CHANGES_TTL) || is_created_before(t, i, request_arg(&q, 1))) continue;
         const struct key key = command_key(&s->context, request_arg(&q, 1));

@@ -120,7 +120,7 @@ static bool has_room(void *context)
 {
     struct serve *s = context;
     /* EXPIRE is refused until a peer has confirmed the clock, so INCR then EXPIRE would leave a key without TTL. */
-    if (uv_now(&s->loop) < s->hold_until_ms && keyspace_deadlines_refused(s->server.keyspace)) return false;
+    if (uv_now(&s->loop) < s->hold_until_ms && keyspace_ttls_refused(s->server.keyspace)) return false;
     return atomic_load(&s->server.traffic.open) < s->server.traffic.open_max;
 }
 

@@ -269,7 +269,7 @@ enum err command_usage(struct command_context *c, struct key key, struct meter_q
     const struct usage_query query = { q->range.bounds_ms, q->range.sums, q->range.count, q->completeness == COMPLETE };
     err = keyspace_meter_usage_step(c->service->keyspace, &ref, &retention, &query, &q->usage);
     if (err == ERR_PARTIAL) return err;
-    command_record_read(c, &(struct seen){ .commit = q->usage.scan.commit });
+    command_record_read(c, &(struct read_result){ .commit = q->usage.scan.commit });
     command_record_lookup(c, q->usage.scan.exists);
     if (err == ERR_STALE) describe_refusal(&q->usage, q->detail);
     if (q->completeness == COMPLETE && q->usage.has_duplicates) q->completeness = INCOMPLETE_DUPLICATES_WAITING;
@@ -287,6 +287,6 @@ enum err command_list_buckets(struct command_context *c, struct key key, struct 
     struct keyspace *k = c->service->keyspace;
     err = ids && ids->cursor > 0 ? keyspace_meter_ids(k, &ref, ids, &scan->commit)
                                  : keyspace_meter_leaves_step(k, &ref, &retention, scan, leaves, ids);
-    if (err != ERR_PARTIAL) command_record_read(c, &(struct seen){ .commit = scan->commit });
+    if (err != ERR_PARTIAL) command_record_read(c, &(struct read_result){ .commit = scan->commit });
     return err;
 }

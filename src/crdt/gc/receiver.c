@@ -8,32 +8,33 @@ bool gc_may_lose_reset(const struct entry *before, const struct entry *after)
     static const struct extras none;
     const struct extras *old = before->extras, *new = after->extras ? after->extras : &none;
     if (!old) return false;
-    return old->assigned.stamp.time > new->assigned.stamp.time ||
-           (old->bases.count > 0 && !base_list_equal(&old->bases, &new->bases));
+    return old->assigned.timestamp.time > new->assigned.timestamp.time ||
+           (old->baselines.count > 0 && !baseline_list_equal(&old->baselines, &new->baselines));
 }
 
-static const struct entry *entry_after(const struct share *share, struct counter_view changes)
+static const struct entry *entry_after(const struct replica_entry *share, struct counter_view changes)
 {
-    const struct share *change = view_find(changes, share->replica);
+    const struct replica_entry *change = view_find(changes, share->replica);
     return change ? &change->entry : &share->entry;
 }
 
 static uint64_t baseline_seq(const struct entry *holder, uint32_t replica, const struct entry *target)
 {
-    return holder->extras ? base_list_seen(&holder->extras->bases, replica, target->seq).seq : 0;
+    return holder->extras ? baseline_list_effective(&holder->extras->baselines, replica, target->seq).seq : 0;
 }
 
 /* Whether the changes take a baseline from the holder that no other entry has, and that its target has not recorded. */
-static bool loses_baseline(struct counter_view view, const struct share *holder, uint32_t own,
+static bool loses_baseline(struct counter_view view, const struct replica_entry *holder, uint32_t own,
                            struct counter_view changes)
 {
     if (!holder->entry.extras || !view_find(changes, holder->replica)) return false;
-    for (const struct share *share = view.shares; share < view.shares + view.count; share++) {
+    for (const struct replica_entry *share = view.entries; share < view.entries + view.count; share++) {
         const struct entry *target = entry_after(share, changes);
-        const struct base base = base_list_seen(&holder->entry.extras->bases, share->replica, target->seq);
+        const struct baseline base =
+            baseline_list_effective(&holder->entry.extras->baselines, share->replica, target->seq);
         bool is_lost = share->replica != own && base.seq > 0 && target->seq > 0 && !entry_records_reset(target, base);
         for (uint32_t i = 0; i < view.count && is_lost; i++)
-            is_lost = baseline_seq(entry_after(&view.shares[i], changes), share->replica, target) < base.seq;
+            is_lost = baseline_seq(entry_after(&view.entries[i], changes), share->replica, target) < base.seq;
         if (is_lost) return true;
     }
     return false;
@@ -41,22 +42,22 @@ static bool loses_baseline(struct counter_view view, const struct share *holder,
 
 /* The latest timestamp of a value that the changes stop hiding; or time 0. It is used in place of the reset's own,
  * because an earlier timestamp is less likely to hide a later write from a slow clock. */
-static struct stamp exposed_stamp(const struct replicas *replicas, struct counter_view view,
-                                  struct counter_view changes)
+static struct timestamp exposed_stamp(const struct replicas *replicas, struct counter_view view,
+                                      struct counter_view changes)
 {
-    struct stamp latest = { 0 };
-    for (const struct share *share = view.shares; share < view.shares + view.count; share++) {
+    struct timestamp latest = { 0 };
+    for (const struct replica_entry *share = view.entries; share < view.entries + view.count; share++) {
         const struct extras *x = entry_after(share, changes)->extras;
         if (!x || !x->assigned.has_value) continue;
         bool was_hidden = false, stays_hidden = false;
-        for (const struct share *other = view.shares; other < view.shares + view.count; other++) {
+        for (const struct replica_entry *other = view.entries; other < view.entries + view.count; other++) {
             const struct extras *old = other->entry.extras, *new = entry_after(other, changes)->extras;
             was_hidden |= other != share && old && assignment_hides(replicas, &old->assigned, &x->assigned);
             stays_hidden |= other != share && new &&assignment_hides(replicas, &new->assigned, &x->assigned);
         }
-        const struct stamp stamp =
-            x->assigned.created > 0 ? (struct stamp){ x->assigned.created, share->replica } : x->assigned.stamp;
-        if (was_hidden && !stays_hidden && stamp_is_later(replicas, stamp, latest)) latest = stamp;
+        const struct timestamp timestamp =
+            x->assigned.created > 0 ? (struct timestamp){ x->assigned.created, share->replica } : x->assigned.timestamp;
+        if (was_hidden && !stays_hidden && timestamp_is_later(replicas, timestamp, latest)) latest = timestamp;
     }
     return latest;
 }
@@ -64,7 +65,7 @@ static struct stamp exposed_stamp(const struct replicas *replicas, struct counte
 bool gc_loses_needed_reset(const struct replicas *replicas, struct counter_view view, uint32_t own,
                            struct counter_view changes)
 {
-    for (const struct share *share = view.shares; share < view.shares + view.count; share++) {
+    for (const struct replica_entry *share = view.entries; share < view.entries + view.count; share++) {
         if (loses_baseline(view, share, own, changes)) return true;
     }
     return exposed_stamp(replicas, view, changes).time > 0;
@@ -72,16 +73,17 @@ bool gc_loses_needed_reset(const struct replicas *replicas, struct counter_view 
 
 enum err gc_copy_needed_resets(const struct replicas *replicas, struct counter_view view, struct counter_view changes)
 {
-    const struct share *last = &view.shares[view.count - 1];
+    const struct replica_entry *last = &view.entries[view.count - 1];
     struct extras *own = last->entry.extras;
-    for (const struct share *share = view.shares; share < last; share++) {
+    for (const struct replica_entry *share = view.entries; share < last; share++) {
         if (!loses_baseline(view, share, last->replica, changes)) continue;
-        if (base_list_copy_from(&own->bases, &share->entry.extras->bases, last->replica) != ERR_OK) return ERR_NOMEM;
+        if (baseline_list_copy_from(&own->baselines, &share->entry.extras->baselines, last->replica) != ERR_OK)
+            return ERR_NOMEM;
     }
-    const struct assignment none = { .stamp = exposed_stamp(replicas, view, changes) };
+    const struct assignment none = { .timestamp = exposed_stamp(replicas, view, changes) };
     if (assignment_hides(replicas, &none, &own->assigned))
         assignment_replace(&own->assigned, none);
-    else if (none.stamp.time > 0 && stamp_is_later(replicas, none.stamp, own->assigned.stamp))
-        own->assigned.stamp = none.stamp;
+    else if (none.timestamp.time > 0 && timestamp_is_later(replicas, none.timestamp, own->assigned.timestamp))
+        own->assigned.timestamp = none.timestamp;
     return ERR_OK;
 }

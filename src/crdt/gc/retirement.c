@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "crdt/gc/retirement.h"
 
-bool retirement_covers(const struct retirement_rules *rules, const struct share *share)
+bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *share)
 {
     return share->replica < rules->marks.count && rules->ownerless_since_ms[share->replica] > 0 &&
-           share->entry.seq > 0 && !entry_is_bare(&share->entry);
+           share->entry.seq > 0 && !entry_is_tombstone(&share->entry);
 }
 
 /* Rule (1). */
@@ -12,7 +12,7 @@ static bool is_finished(const struct gc_subject *g)
 {
     if (g->role == GC_HEAD_IN_USE) return false;
     for (uint32_t i = 0; i < g->view.count; i++) {
-        if (!gc_is_replicated(g->marks, &g->view.shares[i])) return false;
+        if (!gc_is_replicated(g->marks, &g->view.entries[i])) return false;
     }
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; g->role == GC_HOLDS_DATA && contents_next(&contents, &h);) {
@@ -24,7 +24,7 @@ static bool is_finished(const struct gc_subject *g)
 static bool is_empty_alone(const struct gc_subject *g, uint32_t which)
 {
     struct holding h;
-    struct contents contents = contents_of(g->replicas, (struct counter_view){ &g->view.shares[which], 1 });
+    struct contents contents = contents_of(g->replicas, (struct counter_view){ &g->view.entries[which], 1 });
     return g->role != GC_HOLDS_DATA || !contents_next(&contents, &h);
 }
 
@@ -34,9 +34,9 @@ static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
     if (g->role != GC_HOLDS_DATA) return false;
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; contents_next(&contents, &h);) {
-        if (h.share == which) return false; /* it has expired */
+        if (h.entry_index == which) return false; /* it has expired */
     }
-    const struct counter_view alone = { &g->view.shares[which], 1 };
+    const struct counter_view alone = { &g->view.entries[which], 1 };
     const struct evaluation e = counter_evaluate(g->replicas, alone, g->lifetime);
     return survey_has_live(&e.survey);
 }
@@ -46,23 +46,23 @@ static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
 static bool is_retained(const struct gc_subject *g, uint32_t which, const struct retirement_rules *rules)
 {
     if (!depends_on_reset(g, which)) return false;
-    const struct share *reset = shares_latest_reset(g->replicas, g->view.shares, g->view.count);
-    const bool is_dated = reset && reset->entry.extras->assigned.stamp.replica == reset->replica;
-    const uint64_t deleted_ms = is_dated ? reset->entry.extras->assigned.stamp.time / 1000
-                                         : rules->ownerless_since_ms[g->view.shares[which].replica];
+    const struct replica_entry *reset = entries_latest_reset(g->replicas, g->view.entries, g->view.count);
+    const bool is_dated = reset && reset->entry.extras->assigned.timestamp.replica == reset->replica;
+    const uint64_t deleted_ms = is_dated ? reset->entry.extras->assigned.timestamp.time / 1000
+                                         : rules->ownerless_since_ms[g->view.entries[which].replica];
     return deleted_ms > rules->deleted_before_ms;
 }
 
 enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own, const struct retirement_rules *rules)
 {
     bool has_ownerless = false, waits = false;
-    for (uint32_t i = 0; i < g->view.count; i++) has_ownerless |= retirement_covers(rules, &g->view.shares[i]);
+    for (uint32_t i = 0; i < g->view.count; i++) has_ownerless |= retirement_covers(rules, &g->view.entries[i]);
     if (!has_ownerless || !is_finished(g)) return RETIREMENT_WAITS;
     for (uint32_t i = 0; i < g->view.count; i++) {
-        if (retirement_covers(rules, &g->view.shares[i])) {
+        if (retirement_covers(rules, &g->view.entries[i])) {
             waits |= is_retained(g, i, rules);
         } else if (!is_empty_alone(g, i)) {
-            if (g->view.shares[i].replica == own) return RETIREMENT_NEEDS_OWN_REWRITE;
+            if (g->view.entries[i].replica == own) return RETIREMENT_NEEDS_OWN_REWRITE;
             waits = true; /* for its owner's rewrite */
         }
     }

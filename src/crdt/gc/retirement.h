@@ -24,7 +24,7 @@ enum retirement_verdict {
 };
 
 /* Whether the share is one of those that retirement removes. Tombstones are collected as usual. */
-bool retirement_covers(const struct retirement_rules *rules, const struct share *share);
+bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *share);
 /* The subject's watermarks are those of the rules. */
 enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own,
                                          const struct retirement_rules *rules);

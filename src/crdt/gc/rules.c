@@ -5,7 +5,7 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
-bool gc_is_replicated(const struct watermarks *marks, const struct share *share)
+bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *share)
 {
     return share->replica < marks->count && share->entry.seq <= marks->replicated[share->replica];
 }
@@ -40,12 +40,12 @@ static struct census census_of(const struct gc_subject *g, uint32_t which)
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; contents_next(&contents, &h);) {
         if (g->role != GC_HOLDS_DATA) { /* a legacy value, which is part of the TTL */
-            if (h.share == which) c.value = g->role == GC_HEAD_IN_USE ? AGE_LIVE : AGE_FINAL;
+            if (h.entry_index == which) c.value = g->role == GC_HEAD_IN_USE ? AGE_LIVE : AGE_FINAL;
             continue;
         }
         const uint64_t end_ms = lifetime_end_ms(g->lifetime, h.generation);
         const enum age age = end_ms > g->lifetime->now_ms ? AGE_LIVE : AGE_ENDED;
-        if (h.share != which) {
+        if (h.entry_index != which) {
             c.others |= age;
             continue;
         }
@@ -61,22 +61,23 @@ static struct census census_of(const struct gc_subject *g, uint32_t which)
 
 /* The target's owner has recorded it on all members, and no incarnation that was observed can be reassigned any more.
  */
-static bool is_spare_base(const struct gc_subject *g, const struct base_list *bases, uint32_t at)
+static bool is_spare_base(const struct gc_subject *g, const struct baseline_list *bases, uint32_t at)
 {
-    const struct replica_base *item = &bases->items[at];
+    const struct replica_baseline *item = &bases->items[at];
     const struct watermarks *marks = g->marks;
-    if (!base_list_is_plain(bases, at)) return false;
-    const struct share *share = view_find(g->view, item->replica);
+    if (!baseline_list_lacks_provenance(bases, at)) return false;
+    const struct replica_entry *share = view_find(g->view, item->replica);
     if (!share && marks->horizons && item->replica < marks->count)
-        return item->base.seq <= marks->horizons[item->replica] && item->base.seq <= marks->replicated[item->replica];
-    return share && gc_is_replicated(marks, share) && entry_records_reset(&share->entry, item->base);
+        return item->baseline.seq <= marks->horizons[item->replica] &&
+               item->baseline.seq <= marks->replicated[item->replica];
+    return share && gc_is_replicated(marks, share) && entry_records_reset(&share->entry, item->baseline);
 }
 
 /* A step names an incarnation that has been reassigned. Any rewrite turns it into a plain baseline, which can go. */
-static bool has_reassigned_step(const struct watermarks *marks, const struct base_list *bases)
+static bool has_reassigned_step(const struct watermarks *marks, const struct baseline_list *bases)
 {
-    for (uint32_t i = 0; i < bases->count && bases->has_parts; i++) {
-        if (bases->items[i].part != REPLICA_NONE && bases->items[i].part < marks->count) return true;
+    for (uint32_t i = 0; i < bases->count && bases->has_divergent; i++) {
+        if (bases->items[i].resolved != REPLICA_NONE && bases->items[i].resolved < marks->count) return true;
     }
     return false;
 }
@@ -84,7 +85,7 @@ static bool has_reassigned_step(const struct watermarks *marks, const struct bas
 /* A DEL has written it, even if a SET NX has followed. */
 static bool is_none(const struct assignment *a)
 {
-    return a->stamp.time > 0 && (!a->has_value || a->created > 0);
+    return a->timestamp.time > 0 && (!a->has_value || a->created > 0);
 }
 
 /* What the other entries mean for a share's assignment. */
@@ -97,20 +98,21 @@ struct rivals {
 
 static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
 {
-    const struct assignment *own = &g->view.shares[which].entry.extras->assigned;
-    const struct assignment none = { .stamp = own->stamp };
-    struct rivals r = { .are_stable = g->view.shares[which].entry.seq <= g->marks->stable && !g->may_be_reverted };
+    const struct assignment *own = &g->view.entries[which].entry.extras->assigned;
+    const struct assignment none = { .timestamp = own->timestamp };
+    struct rivals r = { .are_stable = g->view.entries[which].entry.seq <= g->marks->stable && !g->may_be_reverted };
     for (uint32_t i = 0; i < g->view.count; i++) {
         if (i == which) continue;
-        const struct extras *x = g->view.shares[i].entry.extras;
-        const bool is_replicated = gc_is_replicated(g->marks, &g->view.shares[i]);
+        const struct extras *x = g->view.entries[i].entry.extras;
+        const bool is_replicated = gc_is_replicated(g->marks, &g->view.entries[i]);
         r.are_stable &= is_replicated;
-        if (!extras_assign(x)) continue;
+        if (!extras_have_assignment(x)) continue;
         r.assign = true;
         r.have_hidden_value |= assignment_hides(g->replicas, &none, &x->assigned);
-        if (!is_replicated || x->assigned.stamp.time == 0) continue;
+        if (!is_replicated || x->assigned.timestamp.time == 0) continue;
         r.hide_value |= assignment_hides(g->replicas, &x->assigned, own);
-        r.supersede_stamp |= own->stamp.time > 0 && stamp_is_later(g->replicas, x->assigned.stamp, own->stamp);
+        r.supersede_stamp |=
+            own->timestamp.time > 0 && timestamp_is_later(g->replicas, x->assigned.timestamp, own->timestamp);
     }
     return r;
 }
@@ -120,10 +122,10 @@ static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
 static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 {
     const struct watermarks *marks = g->marks;
-    const uint64_t time = x->assigned.stamp.time;
+    const uint64_t time = x->assigned.timestamp.time;
     const bool predates_excusal =
         marks->contact_ms > 0 && time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;
-    return g->is_pinned || (predates_excusal && (is_none(&x->assigned) || x->bases.count > 0));
+    return g->is_pinned || (predates_excusal && (is_none(&x->assigned) || x->baselines.count > 0));
 }
 
 /* Rules (3) and (4): "none" and the TTL record */
@@ -142,8 +144,8 @@ static bool ttls_predate_outage(const struct watermarks *marks, const struct ext
 {
     const struct ttl_record *t = &x->ttls;
     return (x->legacy.set.time > 0 && predates_outage(marks, 0)) ||
-           (t->current.stamp > 0 && predates_outage(marks, generation_born(t->current.since))) ||
-           (t->ended.stamp > 0 && predates_outage(marks, generation_born(t->ended.since)));
+           (t->current.timestamp > 0 && predates_outage(marks, generation_born(t->current.since))) ||
+           (t->ended.timestamp > 0 && predates_outage(marks, generation_born(t->ended.since)));
 }
 
 /* Planning. These two add to p->removals, and return whether the entry has more that GC will remove later. */
@@ -154,14 +156,14 @@ static bool plan_reset(struct gc_plan *p, const struct gc_subject *g, const stru
     const struct assignment *a = &x->assigned;
     const bool is_kept = keeps_reset(g, x);
     uint32_t spare_bases = 0;
-    for (uint32_t i = 0; i < x->bases.count && !is_kept; i++) spare_bases += is_spare_base(g, &x->bases, i);
+    for (uint32_t i = 0; i < x->baselines.count && !is_kept; i++) spare_bases += is_spare_base(g, &x->baselines, i);
     if (spare_bases > 0) p->removals |= GC_BASELINES;
     if (a->has_value && (c->value ? c->value == AGE_FINAL : r->hide_value)) p->removals |= GC_VALUE;
-    const bool leaves_none = is_none(a) || (a->stamp.time > 0 && p->removals & GC_VALUE);
+    const bool leaves_none = is_none(a) || (a->timestamp.time > 0 && p->removals & GC_VALUE);
     /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
-    const bool dates_bases = spare_bases < x->bases.count && !c->exists && !r->hide_value;
+    const bool dates_bases = spare_bases < x->baselines.count && !c->exists && !r->hide_value;
     if (leaves_none && !is_kept && !dates_bases && is_spare_none(g, c, r)) p->removals |= GC_STAMP;
-    return x->bases.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->value);
+    return x->baselines.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->value);
 }
 
 /* Another entry's "none" stays until the writes that were concurrent with its DEL are on all members. */
@@ -170,27 +172,27 @@ static bool plan_ttls(struct gc_plan *p, const struct gc_subject *g, const struc
 {
     if (!extras_have_ttl(x) || c->exists || c->others || c->parts & AGE_NOT_FINAL || r->assign) return false;
     const bool keeps_assignment = (x->assigned.has_value && !(p->removals & GC_VALUE)) ||
-                                  (x->assigned.stamp.time > 0 && !(p->removals & GC_STAMP));
+                                  (x->assigned.timestamp.time > 0 && !(p->removals & GC_STAMP));
     if (!keeps_assignment && r->are_stable && !ttls_predate_outage(g->marks, x)) p->removals |= GC_TTL_RECORD;
     return true;
 }
 
 /* Whether the entry has yet to record that other replicas' resets cleared its increments, or that it has none left. */
-static bool is_outdated(struct counter_view view, const struct share *share, bool is_empty)
+static bool is_outdated(struct counter_view view, const struct replica_entry *share, bool is_empty)
 {
     const struct extras *x = share->entry.extras;
-    const struct base foreign = shares_foreign_base(view.shares, view.count, share);
+    const struct baseline foreign = entries_foreign_baseline(view.entries, view.count, share);
     if (!is_empty) return foreign.seq > 0 && !entry_covers(&share->entry, foreign);
-    const bool is_zeroed = x && share->entry.net == 0 && x->self_base.net == 0 && x->self_base.seq >= foreign.seq &&
-                           x->parts.count == 0 && !x->after;
-    const bool has_metadata = x && (x->bases.count > 0 || extras_assign(x) || extras_have_ttl(x));
-    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_bare(&share->entry));
+    const bool is_zeroed = x && share->entry.net == 0 && x->self_baseline.net == 0 &&
+                           x->self_baseline.seq >= foreign.seq && x->parts.count == 0 && !x->after;
+    const bool has_metadata = x && (x->baselines.count > 0 || extras_have_assignment(x) || extras_have_ttl(x));
+    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&share->entry));
 }
 
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
 {
     REQUIRE(which < g->view.count);
-    const struct share *share = &g->view.shares[which];
+    const struct replica_entry *share = &g->view.entries[which];
     const struct extras *x = share->entry.extras;
     const struct census c = census_of(g, which);
     const bool is_empty = !(c.parts & AGE_NOT_FINAL);
@@ -201,11 +203,11 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
         waits |= plan_reset(&p, g, x, &c, &r);
         waits |= plan_ttls(&p, g, x, &c, &r);
         awaits_member = !c.exists && c.until_ms == 0 && r.are_stable &&
-                        (predates_outage(g->marks, x->assigned.stamp.time) || keeps_reset(g, x));
+                        (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x));
     }
     if (waits) p.verdict = awaits_member ? GC_AWAITS_MEMBER : GC_WAITS;
     if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, share, is_empty) ||
-        (x && has_reassigned_step(g->marks, &x->bases)))
+        (x && has_reassigned_step(g->marks, &x->baselines)))
         p.verdict = GC_REWRITE;
     p.removals |= is_empty ? GC_ALL_INCREMENTS : c.parts & AGE_FINAL ? GC_FINAL_PARTS : 0;
     REQUIRE(!(p.removals & GC_TTL_RECORD) || (is_empty && !c.exists)); /* rule (4) */
@@ -219,7 +221,7 @@ static bool selects_final(const void *subject, generation_id generation)
     return gc_is_final(subject, generation);
 }
 
-static void drop_spare_bases(const struct gc_subject *g, struct base_list *bases)
+static void drop_spare_bases(const struct gc_subject *g, struct baseline_list *bases)
 {
     uint32_t left = 0;
     for (uint32_t i = 0; i < bases->count; i++) {
@@ -228,22 +230,23 @@ static void drop_spare_bases(const struct gc_subject *g, struct base_list *bases
     bases->count = left;
 }
 
-enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t seq_open)
+enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t pending_seq)
 {
     REQUIRE(plan->verdict == GC_REWRITE);
-    struct share *share = &g->view.shares[g->view.count - 1];
+    struct replica_entry *share = &g->view.entries[g->view.count - 1];
     struct entry *own = &share->entry;
-    const struct base foreign = shares_foreign_base(g->view.shares, g->view.count, share);
-    enum err err = entry_renew(own, seq_open);
+    const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, share);
+    enum err err = entry_renew(own, pending_seq);
     if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, selects_final, g);
     if (err != ERR_OK) return err;
     struct extras *x = own->extras;
-    if (plan->removals & GC_VALUE) assignment_replace(&x->assigned, (struct assignment){ .stamp = x->assigned.stamp });
-    if (plan->removals & GC_STAMP) x->assigned.stamp = (struct stamp){ 0 };
+    if (plan->removals & GC_VALUE)
+        assignment_replace(&x->assigned, (struct assignment){ .timestamp = x->assigned.timestamp });
+    if (plan->removals & GC_STAMP) x->assigned.timestamp = (struct timestamp){ 0 };
     if (plan->removals & GC_ALL_INCREMENTS) entry_zero(own);
     if (plan->removals & GC_ALL_INCREMENTS && !x->assigned.has_value) own->position = 0;
-    if (foreign.seq > 0 && !entry_covers(own, foreign)) entry_adopt_base(own, foreign);
-    if (plan->removals & GC_BASELINES) drop_spare_bases(g, &x->bases);
+    if (foreign.seq > 0 && !entry_covers(own, foreign)) entry_adopt_baseline(own, foreign);
+    if (plan->removals & GC_BASELINES) drop_spare_bases(g, &x->baselines);
     if (!(plan->removals & GC_TTL_RECORD)) return ERR_OK;
     mem_free(x->legacy.observed.items);
     x->legacy = (struct legacy_ttl){ 0 };
@@ -257,11 +260,11 @@ bool gc_is_idle(struct counter_view view)
 {
     uint32_t assigners = 0;
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct entry *entry = &view.shares[i].entry;
+        const struct entry *entry = &view.entries[i].entry;
         const struct extras *x = entry->extras;
-        if (!entry_has_open_part(entry) && !extras_have_ttl(x) && !extras_assign(x)) return false;
+        if (!entry_has_open_part(entry) && !extras_have_ttl(x) && !extras_have_assignment(x)) return false;
         if (!x) continue;
-        if (x->bases.count > 0 || is_none(&x->assigned)) return false;
+        if (x->baselines.count > 0 || is_none(&x->assigned)) return false;
         assigners += x->assigned.has_value;
     }
     return view.count > 0 && assigners <= 1;
@@ -269,16 +272,16 @@ bool gc_is_idle(struct counter_view view)
 
 bool gc_may_drop_share(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks)
 {
-    const struct share *share = &view.shares[which], *own_share = view_find(view, own);
+    const struct replica_entry *share = &view.entries[which], *own_share = view_find(view, own);
     const struct extras *x = own_share ? own_share->entry.extras : NULL;
-    return entry_is_bare(&share->entry) && gc_is_replicated(marks, share) &&
-           !(x && base_list_find(&x->bases, share->replica));
+    return entry_is_tombstone(&share->entry) && gc_is_replicated(marks, share) &&
+           !(x && baseline_list_find(&x->baselines, share->replica));
 }
 
-bool gc_has_only_tombstones(const struct share *shares, uint32_t count)
+bool gc_has_only_tombstones(const struct replica_entry *shares, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (shares[i].entry.seq > 0 && !entry_is_bare(&shares[i].entry)) return false;
+        if (shares[i].entry.seq > 0 && !entry_is_tombstone(&shares[i].entry)) return false;
     }
     return true;
 }
@@ -286,9 +289,9 @@ bool gc_has_only_tombstones(const struct share *shares, uint32_t count)
 bool gc_may_drop_counter(struct counter_view view, uint32_t own, const struct watermarks *marks)
 {
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct share *share = &view.shares[i];
+        const struct replica_entry *share = &view.entries[i];
         if (share->entry.seq > 0 && !gc_is_replicated(marks, share)) return false;
         if (share->replica == own && share->entry.seq > marks->stable) return false;
     }
-    return gc_has_only_tombstones(view.shares, view.count);
+    return gc_has_only_tombstones(view.entries, view.count);
 }

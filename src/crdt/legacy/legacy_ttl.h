@@ -17,11 +17,11 @@ static inline bool extras_are_legacy(const struct extras *x)
     return x->legacy.set.time > 0 || (x->assigned.has_value && x->assigned.generation == GENERATION_UNRECORDED);
 }
 
-/* For an unrecorded part of shares[which], and for an unrecorded value that was set at `stamp`. */
-generation_id legacy_part_generation(const struct share *shares, uint32_t count, uint32_t which);
-generation_id legacy_value_generation(const struct share *shares, uint32_t count, uint64_t stamp);
+/* For an unrecorded part of entries[which], and for an unrecorded value that was set at `timestamp`. */
+generation_id legacy_part_generation(const struct replica_entry *entries, uint32_t count, uint32_t which);
+generation_id legacy_value_generation(const struct replica_entry *entries, uint32_t count, uint64_t timestamp);
 
-/* Add to the lifetime what its holders say, so that it competes with newer TTL records by timestamp. */
+/* Add the legacy TTLs of the lifetime's holders to it, so that they compete with newer TTL records by timestamp. */
 void legacy_counter_ttls(const struct replicas *replicas, struct lifetime *l);
 void legacy_collection_ttls(const struct replicas *replicas, struct lifetime *l);
 

@@ -175,10 +175,10 @@ struct change request_body_to_change(const struct request_body *args)
         .lower = args->lower,
         .upper = args->upper,
         .saturate = args->saturate,
-        .life = has_ttl  ? LIFE_LASTS
-                : is_set ? LIFE_FOREVER
-                         : LIFE_KEEP,
+        .ttl = has_ttl  ? TTL_CHANGE_AFTER
+               : is_set ? TTL_CHANGE_PERSIST
+                        : TTL_CHANGE_KEEP,
         .at_ms = has_ttl ? (uint64_t)args->ttl_ms : 0,
-        .life_conditions = args->only_new ? IF_IMMORTAL : 0,
+        .ttl_conditions = args->only_new ? IF_NO_TTL : 0,
     };
 }

@@ -28,7 +28,7 @@ static void refuse(struct exchange *x, enum fault fault)
     answer_fail(x->answer, fault, fault == FAULT_RANGE ? DETAIL_RANGE : NULL);
 }
 
-static void write_counter(struct exchange *x, struct bytes name, const struct seen *reading)
+static void write_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
 {
     buffer_u8(&x->answer->body, '{');
     exchange_write_counter(x, name, reading);
@@ -39,7 +39,7 @@ void route_get(struct exchange *x)
 {
     struct name name;
     if (!exchange_counter(x, x->segment, false, &name)) return;
-    struct seen reading;
+    struct read_result reading;
     if (!exchange_succeeded(
             x, command_get(x->context, command_lock_key(x->context, bytes_of(name.ptr, name.len)), &reading)))
         return;
@@ -277,7 +277,7 @@ static bool batch_meets_preconditions(const struct batch *batch)
     struct exchange *x = batch->exchange;
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct request_body args;
-        struct seen reading;
+        struct read_result reading;
         batch_read_item(batch, at, &args);
         const struct key key = command_lock_key(x->context, bytes_of(args.name.ptr, args.name.len));
         if (!exchange_succeeded(x, command_get(x->context, key, &reading))) return false;

@@ -40,7 +40,7 @@ static void write_part(struct buffer *out, const struct view *view, const struct
     buffer_text(out, ",\"net\":");
     amount_write(out, part->net);
     buffer_text(out, ",\"base\":");
-    amount_write(out, (struct amount){ .whole = part->base });
+    amount_write(out, (struct amount){ .whole = part->cleared });
     buffer_text(out, ",\"counts\":");
     amount_write(out, part->counts);
     buffer_printf(out, ",\"seq\":%" PRIu64 "}", part->seq);
@@ -55,7 +55,7 @@ static void write_explanation(struct exchange *x, struct bytes name, const struc
     char room[AMOUNT_TEXT_BYTES];
     const char *value = amount_text(e->value, room);
     buffer_printf(body, ",\"value\":%s,\"value_string\":\"%s\"", value, value);
-    expiry_write(body, &e->seen);
+    expiry_write(body, &e->reading);
     remainder_write(body, explanation_remainder(e, view));
     buffer_text(body, ",\"assigned\":");
     if (e->is_assigned)
@@ -81,7 +81,7 @@ void route_explain(struct exchange *x)
     if (!exchange_succeeded(x, command_explain(x->context, command_lock_key(x->context, name), &e))) return;
     if (explanation_is_of_number(&e))
         write_explanation(x, name, &e);
-    else if (e.seen.exists)
+    else if (e.reading.exists)
         answer_fail(x->answer, FAULT_WRONG_TYPE, NULL);
     else
         answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such counter");

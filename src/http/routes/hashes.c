@@ -23,7 +23,7 @@ void route_hash_delete(struct exchange *x)
 struct target {
     struct name hash_name, field_name;
     struct member_value field;
-    struct seen hash;
+    struct read_result hash;
 };
 
 /* These two return false if they have answered the exchange. */
@@ -55,7 +55,7 @@ static void answer_field(struct exchange *x, const struct target *t)
 {
     buffer_u8(&x->answer->body, '{');
     exchange_write_counter(x, t->field.name,
-                           &(struct seen){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
+                           &(struct read_result){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
     buffer_u8(&x->answer->body, '}');
 }
 

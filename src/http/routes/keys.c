@@ -31,7 +31,7 @@ static bool read_order(struct key_page *page)
 }
 
 /* False: the exchange was answered with an error. */
-static bool begin_key(const struct key_page *page, enum err err, const struct seen *reading, struct bytes value)
+static bool begin_key(const struct key_page *page, enum err err, const struct read_result *reading, struct bytes value)
 {
     struct exchange *x = page->exchange;
     if (!exchange_succeeded(x, err)) return false;
@@ -61,7 +61,7 @@ static void end_members(const struct key_page *page, uint32_t next)
 static void write_unordered(const struct key_page *page, enum key_type type)
 {
     struct exchange *x = page->exchange;
-    struct seen reading;
+    struct read_result reading;
     struct member_page members = { .cursor = page->cursor.cell };
     const enum err err = command_scan_members(x->context, page->key, type, (uint32_t)page->limit, &members, &reading);
     if (begin_key(page, err, &reading, bytes_of(NULL, 0))) {
@@ -100,7 +100,7 @@ static void write_ranked(const struct key_page *page)
                                         .high.rank = end - 1,
                                         .is_reversed = !page->is_ascending,
                                         .defers = true };
-    struct seen reading;
+    struct read_result reading;
     struct scored_page members = { 0 };
     const enum err err = command_range_read(x->context, page->key, &range, &members, &reading);
     if (err == ERR_PARTIAL) {
@@ -122,7 +122,7 @@ void route_key_get(struct exchange *x)
         !read_order(&page))
         return;
     page.key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
-    struct seen reading;
+    struct read_result reading;
     struct buffer text = { 0 };
     struct decimal_text room;
     struct bytes value = { 0 };
@@ -163,8 +163,9 @@ static void set_value(struct exchange *x, struct bytes name, struct key_body *b)
         return;
     }
     buffer_u8(&x->answer->body, '{');
-    key_write(&x->answer->body, name, &(struct seen){ .form = change.form, .expires_ms = changed.after.expires_ms },
-              value, LISTED_VALUE_BYTES_MAX);
+    key_write(&x->answer->body, name,
+              &(struct read_result){ .form = change.form, .expires_ms = changed.after.expires_ms }, value,
+              LISTED_VALUE_BYTES_MAX);
     buffer_u8(&x->answer->body, '}');
 }
 
@@ -213,7 +214,8 @@ static void increment(struct exchange *x, struct bytes name, struct key_body *b)
     }
     struct buffer *body = &x->answer->body;
     struct decimal_text room;
-    const struct seen after = { .form = value_of_decimal(changed.number).form, .expires_ms = changed.after.expires_ms };
+    const struct read_result after = { .form = value_of_decimal(changed.number).form,
+                                       .expires_ms = changed.after.expires_ms };
     buffer_u8(body, '{');
     key_write(body, name, &after, decimal_format(changed.number, &room), LISTED_VALUE_BYTES_MAX);
     buffer_u8(body, ',');

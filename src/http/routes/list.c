@@ -41,7 +41,7 @@ static bool page_read(struct exchange *x, struct page *page)
     return paging_read(x, &page->limit, &page->scan.cursor);
 }
 
-static bool page_add(void *context, struct bytes name, const struct seen *reading)
+static bool page_add(void *context, struct bytes name, const struct read_result *reading)
 {
     struct page *page = context;
     struct command_context *c = page->exchange->context;
@@ -115,14 +115,14 @@ void route_list_keys(struct exchange *x)
 /* The fields of a hash */
 
 /* These two return false if they have answered with an error. */
-static bool hash_is_read(struct exchange *x, enum err err, const struct seen *hash)
+static bool hash_is_read(struct exchange *x, enum err err, const struct read_result *hash)
 {
     if (!exchange_succeeded(x, err)) return false;
     if (!hash->exists) answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such hash");
     return hash->exists;
 }
 
-static bool begin_hash(struct exchange *x, enum err err, struct bytes name, const struct seen *hash)
+static bool begin_hash(struct exchange *x, enum err err, struct bytes name, const struct read_result *hash)
 {
     if (!hash_is_read(x, err, hash)) return false;
     buffer_u8(&x->answer->body, '{');
@@ -139,7 +139,7 @@ static uint64_t write_fields(struct buffer *body, struct member_page *fields)
         skipped += field.form != VALUE_INTEGER;
         if (field.form != VALUE_INTEGER) continue;
         buffer_text(body, body->ptr[body->len - 1] == '[' ? "{" : ",{");
-        counter_write(body, field.name, &(struct seen){ .value = field.value });
+        counter_write(body, field.name, &(struct read_result){ .value = field.value });
         buffer_u8(body, '}');
     }
     return skipped;
@@ -164,7 +164,7 @@ static void read_next_fields(struct exchange *x)
 
 static void read_page_of_fields(struct exchange *x, struct key key, struct page *page)
 {
-    struct seen hash;
+    struct read_result hash;
     struct member_page fields = { .cursor = page->scan.cursor.cell };
     const enum err err = command_scan_members(x->context, key, KEY_HASH, (uint32_t)page->limit, &fields, &hash);
     if (begin_hash(x, err, key.name, &hash)) {

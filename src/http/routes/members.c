@@ -32,7 +32,7 @@ struct member_request {
     struct field_write write;
     struct item one, *items; /* the member in the path, or those in the body */
     uint32_t count;
-    struct seen reading; /* a result: the key */
+    struct read_result reading; /* a result: the key */
 };
 
 /* The four types. Each gets zeroed room for its own form of the items. */

@@ -201,7 +201,7 @@ static enum err add_usage(struct exchange *x, struct meter_task *r)
     return ERR_OK;
 }
 
-static bool add_meter(void *context, struct bytes name, const struct seen *reading)
+static bool add_meter(void *context, struct bytes name, const struct read_result *reading)
 {
     struct meter_page *page = context;
     struct meter_task *r = page->x->task->state;
@@ -262,7 +262,7 @@ static bool add_named_meter(struct meter_page *page)
         if (name.ptr[i] != '\0' && strchr("*?[\\", name.ptr[i])) return false;
     }
     if (name.len == 0) return false;
-    struct seen reading;
+    struct read_result reading;
     if (command_peek(c, command_lock_key(c, name), &reading) != ERR_OK)
         return true; /* a scan would not show it either */
     command_depend_on(c, reading.commit);

@@ -157,7 +157,7 @@ static bool read_body(struct exchange *x, struct item *item)
 
 static bool meets_precondition(struct exchange *x, const struct item *item)
 {
-    struct seen reading;
+    struct read_result reading;
     if (!request_is_conditional(x->request)) return true;
     const struct key key = command_lock_key(x->context, bytes_of(item->name.ptr, item->name.len));
     if (!exchange_succeeded(x, command_stat(x->context, key, &reading))) return false;

@@ -141,7 +141,7 @@ static void begin_event(struct watch *w, const char *event, uint64_t number)
 /* The key is read again, because the feed reports a collection as missing when another type has replaced it. */
 static void put_key(struct watch *w, uint64_t number, struct bytes name)
 {
-    struct seen reading;
+    struct read_result reading;
     if (command_stat(w->context, command_lock_key(w->context, name), &reading) != ERR_OK) {
         w->out.failed = true; /* the user has lost access: close the stream */
     } else if (!reading.exists) {
@@ -158,7 +158,7 @@ static void put_key(struct watch *w, uint64_t number, struct bytes name)
     }
 }
 
-static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *reading,
+static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct read_result *reading,
                       enum key_type type)
 {
     if (w->types) {
@@ -172,7 +172,7 @@ static void put_value(struct watch *w, uint64_t number, struct bytes name, const
         begin_event(w, "skipped", number);
         json_write_name(&w->out, name);
         buffer_printf(&w->out, ",\"type\":\"%s\",\"detail\":\"not an integer; add types=all to the query\"",
-                      data_type_name(data_type_of_key(&(struct seen){ .type = type, .form = reading->form })));
+                      data_type_name(data_type_of_key(&(struct read_result){ .type = type, .form = reading->form })));
     }
     buffer_text(&w->out, reading->exists ? "}\n\n" : ",\"exists\":false}\n\n");
 }
@@ -181,8 +181,9 @@ static void put_value(struct watch *w, uint64_t number, struct bytes name, const
 static bool has_wanted_type(const struct watch *w, const struct listed *key)
 {
     if (!w->types) return true;
-    if (key->type == KEY_COUNTER && !key->seen.exists) return w->types & DATA_TYPES_SCALAR;
-    return data_types_have(w->types, data_type_of_key(&(struct seen){ .type = key->type, .form = key->seen.form }));
+    if (key->type == KEY_COUNTER && !key->reading.exists) return w->types & DATA_TYPES_SCALAR;
+    return data_types_have(w->types,
+                           data_type_of_key(&(struct read_result){ .type = key->type, .form = key->reading.form }));
 }
 
 static uint32_t names_count(const struct watch *w)
@@ -198,7 +199,7 @@ static void put_names(struct watch *w, uint64_t number)
     uint32_t left = names_count(w);
     for (uint32_t i = 0; i < w->count; i++) {
         const struct bytes name = watched_text(w, &w->items[i]);
-        struct seen reading;
+        struct read_result reading;
         if (w->items[i].is_prefix) continue;
         if (command_stat(w->context, command_lock_key(w->context, name), &reading) != ERR_OK) {
             w->out.failed = true; /* the user has lost access: close the stream */
@@ -239,8 +240,9 @@ static void on_notification(void *context, const struct notification *notificati
     case NOTIFICATION_CHANGE:
         if (counter->db != w->context->db || !has_wanted_type(w, counter)) break;
         if (w->listener.matches_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
-        command_record_read(w->context, &counter->seen);
-        put_value(w, notification->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->type);
+        command_record_read(w->context, &counter->reading);
+        put_value(w, notification->number, bytes_of(counter->name, counter->name_len), &counter->reading,
+                  counter->type);
         break;
     case NOTIFICATION_KEEPALIVE:
         buffer_text(&w->out, ":\n\n");

@@ -32,7 +32,7 @@ struct combiner {
     uint32_t shards_count;
 
     uint32_t scanned;                /* how many of the sources */
-    uint32_t source, cursor;         /* the place of the scan */
+    uint32_t source, cursor;         /* the position of the scan */
     struct range_snapshot *snapshot; /* replaces the scan of a source that has a range */
     struct member_table result, excluded;
     bool is_ordered;
@@ -42,7 +42,7 @@ struct combiner {
     struct scored_page *page;
 };
 
-/* One hold of the locks of all shards. */
+/* One step, during which all the shards are locked. */
 struct step {
     struct reader_view by;
     int64_t budget; /* members; the lookups of one member may overdraw it */
@@ -62,11 +62,11 @@ static void step_end(const struct combiner *c, const struct step *step, uint64_t
 }
 
 static struct open_key step_open(const struct combiner *c, struct step *step, const struct key_ref *key,
-                                 struct seen *ret_seen)
+                                 struct read_result *ret_reading)
 {
     const struct open_key o = key_open(c->k, key, step->by);
-    key_read(&o, ret_seen);
-    if (ret_seen->commit > step->commit) step->commit = ret_seen->commit;
+    key_read(&o, ret_reading);
+    if (ret_reading->commit > step->commit) step->commit = ret_reading->commit;
     return o;
 }
 
@@ -94,7 +94,7 @@ static bool read_score(const struct open_key *o, const struct key_member *m, str
 static bool look_up(const struct combiner *c, struct step *step, const struct source *source, struct bytes name,
                     double *ret_score)
 {
-    struct seen key;
+    struct read_result key;
     const struct open_key o = step_open(c, step, &source->key, &key);
     step->budget--;
     if (!key.exists || !combination_accepts(&c->what, key.type)) return false;
@@ -135,7 +135,7 @@ static bool is_gathered(const struct combiner *c)
 
 static enum err scan_source(struct combiner *c, struct step *step)
 {
-    struct seen key;
+    struct read_result key;
     const struct open_key o = step_open(c, step, &c->sources[c->source].key, &key);
     const bool is_readable = key.exists && combination_accepts(&c->what, key.type);
     for (struct key_member m; is_readable && key_member_next(&o, &c->cursor, &m);) {
@@ -179,7 +179,7 @@ static enum err survey_sources(struct combiner *c, const struct combination *wha
 {
     *ret_found = 0;
     for (struct source *source = c->sources; source < c->sources + what->count; source++) {
-        struct seen key;
+        struct read_result key;
         const struct open_key o = step_open(c, step, &source->key, &key);
         *ret_found += key.exists;
         if (key.exists && !combination_accepts(what, key.type)) return ERR_WRONG_TYPE;
@@ -325,9 +325,9 @@ static enum err store(struct combiner *c, struct step *step)
     struct open_key target = key_open(c->k, &c->target, step->by);
     const uint32_t members_max = step->budget < UINT32_MAX ? (uint32_t)step->budget : UINT32_MAX;
     const enum err err = replacement_step(&c->replacement, &target, members_max);
-    struct seen seen;
-    key_read(&target, &seen);
-    if (seen.commit > step->commit) step->commit = seen.commit;
+    struct read_result reading;
+    key_read(&target, &reading);
+    if (reading.commit > step->commit) step->commit = reading.commit;
     return err;
 }
 
@@ -350,7 +350,7 @@ static void job_free(void *state)
     combiner_free(state);
 }
 
-/* Does it all, or makes a job of it. */
+/* Stores the result at once, or creates a job for it. */
 static enum err start_store(struct combiner *c, const struct combination *what, struct combine_outcome *outcome,
                             struct key_job **ret_job)
 {
@@ -358,7 +358,7 @@ static enum err start_store(struct combiner *c, const struct combination *what, 
     bool is_large = false;
     struct step step = step_begin(c, INT64_MAX);
     enum err err = plan(c, what, &step, &outcome->sources_found, &is_large);
-    if (err == ERR_OK) err = held_is_full(c->k) ? ERR_NOMEM : keyspace_may_write(c->k);
+    if (err == ERR_OK) err = memory_usage_is_full(c->k) ? ERR_NOMEM : keyspace_may_write(c->k);
     const struct open_key target = key_open(c->k, &c->target, step.by);
     if (err == ERR_OK && (is_large || key_is_large(&target))) {
         *ret_job = key_job_new(c->k, &c->target, &work, c);

@@ -25,7 +25,7 @@ static enum err clear_target(struct replacement *r, struct open_key *target, uin
 static enum err write_member(struct open_key *target, enum key_type type, struct scored_member member)
 {
     struct key_member m = key_member_find(target, type, member.name);
-    if (type == KEY_SET) return key_member_add(target, &m, 0, &(struct seen){ 0 });
+    if (type == KEY_SET) return key_member_add(target, &m, 0, &(struct read_result){ 0 });
     return sorted_set_assign(target, &m, ASSIGN_KEEPING_TTL, member.score);
 }
 
@@ -33,7 +33,7 @@ static enum err write_target(struct replacement *r, struct open_key *target, uin
 {
     const uint32_t count = member_table_count(r->members);
     const bool is_first_step = r->cursor == 0;
-    struct seen key;
+    struct read_result key;
     key_read(target, &key);
     if (key.exists && key.type != r->type) return ERR_OK; /* a write between two steps has taken the key, and wins */
     enum err err = ERR_OK;

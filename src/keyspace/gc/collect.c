@@ -16,16 +16,16 @@ bool keyspace_has_garbage(const struct keyspace *k)
 
 /* Dropping */
 
-static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct share *share)
+static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct replica_entry *share)
 {
     const struct entry nothing = { 0 };
     const bool is_own = share->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
     if (share->entry.seq == 0) return;
-    if (is_own && share->entry.seq > keyspace_gone(k))
-        atomic_store_explicit(&k->gone, share->entry.seq, memory_order_relaxed);
+    if (is_own && share->entry.seq > keyspace_dropped_seq(k))
+        atomic_store_explicit(&k->dropped_seq, share->entry.seq, memory_order_relaxed);
     shard_note_entry(k, share->replica, &share->entry, &nothing);
-    replicas_raise_floor(k->replicas, share->replica, share->entry.seq);
-    older_retain(keyspace_older(k, s), number, share->replica, NULL, 0);
+    replicas_raise_gc_horizon(k->replicas, share->replica, share->entry.seq);
+    before_images_retain(keyspace_before_images(k, s), number, share->replica, NULL, 0);
 }
 
 /* Drops other replicas' tombstones from a counter that stays. Returns how many have to wait. */
@@ -36,8 +36,8 @@ static uint32_t drop_tombstones(struct keyspace *k, struct shard *s, uint32_t nu
     const uint32_t count = edit.view.count;
     uint32_t waiting = 0;
     for (uint32_t i = edit.view.count; i-- > 0;) {
-        const struct share share = edit.view.shares[i];
-        if (share.replica == own || !entry_is_bare(&share.entry)) continue;
+        const struct replica_entry share = edit.view.entries[i];
+        if (share.replica == own || !entry_is_tombstone(&share.entry)) continue;
         const bool goes = pass->may_drop && gc_may_drop_share(edit.view, i, own, &pass->marks);
         waiting += !goes;
         if (!goes) continue;
@@ -63,8 +63,8 @@ static bool drop_counter(struct keyspace *k, struct shard *s, uint32_t number, v
     if (!table_erase(s, shard_cell_hash(s, shard_cell(s, number)), number, ret_retired)) return false;
     struct counter_room room;
     const struct counter_view view = shard_view(s, number, &room);
-    REQUIRE(gc_has_only_tombstones(view.shares, view.count));
-    for (uint32_t i = 0; i < view.count; i++) note_dropped(k, s, number, &view.shares[i]);
+    REQUIRE(gc_has_only_tombstones(view.entries, view.count));
+    for (uint32_t i = 0; i < view.count; i++) note_dropped(k, s, number, &view.entries[i]);
     shard_free_counter(k, s, number);
     return true;
 }
@@ -80,8 +80,8 @@ static enum err rewrite_own(struct keyspace *k, struct shard *s, uint32_t number
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
     gc_subject_move(subject, room, own.view);
-    err = gc_rewrite(subject, plan, own.seq_open);
-    own.has_changed = own.entry->seq == own.seq_open;
+    err = gc_rewrite(subject, plan, own.pending_seq);
+    own.has_changed = own.entry->seq == own.pending_seq;
     own.is_quiet = true; /* nothing else was pending */
     shard_end_own(k, s, number, &own);
     return err;
@@ -90,23 +90,25 @@ static enum err rewrite_own(struct keyspace *k, struct shard *s, uint32_t number
 static enum err verify_baselines(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
 {
     const struct counter_edit edit = shard_begin_edit(s, number);
-    const enum err err = ends_reserve(keyspace_ends(k, s));
-    if (err == ERR_OK && view_doubt(k, edit.view, own)) shard_end_edit(k, s, number, keyspace_view(k, s), &edit);
+    const enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
+    if (err == ERR_OK && view_ignore_divergent(k, edit.view, own))
+        shard_end_edit(k, s, number, keyspace_view(k, s), &edit);
     return err;
 }
 
 /* Whether the own entry had a SET, DEL or TTL before a provisional incarnation. A reassignment would restore that, so
  * whatever ended it must stay, and later writes must get a later timestamp. */
-static bool may_be_reverted(const struct keyspace *k, const struct shard *s, uint32_t number, const struct share *own)
+static bool may_be_reverted(const struct keyspace *k, const struct shard *s, uint32_t number,
+                            const struct replica_entry *own)
 {
-    struct entry versions[BLOCK_OLDER_MAX + 1];
-    uint32_t count = older_find(keyspace_older(k, s), number, own->replica, UINT64_MAX, versions);
+    struct entry versions[BEFORE_IMAGES_MAX + 1];
+    uint32_t count = before_images_find(keyspace_before_images(k, s), number, own->replica, UINT64_MAX, versions);
     /* If the current version predates such an incarnation, the next commit makes it a before-image. */
-    if (trail_is_loose(replicas_trail(k->replicas, own->replica), own->entry.seq, UINT64_MAX))
+    if (incarnations_have_provisional(replicas_history(k->replicas, own->replica), own->entry.seq, UINT64_MAX))
         versions[count++] = own->entry;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = versions[i].extras;
-        if (extras_assign(x) || extras_have_ttl(x)) return true;
+        if (extras_have_assignment(x) || extras_have_ttl(x)) return true;
     }
     return false;
 }
@@ -123,9 +125,9 @@ static bool is_chunk_from_before(const struct cell *c, uint64_t contact_ms)
 static bool view_needs_edit(struct counter_view view, uint32_t own)
 {
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct entry *entry = &view.shares[i].entry;
-        if (view.shares[i].replica == own || !entry->extras) continue;
-        if (entry->extras->bases.count > 0 || entry_is_bare(entry)) return true;
+        const struct entry *entry = &view.entries[i].entry;
+        if (view.entries[i].replica == own || !entry->extras) continue;
+        if (entry->extras->baselines.count > 0 || entry_is_tombstone(entry)) return true;
     }
     return false;
 }
@@ -135,18 +137,18 @@ static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, stru
 {
     struct cell *c = shard_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
-    struct seen seen;
+    struct read_result seen;
     *ret_outcome = OUTCOME_WAITS;
-    if (c->open) return ERR_OK;
-    shard_see(k, s, number, by, &seen); /* applies a TTL that has just passed */
+    if (c->pending) return ERR_OK;
+    shard_read(k, s, number, by, &seen); /* applies a TTL that has just passed */
     struct gc_room room;
     struct gc_subject subject = shard_gc_subject(s, number, by, &pass->marks, &room);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (gc_has_only_tombstones(subject.view.shares, subject.view.count)) {
-        struct entry older[BLOCK_OLDER_MAX]; /* a reassignment would restore the counter from these */
-        const bool may_go =
-            pass->may_drop && gc_may_drop_counter(subject.view, own, &pass->marks) &&
-            !(pass->marks.is_alone && older_find(keyspace_older(k, s), number, own, UINT64_MAX, older) > 0);
+    if (gc_has_only_tombstones(subject.view.entries, subject.view.count)) {
+        struct entry older[BEFORE_IMAGES_MAX]; /* a reassignment would restore the counter from these */
+        const bool may_go = pass->may_drop && gc_may_drop_counter(subject.view, own, &pass->marks) &&
+                            !(pass->marks.is_alone &&
+                              before_images_find(keyspace_before_images(k, s), number, own, UINT64_MAX, older) > 0);
         if (may_go) *ret_outcome = drop_counter(k, s, number, ret_retired) ? OUTCOME_DROPPED : OUTCOME_AGAIN;
         return ERR_OK;
     }
@@ -156,19 +158,19 @@ static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, stru
         waiting = drop_tombstones(k, s, number, own, by, pass);
         subject = shard_gc_subject(s, number, by, &pass->marks, &room);
     }
-    const struct share *share = view_find(subject.view, own);
+    const struct replica_entry *share = view_find(subject.view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
     subject.may_be_reverted = may_be_reverted(k, s, number, share);
     subject.is_pinned = is_chunk_from_before(c, pass->marks.contact_ms);
-    const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.shares));
+    const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.entries));
     if (plan.until_ms > pass->until_ms) pass->until_ms = plan.until_ms;
     if (plan.verdict != GC_DONE) *ret_outcome = OUTCOME_WAITS;
-    if (plan.verdict == GC_AWAITS_MEMBER && !cell_exists(c) && !view_has_doubtful_base(subject.view))
+    if (plan.verdict == GC_AWAITS_MEMBER && !cell_exists(c) && !view_has_ignored_baseline(subject.view))
         *ret_outcome = OUTCOME_PARKED;
     if (plan.verdict != GC_REWRITE || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
     const enum err err = rewrite_own(k, s, number, by, &subject, &room, &plan);
-    pass->written += c->open != 0;
+    pass->written += c->pending != 0;
     return err;
 }
 
@@ -219,7 +221,7 @@ static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pas
         OBSERVE(s, number, true);
         pass->dropped += outcome == OUTCOME_DROPPED;
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &queue->waiting, number);
-        if (outcome == OUTCOME_WAITS) shard_fold(k, s, number);
+        if (outcome == OUTCOME_WAITS) shard_serialize(k, s, number);
         REQUIRE(outcome != OUTCOME_PARKED || pass->marks.contact_ms > 0); /* or nothing would unpark it */
         if (outcome == OUTCOME_PARKED) queue->parked_ms = pass->marks.contact_ms;
         if (outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED) gc_queue_dismiss(k, s, number);

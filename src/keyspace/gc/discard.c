@@ -17,7 +17,7 @@ static void search_visit(void *context, const struct visit *visit)
 {
     struct search *search = context;
     for (uint32_t i = 0; i < visit->count && search->found == REPLICA_NONE; i++) {
-        const struct share *share = &visit->shares[i];
+        const struct replica_entry *share = &visit->entries[i];
         if (share->entry.seq > 0 && !search->stays(search->context, share->replica, share->entry.seq))
             search->found = share->replica;
     }
@@ -38,7 +38,7 @@ static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number,
     const enum err err = shard_remove_entry(k, s, number, replica, keyspace_view(k, s), &dropped);
     if (err != ERR_OK) return err;
     shard_note_entry(k, replica, &dropped, &nothing);
-    older_retain(keyspace_older(k, s), number, replica, NULL, 0);
+    before_images_retain(keyspace_before_images(k, s), number, replica, NULL, 0);
     extras_free(dropped.extras);
     return ERR_OK;
 }
@@ -54,7 +54,7 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
             while (err == ERR_OK &&
                    (replica = cell_next_to_go(s, shard_cell(s, number), stays, context)) != REPLICA_NONE) {
                 err = shard_drop(k, s, number, replica);
-                if (err == ERR_OK) shard_fold(k, s, number);
+                if (err == ERR_OK) shard_serialize(k, s, number);
             }
         }
         spinlock_give(&s->lock);
@@ -64,16 +64,16 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
 
 static bool is_collected(const struct keyspace *k, const struct shard *s, uint32_t number, struct entry_version version)
 {
-    const struct known *known = replicas_known(k->replicas, version.replica);
-    if (version.seq > known_collected(known)) return false;
+    const struct replica_version *known = replicas_version(k->replicas, version.replica);
+    if (version.seq > version_collected(known)) return false;
     if (number == 0) return true;
     struct counter_room room;
     const struct entry held = cell_entry(s, shard_cell(s, number), version.replica, &room);
     if (held.seq == 0) return true;
     /* A sweep omits such a tombstone, so the peer may never receive it. */
-    struct entry older[BLOCK_OLDER_MAX];
-    return entry_is_bare(&held) && held.seq > version.seq && held.seq <= known->floor &&
-           older_find(keyspace_older(k, s), number, version.replica, UINT64_MAX, older) == 0;
+    struct entry older[BEFORE_IMAGES_MAX];
+    return entry_is_tombstone(&held) && held.seq > version.seq && held.seq <= known->gc_horizon &&
+           before_images_find(keyspace_before_images(k, s), number, version.replica, UINT64_MAX, older) == 0;
 }
 
 void keyspace_select_collected(struct keyspace *k, struct counter_versions *counter)
@@ -95,10 +95,10 @@ static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t numb
 {
     const struct reader_view by = keyspace_view(k, s);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    struct seen before;
+    struct read_result before;
     if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
-    shard_see(k, s, number, by, &before);
-    struct share shares[COUNTER_VERSIONS_MAX];
+    shard_read(k, s, number, by, &before);
+    struct replica_entry shares[COUNTER_VERSIONS_MAX];
     struct counter_view removed = { shares, 0 };
     for (uint32_t i = 0; i < counter->count; i++) {
         const struct entry_version version = counter->versions[i];
@@ -106,17 +106,17 @@ static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t numb
         if (version.replica == own) continue;
         if (cell_entry(s, shard_cell(s, number), version.replica, &room).seq != version.seq) continue;
         if (!view_find(removed, version.replica))
-            shares[removed.count++] = (struct share){ .replica = version.replica };
+            shares[removed.count++] = (struct replica_entry){ .replica = version.replica };
     }
     if (shard_copy_lost_resets(k, s, number, by, removed) != ERR_OK) return ERR_NOMEM;
     for (uint32_t i = 0; i < removed.count; i++) {
         if (shard_drop(k, s, number, shares[i].replica) != ERR_OK) return ERR_NOMEM;
     }
     if (feed_is_on(k->feed))
-        shard_tell_joined(k, s, number, by, &before, 0);
+        shard_notify_merged(k, s, number, by, &before, 0);
     else
-        shard_tell_nobody(s, number);
-    shard_fold(k, s, number);
+        shard_skip_notify(s, number);
+    shard_serialize(k, s, number);
     return ERR_OK;
 }
 

@@ -11,10 +11,10 @@ static enum err empty_own_entry(struct keyspace *k, struct shard *s, uint32_t nu
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    err = entry_renew(own.entry, own.seq_open);
+    err = entry_renew(own.entry, own.pending_seq);
     if (err == ERR_OK) {
         struct assignment *assigned = &own.entry->extras->assigned;
-        if (assigned->has_value) assignment_replace(assigned, (struct assignment){ .stamp = assigned->stamp });
+        if (assigned->has_value) assignment_replace(assigned, (struct assignment){ .timestamp = assigned->timestamp });
         entry_zero(own.entry);
     }
     own.has_changed = err == ERR_OK;
@@ -27,14 +27,14 @@ static void report(const struct keyspace *k, const struct shard *s, uint32_t num
                    const struct retirement_scan *scan)
 {
     struct counter_versions counter;
-    struct entry older[BLOCK_OLDER_MAX];
+    struct entry older[BEFORE_IMAGES_MAX];
     struct name_buffer name;
     counter.name = cell_name(s, shard_cell(s, number), &name);
     counter.count = 0;
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct share *share = &view.shares[i];
+        const struct replica_entry *share = &view.entries[i];
         /* A reassignment would restore the before-image, which may need a removed baseline. */
-        if (older_find(keyspace_older(k, s), number, share->replica, UINT64_MAX, older) > 0) return;
+        if (before_images_find(keyspace_before_images(k, s), number, share->replica, UINT64_MAX, older) > 0) return;
         if (!retirement_covers(&scan->rules, share)) continue;
         if (counter.count == COUNTER_VERSIONS_MAX) return;
         counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
@@ -46,9 +46,9 @@ static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, co
 {
     const struct cell *c = shard_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
-    struct seen seen;
-    shard_see(k, s, number, by, &seen);
-    if (cell_is_free(c) || seen.exists || c->open) return ERR_OK;
+    struct read_result seen;
+    shard_read(k, s, number, by, &seen);
+    if (cell_is_free(c) || seen.exists || c->pending) return ERR_OK;
     struct gc_room room;
     const struct gc_subject subject = shard_gc_subject(s, number, by, &scan->rules.marks, &room);
     const enum retirement_verdict verdict = retirement_judge(&subject, atomic_load(&k->own), &scan->rules);

@@ -5,15 +5,15 @@
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 
-static void depend_on(uint64_t *commit, const struct seen *seen)
+static void depend_on(uint64_t *commit, const struct read_result *reading)
 {
-    if (seen->commit > *commit) *commit = seen->commit;
+    if (reading->commit > *commit) *commit = reading->commit;
 }
 
-static struct key_member see_field(const struct open_key *o, struct bytes name, struct seen *ret_seen)
+static struct key_member read_field(const struct open_key *o, struct bytes name, struct read_result *ret_reading)
 {
     const struct key_member m = key_member_find(o, KEY_HASH, name);
-    key_member_see(o, &m, ret_seen);
+    key_member_read(o, &m, ret_reading);
     return m;
 }
 
@@ -29,18 +29,20 @@ static enum err copy_text(struct value value, struct member_value *field, struct
 }
 
 enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, struct member_value *fields,
-                              uint32_t count, struct buffer *text, struct seen *ret_hash)
+                              uint32_t count, struct buffer *text, struct read_result *ret_hash)
 {
     const struct open_key o = key_lock(k, key);
     size_t at = text ? text->len : 0;
     enum err err = key_read_as(&o, KEY_HASH, ret_hash);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++) {
-        struct seen seen;
-        const struct key_member m = see_field(&o, fields[i].name, &seen);
-        fields[i] =
-            (struct member_value){ .name = m.name, .value = seen.value, .exists = seen.exists, .form = seen.form };
-        if (text && seen.form != VALUE_INTEGER) err = copy_text(key_member_value(&o, &m, &seen), &fields[i], text);
-        depend_on(&ret_hash->commit, &seen);
+        struct read_result reading;
+        const struct key_member m = read_field(&o, fields[i].name, &reading);
+        fields[i] = (struct member_value){
+            .name = m.name, .value = reading.value, .exists = reading.exists, .form = reading.form
+        };
+        if (text && reading.form != VALUE_INTEGER)
+            err = copy_text(key_member_value(&o, &m, &reading), &fields[i], text);
+        depend_on(&ret_hash->commit, &reading);
     }
     key_unlock(&o);
     for (uint32_t i = 0; i < count && err == ERR_OK && text && text->len > 0; at += fields[i++].text.len)
@@ -54,7 +56,7 @@ enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, str
 struct writing {
     struct open_key key;
     const struct field_write *write;
-    struct seen *hash;
+    struct read_result *hash;
     uint64_t commit;
     bool sets_ttl, has_written, has_text;
 };
@@ -64,14 +66,14 @@ static struct planned_write plan_field(const void *context, const void *items, u
     const struct writing *w = context;
     const struct member_value *field = (const struct member_value *)items + index;
     struct planned_write plan = { KEY_HASH, field->name, .creates = w->write->kind != CHANGE_DELETE };
-    struct seen seen = { 0 };
+    struct read_result reading = { 0 };
     if (w->write->kind != CHANGE_SET || field->form != VALUE_TEXT) return plan;
-    if (w->write->conditions & IF_ABSENT) (void)see_field(&w->key, field->name, &seen);
-    if (!seen.exists) plan.text_len = field->text.len;
+    if (w->write->conditions & IF_ABSENT) (void)read_field(&w->key, field->name, &reading);
+    if (!reading.exists) plan.text_len = field->text.len;
     return plan;
 }
 
-/* Everything that refuses a write as a whole. Call writing_end also after an error. */
+/* Makes all checks that can refuse the whole write. Call writing_end also after an error. */
 static enum err writing_begin(struct writing *w, const struct member_value *fields, uint32_t count)
 {
     enum err err = key_read_as(&w->key, KEY_HASH, w->hash);
@@ -84,7 +86,7 @@ static enum err writing_begin(struct writing *w, const struct member_value *fiel
         if (fields[i].text.len > TEXT_BYTES_MAX) return ERR_VALUE_TOO_LONG;
         w->has_text = true;
     }
-    if (w->sets_ttl && keyspace_deadlines_refused(w->key.k) && !keyspace_in_section()) return ERR_SKEWED;
+    if (w->sets_ttl && keyspace_ttls_refused(w->key.k) && !keyspace_in_section()) return ERR_SKEWED;
     return key_admit_members(&w->key, &(struct member_writes){ fields, count, plan_field, w });
 }
 
@@ -96,7 +98,7 @@ static enum err writing_end(struct writing *w, enum err err)
         key_read(&w->key, w->hash);
     }
     if (w->commit > w->hash->commit) w->hash->commit = w->commit;
-    if (w->has_text) held_weigh(w->key.k, w->key.s);
+    if (w->has_text) memory_usage_update(w->key.k, w->key.s);
     key_unlock(&w->key);
     return err;
 }
@@ -104,8 +106,8 @@ static enum err writing_end(struct writing *w, enum err err)
 /* Finds the field. False if the write's conditions leave it as it is. */
 static bool select_field(struct writing *w, struct member_value *field, struct key_member *ret_member)
 {
-    struct seen before;
-    *ret_member = see_field(&w->key, field->name, &before);
+    struct read_result before;
+    *ret_member = read_field(&w->key, field->name, &before);
     depend_on(&w->commit, &before);
     field->exists = before.exists;
     const bool is_selected = !(w->write->conditions & (before.exists ? IF_ABSENT : IF_PRESENT));
@@ -125,7 +127,7 @@ static enum err write_field(struct writing *w, struct member_value *field)
         };
         return key_member_assign(&w->key, &m, &request);
     }
-    struct seen after = { 0 };
+    struct read_result after = { 0 };
     const enum err err = key_member_add(&w->key, &m, field->value, &after);
     field->value = after.value;
     depend_on(&w->commit, &after);
@@ -133,7 +135,7 @@ static enum err write_field(struct writing *w, struct member_value *field)
 }
 
 enum err keyspace_fields_write(struct keyspace *k, const struct key_ref *key, const struct field_write *write,
-                               struct member_value *fields, uint32_t count, struct seen *ret_hash)
+                               struct member_value *fields, uint32_t count, struct read_result *ret_hash)
 {
     struct writing w = { .key = key_lock(k, key), .write = write, .hash = ret_hash };
     enum err err = writing_begin(&w, fields, count);
@@ -143,7 +145,7 @@ enum err keyspace_fields_write(struct keyspace *k, const struct key_ref *key, co
 
 static enum err add_decimal(struct writing *w, struct key_member *m, decimal *number)
 {
-    struct seen after = { 0 };
+    struct read_result after = { 0 };
     const enum err err = key_member_add_decimal(&w->key, m, *number, &after);
     depend_on(&w->commit, &after);
     if (err != ERR_OK) return err;
@@ -152,7 +154,7 @@ static enum err add_decimal(struct writing *w, struct key_member *m, decimal *nu
 }
 
 enum err keyspace_field_add_decimal(struct keyspace *k, const struct key_ref *key, const struct field_write *write,
-                                    struct decimal_field *field, struct seen *ret_hash)
+                                    struct decimal_field *field, struct read_result *ret_hash)
 {
     REQUIRE(write->kind == CHANGE_ADD);
     struct writing w = { .key = key_lock(k, key), .write = write, .hash = ret_hash };
@@ -165,12 +167,12 @@ enum err keyspace_field_add_decimal(struct keyspace *k, const struct key_ref *ke
 }
 
 enum err keyspace_field_add(struct keyspace *k, const struct key_ref *key, struct bytes field, int64_t delta,
-                            struct seen *ret_field)
+                            struct read_result *ret_field)
 {
     const uint64_t hash = keyspace_hash_member(key->hash, NAME_FIELD, field);
     struct shard *s = keyspace_shard(k, hash);
     enum err err = ERR_OK;
-    *ret_field = (struct seen){ 0 };
+    *ret_field = (struct read_result){ 0 };
     spinlock_take(&s->lock);
     const uint32_t number = table_find_member(s, hash, &(struct name_parts){ NAME_FIELD, key->db, key->name, field });
     const struct collection *h = number > 0 ? collection_of(s, shard_cell(s, number)) : NULL;
@@ -179,8 +181,8 @@ enum err keyspace_field_add(struct keyspace *k, const struct key_ref *key, struc
     spinlock_give(&s->lock);
     if (is_fast) return err;
     struct member_value one = { .name = field, .value = delta };
-    struct seen whole;
+    struct read_result whole;
     err = keyspace_fields_write(k, key, &(struct field_write){ .kind = CHANGE_ADD }, &one, 1, &whole);
-    *ret_field = (struct seen){ .value = one.value, .exists = true, .commit = whole.commit };
+    *ret_field = (struct read_result){ .value = one.value, .exists = true, .commit = whole.commit };
     return err;
 }

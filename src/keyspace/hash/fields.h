@@ -15,9 +15,10 @@
 /* The fields' text is a view of *text, which the caller releases; ERR_READ_TOO_LONG beyond READ_BYTES_MAX. If text is
  * NULL, decimals and text show only their form. */
 MUST_USE enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, struct member_value *fields,
-                                       uint32_t count, struct buffer *text, struct seen *ret_hash);
+                                       uint32_t count, struct buffer *text, struct read_result *ret_hash);
 MUST_USE static inline enum err keyspace_fields_get(struct keyspace *k, const struct key_ref *key,
-                                                    struct member_value *fields, uint32_t count, struct seen *ret_hash)
+                                                    struct member_value *fields, uint32_t count,
+                                                    struct read_result *ret_hash)
 {
     return keyspace_fields_read(k, key, fields, count, NULL, ret_hash);
 }
@@ -29,7 +30,7 @@ struct field_write {
     bool keeps_ttl;        /* but not if it has one */
 };
 MUST_USE enum err keyspace_fields_write(struct keyspace *k, const struct key_ref *key, const struct field_write *write,
-                                        struct member_value *fields, uint32_t count, struct seen *ret_hash);
+                                        struct member_value *fields, uint32_t count, struct read_result *ret_hash);
 /* A CHANGE_ADD of a decimal. */
 struct decimal_field {
     struct bytes name;
@@ -38,9 +39,9 @@ struct decimal_field {
 };
 MUST_USE enum err keyspace_field_add_decimal(struct keyspace *k, const struct key_ref *key,
                                              const struct field_write *write, struct decimal_field *field,
-                                             struct seen *ret_hash);
+                                             struct read_result *ret_hash);
 /* The fast path for one increment. Sets the value and the commit in *ret_field. */
 MUST_USE enum err keyspace_field_add(struct keyspace *k, const struct key_ref *key, struct bytes field, int64_t delta,
-                                     struct seen *ret_field);
+                                     struct read_result *ret_field);
 
 #endif

@@ -183,7 +183,7 @@ static size_t write_sparse(struct bytes chunk, struct chunk_span span, struct re
     return w.len <= CHUNK_BYTES_MAX ? w.len : 0;
 }
 
-/* Encodes a leaf anew, as narrow if that fits. */
+/* Re-encodes a leaf, as narrow if that fits. */
 static size_t rewrite_leaf(struct bytes chunk, struct chunk_span span, struct register_list list, uint8_t *ret_chunk)
 {
     uint8_t ranks[CHUNK_LEAF_REGISTERS] = { 0 };

@@ -9,7 +9,7 @@
 
 /* Reading */
 
-static enum err read_key(const struct open_key *o, const struct seen *key, struct hll *h)
+static enum err read_key(const struct open_key *o, const struct read_result *key, struct hll *h)
 {
     if (!key->exists) return ERR_OK;
     if (key->type == KEY_COUNTER) return hll_parse(key_value(o, key).text, h);
@@ -18,7 +18,7 @@ static enum err read_key(const struct open_key *o, const struct seen *key, struc
     return ERR_OK;
 }
 
-enum err keyspace_hll_read(struct keyspace *k, const struct key_ref *key, struct hll *h, struct seen *ret_key)
+enum err keyspace_hll_read(struct keyspace *k, const struct key_ref *key, struct hll *h, struct read_result *ret_key)
 {
     const struct open_key o = key_lock(k, key);
     key_read(&o, ret_key);
@@ -27,7 +27,7 @@ enum err keyspace_hll_read(struct keyspace *k, const struct key_ref *key, struct
     return err;
 }
 
-static enum err estimate_key(const struct open_key *o, struct seen *key)
+static enum err estimate_key(const struct open_key *o, struct read_result *key)
 {
     struct hll h = { 0 };
     const enum err err = read_key(o, key, &h);
@@ -37,7 +37,7 @@ static enum err estimate_key(const struct open_key *o, struct seen *key)
     return err;
 }
 
-enum err keyspace_hll_count(struct keyspace *k, const struct key_ref *key, struct seen *ret_key)
+enum err keyspace_hll_count(struct keyspace *k, const struct key_ref *key, struct read_result *ret_key)
 {
     const struct open_key o = key_lock(k, key);
     key_read(&o, ret_key);
@@ -49,9 +49,9 @@ enum err keyspace_hll_count(struct keyspace *k, const struct key_ref *key, struc
 
 /* Writing */
 
-/* What to raise, prepared before the lock is taken. */
+/* The registers to raise, prepared before the lock is taken. */
 struct registers {
-    const struct hll *all; /* NULL: the few */
+    const struct hll *all; /* NULL: use `few` */
     struct register_list few;
 };
 
@@ -79,7 +79,7 @@ static enum err delete_other_types(struct open_key *o)
 }
 
 /* A sketch behind the string stays: a peer may be converting it too, and have added elements. */
-static enum err convert_string(struct open_key *o, const struct seen *string, bool may_grow)
+static enum err convert_string(struct open_key *o, const struct read_result *string, bool may_grow)
 {
     struct hll h = { 0 };
     bool has_changed;
@@ -88,21 +88,21 @@ static enum err convert_string(struct open_key *o, const struct seen *string, bo
     if (err == ERR_OK) err = delete_other_types(o);
     if (err == ERR_OK) err = key_assign(o, &(struct assign_request){ .kind = ASSIGN_DELETE });
     if (err != ERR_OK) return err;
-    struct seen sketch;
+    struct read_result sketch;
     key_read(o, &sketch);
     if (!sketch.exists || sketch.expires_ms == string->expires_ms) return ERR_OK;
     return key_set_ttl(o, (struct ttl_request){ TTL_AT, string->expires_ms > 0 ? string->expires_ms : EXPIRY_NEVER });
 }
 
-static enum err write_key(struct open_key *o, const struct seen *key, const struct hll_write *write,
+static enum err write_key(struct open_key *o, const struct read_result *key, const struct hll_write *write,
                           struct registers registers, bool *ret_changed)
 {
     const bool sets_ttl = write->ttl_ms > 0 && !(write->keeps_ttl && key->expires_ms > 0);
-    const bool is_string = key->exists && key->type == KEY_COUNTER, may_grow = !held_is_full(o->k);
+    const bool is_string = key->exists && key->type == KEY_COUNTER, may_grow = !memory_usage_is_full(o->k);
     if (key->exists && !is_string && key->type != KEY_HYPERLOGLOG) return ERR_WRONG_TYPE;
     enum err err = keyspace_may_write(o->k);
     if (err != ERR_OK) return err;
-    if (sets_ttl && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
+    if (sets_ttl && keyspace_ttls_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
     if (is_string) err = convert_string(o, key, may_grow);
     if (err != ERR_OK) return err;
     err = registers.all ? sketch_merge(o, registers.all, may_grow, ret_changed)
@@ -111,7 +111,7 @@ static enum err write_key(struct open_key *o, const struct seen *key, const stru
 }
 
 static enum err write_registers(struct keyspace *k, const struct key_ref *key, const struct hll_write *write,
-                                struct registers registers, bool *ret_changed, struct seen *ret_key)
+                                struct registers registers, bool *ret_changed, struct read_result *ret_key)
 {
     struct open_key o = key_lock(k, key);
     key_read(&o, ret_key);
@@ -122,7 +122,7 @@ static enum err write_registers(struct keyspace *k, const struct key_ref *key, c
 }
 
 static enum err write_many(struct keyspace *k, const struct key_ref *key, const struct hll_write *write,
-                           bool *ret_changed, struct seen *ret_key)
+                           bool *ret_changed, struct read_result *ret_key)
 {
     struct hll all = { 0 };
     if (write->sketch) all = *write->sketch;
@@ -131,7 +131,7 @@ static enum err write_many(struct keyspace *k, const struct key_ref *key, const 
 }
 
 enum err keyspace_hll_write(struct keyspace *k, const struct key_ref *key, const struct hll_write *write,
-                            bool *ret_changed, struct seen *ret_key)
+                            bool *ret_changed, struct read_result *ret_key)
 {
     if (write->sketch || write->count > FEW_ELEMENTS_MAX) return write_many(k, key, write, ret_changed, ret_key);
     struct hll_register items[FEW_ELEMENTS_MAX];

@@ -11,9 +11,10 @@
 #include "keyspace/keyspace.h"
 
 /* The value in *ret_key is the estimate, which is cached until the sketch changes. */
-MUST_USE enum err keyspace_hll_count(struct keyspace *k, const struct key_ref *key, struct seen *ret_key);
+MUST_USE enum err keyspace_hll_count(struct keyspace *k, const struct key_ref *key, struct read_result *ret_key);
 /* Merges the key's sketch, if it exists, into *h. With h NULL it only checks the type. */
-MUST_USE enum err keyspace_hll_read(struct keyspace *k, const struct key_ref *key, struct hll *h, struct seen *ret_key);
+MUST_USE enum err keyspace_hll_read(struct keyspace *k, const struct key_ref *key, struct hll *h,
+                                    struct read_result *ret_key);
 
 struct hll_write {
     const struct bytes *elements; /* to add */
@@ -25,6 +26,6 @@ struct hll_write {
 /* Creates the key if need be. *ret_changed: it is new, or a register has risen. Fails like keyspace_change, and at the
  * memory limit unless there is nothing to write. Only a failed allocation can leave it partly applied. */
 MUST_USE enum err keyspace_hll_write(struct keyspace *k, const struct key_ref *key, const struct hll_write *write,
-                                     bool *ret_changed, struct seen *ret_key);
+                                     bool *ret_changed, struct read_result *ret_key);
 
 #endif

@@ -19,16 +19,16 @@ static void held_chunks_init(struct held_chunks *c, const struct open_key *o, ui
     c->contents = contents_of(o->by.replicas, shard_view(o->s, cell, &c->room));
 }
 
-static const struct share *held_chunks_share(const struct held_chunks *c)
+static const struct replica_entry *held_chunks_entry(const struct held_chunks *c)
 {
-    return &c->contents.view.shares[c->holding.share];
+    return &c->contents.view.entries[c->holding.entry_index];
 }
 
 static bool held_chunks_next(struct held_chunks *c, struct bytes *ret_chunk)
 {
     while (contents_next(&c->contents, &c->holding)) {
         if (c->holding.kind != HOLDING_VALUE) continue;
-        *ret_chunk = assignment_value(&held_chunks_share(c)->entry.extras->assigned).text;
+        *ret_chunk = assignment_value(&held_chunks_entry(c)->entry.extras->assigned).text;
         return true;
     }
     return false;
@@ -100,38 +100,38 @@ static bool next_of_generation(const struct open_key *o, generation_id generatio
 
 static const struct assignment *held_chunks_assignment(const struct held_chunks *c)
 {
-    return &held_chunks_share(c)->entry.extras->assigned;
+    return &held_chunks_entry(c)->entry.extras->assigned;
 }
 
 /* The timestamps in the members of one generation. */
-struct generation_stamps {
+struct generation_timestamps {
     uint64_t deleted; /* of the latest DEL; 0: there is none */
     uint64_t oldest;  /* of the chunks that are held; UINT64_MAX: there are none */
 };
 
-static struct generation_stamps stamps_of(const struct open_key *o, generation_id generation)
+static struct generation_timestamps timestamps_of(const struct open_key *o, generation_id generation)
 {
-    struct generation_stamps stamps = { .oldest = UINT64_MAX };
+    struct generation_timestamps timestamps = { .oldest = UINT64_MAX };
     struct key_member m;
     for (uint32_t cursor = 0; next_of_generation(o, generation, &cursor, &m);) {
         struct held_chunks chunks;
         held_chunks_init(&chunks, o, m.cell);
-        const struct share *reset = chunks.contents.latest_reset;
-        if (reset && reset->entry.extras->assigned.stamp.time > stamps.deleted)
-            stamps.deleted = reset->entry.extras->assigned.stamp.time;
+        const struct replica_entry *reset = chunks.contents.latest_reset;
+        if (reset && reset->entry.extras->assigned.timestamp.time > timestamps.deleted)
+            timestamps.deleted = reset->entry.extras->assigned.timestamp.time;
         for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
             const uint64_t created = held_chunks_assignment(&chunks)->created;
-            if (created > 0 && created < stamps.oldest) stamps.oldest = created;
+            if (created > 0 && created < timestamps.oldest) timestamps.oldest = created;
         }
     }
-    return stamps;
+    return timestamps;
 }
 
 /* For a replica's first chunk of a member. */
-static uint64_t shared_stamp(struct generation_stamps stamps, generation_id generation)
+static uint64_t shared_timestamp(struct generation_timestamps timestamps, generation_id generation)
 {
-    if (stamps.oldest > stamps.deleted && stamps.oldest < UINT64_MAX) return stamps.oldest;
-    return generation_born(generation) > stamps.deleted ? generation_born(generation) : stamps.deleted + 1;
+    if (timestamps.oldest > timestamps.deleted && timestamps.oldest < UINT64_MAX) return timestamps.oldest;
+    return generation_born(generation) > timestamps.deleted ? generation_born(generation) : timestamps.deleted + 1;
 }
 
 /* Hides the chunks up to that time. A deletion also clears the own chunk, so a later one is written again. */
@@ -146,7 +146,7 @@ static enum err delete_older_chunks(struct open_key *o, struct key_member *m, ui
     for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
         const uint64_t created = held_chunks_assignment(&chunks)->created;
         has_older |= created > 0 && created <= deleted;
-        if (created <= deleted || held_chunks_share(&chunks)->replica != own) continue;
+        if (created <= deleted || held_chunks_entry(&chunks)->replica != own) continue;
         if (chunk.len == 0 || chunk.len > sizeof copy) continue;
         later.value.text = bytes_of(memcpy(copy, chunk.ptr, chunk.len), chunk.len);
         later.generation = chunks.holding.generation;
@@ -159,12 +159,12 @@ static enum err delete_older_chunks(struct open_key *o, struct key_member *m, ui
 
 enum err sketch_complete_deletion(struct open_key *o, generation_id generation)
 {
-    const struct generation_stamps stamps = stamps_of(o, generation);
-    if (stamps.oldest > stamps.deleted) return ERR_OK;
+    const struct generation_timestamps timestamps = timestamps_of(o, generation);
+    if (timestamps.oldest > timestamps.deleted) return ERR_OK;
     enum err err = ERR_OK;
     struct key_member m;
     for (uint32_t cursor = 0; err == ERR_OK && next_of_generation(o, generation, &cursor, &m);)
-        err = delete_older_chunks(o, &m, stamps.deleted);
+        err = delete_older_chunks(o, &m, timestamps.deleted);
     return err;
 }
 
@@ -194,7 +194,7 @@ static void place_find(struct place *p, const struct open_key *o, generation_id 
     held_chunks_init(&chunks, o, p->member.cell);
     for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
         p->holds_chunks = true;
-        if (held_chunks_share(&chunks)->replica == own) {
+        if (held_chunks_entry(&chunks)->replica == own) {
             p->own = chunk;
             p->own_created = held_chunks_assignment(&chunks)->created;
         }
@@ -238,7 +238,8 @@ static enum err place_write(struct place *p, struct open_key *o, generation_id g
     uint8_t chunk[CHUNK_BYTES_MAX];
     const size_t len = chunk_write(p->own, p->span, list, chunk);
     if (len == 0) return ERR_TOO_LONG;
-    const uint64_t created = p->own_created > 0 ? p->own_created : shared_stamp(stamps_of(o, generation), generation);
+    const uint64_t created =
+        p->own_created > 0 ? p->own_created : shared_timestamp(timestamps_of(o, generation), generation);
     const struct assign_request request = { .kind = ASSIGN_IF_ABSENT,
                                             .value = { .form = VALUE_TEXT, .text = bytes_of(chunk, len) },
                                             .generation = generation,

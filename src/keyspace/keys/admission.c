@@ -28,10 +28,10 @@ static struct write_cost cost_in_cell(const struct open_key *o, const struct pla
 static struct write_cost member_cost(const struct open_key *o, const struct planned_write *write)
 {
     if (write->member.len > NAME_BYTES_MAX) return (struct write_cost){ 0 };
-    struct seen seen;
+    struct read_result reading;
     const struct key_member m = key_member_find(o, write->type, write->member);
-    key_member_see(o, &m, &seen);
-    return cost_in_cell(o, write, m.cell, seen.exists);
+    key_member_read(o, &m, &reading);
+    return cost_in_cell(o, write, m.cell, reading.exists);
 }
 
 struct write_cost key_copy_cost(const struct open_key *from, size_t key_len)
@@ -59,10 +59,10 @@ static uint64_t job_working_bytes(struct write_cost cost)
 struct write_cost keyspace_write_cost(struct keyspace *k, const struct key_ref *key, const struct planned_write *write)
 {
     const struct open_key o = key_lock(k, key);
-    struct seen seen;
-    key_read(&o, &seen);
+    struct read_result reading;
+    key_read(&o, &reading);
     struct write_cost cost =
-        write->type == KEY_COUNTER ? cost_in_cell(&o, write, o.counter, seen.exists) : member_cost(&o, write);
+        write->type == KEY_COUNTER ? cost_in_cell(&o, write, o.counter, reading.exists) : member_cost(&o, write);
     if (write->copies || write->deletes) {
         const struct write_cost all = key_copy_cost(&o, key->name.len);
         cost.working += write->copies ? job_working_bytes(all) : at_most(all.working, JOB_WORKING_BYTES);
@@ -84,20 +84,20 @@ enum err key_admit_members(const struct open_key *o, const struct member_writes 
         cost_add(&cost, cost_of_plan(o, &write));
         has_text |= write.text_len > 0;
     }
-    if (!is_capped && held_has_room(o->k, cost.stored)) return ERR_OK; /* even if all are new */
+    if (!is_capped && memory_usage_has_room(o->k, cost.stored)) return ERR_OK; /* even if all are new */
     cost = (struct write_cost){ 0 };
     for (uint32_t i = 0; i < writes->count; i++) {
         const struct planned_write write = writes->plan(writes->write, writes->items, i);
         cost_add(&cost, member_cost(o, &write));
     }
-    if (cost.stored > 0 && !held_has_room(o->k, has_text ? cost.stored : 0)) return ERR_NOMEM;
+    if (cost.stored > 0 && !memory_usage_has_room(o->k, has_text ? cost.stored : 0)) return ERR_NOMEM;
     return keyspace_can_store(o->k, cost.stored) && keyspace_reserve(o->k, cost.working) ? ERR_OK : ERR_NOMEM;
 }
 
 enum err key_admit_removal(const struct open_key *o, uint64_t count)
 {
     const struct write_cost cost = cost_of_members(at_most(count, KEY_ATOMIC_MEMBERS_MAX), o->key.name.len, 0);
-    return held_reserve(o->k, cost.working) ? ERR_OK : ERR_NOMEM;
+    return memory_usage_reserve(o->k, cost.working) ? ERR_OK : ERR_NOMEM;
 }
 
 enum err key_admit_pop(struct keyspace *k, struct buffer *page, uint64_t count, size_t bytes)
@@ -107,7 +107,7 @@ enum err key_admit_pop(struct keyspace *k, struct buffer *page, uint64_t count, 
     const uint64_t uncommitted = at_most(count, KEY_ATOMIC_MEMBERS_MAX);
     const uint64_t working_bytes = cost_of_members(uncommitted, 0, bytes / count * uncommitted).working;
     const uint64_t reply_bytes = bytes + 32 * count; /* a buffer that doubles takes up to three times its length */
-    return held_reserve(k, working_bytes + 3 * reply_bytes) ? ERR_OK : ERR_NOMEM;
+    return memory_usage_reserve(k, working_bytes + 3 * reply_bytes) ? ERR_OK : ERR_NOMEM;
 }
 
 enum err key_admit_replacement(const struct open_key *target, uint64_t count, struct write_cost cost, bool is_move,
@@ -117,14 +117,14 @@ enum err key_admit_replacement(const struct open_key *target, uint64_t count, st
     const uint64_t growth = count > replaced ? cost.stored / count * (count - replaced) : 0;
     if (!is_move && !keyspace_in_section() && !keyspace_can_store(target->k, growth)) return ERR_NOMEM;
     const bool is_sliced = count > KEY_ATOMIC_MEMBERS_MAX || cost.stored > KEY_ATOMIC_TEXT_BYTES_MAX;
-    if (!held_reserve(target->k, is_sliced ? job_working_bytes(cost) : cost.working)) return ERR_NOMEM;
+    if (!memory_usage_reserve(target->k, is_sliced ? job_working_bytes(cost) : cost.working)) return ERR_NOMEM;
     ret_budget->bytes = is_sliced ? cost.stored : 0;
-    atomic_fetch_add(&target->k->held->job_bytes, ret_budget->bytes);
+    atomic_fetch_add(&target->k->usage->job_bytes, ret_budget->bytes);
     return ERR_OK;
 }
 
 void job_budget_release(struct keyspace *k, struct job_budget *budget)
 {
-    if (budget->bytes > 0) atomic_fetch_sub(&k->held->job_bytes, budget->bytes);
+    if (budget->bytes > 0) atomic_fetch_sub(&k->usage->job_bytes, budget->bytes);
     budget->bytes = 0;
 }

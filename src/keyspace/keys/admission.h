@@ -17,7 +17,7 @@ struct member_writes {
 /* ERR_NOMEM. At the memory limit, it refuses new members and longer text. */
 MUST_USE enum err key_admit_members(const struct open_key *o, const struct member_writes *writes);
 
-/* For a removal of so many members that the request does not name. ERR_NOMEM. */
+/* For removing `count` members that the request does not name. ERR_NOMEM. */
 MUST_USE enum err key_admit_removal(const struct open_key *o, uint64_t count);
 
 /* For one that also returns them on a page, which has to grow by so many bytes. Failing later would lose the members.

@@ -3,7 +3,7 @@
 
 #define STORED_MEMBERS_MAX (64u << 10) /* deleted fields are visited too, until they are collected */
 
-bool hash_is_ordered(const struct open_key *o, const struct seen *key)
+bool hash_is_ordered(const struct open_key *o, const struct read_result *key)
 {
     return key->exists && key->type == KEY_HASH && key->value > 1 && key->value <= ORDERED_FIELDS_MAX &&
            key_collection(o)->members.count <= STORED_MEMBERS_MAX;
@@ -23,9 +23,9 @@ uint32_t hash_order_fields(const struct open_key *o, struct ordered_field ret_fi
 {
     uint32_t count = 0, cursor = 0;
     for (struct ordered_field field; key_member_next(o, &cursor, &field.member);) {
-        key_member_see(o, &field.member, &field.seen);
-        if (field.seen.commit > *commit) *commit = field.seen.commit;
-        if (!field.seen.exists || field.member.type != KEY_HASH || count == ORDERED_FIELDS_MAX) continue;
+        key_member_read(o, &field.member, &field.reading);
+        if (field.reading.commit > *commit) *commit = field.reading.commit;
+        if (!field.reading.exists || field.member.type != KEY_HASH || count == ORDERED_FIELDS_MAX) continue;
         field.position = position_of_field(o->s, shard_cell(o->s, field.member.cell), o->by);
         uint32_t at = count++;
         for (; at > 0 && precedes(&field, &ret_fields[at - 1]); at--) ret_fields[at] = ret_fields[at - 1];

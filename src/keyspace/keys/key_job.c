@@ -19,7 +19,7 @@ struct progress {
     bool copies, moves, has_copied;
     bool has_copied_whole; /* in this step, by the hook of the type */
     enum key_type type;    /* of the members to copy */
-    uint64_t expires_ms;   /* of the source, as in struct seen */
+    uint64_t expires_ms;   /* of the source, as in struct read_result */
     uint32_t cursor;
     uint64_t commit;
     void *metadata; /* the state of metadata_hooks.copy */
@@ -48,12 +48,12 @@ static void depend_on(uint64_t *commit, uint64_t other)
 /* Steps. The shards of both keys are locked. */
 
 static enum err assign_copy(const struct open_key *from, struct open_key *to, const struct key_member *m,
-                            const struct seen *seen)
+                            const struct read_result *reading)
 {
     const uint32_t position =
         m->type == KEY_HASH ? position_of_field(from->s, shard_cell(from->s, m->cell), from->by) : 0;
     struct assign_request request = { .kind = ASSIGN_KEEPING_TTL,
-                                      .value = key_member_value(from, m, seen),
+                                      .value = key_member_value(from, m, reading),
                                       .position = &position };
     struct decimal_text room;
     if (key_types[m->type].refine_value) key_types[m->type].refine_value(from, m, &request.value, &room);
@@ -63,7 +63,7 @@ static enum err assign_copy(const struct open_key *from, struct open_key *to, co
 }
 
 /* Between the steps of a job, the target can expire, get another type, or keep its old TTL through a write. */
-static bool takes_copy(const struct progress *p, const struct open_key *to, struct seen *ret_target)
+static bool takes_copy(const struct progress *p, const struct open_key *to, struct read_result *ret_target)
 {
     key_read(to, ret_target);
     return ret_target->exists ? ret_target->type == p->type : p->expires_ms == 0 || p->expires_ms > view_ms(to->by);
@@ -71,7 +71,7 @@ static bool takes_copy(const struct progress *p, const struct open_key *to, stru
 
 static enum err copy_metadata(struct progress *p, const struct open_key *from, struct open_key *to)
 {
-    struct seen target;
+    struct read_result target;
     const struct metadata_hooks *hooks = key_types[p->type].metadata;
     return hooks && takes_copy(p, to, &target) ? hooks->copy(&p->metadata, from, to, p->cursor) : ERR_OK;
 }
@@ -82,16 +82,16 @@ static void progress_release(struct progress *p)
 }
 
 static enum err write_copy(struct progress *p, const struct open_key *from, struct open_key *to,
-                           const struct key_member *m, const struct seen *seen)
+                           const struct key_member *m, const struct read_result *reading)
 {
-    struct seen target;
+    struct read_result target;
     if (!takes_copy(p, to, &target)) return ERR_OK;
     const struct metadata_hooks *hooks = key_types[m->type].metadata;
     const enum err as_metadata = hooks ? hooks->copy_member(from, m, to) : ERR_NOT_FOUND;
     if (as_metadata != ERR_NOT_FOUND) return as_metadata;
     const bool sets_ttl = (!p->has_copied || !target.exists) && target.expires_ms != p->expires_ms;
     p->has_copied_whole = key_types[m->type].copy != NULL;
-    const enum err err = p->has_copied_whole ? key_types[m->type].copy(from, to) : assign_copy(from, to, m, seen);
+    const enum err err = p->has_copied_whole ? key_types[m->type].copy(from, to) : assign_copy(from, to, m, reading);
     p->has_copied = true;
     if (err != ERR_OK || !sets_ttl) return err;
     return key_set_ttl(to, (struct ttl_request){ TTL_AT, p->expires_ms > 0 ? p->expires_ms : EXPIRY_NEVER });
@@ -99,11 +99,11 @@ static enum err write_copy(struct progress *p, const struct open_key *from, stru
 
 static enum err copy_member(struct progress *p, struct open_key *from, struct open_key *to, struct key_member *m)
 {
-    struct seen seen;
-    key_member_see(from, m, &seen);
-    depend_on(&p->commit, seen.commit);
-    const bool is_copied = seen.exists && m->type == p->type && !p->has_copied_whole;
-    const enum err err = is_copied ? write_copy(p, from, to, m, &seen) : ERR_OK;
+    struct read_result reading;
+    key_member_read(from, m, &reading);
+    depend_on(&p->commit, reading.commit);
+    const bool is_copied = reading.exists && m->type == p->type && !p->has_copied_whole;
+    const enum err err = is_copied ? write_copy(p, from, to, m, &reading) : ERR_OK;
     return err == ERR_OK && p->moves ? key_member_delete(from, m) : err;
 }
 
@@ -179,7 +179,7 @@ static bool slice_takes(struct key_slice *slice, const struct open_key *o)
     return !slice_is_exceeded(slice);
 }
 
-/* Does it all, or makes a job of it. */
+/* Does the work at once, or creates a job for it. */
 static enum err start(struct progress *p, struct open_key *from, struct open_key *to, bool is_atomic,
                       struct key_job **ret_job)
 {
@@ -220,7 +220,7 @@ struct key_job *key_job_new(struct keyspace *k, const struct key_ref *key, const
 
 static bool has_been_taken(const struct key_job *job, const struct key_ref *key)
 {
-    return held_is_taken(job->k, keyspace_shard(job->k, key->hash), job->progress.commit);
+    return shard_changes_are_taken(job->k, keyspace_shard(job->k, key->hash), job->progress.commit);
 }
 
 enum job_state key_job_state(struct key_job *job)
@@ -234,7 +234,7 @@ enum job_state key_job_state(struct key_job *job)
  * away, as a second RENAME of it does, the target has to stay. */
 static enum err read_source(struct progress *p, const struct open_key *from)
 {
-    struct seen source;
+    struct read_result source;
     key_read(from, &source);
     p->expires_ms = source.expires_ms;
     if (source.exists && source.type == p->type) return ERR_OK;
@@ -317,13 +317,13 @@ enum err key_job_finish(struct key_job *job, uint64_t *commit)
 
 /* Copying */
 
-static void see(const struct open_key *o, uint64_t *commit, struct seen *ret_seen)
+static void read_key(const struct open_key *o, uint64_t *commit, struct read_result *ret_reading)
 {
-    key_read(o, ret_seen);
-    depend_on(commit, ret_seen->commit);
+    key_read(o, ret_reading);
+    depend_on(commit, ret_reading->commit);
 }
 
-static enum err copy_counter(struct key_pair *pair, const struct seen *source, bool moves)
+static enum err copy_counter(struct key_pair *pair, const struct read_result *source, bool moves)
 {
     struct assign_request value = { .kind = ASSIGN_SET, .value = key_value(&pair->from, source) };
     if (source->expires_ms > 0) value.ttl = (struct ttl_request){ TTL_AT, source->expires_ms };
@@ -333,9 +333,9 @@ static enum err copy_counter(struct key_pair *pair, const struct seen *source, b
 
 static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uint64_t *commit, struct key_job **ret_job)
 {
-    struct seen source, target;
-    see(&pair->from, commit, &source);
-    see(&pair->to, commit, &target);
+    struct read_result source, target;
+    read_key(&pair->from, commit, &source);
+    read_key(&pair->to, commit, &target);
     if (!source.exists) return ERR_NOT_FOUND;
     if (target.exists && !copy->replaces) return ERR_EXISTS;
     if (copy->from.db == copy->to.db && bytes_equal(copy->from.name, copy->to.name)) return ERR_OK;
@@ -343,7 +343,8 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uin
     if (err == ERR_OK && key_types[source.type].may_copy) err = key_types[source.type].may_copy(&pair->from);
     if (err != ERR_OK) return err;
     const bool is_collection = source.type != KEY_COUNTER;
-    if (!copy->moves && (is_collection || source.form == VALUE_TEXT || !target.exists) && held_is_full(pair->to.k))
+    if (!copy->moves && (is_collection || source.form == VALUE_TEXT || !target.exists) &&
+        memory_usage_is_full(pair->to.k))
         return ERR_NOMEM;
     struct job_budget budget = { 0 };
     if (is_collection)
@@ -362,9 +363,9 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uin
         (*ret_job)->budget = budget;
     else
         job_budget_release(pair->to.k, &budget);
-    held_weigh(pair->to.k, pair->to.s);
-    see(&pair->from, commit, &source);
-    see(&pair->to, commit, &target);
+    memory_usage_update(pair->to.k, pair->to.s);
+    read_key(&pair->from, commit, &source);
+    read_key(&pair->to, commit, &target);
     depend_on(commit, p.commit);
     return err;
 }

@@ -25,7 +25,7 @@ MUST_USE enum err key_job_step(struct key_job *job);
 bool key_job_is_computing(const struct key_job *job);
 /* The present length of the key that it writes, or of the one that it copies if that is longer. */
 uint64_t key_job_members(const struct key_job *job);
-/* What the reply waits for. */
+/* The commit that the reply waits for. */
 uint64_t key_job_commit(const struct key_job *job);
 /* Jobs form lists, of which the functions above see the first. These add a list (NULL is fine), and free the first.
  * While a job exists, the node neither leaves its cluster nor changes its replica id. */

@@ -13,9 +13,9 @@ struct scan {
 };
 
 static struct member_value member_value_of(const struct open_key *o, const struct key_member *m,
-                                           const struct seen *seen, struct decimal_text *room)
+                                           const struct read_result *reading, struct decimal_text *room)
 {
-    struct value value = key_member_value(o, m, seen);
+    struct value value = key_member_value(o, m, reading);
     if (key_types[m->type].refine_value) key_types[m->type].refine_value(o, m, &value, room);
     struct member_value member = { .name = m->name, .exists = true, .form = value.form };
     if (value.form == VALUE_INTEGER)
@@ -30,13 +30,13 @@ static bool scan_next(struct scan *scan, struct member_value *ret_member)
 {
     while (!slice_is_exceeded(&scan->slice)) {
         struct key_member m;
-        struct seen seen;
+        struct read_result reading;
         if (!key_member_next(&scan->key, &scan->cursor, &m)) return false;
         scan->slice.members++;
-        key_member_see(&scan->key, &m, &seen);
-        if (seen.commit > scan->commit) scan->commit = seen.commit;
-        if (!seen.exists || m.type != scan->type) continue;
-        *ret_member = member_value_of(&scan->key, &m, &seen, &scan->room);
+        key_member_read(&scan->key, &m, &reading);
+        if (reading.commit > scan->commit) scan->commit = reading.commit;
+        if (!reading.exists || m.type != scan->type) continue;
+        *ret_member = member_value_of(&scan->key, &m, &reading, &scan->room);
         scan->slice.text_bytes += ret_member->text.len;
         return true;
     }
@@ -61,11 +61,11 @@ static void page_append(struct member_page *page, const struct member_value *mem
 }
 
 void member_page_add(struct member_page *page, const struct open_key *o, const struct key_member *m,
-                     const struct seen *seen)
+                     const struct read_result *reading)
 {
     struct decimal_text room;
     const struct member_value member =
-        page->omits_values ? (struct member_value){ .name = m->name } : member_value_of(o, m, seen, &room);
+        page->omits_values ? (struct member_value){ .name = m->name } : member_value_of(o, m, reading, &room);
     page_append(page, &member);
 }
 
@@ -75,10 +75,10 @@ bool member_page_add_ordered(struct member_page *page, const struct open_key *o,
     const uint32_t count = hash_order_fields(o, fields, commit);
     size_t text_bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (fields[i].seen.form == VALUE_TEXT) text_bytes += key_member_text_bytes(o, &fields[i].member);
+        if (fields[i].reading.form == VALUE_TEXT) text_bytes += key_member_text_bytes(o, &fields[i].member);
     }
     const bool fits = text_bytes <= KEY_ATOMIC_TEXT_BYTES_MAX;
-    for (uint32_t i = 0; fits && i < count; i++) member_page_add(page, o, &fields[i].member, &fields[i].seen);
+    for (uint32_t i = 0; fits && i < count; i++) member_page_add(page, o, &fields[i].member, &fields[i].reading);
     for (uint32_t i = count; !fits && page->order && i > 0; i--) buffer_u32(page->order, fields[i - 1].member.cell);
     return fits;
 }
@@ -98,7 +98,8 @@ static enum err fill_in_order(struct scan *scan, struct member_page *page)
     return order->failed ? ERR_NOMEM : buffer_end(&page->bytes);
 }
 
-static enum err fill_page(struct scan *scan, const struct seen *key, uint32_t count_max, struct member_page *page)
+static enum err fill_page(struct scan *scan, const struct read_result *key, uint32_t count_max,
+                          struct member_page *page)
 {
     member_page_clear(page);
     if (scan->cursor == 0 && key->value <= count_max && hash_is_ordered(&scan->key, key) &&
@@ -116,7 +117,7 @@ static enum err fill_page(struct scan *scan, const struct seen *key, uint32_t co
 }
 
 enum err keyspace_scan_members(struct keyspace *k, const struct key_ref *key, enum key_type type, uint32_t count_max,
-                               struct member_page *page, struct seen *ret_key)
+                               struct member_page *page, struct read_result *ret_key)
 {
     REQUIRE(count_max > 0);
     struct scan scan = { .key = key_lock(k, key), .type = type, .cursor = page->cursor };
@@ -158,41 +159,41 @@ static uint64_t digest_slice(struct scan *scan)
 }
 
 /* True if the members are still to be added. */
-static bool fingerprint_begin(const struct open_key *o, struct seen *ret_seen)
+static bool fingerprint_begin(const struct open_key *o, struct read_result *ret_reading)
 {
-    key_read(o, ret_seen);
-    if (key_types[ret_seen->type].digest) {
-        ret_seen->value = (int64_t)key_types[ret_seen->type].digest(o);
-    } else if (ret_seen->exists && ret_seen->type != KEY_COUNTER) {
-        ret_seen->value = ret_seen->type;
+    key_read(o, ret_reading);
+    if (key_types[ret_reading->type].digest) {
+        ret_reading->value = (int64_t)key_types[ret_reading->type].digest(o);
+    } else if (ret_reading->exists && ret_reading->type != KEY_COUNTER) {
+        ret_reading->value = ret_reading->type;
         return true;
-    } else if (ret_seen->form != VALUE_INTEGER) {
+    } else if (ret_reading->form != VALUE_INTEGER) {
         struct decimal_text room;
-        const struct value value = key_value(o, ret_seen);
-        ret_seen->value = (int64_t)keyspace_hash_key(o->k, value_bytes(&value, &room));
+        const struct value value = key_value(o, ret_reading);
+        ret_reading->value = (int64_t)keyspace_hash_key(o->k, value_bytes(&value, &room));
     }
     return false;
 }
 
-bool keyspace_fingerprint_step(struct keyspace *k, const struct key_ref *key, struct fingerprint *print,
+bool keyspace_fingerprint_step(struct keyspace *k, const struct key_ref *key, struct fingerprint *state,
                                struct key_slice *slice)
 {
-    struct scan scan = { .key = key_lock(k, key), .cursor = print->cursor };
-    if (print->cursor > 0 || fingerprint_begin(&scan.key, &print->seen)) {
-        scan.type = print->seen.type;
-        scan.commit = print->seen.commit;
-        print->seen.value ^= (int64_t)digest_slice(&scan);
-        print->seen.commit = scan.commit;
+    struct scan scan = { .key = key_lock(k, key), .cursor = state->cursor };
+    if (state->cursor > 0 || fingerprint_begin(&scan.key, &state->reading)) {
+        scan.type = state->reading.type;
+        scan.commit = state->reading.commit;
+        state->reading.value ^= (int64_t)digest_slice(&scan);
+        state->reading.commit = scan.commit;
     }
     key_unlock(&scan.key);
-    print->cursor = scan.cursor;
+    state->cursor = scan.cursor;
     slice_add(slice, scan.slice);
-    return print->cursor == 0;
+    return state->cursor == 0;
 }
 
-void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen)
+void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct read_result *ret_reading)
 {
-    struct fingerprint print = { 0 };
-    while (!keyspace_fingerprint_step(k, key, &print, &(struct key_slice){ 0 })) spinlock_pause();
-    *ret_seen = print.seen;
+    struct fingerprint state = { 0 };
+    while (!keyspace_fingerprint_step(k, key, &state, &(struct key_slice){ 0 })) spinlock_pause();
+    *ret_reading = state.reading;
 }

@@ -27,8 +27,8 @@ static inline void member_value_set(struct member_value *member, struct bytes by
 /* Of the text in one read that can repeat a value. */
 #define READ_BYTES_MAX (64u << 20)
 
-/* A copy of some members. One that exists from the first page to the last is on exactly one of them. A page
- * of a large collection takes bounded work, so it may be short or empty with more behind it. */
+/* A copy of some members. One that exists from the first page to the last is on exactly one of them. A page of a large
+ * collection takes bounded work, so it may be short or empty although more follow. */
 struct member_page {
     uint32_t cursor; /* 0 before the first page and after the last; any value is safe */
     uint32_t count;
@@ -43,7 +43,7 @@ struct member_page {
  * page->order is set.
  * ERR_WRONG_TYPE if the key has another type. *ret_key describes the key; its commit covers the whole result. */
 MUST_USE enum err keyspace_scan_members(struct keyspace *k, const struct key_ref *key, enum key_type type,
-                                        uint32_t count_max, struct member_page *page, struct seen *ret_key);
+                                        uint32_t count_max, struct member_page *page, struct read_result *ret_key);
 /* False after the last. The name and the text are views of the page. */
 bool member_page_next(struct member_page *page, struct member_value *ret_member);
 
@@ -53,17 +53,17 @@ struct key_member;
 struct open_key;
 void member_page_clear(struct member_page *page);
 void member_page_add(struct member_page *page, const struct open_key *o, const struct key_member *m,
-                     const struct seen *seen);
+                     const struct read_result *reading);
 bool member_page_add_ordered(struct member_page *page, const struct open_key *o, uint64_t *commit);
 
 /* As keyspace_get, but the value is a checksum unless the key holds an integer. */
-void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen);
-/* The same, one slice at a time. *print starts as zeroes. Adds its work to *slice, and returns true when it is done. */
+void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct read_result *ret_reading);
+/* The same, one slice at a time. *state starts as zeroes. Adds its work to *slice, and returns true when it is done. */
 struct fingerprint {
-    struct seen seen;
+    struct read_result reading;
     uint32_t cursor;
 };
-bool keyspace_fingerprint_step(struct keyspace *k, const struct key_ref *key, struct fingerprint *print,
+bool keyspace_fingerprint_step(struct keyspace *k, const struct key_ref *key, struct fingerprint *state,
                                struct key_slice *slice);
 
 #endif

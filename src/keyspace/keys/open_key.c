@@ -54,24 +54,24 @@ void key_yield(struct open_key *o)
     *o = key_lock(o->k, &key);
 }
 
-void key_read(const struct open_key *o, struct seen *ret_seen)
+void key_read(const struct open_key *o, struct read_result *ret_reading)
 {
-    *ret_seen = (struct seen){ 0 };
-    if (o->counter > 0) shard_see(o->k, o->s, o->counter, o->by, ret_seen);
+    *ret_reading = (struct read_result){ 0 };
+    if (o->counter > 0) shard_read(o->k, o->s, o->counter, o->by, ret_reading);
     struct collection *h = key_collection(o);
-    if (!h || ret_seen->exists) return;
+    if (!h || ret_reading->exists) return;
     collection_update(o->s, h, o->by); /* a write may have left it ungrouped */
-    if (h->commit > ret_seen->commit) ret_seen->commit = h->commit;
+    if (h->commit > ret_reading->commit) ret_reading->commit = h->commit;
     if (h->length == 0) return;
-    ret_seen->exists = true;
-    ret_seen->type = (enum key_type)h->type;
-    ret_seen->value = h->length;
-    ret_seen->expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
+    ret_reading->exists = true;
+    ret_reading->type = (enum key_type)h->type;
+    ret_reading->value = h->length;
+    ret_reading->expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
 }
 
-struct value key_value(const struct open_key *o, const struct seen *seen)
+struct value key_value(const struct open_key *o, const struct read_result *reading)
 {
-    return shard_value(o->s, o->counter, o->by, seen);
+    return shard_value(o->s, o->counter, o->by, reading);
 }
 
 /* Writing */
@@ -126,15 +126,15 @@ struct key_member key_member_find(const struct open_key *o, enum key_type type, 
     return m;
 }
 
-void key_member_see(const struct open_key *o, const struct key_member *m, struct seen *ret_seen)
+void key_member_read(const struct open_key *o, const struct key_member *m, struct read_result *ret_reading)
 {
-    *ret_seen = (struct seen){ 0 };
-    if (m->cell > 0) shard_see(o->k, o->s, m->cell, o->by, ret_seen);
+    *ret_reading = (struct read_result){ 0 };
+    if (m->cell > 0) shard_read(o->k, o->s, m->cell, o->by, ret_reading);
 }
 
-struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct seen *seen)
+struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct read_result *reading)
 {
-    return shard_value(o->s, m->cell, o->by, seen);
+    return shard_value(o->s, m->cell, o->by, reading);
 }
 
 size_t key_member_text_bytes(const struct open_key *o, const struct key_member *m)
@@ -143,7 +143,7 @@ size_t key_member_text_bytes(const struct open_key *o, const struct key_member *
     const struct counter_view view = shard_view(o->s, m->cell, &room);
     size_t bytes = 0;
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct extras *x = view.shares[i].entry.extras;
+        const struct extras *x = view.entries[i].entry.extras;
         if (x) bytes += x->assigned.text_len;
     }
     return bytes;
@@ -155,18 +155,18 @@ static enum err reserve_member(struct open_key *o, struct key_member *m)
     return m->cell > 0 ? ERR_OK : create_cell(o, &parts, m->hash, &m->cell);
 }
 
-enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen)
+enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct read_result *ret_reading)
 {
     const bool is_new_field = m->cell == 0 && m->type == KEY_HASH && o->collection > 0;
     const uint32_t position = is_new_field ? position_of_new_field(key_collection(o)) : 0;
     if (position > 0 && FORCE(SPILL) && reserve_member(o, m) != ERR_OK) return ERR_NOMEM;
-    if (m->cell > 0) return shard_add_admitted(o->k, o->s, m->cell, delta, o->by, ret_seen);
+    if (m->cell > 0) return shard_add_admitted(o->k, o->s, m->cell, delta, o->by, ret_reading);
     const struct name_parts parts = member_name(o, m);
     struct name_buffer room;
     void *retired = NULL;
     const uint32_t cell = shard_next_cell(o->s);
-    const enum err err =
-        shard_add_new(o->k, o->s, m->hash, name_encode(&parts, room.bytes), position, delta, o->by, ret_seen, &retired);
+    const enum err err = shard_add_new(o->k, o->s, m->hash, name_encode(&parts, room.bytes), position, delta, o->by,
+                                       ret_reading, &retired);
     mem_free(retired);
     if (err != ERR_OK) return err;
     m->cell = cell;
@@ -174,20 +174,21 @@ enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
     return ERR_OK;
 }
 
-enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount, struct seen *ret_seen)
+enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount,
+                                struct read_result *ret_reading)
 {
     if (m->cell > 0 && shard_add_decimal_plain(o->k, o->s, m->cell, amount, o->by)) {
-        key_member_see(o, m, ret_seen);
+        key_member_read(o, m, ret_reading);
         return ERR_OK;
     }
     const struct add_request request = add_request_of_decimal(amount);
     if (request.fraction == 0) {
-        key_member_see(o, m, ret_seen);
-        if (ret_seen->form == VALUE_INTEGER) return key_member_add(o, m, request.delta, ret_seen);
+        key_member_read(o, m, ret_reading);
+        if (ret_reading->form == VALUE_INTEGER) return key_member_add(o, m, request.delta, ret_reading);
     }
     enum err err = reserve_member(o, m);
     if (err == ERR_OK) err = shard_add_general(o->k, o->s, m->cell, o->by, &request);
-    key_member_see(o, m, ret_seen);
+    key_member_read(o, m, ret_reading);
     return err;
 }
 

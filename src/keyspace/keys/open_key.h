@@ -53,15 +53,16 @@ static inline bool key_is_large(const struct open_key *o)
     return o->collection > 0 && key_collection(o)->members.count > KEY_ATOMIC_MEMBERS_MAX;
 }
 
-/* What the key shows, whatever its type. */
-void key_read(const struct open_key *o, struct seen *ret_seen);
-MUST_USE static inline enum err key_read_as(const struct open_key *o, enum key_type type, struct seen *ret_seen)
+/* Reads the key, whatever its type. */
+void key_read(const struct open_key *o, struct read_result *ret_reading);
+MUST_USE static inline enum err key_read_as(const struct open_key *o, enum key_type type,
+                                            struct read_result *ret_reading)
 {
-    key_read(o, ret_seen);
-    return ret_seen->exists && ret_seen->type != type ? ERR_WRONG_TYPE : ERR_OK;
+    key_read(o, ret_reading);
+    return ret_reading->exists && ret_reading->type != type ? ERR_WRONG_TYPE : ERR_OK;
 }
 /* The value of the plain counter that key_read has just found. Text is valid until the counter changes. */
-struct value key_value(const struct open_key *o, const struct seen *seen);
+struct value key_value(const struct open_key *o, const struct read_result *reading);
 /* Sets or removes the TTL of a key that exists, in constant time. */
 MUST_USE enum err key_set_ttl(struct open_key *o, struct ttl_request ttl);
 /* Writes the plain counter. Deleting one that does not exist does nothing. */
@@ -79,15 +80,16 @@ struct key_member {
 };
 
 struct key_member key_member_find(const struct open_key *o, enum key_type type, struct bytes name);
-void key_member_see(const struct open_key *o, const struct key_member *m, struct seen *ret_seen);
-/* After key_member_see; as key_value. */
-struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct seen *seen);
+void key_member_read(const struct open_key *o, const struct key_member *m, struct read_result *ret_reading);
+/* After key_member_read; as key_value. */
+struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct read_result *reading);
 /* The text that it stores, live or not, and that a write to it may have to copy. */
 size_t key_member_text_bytes(const struct open_key *o, const struct key_member *m);
 /* Both fail like shard_add_general. The first is for a member that holds an integer, and is faster. */
-MUST_USE enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen);
+MUST_USE enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
+                                 struct read_result *ret_reading);
 MUST_USE enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount,
-                                         struct seen *ret_seen);
+                                         struct read_result *ret_reading);
 /* By the rule of its type. It also clears what has expired, which a late extension would otherwise bring back. */
 MUST_USE enum err key_member_delete(struct open_key *o, struct key_member *m);
 MUST_USE enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request);

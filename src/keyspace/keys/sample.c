@@ -20,18 +20,18 @@ struct sampling {
     uint64_t commit;
 };
 
-static bool member_exists(struct sampling *x, const struct key_member *m, struct seen *ret_seen)
+static bool member_exists(struct sampling *x, const struct key_member *m, struct read_result *ret_reading)
 {
     x->slice.members++;
-    key_member_see(&x->key, m, ret_seen);
-    if (ret_seen->commit > x->commit) x->commit = ret_seen->commit;
-    return ret_seen->exists && m->type == x->sample->type;
+    key_member_read(&x->key, m, ret_reading);
+    if (ret_reading->commit > x->commit) x->commit = ret_reading->commit;
+    return ret_reading->exists && m->type == x->sample->type;
 }
 
-static void take(struct sampling *x, const struct key_member *m, const struct seen *seen)
+static void take(struct sampling *x, const struct key_member *m, const struct read_result *reading)
 {
     if (!x->page->omits_values) x->slice.text_bytes += key_member_text_bytes(&x->key, m);
-    member_page_add(x->page, &x->key, m, seen);
+    member_page_add(x->page, &x->key, m, reading);
 }
 
 static bool needs_more(const struct sampling *x)
@@ -52,11 +52,11 @@ static bool sample_in_one_pass(struct sampling *x)
 {
     struct member_sample *sample = x->sample;
     for (struct key_member m; needs_more(x);) {
-        struct seen seen;
+        struct read_result reading;
         if (slice_is_exceeded(&x->slice)) return false;
         if (!key_member_next(&x->key, &x->page->cursor, &m)) break;
-        if (!member_exists(x, &m, &seen)) continue;
-        if (random_below(sample->random, sample->left--) < sample->wanted - x->page->count) take(x, &m, &seen);
+        if (!member_exists(x, &m, &reading)) continue;
+        if (random_below(sample->random, sample->left--) < sample->wanted - x->page->count) take(x, &m, &reading);
     }
     return true;
 }
@@ -66,13 +66,13 @@ static void draw(struct sampling *x)
     const struct cell_set *cells = &key_collection(&x->key)->members;
     uint32_t cursor = cell_set_at(cells, (uint32_t)random_below(x->sample->random, cells->count)) - 1;
     struct key_member m;
-    struct seen seen;
+    struct read_result reading;
     x->slice.members += cells->runs_count / RUNS_PER_MEMBER;
-    bool is_new = key_member_next(&x->key, &cursor, &m) && member_exists(x, &m, &seen);
+    bool is_new = key_member_next(&x->key, &cursor, &m) && member_exists(x, &m, &reading);
     for (uint32_t i = 0; i < x->page->count && is_new; i++) is_new = x->sample->drawn[i] != m.cell;
     if (!is_new) return;
     x->sample->drawn[x->page->count] = m.cell;
-    take(x, &m, &seen);
+    take(x, &m, &reading);
 }
 
 static bool sample_by_rank(struct sampling *x)
@@ -87,7 +87,7 @@ static bool sample_by_rank(struct sampling *x)
     return sample_in_one_pass(x);
 }
 
-static bool sample_slice(struct sampling *x, const struct seen *key)
+static bool sample_slice(struct sampling *x, const struct read_result *key)
 {
     struct member_sample *sample = x->sample;
     if (sample->stage == SAMPLE_NOT_BEGUN) {
@@ -106,7 +106,7 @@ static bool sample_slice(struct sampling *x, const struct seen *key)
 }
 
 enum err keyspace_sample_members(struct keyspace *k, const struct key_ref *key, struct member_sample *sample,
-                                 struct member_page *page, struct seen *ret_key)
+                                 struct member_page *page, struct read_result *ret_key)
 {
     struct sampling x = { .key = key_lock(k, key), .sample = sample, .page = page };
     key_read(&x.key, ret_key);

@@ -24,6 +24,6 @@ struct member_sample {
 /* Collects up to count_max members in one page; those that are deleted meanwhile can leave it short. ERR_PARTIAL: call
  * again with the same sample and page. Fails like keyspace_scan_members, and with ERR_READ_TOO_LONG. */
 MUST_USE enum err keyspace_sample_members(struct keyspace *k, const struct key_ref *key, struct member_sample *sample,
-                                          struct member_page *page, struct seen *ret_key);
+                                          struct member_page *page, struct read_result *ret_key);
 
 #endif

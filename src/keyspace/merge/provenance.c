@@ -6,162 +6,164 @@
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 
-/* --- writing --- */
+/* Recording */
 
-/* A cell whose own entry is to say more, and the steps found for one of its lists. */
+/* A cell whose own entry gets provenance, and the items found so far. */
 struct writing {
     const struct keyspace *k;
     struct shard *s;
     uint32_t number;
     struct counter_view view;
-    struct replica_base *steps;
+    struct replica_baseline *found;
     uint32_t count, cap;
 };
 
-/* Those behind one base. Without the version that was seen, or a later one, nothing is known of what came before. */
-static enum err steps_find(struct writing *w, const struct replica_base *item)
+/* For one baseline. Without the observed version or a later one, the earlier versions are unknown. */
+static enum err find_provenance(struct writing *w, const struct replica_baseline *item)
 {
-    const struct trail *trail = replicas_trail(w->k->replicas, item->replica);
-    const struct share *share = view_find(w->view, item->replica);
-    struct entry versions[BLOCK_OLDER_MAX];
-    if (!share || share->entry.seq < item->base.seq || !trail_is_loose(trail, 0, item->base.seq)) return ERR_OK;
-    if (w->cap < w->count + BASE_STEPS_MAX) {
-        const uint32_t cap = 2 * w->cap + BASE_STEPS_MAX;
-        struct replica_base *steps = mem_resize(w->steps, cap * sizeof *steps);
-        if (!steps) return ERR_NOMEM;
-        w->steps = steps;
+    const struct incarnation_history *history = replicas_history(w->k->replicas, item->replica);
+    const struct replica_entry *re = view_find(w->view, item->replica);
+    struct entry versions[BEFORE_IMAGES_MAX];
+    if (!re || re->entry.seq < item->baseline.seq || !incarnations_have_provisional(history, 0, item->baseline.seq))
+        return ERR_OK;
+    if (w->cap < w->count + PROVENANCE_ITEMS_MAX) {
+        const uint32_t cap = 2 * w->cap + PROVENANCE_ITEMS_MAX;
+        struct replica_baseline *found = mem_resize(w->found, cap * sizeof *found);
+        if (!found) return ERR_NOMEM;
+        w->found = found;
         w->cap = cap;
     }
-    const struct older *older = keyspace_older(w->k, w->s);
-    const uint32_t count = older_find(older, w->number, item->replica, item->base.seq, versions);
-    w->count += base_steps(item, trail, versions, count, w->steps + w->count);
+    const struct before_images *images = keyspace_before_images(w->k, w->s);
+    const uint32_t count = before_images_find(images, w->number, item->replica, item->baseline.seq, versions);
+    w->count += baseline_provenance(item, history, versions, count, w->found + w->count);
     return ERR_OK;
 }
 
-static enum err list_write_steps(struct writing *w, struct base_list *list)
+static enum err list_write_provenance(struct writing *w, struct baseline_list *list)
 {
     enum err err = ERR_OK;
     w->count = 0;
     for (uint32_t i = 0; i < list->count && err == ERR_OK; i++) {
-        if (base_list_is_plain(list, i)) err = steps_find(w, &list->items[i]);
+        if (baseline_list_lacks_provenance(list, i)) err = find_provenance(w, &list->items[i]);
     }
-    return err == ERR_OK ? base_list_add(list, w->steps, w->count) : err;
+    return err == ERR_OK ? baseline_list_add(list, w->found, w->count) : err;
 }
 
-bool view_doubt(struct keyspace *k, struct counter_view view, uint32_t own)
+bool view_ignore_divergent(struct keyspace *k, struct counter_view view, uint32_t own)
 {
-    const struct trail *trail = replicas_trail(k->replicas, own);
-    const uint64_t durable = replicas_known(k->replicas, own)->durable;
-    bool has_doubts = false;
+    const struct incarnation_history *history = replicas_history(k->replicas, own);
+    const uint64_t durable = replicas_version(k->replicas, own)->durable;
+    bool has_ignored_baselines = false;
     for (uint32_t i = 0; i < view.count; i++) {
-        struct extras *x = view.shares[i].entry.extras;
-        if (x && view.shares[i].replica != own) has_doubts |= base_list_doubt(&x->bases, own, trail, durable);
+        struct extras *x = view.entries[i].entry.extras;
+        if (x && view.entries[i].replica != own)
+            has_ignored_baselines |= baseline_list_ignore_divergent(&x->baselines, own, history, durable);
     }
-    k->has_steps |= has_doubts;
-    k->has_doubts |= has_doubts;
-    return has_doubts;
+    k->has_provenance |= has_ignored_baselines;
+    k->has_ignored_baselines |= has_ignored_baselines;
+    return has_ignored_baselines;
 }
 
 bool keyspace_ignores_baselines(const struct keyspace *k)
 {
-    return k->has_doubts;
+    return k->has_ignored_baselines;
 }
 
-enum err shard_write_steps(struct keyspace *k, struct shard *s, uint32_t number)
+enum err shard_write_provenance(struct keyspace *k, struct shard *s, uint32_t number)
 {
-    if (!shard_cell(s, number)->open) return ERR_OK;
+    if (!shard_cell(s, number)->pending) return ERR_OK;
     const struct counter_edit edit = shard_begin_edit(s, number);
     if (edit.view.count == 0) return ERR_OK;
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    const bool has_doubts = view_doubt(k, edit.view, own);
+    const bool has_ignored_baselines = view_ignore_divergent(k, edit.view, own);
     struct extras *x = view_find(edit.view, own)->entry.extras;
-    const bool has_bases = x && x->bases.count > 0;
+    const bool has_baselines = x && x->baselines.count > 0;
     enum err err = ERR_OK;
-    if (has_bases) {
+    if (has_baselines) {
         struct writing w = { .k = k, .s = s, .number = number, .view = edit.view };
-        err = list_write_steps(&w, &x->bases);
-        mem_free(w.steps);
-        k->has_steps |= x->bases.has_steps;
+        err = list_write_provenance(&w, &x->baselines);
+        mem_free(w.found);
+        k->has_provenance |= x->baselines.has_provenance;
     }
-    if (has_doubts || has_bases) shard_end_edit_unseen(s, number, &edit);
+    if (has_ignored_baselines || has_baselines) shard_end_invisible_edit(s, number, &edit);
     return err;
 }
 
-/* --- reading --- */
+/* Resolving */
 
-static bool extras_have_steps(const struct extras *x)
+static bool extras_have_provenance(const struct extras *x)
 {
-    return x && (x->bases.has_steps || x->bases.has_parts);
+    return x && (x->baselines.has_provenance || x->baselines.has_divergent);
 }
 
-static bool extras_read_steps(const struct keyspace *k, struct extras *x, const struct fork *fork)
+static bool extras_resolve_provenance(const struct keyspace *k, struct extras *x, const struct divergence *divergence)
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (!extras_have_steps(x)) return false;
-    base_list_read(&x->bases, k->replicas, own, fork);
+    if (!extras_have_provenance(x)) return false;
+    baseline_list_resolve(&x->baselines, k->replicas, own, divergence);
     return true;
 }
 
-void entry_read_steps(struct keyspace *k, const struct entry *entry)
+void entry_resolve_provenance(struct keyspace *k, const struct entry *entry)
 {
-    static const struct fork none;
-    if (extras_read_steps(k, entry->extras, &none)) k->has_steps = true;
+    static const struct divergence none;
+    if (extras_resolve_provenance(k, entry->extras, &none)) k->has_provenance = true;
 }
 
-void shard_read_steps(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                      const struct fork *fork)
+void shard_resolve_provenance(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                              const struct divergence *divergence)
 {
-    if (!k->has_steps || number == 0) return;
+    if (!k->has_provenance || number == 0) return;
     const struct counter_edit edit = shard_begin_edit(s, number);
-    bool has_read = extras_read_steps(k, edit.durable, fork);
+    bool has_resolved = extras_resolve_provenance(k, edit.durable, divergence);
     for (uint32_t i = 0; i < edit.view.count; i++)
-        has_read |= extras_read_steps(k, edit.view.shares[i].entry.extras, fork);
-    if (has_read) shard_end_edit(k, s, number, by, &edit);
+        has_resolved |= extras_resolve_provenance(k, edit.view.entries[i].entry.extras, divergence);
+    if (has_resolved) shard_end_edit(k, s, number, by, &edit);
 }
 
-static bool shard_has_steps(const struct shard *s, uint32_t number)
+static bool shard_has_provenance(const struct shard *s, uint32_t number)
 {
     struct counter_room room;
     const struct counter_view view = shard_view(s, number, &room);
-    bool has_steps = extras_have_steps(shard_begin_edit(s, number).durable);
-    for (uint32_t i = 0; i < view.count; i++) has_steps |= extras_have_steps(view.shares[i].entry.extras);
-    return has_steps;
+    bool has_provenance = extras_have_provenance(shard_begin_edit(s, number).durable);
+    for (uint32_t i = 0; i < view.count; i++) has_provenance |= extras_have_provenance(view.entries[i].entry.extras);
+    return has_provenance;
 }
 
-/* Another reading may bring the counter under a deadline. */
-static enum err shard_read_again(struct keyspace *k, struct shard *s, uint32_t number, bool *ret_has_steps)
+/* Resolving differently may make a TTL apply to the counter. */
+static enum err shard_resolve_again(struct keyspace *k, struct shard *s, uint32_t number, bool *ret_has_provenance)
 {
-    static const struct fork none;
-    if (!shard_has_steps(s, number)) return ERR_OK;
-    enum err err = ends_reserve(keyspace_ends(k, s));
+    static const struct divergence none;
+    if (!shard_has_provenance(s, number)) return ERR_OK;
+    enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
     if (err == ERR_OK) err = shard_expand(s, number);
     if (err != ERR_OK) return err;
     const struct reader_view by = keyspace_view(k, s);
-    struct seen seen;
-    shard_see(k, s, number, by, &seen);
-    shard_read_steps(k, s, number, by, &none);
-    shard_tell_joined(k, s, number, by, &seen, 0);
-    *ret_has_steps |= shard_has_steps(s, number);
-    shard_fold(k, s, number);
+    struct read_result reading;
+    shard_read(k, s, number, by, &reading);
+    shard_resolve_provenance(k, s, number, by, &none);
+    shard_notify_merged(k, s, number, by, &reading, 0);
+    *ret_has_provenance |= shard_has_provenance(s, number);
+    shard_serialize(k, s, number);
     return ERR_OK;
 }
 
-enum err keyspace_read_steps(struct keyspace *k)
+enum err keyspace_resolve_provenance(struct keyspace *k)
 {
     enum err err = ERR_OK;
-    bool has_steps = false;
-    k->has_doubts = false;
-    for (uint32_t i = 0; i < k->count && k->has_steps; i++) {
+    bool has_provenance = false;
+    k->has_ignored_baselines = false;
+    for (uint32_t i = 0; i < k->count && k->has_provenance; i++) {
         struct shard *s = &k->shards[i];
         uint32_t number = 1;
         for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && err == ERR_OK && number <= s->cells.used; n++, number++)
-                err = shard_read_again(k, s, number, &has_steps);
+                err = shard_resolve_again(k, s, number, &has_provenance);
             has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
         }
     }
-    if (err == ERR_OK) k->has_steps = has_steps;
+    if (err == ERR_OK) k->has_provenance = has_provenance;
     return err;
 }

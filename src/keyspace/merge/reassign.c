@@ -1,57 +1,57 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Splitting a replica at a fork: two processes wrote on from the same state of it, so what they wrote since must be
- * told apart. The older versions that were kept since the fork's boot began make that possible anywhere, at any time,
- * without asking anybody: an entry (q, net) that was (p, base) before is taken apart into (p, base) of the replica and
- * (q, net - base) of the one that the fork is from now on. Both together add up to what the entry did. */
+/* Reassigning a replica's writes after its history has diverged. Two processes continued from the same state, so their
+ * later writes need separate replica IDs. With before-images, any node can do that at any time, without coordination:
+ * an entry (q, net) that was (p, old_net) at the divergence becomes (p, old_net) of the old replica and (q, net -
+ * old_net) of the new one. Their sum is unchanged. */
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 
-struct split {
+struct reassignment {
     struct keyspace *k;
     uint32_t from, to;
-    uint64_t fork;
+    uint64_t divergence;
     bool is_own;
 };
 
-/* An entry taken apart: what it was at the fork (seq 0: nothing), and the versions since, newest first, whose nets are
- * counted from there. */
+/* An entry divided at the divergence: its version at that point (seq 0: none), and the later versions, newest first,
+ * with nets relative to it. */
 struct parts {
     struct entry before;
-    struct entry after[BLOCK_OLDER_MAX + 1];
+    struct entry after[BEFORE_IMAGES_MAX + 1];
     uint32_t after_count;
-    struct entry kept[BLOCK_OLDER_MAX]; /* older than `before` */
+    struct entry kept[BEFORE_IMAGES_MAX]; /* older than `before` */
     uint32_t kept_count;
 };
 
-/* Makes it a base for the replica that the version is split from, in one of the version's lists. */
-static enum err version_add_base(const struct split *split, const struct parts *p, struct base_list *bases,
-                                 struct base seen)
+/* Adds a baseline for the old replica, with its provenance, to a reassigned version's list. */
+static enum err version_add_baseline(const struct reassignment *reassignment, const struct parts *p,
+                                     struct baseline_list *baselines, struct baseline observed)
 {
-    const struct replica_base item = { .replica = split->from, .base = seen };
-    struct replica_base items[1 + BASE_STEPS_MAX] = { item };
-    struct entry versions[1 + BLOCK_OLDER_MAX] = { p->before };
+    const struct replica_baseline item = { .replica = reassignment->from, .baseline = observed };
+    struct replica_baseline items[1 + PROVENANCE_ITEMS_MAX] = { item };
+    struct entry versions[1 + BEFORE_IMAGES_MAX] = { p->before };
     memcpy(versions + 1, p->kept, p->kept_count * sizeof *versions);
-    const struct trail *trail = replicas_trail(split->k->replicas, split->from);
-    const uint32_t steps = base_steps(&item, trail, versions, 1 + p->kept_count, items + 1);
-    split->k->has_steps |= steps > 0;
-    return base_list_add(bases, items, 1 + steps);
+    const struct incarnation_history *history = replicas_history(reassignment->k->replicas, reassignment->from);
+    const uint32_t provenance_count = baseline_provenance(&item, history, versions, 1 + p->kept_count, items + 1);
+    reassignment->k->has_provenance |= provenance_count > 0;
+    return baseline_list_add(baselines, items, 1 + provenance_count);
 }
 
-/* The value was assigned before the fork. The entry that stays says so, and who went on from that may have deleted it
- * and forgotten when: it would be there again. */
+/* Whether the value was assigned before the divergence. The old replica's entry keeps it then. A second copy could
+ * bring it back after the other history has deleted it and collected the deletion. */
 static bool is_value_of(const struct extras *before, const struct extras *x)
 {
     return before && before->assigned.has_value && x->assigned.has_value &&
            before->assigned.created == x->assigned.created &&
            (x->assigned.created > 0 ? assignment_compare(&before->assigned, &x->assigned) == 0
-                                    : stamp_equal(before->assigned.stamp, x->assigned.stamp));
+                                    : timestamp_equal(before->assigned.timestamp, x->assigned.timestamp));
 }
 
-/* The parts up to the fork stay with the entry as it was then. */
-static void parts_rebase(struct part_list *parts, struct base before)
+/* The parts up to the divergence stay with the old replica's entry. */
+static void parts_rebase(struct part_list *parts, struct baseline before)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < parts->count; i++) {
@@ -62,41 +62,41 @@ static void parts_rebase(struct part_list *parts, struct base before)
     parts->count = kept;
 }
 
-/* The fork's share goes on from nothing: what its extras say of the owner's share is counted from there as well. What
- * was cleared of the share before the fork is not the own one any more, and takes a base
- * like any other's, unless the entry that stays says so itself. */
-static enum err version_rebase(const struct split *split, const struct parts *p, struct entry *version)
+/* Makes a version relative to the divergence, since the new replica's entry starts from 0. Increments from before that
+ * point which the version had cleared now belong to another replica. They need a foreign baseline, unless the old
+ * replica's entry clears them itself. */
+static enum err version_rebase(const struct reassignment *reassignment, const struct parts *p, struct entry *version)
 {
     struct extras *x = version->extras;
-    const struct base before = { p->before.seq, p->before.net };
+    const struct baseline before = { p->before.seq, p->before.net };
     version->net -= before.net;
     if (!x) return ERR_OK;
     const bool has_open_part = entry_has_open_part(version) && x->add_seq > before.seq;
     if (is_value_of(p->before.extras, x)) assignment_replace(&x->assigned, (struct assignment){ 0 });
     parts_rebase(&x->parts, before);
     if (x->add_seq <= before.seq) x->add_seq = 0;
-    const struct base self = x->self_base;
+    const struct baseline self = x->self_baseline;
     const bool is_since = self.seq > before.seq;
-    const uint64_t said = p->before.extras ? p->before.extras->self_base.seq : 0;
-    x->self_base = is_since ? (struct base){ self.seq, self.net - before.net } : (struct base){ 0 };
+    const uint64_t recorded_seq = p->before.extras ? p->before.extras->self_baseline.seq : 0;
+    x->self_baseline = is_since ? (struct baseline){ self.seq, self.net - before.net } : (struct baseline){ 0 };
     x->after = has_open_part && extras_have_boundary(x);
-    const bool is_said = is_since ? before.seq == 0 : self.seq <= said;
-    return is_said ? ERR_OK : version_add_base(split, p, &x->bases, is_since ? before : self);
+    const bool is_recorded = is_since ? before.seq == 0 : self.seq <= recorded_seq;
+    return is_recorded ? ERR_OK : version_add_baseline(reassignment, p, &x->baselines, is_since ? before : self);
 }
 
-static enum err parts_of(const struct split *split, const struct older *o, uint32_t cell, const struct entry *entry,
-                         struct parts *p)
+static enum err split_versions_of(const struct reassignment *reassignment, const struct before_images *o, uint32_t cell,
+                                  const struct entry *entry, struct parts *p)
 {
-    struct entry versions[BLOCK_OLDER_MAX + 1];
+    struct entry versions[BEFORE_IMAGES_MAX + 1];
     versions[0] = *entry;
-    uint32_t count = 1 + older_find(o, cell, split->from, entry->seq, versions + 1);
+    uint32_t count = 1 + before_images_find(o, cell, reassignment->from, entry->seq, versions + 1);
     *p = (struct parts){ .before = { 0 } };
     for (uint32_t i = 0; i < count; i++) {
         struct entry copy = versions[i];
         enum err err = extras_copy(versions[i].extras, &copy.extras);
         if (err != ERR_OK) return err;
-        entry_read_steps(split->k, &copy);
-        if (copy.seq > split->fork)
+        entry_resolve_provenance(reassignment->k, &copy);
+        if (copy.seq > reassignment->divergence)
             p->after[p->after_count++] = copy;
         else if (p->before.seq == 0)
             p->before = copy;
@@ -104,29 +104,29 @@ static enum err parts_of(const struct split *split, const struct older *o, uint3
             p->kept[p->kept_count++] = copy;
     }
     enum err err = ERR_OK;
-    for (uint32_t i = 0; i < p->after_count && err == ERR_OK; i++) err = version_rebase(split, p, &p->after[i]);
+    for (uint32_t i = 0; i < p->after_count && err == ERR_OK; i++) err = version_rebase(reassignment, p, &p->after[i]);
     return err;
 }
 
-static void parts_release(struct parts *p)
+static void split_versions_release(struct parts *p)
 {
     extras_free(p->before.extras);
     for (uint32_t i = 0; i < p->after_count; i++) extras_free(p->after[i].extras);
     for (uint32_t i = 0; i < p->kept_count; i++) extras_free(p->kept[i].extras);
 }
 
-/* Rows for both replicas, ready to be added: whatever can fail comes before the first change. */
-struct part_rows {
-    struct older_row rows[2 * BLOCK_OLDER_MAX];
+/* The before-images for both replicas, prepared so that nothing can fail after the first change. */
+struct image_rows {
+    struct before_image rows[2 * BEFORE_IMAGES_MAX];
     uint32_t count;
 };
 
-/* The versions' extras are taken over. */
-static enum err rows_make(struct part_rows *rows, uint32_t cell, uint32_t replica, struct entry *versions,
+/* Takes ownership of the versions' extras. */
+static enum err rows_make(struct image_rows *rows, uint32_t cell, uint32_t replica, struct entry *versions,
                           uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        enum err err = older_make(cell, replica, &versions[i], &rows->rows[rows->count]);
+        enum err err = before_image_make(cell, replica, &versions[i], &rows->rows[rows->count]);
         if (err != ERR_OK) return err;
         versions[i].extras = NULL;
         rows->count++;
@@ -134,88 +134,94 @@ static enum err rows_make(struct part_rows *rows, uint32_t cell, uint32_t replic
     return ERR_OK;
 }
 
-static enum err rows_of(const struct split *split, struct older *o, uint32_t cell, struct parts *p,
-                        struct part_rows *rows)
+static enum err rows_of(const struct reassignment *reassignment, struct before_images *o, uint32_t cell,
+                        struct parts *p, struct image_rows *rows)
 {
     rows->count = 0;
-    enum err err = rows_make(rows, cell, split->from, p->kept, p->kept_count);
-    if (err == ERR_OK) err = rows_make(rows, cell, split->to, p->after + 1, p->after_count - 1);
-    if (err == ERR_OK && rows->count > 0) err = older_reserve(o, cell, rows->count);
+    enum err err = rows_make(rows, cell, reassignment->from, p->kept, p->kept_count);
+    if (err == ERR_OK) err = rows_make(rows, cell, reassignment->to, p->after + 1, p->after_count - 1);
+    if (err == ERR_OK && rows->count > 0) err = before_images_reserve(o, cell, rows->count);
     return err;
 }
 
-static void rows_put(const struct split *split, struct older *o, uint32_t cell, struct part_rows *rows, bool is_newer)
+static void rows_put(const struct reassignment *reassignment, struct before_images *o, uint32_t cell,
+                     struct image_rows *rows, bool is_newer)
 {
-    older_retain(o, cell, split->from, NULL, 0);
-    if (is_newer) older_retain(o, cell, split->to, NULL, 0);
+    before_images_retain(o, cell, reassignment->from, NULL, 0);
+    if (is_newer) before_images_retain(o, cell, reassignment->to, NULL, 0);
     for (uint32_t i = 0; i < rows->count; i++) {
-        if (is_newer || rows->rows[i].replica == split->from)
-            older_add(o, &rows->rows[i]);
+        if (is_newer || rows->rows[i].replica == reassignment->from)
+            before_images_add(o, &rows->rows[i]);
         else
-            older_unmake(&rows->rows[i]);
+            before_image_discard(&rows->rows[i]);
     }
     rows->count = 0;
 }
 
-static enum err cell_split(const struct split *split, struct shard *s, uint32_t number, struct cell *c,
-                           const struct entry *entry)
+static enum err cell_reassign(const struct reassignment *reassignment, struct shard *s, uint32_t number, struct cell *c,
+                              const struct entry *entry)
 {
-    struct older *o = keyspace_older(split->k, s);
+    struct before_images *o = keyspace_before_images(reassignment->k, s);
     struct counter_room room;
-    const struct entry there = cell_entry(s, c, split->to, &room);
-    const uint64_t to_before = there.seq;
-    const bool was_bare = entry_is_bare(entry), to_was_bare = entry_is_bare(&there);
+    const struct entry existing = cell_entry(s, c, reassignment->to, &room);
+    const uint64_t to_before = existing.seq;
+    const bool was_tombstone = entry_is_tombstone(entry), to_was_tombstone = entry_is_tombstone(&existing);
     struct parts p;
-    struct part_rows rows = { .count = 0 };
-    enum err err = parts_of(split, o, number, entry, &p);
-    if (err == ERR_OK) err = rows_of(split, o, number, &p, &rows);
-    const bool is_bare = err == ERR_OK && entry_is_bare(&p.before);
-    const bool to_is_bare = err == ERR_OK && entry_is_bare(&p.after[0]);
-    if (err == ERR_OK) err = shard_split_entry(split->k, s, number, split->from, &p.before, split->to, &p.after[0]);
+    struct image_rows rows = { .count = 0 };
+    enum err err = split_versions_of(reassignment, o, number, entry, &p);
+    if (err == ERR_OK) err = rows_of(reassignment, o, number, &p, &rows);
+    const bool is_tombstone = err == ERR_OK && entry_is_tombstone(&p.before);
+    const bool to_is_tombstone = err == ERR_OK && entry_is_tombstone(&p.after[0]);
+    if (err == ERR_OK)
+        err = shard_reassign_entry(reassignment->k, s, number, reassignment->from, &p.before, reassignment->to,
+                                   &p.after[0]);
     if (err == ERR_OK) {
-        struct replicas *r = split->k->replicas;
-        if (was_bare) replicas_note_bare(r, split->from, entry->seq);
-        if (is_bare) replicas_note_bare(r, split->from, p.before.seq);
-        if (to_was_bare && to_before < entry->seq) replicas_note_bare(r, split->to, to_before);
-        if (to_is_bare && to_before < entry->seq) replicas_note_bare(r, split->to, entry->seq);
-        rows_put(split, o, number, &rows, to_before < entry->seq);
-        replicas_note_entry(split->k->replicas, split->from, entry->seq, p.before.seq);
-        if (to_before < entry->seq) replicas_note_entry(split->k->replicas, split->to, to_before, entry->seq);
+        struct replicas *r = reassignment->k->replicas;
+        if (was_tombstone) replicas_note_tombstone(r, reassignment->from, entry->seq);
+        if (is_tombstone) replicas_note_tombstone(r, reassignment->from, p.before.seq);
+        if (to_was_tombstone && to_before < entry->seq) replicas_note_tombstone(r, reassignment->to, to_before);
+        if (to_is_tombstone && to_before < entry->seq) replicas_note_tombstone(r, reassignment->to, entry->seq);
+        rows_put(reassignment, o, number, &rows, to_before < entry->seq);
+        replicas_note_entry(reassignment->k->replicas, reassignment->from, entry->seq, p.before.seq);
+        if (to_before < entry->seq)
+            replicas_note_entry(reassignment->k->replicas, reassignment->to, to_before, entry->seq);
     }
-    for (uint32_t i = 0; i < rows.count; i++) older_unmake(&rows.rows[i]);
-    parts_release(&p);
+    for (uint32_t i = 0; i < rows.count; i++) before_image_discard(&rows.rows[i]);
+    split_versions_release(&p);
     return err;
 }
 
-/* What resets of any replica have seen of what is to be split, before it is. */
-static enum err bases_split(const struct split *split, struct shard *s, uint32_t number)
+/* Records and resolves the provenance of all baselines, before the entry that they observed is reassigned. */
+static enum err reassign_baselines(const struct reassignment *reassignment, struct shard *s, uint32_t number)
 {
-    enum err err = shard_write_steps(split->k, s, number);
-    if (err == ERR_OK && split->k->has_steps) err = ends_reserve(keyspace_ends(split->k, s));
-    if (err == ERR_OK && split->k->has_steps) err = shard_expand(s, number);
-    const struct fork fork = { split->from, split->fork };
-    if (err == ERR_OK) shard_read_steps(split->k, s, number, keyspace_view(split->k, s), &fork);
+    enum err err = shard_write_provenance(reassignment->k, s, number);
+    if (err == ERR_OK && reassignment->k->has_provenance)
+        err = expiry_index_reserve(keyspace_expiry_index(reassignment->k, s));
+    if (err == ERR_OK && reassignment->k->has_provenance) err = shard_expand(s, number);
+    const struct divergence divergence = { reassignment->from, reassignment->divergence };
+    if (err == ERR_OK)
+        shard_resolve_provenance(reassignment->k, s, number, keyspace_view(reassignment->k, s), &divergence);
     return err;
 }
 
-static enum err shard_split_cell(const struct split *split, struct shard *s, uint32_t number)
+static enum err shard_reassign_cell(const struct reassignment *reassignment, struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    REQUIRE(!split->is_own || !c->open);
-    enum err err = bases_split(split, s, number);
+    REQUIRE(!reassignment->is_own || !c->pending);
+    enum err err = reassign_baselines(reassignment, s, number);
     if (err != ERR_OK) return err;
-    if (split->is_own) shard_disown(s, c);
+    if (reassignment->is_own) shard_disown(s, c);
     struct counter_room room;
-    const struct entry entry = cell_entry(s, c, split->from, &room);
-    if (entry.seq > split->fork) err = cell_split(split, s, number, c, &entry);
-    if (err == ERR_OK) shard_fold(split->k, s, number);
+    const struct entry entry = cell_entry(s, c, reassignment->from, &room);
+    if (entry.seq > reassignment->divergence) err = cell_reassign(reassignment, s, number, c, &entry);
+    if (err == ERR_OK) shard_serialize(reassignment->k, s, number);
     return err;
 }
 
-enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uint32_t to)
+enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t divergence, uint32_t to)
 {
-    struct split split = { .k = k, .from = replica, .to = to, .fork = fork };
-    split.is_own = atomic_load_explicit(&k->own, memory_order_relaxed) == replica;
+    struct reassignment reassignment = { .k = k, .from = replica, .to = to, .divergence = divergence };
+    reassignment.is_own = atomic_load_explicit(&k->own, memory_order_relaxed) == replica;
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
         struct shard *s = &k->shards[i];
@@ -224,10 +230,10 @@ enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uin
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && number <= s->cells.used && err == ERR_OK; n++, number++) {
                 const struct reader_view by = keyspace_view(k, s);
-                struct seen seen;
-                shard_see(k, s, number, by, &seen);
-                err = shard_split_cell(&split, s, number);
-                shard_tell_joined(k, s, number, by, &seen, 0); /* what resets had seen may read in another way */
+                struct read_result reading;
+                shard_read(k, s, number, by, &reading);
+                err = shard_reassign_cell(&reassignment, s, number);
+                shard_notify_merged(k, s, number, by, &reading, 0); /* baselines may now resolve differently */
             }
             has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
@@ -243,15 +249,15 @@ static uint64_t entry_seq(const void *shard, uint32_t cell, uint32_t replica)
     return cell_entry(s, shard_cell(s, cell), replica, &room).seq;
 }
 
-void keyspace_prune(struct keyspace *k, uint32_t replica)
+void keyspace_prune_before_images(struct keyspace *k, uint32_t replica)
 {
-    const struct trail *trail = replicas_trail(k->replicas, replica);
+    const struct incarnation_history *history = replicas_history(k->replicas, replica);
     for (uint32_t i = 0; i < k->count; i++) {
         struct shard *s = &k->shards[i];
         uint32_t part = 0;
-        for (bool goes_on = true; goes_on;) {
+        for (bool has_more = true; has_more;) {
             spinlock_take(&s->lock);
-            goes_on = older_prune(keyspace_older(k, s), &part, replica, trail, entry_seq, s);
+            has_more = before_images_prune(keyspace_before_images(k, s), &part, replica, history, entry_seq, s);
             spinlock_give(&s->lock);
         }
     }

@@ -69,10 +69,10 @@ static void values_init(struct held_values *v, const struct open_key *o, uint32_
 }
 
 /* NULL after the last. */
-static const struct share *values_next(struct held_values *v)
+static const struct replica_entry *values_next(struct held_values *v)
 {
     while (contents_next(&v->contents, &v->holding)) {
-        if (v->holding.kind == HOLDING_VALUE) return &v->contents.view.shares[v->holding.share];
+        if (v->holding.kind == HOLDING_VALUE) return &v->contents.view.entries[v->holding.entry_index];
     }
     return NULL;
 }
@@ -84,7 +84,7 @@ static bool last_value_is_live(const struct held_values *v)
     return lifetime_is_live(&l, v->holding.generation);
 }
 
-static bool share_is_settled(const struct share *share, struct settled_seqs settled)
+static bool share_is_settled(const struct replica_entry *share, struct settled_seqs settled)
 {
     return share->replica < settled.count && share->entry.seq <= settled.seqs[share->replica];
 }
@@ -111,7 +111,7 @@ uint64_t anchor_settled_epoch(const struct open_key *o, struct settled_seqs sett
     struct held_values v;
     uint64_t lowest = NO_EPOCH;
     values_init(&v, o, meter_find_anchor(o).cell);
-    for (const struct share *share; (share = values_next(&v));) {
+    for (const struct replica_entry *share; (share = values_next(&v));) {
         const bool is_lower = v.holding.amount > 0 && (lowest == NO_EPOCH || v.holding.amount < lowest);
         if (is_lower && share_is_settled(share, settled) && last_value_is_live(&v)) lowest = (uint64_t)v.holding.amount;
     }
@@ -122,8 +122,8 @@ enum err anchor_create(struct open_key *o, uint64_t epoch)
 {
     REQUIRE(epoch != NO_EPOCH && epoch <= INT64_MAX);
     struct key_member m = meter_find_anchor(o);
-    struct seen seen;
-    key_member_see(o, &m, &seen);
+    struct read_result seen;
+    key_member_read(o, &m, &seen);
     const struct assign_request request = { .kind = ASSIGN_IF_ABSENT, .value = value_of_integer((int64_t)epoch) };
     return seen.exists ? ERR_OK : key_member_assign(o, &m, &request);
 }
@@ -131,7 +131,7 @@ enum err anchor_create(struct open_key *o, uint64_t epoch)
 /* Copies */
 
 struct block_copy {
-    const struct share *share;
+    const struct replica_entry *share;
     uint64_t epoch;
     const uint8_t *hashes; /* rising */
     size_t count;
@@ -139,7 +139,7 @@ struct block_copy {
 
 static bool copies_next(struct held_values *v, struct block_copy *ret_copy)
 {
-    for (const struct share *share; (share = values_next(v));) {
+    for (const struct replica_entry *share; (share = values_next(v));) {
         const struct bytes text = assignment_value(&share->entry.extras->assigned).text;
         if (text.len < HEADER_BYTES || text.ptr[0] != COPY_FORMAT) continue;
         *ret_copy = (struct block_copy){ share, little_endian_load(text.ptr + 1, 8), text.ptr + HEADER_BYTES,
@@ -179,8 +179,8 @@ static bool copy_has(const struct block_copy *copy, uint64_t hash)
 
 void member_raise_commit(const struct open_key *o, const struct key_member *m, uint64_t *commit)
 {
-    struct seen seen;
-    key_member_see(o, m, &seen);
+    struct read_result seen;
+    key_member_read(o, m, &seen);
     if (seen.commit > *commit) *commit = seen.commit;
 }
 
@@ -315,7 +315,7 @@ static enum err fill_block(struct open_key *o, struct id_write *w, struct id_blo
                                             .value = { .form = VALUE_TEXT, .text = buffer_view(&text) } };
     const enum err err = key_member_assign(o, &m, &request);
     buffer_release(&text);
-    held_weigh(o->k, o->s);
+    memory_usage_update(o->k, o->s);
     member_raise_commit(o, &m, &w->commit);
     w->added += err == ERR_OK ? added : 0;
     w->work += WRITE_WORK + (int64_t)(bytes / BYTES_PER_WORK + *count);
@@ -399,10 +399,10 @@ static uint64_t newest_stamp(const struct open_key *o, uint32_t cell)
     struct held_values v;
     uint64_t newest = 0;
     values_init(&v, o, cell);
-    for (const struct share *share; (share = values_next(&v));) {
+    for (const struct replica_entry *share; (share = values_next(&v));) {
         const struct assignment *a = &share->entry.extras->assigned;
-        const uint64_t stamp = a->created > 0 ? a->created : a->stamp.time;
-        if (stamp > newest) newest = stamp;
+        const uint64_t timestamp = a->created > 0 ? a->created : a->timestamp.time;
+        if (timestamp > newest) newest = timestamp;
     }
     return newest;
 }

@@ -80,7 +80,7 @@ enum err meter_list_ids(const struct open_key *o, struct id_page *page, uint64_t
 enum err keyspace_meter_ids(struct keyspace *k, const struct key_ref *key, struct id_page *page, uint64_t *ret_commit)
 {
     const struct open_key o = key_lock(k, key);
-    struct seen seen;
+    struct read_result seen;
     enum err err = meter_see(&o, &seen);
     *ret_commit = seen.commit;
     if (err == ERR_OK) err = meter_list_ids(&o, page, ret_commit);
@@ -113,7 +113,7 @@ enum err keyspace_meter_add_ids(struct keyspace *k, const struct key_ref *key, c
     REQUIRE(import->count <= IMPORT_IDS_MAX);
     struct open_key o = key_lock(k, key);
     struct id_write w = { .epoch = NO_EPOCH };
-    struct seen seen;
+    struct read_result seen;
     enum err err = meter_see(&o, &seen);
     const bool is_retained =
         bucket_start_ms(import->period) >= floors_of_retention(retention, view_ms(o.by)).ms[RESOLUTION_DAY];

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/meter/open_meter.h"
 
-enum err meter_see(const struct open_key *o, struct seen *ret_seen)
+enum err meter_see(const struct open_key *o, struct read_result *ret_reading)
 {
-    return key_read_as(o, KEY_METER, ret_seen);
+    return key_read_as(o, KEY_METER, ret_reading);
 }
 
 /* Buckets */
@@ -23,8 +23,8 @@ bool meter_next(const struct open_key *o, uint32_t *cursor, struct key_member *r
 
 decimal meter_amount(const struct open_key *o, const struct key_member *m, bool *ret_exists, uint64_t *commit)
 {
-    struct seen seen;
-    key_member_see(o, m, &seen);
+    struct read_result seen;
+    key_member_read(o, m, &seen);
     *ret_exists = seen.exists;
     if (seen.commit > *commit) *commit = seen.commit;
     if (!seen.exists) return 0;
@@ -39,7 +39,7 @@ enum err meter_add(struct open_key *o, struct bucket bucket, decimal amount, uin
 {
     struct bucket_name room;
     struct key_member m = meter_find(o, bucket, &room);
-    struct seen seen = { 0 };
+    struct read_result seen = { 0 };
     const enum err err = key_member_add_decimal(o, &m, amount, &seen);
     if (seen.commit > *commit) *commit = seen.commit;
     return err;
@@ -65,7 +65,7 @@ static uint64_t highest_value(const struct open_key *o, uint32_t cell)
     struct contents contents = contents_of(o->by.replicas, shard_view(o->s, cell, &room));
     int128 highest = 0;
     for (struct holding h; contents_next(&contents, &h);) {
-        const int128 value = h.kind == HOLDING_VALUE ? h.amount : contents.view.shares[h.share].entry.net;
+        const int128 value = h.kind == HOLDING_VALUE ? h.amount : contents.view.entries[h.entry_index].entry.net;
         if (value > highest && lifetime_is_live(&l, h.generation)) highest = value;
     }
     return highest < METER_TIME_MAX ? (uint64_t)highest : METER_TIME_MAX;
@@ -85,7 +85,7 @@ static int64_t own_net(const struct open_key *o, uint32_t cell)
 {
     struct counter_room room;
     const uint32_t own = atomic_load_explicit(&o->k->own, memory_order_relaxed);
-    const struct share *share = cell > 0 ? view_find(shard_view(o->s, cell, &room), own) : NULL;
+    const struct replica_entry *share = cell > 0 ? view_find(shard_view(o->s, cell, &room), own) : NULL;
     return share ? (int64_t)share->entry.net : 0;
 }
 
@@ -98,7 +98,7 @@ enum err meter_hold_floor(struct open_key *o, enum resolution r, uint64_t floor_
     const enum err err = floor_ms > present_ms ? key_member_assign(o, &m, &request) : ERR_OK;
     if (err != ERR_OK) return err;
     const int64_t held_ms = (int64_t)(floor_ms > present_ms ? floor_ms : present_ms);
-    struct seen seen;
+    struct read_result seen;
     return key_member_add(o, &m, held_ms - own_net(o, m.cell), &seen);
 }
 

@@ -5,7 +5,7 @@
 
 static bool is_recent(const struct assignment *a, uint64_t now_ms)
 {
-    const uint64_t written_ms = (a->created > 0 ? a->created : a->stamp.time) / 1000;
+    const uint64_t written_ms = (a->created > 0 ? a->created : a->timestamp.time) / 1000;
     return a->has_value && written_ms + FILLING_MS > now_ms && written_ms < now_ms + FILLING_MS;
 }
 
@@ -13,8 +13,8 @@ void period_examine(struct period *p, const struct open_key *o, uint32_t cell, s
 {
     struct counter_room room;
     const struct counter_view view = shard_view(o->s, cell, &room);
-    p->is_settled = shard_cell(o->s, cell)->open == 0;
-    for (const struct share *share = view.shares; share < view.shares + view.count; share++) {
+    p->is_settled = shard_cell(o->s, cell)->pending == 0;
+    for (const struct replica_entry *share = view.entries; share < view.entries + view.count; share++) {
         p->is_settled &= share->replica < settled.count && share->entry.seq <= settled.seqs[share->replica];
         p->is_being_filled |= share->entry.extras && is_recent(&share->entry.extras->assigned, view_ms(o->by));
     }

@@ -76,7 +76,7 @@ static enum verdict judge(struct examiner *e, uint32_t ref)
     const struct settled_seqs settled = *selection->settled;
     if (counts)
         return log->replica < settled.count && data.seq <= settled.seqs[log->replica] ? VERDICT_TAKE : VERDICT_DEFER;
-    const struct share *share = view_find(e->view, log->replica);
+    const struct replica_entry *share = view_find(e->view, log->replica);
     const bool may_arrive =
         data.time_ms > selection->polled_ms && !receipt_is_in_force(r, ref, share ? share->entry.seq : 0);
     return may_arrive ? VERDICT_DEFER : VERDICT_SKIP;

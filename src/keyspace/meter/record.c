@@ -15,7 +15,7 @@ static void depend_on(uint64_t *commit, uint64_t other)
 
 static enum err begin_write(const struct open_key *o, struct recorded *ret_recorded)
 {
-    struct seen seen;
+    struct read_result seen;
     const enum err err = meter_see(o, &seen);
     *ret_recorded = (struct recorded){ .outcome = RECORD_APPLIED, .commit = seen.commit };
     return err == ERR_OK ? keyspace_may_write(o->k) : err;
@@ -60,9 +60,9 @@ static void depend_on_first_attempt(const struct open_key *o, struct counter_nam
         REQUIRE(meter_bucket_of_name(receipt_name(r, ref), &leaf));
         for (enum resolution at = leaf.resolution; at < RESOLUTIONS; at++) {
             struct bucket_name room;
-            struct seen seen;
+            struct read_result seen;
             const struct key_member m = meter_find(o, bucket_at(at, bucket_start_ms(leaf)), &room);
-            key_member_see(o, &m, &seen);
+            key_member_read(o, &m, &seen);
             depend_on(commit, seen.commit);
         }
     }
@@ -139,7 +139,7 @@ static enum err set_leaf(struct open_key *o, struct bucket leaf, decimal amount,
     struct key_member m = meter_find(o, leaf, &room);
     bool exists;
     const decimal change = amount - meter_amount(o, &m, &exists, commit);
-    if (!exists && held_is_full(o->k)) return ERR_NOMEM;
+    if (!exists && memory_usage_is_full(o->k)) return ERR_NOMEM;
     if (change > DECIMAL_MAX || change < DECIMAL_MIN) return ERR_RANGE;
     enum err err = add_down_to(o, leaf.resolution + 1, bucket_start_ms(leaf), change, commit);
     if (err == ERR_OK && leaf.resolution > RESOLUTION_MINUTE)

@@ -5,7 +5,7 @@
 
 enum err meter_admit(const struct open_key *o, uint64_t bytes)
 {
-    if (held_has_room(o->k, bytes)) return ERR_OK;
+    if (memory_usage_has_room(o->k, bytes)) return ERR_OK;
     const struct collection *h = key_collection(o);
     const bool exists = h && collection_is_visible(h);
     const bool has_reserve = exists && meter_reserve_state(o->k, bytes) != RESERVE_EXHAUSTED;

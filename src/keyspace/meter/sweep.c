@@ -229,7 +229,7 @@ static bool visit_collection(struct keyspace *k, struct shard *s, struct meter_s
     if (!h || h->type != KEY_METER) return true;
     const struct key_ref key = collection_key(h);
     struct meter_visit v = { .sweep = sweep, .progress = &sweep->meter, .key = key_open(k, &key, keyspace_view(k, s)) };
-    struct seen seen;
+    struct read_result seen;
     if (meter_see(&v.key, &seen) != ERR_OK || !seen.exists) return true;
     const enum err err = visit_meter(&v);
     *work -= v.work;

@@ -22,7 +22,7 @@ struct reading {
 static enum err reading_begin(struct reading *r, const struct meter_times *retention)
 {
     struct meter_scan *scan = r->scan;
-    struct seen seen;
+    struct read_result seen;
     const enum err err = meter_see(&r->key, &seen);
     const struct meter_times floors = meter_floors(&r->key);
     struct meter_times retained = floors_of_retention(retention, view_ms(r->key.by));

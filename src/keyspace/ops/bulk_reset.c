@@ -26,13 +26,13 @@ static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *f
         flush->uncommitted++;
         const struct cell *c = shard_cell(s, number);
         if (flush->spared_dbs >> cell_name_parts(s, c).db & 1) continue;
-        struct seen seen;
-        shard_see(k, s, number, by, &seen);
+        struct read_result reading;
+        shard_read(k, s, number, by, &reading);
         flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;
         if (cell_exists(c)) err = shard_assign(k, s, number, by, &deletion);
         if (err != ERR_OK) break;
-        shard_see(k, s, number, by, &seen);
-        if (seen.commit > flush->commit) flush->commit = seen.commit;
+        shard_read(k, s, number, by, &reading);
+        if (reading.commit > flush->commit) flush->commit = reading.commit;
     }
     return err;
 }
@@ -50,7 +50,7 @@ static enum err flush_begin(struct keyspace *k, struct flush *flush)
     return keyspace_may_write(k);
 }
 
-static enum err flush_on(struct keyspace *k, struct flush *flush, uint32_t cells_max)
+static enum err flush_continue(struct keyspace *k, struct flush *flush, uint32_t cells_max)
 {
     while (cells_max > 0 && flush->shard < k->count) {
         struct shard *s = &k->shards[flush->shard];
@@ -59,7 +59,7 @@ static enum err flush_on(struct keyspace *k, struct flush *flush, uint32_t cells
         enum err err = shard_flush(k, s, flush, slice);
         spinlock_give(&s->lock);
         if (err != ERR_OK) return err;
-        cells_max -= slice; /* also for a shard with fewer: many may be empty, and a call is to be short */
+        cells_max -= slice; /* also for a smaller shard: many may be empty, and a call must stay short */
         if (flush->cell < flush->end) continue;
         flush->shard++;
         flush->cell = 0;
@@ -70,14 +70,15 @@ static enum err flush_on(struct keyspace *k, struct flush *flush, uint32_t cells
 
 static bool flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush)
 {
-    if (flush->shard < k->count && held_is_taken(k, &k->shards[flush->shard], flush->commit)) flush->uncommitted = 0;
+    if (flush->shard < k->count && shard_changes_are_taken(k, &k->shards[flush->shard], flush->commit))
+        flush->uncommitted = 0;
     return flush->uncommitted >= FLUSH_UNCOMMITTED_MAX && keyspace_bytes_limit(k) > 0 && !keyspace_in_section();
 }
 
 enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max)
 {
     enum err err = flush->is_under_way ? ERR_OK : flush_begin(k, flush);
-    if (err == ERR_OK && !flush_is_ahead_of_disk(k, flush)) err = flush_on(k, flush, cells_max);
+    if (err == ERR_OK && !flush_is_ahead_of_disk(k, flush)) err = flush_continue(k, flush, cells_max);
     if (err != ERR_OK || flush->has_ended) keyspace_flush_end(k, flush);
     return err;
 }
@@ -92,11 +93,11 @@ struct setting {
     struct open_key key;
     size_t text_before;    /* the length of the text that it replaces */
     struct key_job *job;   /* for a large collection of that name */
-    struct own_change own; /* entry is NULL: not begun */
+    struct own_change own; /* the new version of the own entry */
     struct entry entry;    /* as the own one is to be */
 };
 
-/* By shard, and then by name: all take the locks in this order, and a name that is there twice stands together. */
+/* By shard, which is the lock order; then by name, so that duplicates are adjacent. */
 static int setting_compare(const void *a, const void *b)
 {
     const struct setting *x = a, *y = b;
@@ -107,7 +108,7 @@ static int setting_compare(const void *a, const void *b)
     return order != 0 ? order : (x->item > y->item) - (x->item < y->item);
 }
 
-/* Of two for one name the later stays. Returns how many do. */
+/* Keeps the last value for each name. Returns the new count. */
 static uint32_t settings_sort(struct setting *settings, uint32_t count)
 {
     uint32_t kept = 0;
@@ -119,19 +120,19 @@ static uint32_t settings_sort(struct setting *settings, uint32_t count)
     return kept;
 }
 
-/* What a read of it has to wait for is added to *commit. */
+/* Raises *commit to cover the read. */
 static bool setting_exists(struct keyspace *k, struct setting *one, struct reader_view by, uint64_t *commit)
 {
-    struct seen seen;
+    struct read_result reading;
     const struct key_ref key = key_of_counter(one->hash, one->item->name);
     one->key = key_open(k, &key, by);
-    key_read(&one->key, &seen);
-    if (seen.commit > *commit) *commit = seen.commit;
-    if (seen.form == VALUE_TEXT) one->text_before = key_value(&one->key, &seen).text.len;
-    return seen.exists;
+    key_read(&one->key, &reading);
+    if (reading.commit > *commit) *commit = reading.commit;
+    if (reading.form == VALUE_TEXT) one->text_before = key_value(&one->key, &reading).text.len;
+    return reading.exists;
 }
 
-/* Everything that can fail. */
+/* Does everything that can fail. */
 static enum err setting_begin(struct keyspace *k, struct setting *one, enum assign_kind kind)
 {
     enum err err = key_reserve_counter(&one->key);
@@ -158,11 +159,11 @@ static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
     }
     extras_free(one->entry.extras);
     if (one->own.entry) shard_end_own(k, one->shard, one->key.counter, &one->own);
-    if (one->item->form == VALUE_TEXT) held_weigh(k, one->shard);
+    if (one->item->form == VALUE_TEXT) memory_usage_update(k, one->shard);
 }
 
-/* What the missing ones and longer text take at least: with half of them made there would be room for nobody's, and
- * nothing set. */
+/* A lower bound for the memory of new counters and longer text. It is checked first, because failing halfway would use
+ * up the memory without setting anything. */
 static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
 {
     uint64_t bytes = 0;
@@ -194,7 +195,7 @@ static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t c
     }
     enum err err = keyspace_may_write(k);
     const uint64_t growth = settings_bytes(settings, count);
-    if (err == ERR_OK && (existing < count || growth > 0) && !held_has_room(k, growth)) err = ERR_NOMEM;
+    if (err == ERR_OK && (existing < count || growth > 0) && !memory_usage_has_room(k, growth)) err = ERR_NOMEM;
     if (err == ERR_OK && !keyspace_in_section() && !keyspace_reserve(k, settings_working_bytes(settings, count)))
         err = ERR_NOMEM;
     const enum assign_kind kind = if_absent ? ASSIGN_IF_ABSENT : ASSIGN_SET;

@@ -10,7 +10,7 @@
 
 bool keyspace_is_full(const struct keyspace *k)
 {
-    return !held_is_below_limit(k, 0);
+    return !memory_usage_is_below_limit(k, 0);
 }
 
 /* One change under the shard's lock. */
@@ -19,21 +19,21 @@ struct changing {
     struct bytes name; /* the stored one */
     const struct change *change;
     struct changed *changed;
-    uint64_t at_ms;         /* the expiry that is asked for, by the wall clock; EXPIRY_NEVER: none */
-    struct ttl_request ttl; /* what becomes of it, once the conditions are checked */
+    uint64_t at_ms;         /* the requested expiry, by the wall clock; EXPIRY_NEVER: none */
+    struct ttl_request ttl; /* the TTL change to apply, once the conditions are checked */
 };
 
 /* Valid until the counter is written. */
 static struct value value_before(const struct changing *ch)
 {
-    const struct seen *before = &ch->changed->before;
+    const struct read_result *before = &ch->changed->before;
     return before->form == VALUE_INTEGER ? value_of_integer(before->value) : key_value(&ch->key, before);
 }
 
 /* Deciding */
 
-/* What is to be added; false: a bound forbids it. exact: the value, which may be beyond what is shown. Then a value
- * that is shown at its bound already stays as it is. */
+/* Computes the amount to add; false if a bound forbids it. `exact` is the value before clamping to 64 bits. If the
+ * clamped value is already at the bound, saturation adds nothing. */
 static bool add_amount(const struct change *change, int64_t value, int128 exact, int128 *ret_amount)
 {
     const int128 wanted = (int128)value + change->amount;
@@ -44,18 +44,18 @@ static bool add_amount(const struct change *change, int64_t value, int128 exact,
     return result == wanted || change->saturate;
 }
 
-static bool conditions_hold(uint32_t conditions, const struct seen *seen, uint64_t at_ms)
+static bool conditions_hold(uint32_t conditions, const struct read_result *reading, uint64_t at_ms)
 {
-    if (conditions & IF_ABSENT && seen->exists) return false;
-    if (conditions & IF_PRESENT && !seen->exists) return false;
-    if (conditions & IF_IMMORTAL && seen->expires_ms > 0) return false;
-    if (conditions & IF_MORTAL && seen->expires_ms == 0) return false;
-    const uint64_t ends_ms = seen->expires_ms > 0 ? seen->expires_ms : EXPIRY_NEVER;
-    if (conditions & IF_ENDS_LATER && at_ms <= ends_ms) return false;
-    return !(conditions & IF_ENDS_SOONER) || at_ms < ends_ms;
+    if (conditions & IF_ABSENT && reading->exists) return false;
+    if (conditions & IF_PRESENT && !reading->exists) return false;
+    if (conditions & IF_NO_TTL && reading->expires_ms > 0) return false;
+    if (conditions & IF_HAS_TTL && reading->expires_ms == 0) return false;
+    const uint64_t expires_ms = reading->expires_ms > 0 ? reading->expires_ms : EXPIRY_NEVER;
+    if (conditions & IF_EXPIRES_LATER && at_ms <= expires_ms) return false;
+    return !(conditions & IF_EXPIRES_SOONER) || at_ms < expires_ms;
 }
 
-/* `crossing` is the result that was wanted, less the nearest one within the bounds. */
+/* `crossing` is the requested result minus the nearest one within the bounds. */
 static bool is_rejected(const struct change *change, int128 crossing, bool adds_nothing)
 {
     const bool is_bound = crossing > 0 ? change->upper < INT64_MAX : crossing < 0 && change->lower > INT64_MIN;
@@ -102,13 +102,13 @@ static enum err decide_add_decimal(struct changing *ch)
 static struct ttl_request decide_ttl(const struct changing *ch)
 {
     const struct change *change = ch->change;
-    const struct seen *before = &ch->changed->before;
-    const bool applies = change->kind != CHANGE_DRAIN && change->life != LIFE_KEEP &&
-                         conditions_hold(change->life_conditions, before, ch->at_ms);
-    if (!applies || (change->life == LIFE_FOREVER && before->expires_ms == 0))
+    const struct read_result *before = &ch->changed->before;
+    const bool applies = change->kind != CHANGE_DRAIN && change->ttl != TTL_CHANGE_KEEP &&
+                         conditions_hold(change->ttl_conditions, before, ch->at_ms);
+    if (!applies || (change->ttl == TTL_CHANGE_PERSIST && before->expires_ms == 0))
         return (struct ttl_request){ TTL_KEEP, 0 };
-    return change->life == LIFE_LASTS ? (struct ttl_request){ TTL_AFTER, change->at_ms }
-                                      : (struct ttl_request){ TTL_AT, ch->at_ms };
+    return change->ttl == TTL_CHANGE_AFTER ? (struct ttl_request){ TTL_AFTER, change->at_ms }
+                                           : (struct ttl_request){ TTL_AT, ch->at_ms };
 }
 
 /* Sets `done` if there is anything to do. */
@@ -119,7 +119,7 @@ static enum err decide(struct changing *ch)
     ch->ttl = decide_ttl(ch);
     if (kind == CHANGE_ADD) return ch->change->is_decimal ? decide_add_decimal(ch) : decide_add(ch);
     ch->changed->done = kind == CHANGE_SET || kind == CHANGE_SPLICE || ch->changed->before.exists;
-    if (kind == CHANGE_LIFE) ch->changed->done &= ch->ttl.kind != TTL_KEEP;
+    if (kind == CHANGE_TTL) ch->changed->done &= ch->ttl.kind != TTL_KEEP;
     /* A collector polls many counters, and most have only other nodes' increments. Nothing is written for those. */
     if (kind == CHANGE_DRAIN && ch->changed->done) ch->changed->done = shard_has_local_counts(o->s, o->counter, o->by);
     return ERR_OK;
@@ -137,9 +137,9 @@ static enum err replace_key(struct changing *ch, const struct assign_request *re
 
 static enum err apply_set(struct changing *ch, struct value value)
 {
-    const struct seen *before = &ch->changed->before;
-    if (value.form == VALUE_TEXT && !held_has_room(ch->key.k, value.text.len) &&
-        !held_admits_text(ch->key.k, value.text.len, value_before(ch).text.len))
+    const struct read_result *before = &ch->changed->before;
+    if (value.form == VALUE_TEXT && !memory_usage_has_room(ch->key.k, value.text.len) &&
+        !memory_usage_admits_text(ch->key.k, value.text.len, value_before(ch).text.len))
         return ERR_NOMEM;
     struct assign_request request = { .kind = ASSIGN_SET, .value = value, .ttl = ch->ttl };
     if (ch->ttl.kind == TTL_KEEP && before->expires_ms > 0) {
@@ -180,11 +180,11 @@ static enum err apply_add(struct changing *ch)
                                 o->by))
         return ERR_OK;
     if (ch->ttl.kind == TTL_KEEP && changed->applied_fraction == 0 && changed->before.form == VALUE_INTEGER) {
-        struct seen seen;
+        struct read_result reading;
         void *retired = NULL;
         const uint32_t number = o->counter > 0 ? o->counter : shard_next_cell(o->s);
-        const enum err err =
-            shard_add_at(o->k, o->s, o->counter, o->key.hash, ch->name, ch->changed->applied, o->by, &seen, &retired);
+        const enum err err = shard_add_at(o->k, o->s, o->counter, o->key.hash, ch->name, ch->changed->applied, o->by,
+                                          &reading, &retired);
         mem_free(retired);
         if (err == ERR_OK) o->counter = number;
         return err;
@@ -203,20 +203,20 @@ static enum err apply(struct changing *ch)
     const enum change_kind kind = change->kind;
     struct open_key *o = &ch->key;
     const bool sets_expiry = kind != CHANGE_DELETE && ch->ttl.kind != TTL_KEEP && ch->at_ms < EXPIRY_NEVER;
-    if (sets_expiry && ch->at_ms > 0 && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
+    if (sets_expiry && ch->at_ms > 0 && keyspace_ttls_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
     if (kind == CHANGE_DELETE || (sets_expiry && ch->at_ms <= view_ms(o->by)))
         return replace_key(ch, &(struct assign_request){ .kind = ASSIGN_DELETE });
     if (kind == CHANGE_SET)
         return apply_set(ch, (struct value){ change->form, change->amount, change->fraction, change->text });
     if (kind == CHANGE_SPLICE) return apply_splice(ch);
     if (kind == CHANGE_ADD) return apply_add(ch);
-    if (kind == CHANGE_LIFE) return key_set_ttl(o, ch->ttl);
+    if (kind == CHANGE_TTL) return key_set_ttl(o, ch->ttl);
     /* A baseline would make a drained duplicate look deleted, and it would never be corrected. */
     const bool subtracts = counter_has_receipts(o->k, (struct counter_name){ o->key.hash, ch->name });
     return shard_drain_local(o->k, o->s, o->counter, o->by, subtracts, &ch->changed->applied);
 }
 
-static enum err check_type(const struct change *change, const struct seen *key)
+static enum err check_type(const struct change *change, const struct read_result *key)
 {
     if (!key->exists || key->type == change->only_type) return ERR_OK;
     if (change->only_type != KEY_COUNTER) return ERR_WRONG_TYPE;
@@ -227,20 +227,20 @@ static enum err check_type(const struct change *change, const struct seen *key)
 }
 
 /* After copy_text. */
-static void show_as_string(struct seen *seen)
+static void show_as_string(struct read_result *reading)
 {
-    if (!key_types[seen->type].format_string) return;
-    seen->type = KEY_COUNTER;
-    seen->form = VALUE_TEXT;
-    seen->value = 0;
+    if (!key_types[reading->type].format_string) return;
+    reading->type = KEY_COUNTER;
+    reading->form = VALUE_TEXT;
+    reading->value = 0;
 }
 
 /* Appends the bytes of a string that is not an integer. */
-static enum err copy_text(const struct open_key *o, const struct seen *seen, struct buffer *text)
+static enum err copy_text(const struct open_key *o, const struct read_result *reading, struct buffer *text)
 {
-    if (key_types[seen->type].format_string) return key_types[seen->type].format_string(o, text);
-    if (seen->form == VALUE_INTEGER) return ERR_OK;
-    const struct value value = key_value(o, seen);
+    if (key_types[reading->type].format_string) return key_types[reading->type].format_string(o, text);
+    if (reading->form == VALUE_INTEGER) return ERR_OK;
+    const struct value value = key_value(o, reading);
     struct decimal_text room;
     buffer_bytes(text, value_bytes(&value, &room));
     return buffer_end(text);
@@ -264,9 +264,9 @@ static enum err change_key(struct changing *ch)
     err = keyspace_may_write(ch->key.k);
     if (err == ERR_OK) err = decide(ch);
     if (err != ERR_OK || !changed->done) return err;
-    err = !changed->before.exists && held_is_full(ch->key.k) ? ERR_NOMEM : apply(ch);
+    err = !changed->before.exists && memory_usage_is_full(ch->key.k) ? ERR_NOMEM : apply(ch);
     if (err == ERR_OK) key_read(&ch->key, &changed->after);
-    if (changed->after.form == VALUE_TEXT) held_weigh(ch->key.k, ch->key.s);
+    if (changed->after.form == VALUE_TEXT) memory_usage_update(ch->key.k, ch->key.s);
     return err;
 }
 
@@ -277,8 +277,8 @@ static enum err change_locked(struct keyspace *k, uint64_t hash, struct bytes na
     const struct key_ref key = key_of_counter(hash, name);
     const struct reader_view by = keyspace_view(k, keyspace_shard(k, hash));
     struct changing ch = { key_open(k, &key, by), name, change, ret_changed, EXPIRY_NEVER, { TTL_KEEP, 0 } };
-    if (change->life == LIFE_ENDS) ch.at_ms = change->at_ms;
-    if (change->life == LIFE_LASTS) ch.at_ms = view_ms(by) + change->at_ms;
+    if (change->ttl == TTL_CHANGE_AT) ch.at_ms = change->at_ms;
+    if (change->ttl == TTL_CHANGE_AFTER) ch.at_ms = view_ms(by) + change->at_ms;
     *ret_changed = (struct changed){ 0 };
     const enum err err = change_key(&ch);
     if (err != ERR_OK) ret_changed->done = false;
@@ -286,21 +286,22 @@ static enum err change_locked(struct keyspace *k, uint64_t hash, struct bytes na
     return err;
 }
 
-enum err keyspace_read(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen, struct buffer *text)
+enum err keyspace_read(struct keyspace *k, const struct key_ref *key, struct read_result *ret_reading,
+                       struct buffer *text)
 {
     const struct open_key o = key_lock(k, key);
-    key_read(&o, ret_seen);
+    key_read(&o, ret_reading);
     buffer_clear(text);
-    const enum err err = copy_text(&o, ret_seen, text);
-    show_as_string(ret_seen);
+    const enum err err = copy_text(&o, ret_reading, text);
+    show_as_string(ret_reading);
     key_unlock(&o);
     return err;
 }
 
-struct bytes seen_bytes(const struct seen *seen, const struct buffer *text, struct decimal_text *room)
+struct bytes reading_bytes(const struct read_result *reading, const struct buffer *text, struct decimal_text *room)
 {
-    if (seen->exists && seen->form == VALUE_INTEGER) return decimal_format(decimal_make(seen->value, 0), room);
-    return seen->exists && text->len > 0 ? buffer_view(text) : bytes_of_text("");
+    if (reading->exists && reading->form == VALUE_INTEGER) return decimal_format(decimal_make(reading->value, 0), room);
+    return reading->exists && text->len > 0 ? buffer_view(text) : bytes_of_text("");
 }
 
 enum err changed_finish(struct changed *changed)
@@ -332,7 +333,7 @@ static struct changed replayed(struct keyspace *k, struct shard *s, uint32_t num
         .applied = change->amount, .applied_fraction = change->fraction, .done = true, .is_replay = true
     };
     if (number == 0) return changed;
-    shard_see(k, s, number, by, &changed.before);
+    shard_read(k, s, number, by, &changed.before);
     changed.after = changed.before;
     const struct value value = shard_value(s, number, by, &changed.after);
     if (value_number(&value, &changed.number) != ERR_OK) changed.number = 0;

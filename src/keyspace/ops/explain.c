@@ -33,20 +33,20 @@ static bool has_decimal_parts(const struct extras *x)
     return x && x->is_decimal;
 }
 
-static struct explained_part explain_share(const struct open_key *o, struct counter_view view, uint32_t which,
+static struct explained_part explain_entry(const struct open_key *o, struct counter_view view, uint32_t which,
                                            const struct lifetime *lifetime)
 {
     struct counter_room room;
-    const struct share *share = &view.shares[which];
-    const struct contribution counts = share_contribution(view, which, lifetime);
-    const int128 base = has_decimal_parts(share->entry.extras) ? 0 : share->entry.net - counts.amount;
+    const struct replica_entry *re = &view.entries[which];
+    const struct contribution counts = entry_contribution(view, which, lifetime);
+    const int128 cleared = has_decimal_parts(re->entry.extras) ? 0 : re->entry.net - counts.amount;
     return (struct explained_part){
-        .replica = *replicas_id(o->by.replicas, share->replica),
-        .is_local = share->replica == atomic_load(&o->k->own) || share_is_former(o->by.replicas, share),
-        .seq = cell_entry(o->s, shard_cell(o->s, o->counter), share->replica, &room).seq,
-        .base = base,
+        .replica = *replicas_id(o->by.replicas, re->replica),
+        .is_local = re->replica == atomic_load(&o->k->own) || entry_is_former(o->by.replicas, re),
+        .seq = cell_entry(o->s, shard_cell(o->s, o->counter), re->replica, &room).seq,
+        .cleared = cleared,
         .counts = { counts.amount, counts.fraction },
-        .net = { base + counts.amount, counts.fraction },
+        .net = { cleared + counts.amount, counts.fraction },
     };
 }
 
@@ -65,7 +65,7 @@ static enum err explain_counter(const struct open_key *o, struct explanation *e)
     e->is_assigned = evaluation.assigned != NULL;
     e->assigned = (struct amount){ evaluation.value, evaluation.fraction }; /* by difference, as it may be text */
     for (; e->count < view.count; e->count++) {
-        const struct explained_part part = e->parts[e->count] = explain_share(o, view, e->count, &lifetime);
+        const struct explained_part part = e->parts[e->count] = explain_entry(o, view, e->count, &lifetime);
         e->assigned = amount_sum(e->assigned, (struct amount){ -part.counts.whole, -part.counts.fraction });
     }
     return ERR_OK;
@@ -89,9 +89,9 @@ enum err keyspace_explain(struct keyspace *k, const struct key_ref *key, struct 
     struct explanation e = { 0 };
     const struct open_key o = key_lock(k, key);
     enum err err = ERR_OK;
-    key_read(&o, &e.seen);
-    if (e.seen.exists && e.seen.type == KEY_COUNTER) err = explain_counter(&o, &e);
-    if (e.seen.exists && e.seen.type != KEY_COUNTER) e.bytes = collection_bytes(&o);
+    key_read(&o, &e.reading);
+    if (e.reading.exists && e.reading.type == KEY_COUNTER) err = explain_counter(&o, &e);
+    if (e.reading.exists && e.reading.type != KEY_COUNTER) e.bytes = collection_bytes(&o);
     key_unlock(&o);
     if (err == ERR_OK) *ret_explanation = e;
     return err;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* explain: where a counter's value comes from, replica by replica, at one moment and with all that is pending here. The
- * assigned value and what the parts count sum up to the value. Any thread. */
+/* explain: an atomic breakdown of a counter's value by replica, including pending changes. The value is the assigned
+ * value plus each part's `counts`. Any thread. */
 #ifndef QUIPU_COUNT_KEYSPACE_EXPLAIN_H
 #define QUIPU_COUNT_KEYSPACE_EXPLAIN_H
 
@@ -28,24 +28,24 @@ const char *amount_text(struct amount a, char room[AMOUNT_TEXT_BYTES]);
 struct explained_part {
     struct id128 replica;
     bool is_local;        /* this node drains it */
-    uint64_t seq;         /* of its last commit that is known here; 0: of none so far */
-    int128 base;          /* what resets, drains and expiry have cleared; 0 once it has decimals, whose unit differs */
-    struct amount counts; /* in the value */
-    struct amount net;    /* base + counts */
+    uint64_t seq;         /* of its latest durable version on this node; 0: none yet */
+    int128 cleared;       /* by resets, drains and expiry; 0 once it has decimals, whose unit differs */
+    struct amount counts; /* its contribution to the value */
+    struct amount net;    /* cleared + counts */
 };
 
 struct explanation {
-    struct seen seen;
+    struct read_result reading;
     struct amount value, assigned; /* of an integer or a decimal */
-    bool is_assigned;              /* the value goes back to one that was set, and parts count from there */
+    bool is_assigned;              /* the parts are added to an assigned value */
     struct explained_part *parts;
     uint32_t count;
-    uint64_t bytes; /* that the counter takes in memory, its place in the table among them */
+    uint64_t bytes; /* the counter's memory, including its hash table slot */
 };
 
 static inline bool explanation_is_of_number(const struct explanation *e)
 {
-    return e->seen.exists && e->seen.type == KEY_COUNTER && e->seen.form != VALUE_TEXT;
+    return e->reading.exists && e->reading.type == KEY_COUNTER && e->reading.form != VALUE_TEXT;
 }
 
 /* Only a number has parts. ERR_NOMEM. */

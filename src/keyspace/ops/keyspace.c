@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What any thread may call, and the life of a keyspace. replica.h has the replica thread's side,
+/* Creating the keyspace, and the operations that any thread may call. replica.h has those of the node thread, and
  * shard.h the layout. */
 #include "keyspace/replica.h"
 
@@ -23,17 +23,17 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     struct keyspace *k = mem_alloc_zero(1, sizeof *k);
     if (!k) return ERR_NOMEM;
     k->memory = mem_alloc_zero(options->shards + 1, sizeof(struct shard)); /* one more, to align the others */
-    k->olders = mem_alloc_zero(options->shards, sizeof *k->olders);
-    k->ends = mem_alloc_zero(options->shards, sizeof *k->ends);
+    k->before_images = mem_alloc_zero(options->shards, sizeof *k->before_images);
+    k->expiry_indexes = mem_alloc_zero(options->shards, sizeof *k->expiry_indexes);
     k->gc_queues = mem_alloc_zero(options->shards, sizeof *k->gc_queues);
     k->indexes = mem_alloc_zero(options->shards, sizeof *k->indexes);
-    k->held = held_new(options);
+    k->usage = memory_usage_new(options);
     k->feed = mem_alloc_zero(1, sizeof *k->feed);
     k->marks = mem_alloc_zero(marks_words(options->shards), sizeof *k->marks);
     k->drained.shards = mem_alloc(options->shards * sizeof *k->drained.shards);
     k->receipts = receipts_new(options->hash_seed);
-    if (!k->memory || !k->olders || !k->ends || !k->gc_queues || !k->indexes || !k->held || !k->feed || !k->marks ||
-        !k->drained.shards || !k->receipts) {
+    if (!k->memory || !k->before_images || !k->expiry_indexes || !k->gc_queues || !k->indexes || !k->usage ||
+        !k->feed || !k->marks || !k->drained.shards || !k->receipts) {
         keyspace_free(k); /* it has no shards yet */
         return ERR_NOMEM;
     }
@@ -63,11 +63,11 @@ void keyspace_free(struct keyspace *k)
     if (k->feed) feed_release(k->feed);
     mem_free(k->feed);
     mem_free(k->marks);
-    mem_free(k->held);
+    mem_free(k->usage);
     mem_free(k->gc_queues);
-    mem_free(k->ends);
+    mem_free(k->expiry_indexes);
     mem_free(k->indexes);
-    mem_free(k->olders);
+    mem_free(k->before_images);
     mem_free(k->memory);
     mem_free(k);
 }
@@ -75,24 +75,27 @@ void keyspace_free(struct keyspace *k)
 void keyspace_set_own(struct keyspace *k, uint32_t replica)
 {
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
-    const struct known *known = replicas_known(k->replicas, replica);
+    const struct replica_version *version = replicas_version(k->replicas, replica);
     atomic_store_explicit(&k->own, replica, memory_order_relaxed);
-    atomic_store_explicit(&k->given, known->known, memory_order_relaxed);
-    /* The floor may be hearsay from before the id became this node's; what was never written was not dropped. */
-    atomic_store_explicit(&k->gone, known->floor < known->known ? known->floor : known->known, memory_order_relaxed);
+    atomic_store_explicit(&k->published_seq, version->known, memory_order_relaxed);
+    /* The GC horizon may come from peers, from before this node took the ID. Seqs that were never written were not
+     * dropped. */
+    atomic_store_explicit(&k->dropped_seq, version->gc_horizon < version->known ? version->gc_horizon : version->known,
+                          memory_order_relaxed);
 }
 
-void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
+void keyspace_size_hint(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
 {
     const uint64_t sixteenths = bytes > 0 && bytes < bytes_all ? 16 * bytes_all / bytes : 0;
-    atomic_store_explicit(&k->foreseen, sixteenths < UINT32_MAX ? (uint32_t)sixteenths : UINT32_MAX,
+    atomic_store_explicit(&k->growth_hint, sixteenths < UINT32_MAX ? (uint32_t)sixteenths : UINT32_MAX,
                           memory_order_relaxed);
 }
 
 void keyspace_refuse_writes(struct keyspace *k, enum err reason)
 {
     atomic_store_explicit(&k->refused, (int)reason, memory_order_relaxed);
-    /* Whoever has asked before, under a shard's lock, has written when that is free. */
+    /* A writer checks for refusal under a shard's lock, so taking each lock waits for the writes that passed the
+     * check. */
     for (uint32_t i = 0; reason != ERR_OK && i < k->count; i++) {
         spinlock_take(&k->shards[i].lock);
         spinlock_give(&k->shards[i].lock);
@@ -120,43 +123,46 @@ bool keyspace_has_collections(const struct keyspace *k)
 }
 
 /* For a name whose counter does not exist. */
-static void see_collection(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, struct seen *seen)
+static void read_collection(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                            struct read_result *reading)
 {
     struct name_parts parts;
     if (!name_parse(name, &parts) || parts.kind != NAME_COUNTER) return;
     const struct open_key o = key_open(k, &(struct key_ref){ parts.key, hash, parts.db }, keyspace_view(k, s));
-    key_read(&o, seen);
+    key_read(&o, reading);
 }
 
 /* number is the counter's cell, or 0. */
-static inline void shard_see_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                                 struct seen *ret_seen)
+static inline void shard_read_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash,
+                                  struct bytes name, struct read_result *ret_reading)
 {
-    *ret_seen = (struct seen){ 0 };
-    if (number > 0) shard_see(k, s, number, keyspace_view(k, s), ret_seen);
-    if (!ret_seen->exists && shard_index(k, s)->count > 0) see_collection(k, s, hash, name, ret_seen);
+    *ret_reading = (struct read_result){ 0 };
+    if (number > 0) shard_read(k, s, number, keyspace_view(k, s), ret_reading);
+    if (!ret_reading->exists && shard_index(k, s)->count > 0) read_collection(k, s, hash, name, ret_reading);
 }
 
 static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                        struct seen *ret_seen)
+                        struct read_result *ret_reading)
 {
     if (!name_is_of_key(name)) return ERR_INVALID;
     if (shard_index(k, s)->count == 0) return ERR_OK;
-    shard_see_key(k, s, number, hash, name, ret_seen);
-    if (ret_seen->type == KEY_COUNTER) return ERR_OK;
-    return key_types[ret_seen->type].format_string ? ERR_NOT_INTEGER : ERR_WRONG_TYPE;
+    shard_read_key(k, s, number, hash, name, ret_reading);
+    if (ret_reading->type == KEY_COUNTER) return ERR_OK;
+    return key_types[ret_reading->type].format_string ? ERR_NOT_INTEGER : ERR_WRONG_TYPE;
 }
 
-enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
+enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta,
+                      struct read_result *ret_reading)
 {
     struct shard *s = keyspace_shard(k, hash);
     void *retired = NULL;
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, name);
     enum err err = ERR_OK;
-    if (number == 0 || !shard_add_plain(k, s, number, delta, ret_seen)) {
-        err = may_add(k, s, number, hash, name, ret_seen);
-        if (err == ERR_OK) err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k, s), ret_seen, &retired);
+    if (number == 0 || !shard_add_plain(k, s, number, delta, ret_reading)) {
+        err = may_add(k, s, number, hash, name, ret_reading);
+        if (err == ERR_OK)
+            err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k, s), ret_reading, &retired);
     }
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
@@ -165,23 +171,23 @@ enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int6
 
 /* Reading */
 
-void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen)
+void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct read_result *ret_reading)
 {
     struct shard *s = keyspace_shard(k, hash);
     spinlock_take(&s->lock);
-    shard_see_key(k, s, table_find(s, hash, name), hash, name, ret_seen);
+    shard_read_key(k, s, table_find(s, hash, name), hash, name, ret_reading);
     spinlock_give(&s->lock);
 }
 
-bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
+bool keyspace_expire(struct keyspace *k, uint32_t cells_max)
 {
     for (uint32_t i = 0; i < k->count && cells_max > 0; i++) {
         struct shard *s = &k->shards[i];
         uint32_t ended;
         do {
             spinlock_take(&s->lock);
-            ended = shard_end_due(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
-            held_weigh(k, s);
+            ended = shard_expire(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
+            memory_usage_update(k, s);
             spinlock_give(&s->lock);
             cells_max -= ended;
         } while (ended == SLICE_ITEMS);
@@ -196,7 +202,7 @@ uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_vola
     for (uint32_t i = 0; i < k->count; i++) {
         struct shard *s = &k->shards[i];
         spinlock_take(&s->lock);
-        (void)shard_end_due(k, s, SLICE_ITEMS);
+        (void)shard_expire(k, s, SLICE_ITEMS);
         count += shard_index(k, s)->keys[db];
         *ret_volatile += shard_index(k, s)->volatile_keys[db];
         spinlock_give(&s->lock);
@@ -204,16 +210,16 @@ uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_vola
     return count;
 }
 
-uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended)
+uint64_t keyspace_count_volatile(const struct keyspace *k, uint64_t *ret_ended)
 {
     uint64_t count = 0;
     *ret_ended = 0;
     for (uint32_t i = 0; i < k->count; i++) {
         struct shard *s = &k->shards[i];
         spinlock_take(&s->lock);
-        (void)shard_end_due(k, s, SLICE_ITEMS);
+        (void)shard_expire(k, s, SLICE_ITEMS);
         for (uint32_t db = 0; db < DATABASES; db++) count += shard_index(k, s)->volatile_keys[db];
-        *ret_ended += keyspace_ends(k, s)->passed + shard_index(k, s)->timers.passed;
+        *ret_ended += keyspace_expiry_index(k, s)->expired + shard_index(k, s)->timers.expired;
         spinlock_give(&s->lock);
     }
     return count;
@@ -225,7 +231,7 @@ uint64_t keyspace_count(const struct keyspace *k)
     for (uint32_t i = 0; i < k->count; i++) {
         struct shard *s = &k->shards[i];
         spinlock_take(&s->lock);
-        (void)shard_end_due(k, s, SLICE_ITEMS);
+        (void)shard_expire(k, s, SLICE_ITEMS);
         count += s->existing;
         spinlock_give(&s->lock);
     }
@@ -236,33 +242,34 @@ static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t numb
                         keyspace_visitor *visitor, void *context)
 {
     const struct cell *c = shard_cell(s, number);
-    struct seen seen;
+    struct read_result reading;
     struct name_buffer room;
-    shard_see(k, s, number, by, &seen);
+    shard_read(k, s, number, by, &reading);
     struct visit visit = {
         .name = cell_name(s, c, &room),
         .cell = cell_ref_of(k, s, number),
-        .value = seen.value,
-        .form = seen.form,
-        .exists = seen.exists,
-        .expires_ms = seen.expires_ms,
-        .commit = seen.commit,
-        .older = keyspace_older(k, s),
+        .value = reading.value,
+        .form = reading.form,
+        .exists = reading.exists,
+        .expires_ms = reading.expires_ms,
+        .commit = reading.commit,
+        .images = keyspace_before_images(k, s),
     };
     struct value whole;
-    if (seen.form != VALUE_INTEGER) {
-        whole = shard_value(s, number, by, &seen);
+    if (reading.form != VALUE_INTEGER) {
+        whole = shard_value(s, number, by, &reading);
         visit.whole = &whole;
     }
     cell_visit_durable(s, c, &visit, visitor, context);
 }
 
-uint32_t visit_older(const struct visit *visit, const struct share *share, struct entry ret_older[BLOCK_OLDER_MAX])
+uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *re,
+                             struct entry ret_images[BEFORE_IMAGES_MAX])
 {
-    return older_find(visit->older, (uint32_t)visit->cell, share->replica, share->entry.seq, ret_older);
+    return before_images_find(visit->images, (uint32_t)visit->cell, re->replica, re->entry.seq, ret_images);
 }
 
-/* A cell that is used again is another counter's, new since the walk began: it need not be visited. */
+/* A reused cell holds a counter that was created after the walk began, which need not be visited. */
 static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t from, uint32_t cells_max,
                            keyspace_visitor *visitor, void *context)
 {
@@ -270,9 +277,9 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
     const struct reader_view by = keyspace_view(k, s);
     uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the shard may have been emptied */
     uint32_t count = left < cells_max ? left : cells_max;
-    /* The cells of the next slice, and what those of this one point to. */
+    /* Prefetch the cells of the next slice, and the heap memory of this one. */
     for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
-    if (shard_points_much(s))
+    if (shard_uses_much_heap(s))
         for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(s, shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
         if (!cell_is_free(shard_cell(s, from + i))) shard_visit(k, s, from + i, by, visitor, context);
@@ -290,28 +297,28 @@ bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cells_max, ke
         walk->cell += got;
         if (got == want) continue;
         *walk = (struct walk){ .shard = walk->shard + 1 };
-        cells_max--; /* many shards may be empty, and a slice is to be short */
+        cells_max--; /* many shards may be empty, and a slice must stay short */
     }
     return walk->shard < k->count;
 }
 
-/* Looks at one cell, or passes a shard in which nothing exists. */
+/* Tries one cell, or skips a shard in which nothing exists. */
 static bool visit_next(struct keyspace *k, struct walk *walk, keyspace_visitor *visitor, void *context)
 {
     const uint32_t shard = walk->shard % k->count;
     struct shard *s = &k->shards[shard];
-    struct seen seen = { .exists = false };
+    struct read_result reading = { .exists = false };
     spinlock_take(&s->lock);
     const uint32_t used = s->existing > 0 ? s->cells.used : 0;
     const uint32_t number = used > 0 ? walk->cell % used + 1 : 0;
     if (number > 0) {
         const struct reader_view by = keyspace_view(k, s);
-        shard_see(k, s, number, by, &seen);
-        if (seen.exists) shard_visit(k, s, number, by, visitor, context);
+        shard_read(k, s, number, by, &reading);
+        if (reading.exists) shard_visit(k, s, number, by, visitor, context);
     }
     spinlock_give(&s->lock);
     *walk = number < used ? (struct walk){ shard, number } : (struct walk){ .shard = shard + 1 };
-    return seen.exists;
+    return reading.exists;
 }
 
 bool keyspace_visit_any(struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor,

@@ -5,17 +5,18 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/cell_name.h"
 
-static void listed_set(struct listed *l, cell_ref cell, const struct name_parts *parts, const struct seen *seen)
+static void listed_set(struct listed *l, cell_ref cell, const struct name_parts *parts,
+                       const struct read_result *reading)
 {
     l->at = (struct walk){ .shard = (uint32_t)(cell >> 32), .cell = (uint32_t)cell - 1 };
-    l->seen = *seen;
+    l->reading = *reading;
     l->type = KEY_COUNTER;
     l->db = parts->db;
     l->name_len = parts->key.len;
     memcpy(l->name, parts->key.ptr, parts->key.len);
 }
 
-static bool list_wants(const struct key_list *list, uint32_t db, struct bytes key)
+static bool list_matches(const struct key_list *list, uint32_t db, struct bytes key)
 {
     return db == list->db && key.len >= list->prefix.len &&
            bytes_equal(bytes_of(key.ptr, list->prefix.len), list->prefix);
@@ -25,37 +26,37 @@ static void list_counter(void *context, const struct visit *visit)
 {
     struct key_list *list = context;
     const struct name_parts parts = name_decode(visit->name);
-    if (parts.kind != NAME_COUNTER || !list_wants(list, parts.db, parts.key)) return;
-    const struct seen seen = { .value = visit->value,
-                               .exists = visit->exists,
-                               .form = visit->form,
-                               .expires_ms = visit->expires_ms,
-                               .commit = visit->commit };
-    listed_set(&list->keys[list->count++], visit->cell, &parts, &seen);
+    if (parts.kind != NAME_COUNTER || !list_matches(list, parts.db, parts.key)) return;
+    const struct read_result reading = { .value = visit->value,
+                                         .exists = visit->exists,
+                                         .form = visit->form,
+                                         .expires_ms = visit->expires_ms,
+                                         .commit = visit->commit };
+    listed_set(&list->keys[list->count++], visit->cell, &parts, &reading);
 }
 
 /* These two return false if the number is unused. */
-static bool look_at_collection(struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
+static bool read_collection(struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
 {
     const struct collection *h = index_at(shard_index(k, s), number & ~CELL_IS_COLLECTION);
     if (!h) return false;
     const struct key_ref key = collection_key(h);
     const struct open_key o = key_open(k, &key, keyspace_view(k, s));
-    struct seen seen;
-    key_read(&o, &seen);
-    if (seen.type == KEY_COUNTER) seen = (struct seen){ .commit = seen.commit };
-    listed_set(ret_listed, cell_ref_of(k, s, number), &(struct name_parts){ .db = key.db, .key = key.name }, &seen);
+    struct read_result reading;
+    key_read(&o, &reading);
+    if (reading.type == KEY_COUNTER) reading = (struct read_result){ .commit = reading.commit };
+    listed_set(ret_listed, cell_ref_of(k, s, number), &(struct name_parts){ .db = key.db, .key = key.name }, &reading);
     ret_listed->type = (enum key_type)h->type;
     return true;
 }
 
-static bool look_at_counter(const struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
+static bool read_counter(const struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
 {
     if (number > s->cells.used || cell_is_free(shard_cell(s, number))) return false;
     const struct name_parts parts = cell_name_parts(s, shard_cell(s, number));
-    struct seen seen;
-    shard_see(k, s, number, keyspace_view(k, s), &seen);
-    listed_set(ret_listed, cell_ref_of(k, s, number), &parts, &seen);
+    struct read_result reading;
+    shard_read(k, s, number, keyspace_view(k, s), &reading);
+    listed_set(ret_listed, cell_ref_of(k, s, number), &parts, &reading);
     return parts.kind == NAME_COUNTER;
 }
 
@@ -66,8 +67,8 @@ static void list_next_collection(struct keyspace *k, struct walk *walk, struct k
     spinlock_take(&s->lock);
     if ((walk->cell & ~CELL_IS_COLLECTION) >= shard_index(k, s)->used)
         *walk = (struct walk){ walk->shard + 1, CELL_IS_COLLECTION };
-    else if (look_at_collection(k, s, ++walk->cell, l))
-        list->count += list_wants(list, l->db, bytes_of(l->name, l->name_len));
+    else if (read_collection(k, s, ++walk->cell, l))
+        list->count += list_matches(list, l->db, bytes_of(l->name, l->name_len));
     spinlock_give(&s->lock);
 }
 
@@ -83,14 +84,13 @@ bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, st
     return walk->shard < k->count;
 }
 
-bool keyspace_look(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed)
+bool keyspace_read_feed_key(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed)
 {
     struct shard *s = cell_ref_shard(k, record->cell);
     struct listed *l = ret_listed;
     const uint32_t number = (uint32_t)record->cell;
     spinlock_take(&s->lock);
-    const bool is_used =
-        number & CELL_IS_COLLECTION ? look_at_collection(k, s, number, l) : look_at_counter(k, s, number, l);
+    const bool is_used = number & CELL_IS_COLLECTION ? read_collection(k, s, number, l) : read_counter(k, s, number, l);
     spinlock_give(&s->lock);
     return is_used &&
            (uint32_t)key_hash_in_db(keyspace_hash_key(k, bytes_of(l->name, l->name_len)), l->db) == record->hash;

@@ -7,8 +7,8 @@
 
 /* A key of any type. */
 struct listed {
-    struct walk at; /* a list that goes on from here begins with this one */
-    struct seen seen;
+    struct walk at; /* a walk from here starts with this key */
+    struct read_result reading;
     enum key_type type; /* also if it has ceased to exist */
     uint32_t db;
     size_t name_len;
@@ -32,6 +32,6 @@ MUST_USE bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cell
 /* The counter that a record of the feed is about; it may not exist any more. False: it was dropped since (gc/rules.h),
  * and its place may be another's. */
 struct feed_record;
-MUST_USE bool keyspace_look(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed);
+MUST_USE bool keyspace_read_feed_key(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed);
 
 #endif

@@ -54,7 +54,7 @@ static bool is_in_force(const struct examination *e, uint32_t ref)
 {
     struct counter_room room;
     const struct counter_view view = view_of(e, receipt_cell(e->key->k, e->key->s, ref), &room);
-    const struct share *share = view_find(view, receipt_chunk_of(e->r, ref)->log->replica);
+    const struct replica_entry *share = view_find(view, receipt_chunk_of(e->r, ref)->log->replica);
     return receipt_is_in_force(e->r, ref, share ? share->entry.seq : 0);
 }
 
@@ -185,15 +185,15 @@ static generation_id correction_generation(const struct shard *s, uint32_t numbe
 {
     struct counter_room room;
     const struct counter_view view = shard_view(s, number, &room);
-    const struct share *own = view_find(view, atomic_load_explicit(&s->keyspace->own, memory_order_relaxed));
+    const struct replica_entry *own = view_find(view, atomic_load_explicit(&s->keyspace->own, memory_order_relaxed));
     if (!own) return g;
     const struct part_list parts = own->entry.extras ? own->entry.extras->parts : (struct part_list){ 0 };
-    const bool is_busy = shard_cell(s, number)->open != 0;
+    const bool is_busy = shard_cell(s, number)->pending != 0;
     if (is_busy && parts.count > 0 && parts.items[parts.count - 1].seq == own->entry.seq) return 0;
     if (!entry_has_open_part(&own->entry) || (!is_busy && parts.count < CLOSED_PARTS_GOAL)) return g;
     struct counter_room head;
     const struct lifetime l = lifetime_of(s, number, by, view, &head);
-    const generation_id open = share_open_generation(view, (uint32_t)(own - view.shares));
+    const generation_id open = entry_open_generation(view, (uint32_t)(own - view.entries));
     if (is_busy && open != own->entry.generation && open != GENERATION_LEGACY_PERSISTENT) return 0;
     if (lifetime_end_ms(&l, open) == lifetime_end_ms(&l, g)) return open;
     return is_busy ? 0 : g;

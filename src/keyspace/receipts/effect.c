@@ -23,10 +23,10 @@ static uint32_t tag_of(uint64_t number)
 
 static uint32_t reset_tag(const struct extras *x)
 {
-    return x && x->assigned.stamp.time > 0 ? tag_of(x->assigned.stamp.time) : 0;
+    return x && x->assigned.timestamp.time > 0 ? tag_of(x->assigned.timestamp.time) : 0;
 }
 
-static uint32_t baseline_tag(struct base base)
+static uint32_t baseline_tag(struct baseline base)
 {
     return tag_of((uint64_t)base.net * UINT64_C(0x9e3779b97f4a7c15));
 }
@@ -55,14 +55,14 @@ static generation_id recorded_generation(const struct entry *entry, const struct
 
 generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view)
 {
-    const struct share *share = view_find(view, receipt_chunk_of(r, ref)->log->replica);
+    const struct replica_entry *share = view_find(view, receipt_chunk_of(r, ref)->log->replica);
     if (!share || !receipt_is_in_force(r, ref, share->entry.seq)) return 0;
-    const uint32_t which = (uint32_t)(share - view.shares);
+    const uint32_t which = (uint32_t)(share - view.entries);
     bool is_foreign;
-    const struct base base = shares_base(view.shares, view.count, which, &is_foreign);
+    const struct baseline base = entries_baseline(view.entries, view.count, which, &is_foreign);
     const struct receipt_data data = receipt_read(r, ref);
     if (base.seq > data.seq || (base.seq == data.seq && (is_foreign || data.tag != baseline_tag(base)))) return 0;
-    const generation_id g = share_part_generation(view, which, recorded_generation(&share->entry, &data));
+    const generation_id g = entry_part_generation(view, which, recorded_generation(&share->entry, &data));
     return g != GENERATION_DISCARDED ? g : 0;
 }
 
@@ -76,7 +76,7 @@ bool receipt_counts(const struct keyspace *k, uint32_t ref, struct counter_view 
 {
     const struct receipts *r = k->receipts;
     if (!receipt_chunk_of(r, ref)->log) {
-        const struct share *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
+        const struct replica_entry *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
         return own && receipt_at(r, ref)->tag == reset_tag(own->entry.extras);
     }
     const generation_id generation = receipt_generation(r, ref, view);
@@ -204,7 +204,7 @@ void receipt_conclude(const struct keyspace *k, const struct shard *s, struct co
     if (was_applied) {
         struct counter_room room;
         const struct counter_view view = shard_view(s, table_find(s, name.hash, name.name), &room);
-        const struct share *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
+        const struct replica_entry *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
         if (own) tag = reset_tag(own->entry.extras);
         if (tag == 0) return;
     }
@@ -221,7 +221,7 @@ static void counter_seal_receipts(const struct keyspace *k, struct bytes name, c
     const uint64_t now_ms = atomic_load_explicit(&k->clock_us, memory_order_relaxed) / 1000;
     const struct extras *x = entry->extras;
     /* With equal nets, the baseline of a later reset that saw this entry would look the same. */
-    const bool has_reset = x && x->self_base.seq == entry->seq && x->self_base.net != entry->net;
+    const bool has_reset = x && x->self_baseline.seq == entry->seq && x->self_baseline.net != entry->net;
     enum err err = ERR_OK;
     spinlock_take(&r->lock);
     const uint32_t counter = receipts_find_counter(r, key);
@@ -229,7 +229,7 @@ static void counter_seal_receipts(const struct keyspace *k, struct bytes name, c
     while (c && c->first_pending > 0 && err == ERR_OK) {
         struct receipt *pending = receipt_at(r, c->first_pending);
         const bool follows_reset = has_reset && pending->tag == reset_tag(x);
-        pending->tag = (follows_reset ? baseline_tag(x->self_base) : 0) & RECEIPT_TAG_MAX;
+        pending->tag = (follows_reset ? baseline_tag(x->self_baseline) : 0) & RECEIPT_TAG_MAX;
         err = receipts_seal_pending(r, c->first_pending, entry->seq, now_ms);
     }
     r->seal_failed |= err != ERR_OK;

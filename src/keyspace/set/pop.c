@@ -28,11 +28,11 @@ static void begin_sample(struct pop *p)
 static enum err remove_member(struct pop *p, struct open_key *o, struct bytes name, uint64_t *commit)
 {
     struct key_member m = key_member_find(o, KEY_SET, name);
-    struct seen seen;
-    key_member_see(o, &m, &seen);
-    if (seen.commit > *commit) *commit = seen.commit;
-    if (!seen.exists) return ERR_OK;
-    member_page_add(p->popped, o, &m, &seen);
+    struct read_result reading;
+    key_member_read(o, &m, &reading);
+    if (reading.commit > *commit) *commit = reading.commit;
+    if (!reading.exists) return ERR_OK;
+    member_page_add(p->popped, o, &m, &reading);
     return p->popped->bytes.failed ? ERR_NOMEM : key_member_delete(o, &m);
 }
 
@@ -43,7 +43,7 @@ static enum err remove_chosen(struct pop *p, uint32_t members_max, uint64_t *com
     for (struct member_value member; err == ERR_OK && members_max > 0 && member_page_next(&p->chosen, &member);
          members_max--)
         err = remove_member(p, &o, member.name, commit);
-    struct seen set;
+    struct read_result set;
     key_read(&o, &set);
     key_unlock(&o);
     if (set.commit > *commit) *commit = set.commit;
@@ -56,7 +56,7 @@ static enum err pop_step(void *state, uint32_t members_max, uint64_t *commit)
 {
     struct pop *p = state;
     if (p->phase == POP_SAMPLING) {
-        struct seen set;
+        struct read_result set;
         enum err err = keyspace_sample_members(p->k, &p->key, &p->sample, &p->chosen, &set);
         if (set.commit > *commit) *commit = set.commit;
         if (err == ERR_WRONG_TYPE) return ERR_OK; /* another client has replaced the set */
@@ -78,7 +78,7 @@ enum err keyspace_set_pop(struct keyspace *k, const struct key_ref *key, const s
                           uint64_t *ret_commit, struct key_job **ret_job)
 {
     static const struct job_work work = { pop_step, pop_free, NULL };
-    struct seen set;
+    struct read_result set;
     enum err err = keyspace_set_contains(k, key, NULL, 0, &set);
     *ret_commit = set.commit;
     *ret_job = NULL;

@@ -15,7 +15,7 @@
 #include "keyspace/keys/members.h"
 
 MUST_USE enum err keyspace_set_contains(struct keyspace *k, const struct key_ref *key, struct member_value *members,
-                                        uint32_t count, struct seen *ret_set);
+                                        uint32_t count, struct read_result *ret_set);
 
 struct set_write {
     enum { SET_ADD, SET_REMOVE } kind;
@@ -25,7 +25,7 @@ struct set_write {
 /* Fails like keyspace_change, and with ERR_TOO_LONG for adding more than NAME_BYTES_MAX bytes. Only a failed allocation
  * can leave it partly applied. */
 MUST_USE enum err keyspace_set_write(struct keyspace *k, const struct key_ref *key, const struct set_write *write,
-                                     struct member_value *members, uint32_t count, struct seen *ret_set);
+                                     struct member_value *members, uint32_t count, struct read_result *ret_set);
 
 /* The next two fail like keyspace_change, and always set *ret_commit. */
 

@@ -27,7 +27,7 @@ struct order_node {
 
 /* The branches from the root to a leaf. */
 struct path {
-    struct order_node **links[HEIGHT_MAX + 1]; /* what points to each node; the last is the leaf's */
+    struct order_node **links[HEIGHT_MAX + 1]; /* the pointer to each node; the last is the leaf's */
     uint32_t at[HEIGHT_MAX];
 };
 

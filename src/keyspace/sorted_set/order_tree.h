@@ -29,7 +29,7 @@ enum order_by { ORDER_BY_SCORE_AND_NAME, ORDER_BY_ID, ORDER_BY_SCORE, ORDER_BY_N
 
 typedef struct bytes order_name_of(const void *context, uint32_t id);
 
-/* What to look for. Only the fields that `by` names are compared. */
+/* A search key. Only the fields that `by` names are compared. */
 struct order_key {
     enum order_by by;
     struct order_item item;

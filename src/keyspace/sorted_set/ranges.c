@@ -24,7 +24,7 @@ bool keyspace_sort_step(struct keyspace *k, const struct key_ref *key)
 }
 
 /* After ERR_OK, a set that exists is in order. */
-static enum err see_in_order(struct open_key *o, bool defers, struct seen *ret_set)
+static enum err read_in_order(struct open_key *o, bool defers, struct read_result *ret_set)
 {
     for (;; key_yield(o)) {
         enum err err = key_read_as(o, KEY_SORTED_SET, ret_set);
@@ -84,16 +84,16 @@ static struct rank_span apply_limit(struct rank_span span, const struct sorted_r
 }
 
 static enum err locate(struct open_key *o, const struct sorted_range *range, struct rank_span *ret_span,
-                       struct seen *ret_set)
+                       struct read_result *ret_set)
 {
-    const enum err err = see_in_order(o, range->defers, ret_set);
+    const enum err err = read_in_order(o, range->defers, ret_set);
     *ret_span = err == ERR_OK && ret_set->exists ? span_of(o, range) : (struct rank_span){ 0 };
     if (range->is_limited) *ret_span = apply_limit(*ret_span, range);
     return err;
 }
 
 enum err keyspace_range_locate(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
-                               struct rank_span *ret_span, struct seen *ret_set)
+                               struct rank_span *ret_span, struct read_result *ret_set)
 {
     struct open_key o = key_lock(k, key);
     const enum err err = locate(&o, range, ret_span, ret_set);
@@ -144,7 +144,7 @@ enum err sorted_set_snapshot(struct open_key *o, const struct sorted_range *rang
 {
     struct sorted_range deferring = *range;
     struct rank_span span;
-    struct seen set;
+    struct read_result set;
     deferring.defers = true;
     const enum err err = locate(o, &deferring, &span, &set);
     if (set.commit > *commit) *commit = set.commit;
@@ -179,7 +179,7 @@ static enum err fill_page(struct scored_page *page, const struct shard *s)
 }
 
 enum err keyspace_range_read(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
-                             struct scored_page *page, struct seen *ret_set)
+                             struct scored_page *page, struct read_result *ret_set)
 {
     struct rank_span span;
     struct open_key o = key_lock(k, key);
@@ -256,7 +256,7 @@ static bool has_room_to_pop(const struct removal *r, const struct shard *s)
     return key_admit_pop(r->snapshot->k, &r->page->bytes, r->snapshot->count, bytes) == ERR_OK;
 }
 
-/* Takes over the snapshot. */
+/* Takes ownership of the snapshot. */
 static enum err start_removal(const struct removal *r, struct open_key *o, uint64_t *commit, struct key_job **ret_job)
 {
     static const struct job_work work = { removal_step, removal_free, NULL };
@@ -277,7 +277,7 @@ static enum err start_removal(const struct removal *r, struct open_key *o, uint6
 enum err keyspace_range_remove(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
                                bool pops, struct scored_page *page, uint64_t *ret_commit, struct key_job **ret_job)
 {
-    struct seen set;
+    struct read_result set;
     struct rank_span span;
     struct key_job *job = NULL;
     struct open_key o = key_lock(k, key);

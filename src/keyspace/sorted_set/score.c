@@ -25,7 +25,8 @@ struct digits {
     int count, exponent;
 };
 
-/* Every number of up to DIGITS_KEPT digits survives the way through a normal double, so fewer need not be tried. */
+/* Every number of up to DIGITS_KEPT digits survives a round trip through a normal double, so fewer need not be
+ * tried. */
 static struct digits shortest_digits(double size)
 {
     struct digits d = { .count = __builtin_isnormal(size) ? DIGITS_KEPT - 1 : 0 };

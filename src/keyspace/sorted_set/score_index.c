@@ -146,14 +146,14 @@ static enum err place(const struct shard *s, struct score_index *index, struct o
 
 bool member_score(struct shard *s, uint32_t number, struct reader_view by, double *ret_score, uint64_t *commit)
 {
-    struct seen seen;
-    shard_see(s->keyspace, s, number, by, &seen);
-    if (seen.commit > *commit) *commit = seen.commit;
-    *ret_score = (double)seen.value;
-    if (!seen.exists) return false;
-    const struct bytes assigned = seen.form == VALUE_TEXT ? (struct bytes){ 0 } : shard_assigned_text(s, number, by);
-    if (seen.form != VALUE_INTEGER || assigned.ptr) {
-        const struct value value = shard_value(s, number, by, &seen);
+    struct read_result reading;
+    shard_read(s->keyspace, s, number, by, &reading);
+    if (reading.commit > *commit) *commit = reading.commit;
+    *ret_score = (double)reading.value;
+    if (!reading.exists) return false;
+    const struct bytes assigned = reading.form == VALUE_TEXT ? (struct bytes){ 0 } : shard_assigned_text(s, number, by);
+    if (reading.form != VALUE_INTEGER || assigned.ptr) {
+        const struct value value = shard_value(s, number, by, &reading);
         *ret_score = score_of_member(&value, assigned);
     }
     return true;
@@ -242,7 +242,7 @@ static const char *check_member(const struct shard *s, const struct collection *
     const struct evaluation e = counter_evaluate(by.replicas, view, &l);
     const struct value value = evaluation_value(&e);
     const struct bytes assigned = e.assigned ? assignment_value(e.assigned).text : (struct bytes){ 0 };
-    const bool is_right = score_of_member(&value, assigned) == item->score || view_has_doubtful_base(view);
+    const bool is_right = score_of_member(&value, assigned) == item->score || view_has_ignored_baseline(view);
     return is_right ? NULL : "a member of a sorted set is ranked by another score than its own";
 }
 

@@ -15,7 +15,7 @@
 const struct order_tree *score_index_tree(const struct shard *s, const struct collection *h);
 /* For searching that tree. */
 struct order_key score_index_key(const struct shard *s, enum order_by by, double score, struct bytes name);
-/* False if the member does not exist. Raises *commit to what that result depends on. */
+/* False if the member does not exist. Raises *commit to cover that result. */
 bool member_score(struct shard *s, uint32_t number, struct reader_view by, double *ret_score, uint64_t *commit);
 /* The hook of key_type.h: makes the value one that reads as the member's score. */
 void member_refine_value(const struct open_key *o, const struct key_member *m, struct value *value,

@@ -5,8 +5,8 @@
 #include "keyspace/store/memory_usage.h"
 
 /* Sets member->exists. */
-static struct key_member see_member(const struct open_key *o, struct scored_member *member, double *ret_score,
-                                    uint64_t *commit)
+static struct key_member read_member(const struct open_key *o, struct scored_member *member, double *ret_score,
+                                     uint64_t *commit)
 {
     const struct key_member m = key_member_find(o, KEY_SORTED_SET, member->name);
     *ret_score = 0;
@@ -15,12 +15,12 @@ static struct key_member see_member(const struct open_key *o, struct scored_memb
 }
 
 enum err keyspace_scores_get(struct keyspace *k, const struct key_ref *key, struct scored_member *members,
-                             uint32_t count, struct seen *ret_set)
+                             uint32_t count, struct read_result *ret_set)
 {
     const struct open_key o = key_lock(k, key);
     const enum err err = key_read_as(&o, KEY_SORTED_SET, ret_set);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++)
-        (void)see_member(&o, &members[i], &members[i].score, &ret_set->commit);
+        (void)read_member(&o, &members[i], &members[i].score, &ret_set->commit);
     key_unlock(&o);
     return err;
 }
@@ -37,7 +37,7 @@ static enum err admit_write(const struct open_key *o, const struct score_write *
 {
     const enum err err = keyspace_may_write(o->k);
     if (err != ERR_OK) return err;
-    if (sets_ttl && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
+    if (sets_ttl && keyspace_ttls_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
     return key_admit_members(o, &(struct member_writes){ members, count, plan_member, write });
 }
 
@@ -49,8 +49,8 @@ static enum err add_score(struct open_key *o, struct key_member *m, double old, 
         *score += old;
         return sorted_set_assign(o, m, ASSIGN_KEEPING_TTL, *score);
     }
-    struct seen seen;
-    const enum err err = key_member_add_decimal(o, m, delta, &seen);
+    struct read_result reading;
+    const enum err err = key_member_add_decimal(o, m, delta, &reading);
     if (err == ERR_OK) (void)member_score(o->s, m->cell, o->by, score, commit);
     return err;
 }
@@ -59,7 +59,7 @@ static enum err write_member(struct open_key *o, const struct score_write *write
                              uint64_t *commit)
 {
     double old;
-    struct key_member m = see_member(o, member, &old, commit);
+    struct key_member m = read_member(o, member, &old, commit);
     member->is_written = member->is_changed = false;
     if (write->conditions & (member->exists ? IF_ABSENT : IF_PRESENT)) return ERR_OK;
     if (write->kind == CHANGE_DELETE) {
@@ -78,7 +78,7 @@ static enum err write_member(struct open_key *o, const struct score_write *write
 }
 
 enum err keyspace_scores_write(struct keyspace *k, const struct key_ref *key, const struct score_write *write,
-                               struct scored_member *members, uint32_t count, struct seen *ret_set)
+                               struct scored_member *members, uint32_t count, struct read_result *ret_set)
 {
     struct open_key o = key_lock(k, key);
     enum err err = key_read_as(&o, KEY_SORTED_SET, ret_set);

@@ -22,7 +22,7 @@ struct scored_member {
 };
 
 MUST_USE enum err keyspace_scores_get(struct keyspace *k, const struct key_ref *key, struct scored_member *members,
-                                      uint32_t count, struct seen *ret_set);
+                                      uint32_t count, struct read_result *ret_set);
 
 enum score_direction { SCORE_ANY_WAY, SCORE_ONLY_UP, SCORE_ONLY_DOWN };
 
@@ -35,7 +35,7 @@ struct score_write {
 };
 /* An increment that score_to_decimal rejects, or of such a score, assigns the sum. ERR_NOT_NUMBER if that is NaN. */
 MUST_USE enum err keyspace_scores_write(struct keyspace *k, const struct key_ref *key, const struct score_write *write,
-                                        struct scored_member *members, uint32_t count, struct seen *ret_set);
+                                        struct scored_member *members, uint32_t count, struct read_result *ret_set);
 
 /* --- Ranges. Members are ordered by score, then by name. --- */
 
@@ -73,7 +73,7 @@ struct rank_span {
     double score; /* of the member, for RANGE_OF_MEMBER */
 };
 MUST_USE enum err keyspace_range_locate(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
-                                        struct rank_span *ret_span, struct seen *ret_set);
+                                        struct rank_span *ret_span, struct read_result *ret_set);
 
 /* A copy of some members. It starts as zeroes; release it also after an error. */
 struct scored_page {
@@ -89,7 +89,7 @@ void scored_page_release(struct scored_page *page);
 /* Reads the first page; only thousands of members need more. All pages show the set as it is now, except that they may
  * omit members that are removed before the last one is read. */
 MUST_USE enum err keyspace_range_read(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
-                                      struct scored_page *page, struct seen *ret_set);
+                                      struct scored_page *page, struct read_result *ret_set);
 /* Replaces the page with the next one. ERR_NOMEM. */
 MUST_USE enum err scored_page_turn(struct scored_page *page);
 

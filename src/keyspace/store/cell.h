@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cell: a counter's fixed 48 bytes, and the open record it has while it has changes that are not durable. Private to
- * the keyspace.
+/* cell: a counter's fixed 48 bytes, and its pending-write record. Private to the keyspace.
  *
- * Open records: a counter has one from its first change that is not durable until all its changes are. A commit takes
- * a dirty list by taking its head under the lock, and encodes it later in slices, while workers already put the same
- * counters on the next list. So a record has a link, and a cell a listed and a dirty bit, for even and one for odd
- * commit numbers: at most two neighbouring commits use them at a time. The bits are in the cell and not in the record,
- * since encoding has to touch the cell anyway, and an increment of a dirty counter then needs no record.
+ * A counter has a pending-write record while any of its changes is not durable. A commit detaches a dirty list under
+ * the lock and encodes it later in slices, while workers put the same counters on the next list. At most two
+ * consecutive commits use the lists at a time, so a record has one link, and a cell a listed and a dirty bit, for each
+ * parity of the commit number. The bits are in the cell because encoding touches that anyway, and an increment of a
+ * dirty counter then need not touch the record.
  *
- * Listed is on the list; dirty is to be written by its commit. A commit that encodes a counter takes all of its
- * changes, those too that were made after its list was taken: then the counter is on the next list and not dirty. If it
- * stays so that commit passes it over. Writing the same once more under a new seq would be a lie: who resets the
- * counter meanwhile has seen all increments, and would find another. */
+ * Listed means on the list; dirty means that the list's commit must write it. Encoding takes all of a counter's
+ * changes, including those made after the list was detached. The counter is then on the next list but not dirty, and
+ * the next commit skips it unless it changes again. Writing the same state under a new seq would be wrong: a reset in
+ * between has observed all increments, but the new seq would look like a further one. */
 #ifndef QUIPU_COUNT_KEYSPACE_CELL_H
 #define QUIPU_COUNT_KEYSPACE_CELL_H
 
@@ -27,7 +26,7 @@
 #include <stdint.h>
 
 #define NAME_INLINE_MAX 16
-#define NAME_IS_LONG 127 /* in the place of an inline name's length */
+#define NAME_IS_LONG 127 /* replaces the length of an inline name */
 /* A member or a head stores the number of its collection instead of the key. Its name_len is NAME_IN_COLLECTION, plus
  * 16 times the kind of its name, plus the length of a member's own name or MEMBER_IS_LONG. */
 #define NAME_IN_COLLECTION 128
@@ -43,7 +42,7 @@ enum cell_kind {
     CELL_SERIALIZED = 8,
     CELL_LISTED_EVEN = 16, /* on the dirty list of an even commit number */
     CELL_LISTED_ODD = 32,
-    CELL_QUEUED = 64,       /* for garbage collection; never a compact cell */
+    CELL_QUEUED = 64,       /* for garbage collection; never an inline cell */
     CELL_NOT_INTEGER = 128, /* of a serialized cell: `net` is a decimal, or NET_UNKNOWN plus the value's form */
     CELL_DIRTY = CELL_DIRTY_EVEN | CELL_DIRTY_ODD,
     CELL_LISTED = CELL_LISTED_EVEN | CELL_LISTED_ODD,
@@ -51,23 +50,23 @@ enum cell_kind {
 
 #define NET_UNKNOWN INT64_MIN
 
-/* A counter is in one of three states:
- *   compact      one replica's entry without extras, in the cell itself
+/* A counter has one of three encodings:
+ *   inline       one replica's entry without extras, in the cell itself
  *   serialized   any entries, in the arena (serialized.h). They are durable; only increments can be pending, as the
- *                difference between `net` and the open record's `net_durable`
+ *                difference between `net` and the pending-write record's `net_durable`
  *   expanded     a working copy (expanded.h) for any other change, until that is durable */
 struct cell {
     union {
-        int64_t net; /* the value, with everything pending; of a free cell the number of the next */
-        struct full *full;
+        int64_t net; /* the value, including pending increments; in a free cell, the next free cell */
+        struct expanded *expanded;
     };
-    uint32_t open; /* the number of its open record; 0: nothing is pending */
+    uint32_t pending; /* the number of its pending-write record; 0: nothing is pending */
     union {
-        uint16_t replica; /* of a compact one */
+        uint16_t replica; /* of an inline cell */
         struct {
             uint16_t serialized_len : SERIALIZED_LEN_BITS; /* an expanded one keeps its room for reuse */
-            uint16_t exists : 1, was_there : 1;            /* as in struct full */
-            uint16_t is_steady : 1;            /* the same; also, it has an own share and no lists of bases */
+            uint16_t exists : 1, feed_exists : 1;          /* as in struct expanded */
+            uint16_t is_steady : 1;            /* the same; also, it has an own entry and no baseline lists */
             uint16_t is_timed : 1, is_sum : 1; /* as in struct serialized_draft */
         };
     };
@@ -77,35 +76,35 @@ struct cell {
         uint8_t name[NAME_INLINE_MAX];
         struct {
             uint8_t *bytes;
-            uint32_t hash; /* its low half: other names rarely get past it. Of a member, the number of its collection */
+            uint32_t hash; /* the low half, to reject other names early. Of a member, the number of its collection */
             uint16_t len;
             uint8_t position; /* see cell_position */
         } name_long;
     };
     union {
-        uint64_t seq; /* of a compact one, durable; 0: nothing is */
+        uint64_t seq; /* of an inline cell's durable entry; 0: there is none yet */
         struct {
             arena_ref serialized; /* 0: in the cell's tail (slab.h) */
             uint32_t queue_next;  /* the next cell in its list of the GC queue */
         };
     };
-    /* Of a compact cell, its entry's. Otherwise one that lasts longest; for a member, see cell_generation. Serialized
+    /* Of an inline cell, its entry's. Otherwise one that lasts longest; for a member, see cell_generation. Serialized
      * entries store theirs relative to it, so it changes only while the cell is expanded. */
     generation_id generation;
 };
 _Static_assert(sizeof(struct cell) == 48, "a cell is what most of the memory goes to");
 
-/* in_flight counts the commits that encoded the counter and were not published yet. The low halves of two numbers are
- * enough: the shard's number is not far above the one, the seq that was published last not far from the other. */
-struct open_record {
-    int64_t net_durable; /* the value without pending increments; not of an expanded cell */
+/* in_flight counts the unpublished commits that encoded the counter. `commit` and `seq` need only their low halves,
+ * since they are close to the shard's commit number and to the last published seq. */
+struct pending_record {
+    int64_t net_durable; /* the value without pending increments; unused for an expanded cell */
     uint32_t cell;
     uint32_t next[2]; /* on the dirty lists of even and odd numbers */
-    uint32_t commit;  /* the last that encoded the counter */
-    uint32_t seq;     /* that it gave */
+    uint32_t commit;  /* the last commit that encoded the counter */
+    uint32_t seq;     /* the seq that it assigned */
     uint32_t in_flight;
 };
-_Static_assert(sizeof(struct open_record) == 32, "two records share a line");
+_Static_assert(sizeof(struct pending_record) == 32, "two records share a line");
 
 static inline bool cell_is_serialized(const struct cell *c)
 {
@@ -137,10 +136,10 @@ static inline bool cell_is_free(const struct cell *c)
 static inline bool cell_exists(const struct cell *c)
 {
     if (cell_is_serialized(c)) return c->exists;
-    return cell_is_expanded(c) ? c->full->exists : !cell_is_free(c);
+    return cell_is_expanded(c) ? c->expanded->exists : !cell_is_free(c);
 }
 
-static inline bool cell_is_compact(const struct cell *c)
+static inline bool cell_is_inline(const struct cell *c)
 {
     return !(c->kind & (CELL_EXPANDED | CELL_SERIALIZED)) && !cell_is_free(c);
 }
@@ -193,7 +192,7 @@ static inline struct cell_generation cell_generation(const struct cell *c)
     return (struct cell_generation){ HOLDS_ONE, .only = plain_generation(c->generation) };
 }
 
-/* Keeps an unrecorded generation, which a compact cell must send as it is. */
+/* Keeps an unrecorded generation, which an inline cell must send unchanged. */
 static inline void cell_set_generation(struct cell *c, struct cell_generation mark)
 {
     if (mark.kind == HOLDS_NOTHING) c->generation = GENERATION_DISCARDED;
@@ -201,7 +200,7 @@ static inline void cell_set_generation(struct cell *c, struct cell_generation ma
     if (mark.kind == HOLDS_ONE && plain_generation(c->generation) != mark.only) c->generation = mark.only;
 }
 
-/* What the serialized entries' generations are relative to. */
+/* The generation that the serialized entries' generations are relative to. */
 static inline generation_id cell_base_generation(const struct cell *c)
 {
     return c->generation & MARK_IS_OVERLAP ? GENERATION_UNRECORDED : c->generation;
@@ -240,7 +239,7 @@ static inline uint32_t cell_arena_len(const struct cell *c)
 static inline size_t cell_heap_bytes(const struct cell *c)
 {
     const size_t name = cell_has_long_name(c) ? c->name_long.len : 0u;
-    return name + cell_arena_len(c) + (cell_is_expanded(c) ? full_bytes(c->full) : 0);
+    return name + cell_arena_len(c) + (cell_is_expanded(c) ? expanded_bytes(c->expanded) : 0);
 }
 
 #endif

@@ -22,7 +22,7 @@ void cell_set_release(struct cell_set *set);
 /* The number is above 0 and not in the set. After ERR_NOMEM the set holds the same numbers as before. */
 MUST_USE enum err cell_set_add(struct cell_set *set, uint32_t number);
 void cell_set_remove(struct cell_set *set, uint32_t number);
-/* The number above `rank` others; there is one. Takes time in proportion to the runs. */
+/* The number with that rank, which is below the count. Takes time in proportion to the number of runs. */
 uint32_t cell_set_at(const struct cell_set *set, uint32_t rank);
 /* The lowest number above `after`, or 0. */
 uint32_t cell_set_next(const struct cell_set *set, uint32_t after);

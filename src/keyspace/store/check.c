@@ -6,7 +6,7 @@
 #include "keyspace/store/key_index.h"
 #include "keyspace/store/table.h"
 
-/* What the cells add up to. */
+/* Totals that are recomputed from the cells. */
 struct totals {
     uint64_t heap_bytes;
     uint32_t free, expiring, queued;
@@ -20,16 +20,16 @@ static bool is_cell(const struct shard *s, uint32_t number)
 
 static bool is_record(const struct shard *s, uint32_t number)
 {
-    return number % POOL_CHUNK_PLACES > 0 && number / POOL_CHUNK_PLACES < s->opens.held;
+    return number % POOL_CHUNK_SLOTS > 0 && number / POOL_CHUNK_SLOTS < s->pending_pool.chunk_count;
 }
 
-static const char *check_shares(const struct keyspace *k, const struct share *shares, uint32_t count)
+static const char *check_entries(const struct keyspace *k, const struct replica_entry *entries, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (shares[i].replica == REPLICA_NONE || shares[i].replica >= replicas_count(k->replicas))
+        if (entries[i].replica == REPLICA_NONE || entries[i].replica >= replicas_count(k->replicas))
             return "a share names an unknown replica";
         for (uint32_t j = 0; j < i; j++) {
-            if (shares[j].replica == shares[i].replica) return "a replica has two shares of one counter";
+            if (entries[j].replica == entries[i].replica) return "a replica has two shares of one counter";
         }
     }
     return NULL;
@@ -38,18 +38,18 @@ static const char *check_shares(const struct keyspace *k, const struct share *sh
 static const char *check_counter(const struct keyspace *k, const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    const struct full *f = cell_is_expanded(c) ? c->full : NULL;
+    const struct expanded *f = cell_is_expanded(c) ? c->expanded : NULL;
     if (f && (cell_is_serialized(c) || f->count > f->cap)) return "a counter's encoding is malformed";
-    if (f ? f->open != (c->open > 0) || (f->open && f->own >= f->count)
-          : c->open && !c->is_steady && !cell_is_decimal(c))
+    if (f ? f->is_pending != (c->pending > 0) || (f->is_pending && f->own >= f->count)
+          : c->pending && !c->is_steady && !cell_is_decimal(c))
         return "a counter and its cell disagree on pending writes";
     const uint64_t until_ms = cell_times(s, c).until_ms;
-    if (until_ms < EXPIRY_NEVER && !ends_covers(keyspace_ends(k, s), number, until_ms))
+    if (until_ms < EXPIRY_NEVER && !expiry_index_covers(keyspace_expiry_index(k, s), number, until_ms))
         return "the expiry index would miss a counter";
     struct counter_room room;
     const struct counter_view view = cell_view(s, c, &room);
-    const char *violation = check_shares(k, view.shares, view.count);
-    if (violation || view_has_doubtful_base(view) || cell_name_kind(c) == NAME_HEAD) return violation;
+    const char *violation = check_entries(k, view.entries, view.count);
+    if (violation || view_has_ignored_baseline(view) || cell_name_kind(c) == NAME_HEAD) return violation;
     const struct lifetime lifetime =
         cell_is_member(c) ? (struct lifetime){ 0 } : counter_lifetime(k->replicas, view, cell_times(s, c).since_ms);
     const struct evaluation e = counter_evaluate(k->replicas, view, &lifetime);
@@ -69,17 +69,17 @@ static const char *check_pending(const struct shard *s, uint32_t number)
         if (c->kind & dirty_bit(commit) && !(c->kind & listed_bit(commit)))
             return "a dirty counter is on no dirty list";
     }
-    if (!c->open) return c->kind & CELL_LISTED ? "a listed counter has no pending-write record" : NULL;
-    if (!is_record(s, c->open) || shard_open_record(s, c->open)->cell != number)
+    if (!c->pending) return c->kind & CELL_LISTED ? "a listed counter has no pending-write record" : NULL;
+    if (!is_record(s, c->pending) || shard_pending_record(s, c->pending)->cell != number)
         return "a pending-write record belongs to another counter";
-    const bool is_needed = c->kind & CELL_LISTED || shard_open_record(s, c->open)->in_flight > 0;
+    const bool is_needed = c->kind & CELL_LISTED || shard_pending_record(s, c->pending)->in_flight > 0;
     return is_needed ? NULL : "a pending-write record has leaked";
 }
 
 static const char *check_cell(const struct keyspace *k, const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    if (cell_is_free(c)) return c->kind || c->open ? "a free cell is in use" : NULL;
+    if (cell_is_free(c)) return c->kind || c->pending ? "a free cell is in use" : NULL;
     struct name_buffer room;
     const struct bytes name = cell_name(s, c, &room);
     const uint64_t hash = keyspace_hash(k, name);
@@ -87,8 +87,8 @@ static const char *check_cell(const struct keyspace *k, const struct shard *s, u
         return "a counter cannot be found by its name";
     const char *violation = check_pending(s, number);
     if (violation) return violation;
-    if (!cell_is_compact(c)) return check_counter(k, s, number);
-    return check_shares(k, &(struct share){ .replica = c->replica }, 1);
+    if (!cell_is_inline(c)) return check_counter(k, s, number);
+    return check_entries(k, &(struct replica_entry){ .replica = c->replica }, 1);
 }
 
 static void totals_add(struct totals *t, const struct shard *s, const struct cell *c)
@@ -103,15 +103,15 @@ static void totals_add(struct totals *t, const struct shard *s, const struct cel
 
 /* Each walk below is bounded by the expected length, so a cycle is reported too. */
 
-static bool dirty_list_is_valid(const struct shard *s, uint32_t open, uint64_t commit, const struct totals *t)
+static bool dirty_list_is_valid(const struct shard *s, uint32_t pending, uint64_t commit, const struct totals *t)
 {
     for (uint32_t left = t->listed[commit % 2]; left > 0; left--) {
-        if (!is_record(s, open)) return false;
-        const struct open_record *record = shard_open_record(s, open);
+        if (!is_record(s, pending)) return false;
+        const struct pending_record *record = shard_pending_record(s, pending);
         if (!is_cell(s, record->cell) || !(shard_cell(s, record->cell)->kind & listed_bit(commit))) return false;
-        open = record->next[commit % 2];
+        pending = record->next[commit % 2];
     }
-    return open == 0;
+    return pending == 0;
 }
 
 static bool free_list_is_valid(const struct shard *s, uint32_t left)
@@ -131,7 +131,7 @@ static bool gc_queue_is_valid(const struct shard *s, const struct gc_queue *u, u
         for (uint32_t number = heads[i]; number > 0; left--) {
             if (left == 0 || !is_cell(s, number)) return false;
             const struct cell *c = shard_cell(s, number);
-            if (cell_is_compact(c) || !(c->kind & CELL_QUEUED)) return false;
+            if (cell_is_inline(c) || !(c->kind & CELL_QUEUED)) return false;
             number = c->queue_next;
         }
     }
@@ -155,7 +155,8 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
         return "the next commit would skip a dirty shard";
     if (t.free != shard_gc_queue(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
     if (!gc_queue_is_valid(s, shard_gc_queue(k, s), t.queued)) return "the GC queue is broken";
-    return keyspace_ends(k, s)->count == t.expiring ? index_check(s) : "the number of expiring counters is wrong";
+    return keyspace_expiry_index(k, s)->count == t.expiring ? index_check(s)
+                                                            : "the number of expiring counters is wrong";
 }
 
 const char *keyspace_check(const struct keyspace *k)

@@ -11,11 +11,11 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
 {
     const struct counter_view head = h->head > 0 ? shard_view(s, h->head, room) : (struct counter_view){ 0 };
     struct lifetime l = {
-        .holders = head.shares, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
+        .holders = head.entries, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
     };
     for (const struct group *g = h->groups.first; g; g = g->next) lifetime_note_birth(&l, g->generation);
     for (uint32_t i = 0; i < head.count; i++) {
-        if (head.shares[i].entry.extras) lifetime_note_record(&l, &head.shares[i].entry.extras->ttls);
+        if (head.entries[i].entry.extras) lifetime_note_record(&l, &head.entries[i].entry.extras->ttls);
     }
     legacy_collection_ttls(by.replicas, &l);
     return l;
@@ -82,7 +82,7 @@ static void regroup_all(struct shard *s, struct collection *h)
         struct cell *member = shard_cell(s, number);
         struct counter_room room;
         const struct cell_generation mark = cell_generation(member);
-        struct share only = { .entry = { .seq = 1, .generation = mark.only } };
+        struct replica_entry only = { .entry = { .seq = 1, .generation = mark.only } };
         if (mark.kind == HOLDS_ONE) enter_groups(s, h, member, (struct counter_view){ &only, 1 }, &change);
         if (mark.kind == HOLDS_SEVERAL) enter_groups(s, h, member, cell_view(s, member, &room), &change);
     }
@@ -91,7 +91,7 @@ static void regroup_all(struct shard *s, struct collection *h)
 /* Evaluating */
 
 /* Adds the collection to its shard's totals, or with a sign of -1 takes it out. */
-static void tally(struct shard *s, struct collection *h, int sign)
+static void update_totals(struct shard *s, struct collection *h, int sign)
 {
     struct key_index *x = shard_index(s->keyspace, s);
     s->existing += (uint64_t)(sign * (int64_t)h->length);
@@ -107,15 +107,15 @@ static void evaluate(struct shard *s, struct collection *h, struct reader_view b
     struct counter_room room;
     const struct lifetime l = collection_lifetime(s, h, by, &room);
     const struct survey survey = collection_survey(h, &l);
-    const struct groups_news news = groups_evaluate(&h->groups, &l, &survey);
-    if (news.changes_liveness) invalidate_indexes(s, h);
-    if (news.has_ended) {
+    const struct groups_events events = groups_evaluate(&h->groups, &l, &survey);
+    if (events.changes_liveness) invalidate_indexes(s, h);
+    if (events.has_ended) {
         h->is_sweeping = true;
         h->sweep = 0;
         h->estimate = 0;
     }
     const uint32_t length = h->length;
-    tally(s, h, -1);
+    update_totals(s, h, -1);
     h->length = 0;
     for (uint8_t type = 0; type < KEY_TYPES && h->length == 0; type++) {
         h->length = groups_count_live(&h->groups, (enum key_type)type);
@@ -125,8 +125,8 @@ static void evaluate(struct shard *s, struct collection *h, struct reader_view b
     h->end_ms = survey.last_end_ms;
     h->since_ms = survey.has_ended ? view_ms(by) : 0;
     h->until_ms = h->is_ungrouped ? 0 : survey_until_ms(&survey);
-    tally(s, h, 1);
-    ends_schedule(&x->timers, collection_number(x, h), collection_due_ms(h));
+    update_totals(s, h, 1);
+    expiry_index_schedule(&x->timers, collection_number(x, h), collection_due_ms(h));
 }
 
 void collection_refresh(struct shard *s, struct collection *h, struct reader_view by)
@@ -139,7 +139,7 @@ void collection_refresh(struct shard *s, struct collection *h, struct reader_vie
     evaluate(s, h, by);
     if (was_ungrouped) invalidate_indexes(s, h);
     if (h->length == length || h->is_shadowed) return;
-    x->timers.passed += h->length == 0;
+    x->timers.expired += h->length == 0;
     const uint32_t events = h->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
     const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | collection_number(x, h));
     if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)h->hash, events });
@@ -164,12 +164,12 @@ void collection_regroup(struct shard *s, struct cell *member, struct counter_vie
     if (change.needs_evaluation || h->is_ungrouped) {
         evaluate(s, h, by);
     } else if (was_counted != is_counted(h, member)) {
-        tally(s, h, -1);
+        update_totals(s, h, -1);
         h->length = was_counted ? length - 1 : length + 1;
-        tally(s, h, 1);
+        update_totals(s, h, 1);
     }
     for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].entry.position > h->position_max) h->position_max = view.shares[i].entry.position;
+        if (view.entries[i].entry.position > h->position_max) h->position_max = view.entries[i].entry.position;
     }
     if (length == 0 && h->length > 0) h->is_new = feed_is_on(s->keyspace->feed);
     if (length != h->length) h->was_emptied = h->length == 0;
@@ -177,35 +177,37 @@ void collection_regroup(struct shard *s, struct cell *member, struct counter_vie
 
 void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed)
 {
-    tally(s, h, -1);
+    update_totals(s, h, -1);
     h->is_shadowed = is_shadowed;
-    tally(s, h, 1);
+    update_totals(s, h, 1);
 }
 
 /* Reading */
 
-static void evaluate_member(const struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen)
+static void evaluate_member(const struct shard *s, const struct cell *member, struct reader_view by,
+                            struct read_result *reading)
 {
     struct counter_room room, head_room;
     const struct lifetime l = collection_lifetime(s, collection_of(s, member), by, &head_room);
     const struct evaluation e = counter_evaluate(by.replicas, cell_view(s, member, &room), &l);
-    seen_set_value(seen, e.form, e.value);
-    seen->exists = survey_has_live(&e.survey);
-    seen->expires_ms = survey_expires_ms(&e.survey);
+    reading_set_value(reading, e.form, e.value);
+    reading->exists = survey_has_live(&e.survey);
+    reading->expires_ms = survey_expires_ms(&e.survey);
 }
 
-void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen)
+void collection_read_member(struct shard *s, const struct cell *member, struct reader_view by,
+                            struct read_result *reading)
 {
     struct collection *h = collection_of(s, member);
     collection_update(s, h, by);
     const struct group_summary group = collection_group(h, member);
     if (h->is_ungrouped || group.state == GROUP_MIXED) {
-        evaluate_member(s, member, by, seen);
+        evaluate_member(s, member, by, reading);
         return;
     }
-    seen->exists = group.state < GROUP_ENDED;
-    if (!seen->exists) seen_set_value(seen, VALUE_INTEGER, 0);
-    seen->expires_ms = seen->exists && group.end_ms < EXPIRY_NEVER ? group.end_ms : 0;
+    reading->exists = group.state < GROUP_ENDED;
+    if (!reading->exists) reading_set_value(reading, VALUE_INTEGER, 0);
+    reading->expires_ms = reading->exists && group.end_ms < EXPIRY_NEVER ? group.end_ms : 0;
 }
 
 /* Invariants */
@@ -215,13 +217,14 @@ static bool member_is_grouped(const struct shard *s, const struct collection *h,
     struct counter_room room;
     const struct counter_view view = cell_view(s, member, &room);
     return groups_match(&h->groups, member_type(member), cell_generation(member), s->keyspace->replicas, view) ||
-           view_has_doubtful_base(view);
+           view_has_ignored_baseline(view);
 }
 
 const char *collection_check(const struct shard *s, const struct collection *h)
 {
     const struct key_index *x = shard_index(s->keyspace, s);
-    if (collection_due_ms(h) < EXPIRY_NEVER && !ends_covers(&x->timers, collection_number(x, h), collection_due_ms(h)))
+    if (collection_due_ms(h) < EXPIRY_NEVER &&
+        !expiry_index_covers(&x->timers, collection_number(x, h), collection_due_ms(h)))
         return "the expiry timer would miss a collection";
     uint32_t length = 0, grouped = 0;
     for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {

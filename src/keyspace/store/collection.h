@@ -50,7 +50,7 @@ struct key_index {
     uint32_t members;                 /* cells */
     uint32_t live_heads;              /* of collections with a length */
     size_t heap_bytes;                /* keys, groups and score indexes */
-    struct ends timers;               /* by the number of the collection */
+    struct expiry_index timers;       /* by the number of the collection */
     struct range_snapshot *snapshots; /* in use; they outlive their collections */
     uint32_t keys[DATABASES], volatile_keys[DATABASES];
 };
@@ -81,7 +81,7 @@ static inline bool collection_is_visible(const struct collection *h)
     return h->length > 0 && !h->is_shadowed;
 }
 
-/* When the expiry timer has to look at it. */
+/* When the expiry timer must next visit it. */
 static inline uint64_t collection_due_ms(const struct collection *h)
 {
     return h->is_sweeping ? 0 : h->until_ms;
@@ -131,9 +131,10 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
 struct survey collection_survey(const struct collection *h, const struct lifetime *l);
 
 struct group_summary collection_group(const struct collection *h, const struct cell *member);
-/* What a read of the member shows; leaves `commit` alone. *seen comes with its value as if nothing had expired. */
-void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen);
-/* Moves the member to the groups for these shares, which it has now, and records that in its cell. */
+/* Applies expiry to *reading, which has the member's value as if nothing had expired. Leaves `commit` unchanged. */
+void collection_read_member(struct shard *s, const struct cell *member, struct reader_view by,
+                            struct read_result *reading);
+/* Moves the member to the groups for its new entries, and records that in its cell. */
 void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
 /* A counter of the same name has come to exist, or ceased to. */
 void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed);

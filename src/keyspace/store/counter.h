@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counter: what the rest of the keyspace can do with a stored counter, whatever its encoding.
+/* counter: the operations on a stored counter that the rest of the keyspace may use, whatever its encoding.
  *
- * Only this folder knows the encodings; tools/lint.py checks that. Callers work on decoded shares (crdt/entry.h) and
- * tell the store when they have changed them. Every function needs the shard's lock. */
+ * Only this folder knows the encodings; tools/lint.py checks that. Callers work on decoded entries (crdt/entry.h) and
+ * notify the store when they have changed them. Every function needs the shard's lock. */
 #ifndef QUIPU_KEYSPACE_COUNTER_H
 #define QUIPU_KEYSPACE_COUNTER_H
 
@@ -11,11 +11,11 @@
 
 /* --- Reading --- */
 
-/* Where shares and entries are decoded. Large: do not initialize it. */
+/* Space for decoded entries. Large: do not initialize it. */
 struct counter_room {
-    struct decoded_shares decoded;
+    struct decoded_entries decoded;
 };
-/* The shares, including pending changes; possibly a copy in *room. Valid until the counter is next changed. */
+/* The entries, including pending changes; possibly a copy in *room. Valid until the counter is next changed. */
 struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room);
 
 static inline struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room)
@@ -30,30 +30,31 @@ struct gc_room {
 };
 struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by,
                                    const struct watermarks *marks, struct gc_room *room);
-/* The same after shard_begin_own, which moves the shares. */
+/* The same after shard_begin_own, which moves the entries. */
 void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct counter_view view);
-/* Sets the durable shares in *visit and calls the visitor. */
+/* Sets the durable entries in *visit and calls the visitor. */
 void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context);
-/* Of one with an open record: the own entry as it is durable; seq 0: there is none. Its extras are the counter's or in
+/* The durable own entry of a cell with a pending write; seq 0: there is none. Its extras are the counter's, or in
  * *room. */
 struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room);
-/* The durable entry that the cell has of this replica; seq 0: none. The same for its extras. */
+/* The same for any cell and replica. */
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room);
 /* Whether increments of this node, under its current or a former replica id, are part of the value. */
 bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reader_view by);
-static inline void seen_set_value(struct seen *seen, enum value_form form, int128 value)
+static inline void reading_set_value(struct read_result *reading, enum value_form form, int128 value)
 {
-    seen->form = form;
-    seen->value = form != VALUE_INTEGER ? 0 : net_is_narrow(value) ? (int64_t)value : value_shown(value);
+    reading->form = form;
+    reading->value = form != VALUE_INTEGER ? 0 : net_is_narrow(value) ? (int64_t)value : value_clamped(value);
 }
 
-/* The whole value, after shard_see has reported `seen`. Text is valid until the counter changes or the lock is
+/* The whole value, after shard_read has returned `reading`. Text is valid until the counter changes or the lock is
  * released. */
-struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by, const struct seen *seen);
+struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by,
+                         const struct read_result *reading);
 /* The text of the assignment that counts, also if increments have been added to it; or a NULL pointer. */
 struct bytes shard_assigned_text(const struct shard *s, uint32_t number, struct reader_view by);
-/* The integer that shard_see has just reported, before it was clamped to 64 bits. */
+/* The integer that shard_read has just reported, before it was clamped to 64 bits. */
 int128 cell_exact_value(const struct cell *c);
 
 /* --- Local writes --- */
@@ -61,16 +62,18 @@ int128 cell_exact_value(const struct cell *c);
 /* keyspace_add under the lock, for a plain counter or a member without a derived index. `number` is from table_find.
  * Only if that is 0 are the hash, the name and ret_retired (as in shard_create) used. */
 MUST_USE enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                               int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired);
+                               int64_t delta, struct reader_view by, struct read_result *ret_reading,
+                               void **ret_retired);
 /* These two are for a write that its caller has admitted: neither the memory limit nor a refusal of writes stops it.
  * The second is for a counter without a cell, which gets that position (position.h). */
 MUST_USE enum err shard_add_admitted(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
-                                     struct reader_view by, struct seen *ret_seen);
+                                     struct reader_view by, struct read_result *ret_reading);
 MUST_USE enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
-                                uint32_t position, int64_t delta, struct reader_view by, struct seen *ret_seen,
-                                void **ret_retired);
+                                uint32_t position, int64_t delta, struct reader_view by,
+                                struct read_result *ret_reading, void **ret_retired);
 /* Fast path for a counter that exists. False if it does not apply; then nothing was done. */
-bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen);
+bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
+                     struct read_result *ret_reading);
 /* The same for a decimal, after the caller has admitted the write. */
 bool shard_add_decimal_plain(struct keyspace *k, struct shard *s, uint32_t number, decimal amount,
                              struct reader_view by);
@@ -78,68 +81,69 @@ bool shard_add_decimal_plain(struct keyspace *k, struct shard *s, uint32_t numbe
 /* Any other write goes between shard_begin_own and shard_end_own, and uses crdt/reset.h. */
 struct own_change {
     struct reader_view by;
-    struct counter_view view; /* the own share is the last */
-    struct entry *entry;      /* of the own share */
-    uint64_t seq_open;
+    struct counter_view view; /* the own entry is the last */
+    struct entry *entry;      /* the own entry */
+    uint64_t pending_seq;
     bool has_changed; /* set by the caller: the entry needs a commit */
     bool is_quiet;    /* set by the caller: keep it out of the change feed */
     /* Private to the store. */
-    struct full *full;
-    struct weight before;
+    struct expanded *expanded;
+    struct counter_summary before;
 };
 /* After ERR_NOMEM, do not call shard_end_own. */
 MUST_USE enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                                   struct own_change *ret_change);
 void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change);
 
-/* --- Editing any share in place --- */
+/* --- Editing any entry in place --- */
 
-/* Makes the shares that shard_view shows editable until shard_fold. They always are if the counter has both a pending
+/* Makes the entries of shard_view editable until shard_serialize. They always are if the counter has both a pending
  * write and a baseline for another replica. ERR_NOMEM. */
 MUST_USE enum err shard_expand(struct shard *s, uint32_t number);
 
 struct counter_edit {
-    struct counter_view view; /* as shard_view, but empty unless the shares are editable */
-    struct extras *durable;   /* of the own entry's durable version while a change is pending; or NULL */
-    struct weight before;     /* private to the store */
+    struct counter_view view;      /* as shard_view, but empty unless the entries are editable */
+    struct extras *durable;        /* of the own entry's durable version while a change is pending; or NULL */
+    struct counter_summary before; /* private to the store */
 };
 struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number);
-/* Removes a durable share and keeps the order of the others. The caller frees its extras. */
+/* Removes a durable entry and keeps the order of the others. The caller frees its extras. */
 void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *edit, uint32_t replica);
-/* An edit that changed something ends with one of these. The first re-evaluates the counter and needs ends_reserve;
- * the second is for changes that readers cannot see. */
+/* An edit that changed something ends with one of these. The first re-evaluates the counter and needs
+ * expiry_index_reserve; the second is for changes that readers cannot see. */
 void shard_end_edit(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                     const struct counter_edit *edit);
-void shard_end_edit_unseen(struct shard *s, uint32_t number, const struct counter_edit *edit);
+void shard_end_invisible_edit(struct shard *s, uint32_t number, const struct counter_edit *edit);
 
 /* --- Durable entries. The caller updates fingerprints and before-images. ERR_NOMEM changes nothing. --- */
 
-/* When one plain entry takes the place of another, nobody is to be told of it, and no older version hangs on it. */
+/* Whether replacing a plain entry needs neither a notification nor an update of before-images. */
 static inline bool shard_is_plain(const struct keyspace *k, const struct shard *s)
 {
-    return !feed_is_on(k->feed) && keyspace_older(k, s)->live == 0;
+    return !feed_is_on(k->feed) && keyspace_before_images(k, s)->live == 0;
 }
 
-/* Replaces `old`, the replica's entry so far, with a newer one, and takes over its extras. After shard_expand. */
-MUST_USE enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                             struct reader_view by, const struct entry *old, struct entry *entry);
+/* Replaces `old`, the replica's current entry, with a newer one, and takes ownership of its extras. After
+ * shard_expand. */
+MUST_USE enum err shard_merge(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                              struct reader_view by, const struct entry *old, struct entry *entry);
 /* The same for a counter without a cell; *ret_retired as in shard_create. */
-MUST_USE enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
-                                   uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
-                                   void **ret_retired);
+MUST_USE enum err shard_merge_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                                    uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
+                                    void **ret_retired);
 /* Fast path, which also updates the fingerprint. False if it does not apply; then nothing was done. */
-bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                      const struct entry *entry);
+bool shard_merge_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                       const struct entry *entry);
 /* The entry of `from` becomes `before` (seq 0: it is removed), and `after` is merged as that of `to`. Zeroes the extras
- * that it takes over. */
-MUST_USE enum err shard_split_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t from,
-                                    struct entry *before, uint32_t to, struct entry *after);
+ * that it takes ownership of. */
+MUST_USE enum err shard_reassign_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t from,
+                                       struct entry *before, uint32_t to, struct entry *after);
 /* Removes the replica's entry; the caller frees its extras. */
 MUST_USE enum err shard_remove_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                                      struct reader_view by, struct entry *ret_entry);
 /* The node is about to change its replica id, and nothing of the cell is pending. */
 void shard_disown(struct shard *s, struct cell *c);
-/* Updates the replica's fingerprints for a replaced entry; seq 0 stands for none. */
+/* Updates the replica's fingerprints for a replaced entry; seq 0 means none. */
 void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before,
                       const struct entry *after);
 
@@ -156,27 +160,27 @@ struct replaced {
     uint64_t seq; /* 0: there was no entry */
     bool is_tombstone;
 };
-/* The sealed entry is on disk and replaces the durable one. Takes over its extras. */
-struct replaced cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry);
-bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry,
+/* The sealed entry is on disk and replaces the durable one. Takes ownership of its extras. */
+struct replaced cell_publish(struct shard *s, struct cell *c, struct pending_record *record, const struct entry *entry);
+bool cell_publish_plain(const struct shard *s, struct cell *c, struct pending_record *record, const struct entry *entry,
                         uint64_t *ret_superseded);
 
 /* --- The change feed (feed.h) --- */
 
-/* The commands that made an entry what it is `after`. */
+/* The feed events that explain the difference between two versions of an entry. */
 uint32_t entry_events(const struct entry *before, const struct entry *after);
 
 /* The entry is on disk, and about to become the durable one. */
-void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry);
-/* A peer's entry was joined. Told if it makes a difference here; before: what a read showed. */
-void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                       const struct seen *before, uint32_t events);
-/* ... while nobody listens: keeps the books for later. */
-void shard_tell_nobody(const struct shard *s, uint32_t number);
+void shard_notify_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry);
+/* After a merge: records the events if the counter reads differently from `before`. */
+void shard_notify_merged(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                         const struct read_result *before, uint32_t events);
+/* The same while the feed is off: only updates feed_exists. */
+void shard_skip_notify(const struct shard *s, uint32_t number);
 
 /* --- The queue for garbage collection (gc_queue.c). `list` is one of struct gc_queue. --- */
 
-/* Queues a cell that is not compact, or has those that wait looked at again. */
+/* Queues a cell that is not inline. If it is already queued, the waiting cells are examined again. */
 void gc_queue_add(struct shard *s, uint32_t number);
 /* The popped counter counts as queued until it is pushed again, dismissed or freed. */
 uint32_t gc_queue_pop(struct shard *s, uint32_t *list);
@@ -192,21 +196,21 @@ void shard_release(const struct keyspace *k, struct shard *s);
 /* The same without a pass over the cells, when all of them are free. */
 void shard_release_empty(const struct keyspace *k, struct shard *s);
 /* Moves the counter to the smallest encoding that holds it. Not during a change or an edit. */
-void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number);
+void shard_serialize(const struct keyspace *k, struct shard *s, uint32_t number);
 /* Does one step of compacting the shard's memory. Invalidates pointers to cells and names. */
-void shard_arrange(const struct keyspace *k, struct shard *s);
+void shard_compact_arena(const struct keyspace *k, struct shard *s);
 size_t shard_counter_bytes(const struct shard *s, uint32_t number);
 /* A lower bound for a counter that SET creates. */
 size_t assigned_counter_bytes(size_t name_len);
 
 /* Whether enough cells point to other memory to make prefetching that worthwhile. */
-static inline bool shard_points_much(const struct shard *s)
+static inline bool shard_uses_much_heap(const struct shard *s)
 {
     return s->heap_bytes > s->cells.used; /* at 30 bytes apiece, one cell in thirty */
 }
 
-/* What to prefetch of the shares, beyond the cell; may be empty. */
-static inline struct bytes cell_shares_memory(const struct shard *s, const struct cell *c)
+/* The memory of the entries outside the cell, for prefetching; may be empty. */
+static inline struct bytes cell_entries_memory(const struct shard *s, const struct cell *c)
 {
     return cell_arena_len(c) > 0 ? bytes_of(arena_at(&s->arena, c->serialized), c->serialized_len)
                                  : (struct bytes){ 0 };
@@ -219,21 +223,22 @@ __attribute__((always_inline)) static inline void memory_prefetch(const void *fr
     __builtin_prefetch((const uint8_t *)from + bytes - 1);
 }
 
-/* The first lines of what the cell points to. */
+/* Prefetches the first cache lines of the cell's heap memory. */
 __attribute__((always_inline)) static inline void cell_prefetch_heap(const struct shard *s, const struct cell *c)
 {
     if (cell_has_long_name(c)) memory_prefetch(c->name_long.bytes, NAME_INLINE_MAX + 1);
     if (cell_arena_len(c) > 0) memory_prefetch(arena_at(&s->arena, c->serialized), c->serialized_len);
-    if (cell_is_expanded(c)) memory_prefetch(c->full, sizeof *c->full + sizeof(struct share));
+    if (cell_is_expanded(c)) memory_prefetch(c->expanded, sizeof *c->expanded + sizeof(struct replica_entry));
 }
 
-/* The next step: what a working copy points to. */
+/* The next level: the extras of a working copy. */
 __attribute__((always_inline)) static inline void cell_prefetch_extras(const struct cell *c)
 {
     if (!cell_is_expanded(c)) return;
-    if (c->full->durable.extras) memory_prefetch(c->full->durable.extras, sizeof(struct extras));
-    for (uint32_t i = 0; i < c->full->count; i++) {
-        if (c->full->shares[i].entry.extras) memory_prefetch(c->full->shares[i].entry.extras, sizeof(struct extras));
+    if (c->expanded->durable.extras) memory_prefetch(c->expanded->durable.extras, sizeof(struct extras));
+    for (uint32_t i = 0; i < c->expanded->count; i++) {
+        if (c->expanded->entries[i].entry.extras)
+            memory_prefetch(c->expanded->entries[i].entry.extras, sizeof(struct extras));
     }
 }
 

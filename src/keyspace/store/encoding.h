@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The forms that a cell's counter can have (cell.h), and how it gets from one to another. Private to the
- * store; under the shard's lock. Nobody outside sees a difference. */
+/* encoding: the encodings of a counter (cell.h), and the conversions between them, which readers cannot observe.
+ * Private to the store; call under the shard's lock. */
 #ifndef QUIPU_COUNT_KEYSPACE_FORM_H
 #define QUIPU_COUNT_KEYSPACE_FORM_H
 
 #include "keyspace/store/counter.h"
 
-static inline struct counter_view full_view(struct full *f)
+static inline struct counter_view expanded_view(struct expanded *f)
 {
-    return (struct counter_view){ f->shares, f->count };
+    return (struct counter_view){ f->entries, f->count };
 }
 
 /* Serialized, with `net` and `net_durable` in the unit of a decimal. That is also the unit of the own open part, and an
- * increment only adds to both, as with is_steady. No share has text or lists. */
+ * increment only adds to both, as with is_steady. No entry has text or lists. */
 static inline bool cell_is_decimal(const struct cell *c)
 {
     return c->kind & CELL_NOT_INTEGER && c->net > NET_UNKNOWN + VALUE_TEXT;
@@ -21,7 +21,7 @@ static inline bool cell_is_decimal(const struct cell *c)
 /* As of its last evaluation. */
 static inline enum value_form cell_form(const struct cell *c)
 {
-    if (cell_is_expanded(c)) return (enum value_form)c->full->form;
+    if (cell_is_expanded(c)) return (enum value_form)c->expanded->form;
     if (!(c->kind & CELL_NOT_INTEGER)) return VALUE_INTEGER;
     if (!cell_is_decimal(c)) return (enum value_form)(c->net - NET_UNKNOWN);
     return c->net % DECIMAL_ONE != 0 ? VALUE_DECIMAL : VALUE_INTEGER;
@@ -30,21 +30,21 @@ static inline enum value_form cell_form(const struct cell *c)
 /* The whole part of the value, if that is an integer or cell_get_decimal has it. */
 static inline int128 cell_whole(const struct cell *c)
 {
-    if (cell_is_expanded(c)) return c->full->shown;
+    if (cell_is_expanded(c)) return c->expanded->value;
     return c->kind & CELL_NOT_INTEGER ? c->net / DECIMAL_ONE : c->net;
 }
 
 /* With is_steady_decimal. */
-static inline decimal full_decimal(const struct full *f)
+static inline decimal expanded_decimal(const struct expanded *f)
 {
-    return decimal_make((int64_t)f->shown, f->fraction);
+    return decimal_make((int64_t)f->value, f->fraction);
 }
 
 /* Whether the cell has its value as a decimal, as of its last evaluation. */
 static inline bool cell_get_decimal(const struct cell *c, decimal *ret_decimal)
 {
-    if (cell_is_expanded(c) ? !c->full->is_steady_decimal : !cell_is_decimal(c)) return false;
-    *ret_decimal = cell_is_expanded(c) ? full_decimal(c->full) : c->net;
+    if (cell_is_expanded(c) ? !c->expanded->is_steady_decimal : !cell_is_decimal(c)) return false;
+    *ret_decimal = cell_is_expanded(c) ? expanded_decimal(c->expanded) : c->net;
     return true;
 }
 
@@ -57,12 +57,13 @@ static inline struct serialized cell_serialized(const struct shard *s, const str
 /* As of its last evaluation. */
 static inline struct counter_times cell_times(const struct shard *s, const struct cell *c)
 {
-    if (cell_is_expanded(c)) return (struct counter_times){ c->full->since_ms, c->full->until_ms, c->full->expires_ms };
+    if (cell_is_expanded(c))
+        return (struct counter_times){ c->expanded->since_ms, c->expanded->until_ms, c->expanded->expires_ms };
     if (cell_is_serialized(c) && c->is_timed) return serialized_times(cell_serialized(s, c));
     return (struct counter_times){ .until_ms = EXPIRY_NEVER };
 }
 
-static inline bool times_are_fresh(struct counter_times times, struct reader_view by)
+static inline bool times_are_current(struct counter_times times, struct reader_view by)
 {
     return view_ms(by) >= times.since_ms && view_ms(by) < times.until_ms;
 }
@@ -74,10 +75,10 @@ static inline bool value_is_small(int128 value)
     return value > -(INT64_C(1) << 60) && value < INT64_C(1) << 60;
 }
 
-/* Of a compact or serialized cell with an open record: the sum of the increments that are not durable. */
+/* Of an inline or serialized cell with a pending-write record: the sum of the increments that are not durable. */
 static inline int128 cell_pending(const struct shard *s, const struct cell *c)
 {
-    return (int128)c->net - shard_open_record(s, c->open)->net_durable;
+    return (int128)c->net - shard_pending_record(s, c->pending)->net_durable;
 }
 
 static inline uint32_t shard_own(const struct shard *s)
@@ -85,7 +86,7 @@ static inline uint32_t shard_own(const struct shard *s)
     return atomic_load_explicit(&s->keyspace->own, memory_order_relaxed);
 }
 
-/* A compact field keeps its entry's position in a spare byte beside its name. Only the longest inline name has none. */
+/* An inline field keeps its entry's position in a spare byte beside its name. Only the longest inline name has none. */
 static inline bool position_fits_cell(uint32_t position, enum name_kind kind, size_t member_len)
 {
     return position == 0 || (position <= UINT8_MAX && kind == NAME_FIELD && member_len != MEMBER_INLINE_MAX);
@@ -98,11 +99,11 @@ static inline bool position_fits_name(uint32_t position, struct bytes name)
     return position_fits_cell(position, parts.kind, parts.field.len);
 }
 
-/* Of a compact cell. */
+/* Of an inline cell. */
 static inline uint32_t cell_position(const struct cell *c)
 {
     const uint8_t len = (uint8_t)(c->name_len - (NAME_IN_COLLECTION + 16 * NAME_FIELD));
-    if (len > MEMBER_IS_LONG) return 0; /* it is no field */
+    if (len > MEMBER_IS_LONG) return 0; /* not a field */
     return len < MEMBER_INLINE_MAX ? c->name[MEMBER_INLINE_MAX - 1] : len == MEMBER_IS_LONG ? c->name_long.position : 0;
 }
 
@@ -113,21 +114,21 @@ static inline void cell_set_position(struct cell *c, uint32_t position)
     *(cell_has_long_name(c) ? &c->name_long.position : &c->name[MEMBER_INLINE_MAX - 1]) = (uint8_t)position;
 }
 
-/* The entry of a compact cell, with that seq and net. */
-static inline struct entry compact_entry(const struct cell *c, uint64_t seq, int64_t net)
+/* The entry of an inline cell, with that seq and net. */
+static inline struct entry inline_entry(const struct cell *c, uint64_t seq, int64_t net)
 {
     return (struct entry){ .seq = seq, .net = net, .generation = c->generation, .position = cell_position(c) };
 }
 
-/* The durable shares of a cell that is not expanded. */
+/* The durable entries of a cell that is not expanded. */
 struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
 
 /* A new cell is about to hold one plain entry of that generation and position, which needs no evaluation. */
 void shard_created_plain(struct shard *s, uint32_t number, generation_id generation, uint32_t position,
                          struct reader_view by);
-/* Makes any cell an expanded one. ERR_NOMEM changes nothing. */
-MUST_USE enum err shard_spill(struct shard *s, struct cell *c);
-/* The cell is an expanded one from now on, with this working copy. */
-void shard_set_full(struct shard *s, struct cell *c, struct full *f);
+/* Expands a cell of any encoding. ERR_NOMEM changes nothing. */
+MUST_USE enum err shard_force_expand(struct shard *s, struct cell *c);
+/* Makes the cell an expanded one with this working copy. */
+void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *f);
 
 #endif

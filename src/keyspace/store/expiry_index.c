@@ -6,21 +6,21 @@
 
 #define FANOUT 8u
 
-void ends_release(struct ends *e)
+void expiry_index_release(struct expiry_index *e)
 {
     mem_free(e->times);
-    *e = (struct ends){ .passed = e->passed };
+    *e = (struct expiry_index){ .expired = e->expired };
 }
 
-size_t ends_bytes(const struct ends *e)
+size_t expiry_index_bytes(const struct expiry_index *e)
 {
     return (e->inner + e->cap) * sizeof *e->times;
 }
 
-static uint32_t leaf_of(const struct ends *e, uint32_t cell)
+static uint32_t leaf_of(const struct expiry_index *e, uint32_t cell)
 {
-    REQUIRE((cell - 1) / ENDS_BUCKET_CELLS < e->cap);
-    return e->inner + (cell - 1) / ENDS_BUCKET_CELLS;
+    REQUIRE((cell - 1) / EXPIRY_BUCKET_CELLS < e->cap);
+    return e->inner + (cell - 1) / EXPIRY_BUCKET_CELLS;
 }
 
 /* The root is its own parent. */
@@ -29,7 +29,7 @@ static uint32_t parent_of(uint32_t node)
     return node > 0 ? (node - 1) / FANOUT : 0;
 }
 
-static uint32_t earliest_child(const struct ends *e, uint32_t node)
+static uint32_t earliest_child(const struct expiry_index *e, uint32_t node)
 {
     uint32_t earliest = node * FANOUT + 1;
     for (uint32_t child = earliest + 1; child <= (node + 1) * FANOUT; child++) {
@@ -38,9 +38,9 @@ static uint32_t earliest_child(const struct ends *e, uint32_t node)
     return earliest;
 }
 
-enum err ends_reserve(struct ends *e)
+enum err expiry_index_reserve(struct expiry_index *e)
 {
-    const uint32_t needed = e->cells / ENDS_BUCKET_CELLS + 1;
+    const uint32_t needed = e->cells / EXPIRY_BUCKET_CELLS + 1;
     if (needed <= e->cap) return ERR_OK;
     const uint32_t inner = (needed + needed / 4) / (FANOUT - 1) + 1, cap = inner * (FANOUT - 1) + 1;
     uint64_t *times = mem_alloc((inner + cap) * sizeof *times);
@@ -54,20 +54,20 @@ enum err ends_reserve(struct ends *e)
     return ERR_OK;
 }
 
-void ends_schedule(struct ends *e, uint32_t cell, uint64_t at_ms)
+void expiry_index_schedule(struct expiry_index *e, uint32_t cell, uint64_t at_ms)
 {
     for (uint32_t node = leaf_of(e, cell); e->times[node] > at_ms; node = parent_of(node)) e->times[node] = at_ms;
 }
 
-uint32_t ends_due(const struct ends *e, uint64_t now_ms)
+uint32_t expiry_index_next_due(const struct expiry_index *e, uint64_t now_ms)
 {
     if (e->cap == 0 || e->times[0] > now_ms) return 0;
     uint32_t node = 0;
     while (node < e->inner) node = earliest_child(e, node);
-    return (node - e->inner) * ENDS_BUCKET_CELLS + 1;
+    return (node - e->inner) * EXPIRY_BUCKET_CELLS + 1;
 }
 
-void ends_correct(struct ends *e, uint32_t cell, uint64_t earliest_ms)
+void expiry_index_correct(struct expiry_index *e, uint32_t cell, uint64_t earliest_ms)
 {
     uint32_t node = leaf_of(e, cell);
     e->times[node] = earliest_ms;
@@ -77,7 +77,7 @@ void ends_correct(struct ends *e, uint32_t cell, uint64_t earliest_ms)
     }
 }
 
-bool ends_covers(const struct ends *e, uint32_t cell, uint64_t at_ms)
+bool expiry_index_covers(const struct expiry_index *e, uint32_t cell, uint64_t at_ms)
 {
     uint32_t node = leaf_of(e, cell);
     while (node > 0 && e->times[node] <= at_ms) node = parent_of(node);

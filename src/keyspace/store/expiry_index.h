@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ends: a shard's expiry index, which finds the counters that the clock changes. Used under the shard's lock.
+/* expiry_index: finds the counters of a shard that change as time passes. Used under the shard's lock.
  *
  * It is a tree of minimums whose leaves are buckets of consecutive cells, and takes under a byte per counter.
  *  (1) A bucket's time is a lower bound for until_ms of its counters. So extending or removing a TTL costs nothing
@@ -14,28 +14,28 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define ENDS_BUCKET_CELLS 16u
+#define EXPIRY_BUCKET_CELLS 16u
 
 /* Zero-initialised is empty. */
-struct ends {
+struct expiry_index {
     uint64_t *times;     /* the inner nodes in level order, then the buckets */
     uint32_t inner, cap; /* how many of each */
     uint32_t cells;      /* the shard's highest cell number */
-    uint32_t count;      /* counters that the clock will change */
-    uint64_t passed;     /* counters that a deadline has ended */
+    uint32_t count;      /* counters that are scheduled */
+    uint64_t expired;    /* counters that have expired so far */
 };
 
-void ends_release(struct ends *e);
-size_t ends_bytes(const struct ends *e);
+void expiry_index_release(struct expiry_index *e);
+size_t expiry_index_bytes(const struct expiry_index *e);
 /* After ERR_OK there is a bucket for each cell, and for the next new one. */
-MUST_USE enum err ends_reserve(struct ends *e);
-/* The clock changes the cell's counter at that time. */
-void ends_schedule(struct ends *e, uint32_t cell, uint64_t at_ms);
+MUST_USE enum err expiry_index_reserve(struct expiry_index *e);
+/* Schedules the cell's counter for evaluation at that time. */
+void expiry_index_schedule(struct expiry_index *e, uint32_t cell, uint64_t at_ms);
 /* The first cell of the earliest bucket, if its time has come; else 0. */
-uint32_t ends_due(const struct ends *e, uint64_t now_ms);
+uint32_t expiry_index_next_due(const struct expiry_index *e, uint64_t now_ms);
 /* Sets the time of the cell's bucket after a scan. */
-void ends_correct(struct ends *e, uint32_t cell, uint64_t earliest_ms);
-/* For the invariant checker: whether ends_due would find the cell by that time. */
-bool ends_covers(const struct ends *e, uint32_t cell, uint64_t at_ms);
+void expiry_index_correct(struct expiry_index *e, uint32_t cell, uint64_t earliest_ms);
+/* For the invariant checker: whether expiry_index_next_due would find the cell by that time. */
+bool expiry_index_covers(const struct expiry_index *e, uint32_t cell, uint64_t at_ms);
 
 #endif

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* expiry_timer: lets keys expire that no client reads, so that they are not counted and their memory is freed. */
+/* expiry_timer: expires keys that no client reads, so that they are not counted and their memory is freed. */
 #include "base/alloc.h"
 #include "keyspace/store/encoding.h"
 #include "keyspace/store/key_index.h"
 
 /* One of the shard's two expiry indexes. */
 struct timer {
-    struct ends *ends;
+    struct expiry_index *index;
     uint32_t last; /* the highest number in use */
     uint64_t (*due_ms)(const struct shard *s, uint32_t number);
     /* Takes at least 1 from *budget. False: it is still due, for lack of budget or memory. */
@@ -20,7 +20,7 @@ static uint64_t counter_due_ms(const struct shard *s, uint32_t number)
 
 static bool counter_expire(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget)
 {
-    if (!shard_pass(s->keyspace, s, number, by)) return false;
+    if (!shard_reevaluate(s->keyspace, s, number, by)) return false;
     --*budget;
     return true;
 }
@@ -37,9 +37,9 @@ static enum err sweep_member(struct shard *s, const struct collection *h, uint32
     const enum group_state state = collection_group(h, c).state;
     struct counter_room room;
     if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
-    if (cell_is_compact(c) && shard_spill(s, c) != ERR_OK) return ERR_NOMEM;
+    if (cell_is_inline(c) && shard_force_expand(s, c) != ERR_OK) return ERR_NOMEM;
     gc_queue_add(s, number);
-    shard_fold(s->keyspace, s, number);
+    shard_serialize(s->keyspace, s, number);
     return ERR_OK;
 }
 
@@ -65,7 +65,7 @@ static bool expire_bucket(struct shard *s, const struct timer *t, uint32_t first
 {
     const uint32_t before = *budget;
     uint64_t earliest_ms = EXPIRY_NEVER;
-    for (uint32_t number = first; number < first + ENDS_BUCKET_CELLS && number <= t->last; number++) {
+    for (uint32_t number = first; number < first + EXPIRY_BUCKET_CELLS && number <= t->last; number++) {
         uint64_t due_ms = t->due_ms(s, number);
         if (due_ms <= view_ms(by)) {
             if (*budget == 0 || !t->expire(s, number, by, budget)) return false;
@@ -74,25 +74,26 @@ static bool expire_bucket(struct shard *s, const struct timer *t, uint32_t first
         if (due_ms < earliest_ms) earliest_ms = due_ms;
     }
     if (*budget == before) --*budget; /* a scan takes about as long as an expiry */
-    ends_correct(t->ends, first, earliest_ms);
+    expiry_index_correct(t->index, first, earliest_ms);
     return true;
 }
 
 static void expire_due(struct shard *s, const struct timer *t, struct reader_view by, uint32_t *budget)
 {
     while (*budget > 0) {
-        const uint32_t first = ends_due(t->ends, view_ms(by));
+        const uint32_t first = expiry_index_next_due(t->index, view_ms(by));
         if (first == 0 || !expire_bucket(s, t, first, by, budget)) break;
     }
 }
 
-uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max)
+uint32_t shard_expire(const struct keyspace *k, struct shard *s, uint32_t cells_max)
 {
     const struct reader_view by = keyspace_view(k, s);
     struct key_index *x = shard_index(k, s);
     uint32_t budget = cells_max;
-    expire_due(s, &(struct timer){ keyspace_ends(k, s), s->cells.used, counter_due_ms, counter_expire }, by, &budget);
+    expire_due(s, &(struct timer){ keyspace_expiry_index(k, s), s->cells.used, counter_due_ms, counter_expire }, by,
+               &budget);
     expire_due(s, &(struct timer){ &x->timers, x->used, collection_due, collection_expire }, by, &budget);
-    shard_arrange(k, s);
+    shard_compact_arena(k, s);
     return cells_max - budget;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gc_queue: the counters that garbage collection has to look at, as lists linked through the counters. */
+/* gc_queue: the counters that garbage collection has to examine, as lists linked through their cells. */
 #include "keyspace/store/counter.h"
 
 void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number)
@@ -14,7 +14,7 @@ void gc_queue_add(struct shard *s, uint32_t number)
 {
     const struct keyspace *k = s->keyspace;
     const struct cell *c = shard_cell(s, number);
-    REQUIRE(!cell_is_compact(c));
+    REQUIRE(!cell_is_inline(c));
     if (c->kind & CELL_QUEUED)
         shard_gc_queue(k, s)->round = 0; /* it may be waiting for this change, such as an expiry */
     else

@@ -216,9 +216,9 @@ static void count_live_overlaps(const struct overlap_table *t, uint32_t ret_live
     }
 }
 
-struct groups_news groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey)
+struct groups_events groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey)
 {
-    struct groups_news news = { 0 };
+    struct groups_events events = { 0 };
     bool changes_overlaps = false;
     for (struct group *group = g->first; group; group = group->next) {
         const bool was_live = group->state != GROUP_ENDED, is_new = was_live && group->end_ms == 0;
@@ -227,12 +227,12 @@ struct groups_news groups_evaluate(struct groups *g, const struct lifetime *l, c
         const enum group_state if_live =
             survey_allows_write(survey, group->generation, group->end_ms) ? GROUP_CURRENT : GROUP_LIVE;
         group->state = is_live ? if_live : GROUP_ENDED;
-        news.has_ended |= was_live && !is_live;
-        news.changes_liveness |= was_live != is_live && !is_new;
+        events.has_ended |= was_live && !is_live;
+        events.changes_liveness |= was_live != is_live && !is_new;
         changes_overlaps |= was_live != is_live && group->overlaps > 0;
     }
     if (changes_overlaps) count_live_overlaps(g->overlaps, g->overlaps->live);
-    return news;
+    return events;
 }
 
 struct group_summary groups_summarize(const struct groups *g, enum key_type type, struct cell_generation mark)

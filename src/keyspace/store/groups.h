@@ -45,25 +45,25 @@ struct groups_change {
     bool is_out_of_memory; /* the member is not counted */
 };
 
-/* Counts a member with these shares, and returns its mark. */
+/* Counts a member with these entries, and returns its mark. */
 struct cell_generation groups_enter(struct groups *g, enum key_type type, const struct replicas *replicas,
                                     struct counter_view view, struct groups_change *change);
 /* Undoes a successful groups_enter. */
 void groups_leave(struct groups *g, enum key_type type, struct cell_generation mark, struct groups_change *change);
 void groups_release(struct groups *g, size_t *heap_bytes);
 
-/* What has happened since the last evaluation. */
-struct groups_news {
+/* The changes since the last evaluation. */
+struct groups_events {
     bool has_ended;        /* a generation, which may be a new one */
     bool changes_liveness; /* a group that was evaluated before has ended or returned */
 };
 /* Sets every group's state. */
-struct groups_news groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey);
-/* These two go by the last evaluation. */
+struct groups_events groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey);
+/* These two use the last evaluation. */
 struct group_summary groups_summarize(const struct groups *g, enum key_type type, struct cell_generation mark);
 uint32_t groups_count_live(const struct groups *g, enum key_type type);
 
-/* Whether the mark stands for exactly the generations that the shares hold. */
+/* Whether the mark names exactly the generations that the entries hold. */
 bool groups_match(const struct groups *g, enum key_type type, struct cell_generation mark,
                   const struct replicas *replicas, struct counter_view view);
 /* NULL, or the invariant that is violated, given how many members hold anything. */

@@ -5,7 +5,7 @@
 #include "keyspace/store/collection.h"
 #include "keyspace/store/placement.h"
 
-enum err shard_reserve_share(struct shard *s, uint32_t number, const struct share_place *place, uint32_t len)
+enum err shard_reserve_entry(struct shard *s, uint32_t number, const struct entry_place *place, uint32_t len)
 {
     struct cell *c = shard_cell(s, number);
     if (place->from + len <= place->to) return ERR_OK;
@@ -13,32 +13,32 @@ enum err shard_reserve_share(struct shard *s, uint32_t number, const struct shar
     return needed > c->serialized_len ? cell_relocate(s, number, c, needed) : ERR_OK;
 }
 
-static enum err shard_put_share(struct shard *s, uint32_t number, const struct share_place *place,
-                                const struct share *share)
+static enum err shard_put_entry(struct shard *s, uint32_t number, const struct entry_place *place,
+                                const struct replica_entry *re)
 {
     const struct cell *c = shard_cell(s, number);
-    uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
-    if (place->index == SERIALIZED_SHARES_MAX) return ERR_TOO_LONG;
-    const uint32_t len = serialized_write_share(place, share, bytes);
+    uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
+    if (place->index == SERIALIZED_ENTRIES_MAX) return ERR_TOO_LONG;
+    const uint32_t len = serialized_write_entry(place, re, bytes);
     if (place->from + len > place->to) {
         /* The padding may be reserved for an own entry that is being committed. */
-        uint32_t reserved = c->open ? c->serialized_len - serialized_used(cell_serialized(s, c), place) : 0;
-        if (reserved > SERIALIZED_SHARE_BYTES_MAX) reserved = SERIALIZED_SHARE_BYTES_MAX;
-        const enum err err = shard_reserve_share(s, number, place, len + reserved);
+        uint32_t reserved = c->pending ? c->serialized_len - serialized_used(cell_serialized(s, c), place) : 0;
+        if (reserved > SERIALIZED_ENTRY_BYTES_MAX) reserved = SERIALIZED_ENTRY_BYTES_MAX;
+        const enum err err = shard_reserve_entry(s, number, place, len + reserved);
         if (err != ERR_OK) return err;
     }
     serialized_splice(cell_serialized(s, c), place, bytes_of(bytes, len));
     return ERR_OK;
 }
 
-/* Stores one or two shares for that cell, in *ret_sum until cell_adopt_sum. */
+/* Stores one or two entries for that cell, in *ret_sum until cell_adopt_sum. */
 static enum err sum_store(struct shard *s, uint32_t number, struct counter_view view, generation_id base,
                           struct cell *ret_sum)
 {
-    uint8_t bytes[2 * SERIALIZED_SHARE_BYTES_MAX];
-    const struct share_place place = share_place_untimed(base);
+    uint8_t bytes[2 * SERIALIZED_ENTRY_BYTES_MAX];
+    const struct entry_place place = entry_place_untimed(base);
     uint32_t len = 0;
-    for (uint32_t i = 0; i < view.count; i++) len += serialized_write_share(&place, &view.shares[i], bytes + len);
+    for (uint32_t i = 0; i < view.count; i++) len += serialized_write_entry(&place, &view.entries[i], bytes + len);
     *ret_sum = (struct cell){ 0 };
     const enum err err = cell_relocate(s, number, ret_sum, len);
     if (err == ERR_OK) memcpy(arena_at(&s->arena, ret_sum->serialized), bytes, len);
@@ -48,49 +48,50 @@ static enum err sum_store(struct shard *s, uint32_t number, struct counter_view 
 static void cell_adopt_sum(struct cell *c, const struct cell *sum)
 {
     c->kind |= CELL_SERIALIZED;
-    c->was_there = c->seq > 0;
+    c->feed_exists = c->seq > 0;
     c->exists = c->is_sum = true;
     c->is_steady = c->is_timed = false;
     c->serialized = sum->serialized;
     c->serialized_len = sum->serialized_len;
 }
 
-/* Adds a second share to a compact cell with nothing pending. */
-static enum err compact_add_share(struct shard *s, uint32_t number, const struct share *share)
+/* Adds a second entry to an inline cell with nothing pending. */
+static enum err inline_add_entry(struct shard *s, uint32_t number, const struct replica_entry *re)
 {
     struct cell sum, *c = shard_cell(s, number);
-    struct share shares[] = { { c->replica, compact_entry(c, c->seq, c->net) }, *share };
-    const enum err err = sum_store(s, number, (struct counter_view){ shares, 2 }, c->generation, &sum);
+    struct replica_entry entries[] = { { c->replica, inline_entry(c, c->seq, c->net) }, *re };
+    const enum err err = sum_store(s, number, (struct counter_view){ entries, 2 }, c->generation, &sum);
     if (err == ERR_OK) cell_adopt_sum(c, &sum);
     return err;
 }
 
-/* The own share before its first commit. See full_open for the self base. */
-static struct share own_share_new(const struct shard *s, generation_id generation, struct extras *room)
+/* The own entry before its first commit. See expanded_begin_pending for the self baseline. */
+static struct replica_entry own_entry_new(const struct shard *s, generation_id generation, struct extras *room)
 {
-    const uint64_t gone = keyspace_gone(s->keyspace);
-    if (gone > 0) *room = (struct extras){ .self_base.seq = gone };
-    return (struct share){ shard_own(s), { .extras = gone > 0 ? room : NULL, .generation = generation } };
+    const uint64_t dropped_seq = keyspace_dropped_seq(s->keyspace);
+    if (dropped_seq > 0) *room = (struct extras){ .self_baseline.seq = dropped_seq };
+    return (struct replica_entry){ shard_own(s),
+                                   { .extras = dropped_seq > 0 ? room : NULL, .generation = generation } };
 }
 
 enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                           uint32_t position, uint32_t *ret_number, void **ret_retired)
 {
     struct extras room;
-    /* Equal to the base, the generation takes no bytes, and so becomes whichever the caller gives the cell. */
-    struct share own = own_share_new(s, GENERATION_FIRST, &room);
+    /* A generation equal to the base takes no bytes, so it decodes as whichever the caller gives the cell. */
+    struct replica_entry own = own_entry_new(s, GENERATION_FIRST, &room);
     own.entry.position = position;
-    const bool is_compact = !own.entry.extras && position_fits_name(position, name);
+    const bool is_inline = !own.entry.extras && position_fits_name(position, name);
     struct cell sum = { 0 };
     const uint32_t number = shard_next_cell(s);
-    enum err err = is_compact ? ERR_OK : sum_store(s, number, (struct counter_view){ &own, 1 }, GENERATION_FIRST, &sum);
+    enum err err = is_inline ? ERR_OK : sum_store(s, number, (struct counter_view){ &own, 1 }, GENERATION_FIRST, &sum);
     if (err == ERR_OK) err = shard_create(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) {
         cell_truncate(s, number, &sum, 0);
         return err;
     }
     struct cell *c = shard_cell(s, number);
-    if (is_compact) {
+    if (is_inline) {
         c->replica = (uint16_t)own.replica;
         cell_set_position(c, position);
     } else {
@@ -100,19 +101,19 @@ enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t ha
     return ERR_OK;
 }
 
-enum err shard_begin_count(struct shard *s, uint32_t number)
+enum err shard_prepare_increment(struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
     struct extras room, found;
-    struct share_place place;
-    const struct share own = own_share_new(s, c->generation, &room);
+    struct entry_place place;
+    const struct replica_entry own = own_entry_new(s, c->generation, &room);
     enum err err = cell_generation(c).kind == HOLDS_ONE ? ERR_OK : ERR_TOO_LONG;
-    if (err == ERR_OK && cell_is_compact(c)) {
-        err = compact_add_share(s, number, &own);
+    if (err == ERR_OK && cell_is_inline(c)) {
+        err = inline_add_entry(s, number, &own);
     } else if (err == ERR_OK) {
         const struct entry entry = serialized_find(cell_serialized(s, c), own.replica, &found, &place);
         if (entry.seq == 0)
-            err = shard_put_share(s, number, &place, &own);
+            err = shard_put_entry(s, number, &place, &own);
         else if (!entry_has_open_part(&entry) && entry.generation != c->generation)
             err = ERR_TOO_LONG;
     }
@@ -122,12 +123,12 @@ enum err shard_begin_count(struct shard *s, uint32_t number)
 
 /* Merging */
 
-/* Of a summand: what its increments add to the value. */
+/* A summand's contribution to the value, from its increments. */
 static int128 entry_sum(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    if (!x || x->self_base.seq == 0) return entry->net;
-    return x->self_base.seq > entry->seq ? 0 : entry->net - x->self_base.net;
+    if (!x || x->self_baseline.seq == 0) return entry->net;
+    return x->self_baseline.seq > entry->seq ? 0 : entry->net - x->self_baseline.net;
 }
 
 /* Whether the counter has the same generations after `entry` has replaced `old`. */
@@ -137,17 +138,18 @@ static bool keeps_generations(const struct cell *c, const struct entry *old, con
     return plain_generation(entry->generation) == plain_generation(c->generation);
 }
 
-static enum err compact_join(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
+static enum err inline_merge(struct shard *s, uint32_t number, const struct replica_entry *re, uint64_t *ret_old_seq)
 {
     struct cell *c = shard_cell(s, number);
-    const struct entry *entry = &share->entry;
-    const bool is_same = c->replica == share->replica;
+    const struct entry *entry = &re->entry;
+    const bool is_same = c->replica == re->replica;
     const int128 value = entry_sum(entry) + (is_same ? 0 : c->net);
-    if (c->open || !net_is_narrow(value) || (is_same && (entry->extras || entry->seq <= c->seq))) return ERR_TOO_LONG;
+    if (c->pending || !net_is_narrow(value) || (is_same && (entry->extras || entry->seq <= c->seq)))
+        return ERR_TOO_LONG;
     if (!keeps_generations(c, &(struct entry){ .seq = is_same, .generation = c->generation }, entry) ||
         entry->position != (is_same ? cell_position(c) : 0))
         return ERR_TOO_LONG;
-    const enum err err = is_same ? ERR_OK : compact_add_share(s, number, share);
+    const enum err err = is_same ? ERR_OK : inline_add_entry(s, number, re);
     if (err != ERR_OK) return err;
     *ret_old_seq = is_same ? c->seq : 0;
     if (is_same) c->seq = entry->seq;
@@ -155,20 +157,20 @@ static enum err compact_join(struct shard *s, uint32_t number, const struct shar
     return ERR_OK;
 }
 
-static enum err sum_join(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
+static enum err sum_merge(struct shard *s, uint32_t number, const struct replica_entry *re, uint64_t *ret_old_seq)
 {
     struct cell *c = shard_cell(s, number);
     struct extras room;
-    struct share_place place;
-    const struct entry old = serialized_find(cell_serialized(s, c), share->replica, &room, &place);
-    const int128 added = entry_sum(&share->entry) - entry_sum(&old);
-    struct open_record *record = c->open ? shard_open_record(s, c->open) : NULL;
-    if (share->entry.seq <= old.seq || extras_assign(old.extras) || !value_is_small(c->net + added))
+    struct entry_place place;
+    const struct entry old = serialized_find(cell_serialized(s, c), re->replica, &room, &place);
+    const int128 added = entry_sum(&re->entry) - entry_sum(&old);
+    struct pending_record *record = c->pending ? shard_pending_record(s, c->pending) : NULL;
+    if (re->entry.seq <= old.seq || extras_have_assignment(old.extras) || !value_is_small(c->net + added))
         return ERR_TOO_LONG;
-    if (!keeps_generations(c, &old, &share->entry) || share->entry.position != old.position) return ERR_TOO_LONG;
-    if (old.extras && !share->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
-    if (record && (share->replica == shard_own(s) || !value_is_small(record->net_durable + added))) return ERR_TOO_LONG;
-    const enum err err = shard_put_share(s, number, &place, share);
+    if (!keeps_generations(c, &old, &re->entry) || re->entry.position != old.position) return ERR_TOO_LONG;
+    if (old.extras && !re->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
+    if (record && (re->replica == shard_own(s) || !value_is_small(record->net_durable + added))) return ERR_TOO_LONG;
+    const enum err err = shard_put_entry(s, number, &place, re);
     if (err != ERR_OK) return err;
     c->net = (int64_t)(c->net + added);
     if (record) record->net_durable = (int64_t)(record->net_durable + added);
@@ -176,16 +178,17 @@ static enum err sum_join(struct shard *s, uint32_t number, const struct share *s
     return ERR_OK;
 }
 
-enum err shard_join_count(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
+enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *re, uint64_t *ret_old_seq)
 {
     const struct cell *c = shard_cell(s, number);
-    const struct entry *entry = &share->entry;
-    /* Assignments compete, and without an increment after its self base the entry may end the counter. */
-    if (!entry_is_summand(entry) || extras_assign(entry->extras) || !entry_has_open_part(entry) || FORCE(SPILL))
+    const struct entry *entry = &re->entry;
+    /* Assignments compete, and an entry without an increment after its self baseline may delete the counter. */
+    if (!entry_is_summand(entry) || extras_have_assignment(entry->extras) || !entry_has_open_part(entry) ||
+        FORCE(SPILL))
         return ERR_TOO_LONG;
-    if (!cell_is_compact(c) && !(cell_is_sum(c) && c->was_there)) return ERR_TOO_LONG;
+    if (!cell_is_inline(c) && !(cell_is_sum(c) && c->feed_exists)) return ERR_TOO_LONG;
     const enum err err =
-        cell_is_compact(c) ? compact_join(s, number, share, ret_old_seq) : sum_join(s, number, share, ret_old_seq);
+        cell_is_inline(c) ? inline_merge(s, number, re, ret_old_seq) : sum_merge(s, number, re, ret_old_seq);
     if (cell_is_member(c)) derived_index_update(s, c, number, keyspace_view(s->keyspace, s));
     return err;
 }

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* in_place: increments of compact and serialized counters without a working copy. Private to the store; under the
+/* in_place: increments of inline and serialized counters without a working copy. Private to the store; under the
  * shard's lock. ERR_TOO_LONG means that the counter must be expanded. That and ERR_NOMEM change no entry. */
 #ifndef QUIPU_KEYSPACE_IN_PLACE_H
 #define QUIPU_KEYSPACE_IN_PLACE_H
 
 #include "keyspace/store/encoding.h"
 
-/* Makes a serialized counter long enough for a share of that length at that place. */
-MUST_USE enum err shard_reserve_share(struct shard *s, uint32_t number, const struct share_place *place, uint32_t len);
+/* Makes a serialized counter long enough for an entry of that length at that place. */
+MUST_USE enum err shard_reserve_entry(struct shard *s, uint32_t number, const struct entry_place *place, uint32_t len);
 /* As shard_create, for an increment that the caller then makes. */
 MUST_USE enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                                    uint32_t position, uint32_t *ret_number, void **ret_retired);
-/* Makes a sum, or another replica's compact cell, steady, for an increment that the caller then makes. */
-MUST_USE enum err shard_begin_count(struct shard *s, uint32_t number);
+/* Makes a sum, or another replica's inline cell, steady, for an increment that the caller then makes. */
+MUST_USE enum err shard_prepare_increment(struct shard *s, uint32_t number);
 /* Merges a newer entry that differs only by increments. Its extras stay the caller's. */
-MUST_USE enum err shard_join_count(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq);
+MUST_USE enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *re,
+                                         uint64_t *ret_old_seq);
 
 #endif

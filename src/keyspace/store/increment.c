@@ -11,58 +11,59 @@
 #include "keyspace/store/write.h"
 
 enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, uint32_t position,
-                       int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
+                       int64_t delta, struct reader_view by, struct read_result *ret_reading, void **ret_retired)
 {
     uint32_t number;
     REQUIRE(shard_own(s) != REPLICA_NONE);
-    enum err err = shard_open_reserve(s);
+    enum err err = shard_reserve_pending(s);
     if (err == ERR_OK) err = shard_create_own(k, s, hash, name, position, &number, ret_retired);
     if (err != ERR_OK) return err;
     struct cell *c = shard_cell(s, number);
     const generation_id generation = shard_first_generation(s, c, by);
-    shard_open(s, number, c);
+    shard_begin_pending(s, number, c);
     c->net = delta;
     shard_created_plain(s, number, generation, position, by);
     shard_mark_dirty(k, s, c);
     if (cell_is_member(c)) collection_of(s, c)->commit = s->number;
-    shard_see(k, s, number, by, ret_seen);
+    shard_read(k, s, number, by, ret_reading);
     return ERR_OK;
 }
 
-/* An increment that may meet resets and deadlines. */
-static enum err shard_add_slowly(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
-                                 struct reader_view by, bool is_admitted)
+/* An increment that has to take resets and TTLs into account. */
+static enum err shard_add_evaluated(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
+                                    struct reader_view by, bool is_admitted)
 {
-    struct seen seen;
-    shard_see(k, s, number, by, &seen); /* the value as it is now, should a deadline have passed */
-    if (!seen.exists && !is_admitted && held_is_full(k)) return ERR_NOMEM;
+    struct read_result reading;
+    shard_read(k, s, number, by, &reading); /* applies any expiry first */
+    if (!reading.exists && !is_admitted && memory_usage_is_full(k)) return ERR_NOMEM;
     return shard_add_general(k, s, number, by, &(struct add_request){ .delta = delta });
 }
 
-/* One that only adds to the value: readers' view of the counter need not be worked out anew. */
-static enum err shard_add_plainly(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own)
+/* An increment that only adds to the cached value, so the counter needs no evaluation. */
+static enum err shard_add_steady(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = c->open && cell_is_expanded(c) ? ERR_OK : shard_open_full(k, s, number, c, own);
+    enum err err = c->pending && cell_is_expanded(c) ? ERR_OK : shard_begin_pending_expanded(k, s, number, c, own);
     if (err != ERR_OK) return err;
-    struct full *f = c->full;
+    struct expanded *f = c->expanded;
     f->is_quiet = false;
-    err = full_add(f, shard_seq_open(k, c, &f->shares[f->own].entry), delta);
+    err = expanded_add(f, shard_pending_seq(k, c, &f->entries[f->own].entry), delta);
     if (err == ERR_OK)
         shard_mark_dirty(k, s, c);
     else
-        shard_settle(s, c);
+        shard_end_pending(s, c);
     return err;
 }
 
-/* Whether the cached value holds, and all that the counter holds may be added to. Also gives the expiry. */
+/* Whether the cached value is valid, and a write may add to every generation that the counter holds. Also gives the
+ * expiry. */
 static inline bool shard_is_current(struct shard *s, const struct cell *c, struct reader_view by,
                                     uint64_t *ret_expires_ms)
 {
     if (!cell_is_in_collection(c)) {
         const struct counter_times times = cell_times(s, c);
         *ret_expires_ms = times.expires_ms;
-        return times_are_fresh(times, by);
+        return times_are_current(times, by);
     }
     struct collection *h = collection_of(s, c);
     collection_update(s, h, by);
@@ -70,16 +71,16 @@ static inline bool shard_is_current(struct shard *s, const struct cell *c, struc
     return collection_group(h, c).state == GROUP_CURRENT && !h->is_ungrouped;
 }
 
-static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
-                               struct reader_view by, bool is_admitted, struct seen *ret_seen)
+static enum err shard_add_expanded(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
+                                   struct reader_view by, bool is_admitted, struct read_result *ret_reading)
 {
     const struct cell *c = shard_cell(s, number);
     uint64_t expires_ms;
-    const bool is_plain = cell_is_expanded(c) && c->full->is_steady && shard_is_current(s, c, by, &expires_ms);
-    enum err err =
-        is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by, is_admitted);
-    shard_see(k, s, number, by, ret_seen);
-    if (err != ERR_OK) shard_fold(k, s, number);
+    const bool is_plain = cell_is_expanded(c) && c->expanded->is_steady && shard_is_current(s, c, by, &expires_ms);
+    enum err err = is_plain ? shard_add_steady(k, s, number, delta, own)
+                            : shard_add_evaluated(k, s, number, delta, by, is_admitted);
+    shard_read(k, s, number, by, ret_reading);
+    if (err != ERR_OK) shard_serialize(k, s, number);
     return err;
 }
 
@@ -89,84 +90,87 @@ static inline bool cell_is_steady(const struct cell *c, uint32_t own)
     return cell_is_serialized(c) ? c->is_steady : !cell_is_expanded(c) && c->replica == own;
 }
 
-/* After shard_open_reserve. */
+/* After shard_reserve_pending. */
 static inline void shard_set_net(struct keyspace *k, struct shard *s, uint32_t number, struct cell *c, int64_t net,
-                                 struct seen *ret_seen)
+                                 struct read_result *ret_reading)
 {
-    if (!c->open) shard_open(s, number, c);
+    if (!c->pending) shard_begin_pending(s, number, c);
     c->net = net;
     if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
-    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
+    *ret_reading = (struct read_result){ .value = net, .exists = true, .commit = s->number };
 }
 
 static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
-                                 struct reader_view by, bool is_admitted, struct seen *ret_seen)
+                                 struct reader_view by, bool is_admitted, struct read_result *ret_reading)
 {
     struct cell *c = shard_cell(s, number);
     uint64_t expires_ms = 0;
-    const bool is_additive = cell_is_compact(c) || cell_is_sum(c) || cell_is_steady(c, own);
+    const bool is_additive = cell_is_inline(c) || cell_is_sum(c) || cell_is_steady(c, own);
     if (!is_additive || !shard_is_current(s, c, by, &expires_ms) || FORCE(SPILL))
-        return shard_add_full(k, s, number, delta, own, by, is_admitted, ret_seen);
+        return shard_add_expanded(k, s, number, delta, own, by, is_admitted, ret_reading);
     int64_t net;
     if (__builtin_add_overflow(c->net, delta, &net)) {
-        shard_see(k, s, number, by, ret_seen);
+        shard_read(k, s, number, by, ret_reading);
         return ERR_RANGE;
     }
-    enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && !cell_is_steady(c, own)) err = shard_begin_count(s, number);
-    if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, is_admitted, ret_seen);
+    enum err err = c->pending ? ERR_OK : shard_reserve_pending(s);
+    if (err == ERR_OK && !cell_is_steady(c, own)) err = shard_prepare_increment(s, number);
+    if (err == ERR_TOO_LONG) return shard_add_expanded(k, s, number, delta, own, by, is_admitted, ret_reading);
     if (err != ERR_OK) return err;
-    shard_set_net(k, s, number, c, net, ret_seen);
-    ret_seen->expires_ms = expires_ms;
+    shard_set_net(k, s, number, c, net, ret_reading);
+    ret_reading->expires_ms = expires_ms;
     return ERR_OK;
 }
 
-/* Whether writes are refused, and whose they are, is read under the lock: once every shard's list was drained after a
- * refusal, nothing is pending any more. */
+/* The refusal of writes and the own replica are read under the lock. So once every dirty list has been taken after a
+ * refusal, nothing is pending. */
 enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                      int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
+                      int64_t delta, struct reader_view by, struct read_result *ret_reading, void **ret_retired)
 {
     const enum err err = keyspace_may_write(k);
     if (err != ERR_OK) return err;
     if (number == 0)
-        return held_is_full(k) ? ERR_NOMEM : shard_add_new(k, s, hash, name, 0, delta, by, ret_seen, ret_retired);
+        return memory_usage_is_full(k) ? ERR_NOMEM
+                                       : shard_add_new(k, s, hash, name, 0, delta, by, ret_reading, ret_retired);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     REQUIRE(own != REPLICA_NONE);
-    return shard_add(k, s, number, delta, own, by, false, ret_seen);
+    return shard_add(k, s, number, delta, own, by, false, ret_reading);
 }
 
 enum err shard_add_admitted(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct reader_view by,
-                            struct seen *ret_seen)
+                            struct read_result *ret_reading)
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     REQUIRE(own != REPLICA_NONE);
-    const enum err err = shard_add(k, s, number, delta, own, by, true, ret_seen);
+    const enum err err = shard_add(k, s, number, delta, own, by, true, ret_reading);
     if (err == ERR_OK) derived_index_update(s, shard_cell(s, number), number, by);
     return err;
 }
 
-bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen)
+bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
+                     struct read_result *ret_reading)
 {
     struct cell *c = shard_cell(s, number);
     int64_t net;
     const bool is_steady = cell_is_steady(c, atomic_load_explicit(&k->own, memory_order_relaxed));
-    if (!is_steady || (cell_is_serialized(c) && c->is_timed) || !(c->open || s->opens_free.at_hand) || FORCE(SPILL))
+    if (!is_steady || (cell_is_serialized(c) && c->is_timed) || !(c->pending || s->pending_stock.available) ||
+        FORCE(SPILL))
         return false;
     if (cell_is_in_collection(c) || keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net))
         return false;
-    shard_set_net(k, s, number, c, net, ret_seen);
+    shard_set_net(k, s, number, c, net, ret_reading);
     return true;
 }
 
-static bool full_add_decimal(struct keyspace *k, struct shard *s, uint32_t number, decimal amount, decimal sum)
+static bool expanded_add_decimal(struct keyspace *k, struct shard *s, uint32_t number, decimal amount, decimal sum)
 {
     struct cell *c = shard_cell(s, number);
-    if (sum > DECIMAL_MAX || sum < DECIMAL_MIN || !c->open) return false;
-    struct full *f = c->full;
-    struct entry *own = &f->shares[f->own].entry;
-    if (entry_add(own, shard_seq_open(k, c, own), amount) != ERR_OK) return false;
+    if (sum > DECIMAL_MAX || sum < DECIMAL_MIN || !c->pending) return false;
+    struct expanded *f = c->expanded;
+    struct entry *own = &f->entries[f->own].entry;
+    if (entry_add(own, shard_pending_seq(k, c, own), amount) != ERR_OK) return false;
     const struct value value = value_of_decimal(sum);
-    f->shown = value.integer;
+    f->value = value.integer;
     f->fraction = value.fraction;
     f->form = (uint8_t)value.form;
     f->is_quiet = false;
@@ -181,10 +185,10 @@ bool shard_add_decimal_plain(struct keyspace *k, struct shard *s, uint32_t numbe
     decimal before;
     if (!cell_get_decimal(c, &before) || !shard_is_current(s, c, by, &(uint64_t){ 0 }) || FORCE(SPILL)) return false;
     if (cell_is_expanded(c)) {
-        if (!full_add_decimal(k, s, number, amount, before + amount)) return false;
+        if (!expanded_add_decimal(k, s, number, amount, before + amount)) return false;
     } else {
-        if (!value_is_small(before + amount) || (!c->open && shard_open_reserve(s) != ERR_OK)) return false;
-        shard_set_net(k, s, number, c, (int64_t)(before + amount), &(struct seen){ 0 });
+        if (!value_is_small(before + amount) || (!c->pending && shard_reserve_pending(s) != ERR_OK)) return false;
+        shard_set_net(k, s, number, c, (int64_t)(before + amount), &(struct read_result){ 0 });
     }
     derived_index_update(s, c, number, by);
     return true;

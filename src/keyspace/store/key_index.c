@@ -55,7 +55,7 @@ static enum err index_reserve(struct key_index *x)
     if (x->free > 0 || x->used < x->cap) return ERR_OK;
     const uint32_t cap = x->cap + x->cap / 4 + 2;
     x->timers.cells = cap;
-    if (cap > CELL_COLLECTIONS_MAX || ends_reserve(&x->timers) != ERR_OK) return ERR_NOMEM;
+    if (cap > CELL_COLLECTIONS_MAX || expiry_index_reserve(&x->timers) != ERR_OK) return ERR_NOMEM;
     uint32_t *buckets = mem_alloc_zero(cap, sizeof *buckets);
     struct collection *collections = buckets ? mem_resize(x->collections, cap * sizeof *collections) : NULL;
     if (!collections) {
@@ -117,7 +117,7 @@ void index_release(struct key_index *x)
     mem_free(x->collections);
     mem_free(x->score_indexes);
     mem_free(x->buckets);
-    ends_release(&x->timers);
+    expiry_index_release(&x->timers);
     memset(x, 0, offsetof(struct key_index, timers));
 }
 

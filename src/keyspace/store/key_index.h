@@ -27,7 +27,7 @@ static inline size_t index_bytes(const struct key_index *x)
 {
     return x->count * (sizeof *x->collections + sizeof *x->buckets + CELL_SET_BYTES_MIN) +
            (size_t)x->members * CELL_SET_BYTES_EACH + x->heap_bytes +
-           x->score_indexes_cap * sizeof(struct score_index *) + ends_bytes(&x->timers);
+           x->score_indexes_cap * sizeof(struct score_index *) + expiry_index_bytes(&x->timers);
 }
 
 /* Before a member or head is created under this cell number. ERR_NOMEM changes nothing. */
@@ -38,7 +38,7 @@ void index_remove_cell(struct shard *s, uint32_t number);
 
 struct counter_transition {
     bool existed, exists;
-    uint64_t old_expires_ms, expires_ms; /* as in struct seen */
+    uint64_t old_expires_ms, expires_ms; /* as in struct read_result */
 };
 /* After the existence or the expiry of a plain counter may have changed. Also maintains shard.existing. */
 void index_counter_changed(struct shard *s, const struct cell *c, struct counter_transition t);

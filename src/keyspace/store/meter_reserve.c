@@ -14,7 +14,7 @@ enum reserve_state meter_reserve_state(const struct keyspace *k, uint64_t more_b
 {
     const uint64_t limit = keyspace_bytes_limit(k);
     if (limit == 0) return RESERVE_UNUSED;
-    const uint64_t bytes = keyspace_bytes_lately(k) + more_bytes;
+    const uint64_t bytes = keyspace_bytes_cached(k) + more_bytes;
     if (bytes < limit) return RESERVE_UNUSED;
     return bytes - limit < meter_reserve_bytes(k) ? RESERVE_IN_USE : RESERVE_EXHAUSTED;
 }

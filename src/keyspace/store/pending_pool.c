@@ -5,63 +5,63 @@
 
 #include <stdbool.h>
 
-#define CHUNK_BYTES (POOL_CHUNK_PLACES * sizeof(union pool_place))
+#define CHUNK_BYTES (POOL_CHUNK_SLOTS * sizeof(union pending_slot))
 
-void pool_release(struct pool *p, struct pool_stock *stock)
+void pending_pool_release(struct pending_pool *p, struct pending_pool_stock *stock)
 {
-    for (uint32_t i = 0; i < p->held; i++) mem_free(p->chunks[i]);
+    for (uint32_t i = 0; i < p->chunk_count; i++) mem_free(p->chunks[i]);
     mem_free(p->chunks);
-    *p = (struct pool){ 0 };
-    *stock = (struct pool_stock){ 0 };
+    *p = (struct pending_pool){ 0 };
+    *stock = (struct pending_pool_stock){ 0 };
 }
 
-/* The list of chunks has room for the next power of two, so its size need not be kept. */
-static bool pool_list_is_full(const struct pool *p)
+/* The array of chunks has a capacity of the next power of two, so that need not be stored. */
+static bool pool_list_is_full(const struct pending_pool *p)
 {
-    return (p->held & (p->held - 1)) == 0;
+    return (p->chunk_count & (p->chunk_count - 1)) == 0;
 }
 
-static size_t pool_list_bytes(const struct pool *p)
+static size_t pool_list_bytes(const struct pending_pool *p)
 {
-    size_t cap = p->held > 0 ? 1 : 0;
-    while (cap < p->held) cap *= 2;
+    size_t cap = p->chunk_count > 0 ? 1 : 0;
+    while (cap < p->chunk_count) cap *= 2;
     return cap * sizeof(void *);
 }
 
-static enum err pool_grow(struct pool *p, struct pool_stock *stock)
+static enum err pool_grow(struct pending_pool *p, struct pending_pool_stock *stock)
 {
-    if (p->held == UINT32_MAX / POOL_CHUNK_PLACES) return ERR_NOMEM; /* numbers have 32 bits */
+    if (p->chunk_count == UINT32_MAX / POOL_CHUNK_SLOTS) return ERR_NOMEM; /* numbers have 32 bits */
     if (pool_list_is_full(p)) {
-        size_t cap = p->held > 0 ? (size_t)p->held * 2 : 1;
-        union pool_place **chunks = mem_resize(p->chunks, cap * sizeof(void *));
+        size_t cap = p->chunk_count > 0 ? (size_t)p->chunk_count * 2 : 1;
+        union pending_slot **chunks = mem_resize(p->chunks, cap * sizeof(void *));
         if (!chunks) return ERR_NOMEM;
         p->chunks = chunks;
     }
-    union pool_place *chunk = mem_alloc(CHUNK_BYTES);
+    union pending_slot *chunk = mem_alloc(CHUNK_BYTES);
     if (!chunk) return ERR_NOMEM;
-    chunk->head.free = 0;
-    stock->at_hand = ~UINT64_C(1);
-    stock->chunk = p->held;
-    p->chunks[p->held++] = chunk;
+    chunk->header.free = 0;
+    stock->available = ~UINT64_C(1);
+    stock->chunk = p->chunk_count;
+    p->chunks[p->chunk_count++] = chunk;
     return ERR_OK;
 }
 
-enum err pool_restock(struct pool *p, struct pool_stock *stock)
+enum err pending_pool_restock(struct pending_pool *p, struct pending_pool_stock *stock)
 {
     if (stock->list == 0) return pool_grow(p, stock);
     stock->chunk = stock->list - 1;
-    union pool_place *first = p->chunks[stock->chunk];
-    stock->at_hand = first->head.free;
-    stock->list = first->head.next;
-    first->head.free = 0;
-    if (stock->list > 0) { /* the next chunk's head and first places, two to a line; pool_take loads the rest ahead */
-        const union pool_place *next = p->chunks[stock->list - 1];
-        for (uint32_t i = 0; i <= POOL_AHEAD; i += 2) __builtin_prefetch(next + i, 1);
+    union pending_slot *first = p->chunks[stock->chunk];
+    stock->available = first->header.free;
+    stock->list = first->header.next;
+    first->header.free = 0;
+    if (stock->list > 0) { /* prefetch the next chunk's header and first slots; pending_pool_take does the rest */
+        const union pending_slot *next = p->chunks[stock->list - 1];
+        for (uint32_t i = 0; i <= POOL_PREFETCH_DISTANCE; i += 2) __builtin_prefetch(next + i, 1);
     }
     return ERR_OK;
 }
 
-size_t pool_bytes(const struct pool *p)
+size_t pending_pool_bytes(const struct pending_pool *p)
 {
-    return pool_list_bytes(p) + p->held * CHUNK_BYTES;
+    return pool_list_bytes(p) + p->chunk_count * CHUNK_BYTES;
 }

@@ -43,7 +43,8 @@ static bool chunk_wants_tails(const struct shard *s, uint32_t cell_first, uint32
             cell_is_sum(c) && c->serialized_len <= CELL_TAIL_BYTES && serialized_is_shared_plain(cell_serialized(s, c));
     }
     if (slab_is_wide(&s->cells, cell_first)) return count > SLAB_CHUNK_CELLS / 4;
-    return count > SLAB_CHUNK_CELLS / 2 && held_is_below_limit(s->keyspace, (size_t)SLAB_CHUNK_CELLS * CELL_TAIL_BYTES);
+    return count > SLAB_CHUNK_CELLS / 2 &&
+           memory_usage_is_below_limit(s->keyspace, (size_t)SLAB_CHUNK_CELLS * CELL_TAIL_BYTES);
 }
 
 static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t cell_last)
@@ -66,9 +67,9 @@ static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t 
     return slab_set_wide(&s->cells, cell_first, has_tails);
 }
 
-void shard_arrange(const struct keyspace *k, struct shard *s)
+void shard_compact_arena(const struct keyspace *k, struct shard *s)
 {
     if (s->arena.fragmented == 0) return;
     if (arena_compact(&s->arena, shard_move_strings, s) != ERR_OK) mem_tolerate_failure();
-    held_weigh(k, s);
+    memory_usage_update(k, s);
 }

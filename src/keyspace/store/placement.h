@@ -6,7 +6,7 @@
 
 #include "keyspace/store/encoding.h"
 
-/* Moves the bytes to room that is at least as long, and pads them. *c may be a stand-in for the cell with that number.
+/* Moves the bytes to room that is at least as long, and pads them. *c may be a temporary for the cell with that number.
  * ERR_TOO_LONG, ERR_NOMEM. */
 MUST_USE enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
 /* Frees the bytes beyond that length. */

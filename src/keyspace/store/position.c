@@ -2,7 +2,7 @@
 #include "keyspace/store/position.h"
 
 struct live_entries {
-    bool has_any, has_last; /* of the view's shares */
+    bool has_any, has_last; /* among the view's entries */
     uint32_t position;
 };
 
@@ -12,10 +12,10 @@ static struct live_entries live_entries(const struct shard *s, struct counter_vi
     struct contents contents = contents_of(s->keyspace->replicas, view);
     for (struct holding holding; contents_next(&contents, &holding);) {
         if (!lifetime_is_live(l, holding.generation)) continue;
-        const uint32_t position = view.shares[holding.share].entry.position;
+        const uint32_t position = view.entries[holding.entry_index].entry.position;
         if (position > live.position) live.position = position;
         live.has_any = true;
-        live.has_last |= holding.share == view.count - 1;
+        live.has_last |= holding.entry_index == view.count - 1;
     }
     return live;
 }
@@ -31,7 +31,7 @@ uint32_t position_of_field(const struct shard *s, const struct cell *field, stru
 {
     struct counter_room room, head_room;
     const struct counter_view view = cell_view(s, field, &room);
-    if (view.count == 1) return view.shares[0].entry.position;
+    if (view.count == 1) return view.entries[0].entry.position;
     const struct lifetime l = collection_lifetime(s, collection_of(s, field), by, &head_room);
     return live_entries(s, view, &l).position;
 }
@@ -42,5 +42,5 @@ uint32_t position_after_write(const struct shard *s, const struct cell *field, s
     const struct live_entries live = live_entries(s, view, l);
     if (!live.has_any) return position_of_new_field(collection_of(s, field));
     if (kind == FIELD_IS_ASSIGNED) return live.position;
-    return live.has_last ? view.shares[view.count - 1].entry.position : 0;
+    return live.has_last ? view.entries[view.count - 1].entry.position : 0;
 }

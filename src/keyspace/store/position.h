@@ -22,7 +22,7 @@ uint32_t position_of_new_field(struct collection *h);
 /* Rule (1) for a field that exists. */
 uint32_t position_of_field(const struct shard *s, const struct cell *field, struct reader_view by);
 
-/* What the own entry, the last of the view, carries after the write. */
+/* The position that the own entry, the last of the view, carries after the write. */
 enum field_write_kind { FIELD_IS_ASSIGNED, FIELD_IS_INCREMENTED };
 uint32_t position_after_write(const struct shard *s, const struct cell *field, struct counter_view view,
                               const struct lifetime *l, enum field_write_kind kind);

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three misses stand in a row before a counter: the table's slot, the cell, and what that points to. Each is a stage
- * for a whole batch, which first finds all addresses and then asks for them in a loop that does nothing else. A
- * prefetch holds up what is behind it until its page is found, so only those that stand close together overlap.
- * The shards' locks are asked for with the slots, since another core may have had them last; they alone to be written.
+/* Reaching a counter takes three dependent cache misses: the table slot, the cell, and its heap memory. Each is one
+ * stage for a whole batch, which first computes all addresses and then prefetches them in a tight loop. A prefetch
+ * stalls later instructions until its page is translated, so only those that are close together overlap. The shards'
+ * locks are prefetched with the slots, and for writing, since another core may have had them last.
  *
- * An address may be stale by then. It is only a number here, and nothing is read from it. */
+ * An address may be stale by then, which is harmless because it is never dereferenced. */
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
 
 struct lines {
-    uintptr_t at[4 * PREFETCH_COUNT_MAX]; /* two things of two lines each */
+    uintptr_t at[4 * PREFETCH_COUNT_MAX]; /* two objects per counter, of two cache lines each */
     uint32_t count;
 };
 
@@ -28,30 +28,30 @@ static inline void lines_load(struct lines *l)
     l->count = 0;
 }
 
-/* The slot of the newest table, without the lock: while a shard grows that may be the wrong one, and the two fields may
- * be of different tables. */
+/* The slot in the newest table, read without the lock. While the table grows it may be the wrong slot, and the two
+ * fields may be from different tables. */
 static inline uintptr_t shard_slot_address(const struct shard *s, uint64_t hash)
 {
     const uintptr_t slots = (uintptr_t)atomic_load_explicit(&s->table.slots, memory_order_relaxed);
     return slots + table_home(atomic_load_explicit(&s->table.cap, memory_order_relaxed), hash) * sizeof(uint32_t);
 }
 
-/* Cells of a batch, and those of them that may point to more. */
-struct ahead {
+/* The cells of a batch, and those that may have heap memory. */
+struct prefetch_batch {
     struct lines lines;
     cell_ref pointing[PREFETCH_COUNT_MAX];
     uint32_t pointing_count;
 };
 
-static inline void ahead_add(struct ahead *a, const struct shard *s, cell_ref ref)
+static inline void batch_add(struct prefetch_batch *a, const struct shard *s, cell_ref ref)
 {
     const uint32_t number = (uint32_t)ref;
     if (number == 0 || number > s->cells.used) return;
     lines_add(&a->lines, shard_cell(s, number), sizeof(struct cell));
-    if (shard_points_much(s)) a->pointing[a->pointing_count++] = ref;
+    if (shard_uses_much_heap(s)) a->pointing[a->pointing_count++] = ref;
 }
 
-static void ahead_load(struct ahead *a, const struct keyspace *k)
+static void batch_load(struct prefetch_batch *a, const struct keyspace *k)
 {
     lines_load(&a->lines);
     for (uint32_t i = 0; i < a->pointing_count; i++) {
@@ -59,8 +59,8 @@ static void ahead_load(struct ahead *a, const struct keyspace *k)
         spinlock_take(&s->lock);
         const struct cell *c = (uint32_t)a->pointing[i] <= s->cells.used ? cell_ref_cell(s, a->pointing[i]) : NULL;
         if (c && cell_has_long_name(c)) lines_add(&a->lines, c->name_long.bytes, c->name_long.len);
-        const struct bytes shares = c ? cell_shares_memory(s, c) : (struct bytes){ 0 };
-        if (shares.len > 0) lines_add(&a->lines, shares.ptr, shares.len);
+        const struct bytes entries = c ? cell_entries_memory(s, c) : (struct bytes){ 0 };
+        if (entries.len > 0) lines_add(&a->lines, entries.ptr, entries.len);
         spinlock_give(&s->lock);
     }
     lines_load(&a->lines);
@@ -68,7 +68,7 @@ static void ahead_load(struct ahead *a, const struct keyspace *k)
 
 void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_t count, cell_ref *ret_guesses)
 {
-    struct ahead a;
+    struct prefetch_batch a;
     REQUIRE(count <= PREFETCH_COUNT_MAX);
     for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&keyspace_shard(k, hashes[i])->lock, 1);
     for (uint32_t i = 0; i < count; i++) a.lines.at[i] = shard_slot_address(keyspace_shard(k, hashes[i]), hashes[i]);
@@ -79,23 +79,23 @@ void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_
         struct shard *s = keyspace_shard(k, hashes[i]);
         spinlock_take(&s->lock);
         const cell_ref guess = cell_ref_of(k, s, table_guess(s, hashes[i]));
-        ahead_add(&a, s, guess);
+        batch_add(&a, s, guess);
         spinlock_give(&s->lock);
         if (ret_guesses) ret_guesses[i] = (uint32_t)guess > 0 ? guess : CELL_REF_NONE;
     }
-    ahead_load(&a, k);
+    batch_load(&a, k);
 }
 
 void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, uint32_t count)
 {
-    struct ahead a;
+    struct prefetch_batch a;
     REQUIRE(count <= PREFETCH_COUNT_MAX);
     a.lines.count = a.pointing_count = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct shard *s = cell_ref_shard(k, cells[i]);
         spinlock_take(&s->lock);
-        ahead_add(&a, s, cells[i]);
+        batch_add(&a, s, cells[i]);
         spinlock_give(&s->lock);
     }
-    ahead_load(&a, k);
+    batch_load(&a, k);
 }

@@ -2,7 +2,7 @@
 /* All numbers are varints. Most are stored as a difference, modulo 2^64, from a number that is usually close.
  *
  *   times    since_ms, TTL * 4 + `enum ttl_unit`, [until_ms, expires_ms]
- *   share    replica * 8 + `enum generation_form` * 2 + whether it has extras, seq, net,
+ *   entry    replica * 8 + `enum generation_form` * 2 + whether it has extras, seq, net,
  *            [position * 4 + the actual form], [generation], [extras]. It never starts with a zero byte
  *   extras   a mask of `enum field`, and then the fields that the mask names */
 #include "keyspace/store/serialized.h"
@@ -18,17 +18,17 @@ enum generation_form { FORM_BASE, FORM_UNRECORDED, FORM_EXPLICIT, FORM_WITH_POSI
 enum field {
     HAS_TTL = 1 << 0,
     HAS_ADD_SEQ = 1 << 1, /* otherwise it equals seq */
-    HAS_SELF_BASE = 1 << 2,
-    IS_CLEARED = 1 << 3, /* the self base equals seq and net */
+    HAS_SELF_BASELINE = 1 << 2,
+    IS_CLEARED = 1 << 3, /* the self baseline equals seq and net */
     IS_AFTER = 1 << 4,
-    HAS_STAMP = 1 << 5,
+    HAS_TIMESTAMP = 1 << 5,
     HAS_VALUE = 1 << 6,
     HAS_CREATED = 1 << 7,
     HAS_OTHER_TTL = 1 << 8, /* otherwise it begins at the base and passes at until_ms */
     HAS_ENDED_TTL = 1 << 9,
     HAS_PARTS = 1 << 10,
-    HAS_BASES = 1 << 11,
-    HAS_OTHER_ASSIGNER = 1 << 12,   /* otherwise it is the share's replica */
+    HAS_BASELINES = 1 << 11,
+    HAS_OTHER_ASSIGNER = 1 << 12,   /* otherwise it is the entry's replica */
     HAS_OTHER_GENERATION = 1 << 13, /* otherwise the value's is the entry's */
     HAS_LEGACY = 1 << 14,
     IS_EXEMPT = 1 << 15,
@@ -40,7 +40,7 @@ enum field {
 
 /* Where the items of decoded lists go. */
 struct list_room {
-    struct replica_base *bases;
+    struct replica_baseline *baselines;
     struct part *parts;
 };
 
@@ -50,8 +50,8 @@ static inline uint64_t seq_mirror(uint64_t value, uint64_t seq)
     return value == 0 || value == seq + 1 ? value : seq + 1 - value;
 }
 
-/* What the HLC times of a share are usually close to. */
-static inline uint64_t near_stamp(const struct share_place *p)
+/* A time that the entry's HLC timestamps are usually close to. */
+static inline uint64_t near_timestamp(const struct entry_place *p)
 {
     return p->times.since_ms > 0 ? p->times.since_ms * 1000 : generation_born(p->base);
 }
@@ -68,49 +68,50 @@ static inline uint8_t *put_net(uint8_t *to, int128 net)
     return varint_put(to, zigzag((int64_t)net));
 }
 
-static bool list_is_narrow(const struct base_list *list)
+static bool list_is_narrow(const struct baseline_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++) {
-        if (!net_is_narrow(list->items[i].base.net)) return false;
+        if (!net_is_narrow(list->items[i].baseline.net)) return false;
     }
     return true;
 }
 
-static bool full_fits(const struct full *f)
+static bool expanded_fits(const struct expanded *f)
 {
-    uint64_t bases = 0, parts = 0, text = 0;
-    if (f->count > SERIALIZED_SHARES_MAX || !net_is_narrow(f->shown)) return false;
+    uint64_t baselines = 0, parts = 0, text = 0;
+    if (f->count > SERIALIZED_ENTRIES_MAX || !net_is_narrow(f->value)) return false;
     for (uint32_t i = 0; i < f->count; i++) {
-        const struct entry *entry = &f->shares[i].entry;
+        const struct entry *entry = &f->entries[i].entry;
         const struct extras *x = entry->extras;
         if (entry->seq == 0 || !net_is_narrow(entry->net)) return false;
         if (!x) continue;
-        if (!net_is_narrow(x->self_base.net) || !list_is_narrow(&x->bases) || !list_is_narrow(&x->legacy.observed))
+        if (!net_is_narrow(x->self_baseline.net) || !list_is_narrow(&x->baselines) ||
+            !list_is_narrow(&x->legacy.observed))
             return false;
         for (uint32_t p = 0; p < x->parts.count; p++) {
             if (!net_is_narrow(x->parts.items[p].net)) return false;
         }
-        bases += (uint64_t)x->bases.count + x->legacy.observed.count;
+        baselines += (uint64_t)x->baselines.count + x->legacy.observed.count;
         parts += x->parts.count;
         text += x->assigned.text_len;
     }
-    return bases <= SERIALIZED_BASES_MAX && parts <= SERIALIZED_PARTS_MAX && text <= SERIALIZED_TEXT_BYTES_MAX;
+    return baselines <= SERIALIZED_BASELINES_MAX && parts <= SERIALIZED_PARTS_MAX && text <= SERIALIZED_TEXT_BYTES_MAX;
 }
 
-static uint64_t list_head(const struct base_list *list)
+static uint64_t list_header(const struct baseline_list *list)
 {
-    return (uint64_t)list->count << 2 | (uint64_t)list->has_steps << 1 | list->has_parts;
+    return (uint64_t)list->count << 2 | (uint64_t)list->has_provenance << 1 | list->has_divergent;
 }
 
-static uint8_t *put_list(uint8_t *to, const struct base_list *list)
+static uint8_t *put_list(uint8_t *to, const struct baseline_list *list)
 {
-    to = varint_put(to, list_head(list));
+    to = varint_put(to, list_header(list));
     for (uint32_t i = 0; i < list->count; i++) {
-        const struct replica_base *item = &list->items[i];
-        const bool is_step = item->boot || item->part;
-        to = varint_put(to, (uint64_t)item->replica << 1 | is_step);
-        to = put_net(varint_put(to, item->base.seq), item->base.net);
-        if (is_step) to = varint_put(varint_put(to, item->boot), item->part);
+        const struct replica_baseline *item = &list->items[i];
+        const bool is_provenance = item->incarnation_id || item->resolved;
+        to = varint_put(to, (uint64_t)item->replica << 1 | is_provenance);
+        to = put_net(varint_put(to, item->baseline.seq), item->baseline.net);
+        if (is_provenance) to = varint_put(varint_put(to, item->incarnation_id), item->resolved);
     }
     return to;
 }
@@ -125,42 +126,44 @@ static uint8_t *put_times(uint8_t *to, const struct counter_times *t, generation
     return varint_put(to, ttl_ms % 1000 == 0 ? ttl_ms / 1000 * 4 + TTL_SECONDS : ttl_ms * 4 + TTL_MILLISECONDS);
 }
 
-static uint32_t assignment_fields(const struct share *share)
+static uint32_t assignment_fields(const struct replica_entry *re)
 {
-    const struct assignment *a = &share->entry.extras->assigned;
+    const struct assignment *a = &re->entry.extras->assigned;
     uint32_t fields = 0;
-    if (a->stamp.time > 0) fields |= a->stamp.replica == share->replica ? HAS_STAMP : HAS_STAMP | HAS_OTHER_ASSIGNER;
+    if (a->timestamp.time > 0)
+        fields |= a->timestamp.replica == re->replica ? HAS_TIMESTAMP : HAS_TIMESTAMP | HAS_OTHER_ASSIGNER;
     if (!a->has_value) return fields;
-    if (a->generation != share->entry.generation) fields |= HAS_OTHER_GENERATION;
+    if (a->generation != re->entry.generation) fields |= HAS_OTHER_GENERATION;
     if (a->fraction != 0) fields |= HAS_FRACTION;
     if (a->text) fields |= HAS_TEXT;
     return fields | HAS_VALUE | (a->created > 0 ? HAS_CREATED : 0);
 }
 
-static uint32_t fields_of(const struct share_place *p, const struct share *share)
+static uint32_t fields_of(const struct entry_place *p, const struct replica_entry *re)
 {
-    const struct extras *x = share->entry.extras;
+    const struct extras *x = re->entry.extras;
     const struct ttl *ttl = &x->ttls.current;
-    uint32_t fields = assignment_fields(share) | (x->after ? IS_AFTER : 0);
-    if (ttl->stamp > 0) fields |= ttl->since == p->base && ttl->at_ms == p->times.until_ms ? HAS_TTL : HAS_OTHER_TTL;
-    if (x->ttls.ended.stamp > 0) fields |= HAS_ENDED_TTL;
-    if (x->add_seq != share->entry.seq) fields |= HAS_ADD_SEQ;
-    const bool is_cleared = x->self_base.seq == share->entry.seq && x->self_base.net == share->entry.net;
-    if (x->self_base.seq || x->self_base.net) fields |= is_cleared ? IS_CLEARED : HAS_SELF_BASE;
+    uint32_t fields = assignment_fields(re) | (x->after ? IS_AFTER : 0);
+    if (ttl->timestamp > 0)
+        fields |= ttl->since == p->base && ttl->at_ms == p->times.until_ms ? HAS_TTL : HAS_OTHER_TTL;
+    if (x->ttls.ended.timestamp > 0) fields |= HAS_ENDED_TTL;
+    if (x->add_seq != re->entry.seq) fields |= HAS_ADD_SEQ;
+    const bool is_cleared = x->self_baseline.seq == re->entry.seq && x->self_baseline.net == re->entry.net;
+    if (x->self_baseline.seq || x->self_baseline.net) fields |= is_cleared ? IS_CLEARED : HAS_SELF_BASELINE;
     if (x->parts.count > 0) fields |= HAS_PARTS;
-    if (list_head(&x->bases)) fields |= HAS_BASES;
+    if (list_header(&x->baselines)) fields |= HAS_BASELINES;
     if (x->is_decimal) fields |= IS_DECIMAL;
     if (x->legacy.set.time == 0) return fields;
     return fields | HAS_LEGACY | (x->legacy.is_exempt ? IS_EXEMPT : 0) | (x->legacy.observed.count ? HAS_OBSERVED : 0);
 }
 
-static uint8_t *put_ttl(uint8_t *to, const struct share_place *p, const struct ttl *ttl)
+static uint8_t *put_ttl(uint8_t *to, const struct entry_place *p, const struct ttl *ttl)
 {
-    to = put_near(put_near(to, ttl->since, p->base), ttl->stamp, generation_born(ttl->since));
-    return put_near(to, ttl->at_ms, ttl->stamp / 1000);
+    to = put_near(put_near(to, ttl->since, p->base), ttl->timestamp, generation_born(ttl->since));
+    return put_near(to, ttl->at_ms, ttl->timestamp / 1000);
 }
 
-static uint8_t *put_parts(uint8_t *to, const struct share_place *p, const struct entry *entry)
+static uint8_t *put_parts(uint8_t *to, const struct entry_place *p, const struct entry *entry)
 {
     const struct part_list *parts = &entry->extras->parts;
     to = varint_put(to, parts->count);
@@ -179,86 +182,86 @@ static uint8_t *put_text(uint8_t *to, const struct assignment *a)
     return to + a->text_len;
 }
 
-static uint8_t *put_rare_fields(uint8_t *to, const struct share_place *p, const struct entry *entry, uint32_t fields)
+static uint8_t *put_rare_fields(uint8_t *to, const struct entry_place *p, const struct entry *entry, uint32_t fields)
 {
     const struct extras *x = entry->extras;
     if (fields & HAS_OTHER_TTL) to = put_ttl(to, p, &x->ttls.current);
     if (fields & HAS_ENDED_TTL) to = put_ttl(to, p, &x->ttls.ended);
     if (fields & HAS_PARTS) to = put_parts(to, p, entry);
-    if (fields & HAS_BASES) to = put_list(to, &x->bases);
-    if (fields & HAS_OTHER_ASSIGNER) to = varint_put(to, x->assigned.stamp.replica);
+    if (fields & HAS_BASELINES) to = put_list(to, &x->baselines);
+    if (fields & HAS_OTHER_ASSIGNER) to = varint_put(to, x->assigned.timestamp.replica);
     if (fields & HAS_OTHER_GENERATION) to = put_near(to, x->assigned.generation, p->base);
     if (fields & HAS_FRACTION) to = put_net(to, x->assigned.fraction);
     if (fields & HAS_TEXT) to = put_text(to, &x->assigned);
     if (!(fields & HAS_LEGACY)) return to;
-    to = varint_put(put_near(to, x->legacy.set.time, near_stamp(p)), x->legacy.set.replica);
+    to = varint_put(put_near(to, x->legacy.set.time, near_timestamp(p)), x->legacy.set.replica);
     to = put_near(to, x->legacy.at_ms, x->legacy.set.time / 1000);
     return fields & HAS_OBSERVED ? put_list(to, &x->legacy.observed) : to;
 }
 
-static uint8_t *put_extras(uint8_t *to, const struct share_place *p, const struct share *share)
+static uint8_t *put_extras(uint8_t *to, const struct entry_place *p, const struct replica_entry *re)
 {
-    const struct extras *x = share->entry.extras;
-    const uint32_t fields = fields_of(p, share);
+    const struct extras *x = re->entry.extras;
+    const uint32_t fields = fields_of(p, re);
     to = varint_put(to, fields);
-    if (fields & HAS_TTL) to = put_near(to, x->ttls.current.stamp, near_stamp(p));
-    if (fields & HAS_ADD_SEQ) to = varint_put(to, seq_mirror(x->add_seq, share->entry.seq));
-    if (fields & HAS_SELF_BASE) to = put_net(varint_put(to, x->self_base.seq), x->self_base.net);
-    if (fields & HAS_STAMP) to = put_near(to, x->assigned.stamp.time, near_stamp(p));
+    if (fields & HAS_TTL) to = put_near(to, x->ttls.current.timestamp, near_timestamp(p));
+    if (fields & HAS_ADD_SEQ) to = varint_put(to, seq_mirror(x->add_seq, re->entry.seq));
+    if (fields & HAS_SELF_BASELINE) to = put_net(varint_put(to, x->self_baseline.seq), x->self_baseline.net);
+    if (fields & HAS_TIMESTAMP) to = put_near(to, x->assigned.timestamp.time, near_timestamp(p));
     if (fields & HAS_VALUE) to = put_net(to, x->assigned.value);
-    if (fields & HAS_CREATED) to = put_near(to, x->assigned.created, near_stamp(p));
-    return fields >= HAS_OTHER_TTL ? put_rare_fields(to, p, &share->entry, fields) : to;
+    if (fields & HAS_CREATED) to = put_near(to, x->assigned.created, near_timestamp(p));
+    return fields >= HAS_OTHER_TTL ? put_rare_fields(to, p, &re->entry, fields) : to;
 }
 
-static inline uint8_t *put_share(uint8_t *to, const struct share_place *p, const struct share *share)
+static inline uint8_t *put_entry(uint8_t *to, const struct entry_place *p, const struct replica_entry *re)
 {
-    const generation_id g = share->entry.generation;
+    const generation_id g = re->entry.generation;
     const uint64_t form = g == p->base ? FORM_BASE : g == GENERATION_UNRECORDED ? FORM_UNRECORDED : FORM_EXPLICIT;
-    const uint64_t position = share->entry.position, tag_form = position > 0 ? FORM_WITH_POSITION : form;
-    to = varint_put(to, (uint64_t)share->replica << 3 | tag_form << 1 | (share->entry.extras != NULL));
-    to = put_net(varint_put(to, share->entry.seq), share->entry.net);
+    const uint64_t position = re->entry.position, tag_form = position > 0 ? FORM_WITH_POSITION : form;
+    to = varint_put(to, (uint64_t)re->replica << 3 | tag_form << 1 | (re->entry.extras != NULL));
+    to = put_net(varint_put(to, re->entry.seq), re->entry.net);
     if (position > 0) to = varint_put(to, position << 2 | form);
     if (form == FORM_EXPLICIT) to = put_near(to, g, p->base);
-    return share->entry.extras ? put_extras(to, p, share) : to;
+    return re->entry.extras ? put_extras(to, p, re) : to;
 }
 
 static bool extras_have_lists(const struct extras *x)
 {
-    return x && (list_head(&x->bases) || x->parts.count > 0 || x->legacy.observed.count > 0 || x->assigned.text);
+    return x && (list_header(&x->baselines) || x->parts.count > 0 || x->legacy.observed.count > 0 || x->assigned.text);
 }
 
-bool entry_fits_share(const struct entry *entry)
+bool entry_fits_in_place(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
     return net_is_narrow(entry->net) &&
-           (!x || (!extras_have_lists(x) && !extras_are_rich(x) && net_is_narrow(x->self_base.net)));
+           (!x || (!extras_have_lists(x) && !extras_have_non_integer(x) && net_is_narrow(x->self_baseline.net)));
 }
 
 bool entry_is_summand(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    if (!entry_fits_share(entry) || extras_have_ttl(x) || generation_ends_by_itself(entry->generation)) return false;
+    if (!entry_fits_in_place(entry) || extras_have_ttl(x) || generation_ends_by_itself(entry->generation)) return false;
     if (!x) return true;
-    return extras_assign(x) ? x->assigned.has_value && !generation_ends_by_itself(x->assigned.generation)
-                            : x->self_base.seq > 0;
+    return extras_have_assignment(x) ? x->assigned.has_value && !generation_ends_by_itself(x->assigned.generation)
+                                     : x->self_baseline.seq > 0;
 }
 
-enum err serialized_write(const struct full *f, generation_id base, struct serialized_draft *ret_draft)
+enum err serialized_write(const struct expanded *f, generation_id base, struct serialized_draft *ret_draft)
 {
-    REQUIRE(!f->open);
-    if (!full_fits(f)) return ERR_TOO_LONG;
+    REQUIRE(!f->is_pending);
+    if (!expanded_fits(f)) return ERR_TOO_LONG;
     struct serialized_draft *d = ret_draft;
-    const struct share_place place = { .times = { f->since_ms, f->until_ms, f->expires_ms }, .base = base };
+    const struct entry_place place = { .times = { f->since_ms, f->until_ms, f->expires_ms }, .base = base };
     d->is_timed = f->since_ms > 0 || f->until_ms < EXPIRY_NEVER || f->expires_ms > 0;
     d->is_sum = !d->is_timed;
     d->has_lists = false;
     uint8_t *to = d->is_timed ? put_times(d->bytes, &place.times, base) : d->bytes;
     for (uint32_t i = 0, assigned = 0; i < f->count; i++) {
-        const struct entry *entry = &f->shares[i].entry;
-        assigned += extras_assign(entry->extras);
+        const struct entry *entry = &f->entries[i].entry;
+        assigned += extras_have_assignment(entry->extras);
         d->is_sum = d->is_sum && assigned <= 1 && entry_is_summand(entry);
         d->has_lists |= extras_have_lists(entry->extras);
-        to = put_share(to, &place, &f->shares[i]);
+        to = put_entry(to, &place, &f->entries[i]);
         if (to > d->bytes + SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
     }
     if (to == d->bytes) *to++ = 0; /* padding, since a length of 0 means that a cell has no room */
@@ -290,24 +293,24 @@ static inline const uint8_t *get_times(struct serialized z, struct counter_times
 }
 
 /* Takes the items from *room, which it advances. */
-static const uint8_t *get_list(const uint8_t *at, struct base_list *list, struct list_room *room)
+static const uint8_t *get_list(const uint8_t *at, struct baseline_list *list, struct list_room *room)
 {
     REQUIRE(room);
-    const uint64_t head = varint_get_trusted(&at);
-    *list = (struct base_list){ room->bases, (uint32_t)(head >> 2), head & 2, head & 1 };
+    const uint64_t header = varint_get_trusted(&at);
+    *list = (struct baseline_list){ room->baselines, (uint32_t)(header >> 2), header & 2, header & 1 };
     for (uint32_t i = 0; i < list->count; i++) {
-        struct replica_base *item = room->bases++;
+        struct replica_baseline *item = room->baselines++;
         const uint64_t replica = varint_get_trusted(&at);
         item->replica = (uint32_t)(replica >> 1);
-        item->base.seq = varint_get_trusted(&at);
-        item->base.net = unzigzag(varint_get_trusted(&at));
-        item->boot = replica & 1 ? varint_get_trusted(&at) : 0;
-        item->part = replica & 1 ? (uint32_t)varint_get_trusted(&at) : 0;
+        item->baseline.seq = varint_get_trusted(&at);
+        item->baseline.net = unzigzag(varint_get_trusted(&at));
+        item->incarnation_id = replica & 1 ? varint_get_trusted(&at) : 0;
+        item->resolved = replica & 1 ? (uint32_t)varint_get_trusted(&at) : 0;
     }
     return at;
 }
 
-static const uint8_t *get_parts(const uint8_t *at, const struct share_place *p, const struct entry *entry,
+static const uint8_t *get_parts(const uint8_t *at, const struct entry_place *p, const struct entry *entry,
                                 struct list_room *room)
 {
     REQUIRE(room);
@@ -323,23 +326,23 @@ static const uint8_t *get_parts(const uint8_t *at, const struct share_place *p, 
     return at;
 }
 
-static const uint8_t *get_ttl(const uint8_t *at, const struct share_place *p, struct ttl *ttl)
+static const uint8_t *get_ttl(const uint8_t *at, const struct entry_place *p, struct ttl *ttl)
 {
     ttl->since = get_near(&at, p->base);
-    ttl->stamp = get_near(&at, generation_born(ttl->since));
-    ttl->at_ms = get_near(&at, ttl->stamp / 1000);
+    ttl->timestamp = get_near(&at, generation_born(ttl->since));
+    ttl->at_ms = get_near(&at, ttl->timestamp / 1000);
     return at;
 }
 
-static const uint8_t *get_rare_fields(const uint8_t *at, const struct share_place *p, const struct entry *entry,
+static const uint8_t *get_rare_fields(const uint8_t *at, const struct entry_place *p, const struct entry *entry,
                                       uint64_t fields, struct list_room *room)
 {
     struct extras *x = entry->extras;
     if (fields & HAS_OTHER_TTL) at = get_ttl(at, p, &x->ttls.current);
     if (fields & HAS_ENDED_TTL) at = get_ttl(at, p, &x->ttls.ended);
     if (fields & HAS_PARTS) at = get_parts(at, p, entry, room);
-    if (fields & HAS_BASES) at = get_list(at, &x->bases, room);
-    if (fields & HAS_OTHER_ASSIGNER) x->assigned.stamp.replica = (uint32_t)varint_get_trusted(&at);
+    if (fields & HAS_BASELINES) at = get_list(at, &x->baselines, room);
+    if (fields & HAS_OTHER_ASSIGNER) x->assigned.timestamp.replica = (uint32_t)varint_get_trusted(&at);
     if (fields & HAS_OTHER_GENERATION) x->assigned.generation = get_near(&at, p->base);
     x->is_decimal = fields & IS_DECIMAL;
     if (fields & HAS_FRACTION) x->assigned.fraction = unzigzag(varint_get_trusted(&at));
@@ -349,60 +352,62 @@ static const uint8_t *get_rare_fields(const uint8_t *at, const struct share_plac
         at += x->assigned.text_len;
     }
     if (!(fields & HAS_LEGACY)) return at;
-    x->legacy.set.time = get_near(&at, near_stamp(p));
+    x->legacy.set.time = get_near(&at, near_timestamp(p));
     x->legacy.set.replica = (uint32_t)varint_get_trusted(&at);
     x->legacy.at_ms = get_near(&at, x->legacy.set.time / 1000);
     x->legacy.is_exempt = fields & IS_EXEMPT;
     return fields & HAS_OBSERVED ? get_list(at, &x->legacy.observed, room) : at;
 }
 
-static const uint8_t *get_extras(const uint8_t *at, const struct share_place *p, const struct share *share,
+static const uint8_t *get_extras(const uint8_t *at, const struct entry_place *p, const struct replica_entry *re,
                                  struct list_room *room)
 {
     static const struct extras none;
-    const struct entry *entry = &share->entry;
+    const struct entry *entry = &re->entry;
     struct extras *x = entry->extras;
     const uint64_t fields = varint_get_trusted(&at);
     *x = none;
     x->after = fields & IS_AFTER;
-    if (fields & HAS_TTL) x->ttls.current = (struct ttl){ p->base, get_near(&at, near_stamp(p)), p->times.until_ms };
+    if (fields & HAS_TTL)
+        x->ttls.current = (struct ttl){ p->base, get_near(&at, near_timestamp(p)), p->times.until_ms };
     x->add_seq = fields & HAS_ADD_SEQ ? seq_mirror(varint_get_trusted(&at), entry->seq) : entry->seq;
-    if (fields & IS_CLEARED) x->self_base = (struct base){ entry->seq, entry->net };
-    if (fields & HAS_SELF_BASE) {
-        x->self_base.seq = varint_get_trusted(&at);
-        x->self_base.net = unzigzag(varint_get_trusted(&at));
+    if (fields & IS_CLEARED) x->self_baseline = (struct baseline){ entry->seq, entry->net };
+    if (fields & HAS_SELF_BASELINE) {
+        x->self_baseline.seq = varint_get_trusted(&at);
+        x->self_baseline.net = unzigzag(varint_get_trusted(&at));
     }
-    if (fields & HAS_STAMP) x->assigned.stamp = (struct stamp){ get_near(&at, near_stamp(p)), share->replica };
+    if (fields & HAS_TIMESTAMP)
+        x->assigned.timestamp = (struct timestamp){ get_near(&at, near_timestamp(p)), re->replica };
     if (fields & HAS_VALUE) {
         x->assigned.has_value = true;
         x->assigned.value = unzigzag(varint_get_trusted(&at));
         x->assigned.generation = entry->generation;
     }
-    if (fields & HAS_CREATED) x->assigned.created = get_near(&at, near_stamp(p));
+    if (fields & HAS_CREATED) x->assigned.created = get_near(&at, near_timestamp(p));
     return fields >= HAS_OTHER_TTL ? get_rare_fields(at, p, entry, fields, room) : at;
 }
 
-static inline const uint8_t *get_share(const uint8_t *at, const struct share_place *p, struct share *share,
+static inline const uint8_t *get_entry(const uint8_t *at, const struct entry_place *p, struct replica_entry *re,
                                        struct extras *x, struct list_room *room)
 {
     const uint64_t tag = varint_get_trusted(&at);
     uint64_t form = tag >> 1 & 3;
-    share->replica = (uint32_t)(tag >> 3);
-    share->entry.seq = varint_get_trusted(&at);
-    share->entry.net = unzigzag(varint_get_trusted(&at));
-    share->entry.position = 0;
+    re->replica = (uint32_t)(tag >> 3);
+    re->entry.seq = varint_get_trusted(&at);
+    re->entry.net = unzigzag(varint_get_trusted(&at));
+    re->entry.position = 0;
     if (form == FORM_WITH_POSITION) {
         const uint64_t both = varint_get_trusted(&at);
-        share->entry.position = (uint32_t)(both >> 2);
+        re->entry.position = (uint32_t)(both >> 2);
         form = both & 3;
     }
-    share->entry.generation = form == FORM_BASE ? p->base : GENERATION_UNRECORDED;
-    if (form == FORM_EXPLICIT) share->entry.generation = get_near(&at, p->base);
-    share->entry.extras = tag & 1 ? x : NULL;
-    return tag & 1 ? get_extras(at, p, share, room) : at;
+    re->entry.generation = form == FORM_BASE ? p->base : GENERATION_UNRECORDED;
+    if (form == FORM_EXPLICIT) re->entry.generation = get_near(&at, p->base);
+    re->entry.extras = tag & 1 ? x : NULL;
+    return tag & 1 ? get_extras(at, p, re, room) : at;
 }
 
-static inline bool is_share_at(struct serialized z, const uint8_t *at)
+static inline bool is_entry_at(struct serialized z, const uint8_t *at)
 {
     return at < z.bytes + z.len && *at != 0;
 }
@@ -416,24 +421,24 @@ struct counter_times serialized_times(struct serialized z)
 
 bool serialized_is_shared_plain(struct serialized z)
 {
-    if (z.is_timed || z.bytes[0] & 1 || !is_share_at(z, z.bytes)) return false;
-    const struct share_place place = share_place_untimed(z.base);
-    struct share first;
+    if (z.is_timed || z.bytes[0] & 1 || !is_entry_at(z, z.bytes)) return false;
+    const struct entry_place place = entry_place_untimed(z.base);
+    struct replica_entry first;
     struct extras room;
-    return is_share_at(z, get_share(z.bytes, &place, &first, &room, NULL));
+    return is_entry_at(z, get_entry(z.bytes, &place, &first, &room, NULL));
 }
 
-void serialized_read(struct serialized z, struct decoded_shares *ret_decoded)
+void serialized_read(struct serialized z, struct decoded_entries *ret_decoded)
 {
-    struct share_place place = { .base = z.base };
-    struct list_room room = { ret_decoded->bases, ret_decoded->parts };
+    struct entry_place place = { .base = z.base };
+    struct list_room room = { ret_decoded->baselines, ret_decoded->parts };
     uint32_t count = 0;
-    for (const uint8_t *at = get_times(z, &place.times); is_share_at(z, at); count++)
-        at = get_share(at, &place, &ret_decoded->shares[count], &ret_decoded->extras[count], &room);
+    for (const uint8_t *at = get_times(z, &place.times); is_entry_at(z, at); count++)
+        at = get_entry(at, &place, &ret_decoded->entries[count], &ret_decoded->extras[count], &room);
     ret_decoded->count = count;
 }
 
-/* Single shares */
+/* Single entries */
 
 static inline const uint8_t *skip_varint(const uint8_t *at)
 {
@@ -441,49 +446,49 @@ static inline const uint8_t *skip_varint(const uint8_t *at)
     return at;
 }
 
-struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct share_place *ret_place)
+struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct entry_place *ret_place)
 {
-    struct share share;
+    struct replica_entry re;
     const uint8_t *at = get_times(z, &ret_place->times);
     uint32_t index = 0;
     ret_place->base = z.base;
-    for (; is_share_at(z, at); index++) {
+    for (; is_entry_at(z, at); index++) {
         const uint8_t *seq = at;
         const uint64_t tag = varint_get_trusted(&seq);
         if (tag >> 3 == replica) break;
-        at = tag & 7 ? get_share(at, ret_place, &share, room, NULL) : skip_varint(skip_varint(seq));
+        at = tag & 7 ? get_entry(at, ret_place, &re, room, NULL) : skip_varint(skip_varint(seq));
     }
     ret_place->index = index;
     ret_place->from = ret_place->to = (uint32_t)(at - z.bytes);
-    if (!is_share_at(z, at)) return (struct entry){ 0 };
-    ret_place->to = (uint32_t)(get_share(at, ret_place, &share, room, NULL) - z.bytes);
-    return share.entry;
+    if (!is_entry_at(z, at)) return (struct entry){ 0 };
+    ret_place->to = (uint32_t)(get_entry(at, ret_place, &re, room, NULL) - z.bytes);
+    return re.entry;
 }
 
-uint32_t serialized_write_share(const struct share_place *place, const struct share *share,
-                                uint8_t ret_bytes[SERIALIZED_SHARE_BYTES_MAX])
+uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *re,
+                                uint8_t ret_bytes[SERIALIZED_ENTRY_BYTES_MAX])
 {
-    REQUIRE(!extras_have_lists(share->entry.extras));
-    return (uint32_t)(put_share(ret_bytes, place, share) - ret_bytes);
+    REQUIRE(!extras_have_lists(re->entry.extras));
+    return (uint32_t)(put_entry(ret_bytes, place, re) - ret_bytes);
 }
 
-uint32_t serialized_used(struct serialized z, const struct share_place *place)
+uint32_t serialized_used(struct serialized z, const struct entry_place *place)
 {
-    if (!is_share_at(z, z.bytes + place->to)) return place->to;
+    if (!is_entry_at(z, z.bytes + place->to)) return place->to;
     struct extras room;
-    struct share_place end;
+    struct entry_place end;
     (void)serialized_find(z, 0, &room, &end); /* no replica has that index */
     return end.to;
 }
 
-void serialized_splice(struct serialized z, const struct share_place *place, struct bytes share)
+void serialized_splice(struct serialized z, const struct entry_place *place, struct bytes encoded)
 {
-    const size_t to = place->from + share.len;
+    const size_t to = place->from + encoded.len;
     if (to != place->to) {
         const size_t rest = serialized_used(z, place) - place->to;
         REQUIRE(to + rest <= z.len);
         memmove(z.bytes + to, z.bytes + place->to, rest);
         memset(z.bytes + to + rest, 0, z.len - to - rest);
     }
-    memcpy(z.bytes + place->from, share.ptr, share.len);
+    memcpy(z.bytes + place->from, encoded.ptr, encoded.len);
 }

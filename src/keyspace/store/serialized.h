@@ -10,80 +10,80 @@
 
 #define SERIALIZED_LEN_BITS 11
 #define SERIALIZED_BYTES_MAX ((1u << SERIALIZED_LEN_BITS) - 1)
-#define SERIALIZED_SHARES_MAX 32u
-#define SERIALIZED_BASES_MAX 96u
+#define SERIALIZED_ENTRIES_MAX 32u
+#define SERIALIZED_BASELINES_MAX 96u
 #define SERIALIZED_PARTS_MAX 64u
-#define SERIALIZED_SHARE_BYTES_MAX 220u /* without its lists */
-#define SERIALIZED_TEXT_BYTES_MAX 1536u /* of all shares */
-#define SERIALIZED_ITEM_BYTES_MAX 50u   /* of a base or a part */
+#define SERIALIZED_ENTRY_BYTES_MAX 220u /* without its lists */
+#define SERIALIZED_TEXT_BYTES_MAX 1536u /* of all entries */
+#define SERIALIZED_ITEM_BYTES_MAX 50u   /* of a baseline or a part */
 
 struct serialized {
     uint8_t *bytes;
     uint32_t len;       /* including any zero bytes of padding at the end */
     bool is_timed;      /* the times are stored; otherwise the clock does not matter */
-    generation_id base; /* what generations and times are stored relative to */
+    generation_id base; /* generations and times are stored relative to it */
 };
 
-/* Those of struct full. */
+/* As in struct expanded. */
 struct counter_times {
     uint64_t since_ms, until_ms, expires_ms;
 };
 
-/* The writer checks the length after each share, so there is room for one more. */
+/* The writer checks the length after each entry, so there is room for one more. */
 struct serialized_draft {
     uint32_t len;
     bool is_timed;
-    bool has_lists; /* some share has baselines, closed parts or text */
+    bool has_lists; /* some entry has baselines, closed parts or text */
     bool is_sum;    /* every entry is a summand, and at most one assigns a value */
-    uint8_t bytes[SERIALIZED_BYTES_MAX + SERIALIZED_SHARE_BYTES_MAX + SERIALIZED_TEXT_BYTES_MAX +
-                  (SERIALIZED_BASES_MAX + SERIALIZED_PARTS_MAX) * SERIALIZED_ITEM_BYTES_MAX];
+    uint8_t bytes[SERIALIZED_BYTES_MAX + SERIALIZED_ENTRY_BYTES_MAX + SERIALIZED_TEXT_BYTES_MAX +
+                  (SERIALIZED_BASELINES_MAX + SERIALIZED_PARTS_MAX) * SERIALIZED_ITEM_BYTES_MAX];
 };
 
-struct decoded_shares {
-    struct share shares[SERIALIZED_SHARES_MAX];
-    struct extras extras[SERIALIZED_SHARES_MAX];
-    struct replica_base bases[SERIALIZED_BASES_MAX];
+struct decoded_entries {
+    struct replica_entry entries[SERIALIZED_ENTRIES_MAX];
+    struct extras extras[SERIALIZED_ENTRIES_MAX];
+    struct replica_baseline baselines[SERIALIZED_BASELINES_MAX];
     struct part parts[SERIALIZED_PARTS_MAX];
     uint32_t count;
 };
 
-/* Encodes the times and shares. ERR_TOO_LONG if the counter has an uncommitted share, a number beyond 64 bits,
- * or exceeds a limit above. */
-MUST_USE enum err serialized_write(const struct full *f, generation_id base, struct serialized_draft *ret_draft);
+/* Encodes the times and entries. ERR_TOO_LONG if the counter has an uncommitted entry or a number beyond 64 bits, or
+ * exceeds a limit above. */
+MUST_USE enum err serialized_write(const struct expanded *f, generation_id base, struct serialized_draft *ret_draft);
 struct counter_times serialized_times(struct serialized z);
 /* Whether there are several entries and no times, and the first entry has no extras. */
 bool serialized_is_shared_plain(struct serialized z);
-void serialized_read(struct serialized z, struct decoded_shares *ret_decoded);
+void serialized_read(struct serialized z, struct decoded_entries *ret_decoded);
 
-/* --- Single shares, of a counter without lists --- */
+/* --- Single entries, of a counter without lists --- */
 
-/* Where a share is in the bytes. If there is none, `from` and `to` are both the end of the last share. */
-struct share_place {
+/* Where an entry is in the bytes. If there is none, `from` and `to` are both the end of the last entry. */
+struct entry_place {
     uint32_t from, to;
     uint32_t index;
     struct counter_times times;
     generation_id base;
 };
 
-static inline struct share_place share_place_untimed(generation_id base)
+static inline struct entry_place entry_place_untimed(generation_id base)
 {
-    return (struct share_place){ .times.until_ms = EXPIRY_NEVER, .base = base };
+    return (struct entry_place){ .times.until_ms = EXPIRY_NEVER, .base = base };
 }
 
-/* Whether serialized_write_share takes it. */
-bool entry_fits_share(const struct entry *entry);
+/* Whether serialized_write_entry accepts it. */
+bool entry_fits_in_place(const struct entry *entry);
 /* The replica's entry, with its extras in *room; or zeroes. */
-struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct share_place *ret_place);
-/* Encodes a share for that place, and returns the length. */
-uint32_t serialized_write_share(const struct share_place *place, const struct share *share,
-                                uint8_t ret_bytes[SERIALIZED_SHARE_BYTES_MAX]);
-/* The length without padding. place: of any share; that of the last one saves a scan. */
-uint32_t serialized_used(struct serialized z, const struct share_place *place);
-/* Replaces the share at that place. If the new one is longer, there must be that much padding. */
-void serialized_splice(struct serialized z, const struct share_place *place, struct bytes share);
+struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct entry_place *ret_place);
+/* Encodes an entry for that place, and returns the length. */
+uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *re,
+                                uint8_t ret_bytes[SERIALIZED_ENTRY_BYTES_MAX]);
+/* The length without padding. `place` may be that of any entry; the last one's saves a scan. */
+uint32_t serialized_used(struct serialized z, const struct entry_place *place);
+/* Replaces the entry at that place. If the new one is longer, there must be that much padding. */
+void serialized_splice(struct serialized z, const struct entry_place *place, struct bytes encoded);
 
 /* Whether the entry's part of the value depends neither on the clock nor on other entries. Besides its net it may have
- * a self base and an assigned value. */
+ * a self baseline and an assigned value. */
 bool entry_is_summand(const struct entry *entry);
 
 #endif

@@ -29,12 +29,13 @@ uint32_t entry_events(const struct entry *before, const struct entry *after)
     const struct assignment *was = &old->assigned, *is = &x->assigned;
     uint32_t events = add_seq(after) > add_seq(before) ? FEED_INCRBY : 0;
     if (events && x->is_decimal && (after->net - before->net) % DECIMAL_ONE != 0) events |= FEED_FRACTION;
-    if (is->stamp.time > was->stamp.time || is->created > was->created) events |= is->has_value ? FEED_SET : FEED_DEL;
+    if (is->timestamp.time > was->timestamp.time || is->created > was->created)
+        events |= is->has_value ? FEED_SET : FEED_DEL;
     if (is->created > 0 && is->created == was->created && assignment_compare(is, was) != 0) events |= FEED_SET;
-    if (was->has_value && !is->has_value && !x->after) events |= FEED_DEL; /* an observed removal keeps the stamp */
-    if (x->ttls.current.stamp > old->ttls.current.stamp)
+    if (was->has_value && !is->has_value && !x->after) events |= FEED_DEL; /* an observed removal keeps the timestamp */
+    if (x->ttls.current.timestamp > old->ttls.current.timestamp)
         events |= x->ttls.current.at_ms == EXPIRY_NEVER ? FEED_PERSIST : FEED_EXPIRE;
-    const bool is_drained = events == 0 && (x->self_base.seq > old->self_base.seq || x->after != old->after);
+    const bool is_drained = events == 0 && (x->self_baseline.seq > old->self_baseline.seq || x->after != old->after);
     return is_drained ? FEED_INCRBY : events;
 }
 
@@ -49,111 +50,112 @@ static void shard_note(const struct keyspace *k, const struct shard *s, uint32_t
     if (feed_is_on(k->feed)) index_notify(s, number, events);
 }
 
-void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry)
+void shard_notify_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry)
 {
     const struct cell *c = shard_cell(s, number);
     if (!cell_is_expanded(c)) {
         if (!feed_is_on(k->feed)) return;
-        const bool was_there = cell_is_serialized(c) ? c->was_there : c->seq > 0;
+        const bool feed_exists = cell_is_serialized(c) ? c->feed_exists : c->seq > 0;
         struct extras room;
         const bool has_fraction = cell_is_decimal(c) && (entry->net - cell_durable(s, c, &room).net) % DECIMAL_ONE != 0;
-        shard_note(k, s, number, FEED_INCRBY | (was_there ? 0 : FEED_NEW) | (has_fraction ? FEED_FRACTION : 0));
+        shard_note(k, s, number, FEED_INCRBY | (feed_exists ? 0 : FEED_NEW) | (has_fraction ? FEED_FRACTION : 0));
         return;
     }
-    /* What readers see may be the work of later changes: they are told with their own commits. */
-    struct full *f = c->full;
+    /* The cached value may include later changes, which are reported with their own commits. */
+    struct expanded *f = c->expanded;
     if (entry->seq == f->quiet_seq) return;
     uint32_t events = entry_events(&f->durable, entry);
     if (cell_is_member(c) && entry_holds_nothing(entry)) /* members are not drained, so it was removed */
         events = (add_seq(entry) > add_seq(&f->durable) ? FEED_INCRBY : 0) | FEED_DEL;
-    const bool makes = events & (FEED_SET | FEED_INCRBY), ends = events & FEED_DEL;
-    if (makes && !f->was_there) events |= FEED_NEW;
-    if (makes || ends) f->was_there = makes && ends ? f->exists : makes;
+    const bool creates = events & (FEED_SET | FEED_INCRBY), deletes = events & FEED_DEL;
+    if (creates && !f->feed_exists) events |= FEED_NEW;
+    if (creates || deletes) f->feed_exists = creates && deletes ? f->exists : creates;
     shard_note(k, s, number, events);
 }
 
-static void cell_set_was_there(struct cell *c, bool was_there)
+static void cell_set_feed_exists(struct cell *c, bool feed_exists)
 {
-    if (cell_is_serialized(c)) c->was_there = was_there;
-    if (cell_is_expanded(c)) c->full->was_there = was_there;
+    if (cell_is_serialized(c)) c->feed_exists = feed_exists;
+    if (cell_is_expanded(c)) c->expanded->feed_exists = feed_exists;
 }
 
-void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                       const struct seen *before, uint32_t events)
+void shard_notify_merged(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                         const struct read_result *before, uint32_t events)
 {
     struct cell *c = shard_cell(s, number);
-    struct seen after;
-    shard_see(k, s, number, by, &after);
-    const bool begins = after.exists && !before->exists, ends = before->exists && !after.exists;
-    if (begins) events |= FEED_NEW;
-    if (ends) events = (cell_is_member(c) ? 0 : events) | FEED_DEL;
-    if (begins || ends) cell_set_was_there(c, begins);
+    struct read_result after;
+    shard_read(k, s, number, by, &after);
+    const bool appears = after.exists && !before->exists, disappears = before->exists && !after.exists;
+    if (appears) events |= FEED_NEW;
+    if (disappears) events = (cell_is_member(c) ? 0 : events) | FEED_DEL;
+    if (appears || disappears) cell_set_feed_exists(c, appears);
     /* Only integers can be compared here. */
     const bool is_integer = after.form == VALUE_INTEGER && before->form == VALUE_INTEGER;
     const bool is_same_value =
         is_integer ? after.value == before->value : after.form == before->form && !(events & (FEED_SET | FEED_INCRBY));
     const bool is_same = is_same_value && after.expires_ms == before->expires_ms;
-    if (begins || ends || !is_same || cell_name_kind(c) == NAME_HEAD) shard_note(k, s, number, events);
+    if (appears || disappears || !is_same || cell_name_kind(c) == NAME_HEAD) shard_note(k, s, number, events);
 }
 
-void shard_tell_nobody(const struct shard *s, uint32_t number)
+void shard_skip_notify(const struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    cell_set_was_there(c, cell_exists(c));
+    cell_set_feed_exists(c, cell_exists(c));
 }
 
-static void shard_tell_passed(const struct keyspace *k, const struct shard *s, uint32_t number, bool existed)
+static void shard_notify_expiry(const struct keyspace *k, const struct shard *s, uint32_t number, bool existed)
 {
-    struct full *f = shard_cell(s, number)->full;
-    const bool ends = existed && !f->exists;
-    if (ends) f->was_there = false;
-    shard_note(k, s, number, ends ? FEED_EXPIRED : 0);
+    struct expanded *f = shard_cell(s, number)->expanded;
+    const bool has_expired = existed && !f->exists;
+    if (has_expired) f->feed_exists = false;
+    shard_note(k, s, number, has_expired ? FEED_EXPIRED : 0);
 }
 
 /* Cells */
 
-/* The number that has these low bits and is not above `most`, but near. */
+/* The largest number up to `most` that has these low bits. */
 static uint64_t widen(uint32_t low, uint64_t most)
 {
     return most - (uint32_t)((uint32_t)most - low);
 }
 
-/* The commit that will make durable all that is pending. */
+/* The commit that will make all pending changes durable. */
 static uint64_t shard_commit_of(const struct shard *s, const struct cell *c)
 {
-    if (!c->open) return 0;
+    if (!c->pending) return 0;
     if (c->kind & dirty_bit(s->number)) return s->number;
-    if (c->kind & dirty_bit(s->number - 1)) return s->number - 1; /* its list was taken, but not encoded so far */
-    return widen(shard_open_record(s, c->open)->commit, s->number);
+    if (c->kind & dirty_bit(s->number - 1)) return s->number - 1; /* its list is taken, but not encoded yet */
+    return widen(shard_pending_record(s, c->pending)->commit, s->number);
 }
 
-bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
     const struct cell *c = shard_cell(s, number);
     const bool was_serialized = cell_is_serialized(c);
-    if ((cell_times(s, c).until_ms == EXPIRY_NEVER && ends_reserve(keyspace_ends(k, s)) != ERR_OK) ||
+    if ((cell_times(s, c).until_ms == EXPIRY_NEVER && expiry_index_reserve(keyspace_expiry_index(k, s)) != ERR_OK) ||
         shard_expand(s, number) != ERR_OK) {
         mem_tolerate_failure();
         return false;
     }
-    const struct weight before = full_weight(c->full);
+    const struct counter_summary before = expanded_summary(c->expanded);
     shard_changed(k, s, number, by, before);
-    if (before.exists && !c->full->exists) keyspace_ends(k, s)->passed++;
-    shard_tell_passed(k, s, number, before.exists);
-    if (was_serialized) shard_fold(k, s, number); /* otherwise the caller may be using the shares */
+    if (before.exists && !c->expanded->exists) keyspace_expiry_index(k, s)->expired++;
+    shard_notify_expiry(k, s, number, before.exists);
+    if (was_serialized) shard_serialize(k, s, number); /* otherwise the caller may be using the entries */
     return true;
 }
 
 /* Evaluates a copy of a serialized counter, so that it expires on time even without memory. */
-static void cell_see_copy(const struct shard *s, const struct cell *c, struct reader_view by, struct seen *seen)
+static void cell_read_copy(const struct shard *s, const struct cell *c, struct reader_view by,
+                           struct read_result *reading)
 {
     struct counter_room room;
     const struct counter_view view = cell_view(s, c, &room);
     const struct lifetime lifetime = counter_lifetime(by.replicas, view, view_ms(by));
     const struct evaluation e = counter_evaluate(by.replicas, view, &lifetime);
-    seen_set_value(seen, e.form, e.value);
-    seen->exists = survey_has_live(&e.survey);
-    seen->expires_ms = survey_expires_ms(&e.survey);
+    reading_set_value(reading, e.form, e.value);
+    reading->exists = survey_has_live(&e.survey);
+    reading->expires_ms = survey_expires_ms(&e.survey);
 }
 
 int128 cell_exact_value(const struct cell *c)
@@ -161,27 +163,28 @@ int128 cell_exact_value(const struct cell *c)
     return cell_whole(c);
 }
 
-void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, struct seen *ret_seen)
+void shard_read(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                struct read_result *ret_reading)
 {
     const struct cell *c = shard_cell(s, number);
-    *ret_seen = (struct seen){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
+    *ret_reading = (struct read_result){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
     if (cell_is_member(c)) {
-        seen_set_value(ret_seen, cell_form(c), cell_exact_value(c));
-        collection_see_member(s, c, by, ret_seen);
+        reading_set_value(ret_reading, cell_form(c), cell_exact_value(c));
+        collection_read_member(s, c, by, ret_reading);
         return;
     }
     if (!cell_is_expanded(c) && !cell_is_serialized(c)) return;
     struct counter_times times = cell_times(s, c);
-    if (!times_are_fresh(times, by)) {
-        if (!shard_pass(k, s, number, by) && cell_is_serialized(c)) {
-            cell_see_copy(s, c, by, ret_seen);
+    if (!times_are_current(times, by)) {
+        if (!shard_reevaluate(k, s, number, by) && cell_is_serialized(c)) {
+            cell_read_copy(s, c, by, ret_reading);
             return;
         }
         times = cell_times(s, c);
     }
-    seen_set_value(ret_seen, cell_form(c), cell_exact_value(c));
-    ret_seen->exists = cell_exists(c);
-    ret_seen->expires_ms = times.expires_ms;
+    reading_set_value(ret_reading, cell_form(c), cell_exact_value(c));
+    ret_reading->exists = cell_exists(c);
+    ret_reading->expires_ms = times.expires_ms;
 }
 
 static enum err cell_store_bytes(struct shard *s, struct cell *c, struct bytes bytes, size_t inline_max)
@@ -245,28 +248,28 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
     if (cell_has_long_name(&cell)) s->heap_bytes += cell.name_long.len;
     *ret_number = shard_take_cell(k, s);
     *shard_cell(s, *ret_number) = cell;
-    keyspace_ends(k, s)->cells = s->cells.used;
+    keyspace_expiry_index(k, s)->cells = s->cells.used;
     table_insert(s, hash, *ret_number);
-    held_weigh(k, s);
+    memory_usage_update(k, s);
     return ERR_OK;
 }
 
-void shard_resized(struct shard *s, const struct full *f, struct weight before)
+void shard_resized(struct shard *s, const struct expanded *f, struct counter_summary before)
 {
-    s->heap_bytes += full_bytes(f) - before.bytes;
+    s->heap_bytes += expanded_bytes(f) - before.bytes;
 }
 
-static void counter_refresh(struct shard *s, uint32_t number, struct reader_view by, struct weight before)
+static void counter_refresh(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
 {
     struct cell *c = shard_cell(s, number);
-    struct full *f = c->full;
-    struct ends *ends = keyspace_ends(s->keyspace, s);
+    struct expanded *f = c->expanded;
+    struct expiry_index *index = keyspace_expiry_index(s->keyspace, s);
     const uint64_t scheduled_ms = f->until_ms;
-    const generation_id longest = full_refresh(f, ROLE_COUNTER, by);
+    const generation_id longest = expanded_refresh(f, ROLE_COUNTER, by);
     if (longest != 0) c->generation = longest;
     const bool is_scheduled = f->until_ms < EXPIRY_NEVER;
-    if (f->until_ms < scheduled_ms) ends_schedule(ends, number, f->until_ms);
-    if (is_scheduled != f->is_scheduled) ends->count += (uint32_t)is_scheduled - f->is_scheduled;
+    if (f->until_ms < scheduled_ms) expiry_index_schedule(index, number, f->until_ms);
+    if (is_scheduled != f->is_scheduled) index->count += (uint32_t)is_scheduled - f->is_scheduled;
     f->is_scheduled = is_scheduled;
     index_counter_changed(s, c,
                           (struct counter_transition){ before.exists, f->exists, before.expires_ms, f->expires_ms });
@@ -278,30 +281,30 @@ static bool collection_cell_refresh(struct shard *s, uint32_t number, struct rea
     struct cell *c = shard_cell(s, number);
     struct collection *h = collection_of(s, c);
     if (!cell_is_member(c)) {
-        (void)full_refresh(c->full, ROLE_HEAD, by);
+        (void)expanded_refresh(c->expanded, ROLE_HEAD, by);
         collection_refresh(s, h, by);
         return h->members.count > 0;
     }
-    (void)full_refresh(c->full, ROLE_MEMBER, by);
-    collection_regroup(s, c, full_view(c->full), by);
+    (void)expanded_refresh(c->expanded, ROLE_MEMBER, by);
+    collection_regroup(s, c, expanded_view(c->expanded), by);
     return collection_group(h, c).state < GROUP_MIXED;
 }
 
 void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct weight before)
+                   struct counter_summary before)
 {
     (void)k;
     const struct cell *c = shard_cell(s, number);
     bool is_in_use;
     if (cell_is_in_collection(c)) {
         is_in_use = collection_cell_refresh(s, number, by);
-        if (before.exists || c->full->exists) derived_index_update(s, c, number, by);
+        if (before.exists || c->expanded->exists) derived_index_update(s, c, number, by);
     } else {
         counter_refresh(s, number, by, before);
-        is_in_use = c->full->exists && !c->full->has_ended;
+        is_in_use = c->expanded->exists && !c->expanded->has_ended;
     }
-    shard_resized(s, c->full, before);
-    if (!is_in_use || !gc_is_idle(full_view(c->full))) gc_queue_add(s, number);
+    shard_resized(s, c->expanded, before);
+    if (!is_in_use || !gc_is_idle(expanded_view(c->expanded))) gc_queue_add(s, number);
 }
 
 void shard_created_plain(struct shard *s, uint32_t number, generation_id generation, uint32_t position,
@@ -309,8 +312,8 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
 {
     struct cell *c = shard_cell(s, number);
     if (cell_is_in_collection(c)) {
-        struct share share = { .entry = { .seq = 1, .generation = generation, .position = position } };
-        collection_regroup(s, c, (struct counter_view){ &share, 1 }, by);
+        struct replica_entry re = { .entry = { .seq = 1, .generation = generation, .position = position } };
+        collection_regroup(s, c, (struct counter_view){ &re, 1 }, by);
     } else {
         index_counter_changed(s, c, (struct counter_transition){ .exists = true });
     }
@@ -321,86 +324,89 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
 enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                             uint32_t *ret_number, void **ret_retired)
 {
-    struct full *f = full_new(1);
+    struct expanded *f = expanded_new(1);
     if (!f) return ERR_NOMEM;
     enum err err = shard_create(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) {
-        full_free(f);
+        expanded_free(f);
         return err;
     }
-    shard_set_full(s, shard_cell(s, *ret_number), f);
-    gc_queue_add(s, *ret_number); /* should nothing come of it */
+    shard_set_expanded(s, shard_cell(s, *ret_number), f);
+    gc_queue_add(s, *ret_number); /* so that it is freed if it gets no entry */
     return ERR_OK;
 }
 
-enum err shard_open_reserve(struct shard *s)
+enum err shard_reserve_pending(struct shard *s)
 {
-    return pool_reserve(&s->opens, &s->opens_free);
+    return pending_pool_reserve(&s->pending_pool, &s->pending_stock);
 }
 
-void shard_open(struct shard *s, uint32_t number, struct cell *c)
+void shard_begin_pending(struct shard *s, uint32_t number, struct cell *c)
 {
-    const uint32_t open = pool_take(&s->opens, &s->opens_free);
-    struct open_record *record = shard_open_record(s, open);
-    *record = (struct open_record){ .cell = number, .net_durable = cell_is_expanded(c) ? 0 : c->net };
-    c->open = open;
+    const uint32_t pending = pending_pool_take(&s->pending_pool, &s->pending_stock);
+    struct pending_record *record = shard_pending_record(s, pending);
+    *record = (struct pending_record){ .cell = number, .net_durable = cell_is_expanded(c) ? 0 : c->net };
+    c->pending = pending;
 }
 
-enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c, uint32_t own)
+enum err shard_begin_pending_expanded(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c,
+                                      uint32_t own)
 {
-    enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && !cell_is_expanded(c)) err = shard_spill(s, c);
+    enum err err = c->pending ? ERR_OK : shard_reserve_pending(s);
+    if (err == ERR_OK && !cell_is_expanded(c)) err = shard_force_expand(s, c);
     if (err != ERR_OK) return err;
-    if (!c->full->open) {
-        const struct weight before = full_weight(c->full);
-        err = full_open(&c->full, own, keyspace_gone(k));
-        shard_resized(s, c->full, before);
+    if (!c->expanded->is_pending) {
+        const struct counter_summary before = expanded_summary(c->expanded);
+        err = expanded_begin_pending(&c->expanded, own, keyspace_dropped_seq(k));
+        shard_resized(s, c->expanded, before);
     }
-    if (err == ERR_OK && !c->open) shard_open(s, number, c);
+    if (err == ERR_OK && !c->pending) shard_begin_pending(s, number, c);
     return err;
 }
 
-void shard_settle(struct shard *s, struct cell *c)
+void shard_end_pending(struct shard *s, struct cell *c)
 {
-    if (!c->open || c->kind & CELL_LISTED) return;
-    struct open_record *record = shard_open_record(s, c->open);
+    if (!c->pending || c->kind & CELL_LISTED) return;
+    struct pending_record *record = shard_pending_record(s, c->pending);
     if (record->in_flight > 0) return;
     if (cell_is_expanded(c)) {
-        s->heap_bytes -= extras_bytes(c->full->durable.extras);
-        full_close(c->full);
+        s->heap_bytes -= extras_bytes(c->expanded->durable.extras);
+        expanded_end_pending(c->expanded);
     }
-    pool_give(&s->opens, &s->opens_free, c->open);
-    c->open = 0;
+    pending_pool_give(&s->pending_pool, &s->pending_stock, c->pending);
+    c->pending = 0;
 }
 
 enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                          struct own_change *ret_change)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = cell_is_in_collection(c)
-                       ? ERR_OK
-                       : ends_reserve(keyspace_ends(k, s)); /* it may come under a deadline, also under another's */
-    if (err == ERR_OK) err = shard_open_full(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
+    enum err err =
+        cell_is_in_collection(c)
+            ? ERR_OK
+            : expiry_index_reserve(keyspace_expiry_index(k, s)); /* a TTL may start to apply, also another replica's */
+    if (err == ERR_OK)
+        err = shard_begin_pending_expanded(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
     if (err != ERR_OK) return err;
-    struct full *f = c->full;
-    struct entry *entry = full_own(f);
+    struct expanded *f = c->expanded;
+    struct entry *entry = expanded_own(f);
     *ret_change = (struct own_change){ .by = by,
-                                       .view = full_view(f),
+                                       .view = expanded_view(f),
                                        .entry = entry,
-                                       .full = f,
-                                       .seq_open = shard_seq_open(k, c, entry),
-                                       .before = full_weight(f) };
+                                       .expanded = f,
+                                       .pending_seq = shard_pending_seq(k, c, entry),
+                                       .before = expanded_summary(f) };
     return ERR_OK;
 }
 
 void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
 {
     struct cell *c = shard_cell(s, number);
-    change->full->is_quiet = change->is_quiet;
+    change->expanded->is_quiet = change->is_quiet;
     shard_changed(k, s, number, change->by, change->before);
     if (!change->has_changed) {
-        shard_settle(s, c);
-        shard_fold(k, s, number);
+        shard_end_pending(s, c);
+        shard_serialize(k, s, number);
         return;
     }
     shard_mark_dirty(k, s, c);
@@ -414,9 +420,9 @@ void shard_report_dirty(struct keyspace *k, const struct shard *s)
     if (!atomic_load(&k->dirty)) atomic_store(&k->dirty, true);
 }
 
-/* Tells the list, which is empty so far, the commit that will take it. Here a mark is set and then the number read;
- * keyspace_take raises the number and then looks for marks. So a commit finds the marks of all lists that have its
- * number. It may find that of a list with the next one, too, and leaves it. */
+/* Assigns the empty dirty list to a commit. This sets the mark and then reads the number, while keyspace_take raises
+ * the number and then reads the marks. So a commit finds the marks of all its lists. It may also find a list of the
+ * next commit, and leaves it. */
 static void shard_begin_list(struct keyspace *k, struct shard *s)
 {
     shard_report_dirty(k, s);
@@ -433,10 +439,10 @@ void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
     s->dirty_count++;
     if (c->kind & listed_bit(s->number)) return;
     c->kind |= listed_bit(s->number);
-    const bool has_extras = cell_is_expanded(c) && c->full->has_extras;
-    const struct entry entry = { .extras = has_extras ? c->full->shares[c->full->own].entry.extras : NULL };
-    shard_open_record(s, c->open)->next[s->number % 2] = s->dirty;
-    s->dirty = c->open;
+    const bool has_extras = cell_is_expanded(c) && c->expanded->has_extras;
+    const struct entry entry = { .extras = has_extras ? c->expanded->entries[c->expanded->own].entry.extras : NULL };
+    shard_pending_record(s, c->pending)->next[s->number % 2] = s->dirty;
+    s->dirty = c->pending;
     s->dirty_bytes += cell_block_bytes(s, c, &entry);
 }
 
@@ -445,22 +451,22 @@ enum err keyspace_writes_refused(const struct keyspace *k)
     return (enum err)atomic_load_explicit(&k->refused, memory_order_relaxed);
 }
 
-/* Who begins counts first and then asks whether writes are refused; who refuses them says so first and then looks who
- * has begun. So one of the two sees the other. */
+/* A writer increments the count and then checks for refusal; the node thread refuses writes and then reads the count.
+ * With the fences, at least one of them sees the other. */
 
 void keyspace_begin_work(struct keyspace *k)
 {
-    atomic_fetch_add(&k->works, 1);
+    atomic_fetch_add(&k->work_count, 1);
     atomic_thread_fence(memory_order_seq_cst);
 }
 
 void keyspace_end_work(struct keyspace *k)
 {
-    REQUIRE(atomic_fetch_sub(&k->works, 1) > 0);
+    REQUIRE(atomic_fetch_sub(&k->work_count, 1) > 0);
 }
 
 bool keyspace_has_work(const struct keyspace *k)
 {
     atomic_thread_fence(memory_order_seq_cst);
-    return atomic_load(&k->works) > 0;
+    return atomic_load(&k->work_count) > 0;
 }

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shard: a part of the keyspace under one lock. Private to the keyspace. What a counter costs, with a 14-byte name:
+/* shard: a part of the keyspace under one lock. Private to the keyspace. The bytes per counter, with a 14-byte name:
  *
- *   cell            48    free ones are used again
- *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see table.c; shards grow at different times
+ *   cell            48    free ones are reused
+ *   slot            6.4   4 bytes each, at a load factor of 0.45 to 0.9 (table.c); shards grow at different times
  *
- * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
- * slot's line and the cell (16 of 48 bytes are the name; half of the cells lie on two lines). The first change
- * since a commit touches an open record as well. Both also read the shard's third line. Neither asks for memory once
- * the pool of open records has reached its peak. */
+ * An increment of a dirty counter touches the shard's first cache line, the slot's line and the cell (which includes 16
+ * bytes of name; half of the cells span two lines). The first change after a commit also touches a pending-write
+ * record. Both read the shard's third line. Neither allocates once the pool of records has reached its peak size. */
 #ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
 #define QUIPU_COUNT_KEYSPACE_SHARD_H
 
@@ -24,38 +23,38 @@
 #include <stdatomic.h>
 
 #define LINE_BYTES 64
-/* Cells, records or entries handled under one taking of the lock: some microseconds. */
+/* Cells, records or entries handled per lock acquisition, which takes a few microseconds. */
 #define SLICE_ITEMS 32u
 
-/* Open addressing. slots and cap are read without the lock by keyspace_prefetch, which follows neither. */
+/* Open addressing. keyspace_prefetch reads slots and cap without the lock, but dereferences nothing. */
 struct table {
     _Atomic(uint32_t *) slots;
     atomic_uint cap;
-    uint8_t cell_bits; /* low bits of a slot: the cell's number; the others: a tag out of the hash. 0 is empty */
-    bool is_growing;   /* some hashes are still at home in `before` */
+    uint8_t cell_bits; /* the low bits of a slot are the cell's number, and the rest a tag from the hash; 0 is empty */
+    bool is_growing;   /* some hashes are still in `old_table` */
 };
 
 struct shard {
-    /* What increments and commits write: the one line that goes from core to core. Neighbours are fetched in pairs. */
+    /* Written by increments and commits: the only cache line that moves between cores. CPUs fetch lines in pairs. */
     _Alignas(2 * LINE_BYTES) struct spinlock lock;
-    uint32_t dirty;       /* head of the dirty list, an open record */
+    uint32_t dirty;       /* the first pending-write record of the dirty list */
     uint64_t number;      /* of the commit that will take the dirty list, if there is one */
-    size_t dirty_bytes;   /* about so many bytes in a block */
+    size_t dirty_bytes;   /* estimated size of its entries in a block */
     uint32_t dirty_count; /* cells on the list that are dirty */
     uint32_t taken;       /* the rest of the list that a commit has taken, until it is encoded */
-    struct pool_stock opens_free;
+    struct pending_pool_stock pending_stock;
     uint64_t existing;              /* counters that exist */
     uint64_t heap_bytes;            /* long names, serialized and expanded counters */
     struct spinlock key_lock;       /* section.h */
     _Atomic(uint64_t) frozen_clock; /* microseconds with CLOCK_FROZEN; 0: the clock runs */
 
-    /* What they read, and change only when something grows or moves: each core keeps a copy. */
+    /* Read by increments and commits, but written only when something grows or moves, so each core can cache it. */
     _Alignas(2 * LINE_BYTES) struct table table;
     struct slab cells;
-    struct pool opens;
-    struct table before; /* while the table grows */
-    uint32_t moved;      /* slots of `before` whose homes are no longer there */
-    uint32_t zeroed;     /* slots of the table that were given their first zero */
+    struct pending_pool pending_pool;
+    struct table old_table; /* while the table grows */
+    uint32_t moved;         /* the slots of `old_table` below this have been migrated */
+    uint32_t zeroed;        /* the slots of `table` below this are initialized */
     uint32_t cells_free;
     struct arena arena;
     const struct keyspace *keyspace;
@@ -73,40 +72,40 @@ struct drained {
 
 struct keyspace {
     struct shard *shards;
-    void *memory;               /* shards before alignment */
-    struct older *olders;       /* by shard */
-    struct ends *ends;          /* by shard */
-    struct key_index *indexes;  /* by shard */
-    struct gc_queue *gc_queues; /* by shard */
-    uint32_t gc_shard;          /* where keyspace_collect goes on */
-    atomic_bool has_garbage;    /* some list may not be empty */
-    atomic_uint foreseen;       /* a shard will have so many sixteenths of its cells; 0: nobody knows */
-    bool has_steps;             /* there may be some behind bases; the replica thread's (provenance.h) */
-    bool has_doubts;            /* see keyspace_ignores_baselines; the replica thread's too */
-    bool has_recovered;         /* the replica thread's too */
-    struct held *held;          /* memory_usage.h */
+    void *memory;                        /* shards before alignment */
+    struct before_images *before_images; /* by shard */
+    struct expiry_index *expiry_indexes; /* by shard */
+    struct key_index *indexes;           /* by shard */
+    struct gc_queue *gc_queues;          /* by shard */
+    uint32_t gc_shard;                   /* where keyspace_collect goes on */
+    atomic_bool has_garbage;             /* some GC queue may not be empty */
+    atomic_uint growth_hint;    /* a shard's expected final size, in sixteenths of its current one; 0: unknown */
+    bool has_provenance;        /* some baseline may have provenance; only for the node thread */
+    bool has_ignored_baselines; /* see keyspace_ignores_baselines; only for the node thread */
+    bool has_recovered;         /* only for the node thread */
+    struct memory_usage *usage; /* memory_usage.h */
     struct feed *feed;          /* feed.h */
     struct receipts *receipts;  /* receipts/receipts.h */
     struct replicas *replicas;
     uint64_t hash_seed;
     uint32_t count;
     uint32_t shift; /* a shard is the hash's top bits: hash >> 1 >> shift, as one shard would be a shift by 64 */
-    atomic_uint own, works; /* works: under way (keyspace_begin_work) */
+    atomic_uint own, work_count; /* work_count: see keyspace_begin_work */
     atomic_int refused;
     _Atomic(uint64_t) clock_us;
     _Atomic(int64_t) clock_offset_us;
-    _Atomic(uint64_t) clock_told_us;
-    atomic_bool deadlines_refused;
+    _Atomic(uint64_t) clock_corrected_us;
+    atomic_bool ttls_refused;
     atomic_bool has_collections, is_catching_up;
-    uint8_t apart[LINE_BYTES];
-    /* These change with every commit, unlike what is above. */
-    atomic_bool dirty;        /* some dirty list may not be empty */
-    _Atomic(uint64_t) *marks; /* which: a bit for each shard */
-    _Atomic(uint64_t) next;   /* the commit that will take a list that begins now; see shard_begin_list */
-    _Atomic(uint64_t) given;  /* an own seq that no later commit gives */
-    _Atomic(uint64_t) gone;   /* the highest of an own entry that was dropped; changes with a shard's lock held */
+    uint8_t padding[LINE_BYTES];
+    /* These change with every commit, unlike the members above. */
+    atomic_bool dirty;               /* some dirty list may not be empty */
+    _Atomic(uint64_t) *marks;        /* a bit for each shard that has one */
+    _Atomic(uint64_t) next;          /* the commit that will take a list that begins now; see shard_begin_list */
+    _Atomic(uint64_t) published_seq; /* later commits assign only higher seqs */
+    _Atomic(uint64_t) dropped_seq;   /* the highest seq of an own entry that GC dropped; written under a shard's lock */
     struct drained drained;
-    uint8_t apart_too[LINE_BYTES];
+    uint8_t more_padding[LINE_BYTES];
     struct merge_gate merge_gate; /* changes with every atomic section */
 };
 
@@ -120,9 +119,9 @@ static inline struct cell *shard_cell(const struct shard *s, uint32_t number)
     return slab_at(&s->cells, number);
 }
 
-static inline struct open_record *shard_open_record(const struct shard *s, uint32_t number)
+static inline struct pending_record *shard_pending_record(const struct shard *s, uint32_t number)
 {
-    return pool_at(&s->opens, number);
+    return pending_pool_at(&s->pending_pool, number);
 }
 
 static inline struct shard *keyspace_shard(const struct keyspace *k, uint64_t hash)
@@ -130,19 +129,19 @@ static inline struct shard *keyspace_shard(const struct keyspace *k, uint64_t ha
     return &k->shards[hash >> 1 >> k->shift];
 }
 
-static inline struct older *keyspace_older(const struct keyspace *k, const struct shard *s)
+static inline struct before_images *keyspace_before_images(const struct keyspace *k, const struct shard *s)
 {
-    return &k->olders[s - k->shards];
+    return &k->before_images[s - k->shards];
 }
 
-static inline struct ends *keyspace_ends(const struct keyspace *k, const struct shard *s)
+static inline struct expiry_index *keyspace_expiry_index(const struct keyspace *k, const struct shard *s)
 {
-    return &k->ends[s - k->shards];
+    return &k->expiry_indexes[s - k->shards];
 }
 
 #define CLOCK_FROZEN (UINT64_C(1) << 63)
 
-/* Of this moment: taken once under the lock, and handed on. */
+/* The current time. An operation takes it once under the lock, and passes it on. */
 static inline struct reader_view keyspace_view(const struct keyspace *k, const struct shard *s)
 {
     const uint64_t frozen = atomic_load_explicit(&s->frozen_clock, memory_order_relaxed);
@@ -150,32 +149,32 @@ static inline struct reader_view keyspace_view(const struct keyspace *k, const s
                                                      : atomic_load_explicit(&k->clock_us, memory_order_relaxed) };
 }
 
-/* What a read of the counter shows, and the commit that the reply has to wait for. A free cell does not exist. */
-void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-               struct seen *ret_seen);
-/* Makes a cell without any entry, which is to get one under the same lock. *ret_retired is memory to be freed when the
- * lock was given back, also after an error. ERR_NOMEM: there is no new counter. */
+/* Reads the counter, with the commit that the reply has to wait for. A free cell does not exist. */
+void shard_read(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                struct read_result *ret_reading);
+/* Creates a cell without an entry; the caller adds one before unlocking. Free *ret_retired after unlocking, also after
+ * an error. ERR_NOMEM creates no counter. */
 MUST_USE enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                                uint32_t *ret_number, void **ret_retired);
-/* After a full counter changed: works out what readers see, and counts it by that. If it may have come under a
- * deadline, ends_reserve was called before. */
+/* After an expanded counter has changed: evaluates it, and updates the indexes and totals. If a TTL may now apply to
+ * it, call expiry_index_reserve first. */
 void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct weight before);
-/* The same for a change that no reader sees. */
-void shard_resized(struct shard *s, const struct full *f, struct weight before);
+                   struct counter_summary before);
+/* The same for a change that readers cannot see. */
+void shard_resized(struct shard *s, const struct expanded *f, struct counter_summary before);
 
-/* Evaluates a counter again whose times are not fresh. False: there is no memory for that, and nothing has changed. */
-bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);
+/* Evaluates a counter whose cached times no longer hold. Returns false, without a change, if there is no memory. */
+bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);
 
-/* After ERR_OK the next shard_open cannot fail. */
-MUST_USE enum err shard_open_reserve(struct shard *s);
-/* Gives a cell an open record, before its first pending change. */
-void shard_open(struct shard *s, uint32_t number, struct cell *c);
-/* Takes the open record back, if there is one and everything of the cell is durable. */
-void shard_settle(struct shard *s, struct cell *c);
-/* The cell, which has an open record, was changed: the next commit is to take it. */
+/* After ERR_OK the next shard_begin_pending cannot fail. */
+MUST_USE enum err shard_reserve_pending(struct shard *s);
+/* Gives a cell a pending-write record, before its first pending change. */
+void shard_begin_pending(struct shard *s, uint32_t number, struct cell *c);
+/* Releases the pending-write record, if there is one and all changes are durable. */
+void shard_end_pending(struct shard *s, struct cell *c);
+/* Lists a changed cell, which has a pending-write record, for the next commit. */
 void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c);
-/* The next commit has to look at the shard. */
+/* Makes the next commit visit the shard. */
 void shard_report_dirty(struct keyspace *k, const struct shard *s);
 
 /* The number that the next new counter gets. */
@@ -184,33 +183,33 @@ static inline uint32_t shard_next_cell(const struct shard *s)
     return s->cells_free > 0 ? s->cells_free : s->cells.used + 1;
 }
 
-/* As shard_create, but a full cell, which needs no entry: a counter that does not exist so far. */
+/* As shard_create, but the cell is expanded, and so may stay without an entry. The counter does not exist yet. */
 MUST_USE enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                                      uint32_t *ret_number, void **ret_retired);
-/* Makes the cell a full one whose own entry may be changed, by reset.h with shard_seq_open. Then comes
- * shard_mark_dirty, or shard_settle if nothing came of it. */
-MUST_USE enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c,
-                                  uint32_t own);
+/* Expands the cell so that reset.h can change its own entry, with shard_pending_seq. Follow it with shard_mark_dirty,
+ * or with shard_end_pending if nothing changed. */
+MUST_USE enum err shard_begin_pending_expanded(const struct keyspace *k, struct shard *s, uint32_t number,
+                                               struct cell *c, uint32_t own);
 /* The seq that an own entry begins at. Others may still speak of one that was dropped (gc/rules.h), and what is pending
  * is later than that. */
 static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)
 {
-    return seq > 0 ? seq : atomic_load_explicit(&k->given, memory_order_relaxed);
+    return seq > 0 ? seq : atomic_load_explicit(&k->published_seq, memory_order_relaxed);
 }
 
-/* Of the own entries that were dropped, the highest seq; 0: none was. */
-static inline uint64_t keyspace_gone(const struct keyspace *k)
+/* The highest seq of an own entry that GC has dropped, or 0. */
+static inline uint64_t keyspace_dropped_seq(const struct keyspace *k)
 {
-    return atomic_load_explicit(&k->gone, memory_order_relaxed);
+    return atomic_load_explicit(&k->dropped_seq, memory_order_relaxed);
 }
 
-static inline uint64_t shard_seq_open(const struct keyspace *k, const struct cell *c, const struct entry *own)
+static inline uint64_t shard_pending_seq(const struct keyspace *k, const struct cell *c, const struct entry *own)
 {
     return keyspace_seq_before(k, own->seq) + !(c->kind & CELL_DIRTY);
 }
 
-/* Expires counters, and calls shard_arrange. Returns the work done, in counters; below cells_max, none is due. */
-uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max);
+/* Expires counters, and calls shard_compact_arena. Returns the work done, in counters; below cells_max, none is due. */
+uint32_t shard_expire(const struct keyspace *k, struct shard *s, uint32_t cells_max);
 
 /* A cell_ref is the shard index and the cell number, 32 bits each. */
 static inline cell_ref cell_ref_of(const struct keyspace *k, const struct shard *s, uint32_t number)
@@ -230,7 +229,7 @@ static inline struct cell *cell_ref_cell(const struct shard *s, cell_ref ref)
     return shard_cell(s, (uint32_t)ref);
 }
 
-/* Whether a client's write is taken. */
+/* ERR_OK, or the reason why a client's write is refused. */
 MUST_USE static inline enum err keyspace_may_write(const struct keyspace *k)
 {
     const enum err refused = keyspace_writes_refused(k);

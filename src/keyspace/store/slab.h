@@ -12,24 +12,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The list of chunks is small enough to stay in the cache; what a shard has not filled yet is mostly not resident. */
+/* Large enough that the array of chunks stays in the cache. The unused end of a chunk is mostly not resident. */
 #define SLAB_CHUNK_CELLS ARENA_GROUP_CELLS
 #define CELL_TAIL_BYTES 16u
 
 struct slab_chunk {
-    uint8_t *cells; /* NULL: none is there */
+    uint8_t *cells; /* NULL: not allocated */
     size_t stride;
 };
 
 /* Zero-initialised is empty. */
 struct slab {
     struct slab_chunk *chunks;
-    uint32_t used;      /* the highest number given out */
+    uint32_t used;      /* the highest number allocated */
     uint32_t cap, wide; /* chunks */
 };
 
 void slab_release(struct slab *slab);
-/* Without what is still to be filled. */
+/* Excludes the cells that were never used. */
 size_t slab_bytes(const struct slab *slab);
 /* After ERR_OK slab_take cannot fail. ERR_NOMEM. */
 MUST_USE enum err slab_reserve(struct slab *slab);
@@ -53,15 +53,15 @@ static inline struct cell *slab_at(const struct slab *slab, uint32_t number)
     return (struct cell *)(chunk->cells + number % SLAB_CHUNK_CELLS * chunk->stride);
 }
 
-/* Half of all cells lie on two lines. Always inline: a function that does nothing but this has no effect in GCC's
- * eyes, and it drops the calls. */
+/* Half of all cells span two cache lines. Always inline, because GCC considers a function that only prefetches to have
+ * no effect, and drops its calls. */
 __attribute__((always_inline)) static inline void cell_prefetch(const struct cell *c)
 {
     __builtin_prefetch(c);
     __builtin_prefetch((const uint8_t *)(c + 1) - 1);
 }
 
-/* Other cores lose their copies. */
+/* Takes the cache lines exclusively. */
 __attribute__((always_inline)) static inline void cell_prefetch_to_write(const struct cell *c)
 {
     __builtin_prefetch(c, 1);

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Linear probing over 32-bit slots. A slot is a cell's number and, in the bits that are left, a tag out of the hash: in
- * a table of 20,000 slots 17 bits, so that a probe hardly ever looks at the wrong cell and 0.9 full is no burden.
+/* Linear probing over 32-bit slots. A slot holds a cell's number and, in the remaining bits, a tag from the hash. With
+ * 20,000 slots the tag has 17 bits, so a probe rarely reads the wrong cell, and a load factor of 0.9 is affordable.
  *
- * A table doubles, since to move a slot costs a look at its cell: smaller steps save a byte a counter, and make a new
- * counter three times as dear. Growing never stops anybody: a home is the hash's low half scaled to the size of the
- * table, so both tables are in the same order, and slots move over from the front:
+ * A table doubles, because moving a slot has to read its cell: smaller steps would save a byte per counter, but triple
+ * the cost of creating one. Growth is incremental. A hash's home slot is its low half scaled to the table size, so both
+ * tables have the same order, and slots migrate from the front:
  *
- *   before  [ moved already ............ |moved  still at home here ...... ]
- *   table   [ at home here ............... |zeroed   not touched yet ......... ]
+ *   old_table  [ migrated ................. |moved  still in use ............ ]
+ *   table      [ in use ..................... |zeroed   uninitialized ........... ]
  *
- *  (1) A hash whose home in `before` is under `moved` is at home in the table, any other in `before`. One look at one
- *      table finds it.
- *  (2) `moved` stands where a run of slots ends, so nothing from before it was pushed beyond it.
- *  (3) What was pushed over the end of `before` to its front, and so has its home after its slot, moves last.
- *  (4) Nothing is erased while a table grows; `before` is freed as a whole.
- *  (5) All that a look at the table can reach is under `zeroed`: clearing a large table at once would be a pause too.
- * What stands behind an erased slot moves up, so there are no tombstones. */
+ *  (1) A hash whose home in `old_table` is below `moved` is in `table`, and any other in `old_table`. A lookup probes
+ *      only one.
+ *  (2) `moved` is at the end of a run of slots, so no probe sequence crosses it.
+ *  (3) Slots that wrapped around from the end of `old_table` to its front migrate last.
+ *  (4) Nothing is erased while a table grows; `old_table` is freed as a whole.
+ *  (5) Every slot that a probe of `table` can reach is below `zeroed`. Clearing a large table at once would stall
+ *      clients.
+ * Erasing shifts the following slots back, so there are no tombstones. */
 #include "keyspace/store/table.h"
 
 #include "base/alloc.h"
@@ -27,11 +28,11 @@
 
 #define CAP_FIRST 64u
 #define CAP_MAX (1u << 31)
-#define STEP_SLOTS 48u /* a growth is over after at most 1/48 of its size in new counters */
+#define STEP_SLOTS 48u /* growth ends within one new counter per 48 slots */
 #define PACED_CAP_MIN (1u << 16)
-#define PACED_SLOTS 24u /* for each new counter, in a table of that size: `before` becomes 0.94 full */
+#define PACED_SLOTS 24u /* migrated per new counter in such a table; `old_table` reaches a load of 0.94 */
 
-/* An empty slot to look at where there is no table yet. Never written. */
+/* An empty slot to probe while there is no table. Never written. */
 static uint32_t no_slots[1];
 
 static uint32_t *table_slots(const struct table *t)
@@ -54,27 +55,27 @@ static void table_set(struct table *t, uint32_t *slots, uint32_t cap)
 void table_init(struct shard *s)
 {
     table_set(&s->table, no_slots, 1);
-    table_set(&s->before, NULL, 1);
+    table_set(&s->old_table, NULL, 1);
 }
 
 void table_release(struct shard *s)
 {
     uint32_t *slots = table_slots(&s->table);
     if (slots != no_slots) mem_free(slots);
-    mem_free(table_slots(&s->before));
+    mem_free(table_slots(&s->old_table));
 }
 
 size_t table_bytes(const struct shard *s)
 {
     size_t slots = table_slots(&s->table) != no_slots ? table_cap(&s->table) : 0;
-    if (s->table.is_growing) slots += table_cap(&s->before);
+    if (s->table.is_growing) slots += table_cap(&s->old_table);
     return slots * sizeof(uint32_t);
 }
 
 static const struct table *table_of(const struct shard *s, uint64_t hash)
 {
     if (!s->table.is_growing) return &s->table;
-    return table_home(table_cap(&s->before), hash) < s->moved ? &s->table : &s->before;
+    return table_home(table_cap(&s->old_table), hash) < s->moved ? &s->table : &s->old_table;
 }
 
 static inline uint32_t slot_of(const struct table *t, uint64_t hash, uint32_t number)
@@ -104,10 +105,10 @@ uint32_t table_find_member(const struct shard *s, uint64_t hash, const struct na
 {
     const struct table *t = table_of(s, hash);
     const uint32_t *slots = table_slots(t);
-    const uint32_t cap = table_cap(t), want = slot_of(t, hash, 0);
+    const uint32_t cap = table_cap(t), tag = slot_of(t, hash, 0);
     for (uint32_t at = table_home(cap, hash); slots[at] != 0; at = at + 1 < cap ? at + 1 : 0) {
         const uint32_t number = slot_number(t, slots[at]);
-        if ((slots[at] ^ want) >> t->cell_bits == 0 && cell_has_parts(s, shard_cell(s, number), name)) return number;
+        if ((slots[at] ^ tag) >> t->cell_bits == 0 && cell_has_parts(s, shard_cell(s, number), name)) return number;
     }
     return 0;
 }
@@ -122,9 +123,9 @@ uint32_t table_find(const struct shard *s, uint64_t hash, struct bytes name)
 {
     const struct table *t = table_of(s, hash);
     const uint32_t *slots = table_slots(t);
-    const uint32_t cap = table_cap(t), want = slot_of(t, hash, 0);
+    const uint32_t cap = table_cap(t), tag = slot_of(t, hash, 0);
     for (uint32_t at = table_home(cap, hash); slots[at] != 0; at = at + 1 < cap ? at + 1 : 0) {
-        if ((slots[at] ^ want) >> t->cell_bits != 0) continue;
+        if ((slots[at] ^ tag) >> t->cell_bits != 0) continue;
         uint32_t number = slot_number(t, slots[at]);
         const struct cell *c = shard_cell(s, number);
         if (cell_is(c, hash, name) || (cell_is_in_collection(c) && cell_has_name(s, c, name))) return number;
@@ -136,14 +137,14 @@ uint32_t table_guess(const struct shard *s, uint64_t hash)
 {
     const struct table *t = table_of(s, hash);
     const uint32_t *slots = table_slots(t);
-    const uint32_t cap = table_cap(t), want = slot_of(t, hash, 0);
+    const uint32_t cap = table_cap(t), tag = slot_of(t, hash, 0);
     for (uint32_t at = table_home(cap, hash); slots[at] != 0; at = at + 1 < cap ? at + 1 : 0) {
-        if ((slots[at] ^ want) >> t->cell_bits == 0) return slot_number(t, slots[at]);
+        if ((slots[at] ^ tag) >> t->cell_bits == 0) return slot_number(t, slots[at]);
     }
     return 0;
 }
 
-/* Keeps invariant (5) for looks that begin before `end`, and for one slot after what is there. */
+/* Keeps invariant (5) for probes that start before `end`, and for one slot after the occupied ones. */
 static void table_zero(struct shard *s, uint64_t end)
 {
     uint32_t cap = table_cap(&s->table);
@@ -171,35 +172,35 @@ void table_insert(struct shard *s, uint64_t hash, uint32_t number)
     table_put(s, table_of(s, hash), hash, number);
 }
 
-/* Moves the slot if it is, or is not, one of those that were pushed over the end. */
-static void table_move(struct shard *s, uint32_t at, bool is_pushed_over)
+/* Migrates the slot only if is_wrapped matches whether it wrapped around the end. */
+static void table_move(struct shard *s, uint32_t at, bool is_wrapped)
 {
-    uint32_t number = slot_number(&s->before, table_slots(&s->before)[at]);
+    uint32_t number = slot_number(&s->old_table, table_slots(&s->old_table)[at]);
     uint64_t hash = shard_cell_hash(s, shard_cell(s, number));
-    bool was_pushed_over = table_home(table_cap(&s->before), hash) > at;
-    if (was_pushed_over == is_pushed_over) table_put(s, &s->table, hash, number);
+    bool was_wrapped = table_home(table_cap(&s->old_table), hash) > at;
+    if (was_wrapped == is_wrapped) table_put(s, &s->table, hash, number);
 }
 
 __attribute__((always_inline)) static inline void table_prefetch_step(const struct shard *s)
 {
-    const uint32_t *slots = table_slots(&s->before);
-    const uint32_t left = table_cap(&s->before) - s->moved;
+    const uint32_t *slots = table_slots(&s->old_table);
+    const uint32_t left = table_cap(&s->old_table) - s->moved;
     for (uint32_t i = 0; i < STEP_SLOTS && i < left; i++) {
-        uint32_t number = slot_number(&s->before, slots[s->moved + i]);
+        uint32_t number = slot_number(&s->old_table, slots[s->moved + i]);
         if (number > 0) cell_prefetch(shard_cell(s, number));
     }
 }
 
-/* Moves some slots, up to the end of a run. */
+/* Migrates some slots, up to the end of a run. */
 static void table_step(struct shard *s, void **ret_retired)
 {
-    uint32_t *slots = table_slots(&s->before);
-    const uint32_t cap = table_cap(&s->before), start = s->moved;
+    uint32_t *slots = table_slots(&s->old_table);
+    const uint32_t cap = table_cap(&s->old_table), start = s->moved;
     table_prefetch_step(s);
     uint32_t at = start;
     for (; at < cap && (at - start < STEP_SLOTS || slots[at] != 0); at++) {
-        const bool goes_on = at - start >= STEP_SLOTS / 2 && cap - at > STEP_SLOTS / 2; /* a long run, probably */
-        const uint32_t ahead = goes_on ? slot_number(&s->before, slots[at + STEP_SLOTS / 2]) : 0;
+        const bool is_long_run = at - start >= STEP_SLOTS / 2 && cap - at > STEP_SLOTS / 2;
+        const uint32_t ahead = is_long_run ? slot_number(&s->old_table, slots[at + STEP_SLOTS / 2]) : 0;
         if (ahead > 0) cell_prefetch(shard_cell(s, ahead));
         if (slots[at] != 0) table_move(s, at, false);
     }
@@ -207,22 +208,23 @@ static void table_step(struct shard *s, void **ret_retired)
     table_zero(s, (uint64_t)at * table_cap(&s->table) / cap + 2);
     if (at < cap) return;
     for (at = 0; slots[at] != 0; at++) table_move(s, at, true);
-    table_set(&s->before, NULL, 1);
+    table_set(&s->old_table, NULL, 1);
     s->table.is_growing = false;
     *ret_retired = slots;
 }
 
-/* The first tables differ in size by shard, and so do all later ones: shards that get equal shares of all names do not
- * all grow, and are not all at their emptiest, at the same time. */
+/* The first size differs by shard, and so do all later ones. Equally loaded shards therefore neither grow, nor are at
+ * their emptiest, at the same time. */
 static uint32_t table_cap_first(const struct keyspace *k, const struct shard *s)
 {
     return CAP_FIRST + (uint32_t)((uint64_t)(s - k->shards) * CAP_FIRST / k->count);
 }
 
-/* Twice as much; or four times if that is known to come, but not so much that few cells would speak for many. */
+/* Doubles, or quadruples if the size hint expects that much. It grows no faster, since the hint may rest on few
+ * cells. */
 static uint64_t table_cap_next(const struct keyspace *k, const struct shard *s)
 {
-    const uint32_t sixteenths = atomic_load_explicit(&k->foreseen, memory_order_relaxed);
+    const uint32_t sixteenths = atomic_load_explicit(&k->growth_hint, memory_order_relaxed);
     return (uint64_t)table_cap(&s->table) * (sixteenths > 3 * 16 ? 4 : 2);
 }
 
@@ -235,7 +237,7 @@ static enum err table_grow(const struct keyspace *k, struct shard *s)
     if (cap > CAP_MAX - 1) return ERR_NOMEM;
     uint32_t *slots = mem_alloc(cap * sizeof *slots);
     if (!slots) return ERR_NOMEM;
-    if (!is_first) table_set(&s->before, before, cap_before);
+    if (!is_first) table_set(&s->old_table, before, cap_before);
     table_set(&s->table, slots, (uint32_t)cap);
     s->table.is_growing = !is_first;
     s->moved = s->zeroed = 0;
@@ -247,7 +249,7 @@ static enum err table_grow(const struct keyspace *k, struct shard *s)
  * would move a whole table, which is too long for a large one. */
 static bool table_growth_is_ahead(const struct shard *s)
 {
-    const uint64_t cap = table_cap(&s->before), crowded = cap * 9 / 10;
+    const uint64_t cap = table_cap(&s->old_table), crowded = cap * 9 / 10;
     return cap >= PACED_CAP_MIN && s->cells.used >= crowded && s->moved > (s->cells.used - crowded) * PACED_SLOTS;
 }
 
@@ -274,7 +276,7 @@ bool table_erase(struct shard *s, uint64_t hash, uint32_t number, void **ret_ret
         const uint32_t home = table_home(cap, shard_cell_hash(s, c));
         const uint32_t from_home = at >= home ? at - home : at + cap - home;
         const uint32_t from_gap = at >= gap ? at - gap : at + cap - gap;
-        if (from_home < from_gap) continue; /* it would stand before its home */
+        if (from_home < from_gap) continue; /* it would move before its home slot */
         slots[gap] = slots[at];
         gap = at;
     }

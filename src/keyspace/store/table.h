@@ -6,7 +6,8 @@
 #include "base/short.h"
 #include "keyspace/store/shard.h"
 
-/* Where a hash begins to look. It rises with the hash's low half, whatever the size: growing rests on that. */
+/* The first slot to probe. At any table size it is monotonic in the hash's low half, which incremental growth relies
+ * on. */
 static inline uint32_t table_home(uint32_t cap, uint64_t hash)
 {
     return (uint32_t)((hash & UINT32_MAX) * cap >> 32);
@@ -20,17 +21,17 @@ size_t table_bytes(const struct shard *s);
 uint32_t table_find(const struct shard *s, uint64_t hash, struct bytes name);
 /* The same for a member or a head, without composing its name. */
 uint32_t table_find_member(const struct shard *s, uint64_t hash, const struct name_parts *name);
-/* What keyspace_hash makes of the cell's name. */
+/* keyspace_hash of the cell's name. */
 uint64_t shard_cell_hash(const struct shard *s, const struct cell *c);
-/* The first cell on the way whose tag is the hash's, which is nearly always the right one; no cell is looked at. */
+/* The first probed cell with the hash's tag, which is nearly always the right one. It reads no cell. */
 uint32_t table_guess(const struct shard *s, uint64_t hash);
-/* Before a new counter: goes on with growing, or begins to. After ERR_OK the next table_insert cannot fail.
- * *ret_retired is set to a table that is no longer used, if there is one: freeing it can take long, and wants no lock.
- */
+/* Call it before creating a counter: it starts or continues growing the table. After ERR_OK the next table_insert
+ * cannot fail. *ret_retired is set to any table that is no longer used. Free it after unlocking, since that can be
+ * slow. */
 MUST_USE enum err table_reserve(const struct keyspace *k, struct shard *s, void **ret_retired);
 void table_insert(struct shard *s, uint64_t hash, uint32_t number);
 
-/* The counter goes. False: not yet, since the table is growing; each call lets it go on. *ret_retired as above. */
+/* Returns false, without erasing, while the table is growing; each call advances that. *ret_retired as above. */
 bool table_erase(struct shard *s, uint64_t hash, uint32_t number, void **ret_retired);
 
 /* Never true of a member or a head. */
@@ -41,7 +42,7 @@ static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes nam
            bytes_equal(cell_stored_bytes(c), name);
 }
 
-/* As table_find, and quicker if it has that number; any will do. */
+/* As table_find, but faster if `number` is the right cell. Any number is safe. */
 static inline uint32_t table_find_guessed(const struct shard *s, uint64_t hash, struct bytes name, uint32_t number)
 {
     const bool is_right = number > 0 && number <= s->cells.used && cell_is(shard_cell(s, number), hash, name);

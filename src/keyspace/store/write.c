@@ -9,20 +9,20 @@ struct key_state {
     struct lifetime lifetime;
     struct survey survey;
     struct evaluation evaluation; /* of a plain counter */
-    uint64_t stamp;               /* for the write: later than every timestamp of the cell and its key */
+    uint64_t timestamp;           /* for the write: later than every timestamp of the cell and its key */
     struct counter_room room;
 };
 
-/* A peer whose clock is years ahead spoils the order for the keys that it touched, and for no others. */
-static uint64_t stamp_after(struct reader_view by, uint64_t latest)
+/* The HLC is per key, so a peer whose clock is far ahead disturbs only the keys that it wrote. */
+static uint64_t timestamp_after(struct reader_view by, uint64_t latest)
 {
     if (by.now_us > latest) return by.now_us;
     return latest < UINT64_MAX ? latest + 1 : latest;
 }
 
-static uint64_t collection_latest_stamp(const struct collection *h, const struct lifetime *l)
+static uint64_t collection_latest_timestamp(const struct collection *h, const struct lifetime *l)
 {
-    uint64_t latest = shares_latest_stamp(l->holders, l->holders_count);
+    uint64_t latest = entries_latest_timestamp(l->holders, l->holders_count);
     for (const struct group *group = h->groups.first; group; group = group->next) {
         const uint64_t born = generation_born(group->generation);
         if (born > latest) latest = born;
@@ -34,17 +34,17 @@ static uint64_t collection_latest_stamp(const struct collection *h, const struct
 static void key_state_begin(struct key_state *state, const struct shard *s, const struct cell *c,
                             struct counter_view view, struct reader_view by)
 {
-    uint64_t latest = shares_latest_stamp(view.shares, view.count);
+    uint64_t latest = entries_latest_timestamp(view.entries, view.count);
     if (cell_is_in_collection(c)) {
         const struct collection *h = collection_of(s, c);
         state->lifetime = collection_lifetime(s, h, by, &state->room);
         state->survey = collection_survey(h, &state->lifetime);
-        const uint64_t of_key = collection_latest_stamp(h, &state->lifetime);
+        const uint64_t of_key = collection_latest_timestamp(h, &state->lifetime);
         if (of_key > latest) latest = of_key;
     } else {
         state->lifetime = counter_lifetime(by.replicas, view, view_ms(by));
     }
-    state->stamp = stamp_after(by, latest);
+    state->timestamp = timestamp_after(by, latest);
 }
 
 static void key_state_init(struct key_state *state, const struct shard *s, const struct cell *c,
@@ -58,7 +58,7 @@ static void key_state_init(struct key_state *state, const struct shard *s, const
 
 static generation_id start_generation(struct key_state *state)
 {
-    const generation_id g = lifetime_start(&state->lifetime, state->stamp);
+    const generation_id g = lifetime_start(&state->lifetime, state->timestamp);
     lifetime_note_birth(&state->lifetime, g);
     return g;
 }
@@ -75,7 +75,7 @@ generation_id shard_next_generation(const struct shard *s, const struct collecti
     if (!h) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
     struct counter_room room;
     const struct lifetime l = collection_lifetime(s, h, by, &room);
-    return lifetime_start(&l, stamp_after(by, collection_latest_stamp(h, &l)));
+    return lifetime_start(&l, timestamp_after(by, collection_latest_timestamp(h, &l)));
 }
 
 generation_id shard_joined_generation(const struct shard *s, const struct collection *h, generation_id g,
@@ -101,11 +101,11 @@ static struct ttl_record record_with(const struct shard *s, const struct key_sta
                                      generation_id g, struct ttl_request request)
 {
     static const struct ttl_record none;
-    struct ttl ttl = { g, state->stamp, request.ms };
+    struct ttl ttl = { g, state->timestamp, request.ms };
     if (request.kind == TTL_AFTER) ttl.at_ms = lifetime_after_ms(&state->lifetime, request.ms);
     if (survey_has_live(&state->survey)) {
-        const bool is_behind = atomic_load_explicit(&s->keyspace->is_catching_up, memory_order_relaxed);
-        const generation_id oldest = is_behind ? state->survey.oldest_certain : state->survey.oldest;
+        const bool is_catching_up = atomic_load_explicit(&s->keyspace->is_catching_up, memory_order_relaxed);
+        const generation_id oldest = is_catching_up ? state->survey.oldest_certain : state->survey.oldest;
         if (oldest < ttl.since) ttl.since = oldest;
     }
     return lifetime_record(&state->lifetime, own->extras ? &own->extras->ttls : &none, ttl);
@@ -122,7 +122,7 @@ enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, str
     if (err != ERR_OK) return err;
     key_state_init(&state, s, shard_cell(s, number), own.view, by);
     const struct ttl_record record = record_with(s, &state, own.entry, join_generation(&state, true), ttl);
-    err = entry_renew(own.entry, own.seq_open);
+    err = entry_renew(own.entry, own.pending_seq);
     if (err == ERR_OK) own.entry->extras->ttls = record;
     own.has_changed = err == ERR_OK;
     shard_end_own(k, s, number, &own);
@@ -131,12 +131,12 @@ enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, str
 
 /* Assignments */
 
-static enum err entry_create(struct entry *own, uint64_t seq_open, struct assignment assigned)
+static enum err entry_create(struct entry *own, uint64_t pending_seq, struct assignment assigned)
 {
-    const enum err err = entry_renew(own, seq_open);
+    const enum err err = entry_renew(own, pending_seq);
     if (err != ERR_OK) return err;
-    assigned.created = assigned.stamp.time;
-    assigned.stamp = own->extras->assigned.stamp;
+    assigned.created = assigned.timestamp.time;
+    assigned.timestamp = own->extras->assigned.timestamp;
     assignment_replace(&own->extras->assigned, assigned);
     if (!entry_has_open_part(own)) own->generation = assigned.generation;
     return ERR_OK;
@@ -159,11 +159,11 @@ enum err own_assign(const struct shard *s, uint32_t number, const struct own_cha
         key_state_init(&state, s, shard_cell(s, number), view, change->by);
     else
         key_state_begin(&state, s, shard_cell(s, number), view, change->by); /* it joins no generation */
-    struct assignment assigned = { .stamp = { state.stamp, view.shares[view.count - 1].replica } };
-    if (request->time > 0) assigned.stamp.time = request->time;
+    struct assignment assigned = { .timestamp = { state.timestamp, view.entries[view.count - 1].replica } };
+    if (request->time > 0) assigned.timestamp.time = request->time;
     const uint32_t position = position_assigned(s, shard_cell(s, number), view, &state.lifetime, request);
     if (request->kind == ASSIGN_REMOVE) {
-        assigned.stamp = shares_observed_stamp(change->by.replicas, view.shares, view.count);
+        assigned.timestamp = entries_observed_timestamp(change->by.replicas, view.entries, view.count);
     } else if (request->kind != ASSIGN_DELETE) {
         if (assignment_set_value(&assigned, &request->value) != ERR_OK) return ERR_NOMEM;
         assigned.generation = request->generation;
@@ -174,8 +174,8 @@ enum err own_assign(const struct shard *s, uint32_t number, const struct own_cha
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, &state, entry, assigned.generation, request->ttl);
     const enum err err = request->kind == ASSIGN_IF_ABSENT
-                             ? entry_create(entry, change->seq_open, assigned)
-                             : entry_observe_reset(entry, change->seq_open, view.shares, view.count - 1, &assigned);
+                             ? entry_create(entry, change->pending_seq, assigned)
+                             : entry_observe_reset(entry, change->pending_seq, view.entries, view.count - 1, &assigned);
     if (err != ERR_OK) assignment_replace(&assigned, (struct assignment){ 0 });
     if (err == ERR_OK && sets_ttl) entry->extras->ttls = record;
     if (err == ERR_OK) entry->position = position;
@@ -201,8 +201,8 @@ static generation_id prefer_own(const struct own_change *own, const struct key_s
 {
     if (own->entry->generation == g || !entry_has_open_part(own->entry)) return g;
     const struct lifetime *l = &state->lifetime;
-    const generation_id open = share_open_generation(own->view, own->view.count - 1);
-    const bool is_held = share_contribution(own->view, own->view.count - 1, l).exists;
+    const generation_id open = entry_open_generation(own->view, own->view.count - 1);
+    const bool is_held = entry_contribution(own->view, own->view.count - 1, l).exists;
     return is_held && survey_allows_write(&state->survey, open, lifetime_end_ms(l, open)) ? open : g;
 }
 
@@ -230,7 +230,7 @@ static enum err may_add(const struct own_change *own, const struct evaluation *e
     }
     const int128 units = units_of(own->entry, request->delta, request->fraction), net = own->entry->net + units;
     if (net > NET_MAX || net < -NET_MAX) return ERR_RANGE;
-    /* Several nodes together can leave the range; steps back towards it are taken. */
+    /* Concurrent increments can push the value out of range, so allow those that move it back. */
     return (value > INT64_MAX && units > 0) || (value < INT64_MIN && units < 0) ? ERR_RANGE : ERR_OK;
 }
 
@@ -242,15 +242,15 @@ static enum err own_add(const struct shard *s, struct key_state *state, struct o
     if (!request->generation && survey_has_live(&state->survey)) g = prefer_own(own, state, g);
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, state, own->entry, g, request->ttl);
-    enum err err = sets_ttl ? entry_renew(own->entry, own->seq_open) : ERR_OK;
+    enum err err = sets_ttl ? entry_renew(own->entry, own->pending_seq) : ERR_OK;
     own->has_changed |= sets_ttl && err == ERR_OK;
     if (err == ERR_OK)
-        err = request->fraction != 0 ? entry_enter_decimal(own->view, own->seq_open, g, &state->lifetime)
-                                     : entry_enter(own->view, own->seq_open, g, &state->lifetime);
+        err = request->fraction != 0 ? entry_enter_decimal(own->view, own->pending_seq, g, &state->lifetime)
+                                     : entry_enter(own->view, own->pending_seq, g, &state->lifetime);
     if (err != ERR_OK) return err;
     own->has_changed = true;
     if (sets_ttl) own->entry->extras->ttls = record;
-    return entry_add(own->entry, own->seq_open, units_of(own->entry, delta, request->fraction));
+    return entry_add(own->entry, own->pending_seq, units_of(own->entry, delta, request->fraction));
 }
 
 static enum err place_field(const struct shard *s, const struct cell *c, struct own_change *own,
@@ -258,7 +258,7 @@ static enum err place_field(const struct shard *s, const struct cell *c, struct 
 {
     const uint32_t position = position_after_write(s, c, own->view, l, FIELD_IS_INCREMENTED);
     if (position == own->entry->position) return ERR_OK;
-    const enum err err = entry_renew(own->entry, own->seq_open);
+    const enum err err = entry_renew(own->entry, own->pending_seq);
     if (err == ERR_OK) own->entry->position = position;
     own->has_changed = err == ERR_OK;
     return err;
@@ -292,12 +292,12 @@ enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number,
     if (err != ERR_OK) return err;
     key_state_init(&state, s, shard_cell(s, number), own.view, by);
     const struct contribution total =
-        shares_local(by.replicas, own.view, own.view.shares[own.view.count - 1].replica, &state.lifetime);
-    const int64_t amount = value_shown(total.amount);
+        entries_local(by.replicas, own.view, own.view.entries[own.view.count - 1].replica, &state.lifetime);
+    const int64_t amount = value_clamped(total.amount);
     if (!subtracts && amount == total.amount && total.fraction == 0) {
-        err = shares_drain(by.replicas, own.view, own.seq_open, &state.lifetime);
+        err = entries_drain(by.replicas, own.view, own.pending_seq, &state.lifetime);
         own.has_changed = err == ERR_OK;
-    } else if (amount != 0) { /* what does not fit in a reply stays */
+    } else if (amount != 0) { /* a fraction, or an excess over 64 bits, stays in the counter */
         err = own_add(s, &state, &own, -(int128)amount, &(struct add_request){ 0 });
     }
     shard_end_own(k, s, number, &own);

@@ -60,7 +60,7 @@ MUST_USE enum err own_assign(const struct shard *s, uint32_t number, const struc
  * value cannot take it; this is not checked for a request that names its generation. */
 MUST_USE enum err shard_add_general(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                                     const struct add_request *request);
-/* Takes out this node's increments that count, but for a fraction. `subtracts` leaves them in place and adds their
+/* Removes this node's increments that count, except for a fraction. `subtracts` leaves them in place and adds their
  * negative instead. */
 MUST_USE enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                                     bool subtracts, int64_t *ret_amount);

@@ -13,17 +13,17 @@ struct checkpoints {
 
 static void checkpoint_put(struct node *n, struct peer_link *l, uint32_t replica, struct buffer *body)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    const uint64_t sum = known->known + known->print + known->complete + known->floor;
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const uint64_t sum = known->known + known->fingerprint + known->complete + known->gc_horizon;
     uint64_t *told = &l->digest.claims[replica].told_checkpoint;
     if (known->known == 0 || *told == sum) return;
     *told = sum;
     buffer_id(body, replicas_id(n->replicas, replica));
     buffer_u64(body, known->known);
-    buffer_u64(body, known->nonce);
-    buffer_u64(body, known->print);
+    buffer_u64(body, known->incarnation_id);
+    buffer_u64(body, known->fingerprint);
     buffer_u64(body, known->complete);
-    buffer_u64(body, known->floor);
+    buffer_u64(body, known->gc_horizon);
 }
 
 void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
@@ -51,12 +51,12 @@ static void announce_complete(struct node *n, uint32_t replica)
 
 static void raise_complete(struct node *n, uint32_t replica, uint64_t complete)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    const bool was_partial = known_is_partial(known);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const bool was_partial = version_is_partial(known);
     if (complete <= known->complete) return;
     replicas_raise_complete(n->replicas, replica, complete);
     n->checkpoints->is_unsaved = true;
-    if (was_partial && !known_is_partial(known)) announce_complete(n, replica);
+    if (was_partial && !version_is_partial(known)) announce_complete(n, replica);
 }
 
 enum source { SOURCE_OWNER, SOURCE_WITHOUT_OWNER, SOURCE_BESIDE_OWNER };
@@ -68,12 +68,13 @@ static uint64_t checkpoint_collected(const struct checkpoint *c)
 }
 
 /* What to do, as a set of enum repair, about a checkpoint that does not match the local entries. */
-static unsigned choose_repair(const struct known *here, const struct checkpoint *theirs, enum source source,
+static unsigned choose_repair(const struct replica_version *here, const struct checkpoint *theirs, enum source source,
                               bool was_futile)
 {
     const uint64_t collected = checkpoint_collected(theirs);
     const bool has_missed_gc = collected > here->complete;
-    if (theirs->known < known_reach(here)) /* the fingerprints are not comparable, but no owner will send a later one */
+    if (theirs->known <
+        version_highest_seq(here)) /* the fingerprints are not comparable, but no owner will send a later one */
         return has_missed_gc && source == SOURCE_WITHOUT_OWNER ? REPAIR_RECONCILE : 0;
     if (source == SOURCE_BESIDE_OWNER) /* the owner may be sending one of the two nodes the rest */
         return has_missed_gc ? REPAIR_RECONCILE : 0;
@@ -82,16 +83,17 @@ static unsigned choose_repair(const struct known *here, const struct checkpoint 
     if (collected > 0 && !was_futile) return repair;
     /* This node has nothing to remove. So it lacks entries, or the peer holds some that were retired here. */
     if (source == SOURCE_OWNER) repair |= REPAIR_REFETCH;
-    return known_collected(here) > 0 ? repair | REPAIR_ASK_PEER : repair;
+    return version_collected(here) > 0 ? repair | REPAIR_ASK_PEER : repair;
 }
 
 static bool is_comparable(const struct node *n, const struct peer_link *l, uint32_t replica,
                           const struct checkpoint *theirs)
 {
     const struct claim *claim = &l->digest.claims[replica];
-    if (theirs->known == 0 || theirs->known > replicas_known(n->replicas, replica)->known) return false;
+    if (theirs->known == 0 || theirs->known > replicas_version(n->replicas, replica)->known) return false;
     if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return false;
-    return !nonces_differ(theirs->nonce, trail_nonce_at(replicas_trail(n->replicas, replica), theirs->known));
+    return !incarnations_differ(theirs->nonce,
+                                incarnations_writer_at(replicas_history(n->replicas, replica), theirs->known));
 }
 
 static void compare(struct node *n, struct peer_link *l, uint32_t replica, const struct checkpoint *theirs)
@@ -101,9 +103,9 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
     l->digest.claims[replica].collected = checkpoint_collected(theirs);
     if (replica == n->own) return;
     horizon_inherit(n, replica, checkpoint_collected(theirs));
-    const struct known *known = replicas_known(n->replicas, replica);
-    const bool is_same_version = theirs->known == known_reach(known);
-    if (is_same_version && theirs->print == known->print) {
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const bool is_same_version = theirs->known == version_highest_seq(known);
+    if (is_same_version && theirs->print == known->fingerprint) {
         n->syncs[replica].lacks_entries = false;
         raise_complete(n, replica, theirs->complete);
         return;
@@ -129,7 +131,7 @@ static void take(struct node *n, struct peer_link *l, uint32_t replica, struct c
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
     l->digest.claims[replica].checkpoint = checkpoint;
-    if (checkpoint.known <= replicas_known(n->replicas, replica)->known)
+    if (checkpoint.known <= replicas_version(n->replicas, replica)->known)
         compare(n, l, replica, &checkpoint);
     else if (checkpoint.known == sync->accepted) /* the oldest stays, or on a slow disk none would be reached */
         sync->waiting[sync->waiting[0].link != 0] = (struct waiting_checkpoint){ l->id, checkpoint };
@@ -160,23 +162,23 @@ void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     if (!known->is_tracked && n->config.tidies) {
         replicas_set_tracked(n->replicas, replica, true);
         staging_request(n, RECORD_VECTOR);
     }
     horizon_inherit(n, replica, digest_claim(&l->digest, replica).floor);
-    if (known_is_partial(known)) resync_note_transfer(n);
+    if (version_is_partial(known)) resync_note_transfer(n);
 }
 
 void checkpoint_block_merged(struct node *n, const struct incoming *item)
 {
-    const struct block_head *head = &item->head;
-    const struct known *known = replicas_known(n->replicas, item->replica);
-    const bool was_partial = known_is_partial(known), omits_nothing = head->count == head->to - head->from;
+    const struct block_header *head = &item->head;
+    const struct replica_version *known = replicas_version(n->replicas, item->replica);
+    const bool was_partial = version_is_partial(known), omits_nothing = head->count == head->to - head->from;
     if (omits_nothing && head->from <= known->complete) replicas_raise_complete(n->replicas, item->replica, head->to);
     if (!n->started) return;
-    if (was_partial && !known_is_partial(known)) announce_complete(n, item->replica);
+    if (was_partial && !version_is_partial(known)) announce_complete(n, item->replica);
     struct waiting_checkpoint *waiting = n->syncs[item->replica].waiting;
     while (waiting[0].link != 0 && waiting[0].checkpoint.known <= known->known) {
         struct peer_link *l = link_find(n, waiting[0].link);
@@ -190,11 +192,11 @@ void checkpoint_block_merged(struct node *n, const struct incoming *item)
  * checkpoint. Its replica counts as complete once all members hold the same entries. */
 static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    if (known->is_tracked || known->complete == known->known || known_is_partial(known)) return false;
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    if (known->is_tracked || known->complete == known->known || version_is_partial(known)) return false;
     FOR_EACH_PEER (n, l) {
         const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.is_part || claim.known != known->known || claim.print != known->print) return false;
+        if (claim.is_part || claim.known != known->known || claim.print != known->fingerprint) return false;
     }
     return n->ready && !membership_is_somebody_away(&n->members);
 }
@@ -209,7 +211,7 @@ void checkpoint_round(struct node *n)
         l->resync.is_request_due = false;
     }
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        if (is_untracked_and_agreed(n, i)) raise_complete(n, i, replicas_known(n->replicas, i)->known);
+        if (is_untracked_and_agreed(n, i)) raise_complete(n, i, replicas_version(n->replicas, i)->known);
     }
     if (n->checkpoints->is_unsaved) staging_request(n, RECORD_VECTOR);
     n->checkpoints->is_unsaved = false;
@@ -221,21 +223,22 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
 {
     if (replica == n->own) replicas_raise_complete(n->replicas, replica, item->known);
     if (item->known > 0) return;
-    if (item->pledged == COMPLETE_ABSENT) {
+    if (item->voted == COMPLETE_ABSENT) {
         replicas_set_tracked(n->replicas, replica, item->nonce != 0); /* a partial copy gets no benefit of the doubt */
         return;
     }
     n->checkpoints->is_recorded = true;
-    replicas_set_tracked(n->replicas, replica, item->pledged == COMPLETE_TRACKED);
+    replicas_set_tracked(n->replicas, replica, item->voted == COMPLETE_TRACKED);
     replicas_raise_complete(n->replicas, replica, item->durable);
 }
 
 void checkpoint_finish_recovery(struct node *n, bool is_damaged)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct known *known = replicas_known(n->replicas, i);
+        const struct replica_version *known = replicas_version(n->replicas, i);
         /* Release 0.2.0 trusts a copy up to its horizon. */
-        if (!n->checkpoints->is_recorded && !known->is_tracked) replicas_raise_complete(n->replicas, i, known->floor);
+        if (!n->checkpoints->is_recorded && !known->is_tracked)
+            replicas_raise_complete(n->replicas, i, known->gc_horizon);
         if (is_damaged) replicas_reset_complete(n->replicas, i);
         if (i == n->own) replicas_raise_complete(n->replicas, i, known->known);
         n->checkpoints->is_unsaved |= !n->checkpoints->is_recorded && known->complete > 0;
@@ -245,7 +248,7 @@ void checkpoint_finish_recovery(struct node *n, bool is_damaged)
 static const char *check(const struct node *n)
 {
     for (uint32_t i = 1; i < n->syncs_count; i++) {
-        const struct known *known = replicas_known(n->replicas, i);
+        const struct replica_version *known = replicas_version(n->replicas, i);
         const uint64_t append = n->syncs[i].discards_append;
         if (known->complete > known->known) return "checkpoint.h (1): only claimed entries count as complete";
         if (append != 0 && append <= n->commits.synced) return "synced discards have been reported";

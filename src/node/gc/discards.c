@@ -13,14 +13,14 @@ void discards_put(const struct node *n, struct buffer *list, const struct counte
         const struct entry_version *version = &counter->versions[i];
         buffer_id(list, replicas_id(n->replicas, version->replica));
         buffer_varint(list, version->seq);
-        buffer_u64(list, trail_nonce_at(replicas_trail(n->replicas, version->replica), version->seq));
+        buffer_u64(list, incarnations_writer_at(replicas_history(n->replicas, version->replica), version->seq));
     }
 }
 
 static bool is_in_history(const struct node *n, uint32_t replica, uint64_t seq, uint64_t nonce)
 {
-    if (replica == REPLICA_NONE || seq > known_reach(replicas_known(n->replicas, replica))) return false;
-    return !nonces_differ(trail_nonce_at(replicas_trail(n->replicas, replica), seq), nonce);
+    if (replica == REPLICA_NONE || seq > version_highest_seq(replicas_version(n->replicas, replica))) return false;
+    return !incarnations_differ(incarnations_writer_at(replicas_history(n->replicas, replica), seq), nonce);
 }
 
 bool discards_next(const struct node *n, struct reader *r, struct counter_versions *ret_counter)
@@ -83,7 +83,7 @@ enum err discards_remove(struct node *n, struct bytes list)
         for (uint32_t i = 0; i < counter.count; i++) {
             const struct entry_version version = counter.versions[i];
             if (version.replica == n->own) continue;
-            replicas_raise_floor(n->replicas, version.replica, version.seq);
+            replicas_raise_gc_horizon(n->replicas, version.replica, version.seq);
             if (n->started && !link_of_owner(n, version.replica)) await_sync(n, version.replica);
         }
         const enum err err = keyspace_discard(n->keyspace, &counter);

@@ -5,10 +5,10 @@
 
 static void horizon_put(const struct node *n, uint32_t replica, struct buffer *body)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     const struct id128 *id = replicas_id(n->replicas, replica);
-    if (known->floor > 0) floor_put(body, &(struct floor_item){ *id, known->floor });
-    if (known_is_partial(known)) floor_put(body, &(struct floor_item){ *id, 0 });
+    if (known->gc_horizon > 0) floor_put(body, &(struct floor_item){ *id, known->gc_horizon });
+    if (version_is_partial(known)) floor_put(body, &(struct floor_item){ *id, 0 });
 }
 
 void horizons_send(struct node *n, struct peer_link *l)
@@ -59,9 +59,9 @@ void horizons_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 void horizon_inherit(struct node *n, uint32_t replica, uint64_t floor)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    if (floor <= known->floor || floor <= known->complete) return;
-    replicas_raise_floor(n->replicas, replica, floor);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    if (floor <= known->gc_horizon || floor <= known->complete) return;
+    replicas_raise_gc_horizon(n->replicas, replica, floor);
     horizon_publish(n, replica);
 }
 
@@ -69,13 +69,13 @@ static enum err copy_entries(struct node *n, struct bytes block, struct block_wr
 {
     struct block_reader reader;
     struct bytes name;
-    struct entry entry, older[BLOCK_OLDER_MAX];
+    struct entry entry, older[BEFORE_IMAGES_MAX];
     enum err err = block_open(&reader, block);
     while (err == ERR_OK && (err = block_next(&reader, n->replicas, &name, &entry)) == ERR_OK) {
         uint32_t count = 0;
-        err = block_older(&reader, n->replicas, older, &count);
-        if (err == ERR_OK && entry.seq > writer->head.from)
-            block_put_older(writer, n->replicas, name, &entry, older, count);
+        err = block_before_images(&reader, n->replicas, older, &count);
+        if (err == ERR_OK && entry.seq > writer->header.from)
+            block_put_with_images(writer, n->replicas, name, &entry, older, count);
         extras_free(entry.extras);
         for (uint32_t i = 0; i < count; i++) extras_free(older[i].extras);
     }
@@ -84,12 +84,12 @@ static enum err copy_entries(struct node *n, struct bytes block, struct block_wr
 
 struct shared *horizon_trim_block(struct node *n, struct incoming *item, struct bytes block)
 {
-    const uint64_t collected = known_collected(replicas_known(n->replicas, item->replica));
+    const uint64_t collected = version_collected(replicas_version(n->replicas, item->replica));
     if (item->head.from >= collected) return shared_copy(block);
     struct buffer out = { 0 };
     struct block_writer writer;
     item->head.from = collected;
-    item->head.base = item->head.nonce;
+    item->head.prev_incarnation_id = item->head.incarnation_id;
     block_begin(&writer, &out, &item->head);
     const enum err err = copy_entries(n, block, &writer);
     item->head.count = writer.count;

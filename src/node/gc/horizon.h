@@ -17,7 +17,8 @@ uint32_t horizon_note(struct node *n, struct peer_link *l, const struct id128 *i
 void horizon_inherit(struct node *n, uint32_t replica, uint64_t floor);
 /* Sends the horizon to all peers and schedules its journal record. */
 void horizon_publish(struct node *n, uint32_t replica);
-/* Rule (2), for a delta that ends above known_collected. Returns the rest and adjusts the head; NULL without memory. */
+/* Rule (2), for a delta that ends above version_collected. Returns the rest and adjusts the head; NULL without memory.
+ */
 MUST_USE struct shared *horizon_trim_block(struct node *n, struct incoming *item, struct bytes block);
 
 #endif

@@ -108,7 +108,7 @@ static void track(struct node *n, struct member *m, uint64_t clock_ms)
         staging_request(n, RECORD_MEMBERS);
     }
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + remaining_grace_ms(n, a, clock_ms);
-    const bool is_finalized = replicas_trail(n->replicas, n->own)->firm > n->boot_start;
+    const bool is_finalized = replicas_history(n->replicas, n->own)->finalized > n->boot_start;
     if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) {
         a->is_verified = true;
         staging_request(n, RECORD_MEMBERS);
@@ -164,7 +164,7 @@ static struct backlog backlog_of(const struct node *n, const struct peer_link *l
     struct backlog backlog = { 0 };
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct claim claim = digest_claim(&l->digest, i);
-        const uint64_t here = replicas_known(n->replicas, i)->durable;
+        const uint64_t here = replicas_version(n->replicas, i)->durable;
         backlog.total += here;
         if (here > claim.durable && claim_fits(&claim)) backlog.missing += here - claim.durable;
     }

@@ -35,7 +35,7 @@ static bool awaits_deltas(struct node *n, struct peer_link *l)
     checkpoint_compare_all(n, l);
     for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++) {
         const struct claim *claim = &l->digest.claims[i];
-        const struct known *known = replicas_known(n->replicas, i);
+        const struct replica_version *known = replicas_version(n->replicas, i);
         if (claim_fits(claim) && claim->collected == 0 && claim->floor > known->complete && claim->known > known->known)
             return n->now_ms - l->resync.requested_ms < DELTAS_WAIT_MS;
     }
@@ -83,18 +83,18 @@ struct query {
     struct buffer body;
 };
 
-static bool is_queryable(const struct query *q, const struct share *share)
+static bool is_queryable(const struct query *q, const struct replica_entry *share)
 {
     if (share->replica >= q->link->digest.count) return false;
     const struct claim *claim = &q->link->digest.claims[share->replica];
     if (claim->gone || claim->alarmed) return false;
-    return share->entry.seq > 0 && !entry_is_bare(&share->entry);
+    return share->entry.seq > 0 && !entry_is_tombstone(&share->entry);
 }
 
 static bool may_have_collected_entry(const struct query *q, const struct visit *visit)
 {
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *share = &visit->shares[i];
+        const struct replica_entry *share = &visit->entries[i];
         if (is_queryable(q, share) && share->entry.seq <= q->link->digest.claims[share->replica].collected) return true;
     }
     return false;
@@ -110,7 +110,7 @@ static void query_visit(void *context, const struct visit *visit)
     counter.name = visit->name;
     counter.count = 0;
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *share = &visit->shares[i];
+        const struct replica_entry *share = &visit->entries[i];
         if (!is_queryable(q, share)) continue;
         counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
         if (counter.count < COUNTER_VERSIONS_MAX) continue;

@@ -72,7 +72,7 @@ bool resync_is_pending(const struct node *n)
         if (l->stage == LINK_TALKING && l->resync.differs && l->resync.futile == 0) return true;
     }
     for (uint32_t i = 1; n->now_ms < n->resync->transfer_until_ms && i < n->syncs_count; i++) {
-        if (known_is_partial(replicas_known(n->replicas, i))) return true;
+        if (version_is_partial(replicas_version(n->replicas, i))) return true;
     }
     return false;
 }
@@ -80,7 +80,7 @@ bool resync_is_pending(const struct node *n)
 bool resync_peer_is_stale(const struct node *n, const struct peer_link *l, uint32_t replica)
 {
     const struct claim claim = digest_claim(&l->digest, replica);
-    return claim.is_part && claim.checkpoint.complete < known_collected(replicas_known(n->replicas, replica));
+    return claim.is_part && claim.checkpoint.complete < version_collected(replicas_version(n->replicas, replica));
 }
 
 static bool has_reached_horizons(const struct node *n, const struct peer_link *l)
@@ -88,7 +88,7 @@ static bool has_reached_horizons(const struct node *n, const struct peer_link *l
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct claim claim = digest_claim(&l->digest, i);
         if (claim.gone || claim.alarmed) continue; /* a divergent history never reaches the horizon */
-        if (claim.checkpoint.complete < known_collected(replicas_known(n->replicas, i))) return false;
+        if (claim.checkpoint.complete < version_collected(replicas_version(n->replicas, i))) return false;
     }
     return true;
 }

@@ -40,7 +40,7 @@ static bool update_owners(struct node *n)
     for (uint32_t i = 1; i < count && !n->failed; i++) {
         const bool is_ownerless = i != n->own && !link_of_owner(n, i);
         if (!is_ownerless || since_ms[i] == 0) since_ms[i] = is_ownerless ? n->clock_ms : 0;
-        has_entries |= is_ownerless && replicas_known(n->replicas, i)->print != 0;
+        has_entries |= is_ownerless && replicas_version(n->replicas, i)->fingerprint != 0;
     }
     return has_entries;
 }

@@ -67,10 +67,10 @@ static uint64_t members_fingerprint(const struct node *n)
 
 /* The highest sequence number that can no longer be reassigned, given that the replica is finalized up to `finalized`.
  * Later entries have before-images, which are still sent to peers. */
-static uint64_t unassignable_seq(const struct trail *trail, uint64_t finalized)
+static uint64_t unassignable_seq(const struct incarnation_history *history, uint64_t finalized)
 {
-    for (uint32_t i = 0; i < trail->count; i++) {
-        if (trail->boots[i].start >= finalized) return trail->boots[i].start;
+    for (uint32_t i = 0; i < history->count; i++) {
+        if (history->incarnations[i].start >= finalized) return history->incarnations[i].start;
     }
     return UINT64_MAX;
 }
@@ -83,7 +83,7 @@ static uint64_t lesser(uint64_t a, uint64_t b)
 static void apply_spread(const struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct watermarks_link *w = &l->watermarks;
-    if (replicas_known(n->replicas, replica)->known >= w->next_spread.to)
+    if (replicas_version(n->replicas, replica)->known >= w->next_spread.to)
         w->spread = w->next_spread;
     else
         w->spread.seen = lesser(w->spread.seen, w->next_spread.seen);
@@ -96,11 +96,11 @@ static void apply_spread(const struct node *n, struct peer_link *l, uint32_t rep
  * not, this clears *is_agreed. */
 static uint64_t replicated_seq(const struct node *n, uint32_t replica, bool *is_agreed)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    const struct trail *trail = replicas_trail(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
     struct peer_link *owner = link_of_owner(n, replica);
     if (owner && !link_is_present(n, owner)) owner = NULL;
-    uint64_t seq = lesser(unassignable_seq(trail, trail->firm), lesser(known->durable, known->complete));
+    uint64_t seq = lesser(unassignable_seq(history, history->finalized), lesser(known->durable, known->complete));
     if (owner) {
         apply_spread(n, owner, replica);
         if (owner->watermarks.spread.members != members_fingerprint(n)) return 0;
@@ -109,8 +109,8 @@ static uint64_t replicated_seq(const struct node *n, uint32_t replica, bool *is_
     FOR_EACH_PEER (n, l) {
         if (!link_is_present(n, l)) continue;
         const struct claim claim = digest_claim(&l->digest, replica);
-        seq = lesser(seq, lesser(claim.durable, unassignable_seq(trail, claim.firm)));
-        *is_agreed &= owner || replica == n->own || (claim.known == known->known && claim.print == known->print);
+        seq = lesser(seq, lesser(claim.durable, unassignable_seq(history, claim.finalized)));
+        *is_agreed &= owner || replica == n->own || (claim.known == known->known && claim.print == known->fingerprint);
     }
     return seq;
 }
@@ -146,7 +146,7 @@ static void take_cut(struct node *n, uint64_t append)
     struct stability *s = n->stability;
     if (!reserve(n)) return;
     s->cut_count = replicas_count(n->replicas);
-    for (uint32_t i = 0; i < s->cut_count; i++) s->cut_seen[i] = replicas_known(n->replicas, i)->known;
+    for (uint32_t i = 0; i < s->cut_count; i++) s->cut_seen[i] = replicas_version(n->replicas, i)->known;
     s->cut_clock_ms = keyspace_oldest_clock_ms(n->keyspace, n->clock_ms);
     s->cut_append = append;
     s->stage = CUT_AWAITS_SYNC;
@@ -205,7 +205,7 @@ static void apply_cuts(const struct node *n, struct peer_link *l)
 {
     struct watermarks_link *w = &l->watermarks;
     const uint32_t replica = link_replica(n, l);
-    const uint64_t known = replica != REPLICA_NONE ? replicas_known(n->replicas, replica)->known : 0;
+    const uint64_t known = replica != REPLICA_NONE ? replicas_version(n->replicas, replica)->known : 0;
     for (int i = 0; i < 2 && w->next_cut.to <= known; i++) {
         if (w->next_cut.seen > w->stable) w->stable = w->next_cut.seen;
         if (w->next_cut.at_ms > 0) w->delivered_ms = w->next_cut.at_ms; /* the clock may have been set back */
@@ -259,12 +259,12 @@ bool watermarks_find(struct node *n, struct watermarks *marks)
     *marks = (struct watermarks){ .contact_ms = outage_contact_ms(n), .grace_ms = n->config.grace_ms };
     if (!reserve(n) || !all_members_take_part(n) || resync_is_pending(n) || resync_awaits_peer(n)) return false;
     const uint32_t count = replicas_count(n->replicas);
-    const uint64_t durable = replicas_known(n->replicas, n->own)->durable;
+    const uint64_t durable = replicas_version(n->replicas, n->own)->durable;
     bool is_agreed = true;
     s->replicated[REPLICA_NONE] = s->horizons[REPLICA_NONE] = 0;
     for (uint32_t i = 1; i < count; i++) {
         s->replicated[i] = replicated_seq(n, i, &is_agreed);
-        s->horizons[i] = replicas_known(n->replicas, i)->floor;
+        s->horizons[i] = replicas_version(n->replicas, i)->gc_horizon;
     }
     /* A node without peers may never finalize its incarnation. It can still drop the counters without a before-image.
      */

@@ -96,7 +96,7 @@ void handover_round_step(struct node *n)
     if (round->state == HANDOVER_PASSING && !n->stopping) step_passing(n, round);
     if (round->state != HANDOVER_PASSING) handover_release(round->pass);
     if (round->state == HANDOVER_SYNCING && n->commits.synced >= round->append) {
-        round->seq = replicas_known(n->replicas, n->own)->durable;
+        round->seq = replicas_version(n->replicas, n->own)->durable;
         round->state = HANDOVER_REPLICATING;
     }
     if (round->state == HANDOVER_REPLICATING && receipt_sync_replicated_seq(n, round->replica) >= round->seq) {

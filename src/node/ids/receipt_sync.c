@@ -17,7 +17,7 @@ const char *receipt_sync_corrector(const struct node *n)
 
 uint64_t receipt_sync_replicated_seq(const struct node *n, uint32_t replica)
 {
-    uint64_t seq = replicas_known(n->replicas, replica)->durable;
+    uint64_t seq = replicas_version(n->replicas, replica)->durable;
     uint32_t missing = 0;
     FOR_EACH_MEMBER (n, m) missing += member_counts(m);
     FOR_EACH_PEER (n, l) {
@@ -46,13 +46,13 @@ void receipt_sync_set_writer(struct node *n)
 static bool locate_in(const struct node *n, struct receipt_log *log, uint32_t replica)
 {
     if (replica == REPLICA_NONE) return false;
-    const struct trail *trail = replicas_trail(n->replicas, replica);
-    const struct known *known = replicas_known(n->replicas, replica);
-    for (uint32_t i = trail->count; i-- > 0;) {
-        if (trail->boots[i].nonce != log->nonce) continue;
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    for (uint32_t i = history->count; i-- > 0;) {
+        if (history->incarnations[i].id != log->nonce) continue;
         log->replica = replica;
-        log->seq_max = i + 1 < trail->count ? trail->boots[i + 1].start : UINT64_MAX;
-        log->collected = known->floor < known->known ? known->floor : known->known;
+        log->seq_max = i + 1 < history->count ? history->incarnations[i + 1].start : UINT64_MAX;
+        log->collected = known->gc_horizon < known->known ? known->gc_horizon : known->known;
         return true;
     }
     return false;
@@ -66,7 +66,7 @@ void receipt_sync_locate(struct node *n)
         struct receipt_log *log = r->logs[i];
         if (log_chunk_count(log) == 0 || locate_in(n, log, log->replica)) continue;
         if (locate_in(n, log, replicas_find(n->replicas, &log->writer))) continue;
-        const struct id128 reassigned = trail_split_id(&log->writer, log->nonce);
+        const struct id128 reassigned = incarnations_reassigned_id(&log->writer, log->nonce);
         if (!locate_in(n, log, replicas_find(n->replicas, &reassigned))) log->seq_max = 0;
     }
     spinlock_give(&r->lock);

@@ -22,7 +22,7 @@ struct waiter {
 static enum order_result judge_time(const struct node *n, uint64_t time_ms)
 {
     const int64_t own_ms = (int64_t)keyspace_clock_ms(n->keyspace);
-    if (keyspace_deadlines_refused(n->keyspace) && !skew_status(n).is_corrected) return ORDER_RESULT_SKEWED;
+    if (keyspace_ttls_refused(n->keyspace) && !skew_status(n).is_corrected) return ORDER_RESULT_SKEWED;
     int64_t earliest_ms = own_ms;
     FOR_EACH_PEER (n, l) {
         const int64_t peer_ms = l->wall_lead_ms + (int64_t)n->now_ms;

@@ -24,10 +24,10 @@ struct full_poll full_poll_start(struct node *n)
 /* Rule (2). */
 static bool peers_hold_the_same(const struct node *n, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     FOR_EACH_PEER (n, l) {
         const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.known != known->known || claim.print != known->print) return false;
+        if (claim.known != known->known || claim.print != known->fingerprint) return false;
     }
     return true;
 }

@@ -112,7 +112,7 @@ static void start_poll(struct node *n)
     struct sweeper *s = n->sweeper;
     buffer_clear(&s->settled);
     for (uint32_t replica = 0; replica < replicas_count(n->replicas); replica++) {
-        const uint64_t seq = replica == REPLICA_NONE ? 0 : replicas_known(n->replicas, replica)->known;
+        const uint64_t seq = replica == REPLICA_NONE ? 0 : replicas_version(n->replicas, replica)->known;
         buffer_bytes(&s->settled, bytes_of(&seq, sizeof seq));
     }
     node_fail(n, buffer_end(&s->settled));
@@ -185,7 +185,7 @@ void sweeper_step(struct node *n)
     if (n->commits.synced < s->append) return;
     if (s->append > 0) {
         s->replica = n->own;
-        s->seq = replicas_known(n->replicas, n->own)->durable;
+        s->seq = replicas_version(n->replicas, n->own)->durable;
     }
     s->append = 0;
     if (s->state == SWEEPER_IDLE) step_idle(n);

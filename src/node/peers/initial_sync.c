@@ -74,7 +74,7 @@ enum sync_state initial_sync_state(const struct node *n)
 static uint64_t sequences_held(const struct node *n)
 {
     uint64_t sum = 0;
-    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) sum += replicas_known(n->replicas, i)->known;
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) sum += replicas_version(n->replicas, i)->known;
     return sum;
 }
 
@@ -82,7 +82,7 @@ void initial_sync_start(struct node *n)
 {
     struct initial_sync *s = n->initial_sync;
     const uint64_t held = sequences_held(n);
-    s->is_new = s->is_unfinished || held == replicas_known(n->replicas, n->own)->known;
+    s->is_new = s->is_unfinished || held == replicas_version(n->replicas, n->own)->known;
     s->needs_peer = held == 0 && n->members.forget_after_ms > 0 && !s->serves_partial;
     s->began_ms = n->now_ms;
     s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS;
@@ -102,7 +102,7 @@ uint32_t initial_sync_percent(const struct node *n)
     double held = 0, total = 0;
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         if (!is_wanted(n, i)) continue;
-        const uint64_t known = replicas_known(n->replicas, i)->known, target = n->syncs[i].initial.target;
+        const uint64_t known = replicas_version(n->replicas, i)->known, target = n->syncs[i].initial.target;
         held += (double)(known < target ? known : target);
         total += (double)target;
     }
@@ -132,7 +132,7 @@ static struct missing find_missing(struct node *n)
     struct missing missing = { 0 };
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         const struct replica_sync *sync = &n->syncs[i];
-        const uint64_t known = replicas_known(n->replicas, i)->known;
+        const uint64_t known = replicas_version(n->replicas, i)->known;
         if (!is_wanted(n, i) || (sync->initial.has_ended && known >= sync->initial.target)) continue;
         missing.any = true;
         missing.below_target |= known < sync->initial.target;

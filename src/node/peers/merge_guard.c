@@ -31,7 +31,7 @@ static uint64_t hash_replica(const struct node *n, uint32_t replica)
 static bool is_established(const struct node *n)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        if (replicas_known(n->replicas, i)->known > 0) return membership_has_members(&n->members);
+        if (replicas_version(n->replicas, i)->known > 0) return membership_has_members(&n->members);
     }
     return false;
 }
@@ -49,7 +49,7 @@ void merge_guard_sample(const struct node *n, const struct contact *to, struct b
     }
     /* Replica IDs identify a cluster whose nodes were all renamed, or have removed each other. */
     for (uint32_t i = 1; i < replicas_count(n->replicas) && count < SAMPLE_HASHES_MAX; i++) {
-        if (replicas_known(n->replicas, i)->known > 0) hashes[count++] = hash_replica(n, i);
+        if (replicas_version(n->replicas, i)->known > 0) hashes[count++] = hash_replica(n, i);
     }
     for (uint32_t i = 0; i < count; i++) buffer_u64(out, hashes[i]);
 }

@@ -137,9 +137,10 @@ static void leave_tell(struct node *n)
 /* Two may know another's replica up to the same seq and hold different entries (chase.c, mend). */
 static bool is_alike(const struct node *n, const struct peer_link *l, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     const struct claim claim = digest_claim(&l->digest, replica);
-    const uint64_t print = l->digest.knows_bare ? known->print : known->print ^ known->bare;
+    const uint64_t print =
+        l->digest.knows_bare ? known->fingerprint : known->fingerprint ^ known->tombstone_fingerprint;
     return replica == n->own || (claim.known == known->known && claim.print == print);
 }
 
@@ -147,7 +148,7 @@ static bool is_alike(const struct node *n, const struct peer_link *l, uint32_t r
 static bool has_its_own(const struct node *n, const struct peer_link *l, uint32_t replica)
 {
     const bool is_owner = id128_equal(&n->members.members[l->member].replica, replicas_id(n->replicas, replica));
-    return is_owner && replicas_known(n->replicas, replica)->nonce == l->nonce;
+    return is_owner && replicas_version(n->replicas, replica)->incarnation_id == l->nonce;
 }
 
 /* Some linked peer has this much of the replica on its disk, and stays: it knows that this node leaves, and has not
@@ -176,7 +177,7 @@ static bool leave_is_safe(const struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (i >= n->syncs_count) continue; /* it was only heard of: there is nothing of it here */
         uint64_t seq = i == n->own ? n->own_seq : n->syncs[i].accepted;
-        if (replicas_known(n->replicas, i)->unclaimed > seq) return false; /* no peer can ask for that yet */
+        if (replicas_version(n->replicas, i)->unclaimed > seq) return false; /* no peer can ask for that yet */
         if ((i == n->own || seq > 0) && !is_held_elsewhere(n, i, seq)) return false;
     }
     return true;

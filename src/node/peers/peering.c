@@ -179,7 +179,7 @@ static void adopt(struct node *n, struct peer_link *l)
     l->ping_ms = 0;
     n->wake.barrier = true;
     member->checked = false;
-    member->pledged = 0;
+    member->voted = 0;
     outage_link_up(n, l);
     if (membership_linked(&n->members, l->member, l->id, n->now_ms))
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");

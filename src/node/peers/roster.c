@@ -275,7 +275,7 @@ static void report_unreached(struct node *n)
 
 void roster_tick(struct node *n)
 {
-    const uint64_t own = replicas_known(n->replicas, n->own)->durable;
+    const uint64_t own = replicas_version(n->replicas, n->own)->durable;
     FOR_EACH_MEMBER (n, m) member_track_lag(m, own, n->now_ms);
     report_unreached(n);
     if (!node_takes_bytes(n)) roster_forgive(n, n->now_ms); /* heartbeats may lie unread in the sockets */

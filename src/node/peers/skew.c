@@ -136,7 +136,7 @@ void skew_judge(struct node *n)
     /* A clock that did not jump may have stood still with its machine, and be behind, but it did not get ahead. */
     const bool is_sure = skew->has_agreed && !is_held && ahead_ms > 0;
     /* To set none for a moment does less harm than one that is wrong, which ends a counter on all nodes. */
-    keyspace_refuse_deadlines(n->keyspace, (seems_off && !is_sure) || is_to_hear_time(n));
+    keyspace_refuse_ttls(n->keyspace, (seems_off && !is_sure) || is_to_hear_time(n));
     if (!seems_off) skew->since_ms = 0;
     if (seems_off && skew->since_ms == 0) skew->since_ms = n->now_ms;
     bool is_off = seems_off && (skew->is_off || n->now_ms - skew->since_ms >= SKEW_HEARTBEATS * n->config.heartbeat_ms);

@@ -148,7 +148,7 @@ static void note_originals(struct node *n, struct ack_waiting *w)
     spinlock_take(&r->lock);
     for (uint32_t i = 0; i < r->logs_count; i++) {
         const struct receipt_log *log = r->logs[i];
-        const uint64_t known = replicas_known(n->replicas, log->replica)->known; /* a reassignment lowers it */
+        const uint64_t known = replicas_version(n->replicas, log->replica)->known; /* a reassignment lowers it */
         const struct ack_mark mark = { log->replica, log->replayed_seq < known ? log->replayed_seq : known };
         if (mark.seq > 0) buffer_bytes(&w->originals, bytes_of(&mark, sizeof mark));
     }

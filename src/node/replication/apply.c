@@ -5,7 +5,7 @@
 #include "node/context.h"
 
 /* Of the boots that wrote what is in the block or before it: the next may have begun here already. */
-static uint64_t said_of(const struct block_head *head, uint64_t below)
+static uint64_t said_of(const struct block_header *head, uint64_t below)
 {
     return below < head->to ? below : head->to;
 }
@@ -13,15 +13,16 @@ static uint64_t said_of(const struct block_head *head, uint64_t below)
 /* What the block's writer held for settled holds here too, with the entries: those of a firm boot come alone. */
 static void note_settled(struct node *n, const struct incoming *item)
 {
-    trail_set_pledged(replicas_trail(n->replicas, item->replica), said_of(&item->head, item->head.pledged));
-    history_finalize(n, item->replica, said_of(&item->head, item->head.firm));
+    incarnations_set_voted(replicas_history(n->replicas, item->replica), said_of(&item->head, item->head.voted));
+    history_finalize(n, item->replica, said_of(&item->head, item->head.finalized));
 }
 
 void apply_synced(struct node *n, const struct incoming *item)
 {
-    const struct block_head *head = &item->head;
+    const struct block_header *head = &item->head;
     if (!item->claims) return;
-    trail_keep(replicas_trail(n->replicas, item->replica), said_of(head, head->firm), said_of(head, head->pledged));
+    incarnations_set_durable(replicas_history(n->replicas, item->replica), said_of(head, head->finalized),
+                             said_of(head, head->voted));
 }
 
 /* Entries that were read ahead, so that their counters come from memory side by side. Only the last may have older
@@ -40,7 +41,7 @@ static enum err ahead_read(struct ahead *a, struct node *n, struct block_reader 
 {
     enum err err = ERR_OK;
     a->count = 0;
-    while (a->count < AHEAD_ENTRIES && (a->count == 0 || reader->older_count == 0)) {
+    while (a->count < AHEAD_ENTRIES && (a->count == 0 || reader->image_count == 0)) {
         err = block_next(reader, n->replicas, &a->names[a->count], &a->entries[a->count]);
         if (err != ERR_OK) break;
         a->hashes[a->count] = keyspace_hash(n->keyspace, a->names[a->count]);
@@ -59,21 +60,21 @@ static void ahead_release(struct ahead *a)
 static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint32_t replica,
                            const struct block_reader *reader)
 {
-    struct entry *entry = &a->entries[which], older[BLOCK_OLDER_MAX];
-    uint32_t older_count = 0;
-    const bool has_older = which + 1 == a->count && reader->older_count > 0;
-    enum err err = has_older ? block_older(reader, n->replicas, older, &older_count) : ERR_OK;
+    struct entry *entry = &a->entries[which], older[BEFORE_IMAGES_MAX];
+    uint32_t image_count = 0;
+    const bool has_older = which + 1 == a->count && reader->image_count > 0;
+    enum err err = has_older ? block_before_images(reader, n->replicas, older, &image_count) : ERR_OK;
     if (err != ERR_OK) return err;
     /* Whoever sent them may not have known yet that a boot is firm. At recovery not all are known here
      * (history_finalize). */
-    uint32_t kept = older_count;
+    uint32_t kept = image_count;
     if (n->started && has_older)
-        kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
-    while (older_count > kept) extras_free(older[--older_count].extras);
-    err = keyspace_join_older(n->keyspace, replica, a->hashes[which], a->names[which], entry, older, older_count,
-                              &a->cells[which]);
+        kept = before_images_select(older, image_count, entry->seq, replicas_history(n->replicas, replica));
+    while (image_count > kept) extras_free(older[--image_count].extras);
+    err = keyspace_merge_with_images(n->keyspace, replica, a->hashes[which], a->names[which], entry, older, image_count,
+                                     &a->cells[which]);
     if (err == ERR_OK) return ERR_OK;
-    for (uint32_t i = 0; i < older_count; i++) extras_free(older[i].extras);
+    for (uint32_t i = 0; i < image_count; i++) extras_free(older[i].extras);
     return err;
 }
 
@@ -97,8 +98,8 @@ static enum err join_all(struct node *n, uint32_t replica, struct block_reader *
 /* What came beyond the usual order is not among the recent places. */
 static void forget_backlog_if_changed(struct node *n, uint32_t replica, uint64_t print_before)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    if (known->print == print_before) return;
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    if (known->fingerprint == print_before) return;
     struct recent *recent = &sync_of(n, replica)->recent;
     recent_forget(recent, known->known);
 }
@@ -107,9 +108,9 @@ static void forget_backlog_if_changed(struct node *n, uint32_t replica, uint64_t
 enum err apply_block(struct node *n, struct incoming *item)
 {
     struct block_reader reader;
-    const struct block_head *head = &item->head;
-    const struct known *known = replicas_known(n->replicas, item->replica);
-    const uint64_t print_before = known->print;
+    const struct block_header *head = &item->head;
+    const struct replica_version *known = replicas_version(n->replicas, item->replica);
+    const uint64_t print_before = known->fingerprint;
     const bool claims = head->kind == BLOCK_DELTA && head->from <= known->known && head->to > known->known;
     struct recent *recent = n->started ? &sync_of(n, item->replica)->recent : NULL;
     /* It may bring what another left out of the same part (chase.c, mend), which has no place behind the others; or
@@ -122,7 +123,7 @@ enum err apply_block(struct node *n, struct incoming *item)
     if (err != ERR_OK) return err;
     err = join_all(n, item->replica, &reader, claims && !is_late ? recent : NULL);
     if (err != ERR_OK) return err;
-    if (claims) replicas_raise_known(n->replicas, item->replica, head->to, head->nonce);
+    if (claims) replicas_raise_known(n->replicas, item->replica, head->to, head->incarnation_id);
     item->claims = claims;
     if (claims) note_settled(n, item);
     if (is_late) recent_forget(recent, head->to);
@@ -136,7 +137,7 @@ enum err apply_block(struct node *n, struct incoming *item)
 
 enum err apply_salvaged(struct node *n, struct incoming *item)
 {
-    const struct known *known = replicas_known(n->replicas, item->replica);
+    const struct replica_version *known = replicas_version(n->replicas, item->replica);
     if (item->head.from <= known->known) return apply_block(n, item);
     enum err err = history_note_block(n, item, 0);
     if (item->head.to > known->unclaimed) replicas_set_unclaimed(n->replicas, item->replica, item->head.to);

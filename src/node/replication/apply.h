@@ -11,7 +11,7 @@
 MUST_USE enum err apply_block(struct node *n, struct incoming *item);
 /* The same at recovery, for a delta that may stand behind a hole: then it stays unclaimed. */
 MUST_USE enum err apply_salvaged(struct node *n, struct incoming *item);
-/* It is on disk: others may be told of what its writer held for settled (crdt/trail.h). */
+/* It is on disk: others may be told of what its writer held for settled (crdt/incarnations.h). */
 void apply_synced(struct node *n, const struct incoming *item);
 
 #endif

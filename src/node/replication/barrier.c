@@ -45,7 +45,7 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
     *in = (struct barrier_incoming){ .round = round, .seq = n->own_seq };
     if (kind == BARRIER_POLL)
         in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || staging_blocks(n)->count > 0);
-    else if (replicas_known(n->replicas, n->own)->durable < in->seq)
+    else if (replicas_version(n->replicas, n->own)->durable < in->seq)
         n->barrier->urgent_append = n->commits.appended;
 }
 
@@ -148,7 +148,7 @@ bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind 
     struct barrier_outgoing *out = &l->barrier.out[kind];
     if (out->reply == BARRIER_REPLY_NONE) return false;
     const uint32_t replica = link_replica(n, l);
-    const uint64_t merged = replica == REPLICA_NONE ? 0 : replicas_known(n->replicas, replica)->known;
+    const uint64_t merged = replica == REPLICA_NONE ? 0 : replicas_version(n->replicas, replica)->known;
     if (merged < out->seq) {
         n->wake.barrier = true;
         return false;
@@ -229,12 +229,12 @@ bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t 
 {
     if (l->stage != LINK_TALKING || replica == n->own || n->syncs[replica].is_elsewhere) return false;
     const struct claim claim = digest_claim(&l->digest, replica);
-    return !claim.gone && claim.known > replicas_known(n->replicas, replica)->known;
+    return !claim.gone && claim.known > replicas_version(n->replicas, replica)->known;
 }
 
 static bool lacks_entries(const struct node *n, uint32_t replica)
 {
-    if (n->syncs[replica].claimed <= replicas_known(n->replicas, replica)->known) return false;
+    if (n->syncs[replica].claimed <= replicas_version(n->replicas, replica)->known) return false;
     FOR_EACH_LINK (n, l) {
         if (barrier_has_more(n, l, replica)) return true;
     }

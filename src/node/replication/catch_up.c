@@ -75,7 +75,7 @@ static bool is_unresponsive(const struct node *n, const struct peer_link *l)
 static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
 {
     struct replica_sync *sync = &n->syncs[replica];
-    const uint64_t known = replicas_known(n->replicas, replica)->known;
+    const uint64_t known = replicas_version(n->replicas, replica)->known;
     if (sync->claimed <= known) return false;
     struct peer_link *owner = link_of_owner(n, replica);
     struct peer_link *relay = !owner || is_unresponsive(n, owner) ? find_relay(n, replica, owner) : NULL;

@@ -55,9 +55,9 @@ static void mend_from_owner(struct node *n, uint32_t replica)
 static void mend(struct node *n, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
-    const struct known *known = replicas_known(n->replicas, replica);
-    bool is_still = sync->chase.seen_print == known->print && sync->accepted == known->known;
-    sync->chase.seen_print = known->print;
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    bool is_still = sync->chase.seen_print == known->fingerprint && sync->accepted == known->known;
+    sync->chase.seen_print = known->fingerprint;
     if (!is_still) sync->chase.compared = false;
     if (!is_still || sync->chase.compared || known->known == 0) return;
     if (n->now_ms < sync->chase.mend_ms || resync_is_retiring(n) || resync_is_pending(n)) return;
@@ -66,9 +66,10 @@ static void mend(struct node *n, uint32_t replica)
         struct peer_link *l = n->links[(start + i) % n->links_count];
         struct claim claim = digest_claim(&l->digest, replica);
         if (l->stage != LINK_TALKING || claim.gone || claim.known != known->known) continue;
-        const uint64_t print = l->digest.knows_bare ? known->print : known->print ^ known->bare;
-        if (nonces_differ(claim.nonce, known->nonce)) continue;
-        history_vote(n, replica, 0, claim.firm); /* it may have been said before so much was known here */
+        const uint64_t print =
+            l->digest.knows_bare ? known->fingerprint : known->fingerprint ^ known->tombstone_fingerprint;
+        if (incarnations_differ(claim.nonce, known->incarnation_id)) continue;
+        history_vote(n, replica, 0, claim.finalized); /* it may have been said before so much was known here */
         if (claim.print == print) continue;
         request_all(n, l, replica);
         return;
@@ -133,7 +134,7 @@ static void chase(struct node *n, uint32_t replica)
     sync->chase.stalled_rounds = source && !moved ? sync->chase.stalled_rounds + 1 : 0;
     if (source || moved)
         sync->chase.spent_rounds = 0;
-    else if (replicas_known(n->replicas, replica)->unclaimed > sync->accepted)
+    else if (replicas_version(n->replicas, replica)->unclaimed > sync->accepted)
         claim_unclaimed(n, replica);
     else
         mend(n, replica);
@@ -180,7 +181,7 @@ bool chase_is_behind(struct node *n)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const bool is_wanted = i != n->own && !(i < n->syncs_count && n->syncs[i].is_elsewhere);
-        if (is_wanted && sync_best_source(n, i, replicas_known(n->replicas, i)->known)) return true;
+        if (is_wanted && sync_best_source(n, i, replicas_version(n->replicas, i)->known)) return true;
     }
     return false;
 }

@@ -15,10 +15,11 @@ static uint64_t meeting_ms(const struct node *n)
 }
 
 /* The vote that covers the incarnations which wrote up to `end`: just above the start of the last one. */
-static uint64_t vote_through(const struct trail *trail, uint64_t end)
+static uint64_t vote_through(const struct incarnation_history *history, uint64_t end)
 {
     uint64_t vote = 0;
-    for (uint32_t i = 0; i < trail->count && trail->boots[i].start < end; i++) vote = trail->boots[i].start + 1;
+    for (uint32_t i = 0; i < history->count && history->incarnations[i].start < end; i++)
+        vote = history->incarnations[i].start + 1;
     return vote;
 }
 
@@ -46,9 +47,9 @@ static void finalize_own(struct node *n, uint64_t vote)
         const bool is_skipped = m->absence.is_verified && (m->absence.state == ABSENCE_EXCUSED || !is_running);
         if (!member_counts(m) || is_skipped) continue;
         if (!m->checked) return;
-        have_all_voted &= m->pledged >= vote;
+        have_all_voted &= m->voted >= vote;
     }
-    if (replicas_trail(n->replicas, n->own)->pledged < vote)
+    if (replicas_history(n->replicas, n->own)->voted < vote)
         history_vote(n, n->own, vote, 0);
     else if (have_all_voted || (is_running && !history_wrote_before_vote(n)))
         history_vote(n, n->own, vote, vote);
@@ -60,12 +61,12 @@ static bool may_vote_alone(const struct node *n, uint32_t replica)
     const struct restore_point restored = rotation_restore_point(n);
     if (n->config.grace_ms == 0) return false;
     if (replica != restored.replica) return true;
-    return replica != n->own && replicas_known(n->replicas, replica)->known == restored.seq;
+    return replica != n->own && replicas_version(n->replicas, replica)->known == restored.seq;
 }
 
 static bool is_vote_open(const struct node *n)
 {
-    return replicas_trail(n->replicas, n->own)->firm <= n->boot_start &&
+    return replicas_history(n->replicas, n->own)->finalized <= n->boot_start &&
            (membership_has_members(&n->members) || may_vote_alone(n, n->own));
 }
 
@@ -73,9 +74,9 @@ static bool is_vote_open(const struct node *n)
 void finalize_step(struct node *n)
 {
     if (n->config.grace_ms == 0 || !is_vote_open(n)) return;
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
-    if (trail_is_loose(trail, 0, n->boot_start))
-        finalize_own(n, vote_through(trail, n->boot_start));
+    const struct incarnation_history *history = replicas_history(n->replicas, n->own);
+    if (incarnations_have_provisional(history, 0, n->boot_start))
+        finalize_own(n, vote_through(history, n->boot_start));
     else if (is_busy(n) && has_listened(n))
         finalize_own(n, n->boot_start + 1);
 }
@@ -122,17 +123,19 @@ static bool is_membership_stable(const struct node *n)
 /* Votes once all members hold the same history of the replica, and finalizes once all have voted. */
 static void finalize_ownerless(struct node *n, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    const struct trail *trail = replicas_trail(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
     const uint64_t end = known->known;
     REQUIRE(replica != n->own);
-    if (!trail_is_loose(trail, 0, end) || known->durable < known_reach(known) || link_of_owner(n, replica)) return;
-    const uint64_t vote = vote_through(trail, end);
-    bool have_all_voted = trail->pledged_kept >= vote;
+    if (!incarnations_have_provisional(history, 0, end) || known->durable < version_highest_seq(known) ||
+        link_of_owner(n, replica))
+        return;
+    const uint64_t vote = vote_through(history, end);
+    bool have_all_voted = history->voted_durable >= vote;
     FOR_EACH_PEER (n, l) {
         const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.gone || claim.known != end || claim.nonce != known->nonce) return;
-        have_all_voted &= claim.pledged >= vote;
+        if (claim.gone || claim.known != end || claim.nonce != known->incarnation_id) return;
+        have_all_voted &= claim.voted >= vote;
     }
     history_vote(n, replica, vote, have_all_voted ? vote : 0);
 }

@@ -2,18 +2,17 @@
 /* fork: separates two histories of one replica into two replicas (docs/internals/DURABILITY.md).
  *
  * A rolled-back or copied disk lets a second process continue a replica from an earlier state. Each incarnation has a
- * nonce, so (seq, nonce) names a history; digests, requests and blocks carry it (crdt/trail.h). On a mismatch, both
- * nodes exchange their histories and find the fork point, the last seq that they share.
- *  (1) A provisional incarnation that began at the fork point is reassigned, with its successors: each node that holds
- *      their writes moves them to IDs derived from their nonces, so all reach the same result in any order. Both
- *      branches may be reassigned. That changes no value and transfers nothing.
- *  (2) A node that has reassigned an incarnation tells the peers that have not, and refuses its entries (`gone`).
- *  (3) The owner continues under the new ID, and fetches the rest of its former replica like any other.
- *  (4) An incarnation is provisional until all members have durably voted not to reassign it (finalize.h). If neither
- *      branch is provisional, both sides report NOTICE_HISTORIES and keep what they have. The owners take new IDs, so
- *      that their later writes replicate.
- *  (5) A baseline also proves a fork, even if no node has the entries that it observed.
- *  (6) A reassignment is journaled while no append or snapshot is running, so a replay has the same result. */
+ * nonce, so (seq, nonce) names a history; digests, requests and blocks carry it (crdt/incarnations.h). On a mismatch,
+ * both nodes exchange their histories and find the fork point, the last seq that they share. (1) A provisional
+ * incarnation that began at the fork point is reassigned, with its successors: each node that holds their writes moves
+ * them to IDs derived from their nonces, so all reach the same result in any order. Both branches may be reassigned.
+ * That changes no value and transfers nothing. (2) A node that has reassigned an incarnation tells the peers that have
+ * not, and refuses its entries (`gone`). (3) The owner continues under the new ID, and fetches the rest of its former
+ * replica like any other. (4) An incarnation is provisional until all members have durably voted not to reassign it
+ * (finalize.h). If neither branch is provisional, both sides report NOTICE_HISTORIES and keep what they have. The
+ * owners take new IDs, so that their later writes replicate. (5) A baseline also proves a fork, even if no node has the
+ * entries that it observed. (6) A reassignment is journaled while no append or snapshot is running, so a replay has the
+ * same result. */
 #include "node/replication/fork.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -35,8 +34,8 @@ struct forks {
 /* How much of a replica this node can send. */
 static uint64_t held(const struct node *n, uint32_t replica)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    return replica == n->own ? known->durable : known_reach(known);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
+    return replica == n->own ? known->durable : version_highest_seq(known);
 }
 
 /* The same, with what is not on disk yet. A copy of this disk may already have such own entries; and an owner votes
@@ -51,11 +50,11 @@ static uint64_t reach(const struct node *n, uint32_t replica)
 /* Whether the incarnation has been reassigned here. */
 static bool is_gone(const struct node *n, uint32_t replica, uint64_t nonce)
 {
-    const struct trail *trail = replicas_trail(n->replicas, replica);
-    for (uint32_t i = 0; i < trail->count; i++) {
-        if (trail->boots[i].nonce == nonce) return false;
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
+    for (uint32_t i = 0; i < history->count; i++) {
+        if (history->incarnations[i].id == nonce) return false;
     }
-    struct id128 id = trail_split_id(replicas_id(n->replicas, replica), nonce);
+    struct id128 id = incarnations_reassigned_id(replicas_id(n->replicas, replica), nonce);
     return nonce != 0 && replicas_find(n->replicas, &id) != REPLICA_NONE;
 }
 
@@ -64,7 +63,7 @@ static void send_trail(struct node *n, struct peer_link *l, uint32_t replica, ui
     if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
     struct trail_item item = { *replicas_id(n->replicas, replica), held(n, replica), gone, asks };
-    trail_put(&body, &item, replicas_trail(n->replicas, replica));
+    trail_put(&body, &item, replicas_history(n->replicas, replica));
     node_send_body(n, l, FRAME_TRAIL, &body);
 }
 
@@ -96,9 +95,9 @@ static void alarm(struct node *n, struct peer_link *l, uint32_t replica)
 }
 
 /* Another node has reassigned the incarnation. This node follows, unless it is finalized here. */
-static void follow_split(struct node *n, struct peer_link *l, uint32_t replica, const struct boot *boot)
+static void follow_split(struct node *n, struct peer_link *l, uint32_t replica, const struct incarnation *boot)
 {
-    if (boot->start >= replicas_trail(n->replicas, replica)->firm)
+    if (boot->start >= replicas_history(n->replicas, replica)->finalized)
         schedule_split(n, replica, boot->start);
     else
         alarm(n, l, replica);
@@ -114,28 +113,29 @@ static void report_mismatch(struct node *n, struct peer_link *l, uint32_t replic
 }
 
 /* Adopts a finalization of this node's incarnations, or it would ignore the baselines that rely on it
- * (base_list_doubt). A clone may have obtained one, and so may peers that had removed this node (finalize.h). */
+ * (baseline_list_ignore_divergent). A clone may have obtained one, and so may peers that had removed this node
+ * (finalize.h). */
 static void adopt_finalization(struct node *n, const struct digest_item *item)
 {
-    uint64_t firm = item->firm < item->known ? item->firm : item->known;
-    if (firm > n->boot_start) firm = n->boot_start + 1;
-    history_vote(n, n->own, 0, firm);
+    uint64_t finalized = item->finalized < item->known ? item->finalized : item->known;
+    if (finalized > n->boot_start) finalized = n->boot_start + 1;
+    history_vote(n, n->own, 0, finalized);
 }
 
 bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_item *item, uint32_t replica)
 {
-    struct trail *trail = replicas_trail(n->replicas, replica);
+    struct incarnation_history *history = replicas_history(n->replicas, replica);
     if (item->known == 0) return true;
     bool gone = is_gone(n, replica, item->nonce);
     bool fits = !gone;
     if (item->known <= reach(n, replica))
-        fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), item->nonce);
+        fits = fits && !incarnations_differ(incarnations_writer_at(history, item->known), item->nonce);
     else if (replica == n->own)
         fits = false; /* the peer claims more than this node wrote */
     l->digest.claims[replica].gone = gone;
     if (!fits) report_mismatch(n, l, replica, gone ? item->nonce : 0);
     if (fits && replica != n->own && item->known <= reach(n, replica))
-        history_vote(n, replica, item->pledged, item->firm);
+        history_vote(n, replica, item->voted, item->finalized);
     if (fits && replica == n->own) adopt_finalization(n, item);
     return fits;
 }
@@ -143,19 +143,20 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
 bool fork_want_fits(struct node *n, struct peer_link *l, const struct want *want, uint32_t replica)
 {
     if (want->from > held(n, replica)) return true; /* there is nothing to send */
-    bool fits = !nonces_differ(trail_nonce_at(replicas_trail(n->replicas, replica), want->from), want->nonce);
+    bool fits =
+        !incarnations_differ(incarnations_writer_at(replicas_history(n->replicas, replica), want->from), want->nonce);
     if (!fits) report_mismatch(n, l, replica, 0);
     return fits;
 }
 
-uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct boot **ret_boot)
+uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct incarnation **ret_boot)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct trail *trail = replicas_trail(n->replicas, i);
-        for (uint32_t k = 0; k < trail->count && i != part; k++) {
-            struct id128 id = trail_split_id(replicas_id(n->replicas, i), trail->boots[k].nonce);
+        const struct incarnation_history *history = replicas_history(n->replicas, i);
+        for (uint32_t k = 0; k < history->count && i != part; k++) {
+            struct id128 id = incarnations_reassigned_id(replicas_id(n->replicas, i), history->incarnations[k].id);
             if (!id128_equal(&id, replicas_id(n->replicas, part))) continue;
-            *ret_boot = &trail->boots[k];
+            *ret_boot = &history->incarnations[k];
             return i;
         }
     }
@@ -166,36 +167,36 @@ uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct boot **
  * accepted, or they would count twice. */
 static bool is_part_of_another(struct node *n, struct peer_link *l, uint32_t part)
 {
-    const struct boot *boot;
+    const struct incarnation *boot;
     const uint32_t whole = fork_whole_of(n, part, &boot);
     if (whole == REPLICA_NONE) return false;
-    n->syncs[part].is_elsewhere = boot->start < replicas_trail(n->replicas, whole)->firm;
+    n->syncs[part].is_elsewhere = boot->start < replicas_history(n->replicas, whole)->finalized;
     follow_split(n, l, whole, boot);
     return true;
 }
 
 bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming *item)
 {
-    const struct block_head *head = &item->head;
+    const struct block_header *head = &item->head;
     const uint64_t here = reach(n, item->replica), common = head->to < here ? head->to : here;
-    bool gone = is_gone(n, item->replica, head->nonce);
-    bool fits = !gone && block_fits(head, replicas_trail(n->replicas, item->replica), common);
-    if (!fits) report_mismatch(n, l, item->replica, gone ? head->nonce : 0);
+    bool gone = is_gone(n, item->replica, head->incarnation_id);
+    bool fits = !gone && block_matches_history(head, replicas_history(n->replicas, item->replica), common);
+    if (!fits) report_mismatch(n, l, item->replica, gone ? head->incarnation_id : 0);
     return fits && (common > 0 || !is_part_of_another(n, l, item->replica));
 }
 
 /* Whether the peer has finalized an incarnation that was reassigned here. */
-static bool has_finalized_gone(const struct node *n, uint32_t replica, const struct trail *theirs)
+static bool has_finalized_gone(const struct node *n, uint32_t replica, const struct incarnation_history *theirs)
 {
-    for (uint32_t i = 0; i < theirs->count && theirs->boots[i].start < theirs->firm; i++) {
-        if (is_gone(n, replica, theirs->boots[i].nonce)) return true;
+    for (uint32_t i = 0; i < theirs->count && theirs->incarnations[i].start < theirs->finalized; i++) {
+        if (is_gone(n, replica, theirs->incarnations[i].id)) return true;
     }
     return false;
 }
 
 /* The owner may not have met the other branch, whose nodes refuse its entries. */
 static void forward_to_owner(struct node *n, const struct peer_link *l, uint32_t replica, const struct trail_item *item,
-                             const struct trail *theirs)
+                             const struct incarnation_history *theirs)
 {
     struct peer_link *owner = replica != n->own ? link_of_owner(n, replica) : NULL;
     const struct trail_item other = { item->replica, item->known, 0, false };
@@ -205,25 +206,25 @@ static void forward_to_owner(struct node *n, const struct peer_link *l, uint32_t
     node_send_body(n, owner, FRAME_TRAIL, &body);
 }
 
-/* Whether the peer's history no longer reaches back to the running incarnation (trail.h, 2). So many have followed that
- * this one must have started from an old disk. */
-static bool is_beyond_history(const struct node *n, const struct trail *theirs, uint64_t their_known)
+/* Whether the peer's history no longer reaches back to the running incarnation (incarnations.h, 2). So many have
+ * followed that this one must have started from an old disk. */
+static bool is_beyond_history(const struct node *n, const struct incarnation_history *theirs, uint64_t their_known)
 {
     const bool has_written = n->own_seq > n->boot_start && their_known > n->boot_start;
-    return has_written && theirs->count == TRAIL_BOOTS_MAX && trail_nonce_at(theirs, n->boot_start + 1) == 0;
+    return has_written && theirs->count == INCARNATIONS_MAX && incarnations_writer_at(theirs, n->boot_start + 1) == 0;
 }
 
 /* Compares the two histories, and decides which branch is reassigned. */
 static void compare(struct node *n, struct peer_link *l, uint32_t replica, const struct trail_item *item,
-                    const struct trail *theirs)
+                    const struct incarnation_history *theirs)
 {
-    const struct trail *mine = replicas_trail(n->replicas, replica);
+    const struct incarnation_history *mine = replicas_history(n->replicas, replica);
     uint64_t known = reach(n, replica), fork;
-    if (replica == n->own && n->boot_start >= mine->firm && is_beyond_history(n, theirs, item->known)) {
+    if (replica == n->own && n->boot_start >= mine->finalized && is_beyond_history(n, theirs, item->known)) {
         schedule_split(n, replica, n->boot_start);
         return;
     }
-    bool has_diverged = trail_fork(mine, known, theirs, item->known, &fork);
+    bool has_diverged = incarnations_diverge(mine, known, theirs, item->known, &fork);
     if (!has_diverged && replica == n->own && item->known > known) {
         schedule_split(n, replica, known); /* another process has continued this replica */
         return;
@@ -233,15 +234,16 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
         if (has_finalized_gone(n, replica, theirs)) alarm(n, l, replica);
         return;
     }
-    const struct boot *here = trail_boot_from(mine, fork), *there = trail_boot_from(theirs, fork);
-    bool here_can = here && fork >= mine->firm, there_can = there && fork >= theirs->firm;
-    bool here_gives = here_can && fork >= mine->pledged, there_gives = there_can && fork >= theirs->pledged;
+    const struct incarnation *here = incarnations_find_start(mine, fork),
+                             *there = incarnations_find_start(theirs, fork);
+    bool here_can = here && fork >= mine->finalized, there_can = there && fork >= theirs->finalized;
+    bool here_gives = here_can && fork >= mine->voted, there_gives = there_can && fork >= theirs->voted;
     if (!here_gives && !there_gives) { /* the peer reaches the same decision */
-        here_gives = here_can && (!there_can || here->nonce > there->nonce);
+        here_gives = here_can && (!there_can || here->id > there->id);
         there_gives = there_can && !here_gives;
     }
     if (here_gives) schedule_split(n, replica, fork);
-    if (there_gives) send_trail(n, l, replica, there->nonce, false);
+    if (there_gives) send_trail(n, l, replica, there->id, false);
     if (here_gives || there_gives) return;
     forward_to_owner(n, l, replica, item, theirs);
     alarm(n, l, replica);
@@ -249,9 +251,9 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
 
 static void take_gone(struct node *n, struct peer_link *l, uint32_t replica, uint64_t nonce)
 {
-    const struct trail *mine = replicas_trail(n->replicas, replica);
+    const struct incarnation_history *mine = replicas_history(n->replicas, replica);
     for (uint32_t i = 0; i < mine->count; i++) {
-        if (mine->boots[i].nonce == nonce) follow_split(n, l, replica, &mine->boots[i]);
+        if (mine->incarnations[i].id == nonce) follow_split(n, l, replica, &mine->incarnations[i]);
     }
 }
 
@@ -259,12 +261,12 @@ void fork_trail(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader items;
     struct trail_item item;
-    struct trail theirs;
+    struct incarnation_history theirs;
     reader_init(&items, body);
     enum err err = trail_next(&items, &item, &theirs);
     if (err == ERR_NOMEM) n->failed = true;
     if (err == ERR_OK && reader_left(&items) > 0) {
-        trail_release(&theirs);
+        incarnations_release(&theirs);
         err = ERR_CORRUPT;
     }
     if (err == ERR_CORRUPT) link_broken(n, l, "malformed incarnation history");
@@ -275,7 +277,7 @@ void fork_trail(struct node *n, struct peer_link *l, struct bytes body)
         compare(n, l, replica, &item, &theirs);
         if (item.asks) send_trail(n, l, replica, 0, false);
     }
-    trail_release(&theirs);
+    incarnations_release(&theirs);
 }
 
 void fork_ask(struct node *n, struct peer_link *l, uint32_t replica)
@@ -295,11 +297,11 @@ void fork_restored(struct node *n)
 {
     const struct restore_point restored = rotation_restore_point(n);
     if (restored.replica == REPLICA_NONE || n->members.members_count == 0) return;
-    const struct trail *trail = replicas_trail(n->replicas, restored.replica);
+    const struct incarnation_history *history = replicas_history(n->replicas, restored.replica);
     const bool is_own = restored.replica == n->own;
     uint64_t fork = is_own ? n->boot_start : UINT64_MAX;
-    for (uint32_t i = trail->count; i-- > 0 && trail->boots[i].start >= restored.seq;) {
-        if (trail->boots[i].start >= trail->firm) fork = trail->boots[i].start;
+    for (uint32_t i = history->count; i-- > 0 && history->incarnations[i].start >= restored.seq;) {
+        if (history->incarnations[i].start >= history->finalized) fork = history->incarnations[i].start;
     }
     if (is_own || fork < replicas_former_to(n->replicas, restored.replica)) schedule_split(n, restored.replica, fork);
 }
@@ -317,16 +319,16 @@ static void sync_reset(struct node *n, uint32_t replica)
 
 static enum err split_id(struct node *n, uint32_t replica, uint64_t nonce, uint32_t *ret_to)
 {
-    struct id128 id = trail_split_id(replicas_id(n->replicas, replica), nonce);
+    struct id128 id = incarnations_reassigned_id(replicas_id(n->replicas, replica), nonce);
     return replicas_intern(n->replicas, &id, ret_to);
 }
 
-static enum err split_last(struct node *n, uint32_t replica, struct boot last)
+static enum err split_last(struct node *n, uint32_t replica, struct incarnation last)
 {
     uint32_t to;
-    enum err err = split_id(n, replica, last.nonce, &to);
-    if (err == ERR_OK) err = keyspace_split(n->keyspace, replica, last.start, to);
-    if (err == ERR_OK) err = replicas_split_last(n->replicas, replica, to);
+    enum err err = split_id(n, replica, last.id, &to);
+    if (err == ERR_OK) err = keyspace_reassign(n->keyspace, replica, last.start, to);
+    if (err == ERR_OK) err = replicas_reassign_last(n->replicas, replica, to);
     if (err == ERR_OK && n->started) sync_reset(n, to);
     return err;
 }
@@ -336,13 +338,13 @@ enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t ow
 {
     REQUIRE(commits_settled(&n->commits) == n->commits.written);
     enum err err = own_nonce != 0 ? split_id(n, replica, own_nonce, &n->own) : ERR_OK; /* before sync_reset */
-    const struct trail *trail = replicas_trail(n->replicas, replica);
-    while (err == ERR_OK && trail->count > 0 && trail->boots[trail->count - 1].start >= fork) {
-        err = split_last(n, replica, trail->boots[trail->count - 1]);
-        trail = replicas_trail(n->replicas, replica);
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
+    while (err == ERR_OK && history->count > 0 && history->incarnations[history->count - 1].start >= fork) {
+        err = split_last(n, replica, history->incarnations[history->count - 1]);
+        history = replicas_history(n->replicas, replica);
     }
     if (err == ERR_OK && own_nonce != 0) {
-        err = keyspace_split(n->keyspace, replica, fork, n->own);
+        err = keyspace_reassign(n->keyspace, replica, fork, n->own);
         if (err == ERR_OK) keyspace_set_own(n->keyspace, n->own);
     }
     if (err == ERR_OK && n->started) sync_reset(n, replica);
@@ -352,7 +354,7 @@ enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t ow
 /* The running process continues under the new ID. */
 static void own_moved(struct node *n)
 {
-    n->own_seq = replicas_known(n->replicas, n->own)->known;
+    n->own_seq = replicas_version(n->replicas, n->own)->known;
     n->boot_start = 0;
     history_restart(n);
     staging_request(n, RECORD_IDENTITY);
@@ -360,14 +362,14 @@ static void own_moved(struct node *n)
     FOR_EACH_MEMBER (n, m) {
         m->confirmed = 0;
         m->checked = false;
-        m->pledged = 0;
+        m->voted = 0;
     }
 }
 
 static void log_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce, enum notice_kind kind)
 {
     char before[33], after[33], detail[80];
-    struct id128 id = trail_split_id(replicas_id(n->replicas, replica), nonce);
+    struct id128 id = incarnations_reassigned_id(replicas_id(n->replicas, replica), nonce);
     id128_hex(replicas_id(n->replicas, replica), before);
     id128_hex(&id, after);
     memcpy(detail, before, 32);
@@ -382,7 +384,7 @@ static enum err begin_incarnation(struct node *n)
     do n->nonce = random_u64(&n->random);
     while (n->nonce == 0);
     n->boot_start = n->own_seq;
-    return trail_extend(replicas_trail(n->replicas, n->own), n->own_seq, n->nonce);
+    return incarnations_extend(replicas_history(n->replicas, n->own), n->own_seq, n->nonce);
 }
 
 static void rotate(struct node *n)
@@ -406,19 +408,19 @@ static void rotate(struct node *n)
 static void reassign(struct node *n, uint32_t replica)
 {
     uint64_t fork = n->syncs[replica].fork;
-    const struct boot *boot = trail_boot_from(replicas_trail(n->replicas, replica), fork);
+    const struct incarnation *boot = incarnations_find_start(replicas_history(n->replicas, replica), fork);
     bool is_own = replica == n->own;
     enum err err = ERR_OK;
     n->syncs[replica].split_due = false;
     if (!boot && !is_own) return;
-    bool stays = boot && fork < replicas_trail(n->replicas, replica)->firm; /* it was finalized meanwhile */
+    bool stays = boot && fork < replicas_history(n->replicas, replica)->finalized; /* it was finalized meanwhile */
     if (stays && !is_own) return;
     if (!boot || stays) {
         err = begin_incarnation(n);
         fork = n->own_seq;
     }
-    REQUIRE(is_own ? n->fenced : fork >= replicas_trail(n->replicas, replica)->firm); /* rules (6) and (4) */
-    uint64_t nonce = is_own ? n->nonce : boot->nonce;
+    REQUIRE(is_own ? n->fenced : fork >= replicas_history(n->replicas, replica)->finalized); /* rules (6) and (4) */
+    uint64_t nonce = is_own ? n->nonce : boot->id;
     if (err == ERR_OK) err = fork_split(n, replica, fork, is_own ? nonce : 0);
     if (err == ERR_OK) err = commit_hold_split(n, replica, fork, is_own ? nonce : 0);
     if (err != ERR_OK) {
@@ -450,9 +452,9 @@ static void close_links(struct node *n)
 static void follow_baselines(struct node *n)
 {
     uint64_t fork;
-    for (uint32_t i; (i = replicas_take_fork(n->replicas, &fork)) != REPLICA_NONE;) {
-        const struct trail *trail = replicas_trail(n->replicas, i);
-        if (trail_boot_from(trail, fork) && fork >= trail->firm) schedule_split(n, i, fork);
+    for (uint32_t i; (i = replicas_take_divergence(n->replicas, &fork)) != REPLICA_NONE;) {
+        const struct incarnation_history *history = replicas_history(n->replicas, i);
+        if (incarnations_find_start(history, fork) && fork >= history->finalized) schedule_split(n, i, fork);
     }
 }
 

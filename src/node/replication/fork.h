@@ -12,7 +12,7 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
 bool fork_want_fits(struct node *n, struct peer_link *l, const struct want *want, uint32_t replica);
 bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming *item); /* for a block without a gap */
 /* The replica with the incarnation whose reassignment would create `part`; REPLICA_NONE if there is none. */
-uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct boot **ret_boot);
+uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct incarnation **ret_boot);
 void fork_trail(struct node *n, struct peer_link *l, struct bytes body);
 /* Asks the peer for its history of the replica. */
 void fork_ask(struct node *n, struct peer_link *l, uint32_t replica);

@@ -66,7 +66,7 @@ static void fresh_release(struct node *n)
 static const char *check_frame_cache(const struct node *n)
 {
     const struct fresh *f = n->fresh;
-    const uint64_t durable = replicas_known(n->replicas, n->own)->durable;
+    const uint64_t durable = replicas_version(n->replicas, n->own)->durable;
     if (f->count > FRESH_FRAMES_MAX || (f->count > 1 && f->bytes > FRESH_BYTES_MAX))
         return "fresh.h (2): the frame cache is bounded";
     size_t bytes = 0;

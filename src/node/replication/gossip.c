@@ -7,7 +7,7 @@
  *
  * accepted counts blocks that wait for the journal or a script, so that the next one is not taken for a gap. */
 #include "node/replication/gossip.h"
-#include "crdt/bases.h"
+#include "crdt/baselines.h"
 #include "node/context.h"
 #include "node/gc/gc.h"
 #include "node/gc/horizon.h"
@@ -28,19 +28,19 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
     struct bytes name;
     struct entry entry;
     enum err err = block_open(&reader, block);
-    if (err == ERR_OK && reader.head.kind != BLOCK_DELTA) err = ERR_CORRUPT;
+    if (err == ERR_OK && reader.header.kind != BLOCK_DELTA) err = ERR_CORRUPT;
     if (err != ERR_OK) return err;
-    item->head = reader.head;
+    item->head = reader.header;
     for (;;) {
         block_skip_plain(&reader); /* they name nobody, and are short */
         const size_t left = reader_left(&reader.rest);
         err = block_next(&reader, n->replicas, &name, &entry);
         if (err != ERR_OK) break;
-        struct entry older[BLOCK_OLDER_MAX];
-        uint32_t older_count = 0;
+        struct entry older[BEFORE_IMAGES_MAX];
+        uint32_t image_count = 0;
         extras_free(entry.extras);
-        err = block_older(&reader, n->replicas, older, &older_count);
-        for (uint32_t i = 0; i < older_count; i++) extras_free(older[i].extras);
+        err = block_before_images(&reader, n->replicas, older, &image_count);
+        for (uint32_t i = 0; i < image_count; i++) extras_free(older[i].extras);
         if (err != ERR_OK) return err;
         if (left - reader_left(&reader.rest) > PEER_ENTRY_BYTES_MAX) return ERR_CORRUPT;
     }
@@ -57,7 +57,7 @@ static bool is_owners_to_send(const struct node *n, struct peer_link *l, uint32_
 
 static bool block_is_taken(struct node *n, struct peer_link *l, const struct incoming *item, uint64_t accepted)
 {
-    const struct block_head *head = &item->head;
+    const struct block_header *head = &item->head;
     if (item->replica == n->own) return false; /* nobody else writes this node's entries */
     if (n->journal_full) return false;         /* it is asked for again when there is room */
     if (n->stopping) return false;             /* or there would be no end to what is to be written */
@@ -75,15 +75,15 @@ static bool block_is_taken(struct node *n, struct peer_link *l, const struct inc
     return fork_block_fits(n, l, item);
 }
 
-/* A list that names this replica and another one here would be read as one with a step (crdt/bases.h), or not at all.
- * Random ids do not meet like that. */
+/* A list that names this replica and another one here would be read as one with a step (crdt/baselines.h), or not at
+ * all. Random ids do not meet like that. */
 static bool is_taken_for_step(const struct node *n, uint32_t replica)
 {
     const struct id128 *id = replicas_id(n->replicas, replica);
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         const struct id128 *other = replicas_id(n->replicas, i);
         if (i != n->own && n->syncs[i].accepted == 0) continue; /* hearsay, which anybody can spread */
-        if (base_step_boot(other, id) != 0 || base_step_boot(id, other) != 0) return true;
+        if (provenance_item_incarnation(other, id) != 0 || provenance_item_incarnation(id, other) != 0) return true;
     }
     return false;
 }
@@ -104,7 +104,7 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     if (!block_is_taken(n, l, &item, sync->accepted)) return;
-    if (item.head.to <= known_collected(replicas_known(n->replicas, item.replica))) return;
+    if (item.head.to <= version_collected(replicas_version(n->replicas, item.replica))) return;
     item.bytes = horizon_trim_block(n, &item, body);
     n->failed |= history_note_block(n, &item, sync->accepted) != ERR_OK;
     staging_add_block(n, &item);
@@ -140,7 +140,7 @@ static bool claims_fit(struct node *n, struct peer_link *l, struct bytes body)
         if (fits && replica != n->own) initial_sync_claimed(n, l, replica, item.known);
         if (replica != n->own) continue;
         own_fits = fits;
-        if (fits) member->pledged = item.pledged;
+        if (fits) member->voted = item.voted;
     }
     return own_fits;
 }
@@ -204,7 +204,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     acks_confirmed(n, l);
     forget_confirmed(n);
     n->wake.acks = true;
-    member_track_lag(member, replicas_known(n->replicas, n->own)->durable, n->now_ms);
+    member_track_lag(member, replicas_version(n->replicas, n->own)->durable, n->now_ms);
     if (!first) return;
     member->checked = true;
     lanes_serve(n, l, n->own, mine.known);

@@ -19,53 +19,54 @@ struct history {
  * have been another history's. */
 enum err history_note_block(struct node *n, const struct incoming *item, uint64_t noted)
 {
-    const struct block_head *head = &item->head;
-    struct trail *trail = replicas_trail(n->replicas, item->replica);
-    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
+    const struct block_header *head = &item->head;
+    struct incarnation_history *history = replicas_history(n->replicas, item->replica);
+    const uint64_t reach = version_highest_seq(replicas_version(n->replicas, item->replica));
     if (noted < reach) noted = reach;
     if (head->to <= noted) return ERR_OK;
     const uint64_t from = head->from > noted ? head->from : noted;
-    if (trail_names_other(trail, from, head->to, head->nonce)) {
-        trail_cut(trail, from);
+    if (incarnations_conflict(history, from, head->to, head->incarnation_id)) {
+        incarnations_truncate(history, from);
         n->history->has_changed = true;
     }
-    if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
-    if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
+    if (history->count > 0 && incarnations_writer_at(history, from + 1) == head->incarnation_id) return ERR_OK;
+    if (history->count > 0 && history->incarnations[history->count - 1].start > from) return ERR_OK;
     n->history->has_changed = true;
-    const bool goes_on = trail->count > 0 && from > 0 && trail_nonce_at(trail, from) == head->nonce;
-    if (!goes_on) return trail_extend(trail, from, head->nonce);
-    trail_cut(trail, from); /* the last one began on a copy of that boot's disk, and wrote nothing */
+    const bool goes_on =
+        history->count > 0 && from > 0 && incarnations_writer_at(history, from) == head->incarnation_id;
+    if (!goes_on) return incarnations_extend(history, from, head->incarnation_id);
+    incarnations_truncate(history, from); /* the last one began on a copy of that boot's disk, and wrote nothing */
     return ERR_OK;
 }
 
 void history_start(struct node *n)
 {
     n->history->has_changed = true;
-    n->failed |= trail_extend(replicas_trail(n->replicas, n->own), n->own_seq, n->nonce) != ERR_OK;
+    n->failed |= incarnations_extend(replicas_history(n->replicas, n->own), n->own_seq, n->nonce) != ERR_OK;
 }
 
 void history_restart(struct node *n)
 {
-    struct trail *trail = replicas_trail(n->replicas, n->own);
+    struct incarnation_history *history = replicas_history(n->replicas, n->own);
     *n->history = (struct history){ .has_changed = true };
-    if (trail->count == 0 && trail_extend(trail, 0, n->nonce) != ERR_OK) n->failed = true;
+    if (history->count == 0 && incarnations_extend(history, 0, n->nonce) != ERR_OK) n->failed = true;
 }
 
-void history_finalize(struct node *n, uint32_t replica, uint64_t firm)
+void history_finalize(struct node *n, uint32_t replica, uint64_t finalized)
 {
-    struct trail *trail = replicas_trail(n->replicas, replica);
-    if (firm <= trail->firm) return;
-    trail_set_firm(trail, firm);
+    struct incarnation_history *history = replicas_history(n->replicas, replica);
+    if (finalized <= history->finalized) return;
+    incarnations_set_finalized(history, finalized);
     /* At recovery a snapshot's entries are newer than the trails so far, and a split may yet need what is before them:
      * what is of no use goes once all has been read (identity.c). */
-    if (n->started) keyspace_prune(n->keyspace, replica);
+    if (n->started) keyspace_prune_before_images(n->keyspace, replica);
     n->history->has_changed = true;
 }
 
 void history_step(struct node *n)
 {
     if (!n->history->has_changed || n->now_ms < n->history->steps_at_ms) return;
-    node_fail(n, keyspace_read_steps(n->keyspace));
+    node_fail(n, keyspace_resolve_provenance(n->keyspace));
     n->history->has_changed = false;
     n->history->steps_at_ms = n->now_ms + STEPS_AGAIN_MS;
 }
@@ -77,20 +78,20 @@ uint64_t history_version(const struct node *n)
 
 bool history_is_changing(const struct node *n)
 {
-    return n->history->has_changed || n->syncs[n->own].vote.firm > 0;
+    return n->history->has_changed || n->syncs[n->own].vote.finalized > 0;
 }
 
 /* --- Votes --- */
 
-void history_vote(struct node *n, uint32_t replica, uint64_t pledged, uint64_t firm)
+void history_vote(struct node *n, uint32_t replica, uint64_t voted, uint64_t finalized)
 {
-    const struct trail *trail = replicas_trail(n->replicas, replica);
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync || sync->split_due) return;
-    if (pledged <= trail->pledged && firm <= trail->firm) return;
-    if (pledged <= sync->vote.pledged && firm <= sync->vote.firm) return;
-    if (pledged > sync->vote.pledged) sync->vote.pledged = pledged;
-    if (firm > sync->vote.firm) sync->vote.firm = firm;
+    if (voted <= history->voted && finalized <= history->finalized) return;
+    if (voted <= sync->vote.voted && finalized <= sync->vote.finalized) return;
+    if (voted > sync->vote.voted) sync->vote.voted = voted;
+    if (finalized > sync->vote.finalized) sync->vote.finalized = finalized;
     sync->vote.append = 0;
     staging_request(n, RECORD_PLEDGES);
 }
@@ -99,11 +100,11 @@ void history_write_votes(struct node *n, uint64_t append, struct buffer *out)
 {
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         struct replica_sync *sync = &n->syncs[i];
-        if ((sync->vote.pledged == 0 && sync->vote.firm == 0) || sync->vote.append != 0) continue;
+        if ((sync->vote.voted == 0 && sync->vote.finalized == 0) || sync->vote.append != 0) continue;
         sync->vote.append = append;
         buffer_id(out, replicas_id(n->replicas, i));
-        buffer_u64(out, sync->vote.pledged);
-        buffer_u64(out, sync->vote.firm);
+        buffer_u64(out, sync->vote.voted);
+        buffer_u64(out, sync->vote.finalized);
     }
 }
 
@@ -123,23 +124,23 @@ void history_synced(struct node *n, uint64_t append)
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         struct replica_sync *sync = &n->syncs[i];
         if (sync->vote.append == 0 || sync->vote.append > append) continue;
-        struct trail *trail = replicas_trail(n->replicas, i);
-        if (i == n->own && trail->pledged <= n->boot_start) n->history->unpledged_to = n->own_seq;
-        trail_set_pledged(trail, sync->vote.pledged);
-        history_finalize(n, i, sync->vote.firm);
-        trail_keep(trail, sync->vote.firm, sync->vote.pledged);
-        sync->vote.append = sync->vote.pledged = sync->vote.firm = 0;
+        struct incarnation_history *history = replicas_history(n->replicas, i);
+        if (i == n->own && history->voted <= n->boot_start) n->history->unpledged_to = n->own_seq;
+        incarnations_set_voted(history, sync->vote.voted);
+        history_finalize(n, i, sync->vote.finalized);
+        incarnations_set_durable(history, sync->vote.finalized, sync->vote.voted);
+        sync->vote.append = sync->vote.voted = sync->vote.finalized = 0;
         if (i == n->own) fresh_clear(n->fresh); /* their heads were written before */
         tell_pledge(n, i);
     }
 }
 
-struct trail history_own_with_vote(const struct node *n)
+struct incarnation_history history_own_with_vote(const struct node *n)
 {
-    struct trail trail = *replicas_trail(n->replicas, n->own);
-    trail_set_pledged(&trail, n->syncs[n->own].vote.pledged);
-    trail_set_firm(&trail, n->syncs[n->own].vote.firm);
-    return trail;
+    struct incarnation_history history = *replicas_history(n->replicas, n->own);
+    incarnations_set_voted(&history, n->syncs[n->own].vote.voted);
+    incarnations_set_finalized(&history, n->syncs[n->own].vote.finalized);
+    return history;
 }
 
 bool history_wrote_before_vote(const struct node *n)

@@ -207,7 +207,7 @@ static void sweep_start(struct node *n, struct peer_link *l)
     for (uint32_t i = 0; i < l->lanes.wants_count; i++) {
         struct sweep_want *want = &l->lanes.sweep_wants[i];
         /* Own entries are in the keyspace as far as they are durable; a peer's as far as they are known. */
-        const struct known *known = replicas_known(n->replicas, want->replica);
+        const struct replica_version *known = replicas_version(n->replicas, want->replica);
         want->to = known->known;
         want->has_floor = l->options & OPTION_TIDY;
         if (want->replica == n->own) l->lanes.sweep_own_to = want->to;

@@ -107,7 +107,7 @@ static void mark_durable(struct node *n, const struct queued_blocks *queued)
 {
     for (uint32_t i = 0; i < queued->blocks.count; i++) {
         const struct incoming *item = &queued->blocks.items[i];
-        const uint64_t known = replicas_known(n->replicas, item->replica)->known;
+        const uint64_t known = replicas_version(n->replicas, item->replica)->known;
         replicas_raise_durable(n->replicas, item->replica, item->head.to < known ? item->head.to : known);
         if (!item->claims) replicas_note_filling(n->replicas, item->replica, true);
     }

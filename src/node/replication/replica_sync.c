@@ -8,7 +8,7 @@
 
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
+    const struct replica_version *known = replicas_version(n->replicas, replica);
     *sync = (struct replica_sync){ .accepted = known->known };
     recent_init(&sync->recent, replica == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known->known);
 }
@@ -97,7 +97,8 @@ void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica)
     const bool is_lost = !asked || asked->stage != LINK_TALKING;
     bool again = is_lost || n->now_ms - sync->want.at_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
     if (sync->want.accepted == sync->accepted && sync->want.at_ms > 0 && !again) return;
-    sync_send_want(n, l, replica, sync->accepted, trail_nonce_at(replicas_trail(n->replicas, replica), sync->accepted));
+    sync_send_want(n, l, replica, sync->accepted,
+                   incarnations_writer_at(replicas_history(n->replicas, replica), sync->accepted));
     sync->want.at_ms = n->now_ms;
     sync->want.link = l->id;
     sync->want.accepted = sync->accepted;
@@ -124,7 +125,7 @@ void sync_confirm_durable(struct node *n)
         if (l->confirm.is_due || !l->digest.told_whole) continue;
         uint32_t replica = link_replica(n, l);
         if (replica == REPLICA_NONE) continue;
-        const struct known *known = replicas_known(n->replicas, replica);
+        const struct replica_version *known = replicas_version(n->replicas, replica);
         struct claim claim = digest_claim(&l->digest, replica);
         if (known->durable > claim.told_durable) l->confirm.is_due = true;
     }

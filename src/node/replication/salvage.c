@@ -69,7 +69,7 @@ enum err salvage_note_own(struct node *n, uint32_t replica)
 void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq)
 {
     if (n->own == REPLICA_NONE || !id128_equal(replica, replicas_id(n->replicas, n->own))) return;
-    if (seq <= replicas_known(n->replicas, n->own)->known) n->salvage->own_is_whole = true;
+    if (seq <= replicas_version(n->replicas, n->own)->known) n->salvage->own_is_whole = true;
 }
 
 /* --- While the journal is read --- */
@@ -77,8 +77,8 @@ void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq
 /* If the replica was split off another, and that was not replayed, its record was in the hole: it is split now. */
 enum err salvage_meet(struct node *n, uint32_t replica)
 {
-    const struct boot *boot;
-    if (known_reach(replicas_known(n->replicas, replica)) > 0) return ERR_OK;
+    const struct incarnation *boot;
+    if (version_highest_seq(replicas_version(n->replicas, replica)) > 0) return ERR_OK;
     const uint32_t whole = fork_whole_of(n, replica, &boot);
     if (whole == REPLICA_NONE) return ERR_OK;
     if (whole == n->own) n->salvage->own_is_whole = false;
@@ -87,33 +87,34 @@ enum err salvage_meet(struct node *n, uint32_t replica)
 }
 
 /* Whether the trail says who wrote everything up to the block's beginning, and that is the block's own history. */
-static bool is_traced(const struct trail *trail, uint64_t reach, const struct block_head *head)
+static bool is_traced(const struct incarnation_history *history, uint64_t reach, const struct block_header *head)
 {
-    if (head->from <= reach) return block_fits(head, trail, head->to < reach ? head->to : reach);
-    const struct boot *last = trail->count > 0 ? &trail->boots[trail->count - 1] : NULL;
-    return last && last->start < head->from && last->nonce == head->base;
+    if (head->from <= reach) return block_matches_history(head, history, head->to < reach ? head->to : reach);
+    const struct incarnation *last = history->count > 0 ? &history->incarnations[history->count - 1] : NULL;
+    return last && last->start < head->from && last->id == head->prev_incarnation_id;
 }
 
 /* (6), unless the trail is still to come: nobody knows who wrote from `reach` on. */
-static enum err trail_guess(struct trail *trail, uint64_t reach)
+static enum err trail_guess(struct incarnation_history *history, uint64_t reach)
 {
-    trail->is_guessed = true;
-    return trail->count > 0 && trail->boots[trail->count - 1].start > reach ? ERR_CORRUPT
-                                                                            : trail_extend(trail, reach, 0);
+    history->is_guessed = true;
+    return history->count > 0 && history->incarnations[history->count - 1].start > reach
+               ? ERR_CORRUPT
+               : incarnations_extend(history, reach, 0);
 }
 
 enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 {
-    const struct block_head *head = &item->head;
+    const struct block_header *head = &item->head;
     if (head->kind != BLOCK_DELTA) return apply_block(n, item);
     enum err err = salvage_meet(n, item->replica);
     if (err != ERR_OK) return err;
-    struct trail *trail = replicas_trail(n->replicas, item->replica);
-    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
-    if (!is_traced(trail, reach, head)) {
+    struct incarnation_history *history = replicas_history(n->replicas, item->replica);
+    const uint64_t reach = version_highest_seq(replicas_version(n->replicas, item->replica));
+    if (!is_traced(history, reach, head)) {
         if (kind != RECORD_OWN || head->from <= reach) /* some peer had it */
             return block_check(bytes_of(item->bytes->ptr, item->bytes->len));
-        err = trail_guess(trail, reach);
+        err = trail_guess(history, reach);
     }
     return err == ERR_OK ? apply_salvaged(n, item) : err;
 }
@@ -136,9 +137,9 @@ static bool is_another_members(const struct node *n, uint32_t replica)
 static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
     struct node *n = context;
-    if (seq <= known_reach(replicas_known(n->replicas, replica))) return true;
+    if (seq <= version_highest_seq(replicas_version(n->replicas, replica))) return true;
     const bool may_be_lost = n->salvage->holes > 1 || !membership_has_members(&n->members);
-    const bool is_untraced = may_be_lost && replicas_trail(n->replicas, replica)->count == 0;
+    const bool is_untraced = may_be_lost && replicas_history(n->replicas, replica)->count == 0;
     if (!was_own(n, replica) && (!is_untraced || is_another_members(n, replica))) return false;
     replicas_set_unclaimed(n->replicas, replica, seq);
     return true;
@@ -147,14 +148,14 @@ static bool stays(void *context, uint32_t replica, uint64_t seq)
 /* (6): makes the unknown boot firm, and the next, whose beginning is unknown too: neither can be split off. */
 static enum err trail_settle(struct node *n, uint32_t replica)
 {
-    struct trail *trail = replicas_trail(n->replicas, replica);
-    const bool is_missing = trail->count == 0 && replicas_known(n->replicas, replica)->unclaimed > 0;
-    const enum err err = is_missing ? trail_guess(trail, 0) : ERR_OK;
-    if (err != ERR_OK || !trail->is_guessed) return err;
+    struct incarnation_history *history = replicas_history(n->replicas, replica);
+    const bool is_missing = history->count == 0 && replicas_version(n->replicas, replica)->unclaimed > 0;
+    const enum err err = is_missing ? trail_guess(history, 0) : ERR_OK;
+    if (err != ERR_OK || !history->is_guessed) return err;
     n->salvage->guessed++;
-    for (uint32_t i = 0; i < trail->count; i++) {
-        const bool is_unsure = trail->boots[i].nonce == 0 || (i > 0 && trail->boots[i - 1].nonce == 0);
-        if (is_unsure) trail_set_firm(trail, trail->boots[i].start + 1);
+    for (uint32_t i = 0; i < history->count; i++) {
+        const bool is_unsure = history->incarnations[i].id == 0 || (i > 0 && history->incarnations[i - 1].id == 0);
+        if (is_unsure) incarnations_set_finalized(history, history->incarnations[i].start + 1);
     }
     return ERR_OK;
 }
@@ -162,7 +163,7 @@ static enum err trail_settle(struct node *n, uint32_t replica)
 /* (3) */
 static enum err choose_own(struct node *n)
 {
-    const struct known *known = n->own != REPLICA_NONE ? replicas_known(n->replicas, n->own) : NULL;
+    const struct replica_version *known = n->own != REPLICA_NONE ? replicas_version(n->replicas, n->own) : NULL;
     n->salvage->replica_before = n->own;
     if (known && n->salvage->own_is_whole && known->unclaimed <= known->known) return ERR_OK;
     return rotation_take_new_id(n);
@@ -174,7 +175,7 @@ enum err salvage_finish(struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (!is_another_members(n, i)) continue;
         replicas_set_unclaimed(n->replicas, i, 0);
-        trail_cut(replicas_trail(n->replicas, i), replicas_known(n->replicas, i)->known);
+        incarnations_truncate(replicas_history(n->replicas, i), replicas_version(n->replicas, i)->known);
     }
     enum err err = keyspace_drop(n->keyspace, stays, n);
     for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) err = trail_settle(n, i);
@@ -205,16 +206,16 @@ void salvage_notice(struct node *n)
 /* One delta for each boot, as they come from anybody. */
 void salvage_claim(struct node *n, uint32_t replica)
 {
-    const struct trail *trail = replicas_trail(n->replicas, replica);
-    const uint64_t unclaimed = replicas_known(n->replicas, replica)->unclaimed;
+    const struct incarnation_history *history = replicas_history(n->replicas, replica);
+    const uint64_t unclaimed = replicas_version(n->replicas, replica)->unclaimed;
     struct replica_sync *sync = &n->syncs[replica];
     while (sync->accepted < unclaimed && !n->failed) {
-        const uint64_t end = trail_end_after(trail, sync->accepted);
+        const uint64_t end = incarnations_end_after(history, sync->accepted);
         struct incoming item = { .replica = replica,
                                  .head = { .kind = BLOCK_DELTA,
                                            .replica = *replicas_id(n->replicas, replica),
-                                           .nonce = trail_nonce_at(trail, sync->accepted + 1),
-                                           .base = trail_nonce_at(trail, sync->accepted),
+                                           .incarnation_id = incarnations_writer_at(history, sync->accepted + 1),
+                                           .prev_incarnation_id = incarnations_writer_at(history, sync->accepted),
                                            .from = sync->accepted,
                                            .to = end < unclaimed ? end : unclaimed } };
         struct buffer out = { 0 };

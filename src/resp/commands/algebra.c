@@ -80,7 +80,7 @@ static const char *read_options(const struct request *q, struct call *call)
 static void reply_bad_option(struct resp_session *s, const struct call *call, const char *error)
 {
     for (uint32_t i = 0; call->combination.type == KEY_SORTED_SET && i < call->combination.count; i++) {
-        struct seen reading;
+        struct read_result reading;
         enum err err = command_stat(&s->context, command_key(&s->context, call->sources[i].key.name), &reading);
         if (err == ERR_OK && reading.exists && !combination_accepts(&call->combination, reading.type))
             err = ERR_WRONG_TYPE;

@@ -45,7 +45,7 @@ static void set(struct resp_session *s, const struct request *q, struct bytes va
 
 void assign_set(struct resp_session *s, const struct request *q)
 {
-    struct change change = { .life = LIFE_FOREVER };
+    struct change change = { .ttl = TTL_CHANGE_PERSIST };
     struct expiry expiry = { 0 };
     enum set_reply reply_kind = SET_REPLY_OK;
     for (uint32_t i = 3; i < q->argc; i++) {
@@ -66,7 +66,7 @@ void assign_set(struct resp_session *s, const struct request *q)
 
 void assign_setnx(struct resp_session *s, const struct request *q)
 {
-    struct change change = { .life = LIFE_FOREVER, .conditions = IF_ABSENT };
+    struct change change = { .ttl = TTL_CHANGE_PERSIST, .conditions = IF_ABSENT };
     set(s, q, request_arg(q, 2), &change, SET_REPLY_FLAG);
 }
 
@@ -91,7 +91,7 @@ void assign_psetex(struct resp_session *s, const struct request *q)
 
 void assign_getset(struct resp_session *s, const struct request *q)
 {
-    struct change change = { .life = LIFE_FOREVER };
+    struct change change = { .ttl = TTL_CHANGE_PERSIST };
     set(s, q, request_arg(q, 2), &change, SET_REPLY_OLD);
 }
 
@@ -113,8 +113,8 @@ void assign_getex(struct resp_session *s, const struct request *q)
         counter_get(s, q);
         return;
     }
-    struct seen reading;
-    struct change change = { .kind = CHANGE_LIFE };
+    struct read_result reading;
+    struct change change = { .kind = CHANGE_TTL };
     if (!counter_lookup(s, q, &reading)) return;
     if (!reading.exists && !consistency_retries(s)) reply_null(&s->reply);
     if (reading.exists && expiry_apply(s, q, &expiry, &change)) change_and_reply(s, q, change, false);

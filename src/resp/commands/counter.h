@@ -40,9 +40,9 @@ static inline bool read_amount(struct resp_session *s, const struct request *q, 
 }
 bool read_database(struct resp_session *s, struct bytes text, uint32_t *ret_db);
 /* The first argument's key, of either type. */
-bool key_lookup(struct resp_session *s, const struct request *q, struct seen *ret_reading);
+bool key_lookup(struct resp_session *s, const struct request *q, struct read_result *ret_reading);
 /* The first argument's string, which may be a HyperLogLog. */
-bool counter_lookup(struct resp_session *s, const struct request *q, struct seen *ret_reading);
+bool counter_lookup(struct resp_session *s, const struct request *q, struct read_result *ret_reading);
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,
                     struct changed *ret_changed);
 

@@ -33,12 +33,12 @@ bool read_database(struct resp_session *s, struct bytes text, uint32_t *ret_db)
     return is_valid;
 }
 
-bool key_lookup(struct resp_session *s, const struct request *q, struct seen *ret_reading)
+bool key_lookup(struct resp_session *s, const struct request *q, struct read_result *ret_reading)
 {
     return succeeded(s, command_stat(&s->context, request_key(q), ret_reading));
 }
 
-bool counter_lookup(struct resp_session *s, const struct request *q, struct seen *ret_reading)
+bool counter_lookup(struct resp_session *s, const struct request *q, struct read_result *ret_reading)
 {
     const enum err err = command_get(&s->context, request_key(q), ret_reading);
     return succeeded(s, err == ERR_WRONG_TYPE && key_types[ret_reading->type].format_string ? ERR_OK : err);
@@ -52,7 +52,7 @@ bool counter_change(struct resp_session *s, const struct request *q, const struc
 
 static inline void counter_add(struct resp_session *s, const struct request *q, int64_t delta)
 {
-    struct seen reading;
+    struct read_result reading;
     if (succeeded(s, command_add(&s->context, request_key(q), delta, &reading)))
         reply_integer(&s->reply, reading.value);
 }
@@ -89,7 +89,7 @@ void counter_incrbyfloat(struct resp_session *s, const struct request *q)
     decimal amount;
     enum err err = decimal_parse(request_arg(q, 2), &amount);
     if (err != ERR_OK) {
-        struct seen reading;
+        struct read_result reading;
         if (!counter_lookup(s, q, &reading)) return; /* as in Redis, the type is checked first */
         if (arg_is_infinite(request_arg(q, 2)))
             reply_error(&s->reply, "ERR increment would produce NaN or Infinity");
@@ -109,7 +109,7 @@ void counter_incrbyfloat(struct resp_session *s, const struct request *q)
 
 void counter_get(struct resp_session *s, const struct request *q)
 {
-    struct seen reading;
+    struct read_result reading;
     struct buffer text = { 0 };
     if (value_read(s, q, &reading, &text)) reply_value(s, &reading, &text);
     if (text.ptr) buffer_release(&text);
@@ -139,7 +139,7 @@ struct values_reply {
 static bool visit_value(struct resp_session *s, struct key key, void *context)
 {
     struct values_reply *values = context;
-    struct seen reading;
+    struct read_result reading;
     const enum err err = string_read(s, key, &reading, &values->text);
     if (err != ERR_OK) s->reply.out->len = values->start;
     if (!succeeded(s, err)) return false;
@@ -149,7 +149,7 @@ static bool visit_value(struct resp_session *s, struct key key, void *context)
 
 static bool visit_existence(struct resp_session *s, struct key key, void *context)
 {
-    struct seen reading;
+    struct read_result reading;
     REQUIRE(command_stat(&s->context, key, &reading) == ERR_OK);
     *(uint64_t *)context += reading.exists;
     return true;

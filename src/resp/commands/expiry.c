@@ -27,7 +27,7 @@ static void reply_bad_time(struct resp_session *s, const struct request *q)
 __attribute__((cold, noinline)) static void keep_newer_expiry(struct resp_session *s, const struct request *q,
                                                               struct time_format format, struct change *change)
 {
-    struct seen reading;
+    struct read_result reading;
     if (command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &reading) != ERR_OK) return;
     if (!reading.exists || reading.expires_ms <= change->at_ms) return;
     if (reading.expires_ms - change->at_ms <= s->service->input_delay_ms + (uint64_t)format.unit_ms)
@@ -41,7 +41,7 @@ static bool set_expiry(struct resp_session *s, const struct request *q, struct t
     int64_t now_ms = format.is_absolute ? 0 : (int64_t)status_clock_ms(s->service), ms, end_ms;
     if (__builtin_mul_overflow(number, format.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms))
         return false;
-    change->life = format.is_absolute || ms <= 0 ? LIFE_ENDS : LIFE_LASTS;
+    change->ttl = format.is_absolute || ms <= 0 ? TTL_CHANGE_AT : TTL_CHANGE_AFTER;
     change->at_ms = ms > 0 ? (uint64_t)ms : 0;
     if (format.is_absolute && s->service->input == INPUT_DELAYED) keep_newer_expiry(s, q, format, change);
     return true;
@@ -77,7 +77,7 @@ bool expiry_apply(struct resp_session *s, const struct request *q, const struct 
     };
     if (e->option == EXPIRY_NONE) return true;
     if (e->option > EXPIRY_PXAT) {
-        change->life = e->option == EXPIRY_PERSIST ? LIFE_FOREVER : LIFE_KEEP;
+        change->ttl = e->option == EXPIRY_PERSIST ? TTL_CHANGE_PERSIST : TTL_CHANGE_KEEP;
         return true;
     }
     int64_t number;
@@ -95,23 +95,23 @@ static bool conditions_read(struct resp_session *s, const struct request *q, uin
     for (uint32_t i = 3; i < q->argc; i++) {
         struct bytes word = request_arg(q, i);
         if (arg_is(word, "nx")) {
-            all |= IF_IMMORTAL;
+            all |= IF_NO_TTL;
         } else if (arg_is(word, "xx")) {
-            all |= IF_MORTAL;
+            all |= IF_HAS_TTL;
         } else if (arg_is(word, "gt")) {
-            all |= IF_ENDS_LATER;
+            all |= IF_EXPIRES_LATER;
         } else if (arg_is(word, "lt")) {
-            all |= IF_ENDS_SOONER;
+            all |= IF_EXPIRES_SOONER;
         } else {
             reply_errorf(&s->reply, "ERR Unsupported option %.*s", reply_shown(word, 512), (const char *)word.ptr);
             return false;
         }
     }
-    if (all & IF_IMMORTAL && all != IF_IMMORTAL) {
+    if (all & IF_NO_TTL && all != IF_NO_TTL) {
         reply_error(&s->reply, "ERR NX and XX, GT or LT options at the same time are not compatible");
         return false;
     }
-    if (all & IF_ENDS_LATER && all & IF_ENDS_SOONER) {
+    if (all & IF_EXPIRES_LATER && all & IF_EXPIRES_SOONER) {
         reply_error(&s->reply, "ERR GT and LT options at the same time are not compatible");
         return false;
     }
@@ -129,7 +129,7 @@ static inline void change_ttl(struct resp_session *s, const struct request *q, c
 
 static void expire(struct resp_session *s, const struct request *q, struct time_format format)
 {
-    struct change change = { .kind = CHANGE_LIFE, .any_type = true };
+    struct change change = { .kind = CHANGE_TTL, .any_type = true };
     int64_t number;
     if (!conditions_read(s, q, &change.conditions) || !read_integer(s, request_arg(q, 2), &number)) return;
     if (!set_expiry(s, q, format, number, &change)) {
@@ -161,7 +161,7 @@ void expiry_pexpireat(struct resp_session *s, const struct request *q)
 
 void expiry_persist(struct resp_session *s, const struct request *q)
 {
-    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER, .any_type = true };
+    const struct change change = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST, .any_type = true };
     change_ttl(s, q, &change);
 }
 
@@ -170,7 +170,7 @@ void expiry_persist(struct resp_session *s, const struct request *q)
 /* Replies with the expiry time or the TTL. Seconds are rounded as in Redis. */
 static void reply_expiry(struct resp_session *s, const struct request *q, struct time_format format)
 {
-    struct seen reading;
+    struct read_result reading;
     if (!key_lookup(s, q, &reading)) return;
     if (!reading.exists || reading.expires_ms == 0) {
         reply_integer(&s->reply, reading.exists ? -1 : -2);

@@ -58,7 +58,7 @@ static void put_part(struct reply *r, const struct view *view, const struct expl
     reply_bulk_text(r, "node");
     put_node(r, view, &part->replica);
     put_amount(r, "net", part->net);
-    put_amount(r, "base", (struct amount){ .whole = part->base });
+    put_amount(r, "base", (struct amount){ .whole = part->cleared });
     put_amount(r, "counts", part->counts);
     reply_bulk_text(r, "seq");
     reply_integer(r, (int64_t)part->seq);
@@ -68,7 +68,7 @@ static void put_explanation(struct resp_session *s, struct bytes name, const str
 {
     struct reply *r = &s->reply;
     const struct view *view = s->service->ops->view(s->service->server);
-    const bool has_ttl = e->seen.expires_ms > 0;
+    const bool has_ttl = e->reading.expires_ms > 0;
     char text[AMOUNT_TEXT_BYTES];
     reply_map(r, has_ttl ? 6 : 5);
     reply_bulk_text(r, "name");
@@ -78,7 +78,7 @@ static void put_explanation(struct resp_session *s, struct bytes name, const str
     reply_bulk_text(r, amount_text(e->value, text));
     if (has_ttl) {
         reply_bulk_text(r, "expires_at_ms");
-        reply_integer(r, (int64_t)e->seen.expires_ms);
+        reply_integer(r, (int64_t)e->reading.expires_ms);
     }
     if (e->is_assigned) {
         put_amount(r, "assigned", e->assigned);
@@ -99,7 +99,7 @@ void quipu_explain(struct resp_session *s, const struct request *q)
     if (!succeeded(s, command_explain(&s->context, request_key(q), &e))) return;
     if (explanation_is_of_number(&e)) {
         put_explanation(s, name, &e);
-    } else if (e.seen.exists) {
+    } else if (e.reading.exists) {
         reply_refused(s, ERR_WRONG_TYPE);
     } else {
         reply_null(&s->reply);
@@ -123,7 +123,7 @@ void keys_memory(struct resp_session *s, const struct request *q)
     }
     struct explanation e;
     if (!succeeded(s, command_explain(&s->context, command_key(&s->context, name), &e))) return;
-    if (e.seen.exists)
+    if (e.reading.exists)
         reply_integer(&s->reply, (int64_t)e.bytes);
     else
         reply_null(&s->reply);

@@ -41,7 +41,7 @@ void hash_hincrby(struct resp_session *s, const struct request *q)
 void hash_hincrbyfloat(struct resp_session *s, const struct request *q)
 {
     struct decimal_field field = { .name = request_arg(q, 2) };
-    struct seen hash;
+    struct read_result hash;
     enum err err = decimal_parse(request_arg(q, 3), &field.number);
     if (err != ERR_OK && arg_is_infinite(request_arg(q, 3))) {
         reply_error(&s->reply, "ERR value is NaN or Infinity");
@@ -66,7 +66,7 @@ static bool write_fields(struct resp_session *s, const struct request *q, struct
 {
     const bool is_set = write.kind == CHANGE_SET;
     uint32_t count;
-    struct seen hash;
+    struct read_result hash;
     struct member_value *fields = fields_read(s, q, is_set, &count);
     if (!fields) return false;
     const enum err err = command_fields_write(&s->context, request_key(q), &write, fields, count, &hash);
@@ -109,7 +109,7 @@ void hash_hmset(struct resp_session *s, const struct request *q)
 static bool read_fields(struct resp_session *s, const struct request *q, struct member_value *fields, uint32_t count,
                         struct buffer *text)
 {
-    struct seen hash;
+    struct read_result hash;
     return succeeded(s, command_fields_read(&s->context, request_key(q), fields, count, text, &hash));
 }
 
@@ -133,8 +133,8 @@ void hash_hstrlen(struct resp_session *s, const struct request *q)
     struct buffer text = { 0 };
     struct decimal_text room;
     if (read_fields(s, q, &field, 1, &text)) {
-        const struct seen reading = { .value = field.value, .exists = field.exists, .form = field.form };
-        reply_integer(&s->reply, (int64_t)seen_bytes(&reading, &text, &room).len);
+        const struct read_result reading = { .value = field.value, .exists = field.exists, .form = field.form };
+        reply_integer(&s->reply, (int64_t)reading_bytes(&reading, &text, &room).len);
     }
     buffer_release(&text);
 }
@@ -154,7 +154,7 @@ void hash_hmget(struct resp_session *s, const struct request *q)
 
 void hash_hlen(struct resp_session *s, const struct request *q)
 {
-    struct seen hash;
+    struct read_result hash;
     if (succeeded(s, command_fields_get(&s->context, request_key(q), NULL, 0, &hash)))
         reply_integer(&s->reply, hash.exists ? hash.value : 0);
 }

@@ -15,7 +15,7 @@ void hll_pfadd(struct resp_session *s, const struct request *q)
     for (uint32_t i = 0; elements && i < count; i++) elements[i] = request_arg(q, 2 + i);
     const struct hll_write write = { .elements = elements, .count = count };
     bool has_changed = false;
-    struct seen key;
+    struct read_result key;
     if (succeeded(s, elements ? command_hll_write(&s->context, request_key(q), &write, &has_changed, &key) : ERR_NOMEM))
         reply_integer(&s->reply, has_changed);
     if (elements != few) mem_free(elements);
@@ -25,7 +25,7 @@ void hll_pfadd(struct resp_session *s, const struct request *q)
 static bool read_union(struct resp_session *s, const struct request *q, uint32_t first, struct hll *h)
 {
     for (uint32_t i = first; i < q->argc; i++) {
-        struct seen key;
+        struct read_result key;
         if (!succeeded(s, command_hll_read(&s->context, command_key(&s->context, request_arg(q, i)), h, &key)))
             return false;
     }
@@ -40,7 +40,7 @@ static void count_union(struct resp_session *s, const struct request *q)
 
 void hll_pfcount(struct resp_session *s, const struct request *q)
 {
-    struct seen key;
+    struct read_result key;
     if (q->argc > 2)
         count_union(s, q);
     else if (succeeded(s, command_hll_count(&s->context, command_key(&s->context, request_arg(q, 1)), &key)))
@@ -51,7 +51,7 @@ static void merge_into_first(struct resp_session *s, const struct request *q, co
 {
     const struct key target = command_key(&s->context, request_arg(q, 1));
     bool has_changed;
-    struct seen key;
+    struct read_result key;
     if (succeeded(s,
                   command_hll_write(&s->context, target, &(struct hll_write){ .sketch = sketch }, &has_changed, &key)))
         reply_ok(&s->reply);
@@ -61,7 +61,7 @@ static void merge_into_first(struct resp_session *s, const struct request *q, co
 void hll_pfmerge(struct resp_session *s, const struct request *q)
 {
     struct hll sources = { 0 };
-    struct seen target;
+    struct read_result target;
     if (succeeded(s, command_hll_read(&s->context, command_key(&s->context, request_arg(q, 1)), NULL, &target)) &&
         read_union(s, q, 2, &sources))
         merge_into_first(s, q, &sources);
@@ -79,7 +79,7 @@ void quipu_pfload(struct resp_session *s, const struct request *q)
 void quipu_pfdump(struct resp_session *s, const struct request *q)
 {
     struct hll sketch = { 0 };
-    struct seen key;
+    struct read_result key;
     uint8_t string[HLL_STRING_BYTES_MAX];
     if (!succeeded(s, command_hll_read(&s->context, request_key(q), &sketch, &key))) return;
     if (key.exists && key.type != KEY_HYPERLOGLOG)

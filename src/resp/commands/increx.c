@@ -118,7 +118,7 @@ static bool increx_read(struct resp_session *s, const struct request *q, struct 
         return false;
     }
     change->saturate = x->saturates;
-    if (x->only_new) change->life_conditions = IF_IMMORTAL;
+    if (x->only_new) change->ttl_conditions = IF_NO_TTL;
     return expiry_apply(s, q, &x->expiry, change);
 }
 

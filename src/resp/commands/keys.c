@@ -90,13 +90,13 @@ void keys_del(struct resp_session *s, const struct request *q)
 
 void keys_type(struct resp_session *s, const struct request *q)
 {
-    struct seen reading;
+    struct read_result reading;
     if (key_lookup(s, q, &reading)) reply_status(&s->reply, reading.exists ? key_types[reading.type].name : "none");
 }
 
 #define EMBEDDED_BYTES_MAX 44u /* Redis calls shorter text embstr */
 
-static const char *encoding_of(const struct seen *reading, const struct buffer *text)
+static const char *encoding_of(const struct read_result *reading, const struct buffer *text)
 {
     if (reading->form == VALUE_INTEGER) return key_types[reading->type].encoding;
     return text->len <= EMBEDDED_BYTES_MAX ? "embstr" : "raw";
@@ -105,7 +105,7 @@ static const char *encoding_of(const struct seen *reading, const struct buffer *
 void keys_encoding(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 2);
-    struct seen reading;
+    struct read_result reading;
     struct buffer text = { 0 };
     if (succeeded(s, command_read(&s->context, command_key(&s->context, name), &reading, &text))) {
         if (reading.exists)

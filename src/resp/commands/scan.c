@@ -28,7 +28,7 @@ struct matcher {
     uint32_t types;
 };
 
-static bool match_name(void *context, struct bytes name, const struct seen *reading)
+static bool match_name(void *context, struct bytes name, const struct read_result *reading)
 {
     struct matcher *m = context;
     if (m->names_left == 0 || glob_filter_must_yield(m->filter)) return false;
@@ -165,7 +165,7 @@ static enum err match_members(struct resp_session *s, struct key key, const stru
     if (left > SCAN_CELLS_MAX) left = SCAN_CELLS_MAX;
     enum err err;
     do {
-        struct seen reading;
+        struct read_result reading;
         err = command_scan_members(&s->context, key, format->type, is_whole ? WHOLE_MEMBERS_MAX : 1, &page, &reading);
         for (struct member_value member; err == ERR_OK && member_page_next(&page, &member); left--)
             format->match(filter, &member);
@@ -181,7 +181,7 @@ static enum err match_members(struct resp_session *s, struct key key, const stru
 static void scan_members(struct resp_session *s, const struct request *q, const struct scan_format *format)
 {
     struct scan scan;
-    struct seen reading;
+    struct read_result reading;
     if (!scan_begin(s, request_arg(q, 2), &scan)) return;
     if (!succeeded(s, command_peek(&s->context, request_key(q), &reading))) return;
     if (reading.type == format->type && !scan_read(s, q, true, &scan)) return;
@@ -235,7 +235,7 @@ static void match_scored(struct glob_filter *filter, const struct member_value *
 static enum err match_all_scored(struct resp_session *s, struct key key)
 {
     struct scored_page *page = &s->incremental.scored;
-    struct seen set;
+    struct read_result set;
     const struct sorted_range all = { RANGE_BY_RANK, .high.rank = -1, .defers = true };
     enum err err = command_range_read(&s->context, key, &all, page, &set);
     for (; err == ERR_OK; err = scored_page_turn(page)) {

@@ -23,7 +23,7 @@ static struct member_value *members_read(struct resp_session *s, const struct re
 static void write_members(struct resp_session *s, const struct request *q, struct set_write write)
 {
     struct member_value one, *members = members_read(s, q, &one);
-    struct seen set;
+    struct read_result set;
     if (!members) return;
     const enum err err = command_set_write(&s->context, request_key(q), &write, members, q->argc - 2, &set);
     int64_t changed = 0;
@@ -47,7 +47,7 @@ void set_srem(struct resp_session *s, const struct request *q)
 
 void set_scard(struct resp_session *s, const struct request *q)
 {
-    struct seen set;
+    struct read_result set;
     if (succeeded(s, command_set_contains(&s->context, request_key(q), NULL, 0, &set)))
         reply_integer(&s->reply, set.exists ? set.value : 0);
 }
@@ -55,7 +55,7 @@ void set_scard(struct resp_session *s, const struct request *q)
 void set_sismember(struct resp_session *s, const struct request *q)
 {
     struct member_value member = { .name = request_arg(q, 2) };
-    struct seen set;
+    struct read_result set;
     if (succeeded(s, command_set_contains(&s->context, request_key(q), &member, 1, &set)))
         reply_integer(&s->reply, member.exists);
 }
@@ -63,7 +63,7 @@ void set_sismember(struct resp_session *s, const struct request *q)
 void set_smismember(struct resp_session *s, const struct request *q)
 {
     struct member_value one, *members = members_read(s, q, &one);
-    struct seen set;
+    struct read_result set;
     if (members && succeeded(s, command_set_contains(&s->context, request_key(q), members, q->argc - 2, &set))) {
         reply_array(&s->reply, q->argc - 2);
         for (uint32_t i = 0; i < q->argc - 2; i++) reply_integer(&s->reply, members[i].exists);

@@ -196,7 +196,7 @@ static void zrange(struct resp_session *s, const struct request *q, struct sorte
 {
     struct range_options options = { .may_choose = may_choose };
     if (!read_range(s, q, &options, &range)) return;
-    struct seen set;
+    struct read_result set;
     const enum err err = command_range_read(&s->context, request_key(q), &range, &s->incremental.scored, &set);
     if (!is_deferred(s, q, err)) reply_scored(s, err, options.has_scores ? layout_with_scores(s) : LAYOUT_NAMES);
 }
@@ -247,7 +247,7 @@ void zset_zrangestore(struct resp_session *s, const struct request *q)
 
 /* False if the reply is an error, or comes later. */
 static bool locate(struct resp_session *s, const struct request *q, const struct sorted_range *range,
-                   struct rank_span *ret_span, struct seen *ret_set)
+                   struct rank_span *ret_span, struct read_result *ret_set)
 {
     const enum err err = command_range_locate(&s->context, request_key(q), range, ret_span, ret_set);
     return !is_deferred(s, q, err) && succeeded(s, err);
@@ -257,7 +257,7 @@ static void reply_count(struct resp_session *s, const struct request *q, enum ra
 {
     struct sorted_range range = range_of(s, kind, false);
     struct rank_span span;
-    struct seen set;
+    struct read_result set;
     if (read_bounds(s, q, &range) && locate(s, q, &range, &span, &set)) reply_integer(&s->reply, span.count);
 }
 
@@ -275,7 +275,7 @@ static void reply_rank(struct resp_session *s, const struct request *q, bool is_
 {
     struct sorted_range range = range_of(s, RANGE_OF_MEMBER, false);
     struct rank_span span;
-    struct seen set;
+    struct read_result set;
     const bool has_score = q->argc > 3;
     if (q->argc > 4) {
         reply_errorf(&s->reply, "ERR wrong number of arguments for '%s' command", q->command->name);

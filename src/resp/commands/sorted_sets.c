@@ -63,7 +63,7 @@ static const char *zadd_error(uint32_t options, uint32_t arguments)
 static bool write_list(struct resp_session *s, const struct request *q, const struct score_write *write,
                        const struct member_list *list)
 {
-    struct seen set;
+    struct read_result set;
     const enum err err = command_scores_write(&s->context, request_key(q), write, list->items, list->count, &set);
     if (err == ERR_NOT_NUMBER)
         reply_error(&s->reply, "ERR resulting score is not a number (NaN)");
@@ -136,7 +136,7 @@ bool zset_would_create(struct resp_session *s, const struct request *q)
 static void reply_scores(struct resp_session *s, const struct request *q, bool is_array)
 {
     struct member_list list;
-    struct seen set;
+    struct read_result set;
     if (!list_read(s, q, 2, false, &list)) return;
     if (succeeded(s, command_scores_get(&s->context, request_key(q), list.items, list.count, &set))) {
         if (is_array) reply_array(&s->reply, list.count);
@@ -162,7 +162,7 @@ void zset_zmscore(struct resp_session *s, const struct request *q)
 
 void zset_zcard(struct resp_session *s, const struct request *q)
 {
-    struct seen set;
+    struct read_result set;
     if (succeeded(s, command_scores_get(&s->context, request_key(q), NULL, 0, &set)))
         reply_integer(&s->reply, set.exists ? set.value : 0);
 }

@@ -4,10 +4,10 @@
 
 void text_strlen(struct resp_session *s, const struct request *q)
 {
-    struct seen reading;
+    struct read_result reading;
     struct buffer text = { 0 };
     struct decimal_text room;
-    if (value_read(s, q, &reading, &text)) reply_integer(&s->reply, (int64_t)seen_bytes(&reading, &text, &room).len);
+    if (value_read(s, q, &reading, &text)) reply_integer(&s->reply, (int64_t)reading_bytes(&reading, &text, &room).len);
     buffer_release(&text);
 }
 
@@ -26,11 +26,11 @@ void text_getrange(struct resp_session *s, const struct request *q)
 {
     int64_t first, last;
     if (!read_integer(s, request_arg(q, 2), &first) || !read_integer(s, request_arg(q, 3), &last)) return;
-    struct seen reading;
+    struct read_result reading;
     struct buffer text = { 0 };
     struct decimal_text room;
     if (value_read(s, q, &reading, &text))
-        reply_bulk(&s->reply, range_of(seen_bytes(&reading, &text, &room), first, last));
+        reply_bulk(&s->reply, range_of(reading_bytes(&reading, &text, &room), first, last));
     buffer_release(&text);
 }
 

@@ -6,7 +6,7 @@
 #include "resp/commands/counter.h"
 
 /* `text` comes from command_read or a change. Replies with null unless the key holds a scalar. */
-static inline void reply_value(struct resp_session *s, const struct seen *reading, const struct buffer *text)
+static inline void reply_value(struct resp_session *s, const struct read_result *reading, const struct buffer *text)
 {
     if (!reading->exists || reading->type != KEY_COUNTER)
         reply_null(&s->reply);
@@ -28,7 +28,7 @@ void reply_decimal_refused(struct resp_session *s, enum err err);
 void reply_bulk_decimal(struct reply *r, decimal number);
 
 /* command_read, which also gives a HyperLogLog as text. */
-MUST_USE static inline enum err string_read(struct resp_session *s, struct key key, struct seen *ret_reading,
+MUST_USE static inline enum err string_read(struct resp_session *s, struct key key, struct read_result *ret_reading,
                                             struct buffer *text)
 {
     const enum err err = command_read(&s->context, key, ret_reading, text);
@@ -38,7 +38,7 @@ MUST_USE static inline enum err string_read(struct resp_session *s, struct key k
 }
 
 /* Reads the first argument's key; the caller releases *text. False after an error reply. */
-static inline bool value_read(struct resp_session *s, const struct request *q, struct seen *ret_reading,
+static inline bool value_read(struct resp_session *s, const struct request *q, struct read_result *ret_reading,
                               struct buffer *text)
 {
     const enum err err = string_read(s, request_key(q), ret_reading, text);

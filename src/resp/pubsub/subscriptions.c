@@ -147,7 +147,7 @@ static void on_notification(void *context, const struct notification *notificati
     const struct bytes name = bytes_of(counter->name, counter->name_len);
     if (!command_authorize_key(&s->context, name)) return;
     const uint32_t classes = atomic_load_explicit(status_notify_classes(s->service), memory_order_relaxed);
-    const uint32_t count = notify_events(classes, notification->events, counter->seen.exists, events);
+    const uint32_t count = notify_events(classes, notification->events, counter->reading.exists, events);
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes event = bytes_of_text(events[i]);
         if (notify_is_enabled(classes, NOTIFY_KEYSPACE)) deliver_event(s, KEYSPACE, counter->db, name, event);

@@ -124,14 +124,14 @@ static void test_whoever_takes_every_digest_knows_what_the_teller_knows(void **s
         tell(&p, REPLICA_NONE, &whole);
         for (int step = 0; step < 50; step++) {
             uint32_t number = (uint32_t)random_below(&random, 20);
-            const struct known *known = replicas_known(p.here, intern(p.here, number));
+            const struct replica_version *known = replicas_version(p.here, intern(p.here, number));
             uint64_t to = known->known + random_below(&random, 10);
             raise_to(p.here, number, to, known->durable + random_below(&random, to - known->durable + 1));
             if (random_below(&random, 3) == 0) tell(&p, intern(p.here, (uint32_t)random_below(&random, 20)), &whole);
         }
         tell(&p, REPLICA_NONE, &whole);
         for (uint32_t number = 0; number < 20; number++) {
-            const struct known *known = replicas_known(p.here, intern(p.here, number));
+            const struct replica_version *known = replicas_version(p.here, intern(p.here, number));
             assert_int_equal(claim(&p, number).known, known->known);
             assert_int_equal(claim(&p, number).durable, known->durable);
         }
@@ -142,7 +142,7 @@ static void test_whoever_takes_every_digest_knows_what_the_teller_knows(void **s
 static enum err take_item(struct pair *p, bool whole, struct id128 id, uint64_t known, uint64_t durable)
 {
     struct buffer body = { 0 };
-    struct digest_item item = { .replica = id, .known = known, .durable = durable, .nonce = 1, .firm = 1 };
+    struct digest_item item = { .replica = id, .known = known, .durable = durable, .nonce = 1, .finalized = 1 };
     digest_begin(&body, whole);
     digest_put(&body, &item);
     struct fenced f = fenced_copy(buffer_view(&body));

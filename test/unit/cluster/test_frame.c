@@ -230,7 +230,7 @@ static void test_digests_and_wants_come_in_whole_items(void **state)
         uint32_t count = 0;
         while (sound && digest_next(&items, &back)) {
             assert_true(id128_equal(&back.replica, &item.replica) && back.known == 9 && back.durable == 8);
-            assert_true(back.nonce == 7 && back.firm == 5 && back.pledged == 6 && back.print == 4);
+            assert_true(back.nonce == 7 && back.finalized == 5 && back.voted == 6 && back.print == 4);
             count++;
         }
         assert_int_equal(count, sound ? len / DIGEST_ITEM_BYTES : 0);
@@ -264,7 +264,7 @@ static const uint8_t trail_bytes[] = {
     0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11, /* from 40 on */
 };
 
-static enum err read_trail(struct bytes body, struct trail_item *ret_item, struct trail *ret_trail)
+static enum err read_trail(struct bytes body, struct trail_item *ret_item, struct incarnation_history *ret_trail)
 {
     struct fenced f = fenced_copy(body);
     struct reader items;
@@ -278,25 +278,25 @@ static enum err read_trail(struct bytes body, struct trail_item *ret_item, struc
 static void test_the_example_of_a_trail(void **state)
 {
     (void)state;
-    struct trail trail = { 0 }, back = { 0 };
+    struct incarnation_history trail = { 0 }, back = { 0 };
     struct trail_item item = { .replica = example_hello().replica, .known = 43, .asks = true }, item_back;
     struct buffer body = { 0 };
-    assert_ok(trail_extend(&trail, 0, 0x0102030405060708));
-    assert_ok(trail_extend(&trail, 40, 0x1122334455667788));
-    trail_set_firm(&trail, 40);
-    trail_set_pledged(&trail, 41);
+    assert_ok(incarnations_extend(&trail, 0, 0x0102030405060708));
+    assert_ok(incarnations_extend(&trail, 40, 0x1122334455667788));
+    incarnations_set_finalized(&trail, 40);
+    incarnations_set_voted(&trail, 41);
     trail_put(&body, &item, &trail);
     assert_int_equal(body.len, sizeof trail_bytes);
     assert_memory_equal(body.ptr, trail_bytes, sizeof trail_bytes);
     assert_ok(read_trail(buffer_view(&body), &item_back, &back));
     assert_true(id128_equal(&item_back.replica, &item.replica) && item_back.asks);
-    assert_true(item_back.known == 43 && item_back.gone == 0 && back.firm == 40 && back.pledged == 41 &&
+    assert_true(item_back.known == 43 && item_back.gone == 0 && back.finalized == 40 && back.voted == 41 &&
                 back.count == 2);
-    assert_memory_equal(back.boots, trail.boots, 2 * sizeof *back.boots);
-    trail_release(&back);
+    assert_memory_equal(back.incarnations, trail.incarnations, 2 * sizeof *back.incarnations);
+    incarnations_release(&back);
     for (size_t len = 0; len < body.len; len++)
         assert_err(read_trail(bytes_of(body.ptr, len), &item_back, &back), ERR_CORRUPT);
-    trail_release(&trail);
+    incarnations_release(&trail);
     buffer_release(&body);
 }
 
@@ -305,11 +305,11 @@ static enum err read_spoilt_trail(size_t at, uint8_t value)
 {
     uint8_t spoilt[sizeof trail_bytes];
     struct trail_item item;
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     memcpy(spoilt, trail_bytes, sizeof spoilt);
     spoilt[at] = value;
     enum err err = read_trail(bytes_of(spoilt, sizeof spoilt), &item, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     return err;
 }
 
@@ -324,33 +324,33 @@ static void test_a_trail_that_cannot_be_is_damage(void **state)
     assert_err(read_spoilt_trail(50, 0x28), ERR_CORRUPT);
     assert_err(read_spoilt_trail(50, 0x29), ERR_CORRUPT);
     struct buffer body = { 0 };
-    struct trail longest = { 0 }, back = { 0 };
+    struct incarnation_history longest = { 0 }, back = { 0 };
     struct trail_item item = { .replica = { { 1 } } };
-    for (uint64_t i = 0; i < TRAIL_BOOTS_MAX; i++) assert_ok(trail_extend(&longest, 5 * i, i + 1));
+    for (uint64_t i = 0; i < INCARNATIONS_MAX; i++) assert_ok(incarnations_extend(&longest, 5 * i, i + 1));
     trail_put(&body, &item, &longest);
     assert_ok(read_trail(buffer_view(&body), &item, &back));
-    assert_int_equal(back.count, TRAIL_BOOTS_MAX);
-    trail_release(&back);
-    body.ptr[49] = TRAIL_BOOTS_MAX + 1;
-    buffer_u64(&body, 5 * TRAIL_BOOTS_MAX);
+    assert_int_equal(back.count, INCARNATIONS_MAX);
+    incarnations_release(&back);
+    body.ptr[49] = INCARNATIONS_MAX + 1;
+    buffer_u64(&body, 5 * INCARNATIONS_MAX);
     buffer_u64(&body, 1);
     assert_err(read_trail(buffer_view(&body), &item, &back), ERR_CORRUPT);
     buffer_clear(&body);
     item.replica = (struct id128){ 0 };
     trail_put(&body, &item, &longest);
     assert_err(read_trail(buffer_view(&body), &item, &back), ERR_CORRUPT);
-    trail_release(&longest);
+    incarnations_release(&longest);
     buffer_release(&body);
 }
 
 static enum err trail_in_memory(void *context)
 {
     struct trail_item item;
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     struct reader items;
     reader_init(&items, *(const struct bytes *)context);
     enum err err = trail_next(&items, &item, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     return err;
 }
 

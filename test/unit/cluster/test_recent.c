@@ -16,7 +16,7 @@ static void note(struct fixture *f, struct recent *r, const char *name, uint64_t
     struct bytes bytes = bytes_of_text(name);
     struct entry entry = { .seq = seq, .net = (int128)seq * 10 };
     cell_ref cell;
-    assert_ok(keyspace_join(f->keyspace, THEIRS, hash_of(f, bytes), bytes, &entry, &cell));
+    assert_ok(keyspace_merge(f->keyspace, THEIRS, hash_of(f, bytes), bytes, &entry, &cell));
     recent_add(r, seq, cell);
 }
 
@@ -32,15 +32,15 @@ static const char *delta(struct fixture *f, const struct recent *r, uint64_t fro
     struct bytes name;
     struct entry entry;
     assert_ok(block_open(&reader, buffer_view(&out)));
-    assert_int_equal(reader.head.kind, BLOCK_DELTA);
-    const struct trail *trail = replicas_trail(f->replicas, THEIRS);
-    assert_true(reader.head.nonce == trail_nonce_at(trail, from + 1) &&
-                reader.head.base == trail_nonce_at(trail, from));
-    assert_true(reader.head.firm == trail->firm);
-    assert_int_equal(reader.head.from, from);
-    assert_int_equal(reader.head.to, *ret_to);
+    assert_int_equal(reader.header.kind, BLOCK_DELTA);
+    const struct incarnation_history *trail = replicas_history(f->replicas, THEIRS);
+    assert_true(reader.header.incarnation_id == incarnations_writer_at(trail, from + 1) &&
+                reader.header.prev_incarnation_id == incarnations_writer_at(trail, from));
+    assert_true(reader.header.finalized == trail->finalized);
+    assert_int_equal(reader.header.from, from);
+    assert_int_equal(reader.header.to, *ret_to);
     struct id128 id = fixture_id(THEIRS);
-    assert_true(id128_equal(&reader.head.replica, &id));
+    assert_true(id128_equal(&reader.header.replica, &id));
     size_t at = 0;
     enum err err;
     text[0] = '\0';
@@ -125,7 +125,7 @@ static void test_a_cut_delta_goes_as_far_as_its_last_entry(void **state)
 
 static void boot_begins(struct fixture *f, uint64_t start, uint64_t nonce)
 {
-    assert_ok(trail_extend(replicas_trail(f->replicas, THEIRS), start, nonce));
+    assert_ok(incarnations_extend(replicas_history(f->replicas, THEIRS), start, nonce));
 }
 
 /* A delta is what one boot wrote, so that (seq, nonce) says which history it goes on from. */
@@ -146,7 +146,7 @@ static void test_a_delta_ends_where_another_boot_begins(void **state)
     note(&f, &r, "d", 5);
     boot_begins(&f, 5, 73);
     note(&f, &r, "d", 6);
-    trail_set_firm(replicas_trail(f.replicas, THEIRS), 4);
+    incarnations_set_finalized(replicas_history(f.replicas, THEIRS), 4);
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "a@1 b@3");
     assert_int_equal(to, 3);
     assert_string_equal(delta(&f, &r, 2, 1000, &to), "b@3");
@@ -253,7 +253,7 @@ static void test_without_memory_it_forgets_instead(void **state)
     struct entry entry = { .seq = 500, .net = 5000 };
     cell_ref cell;
     struct bytes b = bytes_of_text("b");
-    assert_ok(keyspace_join(f.keyspace, THEIRS, hash_of(&f, b), b, &entry, &cell));
+    assert_ok(keyspace_merge(f.keyspace, THEIRS, hash_of(&f, b), b, &entry, &cell));
     mem_fail_at(1);
     recent_add(&r, 500, cell);
     mem_fail_at(0);

@@ -17,7 +17,7 @@
 struct transfer {
     struct fixture server, receiver;
     struct sweep *sweep;
-    struct block_head last[REPLICAS + 1]; /* the newest block of each replica; `to` is what the receiver knows */
+    struct block_header last[REPLICAS + 1]; /* the newest block of each replica; `to` is what the receiver knows */
     uint32_t blocks;
     int64_t shown[NAMES]; /* last seen at the receiver */
 };
@@ -49,19 +49,20 @@ static void take_block(struct transfer *t, struct bytes block)
     struct entry entry;
     enum err err;
     assert_ok(block_open(&reader, block));
-    uint32_t replica = replicas_find(t->receiver.replicas, &reader.head.replica);
+    uint32_t replica = replicas_find(t->receiver.replicas, &reader.header.replica);
     assert_in_range(replica, 1, REPLICAS);
-    assert_int_equal(reader.head.kind, BLOCK_DELTA);
-    assert_int_equal(reader.head.from, t->last[replica].to);
-    const struct trail *trail = replicas_trail(t->server.replicas, replica);
-    assert_true(reader.head.nonce == trail_nonce_at(trail, reader.head.from + 1));
-    assert_true(reader.head.to <= trail_end_after(trail, reader.head.from));
-    assert_true(reader.head.base == trail_nonce_at(trail, reader.head.from) && reader.head.firm == trail->firm);
-    t->last[replica] = reader.head;
+    assert_int_equal(reader.header.kind, BLOCK_DELTA);
+    assert_int_equal(reader.header.from, t->last[replica].to);
+    const struct incarnation_history *trail = replicas_history(t->server.replicas, replica);
+    assert_true(reader.header.incarnation_id == incarnations_writer_at(trail, reader.header.from + 1));
+    assert_true(reader.header.to <= incarnations_end_after(trail, reader.header.from));
+    assert_true(reader.header.prev_incarnation_id == incarnations_writer_at(trail, reader.header.from) &&
+                reader.header.finalized == trail->finalized);
+    t->last[replica] = reader.header;
     t->blocks++;
     while ((err = block_next(&reader, t->receiver.replicas, &name, &entry)) == ERR_OK) {
         cell_ref cell = CELL_REF_NONE;
-        assert_ok(keyspace_join(t->receiver.keyspace, replica, hash_of(&t->receiver, name), name, &entry, &cell));
+        assert_ok(keyspace_merge(t->receiver.keyspace, replica, hash_of(&t->receiver, name), name, &entry, &cell));
     }
     assert_err(err, ERR_STALE);
 }
@@ -113,7 +114,7 @@ static void fill(struct transfer *t, uint32_t replica, uint64_t seq_to)
 
 static void boot_begins(struct transfer *t, uint32_t replica, uint64_t start, uint64_t nonce)
 {
-    assert_ok(trail_extend(replicas_trail(t->server.replicas, replica), start, nonce));
+    assert_ok(incarnations_extend(replicas_history(t->server.replicas, replica), start, nonce));
 }
 
 static void test_each_replica_goes_out_in_order_up_to_what_is_wanted(void **state)
@@ -141,7 +142,7 @@ static void test_each_replica_goes_out_in_order_up_to_what_is_wanted(void **stat
     assert_false(sweep_is_pending(t.sweep, THEIRS) || sweep_is_pending(t.sweep, OTHERS));
     for (uint32_t i = 0; i < 2; i++) {
         assert_int_equal(t.last[wants[i].replica].to, wants[i].to);
-        assert_int_equal(t.last[wants[i].replica].nonce, 70 + wants[i].replica);
+        assert_int_equal(t.last[wants[i].replica].incarnation_id, 70 + wants[i].replica);
     }
     assert_int_equal(get(&t.receiver, "c200").value, 201);
     assert_int_equal(get(&t.receiver, "c70").value, 71 + 71);
@@ -159,7 +160,7 @@ static void test_there_is_a_block_for_each_boot(void **state)
     fill(&t, THEIRS, 100);
     const uint64_t starts[] = { 0, 40, 100, 105, 110 };
     for (uint32_t i = 0; i < 5; i++) boot_begins(&t, THEIRS, starts[i], 70 + i);
-    trail_set_firm(replicas_trail(t.server.replicas, THEIRS), 41);
+    incarnations_set_finalized(replicas_history(t.server.replicas, THEIRS), 41);
     join(&t.server, THEIRS, "c7", 107, 8);
     serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = 20, .to = 107 }, 1);
     while (!walk(&t, 16)) continue;
@@ -167,7 +168,7 @@ static void test_there_is_a_block_for_each_boot(void **state)
     for (uint32_t i = 0; i < 4; i++) {
         assert_true(send_one(&t, 1 << 20) == (i == 3));
         assert_int_equal(t.last[THEIRS].to, ends[i]);
-        assert_int_equal(t.last[THEIRS].nonce, 70 + i);
+        assert_int_equal(t.last[THEIRS].incarnation_id, 70 + i);
     }
     assert_int_equal(get(&t.receiver, "c7").value, 8);
     transfer_release(&t);
@@ -179,10 +180,10 @@ static void join_bare(struct transfer *t, const char *name, uint64_t seq, struct
     const struct bytes text = bytes_of_text(name);
     cell_ref cell = CELL_REF_NONE;
     assert_non_null(entry.extras);
-    entry.extras->self_base.seq = seq;
-    assert_true(entry_is_bare(&entry));
-    assert_ok(keyspace_join_older(t->server.keyspace, THEIRS, hash_of(&t->server, text), text, &entry, older,
-                                  older_count, &cell));
+    entry.extras->self_baseline.seq = seq;
+    assert_true(entry_is_tombstone(&entry));
+    assert_ok(keyspace_merge_with_images(t->server.keyspace, THEIRS, hash_of(&t->server, text), text, &entry, older,
+                                         older_count, &cell));
 }
 
 /* Others have let go of what began and ended in a loose boot, and say so up to a seq. What was there before goes out.
@@ -198,7 +199,7 @@ static void test_what_may_come_back_is_sent_below_the_floor(void **state)
     join(&t.server, THEIRS, "since", 11, 1);
     join_bare(&t, "c7", 12, &(struct entry){ .seq = 8, .net = 8 }, 1);
     join_bare(&t, "since", 13, NULL, 0);
-    replicas_raise_floor(t.server.replicas, THEIRS, 13);
+    replicas_raise_gc_horizon(t.server.replicas, THEIRS, 13);
     serve(&t, &(struct sweep_want){ .replica = THEIRS, .to = 13, .has_floor = true }, 1);
     while (!walk(&t, 16)) continue;
     assert_false(send_one(&t, 1 << 20));

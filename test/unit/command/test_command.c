@@ -42,7 +42,7 @@ static void add_numbered(int from, int end)
 {
     for (int i = from; i < end; i++) {
         char name[16];
-        struct seen reading;
+        struct read_result reading;
         snprintf(name, sizeof name, "%d", i);
         assert_ok(command_add(&context, key(name), i, &reading));
     }
@@ -52,7 +52,7 @@ struct pages {
     uint32_t room, total, times[COUNTERS];
 };
 
-static bool page_add(void *argument, struct bytes name, const struct seen *reading)
+static bool page_add(void *argument, struct bytes name, const struct read_result *reading)
 {
     (void)name;
     struct pages *pages = argument;
@@ -120,7 +120,7 @@ static void expect_access(const struct user *user, const char *name, enum err re
     const struct named_amount item = { .name = bytes_of_text(name), .amount = 1 };
     struct explanation explanation;
     struct changed changed;
-    struct seen reading;
+    struct read_result reading;
     bool done;
     command_set_user(&context, user);
     expect_wait_commit(command_add(&context, key(name), 1, &reading), writes);
@@ -156,12 +156,12 @@ static void test_atomic_section_is_refused_at_its_start_or_not_at_all(void **sta
 {
     (void)state;
     struct keyspace *keyspace = fixture.service.keyspace;
-    const struct change set = { .kind = CHANGE_SET, .life = LIFE_LASTS, .at_ms = 1 };
+    const struct change set = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AFTER, .at_ms = 1 };
     struct changed changed;
     assert_ok(command_atomic_begin(&context, LOCKS_ALL, needs_ttls, NULL));
     const uint64_t start_ms = status_clock_ms(context.service);
     keyspace_set_clock(keyspace, (start_ms + 5) * 1000);
-    keyspace_refuse_deadlines(keyspace, true);
+    keyspace_refuse_ttls(keyspace, true);
     assert_ok(command_apply(&context, key("a"), &set, &changed));
     assert_int_equal(changed.after.expires_ms, start_ms + 1);
     command_atomic_suspend(&context);

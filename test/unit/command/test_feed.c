@@ -31,7 +31,7 @@ static const char *recorded(struct fixture *f, uint64_t *after)
     assert_ok(feed_read(keyspace_feed(f->keyspace), *after, 16, records, &count));
     for (uint32_t i = 0; i < count; i++) {
         struct listed one;
-        assert_true(keyspace_look(f->keyspace, &records[i], &one));
+        assert_true(keyspace_read_feed_key(f->keyspace, &records[i], &one));
         len += (size_t)snprintf(text + len, sizeof text - len, "%s%.*s", i > 0 ? " " : "", (int)one.name_len, one.name);
         for (uint32_t bit = 0; bit < 7; bit++) {
             if (records[i].events & 1u << bit)
@@ -114,18 +114,18 @@ static void test_each_command_has_its_event(void **state)
     (void)state;
     struct fixture f = fixture_with_feed();
     uint64_t after = 0;
-    const struct change set = { .kind = CHANGE_SET, .amount = 5, .life = LIFE_FOREVER },
+    const struct change set = { .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_PERSIST },
                         del = { .kind = CHANGE_DELETE }, drain = { .kind = CHANGE_DRAIN },
-                        persist = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER },
-                        expire = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = T0 + 5000 },
-                        late = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = T0 - 1 },
-                        set_with_ttl = { .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = T0 + 5000 },
-                        set_keep_ttl = { .kind = CHANGE_SET, .amount = 7, .life = LIFE_KEEP },
+                        persist = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST },
+                        expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = T0 + 5000 },
+                        late = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = T0 - 1 },
+                        set_with_ttl = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = T0 + 5000 },
+                        set_keep_ttl = { .kind = CHANGE_SET, .amount = 7, .ttl = TTL_CHANGE_KEEP },
                         add_with_ttl = { .kind = CHANGE_ADD,
                                          .amount = 1,
                                          .lower = 0,
                                          .upper = 9,
-                                         .life = LIFE_ENDS,
+                                         .ttl = TTL_CHANGE_AT,
                                          .at_ms = T0 + 9000 };
     const struct {
         const struct change *change;
@@ -161,12 +161,12 @@ static void test_merges_are_recorded_only_if_they_change_the_key(void **state)
     assert_string_equal(recorded(&f, &after), "");
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
-    x->assigned = (struct assignment){ .stamp = { T0 * 1000, 2 } };
-    x->bases.items = mem_alloc(sizeof *x->bases.items);
-    assert_non_null(x->bases.items);
-    x->bases.items[0] = (struct replica_base){ .replica = 3, .base = { 2, 4 } };
-    x->bases.count = 1;
-    x->self_base = (struct base){ 6, 3 };
+    x->assigned = (struct assignment){ .timestamp = { T0 * 1000, 2 } };
+    x->baselines.items = mem_alloc(sizeof *x->baselines.items);
+    assert_non_null(x->baselines.items);
+    x->baselines.items[0] = (struct replica_baseline){ .replica = 3, .baseline = { 2, 4 } };
+    x->baselines.count = 1;
+    x->self_baseline = (struct baseline){ 6, 3 };
     assert_ok(try_join(&f, 2, "a", 6, 3, x));
     assert_false(get(&f, "a").exists);
     assert_string_equal(recorded(&f, &after), "a del");
@@ -178,8 +178,8 @@ static void test_lazy_and_active_expiry_are_recorded_once(void **state)
     (void)state;
     struct fixture f = fixture_with_feed();
     uint64_t after = 0;
-    change(&f, "read", (struct change){ .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = T0 + 10 });
-    change(&f, "left", (struct change){ .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = T0 + 20 });
+    change(&f, "read", (struct change){ .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = T0 + 10 });
+    change(&f, "left", (struct change){ .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = T0 + 20 });
     commit_all(&f);
     (void)recorded(&f, &after);
     keyspace_set_clock(f.keyspace, (T0 + 10) * 1000);
@@ -187,7 +187,7 @@ static void test_lazy_and_active_expiry_are_recorded_once(void **state)
     assert_false(get(&f, "read").exists);
     assert_string_equal(recorded(&f, &after), "read expired");
     keyspace_set_clock(f.keyspace, (T0 + 20) * 1000);
-    assert_false(keyspace_end_due(f.keyspace, 10));
+    assert_false(keyspace_expire(f.keyspace, 10));
     assert_false(get(&f, "left").exists);
     assert_string_equal(recorded(&f, &after), "left expired");
     add(&f, "left", 1); /* starts a new TTL period */
@@ -220,7 +220,7 @@ static void subscriber_notify(void *context, const struct notification *notifica
     if (room < 64) return; /* no test checks that much */
     if (notification->kind == NOTIFICATION_CHANGE)
         len = snprintf(at, room, "%s%.*s=%d", blank, (int)notification->counter->name_len, notification->counter->name,
-                       (int)notification->counter->seen.value);
+                       (int)notification->counter->reading.value);
     else
         len = snprintf(at, room, "%s%s", blank, kinds[notification->kind]);
     h->len += (size_t)len;
@@ -536,7 +536,7 @@ static void *run_adds(void *context)
     struct workload *workload = context;
     for (uint32_t i = 0; i < ADDS; i++) {
         const uint8_t name = (uint8_t)(i % NAMES);
-        struct seen reading;
+        struct read_result reading;
         const struct bytes bytes = bytes_of(&name, 1);
         REQUIRE(keyspace_add(workload->f.keyspace, hash_of(&workload->f, bytes), bytes, 1, &reading) == ERR_OK);
     }
@@ -562,7 +562,7 @@ static void observer_notify(void *context, const struct notification *notificati
     e->lost += notification->kind == NOTIFICATION_LOST;
     if (notification->kind != NOTIFICATION_CHANGE) return;
     e->changes++;
-    e->values[notification->counter->name[0]] = notification->counter->seen.value;
+    e->values[notification->counter->name[0]] = notification->counter->reading.value;
 }
 
 static void observer_wake(void *context)

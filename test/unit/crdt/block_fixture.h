@@ -29,24 +29,24 @@ static inline uint32_t intern(struct replicas *r, struct id128 id)
     return index;
 }
 
-static inline struct block_head head_of(enum block_kind kind, uint64_t from, uint64_t to)
+static inline struct block_header head_of(enum block_kind kind, uint64_t from, uint64_t to)
 {
-    struct block_head head = { .kind = kind, .replica = id_filled(0xa0), .from = from, .to = to };
+    struct block_header head = { .kind = kind, .replica = id_filled(0xa0), .from = from, .to = to };
     if (kind != BLOCK_DELTA) return head; /* it says nothing of boots */
-    head.nonce = 7;
-    head.base = from > 0 ? 6 : 0;
-    head.firm = 4;
-    head.pledged = 5;
+    head.incarnation_id = 7;
+    head.prev_incarnation_id = from > 0 ? 6 : 0;
+    head.finalized = 4;
+    head.voted = 5;
     return head;
 }
 
 static inline enum err recode_entry(const struct block_reader *r, struct block_writer *w, struct replicas *replicas,
                                     struct bytes name, const struct entry *entry)
 {
-    struct entry older[BLOCK_OLDER_MAX];
+    struct entry older[BEFORE_IMAGES_MAX];
     uint32_t count = 0;
-    enum err err = block_older(r, replicas, older, &count);
-    if (err == ERR_OK) block_put_older(w, replicas, name, entry, older, count);
+    enum err err = block_before_images(r, replicas, older, &count);
+    if (err == ERR_OK) block_put_with_images(w, replicas, name, entry, older, count);
     for (uint32_t i = 0; i < count; i++) extras_free(older[i].extras);
     return err;
 }
@@ -58,7 +58,7 @@ static inline enum err recode(struct bytes block, struct replicas *replicas, str
     enum err err = block_open(&r, block);
     if (err != ERR_OK) return err;
     struct block_writer w;
-    block_begin(&w, out, &r.head);
+    block_begin(&w, out, &r.header);
     struct bytes name;
     struct entry entry;
     while ((err = block_next(&r, replicas, &name, &entry)) == ERR_OK) {
@@ -66,7 +66,7 @@ static inline enum err recode(struct bytes block, struct replicas *replicas, str
         extras_free(entry.extras);
         if (err != ERR_OK) return err;
     }
-    block_end(&w, r.head.to);
+    block_end(&w, r.header.to);
     if (err != ERR_STALE) return err;
     return buffer_end(out);
 }

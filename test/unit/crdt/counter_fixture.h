@@ -12,7 +12,7 @@ enum { A = 1, B, C, SHARES = C };
 
 struct counter {
     struct replicas *replicas;
-    struct share shares[SHARES];
+    struct replica_entry shares[SHARES];
 };
 
 static inline generation_id born_at(uint64_t ms)
@@ -55,8 +55,8 @@ static inline struct counter_view view_of(struct counter *c)
 /* Moves the replica's share to the end, where writers expect their own. */
 static inline struct entry *entry_of(struct counter *c, uint32_t replica)
 {
-    struct share *share = view_find(view_of(c), replica), *last = &c->shares[SHARES - 1];
-    const struct share own = *share;
+    struct replica_entry *share = view_find(view_of(c), replica), *last = &c->shares[SHARES - 1];
+    const struct replica_entry own = *share;
     *share = *last;
     *last = own;
     return &last->entry;
@@ -85,7 +85,7 @@ static inline struct evaluation read_at(struct counter *c, uint64_t now_ms)
     do {                                                                                                               \
         const struct evaluation e_ = read_at(c, now_ms);                                                               \
         assert_true(survey_has_live(&e_.survey));                                                                      \
-        assert_int_equal(value_shown(e_.value), expected);                                                             \
+        assert_int_equal(value_clamped(e_.value), expected);                                                           \
     } while (0)
 
 #define assert_absent(c, now_ms)                                                                                       \
@@ -128,7 +128,7 @@ static inline void reset(struct counter *c, uint32_t replica, enum sight sight, 
 
 static inline void del(struct counter *c, uint32_t replica, enum sight sight, uint64_t now_ms)
 {
-    reset(c, replica, sight, (struct assignment){ .stamp = { now_ms * 1000, replica } });
+    reset(c, replica, sight, (struct assignment){ .timestamp = { now_ms * 1000, replica } });
 }
 
 /* It starts the generation born_at(now_ms). */
@@ -141,7 +141,7 @@ static inline void set(struct counter *c, uint32_t replica, enum sight sight, ui
 static inline void set_nx(struct counter *c, uint32_t replica, uint64_t now_ms, int64_t value)
 {
     struct extras *x = edit(c, replica);
-    x->assigned = (struct assignment){ x->assigned.stamp, true, .value = value, born_at(now_ms), now_ms * 1000 };
+    x->assigned = (struct assignment){ x->assigned.timestamp, true, .value = value, born_at(now_ms), now_ms * 1000 };
 }
 
 #endif

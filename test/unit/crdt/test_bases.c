@@ -21,7 +21,7 @@ static int128 counted(enum boot_number boot)
 
 static uint32_t part_of(struct fixture *f, enum boot_number boot)
 {
-    const struct id128 b = fixture_id(B), id = trail_split_id(&b, boot);
+    const struct id128 b = fixture_id(B), id = incarnations_reassigned_id(&b, boot);
     uint32_t index;
     assert_ok(replicas_intern(f->replicas, &id, &index));
     return index;
@@ -33,23 +33,23 @@ static void hear(struct fixture *f, enum boot_number boot)
     const struct bytes name = bytes_of_text("visits");
     struct entry older = { .seq = FORK, .net = 10 }, entry = { .seq = FORK + 1, .net = 10 + counted(boot) };
     cell_ref cell = CELL_REF_NONE;
-    assert_ok(trail_extend(replicas_trail(f->replicas, B), FORK, boot));
-    assert_ok(keyspace_join_older(f->keyspace, B, hash_of(f, name), name, &entry, &older, 1, &cell));
+    assert_ok(incarnations_extend(replicas_history(f->replicas, B), FORK, boot));
+    assert_ok(keyspace_merge_with_images(f->keyspace, B, hash_of(f, name), name, &entry, &older, 1, &cell));
 }
 
 static void begin(struct fixture *f)
 {
     assert_ok(fixture_new(1, f));
-    assert_ok(trail_extend(replicas_trail(f->replicas, B), 0, C));
-    trail_set_firm(replicas_trail(f->replicas, B), 1);
+    assert_ok(incarnations_extend(replicas_history(f->replicas, B), 0, C));
+    incarnations_set_finalized(replicas_history(f->replicas, B), 1);
     join(f, B, "visits", FORK, 10);
 }
 
 static void give_way(struct fixture *f, enum boot_number boot)
 {
     const uint32_t part = part_of(f, boot);
-    assert_ok(keyspace_split(f->keyspace, B, FORK, part));
-    assert_ok(replicas_split_last(f->replicas, B, part));
+    assert_ok(keyspace_reassign(f->keyspace, B, FORK, part));
+    assert_ok(replicas_reassign_last(f->replicas, B, part));
 }
 
 /* A's entry, as it leaves that node. */
@@ -59,7 +59,7 @@ static struct buffer deletion(void)
     struct commit c = { .number = 1, .seq_first = 1 };
     const struct bytes name = bytes_of_text("visits");
     const struct change change = { .kind = CHANGE_DELETE };
-    const struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(A), .nonce = 1 };
+    const struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(A), .incarnation_id = 1 };
     struct changed changed;
     begin(&f);
     hear(&f, X);
@@ -84,12 +84,12 @@ static void join_block(struct fixture *f, const struct buffer *block)
     cell_ref cell = CELL_REF_NONE;
     assert_ok(block_open(&r, buffer_view(block)));
     assert_ok(block_next(&r, f->replicas, &name, &entry));
-    assert_ok(keyspace_join(f->keyspace, A, hash_of(f, name), name, &entry, &cell));
+    assert_ok(keyspace_merge(f->keyspace, A, hash_of(f, name), name, &entry, &cell));
 }
 
 static void assert_sends(struct fixture *f, const struct buffer *block)
 {
-    const struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(A), .nonce = 1 };
+    const struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(A), .incarnation_id = 1 };
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
@@ -154,25 +154,25 @@ static void fork_in_the_middle(bool is_reset_first)
     struct fixture f;
     uint64_t fork;
     struct extras *x = mem_alloc_zero(1, sizeof *x);
-    const struct replica_base items[] = { { .replica = B, .base = { FORK + 2, 23 } },
-                                          { .replica = B, .boot = X, .base = { FORK + 1, 10 } } };
+    const struct replica_baseline items[] = { { .replica = B, .baseline = { FORK + 2, 23 } },
+                                              { .replica = B, .incarnation_id = X, .baseline = { FORK + 1, 10 } } };
     begin(&f);
     hear(&f, X);
     assert_non_null(x);
-    assert_ok(base_list_add(&x->bases, items, 2));
-    if (!is_reset_first) assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK + 1, Y));
+    assert_ok(baseline_list_add(&x->baselines, items, 2));
+    if (!is_reset_first) assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK + 1, Y));
     assert_ok(try_join(&f, A, "visits", 1, 0, x));
     if (is_reset_first) {
-        assert_int_equal(replicas_take_fork(f.replicas, &fork), REPLICA_NONE);
-        assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK + 1, Y));
-        assert_ok(keyspace_read_steps(f.keyspace));
+        assert_int_equal(replicas_take_divergence(f.replicas, &fork), REPLICA_NONE);
+        assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK + 1, Y));
+        assert_ok(keyspace_resolve_provenance(f.keyspace));
     }
-    assert_int_equal(replicas_take_fork(f.replicas, &fork), B);
+    assert_int_equal(replicas_take_divergence(f.replicas, &fork), B);
     assert_int_equal(fork, FORK + 1);
-    assert_int_equal(replicas_take_fork(f.replicas, &fork), REPLICA_NONE);
+    assert_int_equal(replicas_take_divergence(f.replicas, &fork), REPLICA_NONE);
     const uint32_t part = part_of(&f, Y);
-    assert_ok(keyspace_split(f.keyspace, B, FORK + 1, part));
-    assert_ok(replicas_split_last(f.replicas, B, part));
+    assert_ok(keyspace_reassign(f.keyspace, B, FORK + 1, part));
+    assert_ok(replicas_reassign_last(f.replicas, B, part));
     assert_int_equal(get(&f, "visits").value, 0);
     fixture_release(&f);
 }
@@ -183,19 +183,19 @@ static void forgotten_boots_prove_nothing(void)
     struct fixture f;
     uint64_t fork;
     struct extras *x = mem_alloc_zero(1, sizeof *x);
-    const struct replica_base items[] = { { .replica = B, .base = { FORK + 4, 23 } },
-                                          { .replica = B, .boot = X, .base = { FORK + 1, 10 } } };
+    const struct replica_baseline items[] = { { .replica = B, .baseline = { FORK + 4, 23 } },
+                                              { .replica = B, .incarnation_id = X, .baseline = { FORK + 1, 10 } } };
     begin(&f);
     hear(&f, X);
     assert_non_null(x);
-    assert_ok(base_list_add(&x->bases, items, 2));
+    assert_ok(baseline_list_add(&x->baselines, items, 2));
     assert_ok(try_join(&f, A, "visits", 1, 0, x));
-    assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK + 1, 0));
-    assert_ok(keyspace_read_steps(f.keyspace));
-    assert_int_equal(replicas_take_fork(f.replicas, &fork), REPLICA_NONE);
-    assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK + 3, Y));
-    assert_ok(keyspace_read_steps(f.keyspace));
-    assert_int_equal(replicas_take_fork(f.replicas, &fork), REPLICA_NONE);
+    assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK + 1, 0));
+    assert_ok(keyspace_resolve_provenance(f.keyspace));
+    assert_int_equal(replicas_take_divergence(f.replicas, &fork), REPLICA_NONE);
+    assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK + 3, Y));
+    assert_ok(keyspace_resolve_provenance(f.keyspace));
+    assert_int_equal(replicas_take_divergence(f.replicas, &fork), REPLICA_NONE);
     fixture_release(&f);
 }
 
@@ -205,21 +205,21 @@ static void test_who_listens_is_told_what_a_split_changes(void **state)
     struct fixture f;
     uint64_t fork;
     struct extras *x = mem_alloc_zero(1, sizeof *x);
-    const struct replica_base items[] = { { .replica = B, .base = { FORK + 2, 23 } },
-                                          { .replica = B, .boot = X, .base = { FORK + 1, 10 } } };
+    const struct replica_baseline items[] = { { .replica = B, .baseline = { FORK + 2, 23 } },
+                                              { .replica = B, .incarnation_id = X, .baseline = { FORK + 1, 10 } } };
     begin(&f);
     assert_ok(feed_start(keyspace_feed(f.keyspace)));
     hear(&f, X);
     assert_non_null(x);
-    assert_ok(base_list_add(&x->bases, items, 2));
-    assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK + 1, Y));
+    assert_ok(baseline_list_add(&x->baselines, items, 2));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK + 1, Y));
     assert_ok(try_join(&f, A, "visits", 1, 0, x));
     const int64_t before = get(&f, "visits").value;
     const uint64_t last = feed_last(keyspace_feed(f.keyspace));
-    assert_int_equal(replicas_take_fork(f.replicas, &fork), B);
+    assert_int_equal(replicas_take_divergence(f.replicas, &fork), B);
     const uint32_t part = part_of(&f, Y);
-    assert_ok(keyspace_split(f.keyspace, B, FORK + 1, part));
-    assert_ok(replicas_split_last(f.replicas, B, part));
+    assert_ok(keyspace_reassign(f.keyspace, B, FORK + 1, part));
+    assert_ok(replicas_reassign_last(f.replicas, B, part));
     const int64_t after = get(&f, "visits").value;
     assert_true(before != after && feed_last(keyspace_feed(f.keyspace)) > last);
     fixture_release(&f);
@@ -235,24 +235,24 @@ static void test_a_reset_that_saw_more_of_a_boot_than_there_is_proves_a_fork(voi
 
 /* X is firm where A is, so A's base has no steps of it any more. B, in boot Y, hears of it before anybody has told it
  * that its disk was copied: what it writes must not say that Y's increments are cleared. */
-static void take_over_nothing(const struct replica_base *items, uint32_t count)
+static void take_over_nothing(const struct replica_baseline *items, uint32_t count)
 {
     struct fixture f;
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
     begin(&f);
     keyspace_set_own(f.keyspace, B);
-    assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK, Y));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK, Y));
     f.seq = FORK;
     add(&f, "visits", 3);
     commit_all(&f);
-    assert_ok(base_list_add(&x->bases, items, count));
+    assert_ok(baseline_list_add(&x->baselines, items, count));
     assert_ok(try_join(&f, A, "visits", 1, 0, x));
     add(&f, "visits", 1);
     commit_all(&f);
     const uint32_t part = part_of(&f, Y);
-    assert_ok(keyspace_split(f.keyspace, B, FORK, part));
-    assert_ok(replicas_split_last(f.replicas, B, part));
+    assert_ok(keyspace_reassign(f.keyspace, B, FORK, part));
+    assert_ok(replicas_reassign_last(f.replicas, B, part));
     keyspace_set_own(f.keyspace, part);
     assert_shows(&f, 4);
     fixture_release(&f);
@@ -261,11 +261,11 @@ static void take_over_nothing(const struct replica_base *items, uint32_t count)
 static void test_an_owner_takes_over_nothing_of_another_history(void **state)
 {
     (void)state;
-    const struct replica_base seen = { .replica = B, .base = { FORK + 1, 13 } };
+    const struct replica_baseline seen = { .replica = B, .baseline = { FORK + 1, 13 } };
     take_over_nothing(&seen, 1);
     /* After X another boot went on there, which is still loose. */
-    const struct replica_base items[] = { { .replica = B, .base = { FORK + 2, 20 } },
-                                          { .replica = B, .boot = Z, .base = { FORK + 2, 13 } } };
+    const struct replica_baseline items[] = { { .replica = B, .baseline = { FORK + 2, 20 } },
+                                              { .replica = B, .incarnation_id = Z, .baseline = { FORK + 2, 13 } } };
     take_over_nothing(items, 2);
 }
 
@@ -276,12 +276,12 @@ static void test_an_owner_is_never_behind_its_own_share(void **state)
     (void)state;
     struct fixture f;
     struct extras *x = mem_alloc_zero(1, sizeof *x);
-    const struct replica_base items[] = { { .replica = B, .base = { FORK + 2, 17 } },
-                                          { .replica = B, .boot = Y, .base = { FORK + 1, 10 } },
-                                          { .replica = B, .boot = X, .base = { FORK + 2, 14 } } };
+    const struct replica_baseline items[] = { { .replica = B, .baseline = { FORK + 2, 17 } },
+                                              { .replica = B, .incarnation_id = Y, .baseline = { FORK + 1, 10 } },
+                                              { .replica = B, .incarnation_id = X, .baseline = { FORK + 2, 14 } } };
     begin(&f);
     keyspace_set_own(f.keyspace, B);
-    assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK, Y));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK, Y));
     f.seq = FORK;
     add(&f, "visits", 4);
     commit_all(&f);
@@ -290,7 +290,7 @@ static void test_an_owner_is_never_behind_its_own_share(void **state)
     replicas_raise_known(f.replicas, B, f.seq, Y);
     replicas_raise_durable(f.replicas, B, f.seq);
     assert_non_null(x);
-    assert_ok(base_list_add(&x->bases, items, 3));
+    assert_ok(baseline_list_add(&x->baselines, items, 3));
     assert_ok(try_join(&f, A, "visits", 1, 0, x));
     assert_shows(&f, 0);
     struct gc_pass tidying = { .cells_max = 10 };
@@ -350,7 +350,7 @@ static void count_bases(void *context, const struct visit *visit)
 {
     uint32_t *count = context;
     for (uint32_t i = 0; i < visit->count; i++) {
-        if (visit->shares[i].entry.extras) *count += visit->shares[i].entry.extras->bases.count;
+        if (visit->entries[i].entry.extras) *count += visit->entries[i].entry.extras->baselines.count;
     }
 }
 
@@ -371,10 +371,10 @@ static void test_steps_go_when_their_boot_is_firm(void **state)
     hear(&f, X);
     join_block(&f, &block);
     const uint32_t before = bases_and_steps(&f);
-    assert_ok(keyspace_read_steps(f.keyspace));
+    assert_ok(keyspace_resolve_provenance(f.keyspace));
     assert_int_equal(bases_and_steps(&f), before);
-    trail_set_firm(replicas_trail(f.replicas, B), FORK + 1);
-    assert_ok(keyspace_read_steps(f.keyspace));
+    incarnations_set_finalized(replicas_history(f.replicas, B), FORK + 1);
+    assert_ok(keyspace_resolve_provenance(f.keyspace));
     assert_int_equal(bases_and_steps(&f), before - 1);
     assert_shows(&f, 0);
     buffer_release(&block);
@@ -385,12 +385,12 @@ static void test_a_step_has_an_id_of_its_own_behind_that_of_its_base(void **stat
 {
     (void)state;
     struct id128 id = { { 1, 2, 3, 4, 5, 6, 0xff, 0xff, 9 } };
-    const struct id128 step = base_step_id(&id, 0x0807060504030201);
+    const struct id128 step = provenance_item_id(&id, 0x0807060504030201);
     const struct id128 expected = { { 1, 2, 3, 4, 5, 7, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8 } };
     assert_true(id128_equal(&step, &expected));
-    assert_true(base_step_boot(&id, &step) == 0x0807060504030201);
-    assert_true(base_step_boot(&id, &id) == 0);
-    assert_true(base_step_boot(&step, &id) == 0);
+    assert_true(provenance_item_incarnation(&id, &step) == 0x0807060504030201);
+    assert_true(provenance_item_incarnation(&id, &id) == 0);
+    assert_true(provenance_item_incarnation(&step, &id) == 0);
 }
 
 static void test_a_split_keeps_the_unit_of_each_part(void **state)
@@ -405,8 +405,8 @@ static void test_a_split_keeps_the_unit_of_each_part(void **state)
     cell_ref cell = CELL_REF_NONE;
     begin(&f);
     assert_ok(extras_copy(&x, &entry.extras));
-    assert_ok(trail_extend(replicas_trail(f.replicas, B), FORK, X));
-    assert_ok(keyspace_join_older(f.keyspace, B, hash_of(&f, name), name, &entry, &older, 1, &cell));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, B), FORK, X));
+    assert_ok(keyspace_merge_with_images(f.keyspace, B, hash_of(&f, name), name, &entry, &older, 1, &cell));
     assert_int_equal(get(&f, "visits").value, 11);
     give_way(&f, X);
     assert_int_equal(get(&f, "visits").value, 11);
@@ -416,10 +416,11 @@ static void test_a_split_keeps_the_unit_of_each_part(void **state)
 static void test_an_owner_ignores_a_baseline_for_more_than_it_has_written(void **state)
 {
     (void)state;
-    struct base_list list = { .items = &(struct replica_base){ .replica = B, .base = { 9, 20 } }, .count = 1 };
-    assert_false(base_list_doubt(&list, B, &(struct trail){ 0 }, 9));
-    assert_true(base_list_doubt(&list, B, &(struct trail){ 0 }, 8));
-    assert_int_equal(base_list_seen(&list, B, 8).seq, 0);
+    struct baseline_list list = { .items = &(struct replica_baseline){ .replica = B, .baseline = { 9, 20 } },
+                                  .count = 1 };
+    assert_false(baseline_list_ignore_divergent(&list, B, &(struct incarnation_history){ 0 }, 9));
+    assert_true(baseline_list_ignore_divergent(&list, B, &(struct incarnation_history){ 0 }, 8));
+    assert_int_equal(baseline_list_effective(&list, B, 8).seq, 0);
 }
 
 /* A snapshot can hold an entry whose incarnation only a later block names. */

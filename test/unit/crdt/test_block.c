@@ -44,28 +44,29 @@ static int128 random_net(struct sample *s)
     return coin(s) ? net : -net;
 }
 
-static struct stamp random_stamp(struct sample *s, uint32_t own)
+static struct timestamp random_stamp(struct sample *s, uint32_t own)
 {
     uint64_t time = number_up_to(s, UINT64_MAX);
-    return (struct stamp){ time, coin(s) ? own : s->ids[random_below(&s->random, IDS)] };
+    return (struct timestamp){ time, coin(s) ? own : s->ids[random_below(&s->random, IDS)] };
 }
 
-static struct base_list random_list(struct sample *s)
+static struct baseline_list random_list(struct sample *s)
 {
-    struct base_list list = { .items = mem_alloc_zero(3 * IDS, sizeof *list.items) };
+    struct baseline_list list = { .items = mem_alloc_zero(3 * IDS, sizeof *list.items) };
     assert_non_null(list.items);
     for (uint32_t i = 0; i < IDS; i++) {
-        const struct base base = { 1 + number_up_to(s, UINT64_MAX - 1), random_net(s) };
+        const struct baseline base = { 1 + number_up_to(s, UINT64_MAX - 1), random_net(s) };
         if (coin(s)) continue;
-        list.items[list.count++] = (struct replica_base){ .replica = s->ids[i], .base = base };
+        list.items[list.count++] = (struct replica_baseline){ .replica = s->ids[i], .baseline = base };
         while (random_below(&s->random, 3) == 0 && list.count < 3 * IDS) {
-            list.items[list.count++] = (struct replica_base){ .replica = s->ids[i],
-                                                              .boot = 1 + random_u64(&s->random) / 2,
-                                                              .base = { 1 + number_up_to(s, base.seq - 1), 0 } };
-            list.has_steps = true;
+            list.items[list.count++] =
+                (struct replica_baseline){ .replica = s->ids[i],
+                                           .incarnation_id = 1 + random_u64(&s->random) / 2,
+                                           .baseline = { 1 + number_up_to(s, base.seq - 1), 0 } };
+            list.has_provenance = true;
         }
     }
-    base_list_sort(&list);
+    baseline_list_sort(&list);
     return list;
 }
 
@@ -78,18 +79,18 @@ static struct ttl random_ttl(struct sample *s)
 {
     struct ttl ttl = { .since = random_generation(s), .at_ms = coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX) };
     const uint64_t stamp_min = generation_born(ttl.since) > 0 ? generation_born(ttl.since) : 1;
-    ttl.stamp = stamp_min + number_up_to(s, UINT64_MAX - stamp_min);
+    ttl.timestamp = stamp_min + number_up_to(s, UINT64_MAX - stamp_min);
     return ttl;
 }
 
 static struct assignment random_assignment(struct sample *s, uint32_t own)
 {
-    struct assignment a = { .stamp = random_stamp(s, own) };
+    struct assignment a = { .timestamp = random_stamp(s, own) };
     if (coin(s)) return a;
     if (coin(s)) a.generation = random_generation(s);
     if (a.generation != GENERATION_UNRECORDED && coin(s)) a.created = 1 + number_up_to(s, UINT64_MAX - 1);
-    if (a.created > 0 && coin(s)) a.stamp.time = 0;
-    if (a.created == 0 && a.stamp.time == 0) a.stamp.time = 1;
+    if (a.created > 0 && coin(s)) a.timestamp.time = 0;
+    if (a.created == 0 && a.timestamp.time == 0) a.timestamp.time = 1;
     a.has_value = true;
     a.value = (int64_t)random_u64(&s->random);
     if (a.generation == GENERATION_UNRECORDED || coin(s)) return a;
@@ -120,15 +121,15 @@ static struct extras *random_extras(struct sample *s, uint64_t seq, uint32_t own
     x->after = coin(s);
     x->is_decimal = random_below(&s->random, 4) == 0;
     x->legacy.is_exempt = coin(s);
-    if (coin(s)) x->self_base = (struct base){ number_up_to(s, seq), random_net(s) };
+    if (coin(s)) x->self_baseline = (struct baseline){ number_up_to(s, seq), random_net(s) };
     if (coin(s)) x->assigned = random_assignment(s, own);
     if (coin(s)) x->legacy.set = random_stamp(s, own);
     x->legacy.at_ms = coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX);
-    if (coin(s)) x->bases = random_list(s);
+    if (coin(s)) x->baselines = random_list(s);
     if (coin(s)) x->legacy.observed = random_list(s);
     if (coin(s)) x->parts = random_parts(s, seq);
     if (coin(s)) x->ttls.current = random_ttl(s);
-    if (x->ttls.current.stamp > 0 && coin(s)) x->ttls.ended = random_ttl(s);
+    if (x->ttls.current.timestamp > 0 && coin(s)) x->ttls.ended = random_ttl(s);
     return x;
 }
 
@@ -162,9 +163,9 @@ static struct entry random_entry(struct sample *s, uint64_t seq, uint32_t own)
 }
 
 /* Versions that one of this seq superseded, often none. Returns how many. */
-static uint32_t random_older(struct sample *s, uint64_t seq, uint32_t own, struct entry ret_older[BLOCK_OLDER_MAX])
+static uint32_t random_older(struct sample *s, uint64_t seq, uint32_t own, struct entry ret_older[BEFORE_IMAGES_MAX])
 {
-    uint64_t count_max = random_below(&s->random, 32) == 0 ? BLOCK_OLDER_MAX : 3;
+    uint64_t count_max = random_below(&s->random, 32) == 0 ? BEFORE_IMAGES_MAX : 3;
     uint64_t count = coin(s) ? random_below(&s->random, count_max + 1) : 0;
     for (uint32_t i = 0; i < count; i++) {
         if (seq == 1) return i;
@@ -178,14 +179,14 @@ static uint32_t random_older(struct sample *s, uint64_t seq, uint32_t own, struc
 
 /* An entry and what it superseded. */
 struct versions {
-    struct entry older[BLOCK_OLDER_MAX];
+    struct entry older[BEFORE_IMAGES_MAX];
     uint32_t count;
 };
 
 /* A random block and what was put into it. */
 struct block_made {
     struct buffer bytes;
-    struct block_head head;
+    struct block_header head;
     struct entry entries[ENTRIES_MAX];
     struct versions versions[ENTRIES_MAX];
     uint8_t names[ENTRIES_MAX][STORED_NAME_BYTES_MAX];
@@ -209,7 +210,7 @@ static void block_make(struct sample *s, struct block_made *b)
         b->name_bytes[i] = name.len;
         struct versions *v = &b->versions[i];
         v->count = random_older(s, seq, own, v->older);
-        block_put_older(&w, s->replicas, name, &b->entries[i], v->older, v->count);
+        block_put_with_images(&w, s->replicas, name, &b->entries[i], v->older, v->count);
         b->head.count++;
     }
     b->head.to = from + random_below(&s->random, 2) * 800 + 100;
@@ -235,9 +236,9 @@ static void assert_same_extras(uint64_t seq, const struct extras *a, const struc
 
 static void assert_older_reads_as(const struct block_reader *r, struct replicas *replicas, const struct versions *v)
 {
-    struct entry older[BLOCK_OLDER_MAX];
+    struct entry older[BEFORE_IMAGES_MAX];
     uint32_t count = 99;
-    assert_ok(block_older(r, replicas, older, &count));
+    assert_ok(block_before_images(r, replicas, older, &count));
     assert_int_equal(count, v->count);
     for (uint32_t i = 0; i < count; i++) {
         assert_true(older[i].seq == v->older[i].seq && older[i].net == v->older[i].net);
@@ -252,11 +253,12 @@ static void assert_reads_as(struct bytes block, struct replicas *replicas, const
 {
     struct block_reader r;
     assert_ok(block_open(&r, block));
-    assert_int_equal(r.head.kind, b->head.kind);
-    assert_true(id128_equal(&r.head.replica, &b->head.replica));
-    assert_true(r.head.nonce == b->head.nonce && r.head.base == b->head.base && r.head.firm == b->head.firm);
-    assert_true(r.head.from == b->head.from && r.head.to == b->head.to && r.head.pledged == b->head.pledged);
-    assert_int_equal(r.head.count, b->head.count);
+    assert_int_equal(r.header.kind, b->head.kind);
+    assert_true(id128_equal(&r.header.replica, &b->head.replica));
+    assert_true(r.header.incarnation_id == b->head.incarnation_id &&
+                r.header.prev_incarnation_id == b->head.prev_incarnation_id && r.header.finalized == b->head.finalized);
+    assert_true(r.header.from == b->head.from && r.header.to == b->head.to && r.header.voted == b->head.voted);
+    assert_int_equal(r.header.count, b->head.count);
     struct bytes name;
     struct entry entry;
     for (uint32_t i = 0; i < b->head.count; i++) {
@@ -390,21 +392,23 @@ static void test_example_of_the_manual_holds(void **state)
     struct replicas *replicas = replicas_made();
     uint32_t other = intern(replicas, other_id), own = intern(replicas, own_id);
 
-    struct replica_base base = { .replica = other, .base = { 7, 12 } };
-    struct extras extras = { .add_seq = 39, .self_base = { 43, -3 }, .bases = { .items = &base, .count = 1 } };
+    struct replica_baseline base = { .replica = other, .baseline = { 7, 12 } };
+    struct extras extras = { .add_seq = 39, .self_baseline = { 43, -3 }, .baselines = { .items = &base, .count = 1 } };
     extras.assigned = (struct assignment){ { 1000, own }, true, .value = 100 };
     extras.legacy = (struct legacy_ttl){ { 1000, own }, .at_ms = EXPIRY_NEVER };
     const struct entry hits = { .seq = 41, .net = 5 }, visits = { .seq = 43, .net = -3, .extras = &extras };
     const struct entry before = { .seq = 39, .net = -3 };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = own_id, .nonce = 0x1122334455667788, .from = 40 };
-    head.base = 0x0102030405060708;
-    head.firm = 40;
-    head.pledged = 41;
+    struct block_header head = {
+        .kind = BLOCK_DELTA, .replica = own_id, .incarnation_id = 0x1122334455667788, .from = 40
+    };
+    head.prev_incarnation_id = 0x0102030405060708;
+    head.finalized = 40;
+    head.voted = 41;
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
     block_put(&w, replicas, bytes_of_text("hits"), &hits);
-    block_put_older(&w, replicas, bytes_of_text("visits"), &visits, &before, 1);
+    block_put_with_images(&w, replicas, bytes_of_text("visits"), &visits, &before, 1);
     block_end(&w, 43);
     assert_int_equal(out.len, sizeof example);
     assert_memory_equal(out.ptr, example, sizeof example);
@@ -432,14 +436,14 @@ static void test_generations_have_a_fixed_encoding(void **state)
     extras.assigned = (struct assignment){ .has_value = true, .value = 3, .generation = g, .created = 101 };
     extras.ttls = (struct ttl_record){ { g, 105, EXPIRY_NEVER }, { older, 91, 9 } };
     struct replicas *replicas = replicas_made();
-    const struct block_head head = head_of(BLOCK_DELTA, 0, 0);
+    const struct block_header head = head_of(BLOCK_DELTA, 0, 0);
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
     block_put(&w, replicas, bytes_of_text("n"), &(struct entry){ 5, &extras, 7, g, 0 });
     block_end(&w, 5);
-    assert_int_equal(out.len, BLOCK_HEAD_BYTES + sizeof expected);
-    assert_memory_equal(out.ptr + BLOCK_HEAD_BYTES, expected, sizeof expected);
+    assert_int_equal(out.len, BLOCK_HEADER_BYTES + sizeof expected);
+    assert_memory_equal(out.ptr + BLOCK_HEADER_BYTES, expected, sizeof expected);
     assert_ok(assert_corrupt_or_canonical(buffer_view(&out)));
     buffer_release(&out);
     replicas_free(replicas);
@@ -451,16 +455,16 @@ static void test_compact_entry_has_no_byte_to_spare(void **state)
 {
     (void)state;
     struct replicas *replicas = replicas_made();
-    struct block_head head = head_of(BLOCK_DELTA, 1000000, 0);
+    struct block_header head = head_of(BLOCK_DELTA, 1000000, 0);
     struct extras quiet = { .add_seq = 1000002, .after = true, .legacy.is_exempt = true };
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
-    assert_int_equal(out.len, BLOCK_HEAD_BYTES);
+    assert_int_equal(out.len, BLOCK_HEADER_BYTES);
     block_put(&w, replicas, bytes_of_text("hits"), &(struct entry){ .seq = 1000001, .net = 63 });
-    assert_int_equal(out.len, BLOCK_HEAD_BYTES + 8);
+    assert_int_equal(out.len, BLOCK_HEADER_BYTES + 8);
     block_put(&w, replicas, bytes_of_text("hits"), &(struct entry){ .seq = 1000002, .net = 63, .extras = &quiet });
-    assert_int_equal(out.len, BLOCK_HEAD_BYTES + 16);
+    assert_int_equal(out.len, BLOCK_HEADER_BYTES + 16);
     buffer_release(&out);
     replicas_free(replicas);
 }
@@ -470,7 +474,7 @@ static void test_room_reserved_is_room_enough(void **state)
     (void)state;
     struct sample s;
     sample_init(&s, 11);
-    struct block_head head = head_of(BLOCK_SNAPSHOT, 0, 0);
+    struct block_header head = head_of(BLOCK_SNAPSHOT, 0, 0);
     uint32_t own = intern(s.replicas, head.replica);
     uint8_t room[STORED_NAME_BYTES_MAX];
     for (int i = 0; i < 3000; i++) {
@@ -483,10 +487,10 @@ static void test_room_reserved_is_room_enough(void **state)
         block_begin(&w, &out, &head);
         /* Exactly the room that is asked for, whatever a buffer would rather have. */
         out.cap = out.len + block_put_bytes(name, &entry);
-        for (uint32_t k = 0; k < v.count; k++) out.cap += block_older_bytes(&v.older[k]);
+        for (uint32_t k = 0; k < v.count; k++) out.cap += block_version_bytes(&v.older[k]);
         out.ptr = mem_resize(out.ptr, out.cap);
         mem_fail_at(1);
-        block_put_older(&w, s.replicas, name, &entry, v.older, v.count);
+        block_put_with_images(&w, s.replicas, name, &entry, v.older, v.count);
         mem_fail_at(0);
         block_end(&w, UINT64_MAX);
         assert_ok(buffer_end(&out));
@@ -529,9 +533,9 @@ static enum err read_with_patience(void *context)
         }
         assert_true(entry.seq == b->entries[i].seq);
         extras_free(entry.extras);
-        struct entry older[BLOCK_OLDER_MAX];
+        struct entry older[BEFORE_IMAGES_MAX];
         uint32_t count = 0;
-        while ((err = block_older(&r, replicas, older, &count)) != ERR_OK) failed = err;
+        while ((err = block_before_images(&r, replicas, older, &count)) != ERR_OK) failed = err;
         assert_int_equal(count, b->versions[i++].count);
         while (count > 0) extras_free(older[--count].extras);
     }
@@ -561,7 +565,7 @@ static void test_put_without_memory_ends_after_the_entry_before(void **state)
 {
     (void)state;
     struct replicas *replicas = replicas_made();
-    struct block_head head = head_of(BLOCK_DELTA, 0, 0);
+    struct block_header head = head_of(BLOCK_DELTA, 0, 0);
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
@@ -596,7 +600,7 @@ static void test_more_ids_than_there_is_room_for_are_refused(void **state)
 
 /* What a writer must not be asked for. */
 struct misuse {
-    struct block_head head;
+    struct block_header head;
     struct bytes name;
     struct entry first, second;
     uint64_t to;
@@ -613,15 +617,20 @@ static void write_two(void *context)
     intern(replicas, id_filled(0x11));
     block_begin(&w, &out, &m->head);
     block_put(&w, replicas, m->name, &m->first);
-    uint32_t older_count = m->older[0].seq == 0 ? 0 : m->older[1].seq == 0 ? 1 : 2;
-    block_put_older(&w, replicas, m->name, &m->second, m->older, older_count);
+    uint32_t image_count = m->older[0].seq == 0 ? 0 : m->older[1].seq == 0 ? 1 : 2;
+    block_put_with_images(&w, replicas, m->name, &m->second, m->older, image_count);
     block_end(&w, m->to);
     buffer_release(&out);
     replicas_free(replicas);
 }
 
 static const struct misuse no_misuse = {
-    .head = { .kind = BLOCK_DELTA, .replica = { { 0xa0 } }, .nonce = 7, .base = 6, .firm = 4, .from = 10 },
+    .head = { .kind = BLOCK_DELTA,
+              .replica = { { 0xa0 } },
+              .incarnation_id = 7,
+              .prev_incarnation_id = 6,
+              .finalized = 4,
+              .from = 10 },
     .name = { (const uint8_t *)"n", 1 },
     .first = { .seq = 11 },
     .second = { .seq = 12 },
@@ -664,8 +673,8 @@ static void assert_extras_refused(struct extras extras)
 
 static void assert_base_refused(uint32_t replica, uint64_t seq, int128 net)
 {
-    struct replica_base item = { .replica = replica, .base = { seq, net } };
-    assert_extras_refused((struct extras){ .bases = { .items = &item, .count = 1 } });
+    struct replica_baseline item = { .replica = replica, .baseline = { seq, net } };
+    assert_extras_refused((struct extras){ .baselines = { .items = &item, .count = 1 } });
     assert_extras_refused(
         (struct extras){ .legacy = { { 1, 1 }, .at_ms = 1, .observed = { .items = &item, .count = 1 } } });
 }
@@ -674,22 +683,22 @@ static void test_writer_is_not_given_extras_that_cannot_be(void **state)
 {
     (void)state;
     struct misuse right = no_misuse;
-    struct replica_base base = { .replica = 2, .base = { 1, 1 } };
-    struct extras extras = { .self_base = { 12, NET_MAX / 2 },
-                             .assigned = { .stamp = { 5, 1 } },
-                             .bases = { .items = &base, .count = 1 } };
+    struct replica_baseline base = { .replica = 2, .baseline = { 1, 1 } };
+    struct extras extras = { .self_baseline = { 12, NET_MAX / 2 },
+                             .assigned = { .timestamp = { 5, 1 } },
+                             .baselines = { .items = &base, .count = 1 } };
     right.second.extras = &extras;
     write_two(&right);
     assert_extras_refused((struct extras){ .add_seq = 13 });
-    assert_extras_refused((struct extras){ .self_base = { 13, 0 } });
-    assert_extras_refused((struct extras){ .self_base = { 12, NET_MAX + 1 } });
+    assert_extras_refused((struct extras){ .self_baseline = { 13, 0 } });
+    assert_extras_refused((struct extras){ .self_baseline = { 12, NET_MAX + 1 } });
     assert_extras_refused((struct extras){ .legacy = { { 5, REPLICA_NONE }, .at_ms = 9 } });
-    assert_extras_refused((struct extras){ .assigned = { .stamp = { 5, REPLICA_NONE } } });
+    assert_extras_refused((struct extras){ .assigned = { .timestamp = { 5, REPLICA_NONE } } });
     assert_base_refused(REPLICA_NONE, 1, 1);
     assert_base_refused(2, 0, 1);
     assert_base_refused(2, 1, NET_MAX + 1);
-    struct replica_base twice[] = { base, base };
-    assert_extras_refused((struct extras){ .bases = { .items = twice, .count = 2 } });
+    struct replica_baseline twice[] = { base, base };
+    assert_extras_refused((struct extras){ .baselines = { .items = twice, .count = 2 } });
 }
 
 static void test_writer_aborts_on_generations_that_the_reader_would_refuse(void **state)
@@ -714,18 +723,19 @@ static void test_writer_is_not_given_steps_that_cannot_be(void **state)
 {
     (void)state;
     struct misuse right = no_misuse;
-    struct replica_base items[] = { { .replica = 2, .base = { 5, 9 } }, { .replica = 2, .boot = 7, .base = { 5, 8 } } };
-    struct extras extras = { .bases = { .items = items, .count = 2, .has_steps = true } };
+    struct replica_baseline items[] = { { .replica = 2, .baseline = { 5, 9 } },
+                                        { .replica = 2, .incarnation_id = 7, .baseline = { 5, 8 } } };
+    struct extras extras = { .baselines = { .items = items, .count = 2, .has_provenance = true } };
     right.second.extras = &extras;
     write_two(&right);
-    items[1].base.seq = 6;
+    items[1].baseline.seq = 6;
     assert_extras_refused(extras);
-    items[1].base = (struct base){ 1, 8 };
+    items[1].baseline = (struct baseline){ 1, 8 };
     assert_extras_refused(extras);
-    items[1].base = (struct base){ 1, 0 };
-    items[0].base.net = NET_MAX;
+    items[1].baseline = (struct baseline){ 1, 0 };
+    items[0].baseline.net = NET_MAX;
     write_two(&right);
-    items[1].base = (struct base){ 2, 1 };
+    items[1].baseline = (struct baseline){ 2, 1 };
     assert_extras_refused(extras);
     items[0].replica = 3;
     assert_extras_refused(extras);
@@ -735,8 +745,8 @@ static void test_writer_is_not_given_steps_that_cannot_be(void **state)
 static void test_writer_is_not_given_a_base_for_its_own_share(void **state)
 {
     (void)state;
-    struct replica_base own = { .replica = 1, .base = { 1, 1 } };
-    struct extras extras = { .bases = { .items = &own, .count = 1 } };
+    struct replica_baseline own = { .replica = 1, .baseline = { 1, 1 } };
+    struct extras extras = { .baselines = { .items = &own, .count = 1 } };
     struct misuse m = no_misuse;
     m.head.replica = id_filled(0xa0);
     m.second.extras = &extras;

@@ -3,15 +3,15 @@
 #include "test/unit/crdt/block_fixture.h"
 
 /* A block of replica a0a0… with these bytes as its entries. */
-static enum err check_entries(const struct block_head *head, struct bytes entries)
+static enum err check_entries(const struct block_header *head, struct bytes entries)
 {
     struct buffer b = { 0 };
     buffer_u8(&b, (uint8_t)head->kind);
     buffer_id(&b, &head->replica);
-    buffer_u64(&b, head->nonce);
-    buffer_u64(&b, head->base);
-    buffer_u64(&b, head->firm);
-    buffer_u64(&b, head->pledged);
+    buffer_u64(&b, head->incarnation_id);
+    buffer_u64(&b, head->prev_incarnation_id);
+    buffer_u64(&b, head->finalized);
+    buffer_u64(&b, head->voted);
     buffer_u64(&b, head->from);
     buffer_u64(&b, head->to);
     buffer_u32(&b, head->count);
@@ -24,7 +24,7 @@ static enum err check_entries(const struct block_head *head, struct bytes entrie
 /* One entry of seq 15 in a delta of (10, 20]. */
 static enum err check_entry(const char *bytes, size_t len)
 {
-    struct block_head head = head_of(BLOCK_DELTA, 10, 20);
+    struct block_header head = head_of(BLOCK_DELTA, 10, 20);
     head.count = 1;
     return check_entries(&head, bytes_of(bytes, len));
 }
@@ -96,8 +96,8 @@ static void test_older_versions_fall_in_seq_and_are_few(void **state)
 static void test_an_entry_has_at_most_so_many_older_versions(void **state)
 {
     (void)state;
-    for (uint32_t count = BLOCK_OLDER_MAX; count <= BLOCK_OLDER_MAX + 1; count++) {
-        struct block_head head = head_of(BLOCK_DELTA, 0, 100);
+    for (uint32_t count = BEFORE_IMAGES_MAX; count <= BEFORE_IMAGES_MAX + 1; count++) {
+        struct block_header head = head_of(BLOCK_DELTA, 0, 100);
         struct buffer b = { 0 };
         head.count = 1;
         buffer_signed(&b, 100); /* the seq */
@@ -110,7 +110,7 @@ static void test_an_entry_has_at_most_so_many_older_versions(void **state)
             buffer_u8(&b, 0);
             buffer_signed(&b, 1);
         }
-        assert_err(check_entries(&head, buffer_view(&b)), count <= BLOCK_OLDER_MAX ? ERR_OK : ERR_CORRUPT);
+        assert_err(check_entries(&head, buffer_view(&b)), count <= BEFORE_IMAGES_MAX ? ERR_OK : ERR_CORRUPT);
         buffer_release(&b);
     }
 }
@@ -119,7 +119,7 @@ static void test_name_has_at_most_its_limit(void **state)
 {
     (void)state;
     for (uint64_t len = NAME_BYTES_MAX; len <= NAME_BYTES_MAX + 1; len++) {
-        struct block_head head = head_of(BLOCK_DELTA, 0, 1);
+        struct block_header head = head_of(BLOCK_DELTA, 0, 1);
         head.count = 1;
         struct buffer b = { 0 };
         buffer_signed(&b, 1);
@@ -269,7 +269,7 @@ static enum err check_third_step(enum block_kind kind, char step)
                    "\4\1b\0\2"
                    "?\1c\0\2";
     bytes[10] = step;
-    struct block_head head = head_of(kind, 10, 20);
+    struct block_header head = head_of(kind, 10, 20);
     head.count = 3;
     return check_entries(&head, bytes_of(bytes, sizeof bytes - 1));
 }
@@ -292,13 +292,13 @@ static void assert_count_is_refused_at_open(uint32_t count)
     struct buffer b = { 0 };
     struct block_writer w;
     struct block_reader r;
-    const struct block_head head = head_of(BLOCK_DELTA, 10, 20);
+    const struct block_header head = head_of(BLOCK_DELTA, 10, 20);
     block_begin(&w, &b, &head);
     buffer_bytes(&b, bytes_of("\2\1a\0\2\2\1b\0", 9));
     block_end(&w, 20);
-    buffer_patch_u32(&b, BLOCK_HEAD_BYTES - 4, count);
+    buffer_patch_u32(&b, BLOCK_HEADER_BYTES - 4, count);
     assert_err(block_open(&r, buffer_view(&b)), ERR_CORRUPT);
-    buffer_patch_u32(&b, BLOCK_HEAD_BYTES - 4, count - 1);
+    buffer_patch_u32(&b, BLOCK_HEADER_BYTES - 4, count - 1);
     assert_ok(block_open(&r, buffer_view(&b)));
     buffer_release(&b);
 }
@@ -307,9 +307,9 @@ static void test_head_must_be_sound(void **state)
 {
     (void)state;
     const struct bytes entry = bytes_of("\2\1a\0\2", 5);
-    struct block_head sound = head_of(BLOCK_DELTA, 10, 20);
+    struct block_header sound = head_of(BLOCK_DELTA, 10, 20);
     sound.count = 1;
-    struct block_head head = sound;
+    struct block_header head = sound;
     assert_ok(check_entries(&head, entry));
     head.kind = (enum block_kind)0;
     assert_err(check_entries(&head, entry), ERR_CORRUPT);
@@ -325,8 +325,8 @@ static void test_head_must_be_sound(void **state)
     head.count = 1;
     assert_ok(check_entries(&head, entry));
     for (int field = 0; field < 4; field++) {
-        struct block_head spoilt = head;
-        uint64_t *fields[] = { &spoilt.nonce, &spoilt.base, &spoilt.firm, &spoilt.pledged };
+        struct block_header spoilt = head;
+        uint64_t *fields[] = { &spoilt.incarnation_id, &spoilt.prev_incarnation_id, &spoilt.finalized, &spoilt.voted };
         *fields[field] = 1;
         assert_err(check_entries(&spoilt, entry), ERR_CORRUPT);
     }
@@ -351,7 +351,7 @@ static void test_seq_reaches_all_64_bits(void **state)
 {
     (void)state;
     struct replicas *replicas = replicas_made();
-    struct block_head head = head_of(BLOCK_SNAPSHOT, 0, 0);
+    struct block_header head = head_of(BLOCK_SNAPSHOT, 0, 0);
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
@@ -366,7 +366,7 @@ static void test_seq_reaches_all_64_bits(void **state)
 static void test_ids_of_damaged_entries_are_not_taken_in(void **state)
 {
     (void)state;
-    struct block_head head = head_of(BLOCK_DELTA, 10, 20);
+    struct block_header head = head_of(BLOCK_DELTA, 10, 20);
     struct buffer out = { 0 };
     struct block_writer w;
     struct replicas *replicas = replicas_made();

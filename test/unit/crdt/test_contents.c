@@ -50,7 +50,7 @@ static void test_holdings_come_oldest_first_and_then_the_value(void **state)
     struct holding h;
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++) {
         assert_true(contents_next(&contents, &h));
-        assert_int_equal(c->shares[h.share].replica, A);
+        assert_int_equal(c->shares[h.entry_index].replica, A);
         assert_true(h.kind == expected[i].kind && h.generation == expected[i].generation);
         assert_true(h.amount == expected[i].amount);
     }
@@ -75,7 +75,7 @@ static void test_a_reset_spares_the_unseen_end_of_a_closed_part(void **state)
     add(c, A, born_at(20), 200);
     assert_value(c, 21, 230);
     struct entry *own = entry_of(c, A);
-    assert_ok(entry_take_over(own, own->seq + 1, A, c->shares, SHARES - 1));
+    assert_ok(entry_adopt_foreign_baseline(own, own->seq + 1, A, c->shares, SHARES - 1));
     assert_value(c, 21, 230);
     expire(c, C, born_at(1), 3, 10);
     assert_value(c, 21, 200);
@@ -129,9 +129,9 @@ static void test_a_drain_spares_ended_parts_and_other_replicas(void **state)
     add(c, B, born_at(20), 30);
     struct entry *own = entry_of(c, A);
     const struct lifetime l = lifetime_at(c, 21);
-    assert_true(shares_local(c->replicas, view_of(c), A, &l).amount == 2);
-    assert_ok(shares_drain(c->replicas, view_of(c), own->seq + 1, &l));
-    assert_false(shares_local(c->replicas, view_of(c), A, &l).exists);
+    assert_true(entries_local(c->replicas, view_of(c), A, &l).amount == 2);
+    assert_ok(entries_drain(c->replicas, view_of(c), own->seq + 1, &l));
+    assert_false(entries_local(c->replicas, view_of(c), A, &l).exists);
     assert_value(c, 21, 30);
     add(c, A, born_at(20), 400);
     edit(c, C)->ttls.current = ttl_of(born_at(1), 9, 100);
@@ -158,7 +158,7 @@ static enum err enter_and_drain(void *context)
     const struct lifetime l = lifetime_at(c, 31);
     const uint64_t seq = own->seq + 1;
     enum err err = entry_enter(view_of(c), seq, born_at(30), &l);
-    if (err == ERR_OK) err = shares_drain(c->replicas, view_of(c), seq, &l);
+    if (err == ERR_OK) err = entries_drain(c->replicas, view_of(c), seq, &l);
     if (err != ERR_OK) assert_value(c, 31, 2);
     return err;
 }

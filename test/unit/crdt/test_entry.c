@@ -36,35 +36,35 @@ static struct assignment assign(uint64_t time, uint32_t replica, bool has_value,
 /* No counter in this file has a TTL. */
 static const struct lifetime persistent;
 
-static struct evaluation evaluate(const struct replicas *replicas, struct share *shares, uint32_t count)
+static struct evaluation evaluate(const struct replicas *replicas, struct replica_entry *shares, uint32_t count)
 {
     return counter_evaluate(replicas, (struct counter_view){ shares, count }, &persistent);
 }
 
-static int128 shares_value(const struct replicas *replicas, struct share *shares, uint32_t count)
+static int128 shares_value(const struct replicas *replicas, struct replica_entry *shares, uint32_t count)
 {
     return evaluate(replicas, shares, count).value;
 }
 
-static bool shares_exist(const struct replicas *replicas, struct share *shares, uint32_t count)
+static bool shares_exist(const struct replicas *replicas, struct replica_entry *shares, uint32_t count)
 {
     const struct evaluation e = evaluate(replicas, shares, count);
     return survey_has_live(&e.survey);
 }
 
-static int128 shares_part(struct share *shares, uint32_t count, uint32_t which)
+static int128 shares_part(struct replica_entry *shares, uint32_t count, uint32_t which)
 {
-    return share_contribution((struct counter_view){ shares, count }, which, &persistent).amount;
+    return entry_contribution((struct counter_view){ shares, count }, which, &persistent).amount;
 }
 
 /* Returns whether the entry changed. */
-static bool takes_over(struct entry *own, uint64_t seq_open, uint32_t replica, const struct share *others,
+static bool takes_over(struct entry *own, uint64_t pending_seq, uint32_t replica, const struct replica_entry *others,
                        uint32_t count)
 {
-    const struct base before = own->extras ? own->extras->self_base : (struct base){ 0 };
+    const struct baseline before = own->extras ? own->extras->self_baseline : (struct baseline){ 0 };
     const uint64_t seq = own->seq;
-    assert_ok(entry_take_over(own, seq_open, replica, others, count));
-    return own->seq != seq || (own->extras && own->extras->self_base.seq != before.seq);
+    assert_ok(entry_adopt_foreign_baseline(own, pending_seq, replica, others, count));
+    return own->seq != seq || (own->extras && own->extras->self_baseline.seq != before.seq);
 }
 
 static void test_untouched_counter_is_nothing(void **state)
@@ -73,7 +73,7 @@ static void test_untouched_counter_is_nothing(void **state)
     struct pair p = pair_new();
     assert_true(shares_value(p.replicas, NULL, 0) == 0);
     assert_false(shares_exist(p.replicas, NULL, 0));
-    assert_null(shares_latest_reset(p.replicas, NULL, 0));
+    assert_null(entries_latest_reset(p.replicas, NULL, 0));
     replicas_free(p.replicas);
 }
 
@@ -81,7 +81,7 @@ static void test_value_is_the_sum_of_compact_shares(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct share shares[] = { { p.high, { .seq = 4, .net = 7 } }, { p.low, { .seq = 1, .net = -10 } } };
+    struct replica_entry shares[] = { { p.high, { .seq = 4, .net = 7 } }, { p.low, { .seq = 1, .net = -10 } } };
     assert_true(shares_value(p.replicas, shares, 2) == -3);
     shares[1].entry.net = -7;
     assert_true(shares_value(p.replicas, shares, 2) == 0);
@@ -94,25 +94,25 @@ static void test_reset_clears_what_it_saw_and_no_more(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct share high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { .seq = 1, .net = 5 } };
+    struct replica_entry high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { .seq = 1, .net = 5 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none));
-    assert_true(shares_value(p.replicas, (struct share[]){ high, low }, 2) == 0);
-    assert_false(shares_exist(p.replicas, (struct share[]){ high, low }, 2));
+    assert_true(shares_value(p.replicas, (struct replica_entry[]){ high, low }, 2) == 0);
+    assert_false(shares_exist(p.replicas, (struct replica_entry[]){ high, low }, 2));
 
     assert_ok(entry_add(&low.entry, 2, 3)); /* later in the same commit */
     entry_seal(&low.entry, 2, 40);
     assert_int_equal(low.entry.extras->add_seq, 40);
     assert_ok(entry_add(&high.entry, 5, 2));
     entry_seal(&high.entry, 5, 5);
-    struct share both[] = { low, high };
+    struct replica_entry both[] = { low, high };
     assert_true(shares_value(p.replicas, both, 2) == 5);
     assert_true(shares_part(both, 2, 0) == 3);
     assert_true(shares_part(both, 2, 1) == 2);
     bool is_foreign = true;
-    assert_int_equal(shares_base(both, 2, 0, &is_foreign).seq, 40);
+    assert_int_equal(entries_baseline(both, 2, 0, &is_foreign).seq, 40);
     assert_false(is_foreign);
-    assert_int_equal(shares_base(both, 2, 1, &is_foreign).seq, 4);
+    assert_int_equal(entries_baseline(both, 2, 1, &is_foreign).seq, 4);
     assert_true(is_foreign);
     extras_free(low.entry.extras);
     replicas_free(p.replicas);
@@ -123,10 +123,10 @@ static void test_share_older_than_its_base_counts_nothing(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct share newer = { p.high, { .seq = 4, .net = 9 } }, low = { p.low, { 0 } };
+    struct replica_entry newer = { p.high, { .seq = 4, .net = 9 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &newer, 1, &none));
-    struct share shares[] = { { p.high, { .seq = 3, .net = 4 } }, low };
+    struct replica_entry shares[] = { { p.high, { .seq = 3, .net = 4 } }, low };
     assert_true(shares_value(p.replicas, shares, 2) == 0);
     assert_false(shares_exist(p.replicas, shares, 2));
     extras_free(low.entry.extras);
@@ -138,7 +138,7 @@ static void test_foreign_base_wins_at_equal_seq(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct share high = { p.high, { .seq = 1, .net = 5 } }, low = { p.low, { 0 } };
+    struct replica_entry high = { p.high, { .seq = 1, .net = 5 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.high, false, 0);
     assert_ok(entry_observe_reset(&high.entry, 2, NULL, 0, &none));
     assert_ok(entry_add(&high.entry, 2, 3));
@@ -146,7 +146,7 @@ static void test_foreign_base_wins_at_equal_seq(void **state)
     assert_true(shares_value(p.replicas, &high, 1) == 3);
     none = assign(2, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
-    struct share both[] = { high, low };
+    struct replica_entry both[] = { high, low };
     assert_true(shares_value(p.replicas, both, 2) == 0);
     assert_false(shares_exist(p.replicas, both, 2));
     extras_free(high.entry.extras);
@@ -158,13 +158,13 @@ static void test_owner_takes_a_base_over_once(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct share high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { 0 } };
+    struct replica_entry high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
     assert_true(takes_over(&high.entry, 5, p.high, &low, 1));
     entry_seal(&high.entry, 5, 6);
     assert_int_equal(high.entry.extras->add_seq, 4);
-    assert_false(shares_exist(p.replicas, (struct share[]){ high, low }, 2));
+    assert_false(shares_exist(p.replicas, (struct replica_entry[]){ high, low }, 2));
     assert_false(shares_exist(p.replicas, &high, 1)); /* now without low's copy */
     assert_false(takes_over(&high.entry, 7, p.high, &low, 1));
     assert_ok(entry_add(&high.entry, 7, 1));
@@ -182,8 +182,8 @@ static void test_take_over_knows_what_came_after(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct share seen = { p.high, { .seq = 4, .net = 7 } }, high = { p.high, { .seq = 6, .net = 9 } };
-    struct share low = { p.low, { 0 } };
+    struct replica_entry seen = { p.high, { .seq = 4, .net = 7 } }, high = { p.high, { .seq = 6, .net = 9 } };
+    struct replica_entry low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &seen, 1, &none));
     assert_true(takes_over(&high.entry, 7, p.high, &low, 1));
@@ -191,7 +191,7 @@ static void test_take_over_knows_what_came_after(void **state)
     assert_true(shares_value(p.replicas, &high, 1) == 2);
     assert_true(shares_exist(p.replicas, &high, 1));
 
-    none.stamp.time++;
+    none.timestamp.time++;
     assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none)); /* and is gone when low resets again */
     assert_true(takes_over(&high.entry, 8, p.high, &low, 1));
     assert_true(shares_value(p.replicas, &high, 1) == 0);
@@ -205,10 +205,10 @@ static void test_take_over_knows_what_came_after(void **state)
 static void test_list_is_about_others_alone(void **state)
 {
     (void)state;
-    struct replica_base own = { .replica = 2, .base = { 5, 5 } };
-    struct extras extras = { .add_seq = 5, .bases = { .items = &own, .count = 1 } };
-    struct share share = { 2, { .seq = 5, .net = 5, .extras = &extras } };
-    assert_int_equal(shares_foreign_base(&share, 1, &(struct share){ .replica = 2 }).seq, 0);
+    struct replica_baseline own = { .replica = 2, .baseline = { 5, 5 } };
+    struct extras extras = { .add_seq = 5, .baselines = { .items = &own, .count = 1 } };
+    struct replica_entry share = { 2, { .seq = 5, .net = 5, .extras = &extras } };
+    assert_int_equal(entries_foreign_baseline(&share, 1, &(struct replica_entry){ .replica = 2 }).seq, 0);
     assert_true(shares_part(&share, 1, 0) == 5);
 }
 
@@ -216,9 +216,9 @@ static void test_base_from_the_future_is_not_taken_over(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct replica_base future = { .replica = p.high, .base = { .seq = 5, .net = 1 } };
-    struct extras extras = { .add_seq = 1, .bases = { .items = &future, .count = 1 } };
-    struct share low = { p.low, { .seq = 1, .net = 1, .extras = &extras } };
+    struct replica_baseline future = { .replica = p.high, .baseline = { .seq = 5, .net = 1 } };
+    struct extras extras = { .add_seq = 1, .baselines = { .items = &future, .count = 1 } };
+    struct replica_entry low = { p.low, { .seq = 1, .net = 1, .extras = &extras } };
     struct entry high = { .seq = 4, .net = 7 };
     assert_false(takes_over(&high, 5, p.high, &low, 1));
     assert_null(high.extras);
@@ -230,11 +230,11 @@ static void test_later_assignment_wins_and_ties_go_by_id(void **state)
     (void)state;
     struct pair p = pair_new();
     struct extras a = { .assigned = assign(5, p.low, true, 10) }, b = { .assigned = assign(5, p.high, true, 20) };
-    struct share shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
-    struct share turned[] = { shares[1], shares[0] };
+    struct replica_entry shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
+    struct replica_entry turned[] = { shares[1], shares[0] };
     assert_true(shares_value(p.replicas, shares, 2) == 20);
     assert_true(shares_value(p.replicas, turned, 2) == 20);
-    a.assigned.stamp.time = 6;
+    a.assigned.timestamp.time = 6;
     assert_true(shares_value(p.replicas, shares, 2) == 10);
     assert_true(shares_value(p.replicas, turned, 2) == 10);
     a.assigned.has_value = false; /* a DEL */
@@ -248,8 +248,8 @@ static void test_none_wins_at_the_same_stamp(void **state)
     (void)state;
     struct pair p = pair_new();
     struct extras a = { .assigned = assign(5, p.low, true, 10) }, b = { .assigned = assign(5, p.low, false, 0) };
-    struct share shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
-    struct share turned[] = { shares[1], shares[0] };
+    struct replica_entry shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
+    struct replica_entry turned[] = { shares[1], shares[0] };
     assert_null(evaluate(p.replicas, shares, 2).assigned);
     assert_null(evaluate(p.replicas, turned, 2).assigned);
     replicas_free(p.replicas);
@@ -260,7 +260,7 @@ static void test_assigned_zero_exists(void **state)
     (void)state;
     struct pair p = pair_new();
     struct extras extras = { .assigned = assign(5, p.low, true, 0) };
-    struct share share = { p.low, { .seq = 1, .extras = &extras } };
+    struct replica_entry share = { p.low, { .seq = 1, .extras = &extras } };
     assert_true(shares_exist(p.replicas, &share, 1));
     assert_true(shares_value(p.replicas, &share, 1) == 0);
     replicas_free(p.replicas);
@@ -269,9 +269,9 @@ static void test_assigned_zero_exists(void **state)
 static void test_value_beyond_64_bits_is_shown_as_the_bound(void **state)
 {
     (void)state;
-    assert_true(value_shown((int128)INT64_MAX + 1) == INT64_MAX);
-    assert_true(value_shown((int128)INT64_MIN - 1) == INT64_MIN);
-    assert_true(value_shown(-5) == -5);
+    assert_true(value_clamped((int128)INT64_MAX + 1) == INT64_MAX);
+    assert_true(value_clamped((int128)INT64_MIN - 1) == INT64_MIN);
+    assert_true(value_clamped(-5) == -5);
 }
 
 /* The sum of the largest parts there can be stays inside 128 bits; UBSan would say. */
@@ -293,17 +293,17 @@ static struct extras *extras_with_everything(void)
 {
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
-    *x = (struct extras){ .add_seq = 3, .after = true, .self_base = { 2, 20 } };
+    *x = (struct extras){ .add_seq = 3, .after = true, .self_baseline = { 2, 20 } };
     x->assigned = (struct assignment){ { 5, 1 }, true, .value = 10, GENERATION_FIRST, 6 };
     x->ttls = (struct ttl_record){ { GENERATION_FIRST + 2, 8, 2000 }, { GENERATION_FIRST, 7, 1000 } };
     x->legacy = (struct legacy_ttl){ { 6, 2 }, .at_ms = 1000, .is_exempt = true };
-    x->bases = (struct base_list){ mem_alloc_zero(2, sizeof *x->bases.items), .count = 2 };
-    x->legacy.observed = (struct base_list){ mem_alloc_zero(1, sizeof *x->bases.items), .count = 1 };
+    x->baselines = (struct baseline_list){ mem_alloc_zero(2, sizeof *x->baselines.items), .count = 2 };
+    x->legacy.observed = (struct baseline_list){ mem_alloc_zero(1, sizeof *x->baselines.items), .count = 1 };
     x->parts = (struct part_list){ mem_alloc(sizeof *x->parts.items), 1 };
-    assert_true(x->bases.items && x->legacy.observed.items && x->parts.items);
-    x->bases.items[0] = (struct replica_base){ .replica = 1, .base = { 7, 70 } };
-    x->bases.items[1] = (struct replica_base){ .replica = 4, .base = { 8, 80 } };
-    x->legacy.observed.items[0] = (struct replica_base){ .replica = 4, .base = { 9, 90 } };
+    assert_true(x->baselines.items && x->legacy.observed.items && x->parts.items);
+    x->baselines.items[0] = (struct replica_baseline){ .replica = 1, .baseline = { 7, 70 } };
+    x->baselines.items[1] = (struct replica_baseline){ .replica = 4, .baseline = { 8, 80 } };
+    x->legacy.observed.items[0] = (struct replica_baseline){ .replica = 4, .baseline = { 9, 90 } };
     x->parts.items[0] = (struct part){ GENERATION_FIRST, 3, 25, false };
     return x;
 }
@@ -314,7 +314,7 @@ static void test_copy_of_extras_is_equal_and_its_own(void **state)
     struct extras *x = extras_with_everything(), *copy = NULL;
     assert_ok(extras_copy(x, &copy));
     assert_true(extras_equal(x, copy));
-    copy->bases.items[1].base.net++;
+    copy->baselines.items[1].baseline.net++;
     assert_false(extras_equal(x, copy));
     extras_free(x);
     extras_free(copy);
@@ -341,20 +341,20 @@ static void test_extras_differ_in_any_field(void **state)
     (void)state;
     ASSERT_TELLS(add_seq, 4);
     ASSERT_TELLS(after, false);
-    ASSERT_TELLS(self_base.seq, 1);
-    ASSERT_TELLS(self_base.net, 21);
-    ASSERT_TELLS(assigned.stamp.time, 6);
-    ASSERT_TELLS(assigned.stamp.replica, 2);
+    ASSERT_TELLS(self_baseline.seq, 1);
+    ASSERT_TELLS(self_baseline.net, 21);
+    ASSERT_TELLS(assigned.timestamp.time, 6);
+    ASSERT_TELLS(assigned.timestamp.replica, 2);
     ASSERT_TELLS(assigned.has_value, false);
     ASSERT_TELLS(assigned.value, 11);
     ASSERT_TELLS(legacy.set.time, 7);
     ASSERT_TELLS(legacy.set.replica, 1);
     ASSERT_TELLS(legacy.at_ms, 1001);
     ASSERT_TELLS(legacy.is_exempt, false);
-    ASSERT_TELLS(bases.count, 1);
-    ASSERT_TELLS(bases.items[0].replica, 2);
-    ASSERT_TELLS(bases.items[0].base.seq, 1);
-    ASSERT_TELLS(legacy.observed.items[0].base.net, 1);
+    ASSERT_TELLS(baselines.count, 1);
+    ASSERT_TELLS(baselines.items[0].replica, 2);
+    ASSERT_TELLS(baselines.items[0].baseline.seq, 1);
+    ASSERT_TELLS(legacy.observed.items[0].baseline.net, 1);
     ASSERT_TELLS(assigned.generation, GENERATION_MAX);
     ASSERT_TELLS(assigned.created, 0);
     ASSERT_TELLS(parts.count, 0);
@@ -362,16 +362,16 @@ static void test_extras_differ_in_any_field(void **state)
     ASSERT_TELLS(parts.items[0].seq, 2);
     ASSERT_TELLS(parts.items[0].net, 26);
     ASSERT_TELLS(ttls.current.since, GENERATION_FIRST);
-    ASSERT_TELLS(ttls.current.stamp, 9);
+    ASSERT_TELLS(ttls.current.timestamp, 9);
     ASSERT_TELLS(ttls.current.at_ms, 2001);
-    ASSERT_TELLS(ttls.ended.stamp, 0);
+    ASSERT_TELLS(ttls.ended.timestamp, 0);
 }
 
 static void test_what_says_nothing_makes_no_difference(void **state)
 {
     (void)state;
     struct extras plain = { .add_seq = 3 };
-    struct extras noisy = { .add_seq = 3, .after = true, .legacy.is_exempt = true, .self_base = { 0, 4 } };
+    struct extras noisy = { .add_seq = 3, .after = true, .legacy.is_exempt = true, .self_baseline = { 0, 4 } };
     noisy.assigned.value = 8;
     noisy.legacy.at_ms = 9;
     assert_true(extras_equal(&plain, &noisy));
@@ -389,7 +389,7 @@ static enum err copy_and_free(void *context)
 /* Makes a reset on an entry that has everything; on failure the entry must be as before. */
 static enum err reset_over(void *context)
 {
-    const struct share others[] = {
+    const struct replica_entry others[] = {
         { 6, { .seq = 60, .net = 600 } },
         { 4, { .seq = 30, .net = 300 } },
         { 1, { .seq = 6, .net = 60 } }, /* older than what the last reset saw */
@@ -403,10 +403,10 @@ static enum err reset_over(void *context)
     err = entry_observe_reset(&own, 10, others, 4, &none);
     if (err == ERR_OK) {
         assert_int_equal(own.seq, 10);
-        assert_int_equal(own.extras->bases.count, 3);
-        assert_int_equal(own.extras->bases.items[0].base.seq, 7);
-        assert_int_equal(own.extras->bases.items[1].base.seq, 30);
-        assert_int_equal(own.extras->bases.items[2].base.seq, 60);
+        assert_int_equal(own.extras->baselines.count, 3);
+        assert_int_equal(own.extras->baselines.items[0].baseline.seq, 7);
+        assert_int_equal(own.extras->baselines.items[1].baseline.seq, 30);
+        assert_int_equal(own.extras->baselines.items[2].baseline.seq, 60);
         assert_int_equal(own.extras->parts.count, 0);
     } else {
         assert_ptr_equal(own.extras, before);
@@ -419,9 +419,9 @@ static enum err reset_over(void *context)
 
 static enum err take_over(void *context)
 {
-    struct share other = { 5, { .seq = 3, .extras = context } };
+    struct replica_entry other = { 5, { .seq = 3, .extras = context } };
     struct entry own = { .seq = 9, .net = 90 };
-    enum err err = entry_take_over(&own, 10, 4, &other, 1);
+    enum err err = entry_adopt_foreign_baseline(&own, 10, 4, &other, 1);
     assert_int_equal(own.seq, err == ERR_OK ? 10 : 9);
     assert_int_equal(own.extras != NULL, err == ERR_OK);
     extras_free(own.extras);
@@ -453,7 +453,7 @@ struct version {
 struct node {
     uint32_t replica;
     struct entry own;
-    uint64_t ids, seq_open;
+    uint64_t ids, pending_seq;
     uint64_t clock;
     bool dirty;
     const struct version *known[NODES_MAX]; /* of the others; NULL: nothing heard */
@@ -490,7 +490,7 @@ static void history_init(struct history *h, uint64_t seed)
         struct id128 id;
         for (size_t b = 0; b < sizeof id.bytes; b++) id.bytes[b] = (uint8_t)draw(h, 256);
         assert_ok(replicas_intern(h->replicas, &id, &h->nodes[i].replica));
-        h->nodes[i].seq_open = 1;
+        h->nodes[i].pending_seq = 1;
     }
 }
 
@@ -505,11 +505,11 @@ static void history_release(struct history *h)
 }
 
 /* The shares of all others, as n knows them. */
-static uint32_t node_others(const struct history *h, const struct node *n, struct share *ret_shares)
+static uint32_t node_others(const struct history *h, const struct node *n, struct replica_entry *ret_shares)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < h->count; i++) {
-        if (n->known[i]) ret_shares[count++] = (struct share){ h->nodes[i].replica, n->known[i]->entry };
+        if (n->known[i]) ret_shares[count++] = (struct replica_entry){ h->nodes[i].replica, n->known[i]->entry };
     }
     return count;
 }
@@ -518,11 +518,11 @@ static void node_add(struct history *h, struct node *n)
 {
     static const int deltas[] = { -3, -1, 1, 2, 5 };
     int delta = deltas[draw(h, 5)];
-    struct share own = { n->replica, n->own };
+    struct replica_entry own = { n->replica, n->own };
     const generation_id g = generation_make(1 + draw(h, 3), ORIGIN_WITHOUT_TTL); /* parts must not change the sum */
-    assert_ok(entry_enter((struct counter_view){ &own, 1 }, n->seq_open, g, &persistent));
+    assert_ok(entry_enter((struct counter_view){ &own, 1 }, n->pending_seq, g, &persistent));
     n->own = own.entry;
-    assert_ok(entry_add(&n->own, n->seq_open, delta));
+    assert_ok(entry_add(&n->own, n->pending_seq, delta));
     n->ids |= (uint64_t)1 << h->increments;
     h->deltas[h->increments++] = delta;
     n->dirty = true;
@@ -530,18 +530,18 @@ static void node_add(struct history *h, struct node *n)
 
 static void node_reset(struct history *h, struct node *n, bool has_value)
 {
-    struct share others[NODES_MAX];
+    struct replica_entry others[NODES_MAX];
     uint32_t count = node_others(h, n, others);
     n->clock += draw(h, 4) == 0 ? 51 : 1;
     struct assignment assigned = assign(n->clock, n->replica, has_value, has_value ? (int64_t)draw(h, 41) - 20 : 0);
-    assert_ok(entry_observe_reset(&n->own, n->seq_open, others, count, &assigned));
+    assert_ok(entry_observe_reset(&n->own, n->pending_seq, others, count, &assigned));
     n->dirty = true;
     h->observed |= n->ids;
     for (uint32_t i = 0; i < h->count; i++) h->observed |= n->known[i] ? n->known[i]->ids : 0;
     const struct id128 *id = replicas_id(h->replicas, n->replica);
-    bool is_later = assigned.stamp.time > h->assigned.stamp.time ||
-                    (assigned.stamp.time == h->assigned.stamp.time &&
-                     memcmp(id, replicas_id(h->replicas, h->assigned.stamp.replica), sizeof *id) > 0);
+    bool is_later = assigned.timestamp.time > h->assigned.timestamp.time ||
+                    (assigned.timestamp.time == h->assigned.timestamp.time &&
+                     memcmp(id, replicas_id(h->replicas, h->assigned.timestamp.replica), sizeof *id) > 0);
     if (is_later) h->assigned = assigned;
 }
 
@@ -549,9 +549,9 @@ static void node_reset(struct history *h, struct node *n, bool has_value)
 static void node_commit(struct history *h, struct node *n)
 {
     if (!n->dirty) return;
-    uint64_t seq = n->seq_open + (draw(h, 2) == 0 ? draw(h, 5) : 0);
-    entry_seal(&n->own, n->seq_open, seq);
-    n->seq_open = seq + 1;
+    uint64_t seq = n->pending_seq + (draw(h, 2) == 0 ? draw(h, 5) : 0);
+    entry_seal(&n->own, n->pending_seq, seq);
+    n->pending_seq = seq + 1;
     n->dirty = false;
     assert_true(n->published_count < PUBLISHED_MAX);
     struct version *v = &n->published[n->published_count++];
@@ -564,12 +564,12 @@ static void node_hear(struct history *h, struct node *n, uint32_t owner, uint32_
     const struct version *v = &h->nodes[owner].published[which];
     if (n->known[owner] && n->known[owner]->entry.seq >= v->entry.seq) return;
     n->known[owner] = v;
-    uint64_t time = v->entry.extras ? v->entry.extras->assigned.stamp.time : 0;
+    uint64_t time = v->entry.extras ? v->entry.extras->assigned.timestamp.time : 0;
     if (time > n->clock) n->clock = time;
     if (!h->takes_over) return;
-    struct share others[NODES_MAX];
+    struct replica_entry others[NODES_MAX];
     uint32_t count = node_others(h, n, others);
-    n->dirty |= takes_over(&n->own, n->seq_open, n->replica, others, count);
+    n->dirty |= takes_over(&n->own, n->pending_seq, n->replica, others, count);
 }
 
 static void history_step(struct history *h)
@@ -604,27 +604,27 @@ static void history_run(struct history *h)
 /* Two rules that are wrong, to show that the histories would tell. */
 enum rule { RULE_RIGHT, RULE_SELF_WINS_TIES, RULE_EXISTS_BY_SEQ };
 
-static int128 value_by_rule(const struct history *h, struct share *shares, uint32_t count, enum rule rule)
+static int128 value_by_rule(const struct history *h, struct replica_entry *shares, uint32_t count, enum rule rule)
 {
     if (rule != RULE_SELF_WINS_TIES) return shares_value(h->replicas, shares, count);
     const struct assignment *assigned = evaluate(h->replicas, shares, count).assigned;
     int128 value = assigned ? assigned->value : 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct entry *e = &shares[i].entry;
-        struct base base = shares_foreign_base(shares, count, &shares[i]);
-        if (e->extras && e->extras->self_base.seq >= base.seq) base = e->extras->self_base;
+        struct baseline base = entries_foreign_baseline(shares, count, &shares[i]);
+        if (e->extras && e->extras->self_baseline.seq >= base.seq) base = e->extras->self_baseline;
         value += base.seq > e->seq ? 0 : e->net - base.net;
     }
     return value;
 }
 
-static bool exists_by_rule(const struct history *h, struct share *shares, uint32_t count, enum rule rule)
+static bool exists_by_rule(const struct history *h, struct replica_entry *shares, uint32_t count, enum rule rule)
 {
     if (rule != RULE_EXISTS_BY_SEQ) return shares_exist(h->replicas, shares, count);
     bool exists = evaluate(h->replicas, shares, count).assigned != NULL;
     for (uint32_t i = 0; i < count; i++) {
         bool is_foreign;
-        exists |= shares[i].entry.seq > shares_base(shares, count, i, &is_foreign).seq;
+        exists |= shares[i].entry.seq > entries_baseline(shares, count, i, &is_foreign).seq;
     }
     return exists;
 }
@@ -640,9 +640,9 @@ static bool history_is_right(const struct history *h, enum rule rule)
     }
     for (uint32_t i = 0; i < h->count; i++) {
         const struct node *n = &h->nodes[i];
-        struct share shares[NODES_MAX];
+        struct replica_entry shares[NODES_MAX];
         uint32_t count = node_others(h, n, shares);
-        if (n->own.seq > 0) shares[count++] = (struct share){ n->replica, n->own };
+        if (n->own.seq > 0) shares[count++] = (struct replica_entry){ n->replica, n->own };
         if (value_by_rule(h, shares, count, rule) != value) return false;
         if (exists_by_rule(h, shares, count, rule) != exists) return false;
     }

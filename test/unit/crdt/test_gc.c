@@ -142,8 +142,8 @@ static void test_a_baseline_stays_until_all_members_have_its_target_cleared(void
     del(c, A, SEES_ALL, 2);
     const uint64_t stable[SHARES + 1] = { [A] = 1, [B] = 1 };
     collect_all(c, 3, (struct watermarks){ .replicated = stable, .count = SHARES + 1 });
-    assert_true(entry_is_bare(entry_of(c, B)));
-    assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
+    assert_true(entry_is_tombstone(entry_of(c, B)));
+    assert_int_equal(entry_of(c, A)->extras->baselines.count, 1);
     collect_all(c, 3, delivered_to(3));
     assert_true(is_collected(c));
 }
@@ -154,11 +154,12 @@ static void test_a_baseline_for_a_reassigned_incarnation_is_collected(void **sta
     add(c, C, born_at(1), 7);
     del(c, A, SEES_ALL, 2);
     /* When A saw the increment, it was B's. */
-    struct base_list *bases = &entry_of(c, A)->extras->bases;
+    struct baseline_list *bases = &entry_of(c, A)->extras->baselines;
     bases->items[0].replica = B;
-    assert_ok(base_list_add(bases, &(struct replica_base){ .replica = B, .boot = 9, .base.seq = 1 }, 1));
-    bases->items[1].part = C;
-    bases->has_parts = true;
+    assert_ok(baseline_list_add(bases,
+                                &(struct replica_baseline){ .replica = B, .incarnation_id = 9, .baseline.seq = 1 }, 1));
+    bases->items[1].resolved = C;
+    bases->has_divergent = true;
     collect_all(c, 3, delivered_to(3));
     assert_true(is_collected(c));
 }
@@ -177,9 +178,9 @@ static void test_a_deletion_from_before_an_excusal_is_kept_with_its_baselines(vo
     add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 20);
     collect_all(c, 100, excused_at(21));
-    assert_true(entry_is_bare(entry_of(c, B)));
-    assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
-    assert_true(extras_assign(entry_of(c, A)->extras));
+    assert_true(entry_is_tombstone(entry_of(c, B)));
+    assert_int_equal(entry_of(c, A)->extras->baselines.count, 1);
+    assert_true(extras_have_assignment(entry_of(c, A)->extras));
     assert_true(collect(c, A, 100, excused_at(21)).verdict == GC_AWAITS_MEMBER);
     collect_all(c, 100, excused_at(20));
     assert_true(is_collected(c));
@@ -188,7 +189,7 @@ static void test_a_deletion_from_before_an_excusal_is_kept_with_its_baselines(vo
 /* C learns that A's entry was collected. Returns whether it has copied a reset. */
 static bool lose_entry_of_a(struct counter *c)
 {
-    const struct counter_view removal = { &(struct share){ .replica = A }, 1 };
+    const struct counter_view removal = { &(struct replica_entry){ .replica = A }, 1 };
     struct entry *own = entry_of(c, C);
     const bool loses = gc_loses_needed_reset(c->replicas, view_of(c), C, removal);
     if (loses) {

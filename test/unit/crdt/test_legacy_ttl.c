@@ -26,15 +26,15 @@ static struct legacy_ttl *old_expire(struct counter *c, uint32_t replica, uint64
 static void observe(struct counter *c, struct legacy_ttl *ttl, uint32_t replica)
 {
     const struct entry *seen = entry_of(c, replica);
-    const struct replica_base item = { .replica = replica, .base = { seen->seq, seen->net } };
-    assert_ok(base_list_add(&ttl->observed, &item, 1));
+    const struct replica_baseline item = { .replica = replica, .baseline = { seen->seq, seen->net } };
+    assert_ok(baseline_list_add(&ttl->observed, &item, 1));
 }
 
 static void test_increments_without_a_ttl_are_persistent(void **state)
 {
     struct counter *c = *state;
     old_add(c, A, 5);
-    assert_int_equal(share_open_generation(view_of(c), SHARES - 1), GENERATION_LEGACY_PERSISTENT);
+    assert_int_equal(entry_open_generation(view_of(c), SHARES - 1), GENERATION_LEGACY_PERSISTENT);
     add(c, A, GENERATION_LEGACY_PERSISTENT, 1);
     assert_true(entry_is_plain(entry_of(c, A)));
     assert_value(c, 1000, 6);
@@ -148,7 +148,7 @@ static void test_a_new_generation_never_follows_the_ttl_of_an_overwritten_value(
     const struct lifetime before = counter_lifetime(c->replicas, view_of(c), 200);
     add(c, C, lifetime_start(&before, 200000), 1);
     struct assignment *expired = &edit(c, A)->assigned;
-    *expired = (struct assignment){ .stamp = expired->stamp }; /* as garbage collection leaves it */
+    *expired = (struct assignment){ .timestamp = expired->timestamp }; /* as garbage collection leaves it */
     assert_value(c, 300, 1);
     assert_int_equal(expiry_at(c, 300), 0);
 }
@@ -159,10 +159,10 @@ static void test_the_ttl_counter_of_a_hash_extends_its_fields_and_ends_none(void
 {
     (void)state;
     enum { FIRST_EXPIRE_MS = 1000, AT_MS = 5000 };
-    const struct stamp set = { .time = 2000000, .replica = 1 };
-    struct extras extras = { .assigned = { .stamp = set, .has_value = true, .value = FIRST_EXPIRE_MS },
+    const struct timestamp set = { .time = 2000000, .replica = 1 };
+    struct extras extras = { .assigned = { .timestamp = set, .has_value = true, .value = FIRST_EXPIRE_MS },
                              .legacy = { .set = set, .at_ms = AT_MS } };
-    const struct share head = { .replica = 1, .entry = { .seq = 1, .extras = &extras } };
+    const struct replica_entry head = { .replica = 1, .entry = { .seq = 1, .extras = &extras } };
     struct lifetime l = { .holders = &head, .holders_count = 1 };
     legacy_collection_ttls(NULL, &l);
     assert_int_equal(lifetime_end_ms(&l, FIRST_EXPIRE_MS), FIRST_EXPIRE_MS);

@@ -109,7 +109,7 @@ static void test_a_ttl_keeps_the_range_of_the_running_one_that_it_replaces(void 
     expire(c, A, born_at(50), 51, 200);
     const struct ttl_record *record = &entry_of(c, A)->extras->ttls;
     assert_int_equal(record->current.since, born_at(1));
-    assert_int_equal(record->ended.stamp, 0);
+    assert_int_equal(record->ended.timestamp, 0);
 }
 
 static void test_passed_ttls_stay_ended_in_later_windows(void **state)

@@ -40,7 +40,7 @@ static void test_new_table_names_nobody(void **state)
     assert_int_equal(replicas_find(r, &id), REPLICA_NONE);
     assert_int_equal(replicas_find(r, &zero), REPLICA_NONE);
     assert_true(id128_is_zero(replicas_id(r, REPLICA_NONE)));
-    assert_int_equal(replicas_known(r, REPLICA_NONE)->known, 0);
+    assert_int_equal(replicas_version(r, REPLICA_NONE)->known, 0);
     replicas_free(r);
     replicas_free(NULL);
 }
@@ -106,10 +106,10 @@ static void test_ids_never_move(void **state)
     (void)state;
     struct replicas *r = replicas_made();
     const struct id128 *first = replicas_id(r, intern(r, 1));
-    const struct known *known = replicas_known(r, 1);
+    const struct replica_version *known = replicas_version(r, 1);
     for (uint32_t i = 2; i < 2000; i++) intern(r, i);
     assert_ptr_equal(replicas_id(r, 1), first);
-    assert_ptr_equal(replicas_known(r, 1), known);
+    assert_ptr_equal(replicas_version(r, 1), known);
     replicas_free(r);
 }
 
@@ -121,13 +121,13 @@ static void test_known_only_rises_and_the_nonce_with_it(void **state)
     replicas_raise_known(r, a, 10, 111);
     replicas_raise_known(r, a, 9, 222);
     replicas_raise_known(r, a, 10, 333);
-    assert_int_equal(replicas_known(r, a)->known, 10);
-    assert_int_equal(replicas_known(r, a)->nonce, 111);
+    assert_int_equal(replicas_version(r, a)->known, 10);
+    assert_int_equal(replicas_version(r, a)->incarnation_id, 111);
     replicas_raise_known(r, a, 11, 444);
-    assert_int_equal(replicas_known(r, a)->known, 11);
-    assert_int_equal(replicas_known(r, a)->nonce, 444);
-    assert_int_equal(replicas_known(r, a)->durable, 0);
-    assert_int_equal(replicas_known(r, b)->known, 0);
+    assert_int_equal(replicas_version(r, a)->known, 11);
+    assert_int_equal(replicas_version(r, a)->incarnation_id, 444);
+    assert_int_equal(replicas_version(r, a)->durable, 0);
+    assert_int_equal(replicas_version(r, b)->known, 0);
     replicas_free(r);
 }
 
@@ -139,7 +139,7 @@ static void test_durable_only_rises_up_to_known(void **state)
     replicas_raise_known(r, a, 10, 1);
     replicas_raise_durable(r, a, 10);
     replicas_raise_durable(r, a, 7);
-    assert_int_equal(replicas_known(r, a)->durable, 10);
+    assert_int_equal(replicas_version(r, a)->durable, 10);
     replicas_free(r);
 }
 

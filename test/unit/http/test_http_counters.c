@@ -52,7 +52,7 @@ static void test_counter_expires_after_its_ttl(void **state)
     ask(&w, INCREMENT, "{\"ttl_ms\":9000}",
         "200 {\"name\":\"a\",\"value\":2,\"value_string\":\"2\",\"expires_at_ms\":784111787000,\"applied\":1}\n");
     ask(&w, "PUT /v1/counters/a", "{\"value\":3}", "200 {\"name\":\"a\",\"value\":3,\"value_string\":\"3\"}\n");
-    keyspace_refuse_deadlines(w.service.keyspace, true);
+    keyspace_refuse_ttls(w.service.keyspace, true);
     ask(&w, "PUT /v1/counters/a", "{\"value\":4,\"ttl_ms\":1}", PROBLEM("clock-skewed", SKEWED, "503", SKEWED));
     ask(&w, "GET /v1/counters/a", NULL, "200 {\"name\":\"a\",\"value\":3,\"value_string\":\"3\"}\n");
     world_release(&w);
@@ -143,7 +143,7 @@ static void fill(struct world *w, const char *format, int count)
 {
     for (int i = 0; i < count; i++) {
         char text[NAME_BYTES_MAX + 1];
-        struct seen reading;
+        struct read_result reading;
         const int len = snprintf(text, sizeof text, format, i);
         const struct bytes name = bytes_of(text, (size_t)len);
         assert_ok(keyspace_add(w->service.keyspace, keyspace_hash(w->service.keyspace, name), name, i, &reading));
@@ -269,7 +269,7 @@ static void merge(struct world *w, const struct id128 *id, uint64_t seq, int128 
     cell_ref cell;
     assert_ok(replicas_intern(w->replicas, id, &replica));
     assert_ok(
-        keyspace_join(w->service.keyspace, replica, keyspace_hash(w->service.keyspace, name), name, &entry, &cell));
+        keyspace_merge(w->service.keyspace, replica, keyspace_hash(w->service.keyspace, name), name, &entry, &cell));
 }
 
 static void test_value_is_explained_replica_by_replica(void **state)

@@ -22,7 +22,7 @@ static void watching_init(struct watching *t)
 static void add(struct watching *t, const char *name, int64_t delta)
 {
     struct keyspace *k = t->w.service.keyspace;
-    struct seen reading;
+    struct read_result reading;
     assert_ok(keyspace_add(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), delta, &reading));
 }
 
@@ -31,7 +31,9 @@ static void commit(struct watching *t)
     struct batch batch = { 0 };
     struct buffer out = { 0 };
     struct block_writer block;
-    const struct block_head header = { .kind = BLOCK_DELTA, .replica = { { 1 } }, .nonce = 5, .from = t->seq };
+    const struct block_header header = {
+        .kind = BLOCK_DELTA, .replica = { { 1 } }, .incarnation_id = 5, .from = t->seq
+    };
     block_begin(&block, &out, &header);
     assert_ok(keyspace_take(t->w.service.keyspace, ++t->commit, t->seq + 1, &batch, &block));
     t->seq += batch.count;

@@ -49,7 +49,7 @@ static enum err node_merge_block(struct node *n, struct bytes record)
         if (err != ERR_OK) break;
         cell_ref cell;
         if (entry.seq >= n->seq_next) n->seq_next = entry.seq + 1;
-        err = keyspace_join(n->keyspace, n->own, keyspace_hash(n->keyspace, name), name, &entry, &cell);
+        err = keyspace_merge(n->keyspace, n->own, keyspace_hash(n->keyspace, name), name, &entry, &cell);
         if (err != ERR_OK) extras_free(entry.extras);
     }
     return err == ERR_STALE ? ERR_OK : err;
@@ -102,7 +102,7 @@ static enum err node_add(struct node *n, uint32_t counter, int64_t delta)
 {
     char text[32];
     struct bytes name = counter_name(counter, text);
-    struct seen reading;
+    struct read_result reading;
     enum err err = keyspace_add(n->keyspace, keyspace_hash(n->keyspace, name), name, delta, &reading);
     if (err == ERR_OK && counter < COUNTERS) n->added[counter] += delta;
     return err;
@@ -116,7 +116,9 @@ static enum err node_write_retried(struct node *n)
 
 static enum err node_commit(struct node *n)
 {
-    struct block_head header = { .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->own), .nonce = 1 };
+    struct block_header header = { .kind = BLOCK_DELTA,
+                                   .replica = *replicas_id(n->replicas, n->own),
+                                   .incarnation_id = 1 };
     header.from = n->seq_next - 1;
     struct block_writer writer;
     buffer_clear(&n->block);
@@ -178,7 +180,7 @@ static int64_t node_value(struct node *n, uint32_t counter)
 {
     char text[32];
     struct bytes name = counter_name(counter, text);
-    struct seen reading;
+    struct read_result reading;
     keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &reading);
     return reading.value;
 }

@@ -20,7 +20,7 @@ uint64_t cluster_wake(const struct cluster *c, const struct node *n)
 {
     const uint64_t clock_us = c->now_us + (uint64_t)n->skew_us;
     keyspace_set_clock(n->keyspace, clock_us);
-    while (keyspace_end_due(n->keyspace, 10)) continue;
+    while (keyspace_expire(n->keyspace, 10)) continue;
     return clock_us / 1000;
 }
 
@@ -46,8 +46,8 @@ void cluster_take(const struct cluster *c, struct node *n, uint32_t step)
 {
     struct block *block = calloc(1, sizeof *block);
     struct block_writer writer;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->index + 1), .nonce = 5, .from = n->seq
+    const struct block_header head = {
+        .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->index + 1), .incarnation_id = 5, .from = n->seq
     };
     if (n->flying == FLIGHTS_MAX) cluster_publish(n);
     assert_true(block && n->published_count + FLIGHTS_MAX < BLOCKS_MAX);
@@ -96,12 +96,12 @@ static void hear_block(struct node *n, uint32_t from, const struct block *block)
     while (block_next(&r, n->replicas, &found, &entry) == ERR_OK) {
         cell_ref cell = CELL_REF_NONE;
         const uint64_t hash = keyspace_hash(n->keyspace, found);
-        struct entry older[BLOCK_OLDER_MAX];
+        struct entry older[BEFORE_IMAGES_MAX];
         uint32_t count = 0;
-        assert_ok(block_older(&r, n->replicas, older, &count));
+        assert_ok(block_before_images(&r, n->replicas, older, &count));
         enum err err;
         mem_fail_at(n->fails);
-        while ((err = keyspace_join_older(n->keyspace, from + 1, hash, found, &entry, older, count, &cell)) ==
+        while ((err = keyspace_merge_with_images(n->keyspace, from + 1, hash, found, &entry, older, count, &cell)) ==
                ERR_NOMEM)
             continue;
         mem_fail_at(0);
@@ -228,11 +228,11 @@ static void copy_shares(void *context, const struct visit *visit)
 {
     struct keyspace *to = context;
     for (uint32_t i = 0; i < visit->count; i++) {
-        struct entry entry = visit->shares[i].entry;
+        struct entry entry = visit->entries[i].entry;
         cell_ref cell;
-        assert_ok(extras_copy(visit->shares[i].entry.extras, &entry.extras));
+        assert_ok(extras_copy(visit->entries[i].entry.extras, &entry.extras));
         assert_ok(
-            keyspace_join(to, visit->shares[i].replica, keyspace_hash(to, visit->name), visit->name, &entry, &cell));
+            keyspace_merge(to, visit->entries[i].replica, keyspace_hash(to, visit->name), visit->name, &entry, &cell));
     }
 }
 

@@ -64,35 +64,35 @@ static inline uint64_t hash_of(const struct fixture *f, struct bytes name)
     return keyspace_hash(f->keyspace, name);
 }
 
-static inline struct seen get(struct fixture *f, const char *name)
+static inline struct read_result get(struct fixture *f, const char *name)
 {
     struct bytes bytes = bytes_of_text(name);
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(f->keyspace, hash_of(f, bytes), bytes, &seen);
     return seen;
 }
 
-static inline enum err try_add(struct fixture *f, const char *name, int64_t delta, struct seen *ret_seen)
+static inline enum err try_add(struct fixture *f, const char *name, int64_t delta, struct read_result *ret_reading)
 {
     struct bytes bytes = bytes_of_text(name);
-    return keyspace_add(f->keyspace, hash_of(f, bytes), bytes, delta, ret_seen);
+    return keyspace_add(f->keyspace, hash_of(f, bytes), bytes, delta, ret_reading);
 }
 
-static inline struct seen add(struct fixture *f, const char *name, int64_t delta)
+static inline struct read_result add(struct fixture *f, const char *name, int64_t delta)
 {
-    struct seen seen;
+    struct read_result seen;
     assert_ok(try_add(f, name, delta, &seen));
     return seen;
 }
 
-/* Takes extras over, as keyspace_join does. The increments belong to a generation born at time 0. */
+/* Takes extras over, as keyspace_merge does. The increments belong to a generation born at time 0. */
 static inline enum err try_join(struct fixture *f, uint32_t replica, const char *name, uint64_t seq, int128 net,
                                 struct extras *extras)
 {
     struct bytes bytes = bytes_of_text(name);
     struct entry entry = { .seq = seq, .net = net, .extras = extras, .generation = GENERATION_FIRST };
     cell_ref cell;
-    enum err err = keyspace_join(f->keyspace, replica, hash_of(f, bytes), bytes, &entry, &cell);
+    enum err err = keyspace_merge(f->keyspace, replica, hash_of(f, bytes), bytes, &entry, &cell);
     if (err != ERR_OK) extras_free(entry.extras);
     return err;
 }
@@ -116,7 +116,7 @@ static inline enum err commit_take_again(struct fixture *f, struct commit *c)
 static inline enum err commit_take(struct fixture *f, struct commit *c)
 {
     *c = (struct commit){ .number = f->commit + 1, .seq_first = f->seq + 1 };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .nonce = 5, .from = f->seq };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .incarnation_id = 5, .from = f->seq };
     block_begin(&c->block, &c->out, &head);
     /* The test's own buffer may run out as well; then there is no block to take into. */
     if (buffer_end(&c->out) != ERR_OK) return ERR_NOMEM;

@@ -61,7 +61,7 @@ static void write_value(const struct player *p, const struct node *n, const stru
 {
     const struct key_ref key = key_on(n);
     struct member_value field = { .name = bytes_of_text(s->field), .value = s->number };
-    struct seen seen;
+    struct read_result seen;
     if (write.kind == CHANGE_ADD && p->type == KEY_HASH)
         assert_ok(keyspace_field_add(n->keyspace, &key, field.name, s->number, &seen));
     else if (write.kind == CHANGE_ADD)
@@ -69,7 +69,8 @@ static void write_value(const struct player *p, const struct node *n, const stru
     else if (p->type == KEY_HASH)
         assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &seen));
     else
-        (void)change(n, (struct change){ write.kind, s->number, .life = LIFE_FOREVER, .conditions = write.conditions });
+        (void)change(
+            n, (struct change){ write.kind, s->number, .ttl = TTL_CHANGE_PERSIST, .conditions = write.conditions });
 }
 
 static void add_once(const struct node *n, int64_t amount)
@@ -118,14 +119,14 @@ static bool play_write(struct player *p, struct node *n, const struct step *s)
     else if (is(s->verb, "hdel"))
         write_value(p, n, &(struct step){ .field = s->words[2] }, (struct field_write){ .kind = CHANGE_DELETE });
     else if (is(s->verb, "setex"))
-        (void)change(n, (struct change){ CHANGE_SET, s->number, .life = LIFE_LASTS,
+        (void)change(n, (struct change){ CHANGE_SET, s->number, .ttl = TTL_CHANGE_AFTER,
                                          .at_ms = 1000 * strtoull(s->field, NULL, 10) });
     else if (is(s->verb, "del"))
         (void)change(n, (struct change){ .kind = CHANGE_DELETE });
     else if (is(s->verb, "expire"))
-        (void)change(n, (struct change){ CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 1000 * (uint64_t)s->number });
+        (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000 * (uint64_t)s->number });
     else if (is(s->verb, "persist"))
-        (void)change(n, (struct change){ CHANGE_LIFE, .life = LIFE_FOREVER });
+        (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST });
     else if (is(s->verb, "drain"))
         expect(p, n, change(n, (struct change){ .kind = CHANGE_DRAIN }).applied, s->number);
     else if (is(s->verb, "once"))
@@ -143,7 +144,7 @@ static int64_t read_number(const struct player *p, const struct node *n, const s
 {
     const struct key_ref key = key_on(n);
     struct member_value field = { .name = bytes_of_text(s->field) };
-    struct seen seen;
+    struct read_result seen;
     uint64_t volatile_keys;
     keyspace_get(n->keyspace, key.hash, key.name, &seen);
     expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0, &volatile_keys), seen.exists);
@@ -162,9 +163,9 @@ static void backup(struct player *p, const struct node *n)
 {
     p->fork = n->seq;
     for (uint32_t i = 0; i < p->cluster.count; i++) {
-        struct trail *trail = replicas_trail(p->cluster.nodes[i].replicas, n->index + 1);
-        assert_ok(trail_extend(trail, 0, 4));
-        assert_ok(trail_extend(trail, p->fork, 5));
+        struct incarnation_history *history = replicas_history(p->cluster.nodes[i].replicas, n->index + 1);
+        assert_ok(incarnations_extend(history, 0, 4));
+        assert_ok(incarnations_extend(history, p->fork, 5));
     }
 }
 
@@ -172,7 +173,7 @@ static void split(struct player *p, const struct node *n)
 {
     cluster_sync(&p->cluster);
     for (uint32_t i = 0; i < p->cluster.count; i++)
-        assert_ok(keyspace_split(p->cluster.nodes[i].keyspace, n->index + 1, p->fork, NODES_MAX));
+        assert_ok(keyspace_reassign(p->cluster.nodes[i].keyspace, n->index + 1, p->fork, NODES_MAX));
     keyspace_set_own(n->keyspace, NODES_MAX);
     p->has_split = true;
 }

@@ -47,7 +47,7 @@ static enum err world_join(struct world *w, uint32_t number, uint32_t replica, s
     char text[32];
     struct bytes name = name_of_number(number, text);
     cell_ref cell;
-    return keyspace_join(w->keyspace, w->indices[replica], keyspace_hash(w->keyspace, name), name, entry, &cell);
+    return keyspace_merge(w->keyspace, w->indices[replica], keyspace_hash(w->keyspace, name), name, entry, &cell);
 }
 
 static enum err world_init(struct world *w, uint32_t names)
@@ -98,8 +98,8 @@ static enum err take_block(void *context, uint32_t replica, struct bytes block)
     if (block.len > s->block_bytes_max) s->block_bytes_max = block.len;
     struct block_reader r;
     assert_ok(block_open(&r, block));
-    assert_int_equal(r.head.kind, BLOCK_SNAPSHOT);
-    assert_true(id128_equal(&r.head.replica, replicas_id(s->world->replicas, replica)));
+    assert_int_equal(r.header.kind, BLOCK_SNAPSHOT);
+    assert_true(id128_equal(&r.header.replica, replicas_id(s->world->replicas, replica)));
     uint32_t index = replica - s->world->indices[0];
     struct bytes name;
     struct entry entry;
@@ -113,12 +113,12 @@ static enum err take_block(void *context, uint32_t replica, struct bytes block)
 
 static enum err collect(struct world *w, uint32_t cells, struct seen_entries *ret_seen)
 {
-    struct collector *c = NULL;
-    enum err err = collector_new(w->keyspace, w->replicas, BLOCK_BYTES, &c);
+    struct snapshot_blocks *c = NULL;
+    enum err err = snapshot_blocks_new(w->keyspace, w->replicas, BLOCK_BYTES, &c);
     bool done = false;
     ret_seen->world = w;
-    while (err == ERR_OK && !done) err = collector_step(c, cells, take_block, ret_seen, &done);
-    collector_free(c);
+    while (err == ERR_OK && !done) err = snapshot_blocks_step(c, cells, take_block, ret_seen, &done);
+    snapshot_blocks_free(c);
     return err;
 }
 
@@ -147,7 +147,7 @@ static void test_what_is_not_durable_is_not_collected(void **state)
     struct world w;
     assert_ok(world_init(&w, 0));
     struct bytes name = bytes_of_text("pending");
-    struct seen at_once;
+    struct read_result at_once;
     assert_ok(keyspace_add(w.keyspace, keyspace_hash(w.keyspace, name), name, 5, &at_once));
     struct seen_entries seen = { 0 };
     assert_ok(collect(&w, 10, &seen));

@@ -30,7 +30,7 @@ static struct key_ref key_on(const struct node *n)
 static int64_t add(const struct node *n, const char *field)
 {
     const struct key_ref key = key_on(n);
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_field_add(n->keyspace, &key, bytes_of_text(field), 3, &seen));
     return seen.value;
 }
@@ -39,7 +39,7 @@ static int64_t write_field(const struct node *n, const char *field, struct field
 {
     const struct key_ref key = key_on(n);
     struct member_value one = { .name = bytes_of_text(field), .value = 7 };
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &one, 1, &seen));
     return one.value;
 }
@@ -58,13 +58,13 @@ static struct state state_of(const struct node *n)
     const struct reader_view by = keyspace_view(n->keyspace, s);
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const struct cell *c = shard_cell(s, number);
-        struct seen seen;
-        shard_see(n->keyspace, s, number, by, &seen);
+        struct read_result seen;
+        shard_read(n->keyspace, s, number, by, &seen);
         for (uint32_t i = 0; i < FIELDS && seen.exists && cell_is_field(c); i++) {
             if (!bytes_equal(cell_stored_bytes(c), bytes_of_text(fields[i]))) continue;
             state.positions[i] = position_of_field(s, c, by);
             state.values[i] = seen.value;
-            state.compact += cell_is_compact(c);
+            state.compact += cell_is_inline(c);
         }
     }
     return state;

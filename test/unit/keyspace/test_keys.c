@@ -26,10 +26,10 @@ static void set_time(struct fixture *f, uint64_t ms)
     keyspace_set_clock(f->keyspace, (START_MS + ms) * 1000);
 }
 
-static struct seen hincrby(struct fixture *f, const char *name, uint32_t field, int64_t delta)
+static struct read_result hincrby(struct fixture *f, const char *name, uint32_t field, int64_t delta)
 {
     const struct key_ref key = key_of(f, name);
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_field_add(f->keyspace, &key, bytes_of(&field, sizeof field), delta, &seen));
     return seen;
 }
@@ -38,7 +38,7 @@ static int64_t hget(struct fixture *f, const char *name, uint32_t field)
 {
     const struct key_ref key = key_of(f, name);
     struct member_value member = { .name = bytes_of(&field, sizeof field) };
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_fields_get(f->keyspace, &key, &member, 1, &seen));
     return member.value;
 }
@@ -47,7 +47,7 @@ static enum err write_field(struct fixture *f, const char *name, uint32_t field,
 {
     const struct key_ref key = key_of(f, name);
     struct member_value member = { bytes_of(&field, sizeof field), .value = 1 };
-    struct seen seen;
+    struct read_result seen;
     return keyspace_fields_write(f->keyspace, &key, &write, &member, 1, &seen);
 }
 
@@ -68,7 +68,9 @@ static struct changed change(struct fixture *f, const char *name, struct change 
 /* 0 is PERSIST. */
 static struct change expiry(uint64_t ttl_ms)
 {
-    return (struct change){ .kind = CHANGE_LIFE, .life = ttl_ms > 0 ? LIFE_LASTS : LIFE_FOREVER, .at_ms = ttl_ms };
+    return (struct change){ .kind = CHANGE_TTL,
+                            .ttl = ttl_ms > 0 ? TTL_CHANGE_AFTER : TTL_CHANGE_PERSIST,
+                            .at_ms = ttl_ms };
 }
 
 /* Returns the number of entries. */
@@ -213,7 +215,7 @@ static void test_expire_writes_one_entry_and_expiry_none(void **state)
     assert_int_equal(get(&f, "h").value, LARGE);
     set_time(&f, 450);
     assert_false(get(&f, "h").exists);
-    while (keyspace_end_due(f.keyspace, 100)) continue;
+    while (keyspace_expire(f.keyspace, 100)) continue;
     assert_int_equal(commit_entries(&f), 0);
     check_and_release(&f);
 }
@@ -249,7 +251,7 @@ static void test_field_names_of_any_length_replicate(void **state)
     static uint8_t text[NAME_BYTES_MAX];
     struct cluster c;
     struct member_page page = { 0 };
-    struct seen seen;
+    struct read_result seen;
     uint32_t found = 0;
     cluster_start_all(&c, 2);
     const struct bytes name = bytes_of(memset(text, NAME_SUFFIX, sizeof text), sizeof text);
@@ -280,7 +282,7 @@ static uint32_t events_of(struct keyspace *k, uint64_t *position, const char *na
     assert_ok(feed_read(keyspace_feed(k), *position, 16, records, &count));
     for (uint32_t i = 0; i < count; i++) {
         struct listed key;
-        assert_true(keyspace_look(k, &records[i], &key));
+        assert_true(keyspace_read_feed_key(k, &records[i], &key));
         assert_true(bytes_equal(bytes_of(key.name, key.name_len), bytes_of_text(name)));
         assert_int_equal(events & records[i].events & (FEED_NEW | FEED_DEL | FEED_EXPIRED), 0);
         events |= records[i].events;
@@ -357,7 +359,7 @@ static void test_replies_wait_for_the_commit_of_what_they_show(void **state)
     struct fixture f = with_hash("h", 1, 1000);
     const struct key_ref key = key_of(&f, "h");
     struct member_page page = { 0 };
-    struct seen seen;
+    struct read_result seen;
     assert_int_equal(hincrby(&f, "h", 0, 1).commit, f.commit + 1);
     assert_ok(keyspace_scan_members(f.keyspace, &key, KEY_HASH, 1, &page, &seen));
     assert_int_equal(seen.commit, f.commit + 1);
@@ -431,7 +433,7 @@ static void test_set_hides_a_large_hash_at_once(void **state)
 {
     (void)state;
     struct fixture f = with_hash("h", LARGE, 0);
-    const struct change set = { CHANGE_SET, 7, .life = LIFE_LASTS, .at_ms = 1000, .leaves_job = true };
+    const struct change set = { CHANGE_SET, 7, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000, .leaves_job = true };
     struct key_job *job = change(&f, "h", set).job;
     do {
         assert_int_equal(get(&f, "h").value, 7);
@@ -490,7 +492,7 @@ static void test_a_set_during_a_rename_replaces_the_whole_target(void **state)
         struct fixture f = with_hash("h", LARGE, 5000);
         struct key_job *job = start_rename(&f, "h", "g");
         if (steps > 0) assert_true(job_step(&f, job));
-        (void)change(&f, "g", (struct change){ CHANGE_SET, 7, .life = LIFE_LASTS, .at_ms = 1000 });
+        (void)change(&f, "g", (struct change){ CHANGE_SET, 7, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000 });
         while (job_step(&f, job)) continue;
         assert_int_equal(get(&f, "g").expires_ms, START_MS + 1000);
         set_time(&f, 1000);
@@ -510,7 +512,7 @@ static void *add_to_every_field(void *context)
     const struct key_ref key = key_of(w->f, "h");
     for (uint32_t i = 0; i < 4 * LARGE; i++) {
         const uint32_t field = i * 997 % LARGE;
-        struct seen seen;
+        struct read_result seen;
         REQUIRE(keyspace_field_add(w->f->keyspace, &key, bytes_of(&field, sizeof field), 1, &seen) == ERR_OK);
         if (i % 5000 == 0) keyspace_fingerprint(w->f->keyspace, &key, &seen);
     }

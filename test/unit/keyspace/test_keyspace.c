@@ -23,7 +23,7 @@ static int fixture_teardown(void **state)
 /* A macro, so that a failure names the line of the story. */
 #define assert_seen(actual, value_, exists_, commit_)                                                                  \
     do {                                                                                                               \
-        const struct seen got = (actual);                                                                              \
+        const struct read_result got = (actual);                                                                       \
         assert_int_equal(got.value, value_);                                                                           \
         assert_int_equal(got.exists, exists_);                                                                         \
         assert_int_equal(got.commit, commit_);                                                                         \
@@ -62,8 +62,8 @@ static void test_a_thousand_changes_are_one_entry_of_the_block(void **state)
     assert_int_equal(c.batch.count, 1);
     struct block_reader r;
     assert_ok(block_open(&r, buffer_view(&c.out)));
-    assert_int_equal(r.head.from, 0);
-    assert_int_equal(r.head.to, 1);
+    assert_int_equal(r.header.from, 0);
+    assert_int_equal(r.header.to, 1);
     assert_entry(&r, "hits", 1, 1000);
     commit_publish(f, &c);
 }
@@ -114,8 +114,8 @@ static void walk_one(void *context, const struct visit *visit)
     w->shares += visit->count;
     w->value = visit->value;
     for (uint32_t i = 0; i < visit->count; i++) {
-        w->seq = visit->shares[i].entry.seq;
-        w->net += visit->shares[i].entry.net;
+        w->seq = visit->entries[i].entry.seq;
+        w->net += visit->entries[i].entry.net;
     }
 }
 
@@ -237,7 +237,7 @@ static void test_a_counter_changes_its_form_far_beyond_the_seq_that_it_was_writt
 static void test_the_range_ends_where_64_bits_end(void **state)
 {
     struct fixture *f = *state;
-    struct seen seen;
+    struct read_result seen;
     add(f, "a", INT64_MAX - 1);
     assert_seen(add(f, "a", 1), INT64_MAX, true, 1);
     assert_err(try_add(f, "a", 1, &seen), ERR_RANGE);
@@ -272,11 +272,11 @@ static struct extras *extras_reset(uint64_t add_seq, uint32_t replica, uint64_t 
 {
     struct extras *extras = calloc(1, sizeof *extras);
     assert_non_null(extras);
-    struct replica_base *item = malloc(sizeof *item);
+    struct replica_baseline *item = malloc(sizeof *item);
     assert_non_null(item);
-    *item = (struct replica_base){ .replica = replica, .base = { seq, net } };
+    *item = (struct replica_baseline){ .replica = replica, .baseline = { seq, net } };
     extras->add_seq = add_seq;
-    extras->bases = (struct base_list){ .items = item, .count = 1 };
+    extras->baselines = (struct baseline_list){ .items = item, .count = 1 };
     return extras;
 }
 
@@ -303,7 +303,7 @@ static void test_an_increment_after_an_own_reset_says_so_in_its_entry(void **sta
 {
     struct fixture *f = *state;
     struct extras *reset = extras_reset(3, 2, 5, 50);
-    reset->self_base = (struct base){ 4, 10 };
+    reset->self_baseline = (struct baseline){ 4, 10 };
     assert_ok(try_join(f, OWN, "a", 4, 10, reset)); /* recovery of a DEL */
     f->seq = 4;
     assert_seen(get(f, "a"), 0, false, 0);
@@ -319,7 +319,7 @@ static void test_an_increment_after_an_own_reset_says_so_in_its_entry(void **sta
     assert_true(entry.net == 12);
     assert_int_equal(entry.extras->add_seq, 5);
     assert_true(entry.extras->after);
-    assert_int_equal(entry.extras->bases.count, 1);
+    assert_int_equal(entry.extras->baselines.count, 1);
     extras_free(entry.extras);
     commit_publish(f, &c);
     assert_seen(get(f, "a"), 2, true, 0);
@@ -345,10 +345,10 @@ static void test_an_entry_is_put_only_at_the_seq_that_is_durable(void **state)
     struct bytes name = bytes_of_text("a counter with a long name");
     struct entry entry = { .seq = 4, .net = 9 };
     cell_ref cell;
-    assert_ok(keyspace_join(f->keyspace, 2, hash_of(f, name), name, &entry, &cell));
+    assert_ok(keyspace_merge(f->keyspace, 2, hash_of(f, name), name, &entry, &cell));
     struct buffer out = { 0 };
     struct block_writer w;
-    struct block_head head = { .kind = BLOCK_SNAPSHOT, .replica = fixture_id(2) };
+    struct block_header head = { .kind = BLOCK_SNAPSHOT, .replica = fixture_id(2) };
     block_begin(&w, &out, &head);
     assert_false(keyspace_put_entry(f->keyspace, cell, 2, 3, &w));
     assert_false(keyspace_put_entry(f->keyspace, cell, 3, 4, &w));
@@ -359,7 +359,7 @@ static void test_an_entry_is_put_only_at_the_seq_that_is_durable(void **state)
     block_end(&w, 4);
     struct block_reader r;
     assert_ok(block_open(&r, buffer_view(&out)));
-    assert_int_equal(r.head.count, 2);
+    assert_int_equal(r.header.count, 2);
     assert_entry(&r, "a counter with a long name", 4, 9);
     assert_entry(&r, "a counter with a long name", 4, 9);
 
@@ -380,7 +380,7 @@ static void test_an_entry_is_put_only_at_the_seq_that_is_durable(void **state)
 static void test_writes_are_refused_and_taken_again(void **state)
 {
     struct fixture *f = *state;
-    struct seen seen;
+    struct read_result seen;
     add(f, "a", 1);
     keyspace_refuse_writes(f->keyspace, ERR_FULL);
     assert_err(try_add(f, "a", 1, &seen), ERR_FULL);
@@ -397,7 +397,7 @@ static void test_names_of_every_length_are_told_apart(void **state)
 {
     struct fixture *f = *state;
     char name[NAME_BYTES_MAX + 2];
-    struct seen seen;
+    struct read_result seen;
     memset(name, 'x', sizeof name);
     for (uint32_t len = 1; len <= NAME_BYTES_MAX; len++) {
         struct bytes bytes = bytes_of(name, len);
@@ -496,7 +496,7 @@ static void check_commit_is_cut_into_blocks(uint32_t shards)
         assert_int_equal(add(f, name, i).commit, 1);
     }
     struct commit c = { .number = 1, .seq_first = 1, .batch = { .block_bytes_max = 20000 } };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
     block_begin(&c.block, &c.out, &head);
     assert_ok(commit_take_again(f, &c));
     assert_int_equal(c.batch.count, 300);
@@ -511,9 +511,9 @@ static void check_commit_is_cut_into_blocks(uint32_t shards)
         assert_true(bytes.len < 20000 + 60 * 600);
         assert_ok(block_check(bytes));
         assert_ok(block_open(&reader, bytes));
-        assert_int_equal(reader.head.from, seq);
-        seq = reader.head.to;
-        entries += reader.head.count;
+        assert_int_equal(reader.header.from, seq);
+        seq = reader.header.to;
+        entries += reader.header.count;
     }
     assert_int_equal(seq, 300);
     assert_int_equal(entries, 300);

@@ -7,10 +7,10 @@
 
 #include <stdio.h>
 
-#define SET(n) ((struct change){ .kind = CHANGE_SET, .amount = (n), .life = LIFE_FOREVER })
+#define SET(n) ((struct change){ .kind = CHANGE_SET, .amount = (n), .ttl = TTL_CHANGE_PERSIST })
 #define DELETE ((struct change){ .kind = CHANGE_DELETE })
 #define DRAIN ((struct change){ .kind = CHANGE_DRAIN })
-#define EXPIRE_AT(ms) ((struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = (ms) })
+#define EXPIRE_AT(ms) ((struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = (ms) })
 #define ADD(n) ((struct change){ .kind = CHANGE_ADD, .amount = (n), .lower = INT64_MIN, .upper = INT64_MAX })
 
 static enum err try_change(struct fixture *f, const char *name, const struct change *change,
@@ -180,7 +180,7 @@ static void test_refused_writes_change_nothing_and_reads_go_on(void **state)
 
 static struct change set_until(int64_t amount, uint64_t at_ms)
 {
-    return (struct change){ .kind = CHANGE_SET, .amount = amount, .life = LIFE_ENDS, .at_ms = at_ms };
+    return (struct change){ .kind = CHANGE_SET, .amount = amount, .ttl = TTL_CHANGE_AT, .at_ms = at_ms };
 }
 
 static void test_a_counter_ends_and_is_not_counted_though_nobody_reads_it(void **state)
@@ -192,12 +192,12 @@ static void test_a_counter_ends_and_is_not_counted_though_nobody_reads_it(void *
     assert_int_equal(add(f, "a", 1).expires_ms, 2000);
     uint64_t ended;
     assert_int_equal(keyspace_count(f->keyspace), 2);
-    assert_int_equal(keyspace_count_mortal(f->keyspace, &ended), 2);
+    assert_int_equal(keyspace_count_volatile(f->keyspace, &ended), 2);
     assert_int_equal(ended, 0);
     keyspace_set_clock(f->keyspace, 2000000);
-    assert_false(keyspace_end_due(f->keyspace, 10));
+    assert_false(keyspace_expire(f->keyspace, 10));
     assert_int_equal(keyspace_count(f->keyspace), 1);
-    assert_int_equal(keyspace_count_mortal(f->keyspace, &ended), 1);
+    assert_int_equal(keyspace_count_volatile(f->keyspace, &ended), 1);
     assert_int_equal(ended, 1);
     assert_false(get(f, "a").exists);
     assert_int_equal(add(f, "a", 1).value, 1);
@@ -224,13 +224,13 @@ static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(
 {
     struct fixture *f = *state;
     static const char *const names[] = { "a", "b" };
-    const struct stamp stamp = { 1500000, 2 };
+    const struct timestamp timestamp = { 1500000, 2 };
     keyspace_set_clock(f->keyspace, 1000000);
     for (uint32_t i = 0; i < 4; i++) {
         const uint32_t name = i / 2, replica = 2 + (i + name) % 2;
-        const struct extras theirs = { .self_base = { 1, 0 },
-                                       .assigned = { stamp, true, .value = 10 * replica, GENERATION_FIRST, 0 },
-                                       .ttls.current = { GENERATION_FIRST, stamp.time, 3000 * replica } };
+        const struct extras theirs = { .self_baseline = { 1, 0 },
+                                       .assigned = { timestamp, true, .value = 10 * replica, GENERATION_FIRST, 0 },
+                                       .ttls.current = { GENERATION_FIRST, timestamp.time, 3000 * replica } };
         assert_ok(try_join(f, replica, names[name], 1 + name, 0, extras_new(theirs)));
     }
     for (uint32_t i = 0; i < 2; i++) {
@@ -248,7 +248,7 @@ static void test_a_window_that_begins_again_finds_room_among_any_number_of_other
     change(f, "a", set_until(5, 2000));
     for (uint32_t i = 0; i < 100; i++) {
         keyspace_set_clock(f->keyspace, 70000000);
-        while (keyspace_end_due(f->keyspace, 10)) continue;
+        while (keyspace_expire(f->keyspace, 10)) continue;
         snprintf(name, sizeof name, "other %u", i);
         change(f, name, set_until(1, 90000));
         keyspace_set_clock(f->keyspace, 1000000);
@@ -267,7 +267,7 @@ static void test_windows_that_begin_again_all_find_room_when_they_are_read(void 
         change(f, name, set_until(5, 2000));
     }
     keyspace_set_clock(f->keyspace, 70000000);
-    while (keyspace_end_due(f->keyspace, 10)) continue;
+    while (keyspace_expire(f->keyspace, 10)) continue;
     for (uint32_t i = 0; i < 64; i++) {
         snprintf(name, sizeof name, "new %u", i);
         change(f, name, set_until(1, 90000));
@@ -307,22 +307,22 @@ static void test_a_thread_that_tells_the_time_late_brings_nothing_back(void **st
 static void test_conditions_on_deadlines_are_those_of_redis(void **state)
 {
     struct fixture *f = *state;
-    struct change life = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 100 };
+    struct change life = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 100 };
     assert_false(change(f, "a", life).done);
     add(f, "a", 1);
-    life.conditions = IF_ENDS_LATER; /* than never */
+    life.conditions = IF_EXPIRES_LATER; /* than never */
     assert_false(change(f, "a", life).done);
-    life.conditions = IF_ENDS_SOONER;
+    life.conditions = IF_EXPIRES_SOONER;
     assert_true(change(f, "a", life).done);
-    life.conditions = IF_IMMORTAL;
+    life.conditions = IF_NO_TTL;
     assert_false(change(f, "a", life).done);
-    life.conditions = IF_MORTAL;
+    life.conditions = IF_HAS_TTL;
     life.at_ms = 200;
     assert_int_equal(change(f, "a", life).after.expires_ms, 200);
-    const struct change persist = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER };
+    const struct change persist = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST };
     assert_true(change(f, "a", persist).done);
     assert_false(change(f, "a", persist).done);
-    keyspace_refuse_deadlines(f->keyspace, true);
+    keyspace_refuse_ttls(f->keyspace, true);
     struct changed changed;
     life.conditions = 0;
     assert_err(try_change(f, "a", &life, &changed), ERR_SKEWED);
@@ -335,8 +335,8 @@ static void test_a_limit_ends_with_its_window_and_not_later(void **state)
     struct fixture *f = *state;
     struct change hit = ADD(1);
     hit.upper = 2;
-    hit.life = LIFE_ENDS;
-    hit.life_conditions = IF_IMMORTAL;
+    hit.ttl = TTL_CHANGE_AT;
+    hit.ttl_conditions = IF_NO_TTL;
     for (uint64_t ms = 1; ms <= 5; ms++) {
         keyspace_set_clock(f->keyspace, ms * 1000);
         hit.at_ms = ms + 1000;
@@ -434,7 +434,7 @@ static void test_at_the_limit_of_memory_no_counter_begins_to_exist(void **state)
     const struct named_amount items[] = { { .name = bytes_of_text("new"), .amount = 1 } };
     const struct change bounded = { .kind = CHANGE_ADD, .amount = 1, .upper = 9, .lower = -9 };
     const struct change set = { .kind = CHANGE_SET, .amount = 1 };
-    struct seen seen;
+    struct read_result seen;
     struct changed changed;
     bool done = false;
     uint64_t commit = 0;
@@ -453,7 +453,7 @@ static void test_at_the_limit_of_memory_no_counter_begins_to_exist(void **state)
     assert_int_equal(keyspace_count(f->keyspace), 1);
     assert_int_equal(add(f, "old", 1).value, 2); /* what exists goes on, whatever that takes */
     assert_true(change(f, "old", set).done);
-    assert_true(change(f, "old", (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 1 << 30 }).done);
+    assert_true(change(f, "old", (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 1 << 30 }).done);
     join(f, 2, "theirs", 1, 5);
     assert_int_equal(add(f, "theirs", 1).value, 6);
     assert_true(change(f, "old", DELETE).done);
@@ -465,7 +465,7 @@ static void test_the_limit_of_memory_is_met_closely(void **state)
 {
     struct fixture *f = *state;
     char name[64];
-    struct seen seen;
+    struct read_result seen;
     const uint64_t limit = keyspace_bytes(f->keyspace) + (1u << 20);
     keyspace_limit_bytes(f->keyspace, limit);
     uint32_t made = 0;

@@ -25,7 +25,7 @@ static void test_entries_that_do_not_stay_are_taken_out(void **state)
     join(f, FORMER, "mine", 9, 50);
     join(f, FORMER, "both", 8, 7);
     join(f, OTHER, "claimed", 3, 4);
-    const uint64_t print = replicas_known(f->replicas, OTHER)->print;
+    const uint64_t print = replicas_version(f->replicas, OTHER)->fingerprint;
     join(f, OTHER, "theirs", 9, 100);
     join(f, OTHER, "both", 6, 1);
     assert_ok(keyspace_drop(f->keyspace, all_but_others_above_5, NULL));
@@ -35,7 +35,7 @@ static void test_entries_that_do_not_stay_are_taken_out(void **state)
     assert_int_equal(get(f, "both").value, 7);
     assert_int_equal(get(f, "claimed").value, 4);
     assert_int_equal(keyspace_count(f->keyspace), 3);
-    assert_int_equal(replicas_known(f->replicas, OTHER)->print, print);
+    assert_int_equal(replicas_version(f->replicas, OTHER)->fingerprint, print);
     assert_false(keyspace_is_dirty(f->keyspace));
     join(f, OTHER, "theirs", 9, 100); /* fetched again, by and by */
     assert_int_equal(get(f, "theirs").value, 100);
@@ -101,7 +101,8 @@ static void test_a_discarded_reset_still_clears_the_entry_that_stays(void **stat
     struct fixture f;
     struct extras *reset = calloc(1, sizeof *reset);
     assert_non_null(reset);
-    assert_ok(base_list_add(&reset->bases, &(struct replica_base){ .replica = FORMER, .base = { 3, 10 } }, 1));
+    assert_ok(baseline_list_add(&reset->baselines,
+                                &(struct replica_baseline){ .replica = FORMER, .baseline = { 3, 10 } }, 1));
     assert_ok(fixture_new(1, &f));
     keyspace_end_recovery(f.keyspace);
     join(&f, FORMER, "a", 3, 10);

@@ -22,14 +22,14 @@ static void test_parts_and_assignment_sum_up_to_the_value(void **state)
     const struct bytes name = bytes_of_text("a");
     const struct key_ref key = key_in_db(name, hash_of(&f, name), 0);
     assert_ok(keyspace_explain(f.keyspace, &key, &e));
-    assert_false(e.seen.exists);
+    assert_false(e.reading.exists);
     assert_int_equal(e.count, 0);
     add(&f, "a", 5);
     commit_all(&f);
     assert_ok(keyspace_explain(f.keyspace, &key, &e));
     assert_int_equal(e.count, 1);
     assert_int_equal(e.parts[0].seq, 1);
-    assert_true(e.parts[0].net.whole == 5 && e.parts[0].base == 0 && e.parts[0].counts.whole == 5);
+    assert_true(e.parts[0].net.whole == 5 && e.parts[0].cleared == 0 && e.parts[0].counts.whole == 5);
     explanation_release(&e);
     join(&f, 2, "a", 4, 30);
     change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 100 });
@@ -40,10 +40,10 @@ static void test_parts_and_assignment_sum_up_to_the_value(void **state)
     int128 sum = e.assigned.whole;
     for (uint32_t i = 0; i < e.count; i++) {
         sum += e.parts[i].counts.whole;
-        assert_true(e.parts[i].net.whole - e.parts[i].base == e.parts[i].counts.whole);
+        assert_true(e.parts[i].net.whole - e.parts[i].cleared == e.parts[i].counts.whole);
     }
     assert_int_equal(e.count, 2);
-    assert_int_equal(e.seen.value, 103);
+    assert_int_equal(e.reading.value, 103);
     assert_true(sum == 103);
     explanation_release(&e);
     fixture_release(&f);

@@ -20,15 +20,15 @@ static bool decide(enum force force)
     return is_full_one && force == FORCE_SPILL;
 }
 
-static struct seen look(const struct node *n, uint32_t name)
+static struct read_result look(const struct node *n, uint32_t name)
 {
     const struct bytes bytes = bytes_of_text(names[name]);
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(n->keyspace, keyspace_hash(n->keyspace, bytes), bytes, &seen);
     return seen;
 }
 
-static void assert_alike(struct seen one, struct seen other)
+static void assert_alike(struct read_result one, struct read_result other)
 {
     assert_int_equal(one.exists, other.exists);
     assert_int_equal(one.value, other.value);
@@ -37,12 +37,12 @@ static void assert_alike(struct seen one, struct seen other)
 
 /* --- What a keyspace keeps worked out is so --- */
 
-static void check_full(struct full *f, struct reader_view by)
+static void check_full(struct expanded *f, struct reader_view by)
 {
-    if (!full_is_fresh(f, by)) return;
-    const struct full kept = *f;
-    (void)full_refresh(f, ROLE_COUNTER, by);
-    assert_true(kept.shown == f->shown && kept.exists == f->exists);
+    if (!expanded_is_current(f, by)) return;
+    const struct expanded kept = *f;
+    (void)expanded_refresh(f, ROLE_COUNTER, by);
+    assert_true(kept.value == f->value && kept.exists == f->exists);
     assert_true(kept.expires_ms == f->expires_ms && kept.until_ms == f->until_ms);
     *f = kept;
 }
@@ -58,21 +58,21 @@ static void check_sums(const struct keyspace *k)
         if (cell_is_free(c)) continue;
         heap += cell_heap_bytes(c);
         existing += cell_exists(c);
-        opens += c->open > 0;
-        if (cell_is_expanded(c)) check_full(c->full, keyspace_view(k, s));
+        opens += c->pending > 0;
+        if (cell_is_expanded(c)) check_full(c->expanded, keyspace_view(k, s));
         if (!cell_is_serialized(c)) continue;
         struct shard scratch = *s;
         struct cell copy = *c;
-        assert_ok(shard_spill(&scratch, &copy));
-        check_full(copy.full, keyspace_view(k, s));
-        full_free(copy.full);
+        assert_ok(shard_force_expand(&scratch, &copy));
+        check_full(copy.expanded, keyspace_view(k, s));
+        expanded_free(copy.expanded);
     }
-    opens += (uint32_t)__builtin_popcountll(s->opens_free.at_hand);
-    for (uint32_t chunk = s->opens_free.list; chunk > 0; chunk = s->opens.chunks[chunk - 1]->head.next)
-        opens += (uint32_t)__builtin_popcountll(s->opens.chunks[chunk - 1]->head.free);
+    opens += (uint32_t)__builtin_popcountll(s->pending_stock.available);
+    for (uint32_t chunk = s->pending_stock.list; chunk > 0; chunk = s->pending_pool.chunks[chunk - 1]->header.next)
+        opens += (uint32_t)__builtin_popcountll(s->pending_pool.chunks[chunk - 1]->header.free);
     assert_int_equal(heap, s->heap_bytes);
     assert_int_equal(existing, s->existing);
-    assert_int_equal(opens, s->opens.held * (POOL_CHUNK_PLACES - 1));
+    assert_int_equal(opens, s->pending_pool.chunk_count * (POOL_CHUNK_SLOTS - 1));
     assert_int_equal(vacant, k->gc_queues[0].free_count);
 }
 
@@ -122,18 +122,18 @@ static struct change draw_change(struct history *h)
         { .kind = CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX },
         { .kind = CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX },
         { .kind = CHANGE_ADD, .lower = -50, .upper = 200, .saturate = true },
-        { .kind = CHANGE_SET, .life = LIFE_FOREVER },
-        { .kind = CHANGE_SET, .life = LIFE_KEEP },
+        { .kind = CHANGE_SET, .ttl = TTL_CHANGE_PERSIST },
+        { .kind = CHANGE_SET, .ttl = TTL_CHANGE_KEEP },
         { .kind = CHANGE_DELETE },
         { .kind = CHANGE_DRAIN },
         { .kind = CHANGE_ADD,
           .lower = INT64_MIN,
           .upper = INT64_MAX,
-          .life = LIFE_LASTS,
-          .life_conditions = IF_IMMORTAL }, /* from here on with deadlines */
-        { .kind = CHANGE_SET, .life = LIFE_LASTS },
-        { .kind = CHANGE_LIFE, .life = LIFE_LASTS },
-        { .kind = CHANGE_LIFE, .life = LIFE_FOREVER },
+          .ttl = TTL_CHANGE_AFTER,
+          .ttl_conditions = IF_NO_TTL }, /* from here on with deadlines */
+        { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AFTER },
+        { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER },
+        { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST },
     };
     static const int64_t edges[] = { INT64_MAX, INT64_MIN, INT64_MAX - 40, INT64_MIN + 40, 0, -1 };
     const size_t count = sizeof changes / sizeof *changes - (h->has_deadlines ? 0 : 4);
@@ -164,7 +164,7 @@ static struct answer change(const struct node *n, const struct step *s)
 {
     const struct bytes name = bytes_of_text(names[s->name]);
     const uint64_t hash = keyspace_hash(n->keyspace, name);
-    const struct seen before = look(n, s->name);
+    const struct read_result before = look(n, s->name);
     struct answer a = { .err = ERR_NOMEM };
     mem_fail_at(n->fails);
     while (a.err == ERR_NOMEM) {
@@ -208,8 +208,8 @@ static void note_shares(void *context, const struct visit *visit)
     uint32_t name = 0;
     while (!bytes_equal(visit->name, bytes_of_text(names[name]))) name++;
     for (uint32_t i = 0; i < visit->count; i++) {
-        d->seqs[name][visit->shares[i].replica] = visit->shares[i].entry.seq;
-        d->nets[name][visit->shares[i].replica] = visit->shares[i].entry.net;
+        d->seqs[name][visit->entries[i].replica] = visit->entries[i].entry.seq;
+        d->nets[name][visit->entries[i].replica] = visit->entries[i].entry.net;
     }
 }
 

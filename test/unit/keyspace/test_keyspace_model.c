@@ -33,22 +33,25 @@ struct model {
 };
 
 /* What a reader sees with this own entry. */
-static struct seen model_see(struct model *m, const struct model_counter *c, const struct entry *own, int128 *ret_exact)
+static struct read_result model_see(struct model *m, const struct model_counter *c, const struct entry *own,
+                                    int128 *ret_exact)
 {
-    struct share shares[REPLICAS];
+    struct replica_entry shares[REPLICAS];
     uint32_t count = 0;
     for (uint32_t i = 1; i <= REPLICAS; i++) {
         const struct entry *entry = i == OWN ? own : &c->entries[i];
-        if (entry->seq > 0) shares[count++] = (struct share){ i, *entry };
+        if (entry->seq > 0) shares[count++] = (struct replica_entry){ i, *entry };
     }
     const struct evaluation e =
         counter_evaluate(m->f.replicas, (struct counter_view){ shares, count }, &(struct lifetime){ 0 });
     *ret_exact = e.value;
     uint64_t commit = c->dirty ? m->f.commit + 1 : c->in_flight > 0 ? c->commit : 0;
-    return (struct seen){ .value = value_shown(*ret_exact), .exists = survey_has_live(&e.survey), .commit = commit };
+    return (struct read_result){ .value = value_clamped(*ret_exact),
+                                 .exists = survey_has_live(&e.survey),
+                                 .commit = commit };
 }
 
-static struct seen model_get(struct model *m, const struct model_counter *c)
+static struct read_result model_get(struct model *m, const struct model_counter *c)
 {
     int128 exact;
     return model_see(m, c, &c->own, &exact);
@@ -68,7 +71,7 @@ static void entry_replace(struct entry *entry, struct entry by)
     *entry = by;
 }
 
-static void assert_same(struct seen got, struct seen want)
+static void assert_same(struct read_result got, struct read_result want)
 {
     assert_int_equal(got.value, want.value);
     assert_int_equal(got.exists, want.exists);
@@ -106,7 +109,7 @@ static void step_add(struct model *m, struct model_counter *c)
     struct entry own = entry_copy(&c->own);
     assert_ok(entry_add(&own, own.seq + !c->dirty, delta));
     model_see(m, c, &own, &exact);
-    struct seen seen;
+    struct read_result seen;
     enum err err = try_add(&m->f, c->name, delta, &seen);
     bool leaves_range = (exact > INT64_MAX && delta > 0) || (exact < INT64_MIN && delta < 0);
     assert_err(err, leaves_range ? ERR_RANGE : ERR_OK);
@@ -135,7 +138,7 @@ static void step_take(struct model *m)
     assert_ok(commit_take(&m->f, c));
     struct block_reader r;
     assert_ok(block_open(&r, buffer_view(&c->out)));
-    assert_int_equal(r.head.count, c->batch.count);
+    assert_int_equal(r.header.count, c->batch.count);
     struct bytes name;
     struct entry entry;
     for (uint32_t i = 0; i < c->batch.count; i++) {
@@ -146,7 +149,7 @@ static void step_take(struct model *m)
         assert_int_equal(c->batch.items[i].entry.seq, entry.seq);
         assert_true(entry.net == counter->own.net && c->batch.items[i].entry.net == entry.net);
         /* It may say more than its owner's open one did, which changes nothing for the reader. */
-        const struct seen before = model_get(m, counter);
+        const struct read_result before = model_get(m, counter);
         entry_replace(&counter->own, entry);
         assert_int_equal(model_get(m, counter).value, before.value);
         assert_int_equal(model_get(m, counter).exists, before.exists);
@@ -173,8 +176,8 @@ static void step_publish(struct model *m)
         entry_replace(&counter->entries[OWN], entry);
         counter->in_flight--;
     }
-    replicas_raise_known(m->f.replicas, OWN, r.head.to, 1);
-    replicas_raise_durable(m->f.replicas, OWN, r.head.to);
+    replicas_raise_known(m->f.replicas, OWN, r.header.to, 1);
+    replicas_raise_durable(m->f.replicas, OWN, r.header.to);
     commit_publish(&m->f, c);
 }
 
@@ -198,22 +201,23 @@ static struct extras *random_extras(struct model *m, const struct model_counter 
     assert_non_null(extras);
     extras->add_seq = random_below(random, seq + 1);
     if (random_below(random, 2)) {
-        extras->self_base = (struct base){ 1 + random_below(random, seq), random_net(random) };
+        extras->self_baseline = (struct baseline){ 1 + random_below(random, seq), random_net(random) };
         extras->after = random_below(random, 2);
     }
     if (random_below(random, 3) == 0) {
-        extras->assigned = (struct assignment){ .stamp = { 1 + 2 * random_below(random, 9), replica } };
+        extras->assigned = (struct assignment){ .timestamp = { 1 + 2 * random_below(random, 9), replica } };
         extras->assigned.has_value = random_below(random, 2);
         if (extras->assigned.has_value) extras->assigned.value = random_delta(random) / 1000;
     }
-    extras->bases.items = calloc(REPLICAS, sizeof *extras->bases.items);
-    assert_non_null(extras->bases.items);
+    extras->baselines.items = calloc(REPLICAS, sizeof *extras->baselines.items);
+    assert_non_null(extras->baselines.items);
     for (uint32_t i = 1; i <= REPLICAS; i++) {
         uint64_t seen = c->entries[i].seq;
         if (i == replica || seen == 0 || random_below(random, 2)) continue;
         if (i != OWN && random_below(random, 2)) seen = 1 + random_below(random, seen);
-        struct base base = { seen, i == OWN ? c->entries[OWN].net : net_seen_at(i, seen) };
-        extras->bases.items[extras->bases.count++] = (struct replica_base){ .replica = i, .base = base };
+        struct baseline base = { seen, i == OWN ? c->entries[OWN].net : net_seen_at(i, seen) };
+        extras->baselines.items[extras->baselines.count++] =
+            (struct replica_baseline){ .replica = i, .baseline = base };
     }
     return extras;
 }
@@ -222,8 +226,8 @@ static struct extras *random_extras(struct model *m, const struct model_counter 
 static void make_consistent(struct entry *entry)
 {
     struct extras *x = entry->extras;
-    if (x->after && x->add_seq < x->self_base.seq) x->add_seq = x->self_base.seq;
-    if (!entry_has_open_part(entry)) entry->net = x->self_base.net;
+    if (x->after && x->add_seq < x->self_baseline.seq) x->add_seq = x->self_baseline.seq;
+    if (!entry_has_open_part(entry)) entry->net = x->self_baseline.net;
 }
 
 static void step_join(struct model *m, struct model_counter *c, uint32_t replica, uint64_t seq)
@@ -252,14 +256,14 @@ static void visit_one(void *context, const struct visit *visit)
     struct model *m = context;
     struct model_counter *c = model_find(m, visit->name);
     assert_true(c->known);
-    struct seen want = model_get(m, c);
+    struct read_result want = model_get(m, c);
     assert_int_equal(visit->value, want.value);
     assert_int_equal(visit->exists, want.exists);
     uint32_t durable = 0;
     for (uint32_t i = 1; i <= REPLICAS; i++) durable += c->entries[i].seq > 0;
     assert_int_equal(visit->count, durable);
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *got = &visit->shares[i];
+        const struct replica_entry *got = &visit->entries[i];
         assert_int_equal(got->entry.seq, c->entries[got->replica].seq);
         assert_true(got->entry.net == c->entries[got->replica].net);
         assert_true(extras_equal(got->entry.extras, c->entries[got->replica].extras));

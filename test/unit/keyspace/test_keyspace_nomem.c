@@ -21,7 +21,7 @@ static enum err story_of_everything(void *context)
     bool failed = false;
     for (int round = 0; round < 3; round++) {
         for (size_t i = 0; i < 3; i++) {
-            struct seen before = get(&f, names[i]), seen;
+            struct read_result before = get(&f, names[i]), seen;
             err = try_add(&f, names[i], 5, &seen);
             failed = failed || err != ERR_OK;
             assert_true(err == ERR_OK || err == ERR_NOMEM);
@@ -33,7 +33,7 @@ static enum err story_of_everything(void *context)
         if (err != ERR_OK) assert_ok(commit_take_again(&f, &c));
         if (c.batch.count > 0) assert_ok(block_check(buffer_view(&c.out)));
         for (uint32_t replica = 2; replica <= 4; replica++) {
-            struct seen before = get(&f, "a");
+            struct read_result before = get(&f, "a");
             int128 net = replica == 3 && round == 0 ? (int128)1 << 70 : 1 + round;
             err = try_join(&f, replica, replica == 3 ? "other" : "a", (uint64_t)round + 1, net, NULL);
             failed = failed || err != ERR_OK;
@@ -68,7 +68,7 @@ static enum err story_of_several(void *context)
                                           { .name = bytes_of_text("b"), .amount = 3 },
                                           { .name = bytes_of_text("deleted"), .amount = 4 } };
     const struct change delete = { .kind = CHANGE_DELETE };
-    struct seen seen;
+    struct read_result seen;
     struct changed changed;
     bool done = false;
     uint64_t commit = 0;
@@ -110,7 +110,7 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
         if (i % 50 == 1) assert_ok(keyspace_change(f->keyspace, hash_of(f, bytes), bytes, &set, &changed));
     }
     struct commit c = { .number = 1, .seq_first = 1 };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
     block_begin(&c.block, &c.out, &head);
     uint32_t calls = 0, rose = 0, last = 0;
     for (enum err err = ERR_NOMEM; err != ERR_OK; calls++) {

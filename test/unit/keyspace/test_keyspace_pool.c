@@ -7,31 +7,31 @@
 #include "keyspace/store/pending_pool.h"
 
 #define CHUNKS 5u
-#define RECORDS (CHUNKS * (POOL_CHUNK_PLACES - 1))
+#define RECORDS (CHUNKS * (POOL_CHUNK_SLOTS - 1))
 
 struct holder {
-    struct pool pool;
-    struct pool_stock stock;
+    struct pending_pool pool;
+    struct pending_pool_stock stock;
     uint32_t numbers[RECORDS], count;
 };
 
 /* All of the record is written, as its user does. */
 static uint32_t take(struct holder *h)
 {
-    assert_int_equal(pool_reserve(&h->pool, &h->stock), ERR_OK);
-    const uint32_t number = pool_take(&h->pool, &h->stock);
+    assert_int_equal(pending_pool_reserve(&h->pool, &h->stock), ERR_OK);
+    const uint32_t number = pending_pool_take(&h->pool, &h->stock);
     for (uint32_t i = 0; i < h->count; i++) assert_int_not_equal(h->numbers[i], number);
     assert_int_not_equal(number, 0);
-    *pool_at(&h->pool, number) = (struct open_record){ .net_durable = -(int64_t)number, .cell = number };
+    *pending_pool_at(&h->pool, number) = (struct pending_record){ .net_durable = -(int64_t)number, .cell = number };
     return h->numbers[h->count++] = number;
 }
 
 static void give_any(struct holder *h, struct random *random)
 {
     uint32_t *number = &h->numbers[random_below(random, h->count)];
-    assert_int_equal(pool_at(&h->pool, *number)->net_durable, -(int64_t)*number);
-    assert_int_equal(pool_at(&h->pool, *number)->cell, *number);
-    pool_give(&h->pool, &h->stock, *number);
+    assert_int_equal(pending_pool_at(&h->pool, *number)->net_durable, -(int64_t)*number);
+    assert_int_equal(pending_pool_at(&h->pool, *number)->cell, *number);
+    pending_pool_give(&h->pool, &h->stock, *number);
     *number = h->numbers[--h->count];
 }
 
@@ -47,9 +47,9 @@ static void test_it_grows_only_when_every_record_is_out(void **state)
         while (h.count < wanted) (void)take(&h);
         while (h.count > wanted) give_any(&h, &random);
         if (wanted > peak) peak = wanted;
-        assert_int_equal(h.pool.held, (peak + POOL_CHUNK_PLACES - 2) / (POOL_CHUNK_PLACES - 1));
+        assert_int_equal(h.pool.chunk_count, (peak + POOL_CHUNK_SLOTS - 2) / (POOL_CHUNK_SLOTS - 1));
     }
-    pool_release(&h.pool, &h.stock);
+    pending_pool_release(&h.pool, &h.stock);
 }
 
 static void test_records_that_came_back_in_any_order_go_out_as_they_lie(void **state)
@@ -62,9 +62,9 @@ static void test_records_that_came_back_in_any_order_go_out_as_they_lie(void **s
     while (h.count > 0) give_any(&h, &random);
     for (uint32_t chunk = 0; chunk < CHUNKS; chunk++) {
         const uint32_t first = take(&h);
-        for (uint32_t i = 1; i < POOL_CHUNK_PLACES - 1; i++) assert_int_equal(take(&h), first + i);
+        for (uint32_t i = 1; i < POOL_CHUNK_SLOTS - 1; i++) assert_int_equal(take(&h), first + i);
     }
-    pool_release(&h.pool, &h.stock);
+    pending_pool_release(&h.pool, &h.stock);
 }
 
 static void test_growth_that_fails_changes_nothing(void **state)
@@ -72,15 +72,15 @@ static void test_growth_that_fails_changes_nothing(void **state)
     (void)state;
     for (uint64_t nth = 1; nth <= 2; nth++) { /* the list of chunks, the chunk */
         struct holder h = { 0 };
-        while (h.count < POOL_CHUNK_PLACES - 1) (void)take(&h);
-        const size_t bytes = pool_bytes(&h.pool);
+        while (h.count < POOL_CHUNK_SLOTS - 1) (void)take(&h);
+        const size_t bytes = pending_pool_bytes(&h.pool);
         mem_fail_at(nth);
-        assert_int_equal(pool_reserve(&h.pool, &h.stock), ERR_NOMEM);
+        assert_int_equal(pending_pool_reserve(&h.pool, &h.stock), ERR_NOMEM);
         mem_fail_at(0);
-        assert_int_equal(pool_bytes(&h.pool), bytes);
+        assert_int_equal(pending_pool_bytes(&h.pool), bytes);
         while (h.count < RECORDS) (void)take(&h);
-        assert_int_equal(h.pool.held, CHUNKS);
-        pool_release(&h.pool, &h.stock);
+        assert_int_equal(h.pool.chunk_count, CHUNKS);
+        pending_pool_release(&h.pool, &h.stock);
     }
 }
 

@@ -135,12 +135,12 @@ static int64_t sum_of(const struct world *w, uint32_t name, id_set ids)
     return sum;
 }
 
-static struct seen expected(const struct world *w, const struct node *n, uint32_t name)
+static struct read_result expected(const struct world *w, const struct node *n, uint32_t name)
 {
     const struct counter *c = &n->counters[name];
     const struct assigned assigned = known_assigned(c);
     const id_set left = known_ids(c) & ~known_observed(c);
-    return (struct seen){
+    return (struct read_result){
         .value = sum_of(w, name, left) + (assigned.has_value ? assigned.value : 0),
         .exists = assigned.has_value || left != 0,
     };
@@ -151,16 +151,16 @@ static struct bytes name_of(uint32_t name)
     return bytes_of_text(names[name]);
 }
 
-static struct seen look(const struct node *n, uint32_t name)
+static struct read_result look(const struct node *n, uint32_t name)
 {
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name_of(name)), name_of(name), &seen);
     return seen;
 }
 
 static void check(const struct world *w, const struct node *n, uint32_t name)
 {
-    const struct seen got = look(n, name), want = expected(w, n, name);
+    const struct read_result got = look(n, name), want = expected(w, n, name);
     assert_int_equal(got.value, want.value);
     assert_int_equal(got.exists, want.exists);
 }
@@ -187,7 +187,7 @@ static bool went(enum err err)
 
 static bool call(struct world *w, struct node *n, uint32_t name, const struct change *change, struct changed *changed)
 {
-    const struct seen before = expected(w, n, name);
+    const struct read_result before = expected(w, n, name);
     const uint64_t hash = keyspace_hash(n->keyspace, name_of(name));
     if (!went(keyspace_change(n->keyspace, hash, name_of(name), change, changed))) return false;
     assert_int_equal(changed->before.value, before.value);
@@ -201,7 +201,7 @@ static void step_add(struct world *w, struct node *n, uint32_t name)
     if (w->increments[name] == 128) return;
     const int64_t amount = amounts[draw(w, 8)];
     if (draw(w, 4)) {
-        struct seen seen;
+        struct read_result seen;
         const uint64_t hash = keyspace_hash(n->keyspace, name_of(name));
         if (!went(keyspace_add(n->keyspace, hash, name_of(name), amount, &seen))) return;
     } else {
@@ -222,7 +222,7 @@ static uint64_t own_reset_time(const struct node *n, uint32_t name)
     const struct shard *s = keyspace_shard(n->keyspace, hash);
     struct counter_room room;
     const struct counter_view view = shard_view(s, table_find(s, hash, name_of(name)), &room);
-    return view_find(view, n->replica_of[n->index])->entry.extras->assigned.stamp.time;
+    return view_find(view, n->replica_of[n->index])->entry.extras->assigned.timestamp.time;
 }
 
 static void step_reset(struct world *w, struct node *n, uint32_t name, bool has_value)
@@ -310,9 +310,10 @@ static void step_take(struct world *w, struct node *n)
     assert_non_null(flight->block);
     for (uint32_t i = 0; i < w->count; i++) flight->block->seen[i] = known_seq(w, n, i);
     struct block_writer writer;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->replica_of[n->index]), .nonce = 5, .from = n->seq
-    };
+    const struct block_header head = { .kind = BLOCK_DELTA,
+                                       .replica = *replicas_id(n->replicas, n->replica_of[n->index]),
+                                       .incarnation_id = 5,
+                                       .from = n->seq };
     const bool fails = !w->fails_once && !w->rests && draw(w, 3) == 0;
     do {
         buffer_release(&flight->block->bytes);
@@ -355,7 +356,7 @@ static bool join_next(struct world *w, struct node *n, uint32_t replica, struct 
     while ((*ret_end = block_next(r, n->replicas, &name, &entry)) == ERR_NOMEM) continue;
     if (*ret_end != ERR_OK) return false;
     cell_ref cell;
-    while (!went(keyspace_join(n->keyspace, replica, keyspace_hash(n->keyspace, name), name, &entry, &cell)))
+    while (!went(keyspace_merge(n->keyspace, replica, keyspace_hash(n->keyspace, name), name, &entry, &cell)))
         check_node(w, n);
     return true;
 }
@@ -503,7 +504,7 @@ static void expect_existing(void *context, const struct visit *visit)
     const uint32_t *own = context;
     assert_true(visit->exists);
     for (uint32_t i = 0; i < visit->count; i++)
-        assert_true(visit->shares[i].replica == *own || !entry_is_bare(&visit->shares[i].entry));
+        assert_true(visit->entries[i].replica == *own || !entry_is_tombstone(&visit->entries[i].entry));
 }
 
 static void check_tidy(const struct world *w)
@@ -517,9 +518,9 @@ static void check_tidy(const struct world *w)
         if (keyspace_count(n->keyspace) == 0 && !w->fails_once)
             assert_int_equal(keyspace_bytes(n->keyspace), n->bytes_first);
         for (uint32_t of = 0; of < w->count; of++) {
-            const struct known *one = replicas_known(w->nodes[0].replicas, w->nodes[0].replica_of[of]);
-            const struct known *other = replicas_known(n->replicas, n->replica_of[of]);
-            assert_int_equal(one->print, other->print);
+            const struct replica_version *one = replicas_version(w->nodes[0].replicas, w->nodes[0].replica_of[of]);
+            const struct replica_version *other = replicas_version(n->replicas, n->replica_of[of]);
+            assert_int_equal(one->fingerprint, other->fingerprint);
         }
     }
 }
@@ -545,7 +546,7 @@ static void check_rest(const struct world *w)
 {
     for (uint32_t name = 0; name < NAMES; name++) {
         for (uint32_t i = 0; i < w->count; i++) {
-            const struct seen one = look(&w->nodes[0], name), other = look(&w->nodes[i], name);
+            const struct read_result one = look(&w->nodes[0], name), other = look(&w->nodes[i], name);
             assert_int_equal(one.value, other.value);
             assert_int_equal(one.exists, other.exists);
             assert_int_equal(other.commit, 0);

@@ -13,7 +13,7 @@
 #define NAMES 12u
 #define VERSIONS_MAX 400u
 #define BLOCKS_MAX 400u
-#define BOOTS_MAX TRAIL_LOOSE_MAX
+#define BOOTS_MAX INCARNATIONS_PROVISIONAL_MAX
 #define FLIGHTS 3u
 #define HELD 2u /* index of a foreign replica with entries of its own */
 
@@ -32,7 +32,7 @@ struct life {
     uint32_t blocks_count, blocks_in_snapshot;
     struct commit flights[FLIGHTS];
     uint32_t flights_count;
-    struct boot boots[BOOTS_MAX]; /* loose ones, and before them those that are firm: one, at first */
+    struct incarnation incarnations[BOOTS_MAX]; /* loose ones, and before them those that are firm: one, at first */
     uint32_t boots_count, boots_firm;
     struct replicas *prints; /* to work fingerprints out */
 };
@@ -62,14 +62,14 @@ static enum err join_block(struct fixture *f, struct bytes block)
     struct entry entry;
     uint32_t replica;
     enum err err = block_open(&r, block);
-    if (err == ERR_OK) err = replicas_intern(f->replicas, &r.head.replica, &replica);
+    if (err == ERR_OK) err = replicas_intern(f->replicas, &r.header.replica, &replica);
     while (err == ERR_OK && (err = block_next(&r, f->replicas, &name, &entry)) == ERR_OK) {
-        struct entry older[BLOCK_OLDER_MAX];
+        struct entry older[BEFORE_IMAGES_MAX];
         uint32_t count = 0;
         cell_ref cell = CELL_REF_NONE;
-        err = block_older(&r, f->replicas, older, &count);
+        err = block_before_images(&r, f->replicas, older, &count);
         if (err == ERR_OK)
-            err = keyspace_join_older(f->keyspace, replica, hash_of(f, name), name, &entry, older, count, &cell);
+            err = keyspace_merge_with_images(f->keyspace, replica, hash_of(f, name), name, &entry, older, count, &cell);
         if (err == ERR_OK) continue;
         extras_free(entry.extras);
         for (uint32_t i = 0; i < count; i++) extras_free(older[i].extras);
@@ -97,12 +97,12 @@ static void step_take(struct life *l)
 {
     if (l->flights_count == FLIGHTS) return;
     struct commit *c = &l->flights[l->flights_count++];
-    const struct trail *trail = replicas_trail(l->owner.replicas, OWN);
+    const struct incarnation_history *history = replicas_history(l->owner.replicas, OWN);
     *c = (struct commit){ .number = l->owner.commit + 1, .seq_first = l->owner.seq + 1 };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = l->owner.seq };
-    head.nonce = trail_nonce_at(trail, l->owner.seq + 1);
-    head.base = trail_nonce_at(trail, l->owner.seq);
-    head.firm = head.pledged = trail->firm;
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = l->owner.seq };
+    head.incarnation_id = incarnations_writer_at(history, l->owner.seq + 1);
+    head.prev_incarnation_id = incarnations_writer_at(history, l->owner.seq);
+    head.finalized = head.voted = history->finalized;
     block_begin(&c->block, &c->out, &head);
     assert_ok(commit_take_again(&l->owner, c));
 }
@@ -128,14 +128,14 @@ static void boot_begins(struct life *l)
     drain(l);
     uint64_t nonce = random_u64(&l->random) | 1;
     struct fixture *all[] = { &l->owner, &l->holder, &l->copy };
-    if (l->boots_count > 0 && l->boots[l->boots_count - 1].start == l->owner.seq)
+    if (l->boots_count > 0 && l->incarnations[l->boots_count - 1].start == l->owner.seq)
         l->boots_count--; /* it wrote nothing */
     for (int i = 0; i < 3; i++) {
-        struct trail *trail = replicas_trail(all[i]->replicas, OWN);
-        assert_ok(trail_extend(trail, l->owner.seq, nonce));
-        if (l->boots_count == 0) trail_set_firm(trail, l->owner.seq + 1);
+        struct incarnation_history *history = replicas_history(all[i]->replicas, OWN);
+        assert_ok(incarnations_extend(history, l->owner.seq, nonce));
+        if (l->boots_count == 0) incarnations_set_finalized(history, l->owner.seq + 1);
     }
-    l->boots[l->boots_count++] = (struct boot){ l->owner.seq, nonce };
+    l->incarnations[l->boots_count++] = (struct incarnation){ l->owner.seq, nonce };
 }
 
 static void step_add(struct life *l)
@@ -143,7 +143,7 @@ static void step_add(struct life *l)
     uint32_t number = (uint32_t)random_below(&l->random, NAMES);
     int64_t delta = (int64_t)random_below(&l->random, 2000) - 1000;
     if (random_below(&l->random, 40) == 0) delta = INT64_MAX / 5;
-    struct seen seen;
+    struct read_result seen;
     if (try_add(&l->owner, name_of(number), delta, &seen) == ERR_OK) l->values[number] += delta;
     /* Another's share, so that some counters are not compact. */
     if (l->versions_count[number] > 0 && number % 2) join(&l->owner, HELD, name_of(number), 1 + l->blocks_count, 0);
@@ -159,12 +159,12 @@ static enum err into_copy(void *context, uint32_t replica, struct bytes block)
 /* Of the owner's keyspace, in the middle of things. */
 static void snapshot(struct life *l)
 {
-    struct collector *c;
+    struct snapshot_blocks *c;
     bool done = false;
     l->blocks_in_snapshot = l->blocks_count;
-    assert_ok(collector_new(l->owner.keyspace, l->owner.replicas, 300, &c));
-    while (!done) assert_ok(collector_step(c, 5, into_copy, &l->copy, &done));
-    collector_free(c);
+    assert_ok(snapshot_blocks_new(l->owner.keyspace, l->owner.replicas, 300, &c));
+    while (!done) assert_ok(snapshot_blocks_step(c, 5, into_copy, &l->copy, &done));
+    snapshot_blocks_free(c);
 }
 
 static void live(struct life *l, uint64_t seed)
@@ -176,7 +176,7 @@ static void live(struct life *l, uint64_t seed)
     keyspace_set_own(l->holder.keyspace, 3);
     keyspace_set_own(l->copy.keyspace, 4);
     uint32_t steps = 50 + (uint32_t)random_below(&l->random, 300);
-    uint32_t boots = 1 + (uint32_t)random_below(&l->random, 8);
+    uint32_t incarnations = 1 + (uint32_t)random_below(&l->random, 8);
     uint32_t snapshot_at = (uint32_t)random_below(&l->random, steps);
     boot_begins(l);
     l->boots_firm = 1;
@@ -189,7 +189,7 @@ static void live(struct life *l, uint64_t seed)
             step_take(l);
         else if (dice < 96)
             step_publish(l);
-        else if (l->boots_count < boots && l->boots_count < BOOTS_MAX)
+        else if (l->boots_count < incarnations && l->boots_count < BOOTS_MAX)
             boot_begins(l);
     }
     drain(l);
@@ -225,8 +225,8 @@ struct found {
     const char *name;
     uint32_t replica;
     struct entry entry;
-    struct version older[BLOCK_OLDER_MAX];
-    uint32_t older_count, shares;
+    struct version older[BEFORE_IMAGES_MAX];
+    uint32_t image_count, shares;
 };
 
 static void find_visit(void *context, const struct visit *visit)
@@ -235,11 +235,11 @@ static void find_visit(void *context, const struct visit *visit)
     if (!bytes_equal(visit->name, bytes_of_text(f->name))) return;
     f->shares = visit->count;
     for (uint32_t i = 0; i < visit->count; i++) {
-        if (visit->shares[i].replica != f->replica) continue;
-        struct entry older[BLOCK_OLDER_MAX];
-        f->entry = visit->shares[i].entry;
-        f->older_count = visit_older(visit, &visit->shares[i], older);
-        for (uint32_t k = 0; k < f->older_count; k++) f->older[k] = (struct version){ older[k].seq, older[k].net };
+        if (visit->entries[i].replica != f->replica) continue;
+        struct entry older[BEFORE_IMAGES_MAX];
+        f->entry = visit->entries[i].entry;
+        f->image_count = visit_before_images(visit, &visit->entries[i], older);
+        for (uint32_t k = 0; k < f->image_count; k++) f->older[k] = (struct version){ older[k].seq, older[k].net };
     }
 }
 
@@ -252,26 +252,26 @@ static struct found find(struct fixture *f, const char *name, uint32_t replica)
 }
 
 /* The replica's entry up to `end`, with the versions that stood at the starts of the loose boots before its seq. */
-static void check_entry(const struct life *l, struct fixture *f, uint32_t number, uint64_t end, uint32_t boots)
+static void check_entry(const struct life *l, struct fixture *f, uint32_t number, uint64_t end, uint32_t incarnations)
 {
     struct found found = find(f, name_of(number), OWN);
     struct version entry = version_at(l, number, end), last = entry;
     uint32_t count = 0;
     assert_true(found.entry.seq == entry.seq && found.entry.net == entry.net);
-    for (uint32_t i = boots; i-- > l->boots_firm;) {
-        if (l->boots[i].start >= last.seq) continue;
-        last = version_at(l, number, l->boots[i].start);
+    for (uint32_t i = incarnations; i-- > l->boots_firm;) {
+        if (l->incarnations[i].start >= last.seq) continue;
+        last = version_at(l, number, l->incarnations[i].start);
         if (last.seq == 0) break;
-        assert_true(count < found.older_count);
+        assert_true(count < found.image_count);
         assert_true(found.older[count].seq == last.seq && found.older[count].net == last.net);
         count++;
     }
-    assert_int_equal(found.older_count, count);
+    assert_int_equal(found.image_count, count);
 }
 
 static uint32_t part_of(struct fixture *f, uint64_t nonce)
 {
-    struct id128 own = fixture_id(OWN), id = trail_split_id(&own, nonce);
+    struct id128 own = fixture_id(OWN), id = incarnations_reassigned_id(&own, nonce);
     uint32_t index;
     assert_ok(replicas_intern(f->replicas, &id, &index));
     return index;
@@ -280,13 +280,13 @@ static uint32_t part_of(struct fixture *f, uint64_t nonce)
 /* What boot i wrote, counted from where it began. */
 static void check_part(const struct life *l, struct fixture *f, uint32_t number, uint32_t i)
 {
-    uint64_t start = l->boots[i].start, end = i + 1 < l->boots_count ? l->boots[i + 1].start : UINT64_MAX;
-    struct found found = find(f, name_of(number), part_of(f, l->boots[i].nonce));
+    uint64_t start = l->incarnations[i].start, end = i + 1 < l->boots_count ? l->incarnations[i + 1].start : UINT64_MAX;
+    struct found found = find(f, name_of(number), part_of(f, l->incarnations[i].id));
     struct version before = version_at(l, number, start), last = version_at(l, number, end);
     bool wrote = last.seq > start;
     assert_true(found.entry.seq == (wrote ? last.seq : 0));
     assert_true(found.entry.net == (wrote ? last.net - before.net : 0));
-    assert_int_equal(found.older_count, 0);
+    assert_int_equal(found.image_count, 0);
 }
 
 /* Of the versions that stood at `end`, those since `start`. */
@@ -303,11 +303,11 @@ static void check_prints(const struct life *l, struct fixture *f, uint32_t from)
 {
     for (uint32_t i = from; i <= l->boots_count; i++) {
         bool is_part = i < l->boots_count; /* the last turn is what stayed */
-        uint32_t next = is_part ? i + 1 : from, there = is_part ? part_of(f, l->boots[i].nonce) : OWN;
-        uint64_t start = is_part ? l->boots[i].start : 0;
-        uint64_t end = next < l->boots_count ? l->boots[next].start : UINT64_MAX;
+        uint32_t next = is_part ? i + 1 : from, there = is_part ? part_of(f, l->incarnations[i].id) : OWN;
+        uint64_t start = is_part ? l->incarnations[i].start : 0;
+        uint64_t end = next < l->boots_count ? l->incarnations[next].start : UINT64_MAX;
         note_all(l, start, end);
-        assert_true(replicas_known(f->replicas, there)->print == replicas_known(l->prints, 1)->print);
+        assert_true(replicas_version(f->replicas, there)->fingerprint == replicas_version(l->prints, 1)->fingerprint);
         note_all(l, start, end); /* as it was */
     }
 }
@@ -315,7 +315,7 @@ static void check_prints(const struct life *l, struct fixture *f, uint32_t from)
 /* All from boot `from` on is split off. */
 static void check_all(const struct life *l, struct fixture *f, uint32_t from)
 {
-    uint64_t end = from < l->boots_count ? l->boots[from].start : UINT64_MAX;
+    uint64_t end = from < l->boots_count ? l->incarnations[from].start : UINT64_MAX;
     for (uint32_t number = 0; number < NAMES; number++) {
         assert_int_equal(get(f, name_of(number)).value, l->values[number]);
         check_entry(l, f, number, end, from);
@@ -328,9 +328,9 @@ static void check_all(const struct life *l, struct fixture *f, uint32_t from)
 static void split_off(struct life *l, struct fixture *f, uint32_t from)
 {
     for (uint32_t i = l->boots_count; i-- > from;) {
-        uint32_t to = part_of(f, l->boots[i].nonce);
-        assert_ok(keyspace_split(f->keyspace, OWN, l->boots[i].start, to));
-        assert_ok(replicas_split_last(f->replicas, OWN, to));
+        uint32_t to = part_of(f, l->incarnations[i].id);
+        assert_ok(keyspace_reassign(f->keyspace, OWN, l->incarnations[i].start, to));
+        assert_ok(replicas_reassign_last(f->replicas, OWN, to));
     }
 }
 
@@ -390,11 +390,11 @@ static void test_parts_and_blocks_may_come_in_any_order(void **state)
             deliver(l, &l->holder, 0);
             split_off(l, &l->holder, from);
         }
-        struct collector *c;
+        struct snapshot_blocks *c;
         bool done = false;
-        assert_ok(collector_new(l->copy.keyspace, l->copy.replicas, 300, &c));
-        while (!done) assert_ok(collector_step(c, 100, into_copy, &l->holder, &done));
-        collector_free(c);
+        assert_ok(snapshot_blocks_new(l->copy.keyspace, l->copy.replicas, 300, &c));
+        while (!done) assert_ok(snapshot_blocks_step(c, 100, into_copy, &l->holder, &done));
+        snapshot_blocks_free(c);
         if (!parts_first || l->boots_count == 1) check_all(l, &l->holder, l->boots_count == 1 ? 1 : from);
         release(l);
     }
@@ -408,7 +408,7 @@ static void test_the_owner_goes_on_under_the_id_of_the_part(void **state)
         struct life *l = life_new(seed);
         struct fixture *f = &l->owner;
         if (l->boots_count > 1) {
-            uint32_t own = part_of(f, l->boots[l->boots_count - 1].nonce);
+            uint32_t own = part_of(f, l->incarnations[l->boots_count - 1].id);
             keyspace_refuse_writes(f->keyspace, ERR_FENCED);
             split_off(l, f, 1);
             keyspace_set_own(f->keyspace, own);
@@ -425,7 +425,7 @@ static void test_the_owner_goes_on_under_the_id_of_the_part(void **state)
                 assert_true(before.entry.seq == after.entry.seq && before.entry.net == after.entry.net);
             }
             commit_all(f);
-            assert_true(find(f, name_of(0), own).entry.seq > l->boots[l->boots_count - 1].start);
+            assert_true(find(f, name_of(0), own).entry.seq > l->incarnations[l->boots_count - 1].start);
             moved++;
         }
         release(l);
@@ -439,13 +439,13 @@ static void test_a_refused_increment_leaves_no_share_to_the_former_id(void **sta
 {
     (void)state;
     struct fixture f;
-    struct seen seen;
+    struct read_result seen;
     assert_ok(fixture_new(1, &f));
-    assert_ok(trail_extend(replicas_trail(f.replicas, OWN), 0, 1));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, OWN), 0, 1));
     join(&f, HELD, "n", 1, INT64_MAX);
     assert_int_equal(try_add(&f, "n", 1, &seen), ERR_RANGE);
     uint32_t own = part_of(&f, 1);
-    assert_ok(keyspace_split(f.keyspace, OWN, 0, own));
+    assert_ok(keyspace_reassign(f.keyspace, OWN, 0, own));
     keyspace_set_own(f.keyspace, own);
     assert_int_equal(add(&f, "n", -1).value, INT64_MAX - 1);
     struct found found = find(&f, "n", OWN);
@@ -463,13 +463,13 @@ static void test_what_is_counted_under_the_new_id_ends_with_the_window(void **st
     struct fixture fixture, *f = &fixture;
     assert_ok(fixture_new(1, f));
     const struct bytes name = bytes_of_text("a");
-    const struct change set = { .kind = CHANGE_SET, .amount = 5, .life = LIFE_ENDS, .at_ms = 2000 };
+    const struct change set = { .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AT, .at_ms = 2000 };
     struct changed changed;
     keyspace_set_clock(f->keyspace, 1000000);
     assert_ok(keyspace_change(f->keyspace, hash_of(f, name), name, &set, &changed));
     add(f, "a", 1);
     commit_all(f);
-    assert_ok(keyspace_split(f->keyspace, OWN, f->seq, REPLICAS));
+    assert_ok(keyspace_reassign(f->keyspace, OWN, f->seq, REPLICAS));
     keyspace_set_own(f->keyspace, REPLICAS);
     assert_int_equal(add(f, "a", 1).value, 7);
     keyspace_set_clock(f->keyspace, 2000000);
@@ -482,22 +482,22 @@ static void test_what_has_ended_does_not_come_back_by_a_split(void **state)
 {
     (void)state;
     const struct bytes name = bytes_of_text("a");
-    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 2000 };
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 2000 };
     for (uint32_t ends_first = 0; ends_first < 2; ends_first++) {
         struct fixture f;
         struct changed changed;
         assert_ok(fixture_new(1, &f));
         keyspace_set_clock(f.keyspace, 1000000);
-        assert_ok(trail_extend(replicas_trail(f.replicas, OWN), 0, 1));
+        assert_ok(incarnations_extend(replicas_history(f.replicas, OWN), 0, 1));
         add(&f, "a", 5);
         commit_all(&f);
-        assert_ok(trail_extend(replicas_trail(f.replicas, OWN), f.seq, 2));
+        assert_ok(incarnations_extend(replicas_history(f.replicas, OWN), f.seq, 2));
         add(&f, "a", 2);
         assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &expire, &changed));
         commit_all(&f);
         if (ends_first) keyspace_set_clock(f.keyspace, 2000000);
         const uint32_t own = part_of(&f, 2);
-        assert_ok(keyspace_split(f.keyspace, OWN, 1, own));
+        assert_ok(keyspace_reassign(f.keyspace, OWN, 1, own));
         keyspace_set_own(f.keyspace, own);
         assert_int_equal(get(&f, "a").value, ends_first ? 0 : 7);
         keyspace_set_clock(f.keyspace, 2000000);
@@ -517,7 +517,7 @@ static void test_what_is_pending_of_the_own_replica_is_not_touched_by_a_foreign_
     struct commit c;
     for (uint32_t i = 0; i < NAMES; i++) add(&l->holder, name_of(i), 5);
     c = (struct commit){ .number = 1, .seq_first = 1 };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(HELD), .nonce = 5 };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(HELD), .incarnation_id = 5 };
     block_begin(&c.block, &c.out, &head);
     assert_ok(commit_take_again(&l->holder, &c)); /* on its way */
     for (uint32_t i = 0; i < NAMES; i++) add(&l->holder, name_of(i), 7);
@@ -543,12 +543,12 @@ static void test_firm_boots_leave_nothing_behind(void **state)
     uint32_t kept = 0;
     for (int i = 0; i < 3; i++) {
         uint64_t bytes = keyspace_bytes(all[i]->keyspace);
-        for (uint32_t number = 0; number < NAMES; number++) kept += find(all[i], name_of(number), OWN).older_count;
-        trail_set_firm(replicas_trail(all[i]->replicas, OWN), UINT64_MAX);
-        keyspace_prune(all[i]->keyspace, OWN);
+        for (uint32_t number = 0; number < NAMES; number++) kept += find(all[i], name_of(number), OWN).image_count;
+        incarnations_set_finalized(replicas_history(all[i]->replicas, OWN), UINT64_MAX);
+        keyspace_prune_before_images(all[i]->keyspace, OWN);
         assert_true(keyspace_bytes(all[i]->keyspace) < bytes);
         for (uint32_t number = 0; number < NAMES; number++)
-            assert_int_equal(find(all[i], name_of(number), OWN).older_count, 0);
+            assert_int_equal(find(all[i], name_of(number), OWN).image_count, 0);
     }
     assert_true(kept > 0);
     release(l);
@@ -567,8 +567,9 @@ static void test_of_what_was_superseded_before_a_loose_boot_nothing_is_kept(void
         l->boots_firm = 1 + (uint32_t)random_below(&l->random, l->boots_count);
         some += l->boots_firm > 1 && l->boots_firm < l->boots_count;
         for (int i = 0; i < 3; i++) {
-            trail_set_firm(replicas_trail(all[i]->replicas, OWN), l->boots[l->boots_firm - 1].start + 1);
-            keyspace_prune(all[i]->keyspace, OWN);
+            incarnations_set_finalized(replicas_history(all[i]->replicas, OWN),
+                                       l->incarnations[l->boots_firm - 1].start + 1);
+            keyspace_prune_before_images(all[i]->keyspace, OWN);
             check_all(l, all[i], l->boots_count);
             split_off(l, all[i], l->boots_firm);
             check_all(l, all[i], l->boots_firm);
@@ -581,7 +582,7 @@ static void test_of_what_was_superseded_before_a_loose_boot_nothing_is_kept(void
 /* --- extras --- */
 
 struct shares {
-    struct share items[REPLICAS + 8];
+    struct replica_entry items[REPLICAS + 8];
     uint32_t count;
 };
 
@@ -589,7 +590,7 @@ static void shares_visit(void *context, const struct visit *visit)
 {
     struct shares *s = context;
     s->count = visit->count;
-    memcpy(s->items, visit->shares, visit->count * sizeof *visit->shares);
+    memcpy(s->items, visit->entries, visit->count * sizeof *visit->entries);
     static struct extras *copies[REPLICAS + 8]; /* the visit's own are gone when it returns */
     for (uint32_t i = 0; i < s->count; i++) {
         extras_free(copies[i]);
@@ -603,12 +604,12 @@ static struct extras *extras_of(uint64_t add_seq, uint64_t base_seq, int128 base
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
     x->add_seq = add_seq;
-    x->self_base = (struct base){ base_seq, base_net };
+    x->self_baseline = (struct baseline){ base_seq, base_net };
     x->after = base_seq > 0 && add_seq > base_seq;
     x->assigned = (struct assignment){ { 1000, OWN }, true, .value = 3, GENERATION_FIRST, 0 };
-    x->bases = (struct base_list){ .items = mem_alloc(sizeof(struct replica_base)), .count = 1 };
-    assert_non_null(x->bases.items);
-    x->bases.items[0] = (struct replica_base){ .replica = HELD, .base = { 1, 4 } };
+    x->baselines = (struct baseline_list){ .items = mem_alloc(sizeof(struct replica_baseline)), .count = 1 };
+    assert_non_null(x->baselines.items);
+    x->baselines.items[0] = (struct replica_baseline){ .replica = HELD, .baseline = { 1, 4 } };
     return x;
 }
 
@@ -621,17 +622,17 @@ static struct shares split_with_reset(uint64_t reset_seq, int128 reset_net, bool
     if (f.keyspace) fixture_release(&f);
     assert_ok(fixture_new(1, &f));
     keyspace_set_own(f.keyspace, 3);
-    assert_ok(trail_extend(replicas_trail(f.replicas, OWN), 0, 1));
-    assert_ok(trail_extend(replicas_trail(f.replicas, OWN), 10, 2));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, OWN), 0, 1));
+    assert_ok(incarnations_extend(replicas_history(f.replicas, OWN), 10, 2));
     join(&f, HELD, "n", 2, 9);
     bool is_before = reset_seq <= 8 && early;
     struct entry older = { .seq = 8, .net = 10, .extras = is_before ? extras_of(8, reset_seq, reset_net) : NULL };
     struct entry entry = { .seq = 12, .net = 15, .extras = extras_of(12, reset_seq, reset_net) };
     cell_ref cell = CELL_REF_NONE;
-    assert_ok(keyspace_join_older(f.keyspace, OWN, hash_of(&f, name), name, &entry, &older, 1, &cell));
+    assert_ok(keyspace_merge_with_images(f.keyspace, OWN, hash_of(&f, name), name, &entry, &older, 1, &cell));
     *ret_value = get(&f, "n").value;
     uint32_t to = part_of(&f, 2);
-    assert_ok(keyspace_split(f.keyspace, OWN, 10, to));
+    assert_ok(keyspace_reassign(f.keyspace, OWN, 10, to));
     assert_int_equal(get(&f, "n").value, *ret_value);
     struct shares shares = { .count = 0 };
     struct walk walk = { 0 };
@@ -651,8 +652,8 @@ static void test_a_reset_before_the_fork_or_after_it_clears_what_it_cleared(void
     for (uint32_t i = 0; i < s.count; i++) {
         const struct extras *x = s.items[i].entry.extras;
         if (s.items[i].replica <= REPLICAS) continue;
-        assert_true(s.items[i].entry.net == 5 && x->self_base.seq == 0 && !x->after);
-        assert_int_equal(x->bases.count, 1);
+        assert_true(s.items[i].entry.net == 5 && x->self_baseline.seq == 0 && !x->after);
+        assert_int_equal(x->baselines.count, 1);
     }
     s = split_with_reset(5, 4, false, &value); /* another's, taken over after the fork: the part brings it along */
     assert_int_equal(value, 11 + 5 + 3);
@@ -661,10 +662,10 @@ static void test_a_reset_before_the_fork_or_after_it_clears_what_it_cleared(void
     for (uint32_t i = 0; i < s.count; i++) {
         const struct extras *x = s.items[i].entry.extras;
         if (s.items[i].replica <= REPLICAS) continue;
-        assert_true(s.items[i].entry.net == 5 && x->self_base.seq == 11 && x->self_base.net == 3 && x->after);
-        const struct replica_base *base = base_list_find(&x->bases, OWN);
+        assert_true(s.items[i].entry.net == 5 && x->self_baseline.seq == 11 && x->self_baseline.net == 3 && x->after);
+        const struct replica_baseline *base = baseline_list_find(&x->baselines, OWN);
         assert_non_null(base);
-        assert_true(base->base.seq == 8 && base->base.net == 10);
+        assert_true(base->baseline.seq == 8 && base->baseline.net == 10);
     }
 }
 
@@ -685,22 +686,23 @@ static enum err story_of_a_split(void *context)
     if (err != ERR_OK) return err;
     keyspace_set_own(f.keyspace, 3);
     for (uint32_t i = 0; i < l->boots_count; i++) {
-        while ((err = trail_extend(replicas_trail(f.replicas, OWN), l->boots[i].start, l->boots[i].nonce)) != ERR_OK)
+        while ((err = incarnations_extend(replicas_history(f.replicas, OWN), l->incarnations[i].start,
+                                          l->incarnations[i].id)) != ERR_OK)
             failed = err;
-        if (i == 0) trail_set_firm(replicas_trail(f.replicas, OWN), l->boots[0].start + 1);
+        if (i == 0) incarnations_set_finalized(replicas_history(f.replicas, OWN), l->incarnations[0].start + 1);
     }
     for (uint32_t i = 0; i < l->blocks_count; i++) {
         while ((err = join_block(&f, buffer_view(&l->blocks[i]))) != ERR_OK) failed = err;
     }
     for (uint32_t i = l->boots_count; i-- > 1;) {
-        struct id128 own = fixture_id(OWN), id = trail_split_id(&own, l->boots[i].nonce);
+        struct id128 own = fixture_id(OWN), id = incarnations_reassigned_id(&own, l->incarnations[i].id);
         uint32_t to;
         while ((err = replicas_intern(f.replicas, &id, &to)) != ERR_OK) failed = err;
-        while ((err = keyspace_split(f.keyspace, OWN, l->boots[i].start, to)) != ERR_OK) {
+        while ((err = keyspace_reassign(f.keyspace, OWN, l->incarnations[i].start, to)) != ERR_OK) {
             failed = err;
             m->broken = true;
         }
-        while ((err = replicas_split_last(f.replicas, OWN, to)) != ERR_OK) failed = err;
+        while ((err = replicas_reassign_last(f.replicas, OWN, to)) != ERR_OK) failed = err;
     }
     check_all(l, &f, 1);
     fixture_release(&f);
@@ -727,14 +729,14 @@ static enum err story_of_a_loose_commit(void *context)
     enum err err = fixture_new(2, &f), failed = ERR_OK;
     if (err != ERR_OK) return err;
     const int128 wide = -((int128)1 << 70);
-    struct trail *trail = replicas_trail(f.replicas, OWN);
-    while (trail_extend(trail, 0, 9) != ERR_OK) failed = ERR_NOMEM;
+    struct incarnation_history *history = replicas_history(f.replicas, OWN);
+    while (incarnations_extend(history, 0, 9) != ERR_OK) failed = ERR_NOMEM;
     for (uint32_t i = 6; i < 9; i++) {
         while (try_join(&f, OWN, name_of(i), ++f.seq, wide, NULL) != ERR_OK) failed = ERR_NOMEM;
     }
     for (uint32_t boot = 0; boot < 4; boot++) {
-        while (trail_extend(trail, f.seq, boot + 1) != ERR_OK) failed = ERR_NOMEM;
-        struct seen seen;
+        while (incarnations_extend(history, f.seq, boot + 1) != ERR_OK) failed = ERR_NOMEM;
+        struct read_result seen;
         for (uint32_t i = 0; i < 9; i++) {
             while (try_add(&f, name_of(i), 1 + boot, &seen) != ERR_OK) failed = ERR_NOMEM;
         }
@@ -753,7 +755,7 @@ static enum err story_of_a_loose_commit(void *context)
     for (uint32_t i = 0; i < 9; i++) {
         struct found found = find(&f, name_of(i), OWN);
         const int128 before = i < 6 ? 0 : wide;
-        assert_int_equal(found.older_count, i < 6 ? 3 : 4);
+        assert_int_equal(found.image_count, i < 6 ? 3 : 4);
         assert_true(found.older[0].net == before + 6 && found.older[1].net == before + 3);
         assert_true(found.older[2].net == before + 1 && (i < 6 || found.older[3].net == wide));
     }
@@ -773,21 +775,21 @@ static enum err story_of_a_long_older_version(void *context)
     (void)context;
     struct fixture f;
     struct commit c = { 0 };
-    struct seen seen;
+    struct read_result seen;
     enum err err = fixture_new(1, &f), failed = ERR_OK;
     if (err != ERR_OK) return err;
     struct extras *x = calloc(1, sizeof *x);
-    x->bases = (struct base_list){ .items = calloc(60, sizeof *x->bases.items), .count = 60 };
-    for (uint32_t i = 0; i < x->bases.count; i++) {
+    x->baselines = (struct baseline_list){ .items = calloc(60, sizeof *x->baselines.items), .count = 60 };
+    for (uint32_t i = 0; i < x->baselines.count; i++) {
         struct id128 id = { { 0, (uint8_t)(i + 1) } };
-        x->bases.items[i].base.seq = 1;
-        while (replicas_intern(f.replicas, &id, &x->bases.items[i].replica) != ERR_OK) failed = ERR_NOMEM;
+        x->baselines.items[i].baseline.seq = 1;
+        while (replicas_intern(f.replicas, &id, &x->baselines.items[i].replica) != ERR_OK) failed = ERR_NOMEM;
     }
     struct bytes name = bytes_of_text("n");
     struct entry entry = { .seq = ++f.seq, .net = 7, .extras = x };
     cell_ref cell = CELL_REF_NONE;
-    while (keyspace_join(f.keyspace, OWN, hash_of(&f, name), name, &entry, &cell) != ERR_OK) failed = ERR_NOMEM;
-    while (trail_extend(replicas_trail(f.replicas, OWN), f.seq, 2) != ERR_OK) failed = ERR_NOMEM;
+    while (keyspace_merge(f.keyspace, OWN, hash_of(&f, name), name, &entry, &cell) != ERR_OK) failed = ERR_NOMEM;
+    while (incarnations_extend(replicas_history(f.replicas, OWN), f.seq, 2) != ERR_OK) failed = ERR_NOMEM;
     while (try_add(&f, "n", 1, &seen) != ERR_OK) failed = ERR_NOMEM;
     if (commit_take(&f, &c) != ERR_OK) {
         failed = ERR_NOMEM;
@@ -812,9 +814,9 @@ static void test_a_loose_commit_has_room_for_older_extras(void **state)
 static void check_two_older(void *context, const struct visit *visit)
 {
     uint32_t *counters = context;
-    struct entry older[BLOCK_OLDER_MAX];
-    const uint64_t seq = visit->shares[0].entry.seq;
-    assert_int_equal(visit_older(visit, &visit->shares[0], older), 2);
+    struct entry older[BEFORE_IMAGES_MAX];
+    const uint64_t seq = visit->entries[0].entry.seq;
+    assert_int_equal(visit_before_images(visit, &visit->entries[0], older), 2);
     assert_true(older[0].seq == seq - 1 && older[0].net == -(int128)seq);
     assert_true(older[1].seq == seq - 2 && older[1].net == (int128)seq);
     ++*counters;
@@ -834,7 +836,7 @@ static void test_any_number_of_new_counters_may_come_with_older_versions(void **
         struct entry older[] = { { .seq = seq - 1, .net = -(int128)seq }, { .seq = seq - 2, .net = (int128)seq } };
         const struct bytes bytes = bytes_of_text(name);
         cell_ref cell = CELL_REF_NONE;
-        assert_ok(keyspace_join_older(f.keyspace, HELD, hash_of(&f, bytes), bytes, &entry, older, 2, &cell));
+        assert_ok(keyspace_merge_with_images(f.keyspace, HELD, hash_of(&f, bytes), bytes, &entry, older, 2, &cell));
     }
     while (keyspace_walk(f.keyspace, &walk, 100, check_two_older, &counters)) continue;
     assert_int_equal(counters, 999);

@@ -81,7 +81,7 @@ static void *worker_run(void *context)
 {
     struct worker *w = context;
     struct random random;
-    struct seen seen;
+    struct read_result seen;
     char text[NAME_BYTES];
     random_init(&random, w->index);
     while (!atomic_load(&is_over)) {

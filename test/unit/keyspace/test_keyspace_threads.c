@@ -54,7 +54,7 @@ static struct bytes name_of(uint32_t number, char *text, size_t size)
     return name_text(text, size, number % 2 ? "a shared counter" : "s", number, 0);
 }
 
-static void worker_note(struct worker *w, uint32_t number, const struct seen *seen)
+static void worker_note(struct worker *w, uint32_t number, const struct read_result *seen)
 {
     if (seen->commit == 0 || seen->commit >= COMMITS_MAX) {
         w->wrong++;
@@ -69,7 +69,7 @@ static void worker_make(struct worker *w)
     struct bytes name = name_text(text, sizeof text, "new", w->index, w->made);
     struct keyspace *k = w->world->f.keyspace;
     uint64_t hash = keyspace_hash(k, name);
-    struct seen seen;
+    struct read_result seen;
     w->wrong += keyspace_add(k, hash, name, 1 + w->made, &seen) != ERR_OK || seen.value != 1 + w->made;
     w->made++;
     name = name_text(text, sizeof text, "new", w->index, w->made / 2);
@@ -84,7 +84,7 @@ static void *worker_run(void *context)
     struct random random;
     random_init(&random, w->index);
     char text[48];
-    struct seen seen;
+    struct read_result seen;
     for (int i = 1; i <= ADDS; i++) {
         uint32_t number = (uint32_t)random_below(&random, SHARED);
         int64_t delta = 1 + (int64_t)random_below(&random, 9);
@@ -139,14 +139,14 @@ static void world_join(struct world *w, struct random *random)
     struct entry entry = { .seq = ++w->foreign_seq, .net = FOREIGN_NET };
     uint32_t replica = 2 + (uint32_t)random_below(random, 2);
     cell_ref cell;
-    assert_ok(keyspace_join(w->f.keyspace, replica, hash_of(&w->f, name), name, &entry, &cell));
+    assert_ok(keyspace_merge(w->f.keyspace, replica, hash_of(&w->f, name), name, &entry, &cell));
 }
 
 static void visit_one(void *context, const struct visit *visit)
 {
     uint64_t *visits = context;
     *visits += visit->exists;
-    for (uint32_t i = 0; i < visit->count; i++) assert_true(visit->shares[i].entry.seq > 0);
+    for (uint32_t i = 0; i < visit->count; i++) assert_true(visit->entries[i].entry.seq > 0);
 }
 
 static void world_run(struct world *w)
@@ -189,10 +189,10 @@ static void count_foreign(void *context, const struct visit *visit)
 {
     int128 *sum = context;
     for (uint32_t i = 0; i < visit->count; i++) {
-        if (visit->shares[i].replica != OWN) *sum += visit->shares[i].entry.net;
+        if (visit->entries[i].replica != OWN) *sum += visit->entries[i].entry.net;
     }
     int128 value = 0;
-    for (uint32_t i = 0; i < visit->count; i++) value += visit->shares[i].entry.net;
+    for (uint32_t i = 0; i < visit->count; i++) value += visit->entries[i].entry.net;
     assert_true(value == visit->value); /* at rest everything is durable */
 }
 
@@ -213,7 +213,7 @@ static void check_totals(struct world *w, const struct worker *workers)
     }
     for (uint32_t n = 0; n < SHARED; n++) {
         name_of(n, text, sizeof text);
-        struct seen seen = get(&w->f, text);
+        struct read_result seen = get(&w->f, text);
         assert_int_equal(seen.commit, 0);
         got += seen.value;
     }
@@ -277,9 +277,9 @@ static void test_time_stands_still_for_a_change(void **state)
     const struct change hit = { .kind = CHANGE_ADD,
                                 .amount = 1,
                                 .upper = INT64_MAX,
-                                .life = LIFE_LASTS,
+                                .ttl = TTL_CHANGE_AFTER,
                                 .at_ms = 1,
-                                .life_conditions = IF_IMMORTAL };
+                                .ttl_conditions = IF_NO_TTL };
     keyspace_set_clock(f.keyspace, 1000000);
     assert_int_equal(pthread_create(&thread, NULL, clock_run, &ticking), 0);
     uint32_t windows = 0, wrong = 0;

@@ -69,7 +69,7 @@ static void test_deleted_counter_goes_when_all_know(void **state)
     struct extras *bare = mem_alloc_zero(1, sizeof *bare);
     assert_non_null(bare);
     bare->add_seq = 7;
-    bare->self_base.seq = 9;
+    bare->self_baseline.seq = 9;
     assert_ok(try_join(&f, FOREIGN, "a", 9, 0, bare));
     assert_int_equal(tidy(&f, f.seq, 8, f.seq), 0);
     commit_all(&f);
@@ -110,12 +110,12 @@ static void test_ended_counter_goes_too(void **state)
     const uint64_t first = keyspace_bytes(f.keyspace);
     keyspace_set_clock(f.keyspace, 1000000);
     add(&f, "a", 5);
-    (void)change(&f, "a", (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 2000 });
-    (void)change(&f, "b", (struct change){ .kind = CHANGE_SET, .amount = 1, .life = LIFE_ENDS, .at_ms = 2000 });
+    (void)change(&f, "a", (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 2000 });
+    (void)change(&f, "b", (struct change){ .kind = CHANGE_SET, .amount = 1, .ttl = TTL_CHANGE_AT, .at_ms = 2000 });
     assert_int_equal(tidy_alone(&f), 0);
     assert_int_equal(get(&f, "a").value, 5);
     keyspace_set_clock(f.keyspace, 2000000);
-    assert_false(keyspace_end_due(f.keyspace, 100));
+    assert_false(keyspace_expire(f.keyspace, 100));
     assert_int_equal(tidy_alone(&f), 2);
     assert_int_equal(keyspace_bytes(f.keyspace), first);
     fixture_release(&f);
@@ -125,8 +125,8 @@ static void test_live_counters_leave_the_gc_queue_until_they_expire(void **state
 {
     (void)state;
     struct fixture f;
-    const struct change set = { .kind = CHANGE_SET, .amount = 1, .life = LIFE_ENDS, .at_ms = 2000 };
-    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 3000 };
+    const struct change set = { .kind = CHANGE_SET, .amount = 1, .ttl = TTL_CHANGE_AT, .at_ms = 2000 };
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 3000 };
     assert_ok(fixture_new(1, &f));
     keyspace_set_clock(f.keyspace, 1000000);
     (void)change(&f, "set", set);
@@ -138,12 +138,12 @@ static void test_live_counters_leave_the_gc_queue_until_they_expire(void **state
     (void)change(&f, "counted", expire);
     commit_all(&f);
     assert_false(keyspace_has_garbage(f.keyspace));
-    const struct seen seen = add(&f, "counted", 1);
+    const struct read_result seen = add(&f, "counted", 1);
     assert_int_equal(seen.value, 6);
     assert_int_equal(seen.expires_ms, 3000);
 
     keyspace_set_clock(f.keyspace, 3000000);
-    assert_false(keyspace_end_due(f.keyspace, 100));
+    assert_false(keyspace_expire(f.keyspace, 100));
     assert_int_equal(tidy_alone(&f), 2);
     fixture_release(&f);
 }
@@ -187,11 +187,11 @@ static void test_a_deadline_stays_until_all_know_what_took_its_place(void **stat
     struct fixture f;
     assert_ok(fixture_new(1, &f));
     keyspace_set_clock(f.keyspace, 1000000);
-    (void)change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 1, .life = LIFE_ENDS, .at_ms = 2000 });
+    (void)change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 1, .ttl = TTL_CHANGE_AT, .at_ms = 2000 });
     commit_all(&f);
     struct extras *none = mem_alloc_zero(1, sizeof *none);
     assert_non_null(none);
-    none->assigned.stamp = (struct stamp){ .time = 1500000, .replica = FOREIGN };
+    none->assigned.timestamp = (struct timestamp){ .time = 1500000, .replica = FOREIGN };
     assert_ok(try_join(&f, FOREIGN, "a", 9, 0, none));
     const uint64_t seq = f.seq;
     (void)tidy(&f, f.seq, 8, f.seq);
@@ -274,10 +274,11 @@ static void test_what_is_pending_is_later_than_a_reset_of_what_was_dropped(void 
     add(&f, "a", 3);
     struct extras *reset = mem_alloc_zero(1, sizeof *reset);
     assert_non_null(reset);
-    reset->self_base.seq = 1;
-    reset->bases.items = mem_alloc(sizeof *reset->bases.items);
-    assert_non_null(reset->bases.items);
-    reset->bases.items[reset->bases.count++] = (struct replica_base){ .replica = OWN, .base = { .seq = f.seq } };
+    reset->self_baseline.seq = 1;
+    reset->baselines.items = mem_alloc(sizeof *reset->baselines.items);
+    assert_non_null(reset->baselines.items);
+    reset->baselines.items[reset->baselines.count++] =
+        (struct replica_baseline){ .replica = OWN, .baseline = { .seq = f.seq } };
     assert_ok(try_join(&f, FOREIGN, "a", 1, 0, reset));
     assert_int_equal(get(&f, "a").value, 3);
     commit_all(&f);
@@ -298,12 +299,12 @@ static void test_record_of_a_dropped_counter_names_no_other(void **state)
     commit_all(&f);
     assert_ok(feed_read(keyspace_feed(f.keyspace), 0, 8, records, &count));
     assert_int_equal(count, 1);
-    assert_true(keyspace_look(f.keyspace, &records[0], &one));
+    assert_true(keyspace_read_feed_key(f.keyspace, &records[0], &one));
     remove_counter(&f, "a");
     assert_int_equal(tidy_alone(&f), 1);
-    assert_false(keyspace_look(f.keyspace, &records[0], &one));
+    assert_false(keyspace_read_feed_key(f.keyspace, &records[0], &one));
     add(&f, "b", 1); /* in the same place */
-    assert_false(keyspace_look(f.keyspace, &records[0], &one));
+    assert_false(keyspace_read_feed_key(f.keyspace, &records[0], &one));
     fixture_release(&f);
 }
 
@@ -312,14 +313,14 @@ static void reset_elsewhere(struct fixture *f, const char *name, uint64_t seen)
 {
     struct extras *reset = mem_alloc_zero(1, sizeof *reset);
     assert_non_null(reset);
-    reset->bases.items = mem_alloc_zero(1, sizeof *reset->bases.items);
-    assert_non_null(reset->bases.items);
+    reset->baselines.items = mem_alloc_zero(1, sizeof *reset->baselines.items);
+    assert_non_null(reset->baselines.items);
     reset->add_seq = 4;
-    reset->self_base.seq = 3;
+    reset->self_baseline.seq = 3;
     reset->after = true;
-    reset->assigned.stamp = (struct stamp){ .time = 1, .replica = FOREIGN };
-    reset->bases.items[reset->bases.count++] =
-        (struct replica_base){ .replica = OWN, .base = { .seq = seen, .net = 5 } };
+    reset->assigned.timestamp = (struct timestamp){ .time = 1, .replica = FOREIGN };
+    reset->baselines.items[reset->baselines.count++] =
+        (struct replica_baseline){ .replica = OWN, .baseline = { .seq = seen, .net = 5 } };
     assert_ok(try_join(f, FOREIGN, name, 4, 3, reset));
 }
 
@@ -375,7 +376,7 @@ static void test_who_was_at_the_limit_takes_new_counters_for_those_that_have_gon
 {
     (void)state;
     struct fixture f;
-    struct seen seen;
+    struct read_result seen;
     char name[16];
     uint32_t made = 0, again = 0;
     assert_ok(fixture_new(1, &f));
@@ -393,7 +394,7 @@ static void test_who_was_at_the_limit_takes_new_counters_for_those_that_have_gon
     }
     (void)tidy_alone(&f);
     assert_int_equal(keyspace_count(f.keyspace), 1);
-    assert_false(keyspace_end_due(f.keyspace, 1000)); /* as a node does all the time: memory is weighed */
+    assert_false(keyspace_expire(f.keyspace, 1000)); /* as a node does all the time: memory is weighed */
     for (; again < made / 2; again++) {
         snprintf(name, sizeof name, "new %u", again);
         assert_ok(try_add(&f, name, 1, &seen));
@@ -446,7 +447,7 @@ static void test_a_waiting_counter_is_visited_when_it_expires_in_an_idle_cluster
     assert_ok(fixture_new(1, &f));
     keyspace_set_clock(f.keyspace, 1000000);
     join(&f, FOREIGN, "a", 1, 3);
-    change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 5, .life = LIFE_ENDS, .at_ms = 2000 });
+    change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AT, .at_ms = 2000 });
     for (int i = 0; i < 3; i++) { /* until only its baseline waits */
         commit_all(&f);
         assert_ok(keyspace_collect(f.keyspace, &pass));

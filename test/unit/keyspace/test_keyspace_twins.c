@@ -29,11 +29,11 @@ static struct change draw_change(struct random *random)
 {
     static const struct change changes[] = {
         { .kind = CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX },
-        { .kind = CHANGE_SET, .life = LIFE_FOREVER },
-        { .kind = CHANGE_SET, .life = LIFE_LASTS },
-        { .kind = CHANGE_SET, .life = LIFE_KEEP },
-        { .kind = CHANGE_LIFE, .life = LIFE_LASTS },
-        { .kind = CHANGE_LIFE, .life = LIFE_FOREVER },
+        { .kind = CHANGE_SET, .ttl = TTL_CHANGE_PERSIST },
+        { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AFTER },
+        { .kind = CHANGE_SET, .ttl = TTL_CHANGE_KEEP },
+        { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER },
+        { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST },
         { .kind = CHANGE_DELETE },
         { .kind = CHANGE_DRAIN },
     };
@@ -43,16 +43,16 @@ static struct change draw_change(struct random *random)
     return change;
 }
 
-static struct seen look(const struct node *n)
+static struct read_result look(const struct node *n)
 {
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &seen);
     return seen;
 }
 
 static bool is_alike(const struct cluster clusters[2], uint32_t node)
 {
-    const struct seen one = look(&clusters[0].nodes[node]), other = look(&clusters[1].nodes[node]);
+    const struct read_result one = look(&clusters[0].nodes[node]), other = look(&clusters[1].nodes[node]);
     return one.value == other.value && one.exists == other.exists;
 }
 

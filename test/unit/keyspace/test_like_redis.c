@@ -73,7 +73,7 @@ static enum err run(const struct command *c, struct change change)
     struct name_buffer room;
     struct changed changed;
     if (c->ttl_ms > 0 && change.kind != CHANGE_DELETE) {
-        change.life = LIFE_LASTS;
+        change.ttl = TTL_CHANGE_AFTER;
         change.at_ms = c->ttl_ms;
     }
     change.any_type = change.kind != CHANGE_ADD;
@@ -92,7 +92,7 @@ static void command_incrby(const struct command *c)
 {
     const struct key_ref key = key_on(c->k, c->index);
     struct name_buffer room;
-    struct seen seen;
+    struct read_result seen;
     const enum err err = c->ttl_ms > 0
                              ? run(c, (struct change){ CHANGE_ADD, c->amount, .lower = INT64_MIN, .upper = INT64_MAX })
                              : keyspace_add(c->k, key.hash, key_stored_name(&key, &room), c->amount, &seen);
@@ -108,7 +108,7 @@ static void command_incrby(const struct command *c)
 static void command_set(const struct command *c)
 {
     const bool keeps_ttl = c->ttl_ms == 0 && draw(c->h, 2), if_absent = draw(c->h, 3) == 0;
-    assert_ok(run(c, (struct change){ CHANGE_SET, c->amount, .life = keeps_ttl ? LIFE_KEEP : LIFE_FOREVER,
+    assert_ok(run(c, (struct change){ CHANGE_SET, c->amount, .ttl = keeps_ttl ? TTL_CHANGE_KEEP : TTL_CHANGE_PERSIST,
                                       .conditions = if_absent ? IF_ABSENT : 0 }));
     if (if_absent && length(c->model) > 0) return;
     *c->model = (struct redis_key){ KEY_COUNTER, { true }, { c->amount }, keeps_ttl ? c->model->expires_ms : c->at_ms };
@@ -122,7 +122,7 @@ static void command_del(const struct command *c)
 
 static void command_expire_or_persist(const struct command *c)
 {
-    assert_ok(run(c, (struct change){ CHANGE_LIFE, .life = LIFE_FOREVER }));
+    assert_ok(run(c, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST }));
     c->model->expires_ms = c->at_ms;
 }
 
@@ -130,7 +130,7 @@ static void command_hincrby(const struct command *c)
 {
     const struct key_ref key = key_on(c->k, c->index);
     const uint32_t i = draw(c->h, FIELDS);
-    struct seen seen;
+    struct read_result seen;
     if (is_wrong_type(c, KEY_HASH, keyspace_field_add(c->k, &key, bytes_of_text(field_names[i]), c->amount, &seen)))
         return;
     c->model->has[i] = true;
@@ -146,7 +146,7 @@ static void command_write_fields(const struct command *c)
     const struct field_write write = { sets ? CHANGE_SET : CHANGE_DELETE, if_absent ? IF_ABSENT : 0,
                                        sets ? c->ttl_ms : 0, false };
     struct member_value fields[FIELDS];
-    struct seen seen;
+    struct read_result seen;
     for (uint32_t i = 0; i < FIELDS; i++)
         fields[i] = (struct member_value){ bytes_of_text(field_names[i]), .value = c->amount };
     if (is_wrong_type(c, KEY_HASH, keyspace_fields_write(c->k, &key, &write, fields + first, count, &seen))) return;
@@ -181,7 +181,7 @@ static void compare_fields(const struct history *h, struct keyspace *k, uint32_t
     const struct key_ref key = key_on(k, index);
     const struct redis_key *model = &h->keys[index];
     struct member_page page = { 0 };
-    struct seen seen;
+    struct read_result seen;
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = bytes_of_text(field_names[i]) };
         assert_ok(keyspace_fields_get(k, &key, &field, 1, &seen));
@@ -200,7 +200,7 @@ static void compare(const struct history *h, struct keyspace *k)
         const struct redis_key *model = &h->keys[i];
         const struct key_ref key = key_on(k, i);
         struct name_buffer room;
-        struct seen seen;
+        struct read_result seen;
         keyspace_get(k, key.hash, key_stored_name(&key, &room), &seen);
         expect(h, seen.exists, length(model) > 0);
         expect(h, seen.expires_ms, model->expires_ms);

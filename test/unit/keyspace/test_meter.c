@@ -184,7 +184,7 @@ static void copy_has_the_highest_floor(void **state)
     struct key_copy copy = { .from = key_of(&f, "m"), .to = key_of(&f, "c") };
     assert_ok(keyspace_copy(f.keyspace, &copy, &commit, NULL));
     commit_all(&f);
-    assert_ok(keyspace_split(f.keyspace, OWN, UINT32_MAX, OWN + 1));
+    assert_ok(keyspace_reassign(f.keyspace, OWN, UINT32_MAX, OWN + 1));
     keyspace_set_own(f.keyspace, OWN + 1); /* the first value of each floor is now another replica's */
     keyspace_set_clock(f.keyspace, (NOW_MS + HOUR_MS) * 1000);
     struct meter_sweep pass = { .limits = { { NOW_MS } } };

@@ -18,7 +18,7 @@ struct model_row {
 
 struct model {
     struct random random;
-    struct older older;
+    struct before_images older;
     struct model_row rows[ROWS];
 };
 
@@ -32,12 +32,12 @@ static struct entry version_of(uint64_t seq, int128 net, bool wide)
     return version;
 }
 
-static void add(struct older *o, uint32_t cell, uint32_t replica, struct entry version)
+static void add(struct before_images *o, uint32_t cell, uint32_t replica, struct entry version)
 {
-    struct older_row row;
-    assert_ok(older_make(cell, replica, &version, &row));
-    assert_ok(older_reserve(o, cell, 1));
-    older_add(o, &row);
+    struct before_image row;
+    assert_ok(before_image_make(cell, replica, &version, &row));
+    assert_ok(before_images_reserve(o, cell, 1));
+    before_images_add(o, &row);
 }
 
 static uint64_t entry_seq(const void *seq, uint32_t cell, uint32_t replica)
@@ -48,10 +48,10 @@ static uint64_t entry_seq(const void *seq, uint32_t cell, uint32_t replica)
 }
 
 /* Under entries of that seq. */
-static void prune(struct older *o, uint32_t replica, const struct trail *trail, uint64_t seq)
+static void prune(struct before_images *o, uint32_t replica, const struct incarnation_history *history, uint64_t seq)
 {
     uint32_t part = 0;
-    while (older_prune(o, &part, replica, trail, entry_seq, &seq)) continue;
+    while (before_images_prune(o, &part, replica, history, entry_seq, &seq)) continue;
 }
 
 static const struct model_row *model_find(const struct model *m, uint32_t cell, uint32_t replica, uint64_t seq)
@@ -75,8 +75,8 @@ static uint32_t model_count(const struct model *m, uint32_t cell, uint32_t repli
 
 static void check_cell(const struct model *m, uint32_t cell, uint32_t replica, uint64_t below)
 {
-    struct entry found[BLOCK_OLDER_MAX];
-    uint32_t count = older_find(&m->older, cell, replica, below, found);
+    struct entry found[BEFORE_IMAGES_MAX];
+    uint32_t count = before_images_find(&m->older, cell, replica, below, found);
     assert_int_equal(count, model_count(m, cell, replica, below));
     for (uint32_t i = 0; i < count; i++) {
         const struct model_row *row = model_find(m, cell, replica, found[i].seq);
@@ -91,7 +91,7 @@ static void step_add(struct model *m)
 {
     uint32_t cell = 1 + (uint32_t)random_below(&m->random, 20), replica = 1 + (uint32_t)random_below(&m->random, 3);
     uint64_t seq = 2 + random_below(&m->random, 60);
-    if (model_find(m, cell, replica, seq) || model_count(m, cell, replica, UINT64_MAX) == BLOCK_OLDER_MAX) return;
+    if (model_find(m, cell, replica, seq) || model_count(m, cell, replica, UINT64_MAX) == BEFORE_IMAGES_MAX) return;
     for (uint32_t i = 0; i < ROWS; i++) {
         struct model_row *row = &m->rows[i];
         if (row->lives) continue;
@@ -105,7 +105,7 @@ static void step_add(struct model *m)
 static void step_retain(struct model *m)
 {
     uint32_t cell = 1 + (uint32_t)random_below(&m->random, 20), replica = 1 + (uint32_t)random_below(&m->random, 3);
-    struct entry kept[BLOCK_OLDER_MAX];
+    struct entry kept[BEFORE_IMAGES_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < ROWS; i++) {
         struct model_row *row = &m->rows[i];
@@ -113,11 +113,12 @@ static void step_retain(struct model *m)
         row->lives = random_below(&m->random, 2) == 0;
         if (row->lives) kept[count++] = (struct entry){ .seq = row->seq };
     }
-    older_retain(&m->older, cell, replica, kept, count);
+    before_images_retain(&m->older, cell, replica, kept, count);
 }
 
 /* A loose boot began while it stood, under an entry of that seq. */
-static bool model_is_of_use(const struct model *m, const struct model_row *row, const struct trail *trail, uint64_t seq)
+static bool model_is_of_use(const struct model *m, const struct model_row *row,
+                            const struct incarnation_history *history, uint64_t seq)
 {
     uint64_t newer = seq;
     for (uint32_t i = 0; i < ROWS; i++) {
@@ -125,23 +126,24 @@ static bool model_is_of_use(const struct model *m, const struct model_row *row, 
         const bool is_newer = other->cell == row->cell && other->replica == row->replica && other->seq > row->seq;
         if (other->lives && is_newer && other->seq < newer) newer = other->seq;
     }
-    return trail_is_loose(trail, row->seq, newer);
+    return incarnations_have_provisional(history, row->seq, newer);
 }
 
 static void step_prune(struct model *m)
 {
     uint32_t replica = 1 + (uint32_t)random_below(&m->random, 3);
-    struct trail trail = { 0 };
+    struct incarnation_history history = { 0 };
     uint64_t last = random_below(&m->random, 70), seq = 62 + random_below(&m->random, 10);
     bool stay[ROWS];
-    assert_ok(trail_extend(&trail, last / 2, 1));
-    assert_ok(trail_extend(&trail, last + 1, 2));
-    trail_set_firm(&trail, random_below(&m->random, 3) * (last / 2 + 1)); /* none is firm, the first, or all */
+    assert_ok(incarnations_extend(&history, last / 2, 1));
+    assert_ok(incarnations_extend(&history, last + 1, 2));
+    incarnations_set_finalized(&history,
+                               random_below(&m->random, 3) * (last / 2 + 1)); /* none is firm, the first, or all */
     for (uint32_t i = 0; i < ROWS; i++)
-        stay[i] = m->rows[i].replica != replica || model_is_of_use(m, &m->rows[i], &trail, seq);
+        stay[i] = m->rows[i].replica != replica || model_is_of_use(m, &m->rows[i], &history, seq);
     for (uint32_t i = 0; i < ROWS; i++) m->rows[i].lives &= stay[i];
-    prune(&m->older, replica, &trail, seq);
-    trail_release(&trail);
+    prune(&m->older, replica, &history, seq);
+    incarnations_release(&history);
 }
 
 static void test_rows_are_those_of_a_plain_list(void **state)
@@ -166,46 +168,46 @@ static void test_rows_are_those_of_a_plain_list(void **state)
         for (uint32_t i = 0; i < ROWS; i++) lives += m.rows[i].lives;
         assert_int_equal(m.older.live, lives);
         assert_true(m.older.live <= m.older.cap);
-        older_release(&m.older);
-        assert_int_equal(older_bytes(&m.older), 0);
+        before_images_release(&m.older);
+        assert_int_equal(before_images_bytes(&m.older), 0);
     }
 }
 
 static void test_nothing_kept_costs_nothing(void **state)
 {
     (void)state;
-    struct older o = { 0 };
-    struct entry found[BLOCK_OLDER_MAX];
-    struct trail trail = { 0 };
-    assert_int_equal(older_find(&o, 1, 1, 99, found), 0);
-    assert_int_equal(older_bytes(&o), 0);
-    older_retain(&o, 1, 1, NULL, 0);
-    prune(&o, 1, &trail, 9);
+    struct before_images o = { 0 };
+    struct entry found[BEFORE_IMAGES_MAX];
+    struct incarnation_history history = { 0 };
+    assert_int_equal(before_images_find(&o, 1, 1, 99, found), 0);
+    assert_int_equal(before_images_bytes(&o), 0);
+    before_images_retain(&o, 1, 1, NULL, 0);
+    prune(&o, 1, &history, 9);
     add(&o, 1, 1, version_of(5, 7, true));
-    assert_true(older_bytes(&o) > sizeof(struct older_row));
-    prune(&o, 2, &trail, 9);
+    assert_true(before_images_bytes(&o) > sizeof(struct before_image));
+    prune(&o, 2, &history, 9);
     assert_int_equal(o.live, 1); /* another's */
-    prune(&o, 1, &trail, 9);
-    assert_int_equal(older_bytes(&o), 0);
+    prune(&o, 1, &history, 9);
+    assert_int_equal(before_images_bytes(&o), 0);
 }
 
 /* The durable entry is among the versions until the commit that supersedes it is published. */
 static void test_what_a_commit_on_its_way_supersedes_is_kept(void **state)
 {
     (void)state;
-    struct older o = { 0 };
-    struct entry found[BLOCK_OLDER_MAX];
-    struct trail trail = { 0 };
-    assert_ok(trail_extend(&trail, 3, 1));
-    assert_ok(trail_extend(&trail, 5, 2));
-    trail_set_firm(&trail, 4);
+    struct before_images o = { 0 };
+    struct entry found[BEFORE_IMAGES_MAX];
+    struct incarnation_history history = { 0 };
+    assert_ok(incarnations_extend(&history, 3, 1));
+    assert_ok(incarnations_extend(&history, 5, 2));
+    incarnations_set_finalized(&history, 4);
     add(&o, 1, 1, version_of(3, 7, false));
     add(&o, 1, 1, version_of(5, 8, false));
-    prune(&o, 1, &trail, 5);
-    assert_int_equal(older_find(&o, 1, 1, UINT64_MAX, found), 1);
+    prune(&o, 1, &history, 5);
+    assert_int_equal(before_images_find(&o, 1, 1, UINT64_MAX, found), 1);
     assert_int_equal(found[0].seq, 5);
-    older_release(&o);
-    trail_release(&trail);
+    before_images_release(&o);
+    incarnations_release(&history);
 }
 
 /* A table that grows stops the clients of its shard. */
@@ -213,30 +215,30 @@ static void test_it_grows_in_small_steps_and_all_are_found_meanwhile(void **stat
 {
     (void)state;
     enum { CELLS = 50000, STEP = 7919 }; /* which comes to each cell once */
-    struct older o = { 0 };
-    struct entry found[BLOCK_OLDER_MAX];
+    struct before_images o = { 0 };
+    struct entry found[BEFORE_IMAGES_MAX];
     for (uint32_t i = 0, cell = 0; i < CELLS; i++, cell = (cell + STEP) % CELLS) {
-        const size_t before = older_bytes(&o);
+        const size_t before = before_images_bytes(&o);
         add(&o, 1 + cell, 1 + i % 3, version_of(1 + i, i, false));
-        assert_true(older_bytes(&o) - before < 16384);
+        assert_true(before_images_bytes(&o) - before < 16384);
         for (uint32_t k = 0; k < 20 && k <= i; k++) {
             const uint32_t earlier = k < 10 ? i - k : (uint32_t)((uint64_t)k * 104729 * i % (i + 1));
             const uint32_t its = (uint32_t)((uint64_t)earlier * STEP % CELLS);
-            assert_int_equal(older_find(&o, 1 + its, 1 + earlier % 3, UINT64_MAX, found), 1);
+            assert_int_equal(before_images_find(&o, 1 + its, 1 + earlier % 3, UINT64_MAX, found), 1);
             assert_int_equal(found[0].seq, 1 + earlier);
         }
     }
     assert_int_equal(o.live, CELLS);
-    older_release(&o);
+    before_images_release(&o);
 }
 
 /* The versions 30, 20, 15 and 5 under an entry of seq 40. */
-static const char *selected(const struct trail *trail)
+static const char *selected(const struct incarnation_history *history)
 {
     struct entry versions[] = { { .seq = 30 }, { .seq = 20 }, { .seq = 15 }, { .seq = 5 } };
     static char text[32];
     size_t at = 0;
-    uint32_t count = older_select(versions, 4, 40, trail);
+    uint32_t count = before_images_select(versions, 4, 40, history);
     text[0] = '\0';
     for (uint32_t i = 0; i < count; i++)
         at += (size_t)snprintf(text + at, sizeof text - at, "%s%u", i ? " " : "", (unsigned)versions[i].seq);
@@ -246,55 +248,55 @@ static const char *selected(const struct trail *trail)
 static void test_versions_that_stood_when_a_loose_boot_began_are_kept(void **state)
 {
     (void)state;
-    struct trail t = { 0 };
+    struct incarnation_history t = { 0 };
     assert_string_equal(selected(&t), "");
-    assert_ok(trail_extend(&t, 0, 1));
+    assert_ok(incarnations_extend(&t, 0, 1));
     assert_string_equal(selected(&t), ""); /* nothing stood then */
-    assert_ok(trail_extend(&t, 17, 2));
+    assert_ok(incarnations_extend(&t, 17, 2));
     assert_string_equal(selected(&t), "15");
-    assert_ok(trail_extend(&t, 20, 3));
+    assert_ok(incarnations_extend(&t, 20, 3));
     assert_string_equal(selected(&t), "20 15");
-    assert_ok(trail_extend(&t, 39, 4));
-    assert_ok(trail_extend(&t, 40, 5)); /* after the entry */
+    assert_ok(incarnations_extend(&t, 39, 4));
+    assert_ok(incarnations_extend(&t, 40, 5)); /* after the entry */
     assert_string_equal(selected(&t), "30 20 15");
-    trail_set_firm(&t, 18);
+    incarnations_set_finalized(&t, 18);
     assert_string_equal(selected(&t), "30 20");
-    trail_set_firm(&t, 40);
+    incarnations_set_finalized(&t, 40);
     assert_string_equal(selected(&t), "");
-    trail_release(&t);
+    incarnations_release(&t);
 }
 
 static void test_room_in_a_block_counts_what_is_wide(void **state)
 {
     (void)state;
-    struct older o = { 0 };
+    struct before_images o = { 0 };
     struct entry narrow = { .seq = 1 }, wide = version_of(9, 1, true);
     add(&o, 1, 1, version_of(3, 1, false));
-    assert_int_equal(older_block_bytes(&o), block_older_bytes(&narrow));
-    size_t wide_bytes = block_older_bytes(&wide);
+    assert_int_equal(before_images_block_bytes(&o), block_version_bytes(&narrow));
+    size_t wide_bytes = block_version_bytes(&wide);
     add(&o, 1, 1, wide);
-    assert_int_equal(older_block_bytes(&o), block_older_bytes(&narrow) + wide_bytes);
-    older_retain(&o, 1, 1, &(struct entry){ .seq = 3 }, 1);
-    assert_int_equal(older_block_bytes(&o), block_older_bytes(&narrow));
-    older_release(&o);
+    assert_int_equal(before_images_block_bytes(&o), block_version_bytes(&narrow) + wide_bytes);
+    before_images_retain(&o, 1, 1, &(struct entry){ .seq = 3 }, 1);
+    assert_int_equal(before_images_block_bytes(&o), block_version_bytes(&narrow));
+    before_images_release(&o);
 }
 
 static enum err story_of_rows(void *context)
 {
     (void)context;
-    struct older o = { 0 };
+    struct before_images o = { 0 };
     enum err err = ERR_OK;
     for (uint64_t i = 1; i <= 40 && err == ERR_OK; i++) {
         struct entry version = { .seq = i, .net = i % 5 ? (int128)i : (int128)1 << 80 };
-        struct older_row row;
-        err = older_reserve(&o, (uint32_t)i, 1);
-        if (err == ERR_OK) err = older_make((uint32_t)i, 1, &version, &row);
-        if (err == ERR_OK) older_add(&o, &row);
-        struct entry found[BLOCK_OLDER_MAX];
+        struct before_image row;
+        err = before_images_reserve(&o, (uint32_t)i, 1);
+        if (err == ERR_OK) err = before_image_make((uint32_t)i, 1, &version, &row);
+        if (err == ERR_OK) before_images_add(&o, &row);
+        struct entry found[BEFORE_IMAGES_MAX];
         for (uint32_t before = 1; before < i; before++)
-            assert_int_equal(older_find(&o, before, 1, UINT64_MAX, found), 1);
+            assert_int_equal(before_images_find(&o, before, 1, UINT64_MAX, found), 1);
     }
-    older_release(&o);
+    before_images_release(&o);
     return err;
 }
 

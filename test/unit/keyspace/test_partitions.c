@@ -20,9 +20,9 @@ static void write_randomly(struct random *random, const struct node *n)
         { .kind = CHANGE_SET }, { .kind = CHANGE_DELETE },
     };
     static const struct change changes[] = {
-        { CHANGE_LIFE, .life = LIFE_LASTS },   { CHANGE_LIFE, .life = LIFE_LASTS },
-        { CHANGE_LIFE, .life = LIFE_FOREVER }, { .kind = CHANGE_DELETE },
-        { CHANGE_SET, 7, .life = LIFE_LASTS },
+        { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER },    { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER },
+        { CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST },  { .kind = CHANGE_DELETE },
+        { CHANGE_SET, 7, .ttl = TTL_CHANGE_AFTER },
     };
     const struct key_ref key = key_on(n);
     const uint64_t ttl_ms = 1 + random_below(random, random_below(random, 4) ? 20 : 200);
@@ -36,7 +36,7 @@ static void write_randomly(struct random *random, const struct node *n)
     }
     struct field_write write = writes[random_below(random, sizeof writes / sizeof *writes)];
     struct member_value field = { bytes_of("fff", random_below(random, FIELDS)), .value = 1 + (int64_t)ttl_ms };
-    struct seen seen;
+    struct read_result seen;
     write.ttl_ms = random_below(random, 2) ? ttl_ms : 0;
     const enum err err = keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &seen);
     assert_err(err, seen.exists && seen.type == KEY_COUNTER ? ERR_WRONG_TYPE : ERR_OK);
@@ -50,7 +50,7 @@ static struct reading read_key(const struct cluster *c, const struct node *n)
 {
     const struct key_ref key = key_on(n);
     struct member_value fields[FIELDS];
-    struct seen seen;
+    struct read_result seen;
     int64_t length = 0;
     (void)cluster_wake(c, n);
     for (uint32_t i = 0; i < FIELDS; i++) fields[i] = (struct member_value){ .name = bytes_of("fff", i) };
@@ -119,7 +119,7 @@ static void add(struct cluster *c, uint32_t node, enum key_type type, int64_t am
 {
     const struct node *n = &c->nodes[node];
     const struct key_ref key = key_on(n);
-    struct seen seen;
+    struct read_result seen;
     (void)cluster_wake(c, n);
     assert_ok(type == KEY_HASH ? keyspace_field_add(n->keyspace, &key, bytes_of_text("f"), amount, &seen)
                                : keyspace_add(n->keyspace, key.hash, key.name, amount, &seen));
@@ -128,7 +128,7 @@ static void add(struct cluster *c, uint32_t node, enum key_type type, int64_t am
 static void expire(const struct node *n, uint64_t ttl_ms)
 {
     const struct key_ref key = key_on(n);
-    const struct change change = { CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = ttl_ms, .any_type = true };
+    const struct change change = { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ttl_ms, .any_type = true };
     struct changed changed;
     assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &change, &changed));
 }

@@ -146,7 +146,7 @@ static enum err add_to_field(struct fixture *f, uint64_t id, decimal amount)
     uint32_t ref;
     const enum err err = receipt_reserve(o.k, o.s, name, (struct request_id){ id, 7 }, amount, &ref);
     if (err == ERR_OK) {
-        assert_ok(key_member_add_decimal(&o, &field, amount, &(struct seen){ 0 }));
+        assert_ok(key_member_add_decimal(&o, &field, amount, &(struct read_result){ 0 }));
         receipt_conclude(o.k, o.s, name, ref, true);
     }
     key_unlock(&o);

@@ -24,12 +24,13 @@ static uint64_t number(void)
     return coin() ? value : ~value;
 }
 
-static struct base_list random_list(uint32_t count)
+static struct baseline_list random_list(uint32_t count)
 {
-    struct base_list list = { mem_alloc(count * sizeof *list.items), count, coin(), coin() };
+    struct baseline_list list = { mem_alloc(count * sizeof *list.items), count, coin(), coin() };
     for (uint32_t i = 0; i < count; i++)
-        list.items[i] =
-            (struct replica_base){ (uint32_t)number(), (uint32_t)number(), number(), { number(), (int64_t)number() } };
+        list.items[i] = (struct replica_baseline){
+            (uint32_t)number(), (uint32_t)number(), number(), { number(), (int64_t)number() }
+        };
     return list;
 }
 
@@ -55,39 +56,39 @@ static struct extras *random_extras(void)
 {
     struct extras *x = mem_alloc(sizeof *x);
     *x = (struct extras){ .add_seq = number(), .after = coin() };
-    x->self_base = (struct base){ number(), (int64_t)number() };
+    x->self_baseline = (struct baseline){ number(), (int64_t)number() };
     if (coin()) x->assigned = (struct assignment){ { 0 }, true, .value = (int64_t)number(), generation(), number() };
-    if (coin()) x->assigned.stamp = (struct stamp){ number() | 1, (uint32_t)number() };
+    if (coin()) x->assigned.timestamp = (struct timestamp){ number() | 1, (uint32_t)number() };
     x->ttls = (struct ttl_record){ random_ttl(), random_ttl() };
     x->parts = random_parts(2u * coin());
-    x->bases = random_list(coin());
+    x->baselines = random_list(coin());
     if (coin()) x->legacy = (struct legacy_ttl){ { number() | 1, (uint32_t)number() }, coin(), number(), { 0 } };
     if (x->legacy.set.time > 0 && coin()) x->legacy.observed = random_list(2);
     return x;
 }
 
-static struct full *random_counter(uint32_t count)
+static struct expanded *random_counter(uint32_t count)
 {
-    struct full *f = full_new(count);
-    *f = (struct full){
-        .cap = f->cap, .shown = (int64_t)number(), .since_ms = number(), .until_ms = number(), .expires_ms = number()
+    struct expanded *f = expanded_new(count);
+    *f = (struct expanded){
+        .cap = f->cap, .value = (int64_t)number(), .since_ms = number(), .until_ms = number(), .expires_ms = number()
     };
     if (coin()) f->until_ms = f->expires_ms = f->since_ms + number() * (coin() ? 1000 : 1);
     while (f->count < count)
-        f->shares[f->count++] = (struct share){ (uint32_t)number() | 1,
-                                                { number() | 1, coin() ? random_extras() : NULL, (int64_t)number(),
-                                                  generation(), (uint32_t)number() } };
+        f->entries[f->count++] = (struct replica_entry){ (uint32_t)number() | 1,
+                                                         { number() | 1, coin() ? random_extras() : NULL,
+                                                           (int64_t)number(), generation(), (uint32_t)number() } };
     return f;
 }
 
 #define SAME(field) assert_true(a->field == b->field)
 
-static void assert_same_list(const struct base_list *a, const struct base_list *b)
+static void assert_same_list(const struct baseline_list *a, const struct baseline_list *b)
 {
-    SAME(count), SAME(has_steps), SAME(has_parts);
+    SAME(count), SAME(has_provenance), SAME(has_divergent);
     for (uint32_t i = 0; i < a->count; i++) {
-        SAME(items[i].replica), SAME(items[i].part), SAME(items[i].boot);
-        SAME(items[i].base.seq), SAME(items[i].base.net);
+        SAME(items[i].replica), SAME(items[i].resolved), SAME(items[i].incarnation_id);
+        SAME(items[i].baseline.seq), SAME(items[i].baseline.net);
     }
 }
 
@@ -95,23 +96,23 @@ static void assert_same_extras(const struct extras *a, const struct extras *b)
 {
     assert_true(!a == !b);
     if (!a || !b) return;
-    SAME(add_seq), SAME(after), SAME(self_base.seq), SAME(self_base.net);
-    SAME(assigned.stamp.time), SAME(assigned.stamp.replica), SAME(assigned.has_value), SAME(assigned.value);
+    SAME(add_seq), SAME(after), SAME(self_baseline.seq), SAME(self_baseline.net);
+    SAME(assigned.timestamp.time), SAME(assigned.timestamp.replica), SAME(assigned.has_value), SAME(assigned.value);
     SAME(assigned.generation), SAME(assigned.created), SAME(parts.count);
     for (uint32_t i = 0; i < a->parts.count; i++)
         SAME(parts.items[i].generation), SAME(parts.items[i].seq), SAME(parts.items[i].net);
     assert_memory_equal(&a->ttls, &b->ttls, sizeof a->ttls);
     SAME(legacy.set.time), SAME(legacy.set.replica), SAME(legacy.at_ms), SAME(legacy.is_exempt);
-    assert_same_list(&a->bases, &b->bases);
+    assert_same_list(&a->baselines, &b->baselines);
     assert_same_list(&a->legacy.observed, &b->legacy.observed);
 }
 
 /* Frees the counter. */
-static enum err round_trip(struct full *a)
+static enum err round_trip(struct expanded *a)
 {
     struct serialized_draft draft;
-    struct decoded_shares decoded, *b = &decoded;
-    const generation_id base = coin() ? a->shares[0].entry.generation : generation();
+    struct decoded_entries decoded, *b = &decoded;
+    const generation_id base = coin() ? a->entries[0].entry.generation : generation();
     const enum err err = serialized_write(a, base, &draft);
     if (err == ERR_OK) {
         const struct serialized z = { draft.bytes, draft.len, draft.is_timed, base };
@@ -121,12 +122,12 @@ static enum err round_trip(struct full *a)
         serialized_read(z, b);
         SAME(count);
         for (uint32_t i = 0; i < a->count; i++) {
-            SAME(shares[i].replica), SAME(shares[i].entry.seq), SAME(shares[i].entry.net),
-                SAME(shares[i].entry.generation), SAME(shares[i].entry.position);
-            assert_same_extras(a->shares[i].entry.extras, b->shares[i].entry.extras);
+            SAME(entries[i].replica), SAME(entries[i].entry.seq), SAME(entries[i].entry.net),
+                SAME(entries[i].entry.generation), SAME(entries[i].entry.position);
+            assert_same_extras(a->entries[i].entry.extras, b->entries[i].entry.extras);
         }
     }
-    full_free(a);
+    expanded_free(a);
     return err;
 }
 
@@ -136,32 +137,34 @@ static void test_every_field_survives(void **state)
     for (uint32_t run = 0; run < 3000; run++) assert_ok(round_trip(random_counter(1 + run % 8)));
 }
 
-static struct full *counter_with_bases(uint32_t count)
+static struct expanded *counter_with_bases(uint32_t count)
 {
-    struct full *f = full_new(1);
-    f->shares[f->count++] = (struct share){ 1, { .seq = 1, .extras = mem_alloc_zero(1, sizeof(struct extras)) } };
-    f->shares[0].entry.extras->bases = random_list(1);
-    f->shares[0].entry.extras->legacy = (struct legacy_ttl){ .set = { 1, 1 }, .observed = random_list(count - 1) };
+    struct expanded *f = expanded_new(1);
+    f->entries[f->count++] =
+        (struct replica_entry){ 1, { .seq = 1, .extras = mem_alloc_zero(1, sizeof(struct extras)) } };
+    f->entries[0].entry.extras->baselines = random_list(1);
+    f->entries[0].entry.extras->legacy = (struct legacy_ttl){ .set = { 1, 1 }, .observed = random_list(count - 1) };
     return f;
 }
 
 static void test_what_does_not_fit_is_refused(void **state)
 {
     (void)state;
-    assert_int_equal(round_trip(random_counter(SERIALIZED_SHARES_MAX + 1)), ERR_TOO_LONG);
-    assert_ok(round_trip(counter_with_bases(SERIALIZED_BASES_MAX)));
-    assert_int_equal(round_trip(counter_with_bases(SERIALIZED_BASES_MAX + 1)), ERR_TOO_LONG);
+    assert_int_equal(round_trip(random_counter(SERIALIZED_ENTRIES_MAX + 1)), ERR_TOO_LONG);
+    assert_ok(round_trip(counter_with_bases(SERIALIZED_BASELINES_MAX)));
+    assert_int_equal(round_trip(counter_with_bases(SERIALIZED_BASELINES_MAX + 1)), ERR_TOO_LONG);
     for (uint32_t count = SERIALIZED_PARTS_MAX; count <= SERIALIZED_PARTS_MAX + 1; count++) {
-        struct full *f = counter_with_bases(2);
-        f->shares[0].entry.extras->parts = random_parts(count);
+        struct expanded *f = counter_with_bases(2);
+        f->entries[0].entry.extras->parts = random_parts(count);
         assert_err(round_trip(f), count > SERIALIZED_PARTS_MAX ? ERR_TOO_LONG : ERR_OK);
     }
     for (uint32_t i = 0; i < 6; i++) {
-        struct full *f = counter_with_bases(2);
-        struct extras *x = f->shares[0].entry.extras;
+        struct expanded *f = counter_with_bases(2);
+        struct extras *x = f->entries[0].entry.extras;
         x->parts = random_parts(1);
-        int128 *nets[] = { &f->shown, &f->shares[0].entry.net, &x->parts.items->net };
-        struct base *bases[] = { &x->self_base, &x->bases.items->base, &x->legacy.observed.items->base };
+        int128 *nets[] = { &f->value, &f->entries[0].entry.net, &x->parts.items->net };
+        struct baseline *bases[] = { &x->self_baseline, &x->baselines.items->baseline,
+                                     &x->legacy.observed.items->baseline };
         if (i < 3)
             *nets[i] = (int128)INT64_MAX + 1;
         else
@@ -175,7 +178,7 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
     (void)state;
     const uint64_t now_ms = UINT64_C(1800000000000), hour_ms = 3600000;
     const struct bytes name = bytes_of_text("hits");
-    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = hour_ms };
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = hour_ms };
     struct fixture f;
     struct changed changed;
     assert_ok(fixture_new(1, &f));

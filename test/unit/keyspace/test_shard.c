@@ -74,12 +74,12 @@ static void test_counters_expire_on_time_without_being_read(void **state)
             const uint32_t i = (uint32_t)random_below(&random, CELLS);
             const struct bytes name = bytes_of_text(name_of(i));
             expires_ms[i] = now_ms + 1 + random_below(&random, 100);
-            const struct change set = { .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = expires_ms[i] };
+            const struct change set = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = expires_ms[i] };
             struct changed changed;
             assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &set, &changed));
         }
         if (now_ms % 3 == 0) commit_all(&f);
-        while (keyspace_end_due(f.keyspace, 3)) continue;
+        while (keyspace_expire(f.keyspace, 3)) continue;
         uint32_t live = 0;
         for (uint32_t i = 0; i < CELLS; i++) live += expires_ms[i] > now_ms;
         assert_int_equal(f.keyspace->shards->existing, live);
@@ -104,7 +104,7 @@ static void test_a_wrong_guess_of_a_cell_does_no_harm(void **state)
     for (uint32_t i = 0; i < sizeof guesses / sizeof *guesses; i++) {
         struct entry entry = { .seq = 3 + i, .net = 10 + i };
         cell_ref cell = guesses[i];
-        assert_ok(keyspace_join_older(f.keyspace, 2, hash, name, &entry, NULL, 0, &cell));
+        assert_ok(keyspace_merge_with_images(f.keyspace, 2, hash, name, &entry, NULL, 0, &cell));
         assert_int_equal(cell, right);
         assert_int_equal(get(&f, "b").value, 10 + i);
         assert_int_equal(get(&f, "a").value, 5);

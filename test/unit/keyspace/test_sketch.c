@@ -48,7 +48,7 @@ static void change(struct node *n, struct change what)
 
 static void expire(struct node *n, uint64_t seconds)
 {
-    change(n, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = seconds * 1000 });
+    change(n, (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = seconds * 1000 });
 }
 
 /* Adds the numbers in a range, `step` at a time, also to *expected. True if the sketch has changed. */
@@ -66,7 +66,7 @@ static bool pfadd(struct node *n, uint32_t from, uint32_t to, uint32_t step, str
             hll_add(expected, elements[write.count]);
         }
         bool is_changed;
-        struct seen seen;
+        struct read_result seen;
         assert_ok(keyspace_hll_write(n->keyspace, &key, &write, &is_changed, &seen));
         has_changed |= is_changed;
     }
@@ -77,7 +77,7 @@ static void assert_sketch(struct node *n, const char *name, const struct hll *ex
 {
     const struct key_ref key = key_on(n, name);
     struct hll read = { 0 };
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_hll_read(n->keyspace, &key, &read, &seen));
     assert_memory_equal(&read, expected, sizeof read);
     for (int cached = 0; cached < 2; cached++) {
@@ -173,7 +173,7 @@ static void test_partitioned_nodes_converge_to_the_union(void **state)
 static int64_t digest(struct node *n)
 {
     const struct key_ref key = key_on(n, "k");
-    struct seen seen;
+    struct read_result seen;
     keyspace_fingerprint(n->keyspace, &key, &seen);
     return seen.value;
 }
@@ -304,7 +304,7 @@ static void test_a_failed_allocation_loses_no_register(void **state)
     enum err err = ERR_NOMEM;
     for (uint64_t nth = 1; err == ERR_NOMEM; nth++) {
         struct hll read = { 0 };
-        struct seen seen;
+        struct read_result seen;
         bool has_changed;
         mem_fail_at(nth);
         err = keyspace_hll_write(a->keyspace, &key, &(struct hll_write){ .sketch = &all }, &has_changed, &seen);
@@ -321,7 +321,7 @@ static bool write_member(struct node *n, const char *name, struct set_write writ
 {
     const struct key_ref key = key_on(n, "k");
     struct member_value member = { .name = bytes_of_text(name) };
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_set_write(n->keyspace, &key, &write, &member, 1, &seen));
     return member.exists;
 }

@@ -38,7 +38,7 @@ static enum err try_write(struct node *n, struct score_write write, uint32_t mem
 {
     const struct key_ref key = key_on(n, "z");
     struct scored_member one = { .name = bytes_of(&member, sizeof member), .score = score };
-    struct seen set;
+    struct read_result set;
     c.now_us++;
     return keyspace_scores_write(n->keyspace, &key, &write, &one, 1, &set);
 }
@@ -51,7 +51,7 @@ static void change(struct node *n, enum change_kind kind, uint32_t member, doubl
 static void expire(struct node *n, uint64_t ms)
 {
     const struct key_ref key = key_on(n, "z");
-    const struct change what = { CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = ms, .any_type = true };
+    const struct change what = { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ms, .any_type = true };
     struct changed changed;
     assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &what, &changed));
 }
@@ -83,7 +83,7 @@ static struct summary read_all(const struct node *n)
 {
     const struct key_ref key = key_on(n, "z");
     struct scored_page page = { 0 };
-    struct seen set;
+    struct read_result set;
     assert_ok(keyspace_range_read(n->keyspace, &key, &everything, &page, &set));
     const struct summary s = summarize(&page);
     assert_int_equal(s.count, set.value);
@@ -136,7 +136,7 @@ static void test_a_late_extension_brings_members_back_in_order(void **state)
     const struct key_ref key = key_on(b, "z");
     const struct sorted_range best = { RANGE_BY_SCORE, .low.score = 6, .high.score = 6, .defers = true };
     struct rank_span span;
-    struct seen set;
+    struct read_result set;
     assert_err(keyspace_range_locate(b->keyspace, &key, &best, &span, &set), ERR_PARTIAL);
     change(b, CHANGE_DELETE, 1, 0);
     change(b, CHANGE_DELETE, LARGE - 1, 0);
@@ -152,7 +152,7 @@ static void test_a_large_read_ignores_later_moves_and_skips_reused_cells(void **
     for (uint32_t member = 0; member < LARGE; member++) change(a, CHANGE_SET, member, member);
     const struct key_ref key = key_on(a, "z");
     struct scored_page page = { 0 };
-    struct seen set;
+    struct read_result set;
     assert_ok(keyspace_range_read(a->keyspace, &key, &everything, &page, &set));
     change(a, CHANGE_ADD, 0, LARGE);
     change(a, CHANGE_SET, LARGE - 2, -1);
@@ -187,7 +187,7 @@ static void test_a_range_waits_for_the_commit_of_an_increment(void **state)
     cluster_sync(&c);
     const struct key_ref key = key_on(a, "z");
     struct rank_span span;
-    struct seen before, after;
+    struct read_result before, after;
     assert_ok(keyspace_range_locate(a->keyspace, &key, &everything, &span, &before));
     change(a, CHANGE_ADD, 1, 5);
     assert_ok(keyspace_range_locate(a->keyspace, &key, &everything, &span, &after));

@@ -38,7 +38,7 @@ static struct key_member open_member(struct cluster *c, uint32_t node, struct op
 static enum err add(struct cluster *c, uint32_t node, decimal amount, bool is_decimal)
 {
     struct open_key o;
-    struct seen seen;
+    struct read_result seen;
     struct key_member m = open_member(c, node, &o);
     const enum err err = is_decimal ? key_member_add_decimal(&o, &m, amount, &seen)
                                     : key_member_add(&o, &m, decimal_whole(amount), &seen);
@@ -60,10 +60,10 @@ static void set(struct cluster *c, uint32_t node, const char *text)
 static bool reads(struct cluster *c, uint32_t node, struct bytes expected)
 {
     struct open_key o;
-    struct seen seen;
+    struct read_result seen;
     struct decimal_text room;
     const struct key_member m = open_member(c, node, &o);
-    key_member_see(&o, &m, &seen);
+    key_member_read(&o, &m, &seen);
     const struct value value = key_member_value(&o, &m, &seen);
     const bool is_equal = bytes_equal(seen.exists ? value_bytes(&value, &room) : bytes_of_text("absent"), expected);
     key_unlock(&o);

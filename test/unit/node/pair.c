@@ -313,7 +313,7 @@ enum err pair_add(struct pair *p, uint32_t which, uint32_t counter, int64_t delt
     struct pair_node *n = &p->nodes[which];
     char text[40];
     struct bytes name = pair_name(counter, text);
-    struct seen seen;
+    struct read_result seen;
     assert_true(counter < PAIR_COUNTERS);
     if (!n->node) return ERR_CLOSED;
     enum err err = keyspace_add(n->keyspace, keyspace_hash(n->keyspace, name), name, delta, &seen);
@@ -341,12 +341,12 @@ enum err pair_change(struct pair *p, uint32_t which, uint32_t counter, const str
     return err;
 }
 
-struct seen pair_seen(struct pair *p, uint32_t which, uint32_t counter)
+struct read_result pair_seen(struct pair *p, uint32_t which, uint32_t counter)
 {
     char text[40];
     struct bytes name = pair_name(counter, text);
     struct keyspace *k = p->nodes[which].keyspace;
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(k, keyspace_hash(k, name), name, &seen);
     return seen;
 }

@@ -67,7 +67,7 @@ enum pair_outcome {
 };
 MUST_USE enum err pair_change(struct pair *p, uint32_t which, uint32_t counter, const struct change *change,
                               enum pair_outcome *ret_outcome);
-struct seen pair_seen(struct pair *p, uint32_t which, uint32_t counter);
+struct read_result pair_seen(struct pair *p, uint32_t which, uint32_t counter);
 int64_t pair_value(struct pair *p, uint32_t which, uint32_t counter);
 /* Both run, show the same values, and know equally much. */
 bool pair_agrees(struct pair *p);

@@ -53,7 +53,7 @@ static inline int64_t value(struct stage *s, const char *name)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes bytes = bytes_of_text(name);
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(k, keyspace_hash(k, bytes), bytes, &seen);
     return seen.value;
 }
@@ -62,7 +62,7 @@ static inline enum err count_one(struct lone *w, const char *name)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes bytes = bytes_of_text(name);
-    struct seen seen;
+    struct read_result seen;
     enum err err = keyspace_add(k, keyspace_hash(k, bytes), bytes, 1, &seen);
     return err == ERR_OK ? lone_event(w, (struct event){ .kind = EVENT_DIRTY }) : err;
 }
@@ -78,12 +78,12 @@ static inline void check_serves(struct stage *s)
     assert_int_equal(value(s, "ours"), s->counted);
     assert_true(s->good->id != 0 && !s->good->closing);
     uint64_t seq = w->node->own_seq;
-    assert_int_equal(replicas_known(w->node->replicas, w->node->own)->durable, seq);
+    assert_int_equal(replicas_version(w->node->replicas, w->node->own)->durable, seq);
     assert_ok(lone_run_ms(w, 2 * PACE_MS));
     bool came = false;
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
         assert_ok(block_open(&reader, frame.body));
-        came |= reader.head.to == seq;
+        came |= reader.header.to == seq;
     }
     assert_true(came);
     assert_ok(lone_say(w, s->good, FRAME_PING, bytes_of("12345678", 8)));
@@ -99,7 +99,7 @@ static inline enum err say_block(struct stage *s, struct lone_link *l, uint8_t n
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(number), .nonce = 7, .from = from };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(number), .incarnation_id = 7, .from = from };
     struct entry entry = { .seq = to, .net = (int128)to };
     block_begin(&writer, &body, &head);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);

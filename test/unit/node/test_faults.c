@@ -206,7 +206,7 @@ static void pass_time(struct clearing *c, uint32_t ms)
 
 static int64_t shown(struct clearing *c, uint32_t which, uint32_t counter)
 {
-    const struct seen seen = pair_seen(&c->pair, which, counter);
+    const struct read_result seen = pair_seen(&c->pair, which, counter);
     return seen.exists ? seen.value : GONE;
 }
 
@@ -225,7 +225,7 @@ static void change(struct clearing *c, uint32_t which, uint32_t counter, const s
     if (c->plan->failures == failures) return;
     revive(&c->pair, c->plan);
     settle(&c->pair, c->plan); /* who resets next is to have seen everything */
-    if (change->life == LIFE_LASTS) pass_time(c, LASTS_MS);
+    if (change->ttl == TTL_CHANGE_AFTER) pass_time(c, LASTS_MS);
     if (outcome == PAIR_UNANSWERED && shown(c, 0, counter) == becomes) c->values[counter] = becomes;
 }
 
@@ -246,9 +246,9 @@ static void clear(struct clearing *c)
         int64_t becomes;
     } ways[CLEARED - 1] = {
         { 0, { .kind = CHANGE_DELETE }, GONE },
-        { 0, { .kind = CHANGE_SET, .amount = 1000, .life = LIFE_FOREVER }, 1000 },
-        { 0, { .kind = CHANGE_SET, .amount = 1000, .life = LIFE_LASTS, .at_ms = LASTS_MS }, GONE },
-        { 0, { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = LASTS_MS }, GONE },
+        { 0, { .kind = CHANGE_SET, .amount = 1000, .ttl = TTL_CHANGE_PERSIST }, 1000 },
+        { 0, { .kind = CHANGE_SET, .amount = 1000, .ttl = TTL_CHANGE_AFTER, .at_ms = LASTS_MS }, GONE },
+        { 0, { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = LASTS_MS }, GONE },
         { 0, { .kind = CHANGE_DRAIN }, 4 },
         { 1, { .kind = CHANGE_DELETE }, GONE },
     };

@@ -32,7 +32,7 @@ static enum err give_life(struct stage *s)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text("mortal");
-    struct change change = { .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = keyspace_clock_ms(k) + 60000 };
+    struct change change = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = keyspace_clock_ms(k) + 60000 };
     struct changed changed;
     return keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
 }

@@ -34,7 +34,7 @@ static int setup(void **state)
     struct buffer block = { 0 };
     struct block_writer writer;
     block_begin(&writer, &block,
-                &(struct block_head){ .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = 7, .from = 1 });
+                &(struct block_header){ .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = 7, .from = 1 });
     block_end(&writer, 2);
     assert_ok(buffer_end(&block));
     struct shared *frame = frame_new(FRAME_BLOCK, buffer_view(&block));

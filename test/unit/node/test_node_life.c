@@ -197,7 +197,7 @@ static struct shared *huge_block(struct stage *s, uint64_t from)
     static const uint8_t name[NAME_BYTES_MAX];
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = 7, .from = from };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = 7, .from = from };
     block_begin(&writer, &body, &head);
     for (uint64_t seq = from + 1; body.len < FRAME_BODY_BYTES_MAX - 200000; seq++) {
         struct entry entry = { .seq = seq, .net = 1 };
@@ -303,15 +303,15 @@ static void test_who_knows_more_of_this_boot_than_its_disk_does_no_harm(void **s
     struct stage *s = stage_new();
     struct lone *w = &s->w;
     struct buffer body = { 0 };
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     struct trail_item item = { .replica = *replicas_id(w->node->replicas, w->node->own), .known = 99 };
     assert_ok(count_one(w, "ours"));
     struct keyspace *k = node_keyspace(w->node);
     struct bytes name = bytes_of_text("ours");
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     unserved(w, (struct event){ .kind = EVENT_DIRTY });
-    assert_ok(trail_extend(&trail, 0, w->node->nonce));
+    assert_ok(incarnations_extend(&trail, 0, w->node->nonce));
     trail_put(&body, &item, &trail);
     struct shared *frame = frame_new(FRAME_TRAIL, buffer_view(&body));
     assert_non_null(frame);
@@ -319,7 +319,7 @@ static void test_who_knows_more_of_this_boot_than_its_disk_does_no_harm(void **s
     event.as.link.bytes = bytes_of(frame->ptr, frame->len);
     unserved(w, event);
     shared_drop(frame);
-    trail_release(&trail);
+    incarnations_release(&trail);
     buffer_release(&body);
     assert_ok(lone_run_ms(w, 100));
     assert_int_equal(w->notices[NOTICE_ROLLBACK], 1);
@@ -338,20 +338,20 @@ static void test_an_entry_that_fills_a_frame_ends_its_link(void **state)
     struct lone_link *l = enemy(s);
     const uint32_t count = 50500;
     struct replicas *many;
-    struct replica_base *bases = calloc(count, sizeof *bases);
+    struct replica_baseline *bases = calloc(count, sizeof *bases);
     assert_non_null(bases);
     assert_ok(replicas_new(&many));
     for (uint32_t i = 0; i < count; i++) {
         struct id128 id = { { 0xbb } };
         memcpy(id.bytes + 1, &i, sizeof i);
         assert_ok(replicas_intern(many, &id, &bases[i].replica));
-        bases[i].base = (struct base){ UINT64_MAX / 2, NET_MAX };
+        bases[i].baseline = (struct baseline){ UINT64_MAX / 2, NET_MAX };
     }
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(3), .nonce = 7 };
-    struct extras extras = { .add_seq = 1, .bases = { .items = bases, .count = count } };
-    extras.legacy = (struct legacy_ttl){ .set = { 1, bases[0].replica }, .at_ms = 1, .observed = extras.bases };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(3), .incarnation_id = 7 };
+    struct extras extras = { .add_seq = 1, .baselines = { .items = bases, .count = count } };
+    extras.legacy = (struct legacy_ttl){ .set = { 1, bases[0].replica }, .at_ms = 1, .observed = extras.baselines };
     extras.parts = (struct part_list){ calloc(117600, sizeof(struct part)), 117600 };
     assert_non_null(extras.parts.items);
     for (uint32_t i = 0; i < extras.parts.count; i++) extras.parts.items[i] = (struct part){ .seq = 1, .net = NET_MAX };
@@ -420,7 +420,7 @@ static enum err recover_own(struct node *n, uint64_t from, uint64_t to)
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(1), .nonce = 7, .from = from };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(1), .incarnation_id = 7, .from = from };
     struct entry entry = { .seq = to, .net = 1 };
     block_begin(&writer, &body, &head);
     block_put(&writer, n->replicas, bytes_of_text("ours"), &entry);
@@ -477,15 +477,15 @@ static void test_an_own_trail_that_is_ahead_is_damage(void **state)
     for (uint64_t start = 0; start < 2; start++) {
         struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
         struct buffer body = { 0 };
-        struct trail trail = { 0 };
+        struct incarnation_history trail = { 0 };
         const struct trail_item item = { .replica = peer_id(1) };
         successor_new(&before, &w);
         successor_identify(&before, &w);
-        assert_ok(trail_extend(&trail, start, 5));
+        assert_ok(incarnations_extend(&trail, start, 5));
         trail_put(&body, &item, &trail);
         assert_ok(node_recover(w.node, RECORD_TRAILS, buffer_view(&body)));
         assert_err(lone_begin(&w), start > 0 ? ERR_CORRUPT : ERR_OK);
-        trail_release(&trail);
+        incarnations_release(&trail);
         buffer_release(&body);
         lone_end(&before);
         lone_end(&w);
@@ -509,7 +509,7 @@ static void test_what_a_snapshot_foretold_is_over_when_the_node_starts(void **st
         for (uint32_t i = 0; i < 20000; i++) {
             char text[16];
             const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "%u", i));
-            struct seen seen;
+            struct read_result seen;
             assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
         }
         bytes[foretold] = keyspace_bytes(k);
@@ -525,7 +525,7 @@ static void recover_entry(struct node *n, uint8_t kind, uint8_t replica, const s
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(replica), .nonce = 7 };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(replica), .incarnation_id = 7 };
     block_begin(&writer, &body, &head);
     block_put(&writer, n->replicas, bytes_of_text("a"), entry);
     block_end(&writer, entry->seq);
@@ -567,7 +567,7 @@ static void test_many_counters_that_end_at_once_do_so_in_several_steps(void **st
     struct lone w = { .now_ms = 0 };
     assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
     struct keyspace *k = node_keyspace(w.node);
-    const struct change set = { .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = keyspace_clock_ms(k) + 2000 };
+    const struct change set = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = keyspace_clock_ms(k) + 2000 };
     for (uint32_t i = 0; i < 20000; i++) {
         char text[16];
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "%u", i));

@@ -205,12 +205,14 @@ static void say_assigned(struct stage *s, struct lone_link *l, const struct id12
     struct extras x = { 0 };
     struct entry entry = { .seq = from + 1, .net = 1, .extras = &x };
     assert_ok(replicas_new(&theirs));
-    assert_ok(replicas_intern(theirs, by, &x.assigned.stamp.replica));
-    x.assigned.stamp.time = 5;
+    assert_ok(replicas_intern(theirs, by, &x.assigned.timestamp.replica));
+    x.assigned.timestamp.time = 5;
     const uint64_t nonce = s->w.node->links[0]->nonce;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = nonce, .base = from > 0 ? nonce : 0, .from = from
-    };
+    const struct block_header head = { .kind = BLOCK_DELTA,
+                                       .replica = peer_id(2),
+                                       .incarnation_id = nonce,
+                                       .prev_incarnation_id = from > 0 ? nonce : 0,
+                                       .from = from };
     block_begin(&writer, &body, &head);
     block_put(&writer, theirs, bytes_of_text("theirs"), &entry);
     block_end(&writer, from + 1);
@@ -429,11 +431,13 @@ static void block_comes(struct stage *s, uint64_t from)
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = 0x2002, .base = 0x2002, .from = from
-    };
+    struct block_header head = { .kind = BLOCK_DELTA,
+                                 .replica = peer_id(2),
+                                 .incarnation_id = 0x2002,
+                                 .prev_incarnation_id = 0x2002,
+                                 .from = from };
     struct entry entry = { .seq = from + 1, .net = (int128)from + 1 };
-    if (from == 0) head.base = 0;
+    if (from == 0) head.prev_incarnation_id = 0;
     block_begin(&writer, &body, &head);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
     block_end(&writer, from + 1);

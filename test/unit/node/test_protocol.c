@@ -11,7 +11,7 @@ static uint64_t known_of(struct stage *s, uint8_t number)
 {
     struct id128 id = peer_id(number);
     uint32_t index = replicas_find(s->w.node->replicas, &id);
-    return index == REPLICA_NONE ? 0 : replicas_known(s->w.node->replicas, index)->known;
+    return index == REPLICA_NONE ? 0 : replicas_version(s->w.node->replicas, index)->known;
 }
 
 static void test_nothing_but_hello_is_understood_before_hello(void **state)
@@ -55,7 +55,7 @@ static void test_a_frame_that_is_damaged_inside_ends_its_link_alone(void **state
         { FRAME_DIGEST, bytes_of(zeroes, DIGEST_ITEM_BYTES) },
         { FRAME_DIGEST, bytes_of(zeroes, 1 + DIGEST_ITEM_BYTES) },
         { FRAME_BLOCK, bytes_of(NULL, 0) },
-        { FRAME_BLOCK, bytes_of(zeroes, BLOCK_HEAD_BYTES) },
+        { FRAME_BLOCK, bytes_of(zeroes, BLOCK_HEADER_BYTES) },
         { FRAME_WANT, bytes_of(zeroes, WANT_BYTES - 1) },
         { FRAME_MEMBERS, bytes_of(zeroes, 17) },
         { FRAME_MEMBERS, bytes_of("\3a:1", 4) },
@@ -238,14 +238,14 @@ static void test_a_peer_that_knows_more_of_us_than_we_do_is_asked_once_for_its_t
     struct frame frame;
     struct reader items;
     struct trail_item item;
-    struct trail trail;
+    struct incarnation_history trail;
     assert_false(is_over(l));
     assert_true(lone_hears(l, FRAME_TRAIL, &frame));
     reader_init(&items, frame.body);
     assert_ok(trail_next(&items, &item, &trail));
     struct id128 own = peer_id(1);
     assert_true(id128_equal(&item.replica, &own) && item.asks && item.known == 0);
-    trail_release(&trail);
+    incarnations_release(&trail);
     assert_false(lone_hears(l, FRAME_TRAIL, &frame));
     check_serves(s); /* a claim alone proves nothing */
     stage_free(s);
@@ -305,12 +305,12 @@ static void test_a_block_that_does_not_end_well_changes_nothing(void **state)
     struct lone_link *l = enemy(s);
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(3), .nonce = 7 };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(3), .incarnation_id = 7 };
     struct entry entry = { .seq = 1, .net = 5 };
     block_begin(&writer, &body, &head);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
     block_end(&writer, 1);
-    buffer_patch_u32(&body, BLOCK_HEAD_BYTES - 4, 2); /* it says two entries and holds one */
+    buffer_patch_u32(&body, BLOCK_HEADER_BYTES - 4, 2); /* it says two entries and holds one */
     assert_ok(lone_say_buffer(&s->w, l, FRAME_BLOCK, &body));
     assert_true(is_over(l));
     assert_int_equal(value(s, "theirs"), 0);
@@ -367,13 +367,13 @@ static void test_a_replica_with_the_id_of_anothers_step_is_refused(void **state)
     (void)state;
     struct stage *s = stage_new();
     const struct id128 good = peer_id(2), own = peer_id(1);
-    const struct id128 made_up[] = { base_step_id(&good, 7), base_step_id(&own, 7) };
+    const struct id128 made_up[] = { provenance_item_id(&good, 7), provenance_item_id(&own, 7) };
     assert_ok(say_block(s, s->good, 2, 0, 2));
     for (size_t i = 0; i < 2; i++) {
         struct lone_link *l = enemy(s);
         struct buffer body = { 0 };
         struct block_writer writer;
-        const struct block_head head = { .kind = BLOCK_DELTA, .replica = made_up[i], .nonce = 7 };
+        const struct block_header head = { .kind = BLOCK_DELTA, .replica = made_up[i], .incarnation_id = 7 };
         block_begin(&writer, &body, &head);
         block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &(struct entry){ .seq = 5, .net = 5 });
         block_end(&writer, 5);

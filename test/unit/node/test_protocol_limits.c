@@ -191,9 +191,9 @@ static void test_more_replicas_than_fit_end_the_link_that_names_them(void **stat
     struct id128 stranger = { { 0xcc } };
     assert_ok(replicas_intern(more, &stranger, &foreign));
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = id, .nonce = 7 };
-    struct replica_base base = { .replica = foreign, .base = { 4, 4 } };
-    struct extras extras = { .add_seq = 1, .bases = { .items = &base, .count = 1 } };
+    struct block_header head = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
+    struct replica_baseline base = { .replica = foreign, .baseline = { 4, 4 } };
+    struct extras extras = { .add_seq = 1, .baselines = { .items = &base, .count = 1 } };
     struct entry entry = { .seq = 1, .net = 5, .extras = &extras };
     block_begin(&writer, &body, &head);
     block_put(&writer, more, bytes_of_text("theirs"), &entry);
@@ -245,7 +245,7 @@ static int64_t value_of(struct lone *w, const char *name)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes bytes = bytes_of_text(name);
-    struct seen seen;
+    struct read_result seen;
     keyspace_get(k, keyspace_hash(k, bytes), bytes, &seen);
     return seen.value;
 }

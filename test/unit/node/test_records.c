@@ -232,22 +232,23 @@ static void test_a_fingerprint_of_old_is_no_floor(void **state)
     digest_put(&out, &item);
     assert_ok(give(n, RECORD_VECTOR, out.ptr, out.len));
     const uint32_t replica = replicas_find(n->replicas, &item.replica);
-    assert_int_equal(replicas_known(n->replicas, replica)->floor, 0);
+    assert_int_equal(replicas_version(n->replicas, replica)->gc_horizon, 0);
     buffer_clear(&out);
     digest_put(&out, &now);
     assert_ok(give(n, RECORD_VECTOR, out.ptr, out.len));
-    assert_int_equal(replicas_known(n->replicas, replica)->floor, 30);
+    assert_int_equal(replicas_version(n->replicas, replica)->gc_horizon, 30);
     buffer_release(&out);
     node_free(n);
 }
 
-static void give_block(struct node *n, uint8_t kind, const struct block_head *head, struct entry entry, uint64_t older)
+static void give_block(struct node *n, uint8_t kind, const struct block_header *head, struct entry entry,
+                       uint64_t older)
 {
     const struct entry before = { .seq = older, .net = (int128)older };
     struct buffer block = { 0 };
     struct block_writer writer;
     block_begin(&writer, &block, head);
-    block_put_older(&writer, n->replicas, bytes_of_text("theirs"), &entry, &before, older > 0);
+    block_put_with_images(&writer, n->replicas, bytes_of_text("theirs"), &entry, &before, older > 0);
     block_end(&writer, entry.seq);
     assert_ok(give(n, kind, block.ptr, block.len));
     buffer_release(&block);
@@ -257,7 +258,7 @@ static void expect_split(void *replica, const struct visit *visit)
 {
     assert_int_equal(visit->count, 2);
     for (uint32_t i = 0; i < 2; i++) {
-        const struct share *share = &visit->shares[i];
+        const struct replica_entry *share = &visit->entries[i];
         assert_int_equal(share->entry.net, share->replica == *(const uint32_t *)replica ? 2 : 9 - 2);
     }
 }
@@ -268,13 +269,15 @@ static void test_what_a_split_needs_outlives_the_snapshot_before_it(void **state
 {
     (void)state;
     struct node *n = node_recovered();
-    const struct block_head snapshot = { .kind = BLOCK_SNAPSHOT, .replica = example_id(0xb0) };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = snapshot.replica, .nonce = 7, .firm = 1 };
+    const struct block_header snapshot = { .kind = BLOCK_SNAPSHOT, .replica = example_id(0xb0) };
+    struct block_header head = {
+        .kind = BLOCK_DELTA, .replica = snapshot.replica, .incarnation_id = 7, .finalized = 1
+    };
     give_block(n, RECORD_ENTRIES, &snapshot, (struct entry){ .seq = 4, .net = 9 }, 2);
     give_block(n, RECORD_PEER, &head, (struct entry){ .seq = 2, .net = 2 }, 0);
     head.from = 2;
-    head.base = 7;
-    head.nonce = 8;
+    head.prev_incarnation_id = 7;
+    head.incarnation_id = 8;
     give_block(n, RECORD_PEER, &head, (struct entry){ .seq = 4, .net = 9 }, 2);
     const uint32_t replica = replicas_find(n->replicas, &head.replica);
     const struct record record = records_split(n, replica, 2, 0);

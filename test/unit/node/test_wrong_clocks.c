@@ -9,7 +9,7 @@ static enum err expire(struct sim *s, uint32_t node, const char *counter, uint64
 {
     struct keyspace *k = node_keyspace(sim_node(s, node));
     const struct bytes name = bytes_of_text(counter);
-    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = ms };
+    const struct change change = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ms };
     struct changed changed;
     return keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
 }
@@ -27,7 +27,7 @@ static struct sim *with_quota(uint64_t lives_ms)
     sim_run_ms(s, 2000);
     assert_ok(sim_add(s, 0, "quota", 1));
     if (lives_ms > 0)
-        change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = lives_ms });
+        change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = lives_ms });
     sim_run_ms(s, 2000);
     assert_int_equal(sim_value(s, 1, "quota"), 201);
     return s;
@@ -38,7 +38,7 @@ static struct sim *after_a_window(uint32_t nodes)
 {
     struct sim *s = cluster(nodes);
     assert_ok(sim_add(s, 0, "quota", 3));
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 5000 });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 5000 });
     sim_run_ms(s, 5100);
     assert_ok(sim_add(s, 1, "quota", 5));
     sim_run_ms(s, 300);
@@ -93,7 +93,7 @@ static void test_what_is_counted_by_a_clock_that_is_ahead_ends_as_well(void **st
     (void)state;
     struct sim *s = cluster(3);
     assert_ok(sim_add(s, 1, "quota", 200));
-    change(s, 1, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 300000 });
+    change(s, 1, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 300000 });
     sim_run_ms(s, 2000);
     sim_wall_offset(s, 0, 2 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
@@ -117,8 +117,8 @@ static void test_a_time_of_day_deletes_nothing_by_a_clock_that_is_ahead(void **s
     assert_true(is_off(s, 0));
     struct keyspace *k = node_keyspace(sim_node(s, 0));
     const struct bytes name = bytes_of_text("quota");
-    const struct change in_a_minute = { .kind = CHANGE_LIFE,
-                                        .life = LIFE_ENDS,
+    const struct change in_a_minute = { .kind = CHANGE_TTL,
+                                        .ttl = TTL_CHANGE_AT,
                                         .at_ms = keyspace_clock_ms(node_keyspace(sim_node(s, 1))) + 60000 };
     const enum err err = keyspace_change(k, keyspace_hash(k, name), name, &in_a_minute, &changed);
     assert_ok(sim_add(s, 0, "another", 1));
@@ -228,10 +228,10 @@ static void made_to_last(int64_t offset_ms)
     sim_wall_offset(s, 0, offset_ms);
     sim_run_ms(s, 10000);
     assert_int_equal(is_off(s, 0), offset_ms != 0);
-    change(s, 1, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 20000 });
+    change(s, 1, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 20000 });
     sim_run_ms(s, 19500);
     sim_hold_disk(s, 0, true);
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST });
     sim_run_ms(s, 5000);
     sim_hold_disk(s, 0, false);
     sim_run_ms(s, 10000);
@@ -263,7 +263,7 @@ static void ended_goes(uint32_t who_count)
     struct sim *s = cluster(3);
     for (uint32_t i = 0; i < who_count; i++) assert_ok(sim_add(s, i, "another", 1));
     sim_run_ms(s, 10000);
-    change(s, 1, "quota", &(struct change){ .kind = CHANGE_SET, .amount = 5, .life = LIFE_LASTS, .at_ms = 20000 });
+    change(s, 1, "quota", &(struct change){ .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AFTER, .at_ms = 20000 });
     sim_run_ms(s, 300000);
     for (uint32_t i = 0; i < 3; i++) {
         struct walk walk = { 0 };
@@ -329,7 +329,7 @@ static void test_of_two_nodes_the_one_whose_clock_jumps_is_wrong(void **state)
     struct sim *s = cluster(2);
     assert_ok(sim_add(s, 1, "quota", 200));
     sim_run_ms(s, 2000);
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = AN_HOUR_MS });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = AN_HOUR_MS });
     sim_run_ms(s, 2000);
     sim_wall_offset(s, 0, 2 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
@@ -432,7 +432,7 @@ static void left_alone(uint64_t together_ms)
     sim_leave(s, 1);
     sim_run_ms(s, 15000);
     assert_false(sim_is_up(s, 1));
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_SET, .amount = 5, .life = LIFE_LASTS, .at_ms = 20000 });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AFTER, .at_ms = 20000 });
     sim_run_ms(s, 600000);
     struct walk walk = { 0 };
     uint32_t cells = 0;
@@ -460,7 +460,7 @@ static void counted_at_start(uint64_t left_ms, bool has_peer)
 {
     struct sim *s = cluster(2);
     assert_ok(sim_add(s, 1, "quota", 57));
-    change(s, 1, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 10000 });
+    change(s, 1, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 10000 });
     sim_run_ms(s, 2000);
     if (!has_peer) isolate(s, 0);
     sim_kill(s, 0);
@@ -654,7 +654,7 @@ static void test_who_goes_by_others_time_follows_their_deadlines(void **state)
     sim_run_ms(s, 10000);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 1, "quota", 1));
-    change(s, 1, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 60000 });
+    change(s, 1, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 60000 });
     sim_run_ms(s, 120000);
     for (uint32_t i = 0; i < 3; i++) assert_int_equal(sim_value(s, i, "quota"), 0);
     sim_free(s);
@@ -670,7 +670,7 @@ static void stopped_by_hypervisor(uint32_t nodes)
     sim_run_ms(s, 10000);
     hypervisor_stops(s, 1);
     sim_run_ms(s, 20000);
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 60000 });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 60000 });
     sim_run_ms(s, 280000);
     hypervisor_goes_on(s, 1, 300000);
     assert_ok(sim_add(s, 1, "quota", 5));
@@ -699,7 +699,7 @@ static void test_a_node_alone_goes_by_its_clock_when_that_is_set(void **state)
     (void)state;
     struct sim *s = cluster(1);
     assert_ok(sim_add(s, 0, "quota", 3));
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 60000 });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 60000 });
     sim_run_ms(s, 2010);
     sim_wall_offset(s, 0, AN_HOUR_MS);
     assert_ok(sim_add(s, 0, "another", 1));

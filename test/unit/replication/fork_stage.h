@@ -17,14 +17,14 @@ struct boots {
 
 static inline void say_trail(struct stage *s, struct lone_link *l, const struct trail_item *item, struct boots boots)
 {
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     struct buffer body = { 0 };
     for (int i = 0; i < 4 && boots.boots[i][1] != 0; i++)
-        assert_ok(trail_extend(&trail, boots.boots[i][0], boots.boots[i][1]));
-    trail_set_firm(&trail, boots.firm);
-    trail_set_pledged(&trail, boots.pledged);
+        assert_ok(incarnations_extend(&trail, boots.boots[i][0], boots.boots[i][1]));
+    incarnations_set_finalized(&trail, boots.firm);
+    incarnations_set_voted(&trail, boots.pledged);
     trail_put(&body, item, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_TRAIL, &body));
 }
 
@@ -65,12 +65,14 @@ static inline struct buffer block_of(struct stage *s, struct said_block b)
 {
     struct buffer body = { 0 };
     struct block_writer w;
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = b.replica, .nonce = b.nonce, .base = b.base };
+    struct block_header head = {
+        .kind = BLOCK_DELTA, .replica = b.replica, .incarnation_id = b.nonce, .prev_incarnation_id = b.base
+    };
     struct entry entry = { .seq = b.to, .net = (int128)b.to }, older = { .seq = b.older, .net = (int128)b.older };
     head.from = b.from;
-    head.firm = head.pledged = b.firm;
+    head.finalized = head.voted = b.firm;
     block_begin(&w, &body, &head);
-    block_put_older(&w, s->w.node->replicas, bytes_of_text(b.name), &entry, &older, b.older > 0);
+    block_put_with_images(&w, s->w.node->replicas, bytes_of_text(b.name), &entry, &older, b.older > 0);
     block_end(&w, b.to);
     return body;
 }
@@ -86,12 +88,12 @@ static inline bool hears_trail(struct lone_link *l, struct trail_item *ret_item,
 {
     struct frame frame;
     struct reader items;
-    struct trail trail;
+    struct incarnation_history trail;
     if (!lone_hears(l, FRAME_TRAIL, &frame)) return false;
     reader_init(&items, frame.body);
     assert_ok(trail_next(&items, ret_item, &trail));
-    *ret_first_nonce = trail.count > 0 ? trail.boots[0].nonce : 0;
-    trail_release(&trail);
+    *ret_first_nonce = trail.count > 0 ? trail.incarnations[0].id : 0;
+    incarnations_release(&trail);
     return true;
 }
 
@@ -107,12 +109,12 @@ static inline void expect_trail(struct lone_link *l, struct id128 replica, uint6
 static inline uint64_t known_of(struct stage *s, struct id128 id)
 {
     uint32_t index = replicas_find(s->w.node->replicas, &id);
-    return index == REPLICA_NONE ? 0 : replicas_known(s->w.node->replicas, index)->known;
+    return index == REPLICA_NONE ? 0 : replicas_version(s->w.node->replicas, index)->known;
 }
 
-static inline const struct trail *own_trail(struct stage *s)
+static inline const struct incarnation_history *own_trail(struct stage *s)
 {
-    return replicas_trail(s->w.node->replicas, s->w.node->own);
+    return replicas_history(s->w.node->replicas, s->w.node->own);
 }
 
 static inline struct id128 own_id(struct stage *s)
@@ -129,7 +131,7 @@ static inline void expect_own(struct stage *s, struct id128 id)
 static inline struct id128 part_of(uint8_t number, uint64_t nonce)
 {
     struct id128 id = peer_id(number);
-    return trail_split_id(&id, nonce);
+    return incarnations_reassigned_id(&id, nonce);
 }
 
 /* A node that recovers what this one is, and what it knows, but no entries: not begun. */

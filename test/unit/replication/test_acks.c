@@ -9,7 +9,7 @@ static uint64_t write_one(struct stage *s)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text("ours");
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     return seen.commit;
 }
@@ -226,7 +226,7 @@ static uint64_t count_name(struct stage *s, const char *text)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text(text);
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     return seen.commit;
 }
@@ -261,7 +261,7 @@ static void test_a_peer_that_lacks_the_counter_does_not_count(void **state)
         while (block_next(&r, s->w.node->replicas, &name, &entry) == ERR_OK)
             has_come |= bytes_equal(name, bytes_of_text("ours"));
         const size_t read = s->good->read;
-        confirm(s, s->good, r.head.to, r.head.to); /* it has no more than that */
+        confirm(s, s->good, r.header.to, r.header.to); /* it has no more than that */
         s->good->read = read;
         assert_int_equal(s->w.acks, has_come);
         frames++;
@@ -291,9 +291,9 @@ static void test_who_is_far_away_counts_as_well(void **state)
 static void confirm_all(struct stage *s)
 {
     struct frame frame;
-    struct block_reader r = { .head.to = 0 };
+    struct block_reader r = { .header.to = 0 };
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
-    if (r.head.to > 0) confirm(s, s->good, r.head.to, r.head.to);
+    if (r.header.to > 0) confirm(s, s->good, r.header.to, r.header.to);
 }
 
 /* A link that takes 32 KB each millisecond. */
@@ -345,7 +345,7 @@ static void test_hot_counters_all_get_there(void **state)
         }
         if (ms % 10 == 0) step(s, EVENT_DIRTY);
         struct frame frame;
-        struct block_reader r = { .head.to = 0 };
+        struct block_reader r = { .header.to = 0 };
         while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
             struct bytes name;
             struct entry entry;
@@ -356,7 +356,7 @@ static void test_hot_counters_all_get_there(void **state)
                 last[number] = ms;
             }
         }
-        if (r.head.to > 0) confirm(s, s->good, r.head.to, r.head.to);
+        if (r.header.to > 0) confirm(s, s->good, r.header.to, r.header.to);
         link_takes(s);
         s->w.now_ms++;
         if (ms % 500 == 499) {
@@ -402,7 +402,7 @@ static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
             if (ms < 100) continue;
             lone_expand(l, &frame);
             const bool is_block = frame.kind == FRAME_BLOCK && block_open(&r, frame.body) == ERR_OK;
-            if (is_block && r.head.from <= upto) upto = r.head.to;
+            if (is_block && r.header.from <= upto) upto = r.header.to;
             if (frame.kind != FRAME_DIGEST) continue;
             assert_ok(digest_read(frame.body, &whole, &items));
             while (digest_next(&items, &item)) has_ended |= upto > 0 && item.known <= upto;
@@ -439,7 +439,7 @@ static void test_nor_does_it_after_the_node_has_another_id(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     struct buffer body = { 0 };
     const uint64_t commit = count_name(s, "ours");
     step(s, EVENT_DIRTY);
@@ -453,9 +453,9 @@ static void test_nor_does_it_after_the_node_has_another_id(void **state)
     step(s, EVENT_DIRTY);
     const uint64_t seq = s->w.node->own_seq;
     const struct trail_item item = { .replica = peer_id(1), .known = seq + 1 };
-    assert_ok(trail_extend(&trail, 0, s->w.node->nonce));
+    assert_ok(incarnations_extend(&trail, 0, s->w.node->nonce));
     trail_put(&body, &item, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_TRAIL, &body));
     assert_int_equal(s->w.notices[NOTICE_ROLLBACK], 1);
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));

@@ -41,9 +41,11 @@ static struct buffer entries(const struct lone *w, const char *name, uint64_t fr
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .nonce = NONCE, .base = from > 0 ? NONCE : 0, .from = from
-    };
+    const struct block_header head = { .kind = BLOCK_DELTA,
+                                       .replica = peer_id(DEAD),
+                                       .incarnation_id = NONCE,
+                                       .prev_incarnation_id = from > 0 ? NONCE : 0,
+                                       .from = from };
     block_begin(&writer, &body, &head);
     for (uint32_t i = 0; i < count; i++) {
         const struct entry entry = { .seq = to - count + 1 + i, .net = 1 };
@@ -166,8 +168,8 @@ static void test_a_snapshot_keeps_a_floor_that_was_not_reached_yet(void **state)
         shared_drop(records[i].bytes);
     }
     dead = replicas_find(later.node->replicas, &id);
-    assert_int_equal(replicas_known(later.node->replicas, dead)->known, 10);
-    assert_int_equal(replicas_known(later.node->replicas, dead)->floor, FLOOR);
+    assert_int_equal(replicas_version(later.node->replicas, dead)->known, 10);
+    assert_int_equal(replicas_version(later.node->replicas, dead)->gc_horizon, FLOOR);
     lone_end(&later);
     stage_free(s);
 }
@@ -378,7 +380,7 @@ static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **stat
 
 /* It has claimed ten entries, and one of them is replaced by one that no claim reaches. Who is behind is sent neither,
  * and must not conclude that the counter was cleared. */
-static void expect_part_after_damage(uint8_t kind, struct block_head head, int64_t shown)
+static void expect_part_after_damage(uint8_t kind, struct block_header head, int64_t shown)
 {
     struct stage *before = stage_new(), *s = recovering(before);
     struct buffer newer = { 0 };
@@ -405,15 +407,15 @@ static void expect_part_after_damage(uint8_t kind, struct block_head head, int64
 static void test_who_has_dropped_entries_after_damage_has_a_part(void **state)
 {
     (void)state;
-    expect_part_after_damage(RECORD_ENTRIES, (struct block_head){ .kind = BLOCK_SNAPSHOT, .replica = peer_id(DEAD) },
+    expect_part_after_damage(RECORD_ENTRIES, (struct block_header){ .kind = BLOCK_SNAPSHOT, .replica = peer_id(DEAD) },
                              0);
 }
 
 static void test_who_keeps_entries_behind_a_hole_has_a_part(void **state)
 {
     (void)state;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .nonce = NONCE, .base = NONCE, .from = 55
+    const struct block_header head = {
+        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .incarnation_id = NONCE, .prev_incarnation_id = NONCE, .from = 55
     };
     expect_part_after_damage(RECORD_PEER, head, 2);
 }

@@ -47,8 +47,8 @@ static void model_take_block(struct model *m, const struct id128 owners[2], stru
     struct entry entry;
     if (block_open(&reader, record) != ERR_OK) return;
     assert_ok(replicas_new(&replicas));
-    uint32_t owner = id128_equal(&reader.head.replica, &owners[0]) ? 0 : 1;
-    assert_true(id128_equal(&reader.head.replica, &owners[owner]));
+    uint32_t owner = id128_equal(&reader.header.replica, &owners[0]) ? 0 : 1;
+    assert_true(id128_equal(&reader.header.replica, &owners[owner]));
     while (block_next(&reader, replicas, &name, &entry) == ERR_OK) {
         struct model_entry *known = &m->entries[owner][counter_of(name)];
         if (entry.seq > known->seq) *known = (struct model_entry){ entry.seq, (int64_t)entry.net };
@@ -416,7 +416,7 @@ static void test_commit_of_many_long_names_is_written_in_several_blocks(void **s
         name[len] = '-';
         struct bytes bytes = bytes_of(name, sizeof name);
         struct keyspace *k = p.nodes[0].keyspace;
-        struct seen seen;
+        struct read_result seen;
         assert_ok(keyspace_add(k, keyspace_hash(k, bytes), bytes, 1, &seen));
     }
     assert_ok(pair_advance(&p, 50));
@@ -439,7 +439,7 @@ static void test_commit_of_many_long_names_is_written_in_several_blocks(void **s
     pair_free(&p);
 }
 
-static const struct change window_of_5_s = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 5000 };
+static const struct change window_of_5_s = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 5000 };
 
 /* What the node had counted before the first damage is another replica's by the second, and still nowhere else. That
  * strikes any block of the snapshot but those of entries. */
@@ -518,7 +518,7 @@ static void test_what_a_peers_deadline_has_ended_stays_ended_in_a_damaged_snapsh
     (void)state;
     struct pair p;
     char text[1000];
-    struct seen seen;
+    struct read_result seen;
     struct changed changed;
     begin_both(&p, 52);
     for (uint32_t i = 0; i < LONG_NAMES; i++) {
@@ -611,7 +611,7 @@ static void test_what_was_deleted_is_not_there_again_behind_damage(void **state)
     struct pair p;
     enum pair_outcome outcome;
     const struct change deletion = { .kind = CHANGE_DELETE };
-    const struct change lock = { .kind = CHANGE_SET, .amount = 1, .life = LIFE_FOREVER, .conditions = IF_ABSENT };
+    const struct change lock = { .kind = CHANGE_SET, .amount = 1, .ttl = TTL_CHANGE_PERSIST, .conditions = IF_ABSENT };
     begin_both(&p, 54);
     assert_ok(pair_add(&p, 0, 42, 1));
     assert_ok(pair_add(&p, 0, 1, 5));
@@ -650,7 +650,7 @@ static void test_damage_changes_nothing_where_a_peer_has_all(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         static struct places places;
-        struct seen before[8];
+        struct read_result before[8];
         struct pair p;
         struct random r;
         random_init(&r, seed * 7 + 1);
@@ -672,7 +672,7 @@ static void test_damage_changes_nothing_where_a_peer_has_all(void **state)
         assert_ok(pair_start(&p, 0));
         pair_settle(&p);
         for (uint32_t i = 0; i < 16; i++) {
-            const struct seen now = pair_seen(&p, i / 8, i % 8);
+            const struct read_result now = pair_seen(&p, i / 8, i % 8);
             assert_int_equal(now.value, before[i % 8].value);
             assert_int_equal(now.exists, before[i % 8].exists);
         }

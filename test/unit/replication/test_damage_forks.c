@@ -223,7 +223,7 @@ static void test_a_boot_goes_on_past_one_that_wrote_nothing(void **state)
     p.is_cut = false;
     expect_exact_without_alarm(&p);
     const struct replicas *replicas = node_replicas(p.nodes[1].node);
-    assert_int_equal(replicas_trail(replicas, replicas_find(replicas, &original))->count, 1);
+    assert_int_equal(replicas_history(replicas, replicas_find(replicas, &original))->count, 1);
     pair_free(&p);
 }
 

@@ -41,8 +41,8 @@ static void test_who_is_behind_its_own_claims_goes_on_under_a_new_id(void **stat
     assert_true(lone_hears(l, FRAME_BLOCK, &frame)); /* what was written since boot */
     struct block_reader reader;
     assert_ok(block_open(&reader, frame.body));
-    expect_own(s, reader.head.replica);
-    assert_true(reader.head.from == 0 && reader.head.to == 2 && reader.head.nonce == MINE);
+    expect_own(s, reader.header.replica);
+    assert_true(reader.header.from == 0 && reader.header.to == 2 && reader.header.incarnation_id == MINE);
     say_entry(s, l, (struct said_block){ peer_id(1), 0, 5, 0, OTHER, 0, 1, "ours" }); /* the lost part comes back */
     assert_int_equal(value(s, "ours"), 2 + 5);
     assert_ok(count_one(&s->w, "ours"));
@@ -60,15 +60,15 @@ static void test_a_split_waits_for_what_is_under_way_and_writes_wait_for_it(void
     struct lone_link *l = enemy(s);
     struct keyspace *k = node_keyspace(w->node);
     struct bytes name = bytes_of_text("ours");
-    struct seen seen;
+    struct read_result seen;
     struct buffer body = { 0 };
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     assert_ok(lone_step(w, (struct event){ .kind = EVENT_DIRTY })); /* on its way to the disk */
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
-    assert_ok(trail_extend(&trail, 0, OTHER));
+    assert_ok(incarnations_extend(&trail, 0, OTHER));
     trail_put(&body, &(struct trail_item){ .replica = peer_id(1), .known = 5 }, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     struct shared *frame = frame_new(FRAME_TRAIL, buffer_view(&body));
     assert_non_null(frame);
     struct event event = { .kind = EVENT_LINK_BYTES, .as.link = { .link = l->id } };
@@ -151,14 +151,14 @@ static void test_a_copy_that_knows_what_is_on_its_way_here_proves_nothing(void *
     struct lone_link *l = enemy(s);
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text("ours");
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     struct buffer body = { 0 };
-    struct trail trail = { 0 };
-    assert_ok(trail_extend(&trail, 0, MINE));
+    struct incarnation_history trail = { 0 };
+    assert_ok(incarnations_extend(&trail, 0, MINE));
     trail_put(&body, &(struct trail_item){ .replica = peer_id(1), .known = 1, .asks = true }, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_TRAIL, &body));
     expect_own(s, peer_id(1));
     assert_false(is_over(l));
@@ -330,7 +330,7 @@ static void test_of_two_pledged_boots_the_larger_nonce_gives_way(void **state)
         uint32_t index;
         struct id128 id = peer_id(THEIRS);
         assert_ok(replicas_intern(s->w.node->replicas, &id, &index));
-        trail_set_pledged(replicas_trail(s->w.node->replicas, index), 3);
+        incarnations_set_voted(replicas_history(s->w.node->replicas, index), 3);
         say_trail(s, l, &(struct trail_item){ .replica = id, .known = 6 },
                   (struct boots){ { { 0, 7 }, { 2, other } }, 1, 3 });
         assert_int_equal(s->w.notices[NOTICE_SPLIT], other < 8);
@@ -413,7 +413,7 @@ static void live(struct stage *s, struct lone_link *other, uint64_t ms)
 static struct digest_item claim_of_own(struct stage *s, uint64_t known, uint64_t pledged)
 {
     return (struct digest_item){
-        .replica = own_id(s), .known = known, .durable = known, .nonce = MINE, .firm = 0, .pledged = pledged
+        .replica = own_id(s), .known = known, .durable = known, .nonce = MINE, .finalized = 0, .voted = pledged
     };
 }
 
@@ -425,16 +425,16 @@ static void test_a_boot_is_firm_once_every_member_has_pledged(void **state)
     check_serves(s);
     say_claim(s, s->good, claim_of_own(s, 1, 0));
     live(s, l, 30000);
-    assert_int_equal(own_trail(s)->pledged, 0); /* others may still turn up */
+    assert_int_equal(own_trail(s)->voted, 0); /* others may still turn up */
     live(s, l, 15000);
-    assert_true(own_trail(s)->pledged == 1 && own_trail(s)->firm == 0); /* the node itself, on its disk */
+    assert_true(own_trail(s)->voted == 1 && own_trail(s)->finalized == 0); /* the node itself, on its disk */
     assert_true(s->w.append_of[RECORD_PLEDGES] > 0);
     say_claim(s, s->good, claim_of_own(s, 1, 1));
     live(s, l, 5000);
-    assert_int_equal(own_trail(s)->firm, 0); /* bad:1 could still split it off */
+    assert_int_equal(own_trail(s)->finalized, 0); /* bad:1 could still split it off */
     say_claim(s, l, claim_of_own(s, 1, 1));
     live(s, l, 3000);
-    assert_int_equal(own_trail(s)->firm, 1);
+    assert_int_equal(own_trail(s)->finalized, 1);
     struct frame frame;
     struct block_reader reader;
     uint64_t firm = 0;
@@ -442,7 +442,7 @@ static void test_a_boot_is_firm_once_every_member_has_pledged(void **state)
     assert_ok(lone_run_ms(&s->w, 50));
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
         assert_ok(block_open(&reader, frame.body));
-        firm = reader.head.firm;
+        firm = reader.header.finalized;
     }
     assert_int_equal(firm, 1);
     stage_free(s);
@@ -458,11 +458,11 @@ static void test_a_member_that_was_not_compared_keeps_every_boot_loose(void **st
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_MEMBERS, &body));
     say_claim(s, s->good, claim_of_own(s, 1, 1));
     live(s, NULL, 2 * MEETING_MS);
-    assert_true(own_trail(s)->pledged == 0 && own_trail(s)->firm == 0);
+    assert_true(own_trail(s)->voted == 0 && own_trail(s)->finalized == 0);
     struct lone_link *silent;
     assert_ok(lone_meet(&s->w, "silent:1", 4, &silent));
     live(s, silent, 3000);
-    assert_int_equal(own_trail(s)->pledged, 1);
+    assert_int_equal(own_trail(s)->voted, 1);
     stage_free(s);
 }
 
@@ -474,7 +474,7 @@ static void test_a_node_without_members_has_nobody_to_vouch_for_its_disk(void **
     assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
     assert_ok(count_one(&s->w, "ours"));
     assert_ok(lone_run_ms(&s->w, 4 * MEETING_MS));
-    assert_true(own_trail(s)->pledged == 0 && own_trail(s)->firm == 0);
+    assert_true(own_trail(s)->voted == 0 && own_trail(s)->finalized == 0);
     stage_free(s);
 }
 
@@ -485,9 +485,10 @@ static void test_what_a_peer_has_pledged_is_pledged_here_and_the_owner_told_once
     struct lone_link *l = two_boots(s, 1);
     struct digest_item claim = { .replica = peer_id(THEIRS), .known = 4, .durable = 4, .nonce = 8 };
     struct id128 id = peer_id(THEIRS);
-    const struct trail *trail = replicas_trail(s->w.node->replicas, replicas_find(s->w.node->replicas, &id));
-    claim.firm = 1;
-    claim.pledged = 3;
+    const struct incarnation_history *trail =
+        replicas_history(s->w.node->replicas, replicas_find(s->w.node->replicas, &id));
+    claim.finalized = 1;
+    claim.voted = 3;
     struct buffer body = { 0 };
     struct frame frame;
     while (lone_hears(l, FRAME_DIGEST, &frame)) continue;
@@ -500,9 +501,9 @@ static void test_what_a_peer_has_pledged_is_pledged_here_and_the_owner_told_once
     assert_ok(lone_step(&s->w, event));
     shared_drop(said);
     buffer_release(&body);
-    assert_int_equal(trail->pledged, 1); /* not before it is on disk */
+    assert_int_equal(trail->voted, 1); /* not before it is on disk */
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
-    assert_true(trail->pledged == 3 && trail->firm == 1);
+    assert_true(trail->voted == 3 && trail->finalized == 1);
     assert_int_equal(s->w.append_of[RECORD_PLEDGES], s->w.appended);
     assert_ok(lone_run_ms(&s->w, CONFIRM_MS));
     bool whole, told = false;
@@ -510,7 +511,7 @@ static void test_what_a_peer_has_pledged_is_pledged_here_and_the_owner_told_once
     struct digest_item item;
     while (lone_hears(l, FRAME_DIGEST, &frame)) {
         assert_ok(digest_read(frame.body, &whole, &items));
-        while (digest_next(&items, &item)) told |= id128_equal(&item.replica, &id) && item.pledged == 3;
+        while (digest_next(&items, &item)) told |= id128_equal(&item.replica, &id) && item.voted == 3;
     }
     assert_true(told);
     say_trail(s, l, &(struct trail_item){ .replica = id, .known = 6 }, (struct boots){ { { 0, 7 }, { 2, 9 } }, 1, 1 });
@@ -526,8 +527,8 @@ static void test_a_pledge_holds_for_entries_that_are_on_their_way_to_the_disk(vo
     (void)state;
     struct stage *s = stage_new();
     const struct id128 id = peer_id(2);
-    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .nonce = 7, .pledged = 1 };
-    const struct block_head head = { .kind = BLOCK_DELTA, .replica = id, .nonce = 7 };
+    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .nonce = 7, .voted = 1 };
+    const struct block_header head = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
     const struct entry entry = { .seq = 1, .net = 1 };
     struct buffer block = { 0 }, digest = { 0 }, both = { 0 };
     struct block_writer writer;
@@ -544,7 +545,7 @@ static void test_a_pledge_holds_for_entries_that_are_on_their_way_to_the_disk(vo
         shared_drop(frames[i]);
     }
     assert_ok(lone_bytes(&s->w, s->good, buffer_view(&both)));
-    assert_int_equal(replicas_trail(s->w.node->replicas, replicas_find(s->w.node->replicas, &id))->pledged, 1);
+    assert_int_equal(replicas_history(s->w.node->replicas, replicas_find(s->w.node->replicas, &id))->voted, 1);
     buffer_release(&block);
     buffer_release(&digest);
     buffer_release(&both);
@@ -560,21 +561,21 @@ static void test_what_leaves_after_a_pledge_says_so(void **state)
     const struct bytes name = bytes_of_text("ours");
     struct frame frame;
     struct block_reader reader;
-    struct seen seen;
+    struct read_result seen;
     uint64_t pledged = 0;
     check_serves(s);
     say_claim(s, s->good, claim_of_own(s, 1, 0));
     live(s, NULL, 40000);
-    for (uint32_t i = 0; i < 200 && own_trail(s)->pledged == 0; i++) {
+    for (uint32_t i = 0; i < 200 && own_trail(s)->voted == 0; i++) {
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen)); /* goes along with a pledge that is due */
         s->w.now_ms += 2 * PACE_MS;
         assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
     }
-    assert_int_equal(own_trail(s)->pledged, 1);
+    assert_int_equal(own_trail(s)->voted, 1);
     assert_ok(lone_run_ms(&s->w, 50));
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
         assert_ok(block_open(&reader, frame.body));
-        pledged = reader.head.pledged;
+        pledged = reader.header.voted;
     }
     assert_int_equal(pledged, 1);
     stage_free(s);
@@ -602,7 +603,7 @@ static void test_an_owner_goes_on_under_its_own_id_also_when_it_has_heard_of_the
     check_serves(s);
     say_claim(s, s->good, claim_of_own(s, 1, 1));
     live(s, NULL, MEETING_MS + 3000);
-    assert_int_equal(own_trail(s)->firm, 1);
+    assert_int_equal(own_trail(s)->finalized, 1);
     say_entry(s, s->good, (struct said_block){ part_of(1, OTHER), 0, 5, 0, OTHER, 0, 1, "ours" });
     struct lone_link *l = enemy(s);
     say_claim(s, l, (struct digest_item){ peer_id(1), 5, 5, OTHER, 1, 1, 0 });
@@ -638,8 +639,8 @@ static void test_a_pledge_that_was_written_with_the_boots_first_entries_outlives
     struct stage *s = stage_new();
     struct lone after = { .now_ms = 0 };
     const struct id128 id = peer_id(2);
-    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .nonce = 7, .pledged = 1 };
-    const struct block_head head = { .kind = BLOCK_DELTA, .replica = id, .nonce = 7 };
+    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .nonce = 7, .voted = 1 };
+    const struct block_header head = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
     const struct entry entry = { .seq = 1, .net = 1 };
     struct buffer block = { 0 }, digest = { 0 }, both = { 0 };
     struct block_writer writer;
@@ -666,15 +667,15 @@ static void test_a_pledge_that_was_written_with_the_boots_first_entries_outlives
     bool whole, told = false;
     while (lone_hears(s->good, FRAME_DIGEST, &frame)) {
         assert_ok(digest_read(frame.body, &whole, &items));
-        while (digest_next(&items, &item)) told |= id128_equal(&item.replica, &id) && item.pledged == 1;
+        while (digest_next(&items, &item)) told |= id128_equal(&item.replica, &id) && item.voted == 1;
     }
     assert_true(told);
     assert_ok(lone_begin(&after));
-    const struct trail *trail = replicas_trail(heir->replicas, replicas_find(heir->replicas, &id));
+    const struct incarnation_history *trail = replicas_history(heir->replicas, replicas_find(heir->replicas, &id));
     buffer_release(&block);
     buffer_release(&digest);
     buffer_release(&both);
-    assert_int_equal(trail->pledged, 1);
+    assert_int_equal(trail->voted, 1);
     lone_end(&after);
     stage_free(s);
 }
@@ -752,15 +753,16 @@ static void test_what_is_passed_on_before_it_is_synced_says_that_its_boot_is_fir
     arrives(s, s->good, FRAME_WANT, &body);
     assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
     assert_ok(block_open(&reader, frame.body));
-    assert_int_equal(reader.head.to, 4);
-    assert_int_equal(reader.head.firm, 3);
+    assert_int_equal(reader.header.to, 4);
+    assert_int_equal(reader.header.finalized, 3);
     stage_free(s);
 }
 
 static void count_older(void *count, const struct visit *visit)
 {
-    struct entry older[BLOCK_OLDER_MAX];
-    for (uint32_t i = 0; i < visit->count; i++) *(uint32_t *)count += visit_older(visit, &visit->shares[i], older);
+    struct entry older[BEFORE_IMAGES_MAX];
+    for (uint32_t i = 0; i < visit->count; i++)
+        *(uint32_t *)count += visit_before_images(visit, &visit->entries[i], older);
 }
 
 /* That boot 8 is firm may be heard before what bad:1 wrote when it was not. */
@@ -839,7 +841,7 @@ static void test_a_node_that_stood_still_gives_the_others_time_to_turn_up(void *
     say_claim(s, s->good, claim_of_own(s, 1, 0));
     s->w.now_ms += 60000;
     live(s, NULL, 3000);
-    assert_int_equal(own_trail(s)->pledged, 0);
+    assert_int_equal(own_trail(s)->voted, 0);
     stage_free(s);
 }
 
@@ -853,7 +855,7 @@ static void test_a_boot_of_which_nothing_is_here_after_a_crash_is_not_in_the_tra
     const struct id128 id = peer_id(THEIRS);
     say_entry(s, l, (struct said_block){ id, 0, 2, 0, 7, 0, 1, "theirs" });
     struct keyspace *k = node_keyspace(s->w.node);
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, bytes_of_text("ours")), bytes_of_text("ours"), 1, &seen));
     assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_DIRTY })); /* what comes now waits for this append */
     struct buffer body = block_of(s, (struct said_block){ id, 2, 4, 0, 7, 7, 1, "theirs" });
@@ -870,8 +872,8 @@ static void test_a_boot_of_which_nothing_is_here_after_a_crash_is_not_in_the_tra
     assert_ok(lone_meet(&t.w, "bad:1", THEIRS, &m));
     /* Boot 8 went on from a copy; boot 7 itself wrote on. */
     say_entry(&t, m, (struct said_block){ id, 2, 6, 0, 7, 7, 1, "theirs" });
-    const struct trail *trail = replicas_trail(heir->replicas, replicas_find(heir->replicas, &id));
-    const bool is_right = trail_nonce_at(trail, 6) == 7;
+    const struct incarnation_history *trail = replicas_history(heir->replicas, replicas_find(heir->replicas, &id));
+    const bool is_right = incarnations_writer_at(trail, 6) == 7;
     say_claim(&t, m, (struct digest_item){ .replica = id, .known = 6, .durable = 6, .nonce = 7 });
     say_trail(&t, m, &(struct trail_item){ .replica = id, .known = 6 }, (struct boots){ { { 0, 7 } }, 1, 1 });
     if (t.w.notices[NOTICE_SPLIT] > 0) {
@@ -891,20 +893,20 @@ static void test_a_boot_on_a_backup_from_long_ago_gives_way(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *l = enemy(s);
-    struct trail trail = { 0 };
+    struct incarnation_history trail = { 0 };
     struct buffer body = { 0 };
     assert_ok(count_one(&s->w, "ours"));
     assert_ok(count_one(&s->w, "ours"));
-    for (uint64_t i = 0; i < TRAIL_BOOTS_MAX + 2; i++) assert_ok(trail_extend(&trail, 3 * i, OTHER + i));
-    trail_set_firm(&trail, 199);
+    for (uint64_t i = 0; i < INCARNATIONS_MAX + 2; i++) assert_ok(incarnations_extend(&trail, 3 * i, OTHER + i));
+    incarnations_set_finalized(&trail, 199);
     trail_put(&body, &(struct trail_item){ .replica = peer_id(1), .known = 200 }, &trail);
-    trail_release(&trail);
+    incarnations_release(&trail);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_TRAIL, &body));
     expect_own(s, part_of(1, MINE));
     assert_int_equal(known_of(s, peer_id(1)), 0);
     assert_int_equal(value(s, "ours"), 2);
     assert_ok(lone_meet(&s->w, "bad:1", THEIRS, &l));
-    say_entry(s, l, (struct said_block){ peer_id(1), 0, 200, 0, OTHER + TRAIL_BOOTS_MAX + 1, 0, 199, "ours" });
+    say_entry(s, l, (struct said_block){ peer_id(1), 0, 200, 0, OTHER + INCARNATIONS_MAX + 1, 0, 199, "ours" });
     assert_int_equal(value(s, "ours"), 202);
     stage_free(s);
 }

@@ -88,7 +88,7 @@ static void test_who_waits_is_answered_though_the_other_process_counts(void **st
     struct lone_link *twin;
     struct keyspace *k = node_keyspace(s->w.node);
     const struct bytes name = bytes_of_text("ours");
-    struct seen seen;
+    struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     const uint64_t seq = s->w.node->own_seq;

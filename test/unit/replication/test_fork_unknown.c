@@ -46,10 +46,11 @@ static void test_a_boot_of_which_nothing_is_here_gives_way_to_who_wrote_what_com
         struct stage *s = stage_new();
         const struct id128 id = peer_id(THEIRS);
         say_entry(s, s->good, (struct said_block){ id, 0, 2, 0, 7, 0, 1, "theirs" });
-        struct trail *trail = replicas_trail(s->w.node->replicas, replicas_find(s->w.node->replicas, &id));
-        assert_ok(trail_extend(trail, 4, 99));
+        struct incarnation_history *trail =
+            replicas_history(s->w.node->replicas, replicas_find(s->w.node->replicas, &id));
+        assert_ok(incarnations_extend(trail, 4, 99));
         say_entry(s, s->good, (struct said_block){ id, 2, 6, 0, nonce, 7, 3, "theirs" });
-        for (uint64_t seq = 3; seq <= 6; seq++) assert_int_equal(trail_nonce_at(trail, seq), nonce);
+        for (uint64_t seq = 3; seq <= 6; seq++) assert_int_equal(incarnations_writer_at(trail, seq), nonce);
         stage_free(s);
     }
 }

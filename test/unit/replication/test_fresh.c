@@ -15,7 +15,7 @@ static void commit_names(struct lone *w, uint32_t first, uint32_t count)
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = first; i < first + count; i++) {
         char text[32];
-        struct seen seen;
+        struct read_result seen;
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "views:%08u", i));
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     }
@@ -37,12 +37,12 @@ static struct stage *stage_busy(struct lone_link **ret_other)
     return s;
 }
 
-static struct block_head head_of(struct bytes block)
+static struct block_header head_of(struct bytes block)
 {
     struct block_reader r;
     assert_ok(block_check(block));
     assert_ok(block_open(&r, block));
-    return r.head;
+    return r.header;
 }
 
 static void test_commits_of_different_counters_go_to_all_as_they_are(void **state)
@@ -185,7 +185,8 @@ static struct shared *compressed_block(void)
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    block_begin(&writer, &body, &(struct block_head){ .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = 7 });
+    block_begin(&writer, &body,
+                &(struct block_header){ .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = 7 });
     for (uint32_t i = 1; i <= NAMES; i++) {
         char text[32];
         block_put_plain(&writer, bytes_of(text, (size_t)snprintf(text, sizeof text, "theirs:%u", i)),

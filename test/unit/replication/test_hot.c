@@ -37,10 +37,10 @@ static void test_what_was_made_to_last_in_time_lasts_while_a_node_catches_up(voi
     (void)state;
     struct sim *s = cluster(2);
     assert_ok(sim_add(s, 0, "hot", MUCH));
-    change(s, 0, "hot", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 12000 });
+    change(s, 0, "hot", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 12000 });
     sim_run_ms(s, 1000);
     isolate(s, 0);
-    change(s, 1, "hot", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
+    change(s, 1, "hot", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST });
     count(s, 1, 100, 50);
     sim_heal_all(s);
     count(s, 1, 300, 20);
@@ -59,7 +59,8 @@ static void test_who_was_struck_off_keeps_what_it_had_when_it_comes_back(void **
     sim_forget(s, 1, "n0:1");
     change(s, 1, "gone", &(struct change){ .kind = CHANGE_DELETE });
     sim_run_ms(s, 10000);
-    assert_true(replicas_known(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->floor > 0); /* it has let go of that */
+    assert_true(replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon >
+                0); /* it has let go of that */
     count(s, 1, 100, 50);
     sim_heal_all(s);
     for (uint32_t i = 0; i < 400; i++) {
@@ -85,7 +86,7 @@ static void test_who_was_struck_off_does_not_believe_who_is_still_being_told(voi
         sim_forget(s, 1, "n0:1");
         change(s, 1, "gone", &(struct change){ .kind = CHANGE_DELETE });
         sim_run_ms(s, 20000);
-        assert_true(replicas_known(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->floor > 0);
+        assert_true(replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon > 0);
         sim_power_cut(s, 2);
         sim_lose_disk(s, 2);
         count(s, 1, 100, 200);
@@ -103,7 +104,7 @@ static uint64_t known_at(struct sim *s, uint32_t at, const struct id128 *id)
 {
     const struct replicas *replicas = sim_node(s, at)->replicas;
     const uint32_t replica = replicas_find(replicas, id);
-    return replica == REPLICA_NONE ? 0 : replicas_known(replicas, replica)->known;
+    return replica == REPLICA_NONE ? 0 : replicas_version(replicas, replica)->known;
 }
 
 /* Node 0 was struck off. Node 2 begins with an empty disk, and the owner dies for good while it fills it, with `hot`
@@ -121,7 +122,7 @@ static void test_who_was_struck_off_keeps_what_nobody_else_has(void **state)
     change(s, 1, "gone", &(struct change){ .kind = CHANGE_DELETE });
     sim_run_ms(s, 20000);
     const struct id128 owner = *replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own);
-    const uint64_t floor = replicas_known(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->floor;
+    const uint64_t floor = replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon;
     assert_true(floor > 0);
     sim_power_cut(s, 2);
     sim_lose_disk(s, 2);

@@ -40,8 +40,8 @@ static void follower_reads(struct follower *f)
         struct bytes name;
         struct entry entry;
         assert_ok(block_open(&r, frame.body));
-        if (!id128_equal(&r.head.replica, &f->replica)) continue;
-        if (r.head.from > f->known) {
+        if (!id128_equal(&r.header.replica, &f->replica)) continue;
+        if (r.header.from > f->known) {
             f->gaps++;
             continue;
         }
@@ -49,7 +49,7 @@ static void follower_reads(struct follower *f)
             assert_true(entry.seq < f->cap);
             f->has[entry.seq] = 1;
         }
-        if (r.head.to > f->known) f->known = r.head.to;
+        if (r.header.to > f->known) f->known = r.header.to;
     }
 }
 
@@ -64,7 +64,7 @@ static void count_names(struct lone *w, uint32_t first, uint32_t count)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = first; i < first + count; i++) {
-        struct seen seen;
+        struct read_result seen;
         struct bytes name = bytes_of(&i, sizeof i);
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     }
@@ -85,7 +85,7 @@ static void start_again(struct lone *w, uint32_t own_entries, uint32_t others)
     assert_ok(node_recover(w->node, records[0].kind, bytes_of(records[0].bytes->ptr, records[0].bytes->len)));
     for (uint32_t number = 1; number <= others + 1; number++) {
         struct block_writer writer;
-        struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id((uint8_t)number), .nonce = 7 };
+        struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id((uint8_t)number), .incarnation_id = 7 };
         uint32_t entries = number == 1 ? own_entries : 3;
         buffer_clear(&block);
         block_begin(&writer, &block, &head);
@@ -197,7 +197,9 @@ static void owner_says(struct stage *s, uint64_t first, uint64_t count)
     for (uint64_t at = first; at < first + count;) {
         struct buffer body = { 0 };
         struct block_writer writer;
-        struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(OWNER), .nonce = 7, .from = at - 1 };
+        struct block_header head = {
+            .kind = BLOCK_DELTA, .replica = peer_id(OWNER), .incarnation_id = 7, .from = at - 1
+        };
         uint64_t end = at + 5000 < first + count ? at + 5000 : first + count;
         block_begin(&writer, &body, &head);
         for (; at < end; at++) {
@@ -247,12 +249,12 @@ static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
     assert_ok(say_want(&s->w, slow, &wants[0], 1));
     assert_ok(say_want(&s->w, slow, &wants[1], 1));
     while (lone_hears(slow, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
-    assert_true(r.head.to < 29000); /* the window is full */
+    assert_true(r.header.to < 29000); /* the window is full */
     slow->deaf = false;
     assert_ok(lone_run_ms(&s->w, 100));
     assert_true(lone_hears(slow, FRAME_BLOCK, &frame));
     assert_ok(block_open(&r, frame.body));
-    assert_int_equal(r.head.from, 29000);
+    assert_int_equal(r.header.from, 29000);
     stage_free(s);
 }
 

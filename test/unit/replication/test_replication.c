@@ -19,12 +19,12 @@ static enum err say_items(struct stage *s, const struct lone_link *l, uint64_t f
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    const struct block_head head = { .kind = BLOCK_DELTA,
-                                     .replica = peer_id(DEAD),
-                                     .nonce = NONCE,
-                                     .base = from > 0 ? NONCE : 0,
-                                     .pledged = pledged,
-                                     .from = from };
+    const struct block_header head = { .kind = BLOCK_DELTA,
+                                       .replica = peer_id(DEAD),
+                                       .incarnation_id = NONCE,
+                                       .prev_incarnation_id = from > 0 ? NONCE : 0,
+                                       .voted = pledged,
+                                       .from = from };
     block_begin(&writer, &body, &head);
     for (uint32_t i = 0; i < count; i++) {
         const struct entry entry = { .seq = items[i].seq, .net = items[i].net };
@@ -166,9 +166,12 @@ static void test_a_pledge_that_was_told_outlives_a_snapshot(void **state)
     /* A block comes whose writer has pledged the boot; it is written, and not synced yet. */
     struct buffer body = { 0 };
     struct block_writer writer;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .nonce = NONCE, .base = NONCE, .pledged = 1, .from = 10
-    };
+    const struct block_header head = { .kind = BLOCK_DELTA,
+                                       .replica = peer_id(DEAD),
+                                       .incarnation_id = NONCE,
+                                       .prev_incarnation_id = NONCE,
+                                       .voted = 1,
+                                       .from = 10 };
     block_begin(&writer, &body, &head);
     const struct entry entry = { .seq = second[0].seq, .net = 1 };
     block_put(&writer, w->node->replicas, bytes_of_text("b"), &entry);
@@ -186,7 +189,7 @@ static void test_a_pledge_that_was_told_outlives_a_snapshot(void **state)
     assert_true(kept.count > 0);
     step_by_hand(w, (struct event){ .kind = EVENT_SYNCED, .as.done.append = w->done = w->appended }, &kept);
     const struct id128 dead = peer_id(DEAD);
-    assert_int_equal(replicas_trail(w->node->replicas, replicas_find(w->node->replicas, &dead))->pledged,
+    assert_int_equal(replicas_history(w->node->replicas, replicas_find(w->node->replicas, &dead))->voted,
                      1); /* told from now on */
     /* The snapshot gets its name, what was before it goes, and the process is killed. */
     const struct node_options options = lone_options(&later, LONE_NAME, NULL, 1);
@@ -197,8 +200,8 @@ static void test_a_pledge_that_was_told_outlives_a_snapshot(void **state)
     for (uint32_t i = 0; i < kept.peers; i++)
         assert_ok(node_recover(later.node, RECORD_PEER, bytes_of(kept.peer[i]->ptr, kept.peer[i]->len)));
     const uint32_t replica = replicas_find(later.node->replicas, &dead);
-    assert_int_equal(replicas_known(later.node->replicas, replica)->known, 12);
-    assert_int_equal(replicas_trail(later.node->replicas, replica)->pledged, 1);
+    assert_int_equal(replicas_version(later.node->replicas, replica)->known, 12);
+    assert_int_equal(replicas_history(later.node->replicas, replica)->voted, 1);
     for (uint32_t i = 0; i < kept.count; i++) shared_drop(kept.records[i].bytes);
     for (uint32_t i = 0; i < kept.peers; i++) shared_drop(kept.peer[i]);
     lone_end(&later);
@@ -213,24 +216,24 @@ static void test_the_longest_entry_that_nodes_write_is_taken_in(void **state)
     enum { SEEN = 2500, OLDER = 31 };
     struct stage *s = stage_new();
     struct replicas *replicas = s->w.node->replicas;
-    static struct replica_base bases[SEEN];
+    static struct replica_baseline bases[SEEN];
     struct entry older[OLDER];
     struct extras extras[OLDER + 1];
     for (uint32_t i = 0; i < SEEN; i++) {
         struct id128 id = { { 0xcc } };
         memcpy(id.bytes + 1, &i, sizeof i);
-        bases[i] = (struct replica_base){ .base = { .seq = 1000, .net = 1000000 } };
+        bases[i] = (struct replica_baseline){ .baseline = { .seq = 1000, .net = 1000000 } };
         assert_ok(replicas_intern(replicas, &id, &bases[i].replica));
     }
     for (uint32_t i = 0; i <= OLDER; i++)
-        extras[i] = (struct extras){ .add_seq = 100 - i, .bases = { .items = bases, .count = SEEN } };
+        extras[i] = (struct extras){ .add_seq = 100 - i, .baselines = { .items = bases, .count = SEEN } };
     for (uint32_t i = 0; i < OLDER; i++) older[i] = (struct entry){ .seq = 99 - i, .net = 1, .extras = &extras[i + 1] };
     const struct entry entry = { .seq = 100, .net = 2, .extras = &extras[0] };
-    const struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = 7 };
+    const struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = 7 };
     struct buffer body = { 0 };
     struct block_writer writer;
     block_begin(&writer, &body, &head);
-    block_put_older(&writer, replicas, bytes_of_text("daily"), &entry, older, OLDER);
+    block_put_with_images(&writer, replicas, bytes_of_text("daily"), &entry, older, OLDER);
     block_end(&writer, 100);
     assert_ok(buffer_end(&body));
     assert_in_range(body.len, 1630893, FRAME_BODY_BYTES_MAX);
@@ -259,13 +262,13 @@ static enum err say_owners(struct stage *s, const struct lone_link *l, uint64_t 
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    const struct block_head head = { .kind = BLOCK_DELTA,
-                                     .replica = peer_id(OWNER),
-                                     .nonce = OWNER_NONCE,
-                                     .base = from > 0 ? OWNER_NONCE : 0,
-                                     .firm = 1,
-                                     .pledged = 1,
-                                     .from = from };
+    const struct block_header head = { .kind = BLOCK_DELTA,
+                                       .replica = peer_id(OWNER),
+                                       .incarnation_id = OWNER_NONCE,
+                                       .prev_incarnation_id = from > 0 ? OWNER_NONCE : 0,
+                                       .finalized = 1,
+                                       .voted = 1,
+                                       .from = from };
     block_begin(&writer, &body, &head);
     if (entry) block_put(&writer, s->w.node->replicas, bytes_of_text(name), entry);
     block_end(&writer, to);
@@ -276,9 +279,12 @@ static enum err say_owners(struct stage *s, const struct lone_link *l, uint64_t 
 static void say_cut(struct stage *s, const struct lone_link *l, uint64_t to)
 {
     const uint64_t known = s->w.node->own_seq;
-    const struct digest_item item = {
-        .replica = peer_id(1), .known = known, .durable = known, .nonce = s->w.node->nonce, .firm = 1, .pledged = known
-    };
+    const struct digest_item item = { .replica = peer_id(1),
+                                      .known = known,
+                                      .durable = known,
+                                      .nonce = s->w.node->nonce,
+                                      .finalized = 1,
+                                      .voted = known };
     const struct cut cut = { .seen = known, .to = to };
     struct buffer digest = { 0 }, cuts = { 0 };
     digest_begin(&digest, false);
@@ -309,8 +315,8 @@ static void test_what_an_owner_sent_is_here_though_another_was_faster(void **sta
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &(struct change){ .kind = CHANGE_DELETE }, &changed));
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     struct extras set = { .add_seq = 60,
-                          .self_base = { .seq = 60 },
-                          .assigned = { .stamp = { 1, owner }, .has_value = true, .value = MUCH } };
+                          .self_baseline = { .seq = 60 },
+                          .assigned = { .timestamp = { 1, owner }, .has_value = true, .value = MUCH } };
     const struct entry at_60 = { .seq = 60, .extras = &set }, other = { .seq = 100, .net = 1 };
     assert_ok(say_owners(s, third, 0, 100, "other", &other));
     assert_ok(say_owners(s, s->good, 0, 60, "hot", &at_60));

@@ -75,7 +75,7 @@ static uint32_t provisional_replicas(struct sim *s, uint32_t node)
     const struct replicas *r = sim_node(s, node)->replicas;
     uint32_t found = 0;
     for (uint32_t i = 1; i < replicas_count(r); i++)
-        found += trail_is_loose(replicas_trail(r, i), 0, replicas_known(r, i)->known);
+        found += incarnations_have_provisional(replicas_history(r, i), 0, replicas_version(r, i)->known);
     return found;
 }
 
@@ -269,15 +269,15 @@ static void test_increment_between_two_expiries_with_one_timestamp_is_kept(void 
     sim_run_ms(s, FINALIZE_MS);
     const uint64_t end_ms = sim_wall_ms(s, 0) + 200000;
     add(s, 1, 10);
-    apply(s, 0, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = end_ms - 195000 });
-    apply(s, 1, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = end_ms });
+    apply(s, 0, (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = end_ms - 195000 });
+    apply(s, 1, (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = end_ms });
     sim_run_ms(s, 10000);
     add(s, 0, 1);
     join(s, 0, 1);
     add(s, 0, 1);
     expect_everywhere(s, 12);
     assert_int_equal(sim_read(s, 0, "k").expires_ms, 0);
-    apply(s, 1, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = end_ms });
+    apply(s, 1, (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = end_ms });
     assert_int_equal(sim_read(s, 0, "k").expires_ms, end_ms);
     sim_run_ms(s, 200000);
     expect_everywhere(s, 0);

@@ -44,13 +44,13 @@ static void change_one(struct pair *p, uint32_t which, uint32_t counter, enum ch
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
 }
 
-static void change_life(struct pair *p, uint32_t which, enum change_kind kind, enum change_life life)
+static void change_life(struct pair *p, uint32_t which, enum change_kind kind, enum ttl_change life)
 {
     char text[40];
     const struct bytes name = pair_name(0, text);
     struct keyspace *k = p->nodes[which].keyspace;
     struct changed changed;
-    const struct change change = { .kind = kind, .amount = 1000, .life = life, .at_ms = 5000 };
+    const struct change change = { .kind = kind, .amount = 1000, .ttl = life, .at_ms = 5000 };
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
     assert_true(changed.done);
 }
@@ -245,11 +245,11 @@ static void test_a_counter_that_was_deleted_while_it_was_made_to_last_goes(void 
     struct pair p;
     start_both(&p, 20000);
     const uint64_t first = bytes_of_node(&p, 0);
-    change_life(&p, 0, CHANGE_SET, LIFE_LASTS);
+    change_life(&p, 0, CHANGE_SET, TTL_CHANGE_AFTER);
     pair_settle(&p);
     change_one(&p, 1, 0, CHANGE_DELETE);
-    change_life(&p, 0, CHANGE_LIFE, LIFE_LASTS);
-    change_life(&p, 0, CHANGE_LIFE, LIFE_FOREVER);
+    change_life(&p, 0, CHANGE_TTL, TTL_CHANGE_AFTER);
+    change_life(&p, 0, CHANGE_TTL, TTL_CHANGE_PERSIST);
     pair_settle(&p);
     assert_int_equal(pair_value(&p, 0, 0), 0);
     wait_for_bytes(&p, first);
@@ -264,7 +264,7 @@ static void test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once(voi
     struct pair p;
     start_both(&p, 20000);
     const uint64_t first = bytes_of_node(&p, 0);
-    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 3600000 };
+    const struct change change = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 3600000 };
     enum pair_outcome outcome;
     assert_ok(pair_add(&p, 0, 0, 3));
     pair_settle(&p);
@@ -280,12 +280,12 @@ static void test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once(voi
 /* Both have counted before an end that the first node takes away; the second was down, and is back without a link. */
 static void miss_that_it_lasts(struct pair *p)
 {
-    change_life(p, 0, CHANGE_SET, LIFE_LASTS);
+    change_life(p, 0, CHANGE_SET, TTL_CHANGE_AFTER);
     pair_settle(p);
     assert_ok(pair_add(p, 1, 0, 3));
     pair_settle(p);
     pair_end(p, 1);
-    change_life(p, 0, CHANGE_LIFE, LIFE_FOREVER);
+    change_life(p, 0, CHANGE_TTL, TTL_CHANGE_PERSIST);
     advance(p, 10000);
     p->is_cut = true;
     assert_ok(pair_start(p, 1));
@@ -365,9 +365,12 @@ static void say_all_is_there(struct stage *s, uint64_t firm)
 {
     struct lone *w = &s->w;
     const uint64_t known = w->node->own_seq;
-    const struct digest_item item = {
-        .replica = peer_id(1), .known = known, .durable = known, .nonce = w->node->nonce, .firm = firm, .pledged = known
-    };
+    const struct digest_item item = { .replica = peer_id(1),
+                                      .known = known,
+                                      .durable = known,
+                                      .nonce = w->node->nonce,
+                                      .finalized = firm,
+                                      .voted = known };
     const struct cut cut = { .seen = known };
     struct buffer digest = { 0 }, cuts = { 0 };
     digest_begin(&digest, false);
@@ -391,7 +394,7 @@ static void test_nothing_goes_while_a_peer_keeps_versions_from_before(void **sta
     assert_ok(count_one(&s->w, "ours"));
     while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
     for (uint32_t i = 0; i < 60; i++) say_all_is_there(s, 0); /* this node's boot is firm meanwhile, here */
-    assert_int_equal(replicas_trail(s->w.node->replicas, s->w.node->own)->firm, 1);
+    assert_int_equal(replicas_history(s->w.node->replicas, s->w.node->own)->finalized, 1);
     assert_true(keyspace_bytes(k) > first);
     for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
     assert_int_equal(keyspace_bytes(k), first);
@@ -403,14 +406,14 @@ static void say_theirs(struct stage *s)
 {
     struct buffer block = { 0 }, digest = { 0 }, checkpoint = { 0 };
     struct block_writer writer;
-    struct extras bare = { .add_seq = 1, .self_base = { .seq = 2 } };
+    struct extras bare = { .add_seq = 1, .self_baseline = { .seq = 2 } };
     const struct entry entry = { .seq = 2, .extras = &bare };
     const uint64_t nonce = 0x2002;
-    const struct block_head head = {
-        .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = nonce, .firm = 1, .pledged = 1
+    const struct block_header head = {
+        .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = nonce, .finalized = 1, .voted = 1
     };
     const struct digest_item item = {
-        .replica = peer_id(2), .known = 2, .durable = 2, .nonce = nonce, .firm = 1, .pledged = 1
+        .replica = peer_id(2), .known = 2, .durable = 2, .nonce = nonce, .finalized = 1, .voted = 1
     };
     block_begin(&writer, &block, &head);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
@@ -513,7 +516,7 @@ static void test_a_node_alone_keeps_up_with_what_is_deleted(void **state)
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "a limit for user %u", i));
         const struct change change = { .kind = CHANGE_DELETE };
         struct changed changed;
-        struct seen seen;
+        struct read_result seen;
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
         assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
         if (i % (EACH / 10) == 0) assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));

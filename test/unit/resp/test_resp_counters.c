@@ -135,7 +135,7 @@ static void test_keys_expire_as_the_clock_advances(void **state)
     keyspace_set_clock(t->f.service.keyspace, (NOW_MS + 1000) * 1000);
     assert_answer(t, "GET a\r\nTTL a\r\nDBSIZE\r\nKEYS *\r\nRANDOMKEY\r\nINCR a\r\nTTL a\r\n",
                   "$-1\r\n:-2\r\n:0\r\n*0\r\n$-1\r\n:1\r\n:-1\r\n");
-    keyspace_refuse_deadlines(t->f.service.keyspace, true);
+    keyspace_refuse_ttls(t->f.service.keyspace, true);
     assert_answer(
         t, "EXPIRE a 10\r\nSET a 7\r\n",
         "-ERR cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers\r\n+OK\r\n");

@@ -115,7 +115,7 @@ static void record_change(struct test_client *t, const char *name, uint32_t even
 {
     struct keyspace *k = t->f.service.keyspace;
     const uint64_t hash = keyspace_hash(k, bytes_of_text(name));
-    struct seen reading;
+    struct read_result reading;
     struct walk walk = { 0 };
     struct wanted_cell wanted = { .name = name };
     assert_ok(keyspace_add(k, hash, bytes_of_text(name), 0, &reading));

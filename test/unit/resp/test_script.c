@@ -62,12 +62,12 @@ static void test_script_is_refused_before_its_first_write(void **state)
     (void)state;
     struct test_client *t = test_client_new();
     struct keyspace *k = t->f.service.keyspace;
-    keyspace_refuse_deadlines(k, true);
+    keyspace_refuse_ttls(k, true);
     assert_reply_contains(t, LIMITER "a\r\n", "clock");
     assert_reply_contains(t, "MULTI\r\nINCR a\r\n" LIMITER "a\r\nEXEC\r\n", "-EXECABORT");
     assert_answer(t, READER "a\r\nEVAL \"return redis.call('incr', 'old')\" 0\r\n", ":0\r\n:1\r\n");
     assert_true(t->o.wait_commit > 0);
-    keyspace_refuse_deadlines(k, false);
+    keyspace_refuse_ttls(k, false);
     keyspace_refuse_writes(k, ERR_FULL);
     assert_reply_contains(t, LIMITER "a\r\n", "-MISCONF");
     assert_answer(t, READER "a\r\n", ":0\r\n");

@@ -112,7 +112,7 @@ static void node_stops(void *server, struct service_info *ret_info)
     struct resp_fixture *f = server;
     fixture_info(server, ret_info);
     keyspace_refuse_writes(f->service.keyspace, ERR_CLOSED);
-    keyspace_refuse_deadlines(f->service.keyspace, true);
+    keyspace_refuse_ttls(f->service.keyspace, true);
     keyspace_limit_bytes(f->service.keyspace, 1);
 }
 
@@ -140,7 +140,7 @@ static void test_blocked_transaction_completes_during_shutdown(void **state)
     struct test_client *t = test_client_new();
     struct keyspace *k = t->f.service.keyspace;
     const struct bytes name = bytes_of_text("other");
-    struct seen reading;
+    struct read_result reading;
     t->f.stubs.waits = true;
     struct bytes input = bytes_of_text("MULTI\r\nINCR a\r\nWAIT 1 0\r\nFLUSHALL\r\nINCR b\r\nEXEC\r\n");
     assert_true(feed_rest(t, &input).wait);
@@ -167,7 +167,7 @@ static void test_preflight_aborts_a_transaction_that_would_be_refused(void **sta
                   "*2\r\n$3\r\n100\r\n$-1\r\n");
     assert_answer(t, "MULTI\r\nDECRBY a 5\r\nINCRBY c 5\r\nEXEC\r\n", "+OK\r\n" QUEUED QUEUED "*2\r\n:95\r\n:6\r\n");
     keyspace_limit_bytes(t->f.service.keyspace, 0);
-    keyspace_refuse_deadlines(t->f.service.keyspace, true);
+    keyspace_refuse_ttls(t->f.service.keyspace, true);
     static const char *const limits[] = { "EXPIRE visits 60\r\n", "SET visits 1 EX 60\r\n",
                                           "INCREX visits PX 9 ENX\r\n" };
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {

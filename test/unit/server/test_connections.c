@@ -193,7 +193,7 @@ static void test_half_closed_client_gets_the_reply_to_long_work(void **state)
 
 static uint64_t exists(struct worker_fixture *g, const char *name)
 {
-    struct seen reading;
+    struct read_result reading;
     struct keyspace *k = g->f.service.keyspace;
     keyspace_get(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), &reading);
     return reading.exists;
