@@ -211,7 +211,7 @@ static void forge_hello(struct random *r, struct buffer *out)
     if (one_in(r, 8)) hello.version++;
     if (one_in(r, 8)) hello.features = 1;
     if (one_in(r, 16)) hello.reads_scoped = false;
-    if (one_in(r, 8)) hello.nonce = 0x1001; /* the node's own, in most targets */
+    if (one_in(r, 8)) hello.incarnation_id = 0x1001; /* the node's own, in most targets */
     if (one_in(r, 8)) hello.sample = bytes_of_text("a sample");
     hello_write(out, &hello);
 }
@@ -220,7 +220,9 @@ static void forge_digest(struct random *r, struct buffer *out)
 {
     digest_begin(out, !one_in(r, 3));
     for (uint64_t left = random_below(r, 5); left > 0; left--) {
-        struct digest_item item = { .replica = forge_id(r), .known = forge_seq(r), .nonce = forge_incarnation_id(r) };
+        struct digest_item item = { .replica = forge_id(r),
+                                    .known = forge_seq(r),
+                                    .incarnation_id = forge_incarnation_id(r) };
         item.durable = one_in(r, 2) ? item.known : forge_seq(r);
         item.finalized = one_in(r, 2) ? 0 : random_below(r, item.known + (item.known < UINT64_MAX));
         item.voted = one_in(r, 2) ? item.finalized : item.known;
@@ -231,37 +233,37 @@ static void forge_digest(struct random *r, struct buffer *out)
 static void forge_range_requests(struct random *r, struct buffer *out)
 {
     for (uint64_t left = random_below(r, 4); left > 0; left--) {
-        struct want request = { forge_id(r), forge_seq(r), forge_incarnation_id(r) };
-        want_put(out, &request);
+        struct range_request request = { forge_id(r), forge_seq(r), forge_incarnation_id(r) };
+        range_request_put(out, &request);
     }
 }
 
 static void forge_incarnations(struct random *r, struct buffer *out)
 {
     struct incarnation_history history = { 0 };
-    struct trail_item item = { .replica = forge_id(r), .known = forge_seq(r), .asks = one_in(r, 2) };
+    struct history_item item = { .replica = forge_id(r), .known = forge_seq(r), .asks = one_in(r, 2) };
     uint64_t start = 0;
-    if (one_in(r, 3)) item.gone = forge_incarnation_id(r);
+    if (one_in(r, 3)) item.reassigned_id = forge_incarnation_id(r);
     for (uint64_t left = random_below(r, 5); left > 0; left--) {
         REQUIRE(incarnations_extend(&history, start, forge_incarnation_id(r)) == ERR_OK);
         start += 1 + random_below(r, 6);
     }
     if (one_in(r, 3)) incarnations_set_finalized(&history, random_below(r, 24));
     if (one_in(r, 3)) incarnations_set_voted(&history, random_below(r, 24));
-    trail_put(out, &item, &history);
+    history_item_put(out, &item, &history);
     incarnations_release(&history);
 }
 
 void forge_history(struct random *r, uint8_t kind, struct buffer *out)
 {
-    if (kind == RECORD_TRAILS) {
+    if (kind == RECORD_HISTORIES) {
         forge_incarnations(r, out);
         return;
     }
     struct id128 id = forge_id(r);
     buffer_id(out, &id);
     buffer_u64(out, random_below(r, 8));
-    buffer_u64(out, kind == RECORD_SPLIT ? forge_incarnation_id(r) : random_below(r, 8));
+    buffer_u64(out, kind == RECORD_REASSIGNMENT ? forge_incarnation_id(r) : random_below(r, 8));
 }
 
 static void forge_members(struct random *r, struct buffer *out)
@@ -278,8 +280,8 @@ static void forge_members(struct random *r, struct buffer *out)
 static void forge_gc_horizons(struct random *r, struct buffer *out)
 {
     for (uint64_t left = random_below(r, 4); left > 0; left--) {
-        struct floor_item item = { forge_id(r), forge_seq(r) };
-        floor_put(out, &item);
+        struct horizon_item item = { forge_id(r), forge_seq(r) };
+        horizon_item_put(out, &item);
     }
 }
 
@@ -294,7 +296,7 @@ static void forge_compressed(struct random *r, struct buffer *out)
     struct shared *plain = frame_new(FRAME_BLOCK, buffer_view(&block));
     struct shared *frame = plain ? frame_compress(plain) : NULL;
     REQUIRE(frame);
-    buffer_bytes(out, bytes_of(frame->ptr + FRAME_HEAD_BYTES, frame->len - FRAME_HEAD_BYTES));
+    buffer_bytes(out, bytes_of(frame->ptr + FRAME_HEADER_BYTES, frame->len - FRAME_HEADER_BYTES));
     shared_drop(frame);
     shared_drop(plain);
     buffer_release(&block);
@@ -448,10 +450,10 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_LZ4:
         forge_compressed(r, out);
         break;
-    case FRAME_TRAIL:
+    case FRAME_HISTORY:
         forge_incarnations(r, out);
         break;
-    case FRAME_WANT:
+    case FRAME_RANGE_REQUEST:
         forge_range_requests(r, out);
         break;
     case FRAME_MEMBERS:
@@ -467,13 +469,13 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_PONG:
         forge_beat(r, out);
         break;
-    case FRAME_CUT:
-        cut_write(out, &(struct cut){ forge_seq(r), forge_seq(r), forge_seq(r), forge_seq(r) });
+    case FRAME_STABLE:
+        stable_mark_write(out, &(struct stable_mark){ forge_seq(r), forge_seq(r), forge_seq(r), forge_seq(r) });
         break;
-    case FRAME_SPREAD:
-        spread_write(out, &(struct spread_to){ forge_seq(r), forge_seq(r), forge_seq(r) });
+    case FRAME_REPLICATED:
+        replicated_mark_write(out, &(struct replicated_mark){ forge_seq(r), forge_seq(r), forge_seq(r) });
         break;
-    case FRAME_FLOORS:
+    case FRAME_HORIZONS:
         forge_gc_horizons(r, out);
         break;
     case FRAME_GOODBYE:;

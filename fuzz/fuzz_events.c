@@ -131,8 +131,8 @@ static void execute_action(struct world *w, const struct action *a)
         if (a->as.notice.kind == NOTICE_ROLLBACK || a->as.notice.kind == NOTICE_SPLIT)
             memset(w->known, 0, sizeof w->known);
         break;
-    case ACTION_ORDERED:
-        REQUIRE(a->as.ordered.ticket <= w->admin_requests && w->admin_requests > 0);
+    case ACTION_ADMIN_REPLY:
+        REQUIRE(a->as.admin_reply.ticket <= w->admin_requests && w->admin_requests > 0);
         REQUIRE(++w->admin_replies <= w->admin_requests); /* one reply each */
         break;
     case ACTION_ACKED:
@@ -207,7 +207,7 @@ static void process_start(struct world *w)
                                           .snapshot_bytes = 4096,
                                           .hash_seed = w->incarnations,
                                           .random_seed = reader_u8(&w->in),
-                                          .nonce = 0x1001 + w->incarnations++,
+                                          .incarnation_id = 0x1001 + w->incarnations++,
                                           .replica = peer_id(1),
                                           .stats = &w->stats };
     struct actions actions = { 0 };
@@ -382,7 +382,7 @@ static void peer_handshake(struct world *w)
     uint8_t dice = reader_u8(&w->in);
     struct hello hello = peer_hello(names[dice % 4], (uint8_t)(2 + dice % 4));
     struct buffer body = { 0 };
-    hello.nonce += dice / 128;
+    hello.incarnation_id += dice / 128;
     hello_write(&body, &hello);
     if (l) deliver_frame(w, l, FRAME_HELLO, buffer_view(&body));
     if (l && l->id) deliver_frame(w, l, FRAME_DIGEST, bytes_of("\1", 1));
@@ -421,10 +421,10 @@ static void send_admin_request(struct world *w)
 {
     static const char *const names[] = { "p2:1", "p3:1", "m:1", "nobody:1" };
     uint8_t dice = reader_u8(&w->in);
-    struct event event = { .kind = EVENT_ORDER };
-    event.as.order.kind = dice & 128 ? ORDER_LEAVE : ORDER_FORGET;
-    event.as.order.ticket = ++w->admin_requests;
-    event.as.order.name = bytes_of_text(names[dice % 4]);
+    struct event event = { .kind = EVENT_ADMIN_REQUEST };
+    event.as.admin.kind = dice & 128 ? ADMIN_LEAVE : ADMIN_FORGET;
+    event.as.admin.ticket = ++w->admin_requests;
+    event.as.admin.name = bytes_of_text(names[dice % 4]);
     step(w, event);
 }
 

@@ -71,10 +71,10 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     struct bytes rest = bytes_of(l->sent, l->len);
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
         bool depends_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK ||
-                                  frame.kind == FRAME_TRAIL || frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD ||
-                                  frame.kind == FRAME_LZ4 || frame.kind == FRAME_STATUS ||
-                                  frame.kind == FRAME_SCRIPTS || frame.kind == FRAME_BARRIER ||
-                                  frame.kind == FRAME_RELAY;
+                                  frame.kind == FRAME_HISTORY || frame.kind == FRAME_STABLE ||
+                                  frame.kind == FRAME_REPLICATED || frame.kind == FRAME_LZ4 ||
+                                  frame.kind == FRAME_STATUS || frame.kind == FRAME_SCRIPTS ||
+                                  frame.kind == FRAME_BARRIER || frame.kind == FRAME_RELAY;
         if (!depends_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }
@@ -105,7 +105,7 @@ static void offer_relay(struct lone *w, struct lone_link *l)
 {
     struct buffer body = { 0 };
     options_put(&body, OPTION_FORMAT_4 | OPTION_RELAY);
-    REQUIRE(lone_say_buffer(w, l, FRAME_WANT, &body) == ERR_OK);
+    REQUIRE(lone_say_buffer(w, l, FRAME_RANGE_REQUEST, &body) == ERR_OK);
     member_put(&body, &(struct member_item){ .node = bytes_of_text("p2:1") });
     REQUIRE(lone_say_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);
 }

@@ -29,7 +29,7 @@ static struct lone_link *meet_peer(struct lone *w)
     struct hello hello = peer_hello("peer:1", 2);
     options_put(&options, OPTION_FORMAT_4);
     REQUIRE(lone_accept(w, &l) == ERR_OK && lone_say_hello(w, l, &hello) == ERR_OK);
-    REQUIRE(lone_say_buffer(w, l, FRAME_WANT, &options) == ERR_OK);
+    REQUIRE(lone_say_buffer(w, l, FRAME_RANGE_REQUEST, &options) == ERR_OK);
     REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     return l;
 }

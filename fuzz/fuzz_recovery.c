@@ -71,7 +71,7 @@ static enum err process_open(struct process *p, uint64_t incarnation_id)
                                           .snapshot_bytes = 1500,
                                           .hash_seed = 1,
                                           .random_seed = 1,
-                                          .nonce = incarnation_id,
+                                          .incarnation_id = incarnation_id,
                                           .replica = incarnation_id < 70
                                                          ? peer_id(1)
                                                          : (struct id128){ { 0xaa, (uint8_t)incarnation_id } },
@@ -404,7 +404,7 @@ static void vary_record(struct random *random, uint8_t kind, struct bytes record
     if (dice == 1) kind = (uint8_t)random_u64(random);
     if (dice == 2 || dice == 3) mutate_buffer(&content);
     if (dice == 7) {
-        static const uint8_t kinds[] = { RECORD_TRAILS, RECORD_PLEDGES, RECORD_SPLIT };
+        static const uint8_t kinds[] = { RECORD_HISTORIES, RECORD_VOTES, RECORD_REASSIGNMENT };
         REQUIRE(segment_append(blocks, kind, buffer_view(&content)) == ERR_OK);
         kind = kinds[random_below(random, 3)];
         buffer_clear(&content);

@@ -74,9 +74,10 @@ MUTANTS = (
     Mutant(
         "supersedes_a_neighbour",
         "only the place of an entry that was written anew is passed over",
-        "src/cluster/recent.c",
-        "    if (place->seq == seq) place->cell = CELL_REF_NONE;\n",
-        "    if (back > 0) place_at(r, r->count - (uint32_t)back)->cell = CELL_REF_NONE;\n    (void)place;\n"),
+        "src/cluster/backlog.c",
+        "    if (position->seq == seq) position->cell = CELL_REF_NONE;\n",
+        "    if (back > 0) position_at(r, r->count - (uint32_t)back)->cell = CELL_REF_NONE;\n"
+        "    (void)position;\n"),
     Mutant(
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
@@ -184,7 +185,7 @@ MUTANTS = (
         "ownerless_finalized_without_votes",
         "a replica without an owner is finalized only after every member has voted",
         "src/node/replication/finalize.c",
-        "        have_all_voted &= claim.voted >= vote;\n",
+        "        have_all_voted &= peer.voted >= vote;\n",
         ""),
     Mutant(
         "flush_passes_over_zero",
@@ -250,8 +251,8 @@ MUTANTS = (
         "begins_without_a_word",
         "an entry that may have been dropped says that it begins anew, so that older resets take nothing off it",
         "src/keyspace/gc/collect.c",
-        "    if (is_own && share->entry.seq > keyspace_dropped_seq(k))\n",
-        "    if (is_own && share->entry.seq == UINT64_MAX)\n",
+        "    if (is_own && re->entry.seq > keyspace_dropped_seq(k))\n",
+        "    if (is_own && re->entry.seq == UINT64_MAX)\n",
         always=("FORGET", "KILL", "START"),
         nodes=2),
 
@@ -270,7 +271,7 @@ MUTANTS = (
         "src/node/commit.c",
         "    if (err == ERR_OK) n->own_seq = c->seq_to;\n",
         "    if (err == ERR_OK) n->own_seq = c->seq_to;\n"
-        "    replicas_raise_known(n->replicas, n->own, c->seq_to, n->nonce);\n",
+        "    replicas_raise_known(n->replicas, n->own, c->seq_to, n->incarnation_id);\n",
         quick=True),
     Mutant(
         "publish_before_sync",
@@ -315,16 +316,16 @@ MUTANTS = (
         "durable_when_written",
         "a digest says of a peer's entries that they are durable only when they are synced here",
         "src/cluster/digest.c",
-        "        .durable = known->filling > 0 ? 0 : known->durable,\n",
-        "        .durable = known->known,\n",
+        "        .durable = version->filling > 0 ? 0 : version->durable,\n",
+        "        .durable = version->known,\n",
         quick=True),
     Mutant(
         "durability_not_told",
         "a peer hears when its entries have become durable here",
         "src/cluster/digest.c",
-        "return item->known == claim->told_known && item->durable == claim->told_durable &&\n"
-        "           item->finalized == claim->told_firm &&",
-        "return item->known == claim->told_known && item->finalized == claim->told_firm &&"),
+        "return item->known == peer->sent_known && item->durable == peer->sent_durable &&\n"
+        "           item->finalized == peer->sent_finalized &&",
+        "return item->known == peer->sent_known && item->finalized == peer->sent_finalized &&"),
 
     # --- What comes in
 
@@ -332,30 +333,30 @@ MUTANTS = (
         "gap_is_taken",
         "a block that begins beyond what is known is refused",
         "src/node/replication/gossip.c",
-        "    if (head->from > accepted) return false;\n",
+        "    if (header->from > accepted) return false;\n",
         "",
         quick=True),
     Mutant(
         "claim_before_journal",
         "a peer's block is claimed when it is in the journal, not when it has come in",
         "src/node/replication/gossip.c",
-        "    if (item.head.to > sync->accepted) sync->accepted = item.head.to;\n",
-        "    if (item.head.to > sync->accepted) sync->accepted = item.head.to;\n"
-        "    replicas_raise_known(n->replicas, item.replica, item.head.to, item.head.nonce);\n",
+        "    if (item.header.to > sync->accepted) sync->accepted = item.header.to;\n",
+        "    if (item.header.to > sync->accepted) sync->accepted = item.header.to;\n"
+        "    replicas_raise_known(n->replicas, item.replica, item.header.to, item.header.nonce);\n",
         quick=True),
     Mutant(
         "full_disk_drops_and_claims",
         "what a full disk makes a node drop counts as never come",
         "src/node/replication/gossip.c",
-        "    if (!block_is_taken(n, l, &item, sync->accepted)) return;\n",
+        "    if (!block_is_accepted(n, l, &item, sync->accepted)) return;\n",
         "    uint64_t before = sync->accepted;\n"
-        "    if (item.replica != n->own && item.head.from <= before && item.head.to > before) "
-        "sync->accepted = item.head.to;\n"
-        "    if (!block_is_taken(n, l, &item, before)) return;\n"),
+        "    if (item.replica != n->own && item.header.from <= before && item.header.to > before) sync->accepted "
+        "= item.header.to;\n"
+        "    if (!block_is_accepted(n, l, &item, before)) return;\n"),
     Mutant(
         "dead_owner_is_not_asked_for",
         "a dead node's entries reach everybody by those who have them",
-        "src/node/replication/chase.c",
+        "src/node/replication/pull.c",
         "    if (!is_time_to_ask(n, sync, owner != NULL)) return;\n",
         "    if (!owner || !is_time_to_ask(n, sync, true)) return;\n",
         quick=True),
@@ -365,60 +366,62 @@ MUTANTS = (
     Mutant(
         "cut_claims_the_end",
         "a delta that is cut claims what it holds, not what there is",
-        "src/cluster/recent.c",
-        "            to = place->seq;\n            break;\n",
+        "src/cluster/backlog.c",
+        "            to = position->seq;\n"
+        "            break;\n",
         "            break;\n",
         quick=True),
     Mutant(
         "forgotten_places_keep_the_floor",
         "when a recent place is forgotten, the floor rises",
-        "src/cluster/recent.c",
-        "    r->floor = place_at(r, count - 1)->seq;\n    r->first",
+        "src/cluster/backlog.c",
+        "    r->floor = position_at(r, count - 1)->seq;\n"
+        "    r->first",
         "    r->first",
         quick=True),
     Mutant(
         "cursor_is_sent_again",
         "a delta holds what lies above its beginning",
-        "src/cluster/recent.c",
-        "        if (place_at(r, middle)->seq > from)\n",
-        "        if (place_at(r, middle)->seq >= from)\n"),
+        "src/cluster/backlog.c",
+        "        if (position_at(r, middle)->seq > from)\n",
+        "        if (position_at(r, middle)->seq >= from)\n"),
     Mutant(
         "sweep_claims_beyond_the_cut",
         "a sweep's delta that is cut claims what it holds",
-        "src/cluster/sweep.c",
-        "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n",
-        "    to = boot_end;\n"),
+        "src/cluster/full_scan.c",
+        "    if (!is_full || g->runs_count == 0 || g->runs[0].next_seq > incarnation_end) to = incarnation_end;\n",
+        "    to = incarnation_end;\n"),
     Mutant(
         "sweep_claims_what_came_later",
         "a sweep claims what was there when its walk began",
-        "src/cluster/sweep.c",
-        "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n",
-        "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n"
-        "    if (g->runs_count == 0) to = g->want.to = replicas_version(s->replicas, g->want.replica)->known;\n"),
+        "src/cluster/full_scan.c",
+        "    if (!is_full || g->runs_count == 0 || g->runs[0].next_seq > incarnation_end) to = incarnation_end;\n",
+        "    if (!is_full || g->runs_count == 0 || g->runs[0].next_seq > incarnation_end) to = incarnation_end;\n"
+        "    if (g->runs_count == 0) to = g->range.to = replicas_version(s->replicas, g->range.replica)->known;\n"),
     Mutant(
         "sweep_in_order_of_the_walk",
         "a sweep sends in order of seq",
-        "src/cluster/sweep.c",
+        "src/cluster/full_scan.c",
         "    if (g->runs_count > 0) run_sort(&g->runs[g->runs_count - 1], s->spare);",
         "    (void)s;"),
     Mutant(
         "relay_claims_the_accepted",
         "a node passes on, and claims, what is known to it, not what waits for its journal",
-        "src/node/replication/lanes.c",
-        "        want->to = known->known;\n",
-        "        want->to = want->replica == n->own ? known->known : sync_of(n, want->replica)->accepted;\n"),
+        "src/node/replication/send_scheduler.c",
+        "        range->to = version->known;\n",
+        "        range->to = range->replica == n->own ? version->known : sync_of(n, range->replica)->accepted;\n"),
     Mutant(
         "cursor_only_rises",
         "a peer that asks again from an earlier seq is served from there",
-        "src/node/replication/lanes.c",
+        "src/node/replication/send_scheduler.c",
         "        l->cursor = from;\n",
         "        if (from > l->cursor) l->cursor = from;\n"),
     Mutant(
         "one_side_mends",
         "of two that know a replica equally far and not the same, each takes what the other holds",
-        "src/node/replication/chase.c",
-        "        if (claim.print == print) continue;\n",
-        "        if (claim.print <= print) continue;\n",
+        "src/node/replication/pull.c",
+        "        if (peer.fingerprint == fingerprint) continue;\n",
+        "        if (peer.fingerprint <= fingerprint) continue;\n",
         always=("REMOVE_IN_DELTA",),
         nodes=3,
         large=True),
@@ -481,10 +484,11 @@ MUTANTS = (
         "snapshot_claims_the_accepted",
         "the vector in a snapshot is what is known, not what waits",
         "src/node/records.c",
-        "        struct digest_item item = digest_item_of(n->replicas, i);\n        item.print",
+        "        struct digest_item item = digest_item_of(n->replicas, i);\n"
+        "        item.fingerprint",
         "        struct digest_item item = digest_item_of(n->replicas, i);\n"
         "        if (n->syncs[i].accepted > item.known) item.known = n->syncs[i].accepted;\n"
-        "        item.print"),
+        "        item.fingerprint"),
     Mutant(
         "promised_tail_is_cut",
         "a bad block that a later one says was synced is damage, not a torn tail",
@@ -499,20 +503,21 @@ MUTANTS = (
         "damaged_snapshot_is_believed",
         "what a damaged snapshot claims is not believed",
         "src/node/identity.c",
-        "        if (!salvage_is_damaged(n)) replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
-        "        replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
+        "        if (!salvage_is_corrupt(n)) replicas_raise_known(n->replicas, replica, item.known, item.incarnat"
+        "ion_id);\n",
+        "        replicas_raise_known(n->replicas, replica, item.known, item.incarnation_id);\n",
         always=DAMAGE),
     Mutant(
         "hole_is_claimed_at_once",
         "what stands behind a hole is not claimed before the peers have given what they have of the hole",
         "src/node/replication/apply.c",
-        "    if (err == ERR_OK) note_settled(n, item);\n",
-        "    replicas_raise_known(n->replicas, item->replica, item->head.to, item->head.incarnation_id);\n",
+        "    if (err == ERR_OK) adopt_votes(n, item);\n",
+        "    replicas_raise_known(n->replicas, item->replica, item->header.to, item->header.incarnation_id);\n",
         always=DAMAGE),
     Mutant(
         "unclaimed_stays_so",
         "what stands behind a hole is claimed in the end, or nobody can ask for it",
-        "src/node/replication/chase.c",
+        "src/node/replication/pull.c",
         "spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);\n",
         "spent_rounds == STALLED_ROUNDS) replicas_reset_complete(n->replicas, replica);\n",
         always=DAMAGE),
@@ -520,16 +525,15 @@ MUTANTS = (
         "snapshot_forgets_the_unclaimed",
         "a snapshot's trails reach as far as its entries, also those that are not claimed yet",
         "src/node/records.c",
-        "version_highest_seq(replicas_version(n->replicas, i)),\n"
-        "                                   0,",
+        "version_highest_seq(replicas_version(n->replicas, i)), 0,",
         "replicas_version(n->replicas, i)->known, 0,",
         always=DAMAGE),
     Mutant(
         "unclaimed_has_no_history",
         "another history is found also where it differs from what is not claimed yet",
-        "src/node/replication/fork.c",
-        "known->durable : version_highest_seq(known);",
-        "known->durable : known->known;",
+        "src/node/replication/divergence.c",
+        "version->durable : version_highest_seq(version);",
+        "version->durable : version->known;",
         always=DAMAGE + FORKS),
     Mutant(
         "split_leaves_the_unclaimed",
@@ -542,8 +546,8 @@ MUTANTS = (
         "lost_split_is_not_seen",
         "a part behind a hole shows that its boot was split off in the hole",
         "src/node/replication/salvage.c",
-        "    if (whole == REPLICA_NONE) return ERR_OK;\n",
-        "    if (whole == REPLICA_NONE || whole != replica) return ERR_OK;\n",
+        "    if (origin == REPLICA_NONE) return ERR_OK;\n",
+        "    if (origin == REPLICA_NONE || origin != replica) return ERR_OK;\n",
         scenario="SIM-16c"),
 
     # --- Two histories of one replica
@@ -551,9 +555,10 @@ MUTANTS = (
     Mutant(
         "nonce_is_forgotten",
         "a peer's claim is of this history only if it names the boot that wrote that seq here",
-        "src/node/replication/fork.c",
-        "        fits = fits && !incarnations_differ(incarnations_writer_at(history, item->known), item->nonce);\n",
-        "        fits = fits && !incarnations_differ(incarnations_writer_at(history, item->known), 0);\n",
+        "src/node/replication/divergence.c",
+        "        matches = matches && !incarnations_differ(incarnations_writer_at(history, item->known), item->in"
+        "carnation_id);\n",
+        "        matches = matches && !incarnations_differ(incarnations_writer_at(history, item->known), 0);\n",
         always=FORKS),
     Mutant(
         "base_is_not_checked",
@@ -604,21 +609,28 @@ MUTANTS = (
         "backoff_gives_up",
         "known members are dialled for ever",
         "src/cluster/membership.c",
-        "    c->next_ms = now_ms + delay;\n    if (c->kind == CONTACT_STRANGER",
-        "    c->next_ms = c->backoff.failures > 5 ? UINT64_MAX : now_ms + delay;\n    if (c->kind == CONTACT_STRANGER"),
+        "    c->next_ms = now_ms + delay;\n"
+        "    if (c->kind == CONTACT_CANDIDATE",
+        "    c->next_ms = c->backoff.failures > 5 ? UINT64_MAX : now_ms + delay;\n"
+        "    if (c->kind == CONTACT_CANDIDATE"),
     Mutant(
         "backoff_is_never_reset",
         "ten healthy seconds reset the waits",
         "src/node/peers/peering.c",
-        "    uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;\n",
-        "    uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->heard_ms : 0;\n"),
+        "    uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->established_ms : 0;\n",
+        "    uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->heard_ms : 0;\n"),
     Mutant(
         "goodbye_is_for_good",
         "who says goodbye stays a member, and is dialled",
         "src/cluster/membership.c",
-        "    who->state = MEMBER_DOWN;\n    who->asking = false;\n    who->asked_ms",
-        "    struct contact *c = contact_find(m, bytes_of_text(who->name));\n    if (c) c->gone = true;\n"
-        "    who->state = MEMBER_DOWN;\n    who->asking = false;\n    who->asked_ms"),
+        "    peer->state = MEMBER_DOWN;\n"
+        "    peer->asking = false;\n"
+        "    peer->asked_ms",
+        "    struct contact *c = contact_find(m, bytes_of_text(peer->name));\n"
+        "    if (c) c->gone = true;\n"
+        "    peer->state = MEMBER_DOWN;\n"
+        "    peer->asking = false;\n"
+        "    peer->asked_ms"),
     Mutant(
         "replaced_without_witnesses",
         "nodes that join a minority replace nobody",
@@ -657,41 +669,42 @@ MUTANTS = (
         "hearsay_brings_back",
         "a member that was forgotten comes back by contact with itself, and by nothing else",
         "src/cluster/membership.c",
-        "        bool holds = standing_beats(said, member_standing(who));\n",
-        "        bool holds = standing_beats(said, member_standing(who)) || (!said.left && !counted);\n"),
+        "        bool wins = membership_status_wins(status, membership_status_of(peer));\n",
+        "        bool wins = membership_status_wins(status, membership_status_of(peer)) || (!status.left && !was_"
+        "active);\n"),
     Mutant(
         "return_in_the_old_epoch",
         "contact with a member that had left begins an epoch, which beats all that others say",
         "src/cluster/membership.c",
-        "        said.epoch = who->epoch + !member_counts(who);\n",
-        "        said.epoch = who->epoch;\n"),
+        "        status.epoch = peer->epoch + !member_is_active(peer);\n",
+        "        status.epoch = peer->epoch;\n"),
     Mutant(
         "claim_counts_as_the_write",
         "a peer is counted for a write once it has the counter, not once it knows of a later seq",
         "src/node/replication/acks.c",
-        "return m->checked && l->acks.whole >= mark.seq;\n",
+        "return m->checked && l->acks.covered >= mark.seq;\n",
         "return m->checked && m->confirmed >= mark.seq;\n",
         always=("SLOW",), large=True),
     Mutant(
         "leave_before_it_is_safe",
         "a node leaves when peers have its entries on disk, not when they have heard of them",
-        "src/node/peers/orders.c",
-        "(claim_fits(&claim) && claim.durable >= seq && is_alike(n, l, replica))",
-        "(claim_fits(&claim) && claim.known >= seq && is_alike(n, l, replica))",
+        "src/node/peers/admin_requests.c",
+        "(digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica))",
+        "(digest_entry_matches(&peer) && peer.known >= seq && has_same_entries(n, l, replica))",
         always=("LEAVE", "SYNC_STALLS"),
         nodes=2),
     Mutant(
         "paused_node_judges",
         "a node that stood still judges nobody before it has listened for a whole timeout",
         "src/node/node.c",
-        "    roster_forgive(n, now_ms);\n",
+        "    roster_restart_timeouts(n, now_ms);\n",
         "    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;\n"),
     Mutant(
         "accused_is_asked",
         "before a silent member counts as down, others are asked whether they hear it",
         "src/node/peers/roster.c",
-        "        if (l->stage != LINK_TALKING || l->member == about) continue;\n",
-        "        if (l->stage != LINK_TALKING || l->member != about) continue;\n"),
+        "        if (l->stage != LINK_ESTABLISHED || l->member == about) continue;\n",
+        "        if (l->stage != LINK_ESTABLISHED || l->member != about) continue;\n"),
     Mutant(
         "verdict_before_the_answers",
         "who was asked has time to answer before there is a verdict",
@@ -794,14 +807,14 @@ MUTANTS = (
         "receipt_not_reassigned",
         "receipts follow their incarnation to a new replica",
         "src/node/ids/receipt_sync.c",
-        "incarnations_reassigned_id(&log->writer, log->nonce)",
+        "incarnations_reassigned_id(&log->writer, log->incarnation_id)",
         "log->writer",
         scenario="SIM-25c"),
     Mutant(
         "cleared_duplicate_counts",
         "a duplicate that a reset cleared is not subtracted",
         "src/keyspace/receipts/effect.c",
-        "if (base.seq > data.seq || (",
+        "if (baseline.seq > data.seq || (",
         "if ((",
         scenario="SIM-25"),
     Mutant(

@@ -49,8 +49,8 @@ GC_MUTANTS = (
         "earlier_incarnations_wait",
         "earlier incarnations are finalized without delay",
         "src/node/replication/finalize.c",
-        "    if (incarnations_have_provisional(history, 0, n->boot_start))\n",
-        "    if (incarnations_have_provisional(history, 0, n->boot_start) && has_listened(n))\n",
+        "    if (incarnations_have_provisional(history, 0, n->incarnation_start))\n",
+        "    if (incarnations_have_provisional(history, 0, n->incarnation_start) && has_listened(n))\n",
         scenario="SIM-50d"),
     Mutant(
         "unverified_vote_skipped",
@@ -77,7 +77,7 @@ GC_MUTANTS = (
         "complete_after_any_delta",
         "a delta that omits entries does not make a copy complete",
         "src/node/gc/checkpoint.c",
-        "head->count == head->to - head->from",
+        "header->count == header->to - header->from",
         "true",
         scenario="SIM-8h"),
     Mutant(
@@ -105,22 +105,22 @@ GC_MUTANTS = (
         "horizon_not_inherited",
         "a node takes over the GC horizon of its source",
         "src/node/gc/horizon.c",
-        "    replicas_raise_gc_horizon(n->replicas, replica, floor);\n",
+        "    replicas_raise_gc_horizon(n->replicas, replica, gc_horizon);\n",
         "",
         scenario="SIM-60c"),
     Mutant(
         "collected_entries_accepted",
         "a node refuses entries that it has collected",
         "src/node/gc/horizon.c",
-        "item->head.from >= collected",
-        "item->head.to >= collected",
+        "item->header.from >= collected",
+        "item->header.to >= collected",
         scenario="SIM-60"),
     Mutant(
         "live_entries_reported",
         "a peer reports only entries that it lacks",
         "src/keyspace/gc/discard.c",
         "if (held.seq == 0) return true;",
-        "if (held.seq <= version.seq) return true;",
+        "if (held.seq <= queried.seq) return true;",
         scenario="SIM-60c"),
     Mutant(
         "stable_beyond_complete",
@@ -168,7 +168,7 @@ GC_MUTANTS = (
         "retired_owner_keeps_id",
         "an owner whose entries were retired takes a new id",
         "src/node/gc/reconcile.c",
-        "fork_rotate(n);",
+        "divergence_rotate(n);",
         "return;",
         scenario="SIM-70c"),
     Mutant(
@@ -231,7 +231,7 @@ GC_MUTANTS = (
         "unverified_keeps_id",
         "a node that cannot verify an excused member takes a new id",
         "src/node/replication/finalize.c",
-        "needs_new_id(n)) fork_rotate(n);",
+        "needs_new_id(n)) divergence_rotate(n);",
         "needs_new_id(n)) return;",
         scenario="SIM-50e"),
     Mutant(
@@ -272,7 +272,7 @@ GC_MUTANTS = (
     Mutant(
         "handover_to_stale_peer",
         "a node does not leave while its peers still hold collected entries",
-        "src/node/peers/orders.c",
+        "src/node/peers/admin_requests.c",
         "        if (resync_peer_is_stale(n, l, replica)) continue;\n",
         "",
         scenario="SIM-50q"),
@@ -281,7 +281,7 @@ GC_MUTANTS = (
         "GC waits until a returning member has removed what was collected without it",
         "src/node/gc/resync.c",
         "if (!link_is_present(n, l) || l->resync.is_peer_current) continue;",
-        "if (l->stage != LINK_TALKING || l->id > 0) continue;",
+        "if (l->stage != LINK_ESTABLISHED || l->id > 0) continue;",
         scenario="SIM-50z"),
     Mutant(
         "peer_not_awaited_after_removal",
@@ -294,8 +294,8 @@ GC_MUTANTS = (
         "resync_skips_ttls",
         "a stale entry with a TTL is removed too, since its counter may have been deleted",
         "src/node/gc/reconcile.c",
-        "share->entry.seq > 0 && ",
-        "share->entry.seq > 0 && !extras_have_ttl(share->entry.extras) && ",
+        "re->entry.seq > 0 && ",
+        "re->entry.seq > 0 && !extras_have_ttl(re->entry.extras) && ",
         scenario="SIM-70c"),
     Mutant(
         "cut_before_commit",
@@ -336,8 +336,8 @@ GC_MUTANTS = (
         "resync_skips_values",
         "an entry that holds only a SET is not a tombstone",
         "src/node/gc/reconcile.c",
-        "entry_is_tombstone(&share->entry)",
-        "share->entry.net == 0",
+        "entry_is_tombstone(&re->entry)",
+        "re->entry.net == 0",
         scenario="SIM-50h"),
     Mutant(
         "decrements_count_as_empty",
@@ -364,9 +364,8 @@ GC_MUTANTS = (
         "query_omits_entries",
         "a reconciliation asks about all entries of a counter",
         "src/node/gc/reconcile.c",
-        "if (!is_queryable(q, share)) continue;",
-        "if (!is_queryable(q, share) ||"
-        " share->entry.seq > q->link->digest.claims[share->replica].collected) continue;",
+        "if (!is_queryable(q, re)) continue;",
+        "if (!is_queryable(q, re) || re->entry.seq > q->link->digest.entries[re->replica].collected) continue;",
         scenario="SIM-60f"),
     Mutant(
         "probation_never_grows",

@@ -2,7 +2,7 @@
 #include "sim/exact/exact.h"
 
 #include "node/context.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 #include "sim/exact/worker.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/bad_link.h"
@@ -155,7 +155,7 @@ static void inject_one(struct exact *e)
     if (fault == INJECT_BREAK)
         sim_break_links(s, node, (node + 1 + sim_random(s, nodes - 2)) % nodes);
     else if (fault == INJECT_ROTATE)
-        fork_rotate(sim_node(s, node));
+        divergence_rotate(sim_node(s, node));
     else if (fault == INJECT_PARTITION)
         partition(e, node, length_ms);
     else if (fault == INJECT_BAD_LINK && nodes > 2 && !linearizability_is_partitioned(&e->history))
@@ -279,7 +279,7 @@ void scenario_exact_with_rotations(uint64_t seed, struct tally *tally)
     e.loads[0].think_ms_max = e.loads[1].think_ms_max = 2;
     for (uint32_t round = 0; round < 10; round++) {
         serve(&e, WAIT_MS_MAX);
-        fork_rotate(sim_node(e.sim, 1));
+        divergence_rotate(sim_node(e.sim, 1));
     }
     serve(&e, WAIT_MS_MAX);
     sim_free(e.sim);

@@ -33,14 +33,15 @@ static bool invoice(struct billing *b, uint32_t node, bool is_busy)
     if (!m->up || m->paused) return false;
     snprintf(end, sizeof end, "%" PRIu64, b->from_ms + BILLED_DAYS * DAY_MS);
     sim_event(s, node,
-              &(struct event){ .kind = EVENT_ORDER, .as.order = { ORDER_CONFIRM, ORDER_CONFIRM, bytes_of_text(end) } });
+              &(struct event){ .kind = EVENT_ADMIN_REQUEST,
+                               .as.admin = { ADMIN_CONFIRM, ADMIN_CONFIRM, bytes_of_text(end) } });
     while (m->up && m->incarnation == incarnation && m->admin_replies == replies) {
         scenario_expect(s, sim_now_ms(s) < requested_ms + 3000, "a confirmation is answered in time");
         if (is_busy && draw(b, 100) == 0) recording_act(b);
         sim_run_ms(s, 1);
     }
     return m->up && m->incarnation == incarnation &&
-           billing_check(b, node, m->admin_result == ORDER_RESULT_DONE ? requested_ms : 0);
+           billing_check(b, node, m->admin_result == ADMIN_RESULT_DONE ? requested_ms : 0);
 }
 
 /* Faults */

@@ -262,7 +262,7 @@ void oracle_append(struct sim *s, uint32_t node, const struct action *action)
     for (uint32_t i = 0; i < action->as.append.count; i++) {
         const struct record *r = &action->as.append.records[i];
         struct bytes bytes = bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip);
-        if (r->kind == RECORD_BOOT) append_incarnation(s, node, bytes, a->number);
+        if (r->kind == RECORD_INCARNATION) append_incarnation(s, node, bytes, a->number);
         if (r->kind == RECORD_OWN) append_own(s, node, bytes, a);
         if (r->kind == RECORD_PEER) append_peer(s, node, bytes, a);
         if (r->kind == RECORD_DISCARDS) append_discards(s, node, bytes, a);
@@ -454,7 +454,7 @@ static void check_history_limits(struct sim *s, uint32_t node)
     const struct incarnation_history *history = replicas_history(node_replicas(n), cell_own(node_keyspace(n)));
     uint32_t provisional = 0;
     for (uint32_t i = 0; i < history->count; i++) provisional += history->incarnations[i].start >= history->finalized;
-    if (history->count > ROTATION_BOOTS_MAX || provisional > ROTATION_PROVISIONAL_MAX)
+    if (history->count > ROTATION_INCARNATIONS_MAX || provisional > ROTATION_PROVISIONAL_MAX)
         oracle_fail(s, node, "SETTLED", "its replica has %u incarnations, %u of them provisional", history->count,
                     provisional);
 }

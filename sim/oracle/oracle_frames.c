@@ -40,7 +40,7 @@ static void check_digest(struct sim *s, uint32_t node, struct bytes body)
                         "origin %u is reported as known to %llu, durable to %llu; it is %llu and %llu", origin,
                         (unsigned long long)item.known, (unsigned long long)item.durable,
                         (unsigned long long)l->versions[origin], (unsigned long long)l->durable[origin]);
-        oracle_check_incarnation_id(s, node, origin, item.nonce, item.known);
+        oracle_check_incarnation_id(s, node, origin, item.incarnation_id, item.known);
     }
 }
 

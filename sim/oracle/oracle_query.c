@@ -79,7 +79,7 @@ static void request(struct sim *s, uint32_t node)
     q->deadline_ms = sim_node_ms(s, node) + QUERY_TIMEOUT_MS;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+        if (l->stage != LINK_ESTABLISHED) continue;
         const bool is_asked = open < QUERIES_MAX && l->is_greeted && node_may_answer(l);
         q->peers[q->peers_count++] =
             (struct connected_peer){ l->id, node_named(s, bytes_of_text(link_name(n, l))), .is_asked = is_asked };
@@ -90,8 +90,8 @@ static void request(struct sim *s, uint32_t node)
     sim_event(
         s, node,
         &(struct event){
-            .kind = EVENT_ORDER,
-            .as.order = { .kind = ORDER_QUERY, .ticket = q->ticket, .name = bytes_of(question, sizeof question) } });
+            .kind = EVENT_ADMIN_REQUEST,
+            .as.admin = { .kind = ADMIN_QUERY, .ticket = q->ticket, .name = bytes_of(question, sizeof question) } });
 }
 
 void oracle_query_request(struct sim *s, uint32_t node)
@@ -126,17 +126,17 @@ static void check_none_is_missing(struct sim *s, uint32_t node, const struct ope
         struct buffer answer = { 0 };
         const bool answers = write_answer(q->ticket, peer->node, &answer);
         buffer_release(&answer);
-        if (answers && peer->is_asked && !peer->has_answered && l && l->stage == LINK_TALKING)
+        if (answers && peer->is_asked && !peer->has_answered && l && l->stage == LINK_ESTABLISHED)
             oracle_fail(s, node, "QUERY", "query %" PRIu64 " does not wait for n%u", q->ticket, peer->node);
     }
 }
 
 void oracle_query_ended(struct sim *s, uint32_t node, const struct action *action)
 {
-    const struct shared *answers = action->as.ordered.answers;
+    const struct shared *answers = action->as.admin_reply.answers;
     struct open_query **at = &sim_machine(s, node)->queries.first;
-    while (*at && (*at)->ticket != action->as.ordered.ticket) at = &(*at)->next;
-    if (!*at) oracle_fail(s, node, "QUERY", "query %" PRIu64 " ends, but is not open", action->as.ordered.ticket);
+    while (*at && (*at)->ticket != action->as.admin_reply.ticket) at = &(*at)->next;
+    if (!*at) oracle_fail(s, node, "QUERY", "query %" PRIu64 " ends, but is not open", action->as.admin_reply.ticket);
     struct open_query *q = *at;
     struct reader in;
     reader_init(&in, answers ? bytes_of(answers->ptr, answers->len) : bytes_of("", 0));

@@ -132,7 +132,7 @@ void votes_record(struct sim *s, uint32_t node, uint64_t append, uint8_t kind, s
 {
     struct machine *m = sim_machine(s, node);
     struct block_reader reader;
-    if (kind == RECORD_PLEDGES) record_votes(s, node, append, record);
+    if (kind == RECORD_VOTES) record_votes(s, node, append, record);
     if (kind != RECORD_OWN && kind != RECORD_PEER) return;
     if (block_open(&reader, record) != ERR_OK) return; /* other checks report that */
     const struct block_header *header = &reader.header;

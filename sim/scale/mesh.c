@@ -132,7 +132,7 @@ static void execute_action(struct mesh *m, uint32_t node, struct action *a)
         break;
     case ACTION_ROTATE:
     case ACTION_SNAPSHOT:
-    case ACTION_ORDERED:
+    case ACTION_ADMIN_REPLY:
     case ACTION_ACKED:
     case ACTION_STOPPED:
         break;
@@ -311,7 +311,7 @@ static struct node *core_new(struct mesh *m, uint32_t node)
                                     .shards = 4,
                                     .hash_seed = random_u64(&m->random),
                                     .random_seed = random_u64(&m->random),
-                                    .nonce = random_u64(&m->random) | 1,
+                                    .incarnation_id = random_u64(&m->random) | 1,
                                     .replica = m->members[node].replica,
                                     .stats = &m->members[node].stats };
     struct node *made;

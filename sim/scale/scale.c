@@ -207,7 +207,7 @@ static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
         for (uint32_t c = 0; c < MESH_COUNTERS; c++) {
             if (member->touched_ms[c] >= since_ms) bytes += entry_bytes(member->nets[c]);
         }
-        if (bytes > 0) half[i >= lower] += bytes + BLOCK_HEADER_BYTES + FRAME_HEAD_BYTES;
+        if (bytes > 0) half[i >= lower] += bytes + BLOCK_HEADER_BYTES + FRAME_HEADER_BYTES;
     }
     if (b->plan.real < b->m->nodes) return half[1];
     return half[0] * (b->m->nodes - lower) + half[1] * lower;

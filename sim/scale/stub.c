@@ -76,9 +76,9 @@ static void put_digest_entry(struct mesh *m, struct buffer *body, uint32_t node)
     const struct played *p = m->members[node].stub_peer;
     if (p->advertised > 0) {
         item.known = item.durable = p->advertised;
-        item.nonce = p->incarnation_id;
+        item.incarnation_id = p->incarnation_id;
         item.finalized = item.voted = 1;
-        item.print = p->writes[p->advertised].fingerprint;
+        item.fingerprint = p->writes[p->advertised].fingerprint;
     }
     digest_put(body, &item);
 }
@@ -88,7 +88,7 @@ static void put_confirmation(struct mesh *m, struct buffer *body, struct played 
     struct digest_item item = { .replica = m->members[0].replica };
     if (p->received > 0) {
         item.known = item.durable = p->received;
-        item.nonce = p->peer_incarnation_id;
+        item.incarnation_id = p->peer_incarnation_id;
         item.finalized = item.voted = 1;
     }
     digest_put(body, &item);
@@ -131,7 +131,7 @@ static void greet(struct mesh *m, uint32_t node)
                                          .cluster = bytes_of_text("scale"),
                                          .node = bytes_of_text(name),
                                          .replica = m->members[node].replica,
-                                         .nonce = p->incarnation_id,
+                                         .incarnation_id = p->incarnation_id,
                                          .reads_scoped = true });
     send_frame(m, p, FRAME_HELLO, &hello);
     digest_begin(&digest, true);
@@ -174,10 +174,10 @@ static void on_first_digest(struct mesh *m, uint32_t node, struct bytes body)
 static void on_range_requests(struct mesh *m, uint32_t node, struct bytes body)
 {
     struct reader items;
-    struct want request;
-    REQUIRE(wants_read(body, &items) == ERR_OK);
-    while (want_next(&items, &request)) {
-        if (want_is_options(&request) || request.from == WANT_NO_MORE) continue;
+    struct range_request request;
+    REQUIRE(range_requests_read(body, &items) == ERR_OK);
+    while (range_request_next(&items, &request)) {
+        if (range_request_is_options(&request) || request.from == RANGE_REQUEST_CANCEL) continue;
         uint32_t owner = 1;
         while (owner < m->nodes && !id128_equal(&m->members[owner].replica, &request.replica)) owner++;
         /* The measured node requests only what a stub has advertised. */
@@ -198,7 +198,7 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     switch (frame.kind) {
     case FRAME_HELLO:
         REQUIRE(hello_read(frame.body, &hello) == ERR_OK);
-        p->peer_incarnation_id = hello.nonce;
+        p->peer_incarnation_id = hello.incarnation_id;
         p->has_digest = false;
         greet(m, node);
         break;
@@ -211,7 +211,7 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     case FRAME_BLOCK:
         on_block(p, frame.body);
         break;
-    case FRAME_WANT:
+    case FRAME_RANGE_REQUEST:
         on_range_requests(m, node, frame.body);
         break;
     case FRAME_BARRIER:
@@ -230,11 +230,11 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     case FRAME_ASK:
     case FRAME_HEARD:
     case FRAME_GOODBYE:
-    case FRAME_TRAIL:
+    case FRAME_HISTORY:
     case FRAME_LEAVE:
-    case FRAME_CUT:
-    case FRAME_FLOORS:
-    case FRAME_SPREAD:
+    case FRAME_STABLE:
+    case FRAME_HORIZONS:
+    case FRAME_REPLICATED:
         break;
     }
 }

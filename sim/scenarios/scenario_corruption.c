@@ -198,7 +198,7 @@ static void corrupt_reassignment_record(struct sim *s, uint32_t node)
     oracle_corrupted(s, node);
     for (uint32_t attempt = 0; attempt < 100; attempt++) {
         scenario_expect(s, disk_pick(sim_disk(s, node), random_u64(&s->random), name, &bytes), "the disk has files");
-        if (corrupt_record(sim_disk(s, node), name, RECORD_SPLIT)) return;
+        if (corrupt_record(sim_disk(s, node), name, RECORD_REASSIGNMENT)) return;
     }
     scenario_expect(s, false, "the journal records the reassignment");
 }

@@ -102,14 +102,14 @@ void scenario_deleted_under_load(uint64_t seed, struct tally *tally)
 void scenario_leave_with_a_dead_nodes_entries(uint64_t seed, struct tally *tally)
 {
     struct sim *s = begin_partial_transfer(seed, tally);
-    enum order_result result = ORDER_RESULT_UNSAFE;
+    enum admin_result result = ADMIN_RESULT_UNSAFE;
     sim_lose_disk(s, 0);
     sim_run_ms(s, 6000); /* n1 has noticed */
     sim_heal_all(s);
     scenario_expect(s, sim_run_until(s, scenario_all_met, 60000), "the two meet");
     sim_leave(s, 1);
     for (uint32_t i = 0; i < 2000 && !sim_admin_result(s, 1, &result); i++) sim_run_ms(s, 10);
-    scenario_expect(s, result != ORDER_RESULT_DONE || sim_value(s, 2, "c") == 1,
+    scenario_expect(s, result != ADMIN_RESULT_DONE || sim_value(s, 2, "c") == 1,
                     "entries that only it held are not lost");
     scenario_end(s);
 }

@@ -20,11 +20,11 @@ static struct sim *begin(struct sim_options options, struct tally *tally)
     return s;
 }
 
-/* MEMBER_NOBODY if the link is direct or missing. */
+/* MEMBER_NONE if the link is direct or missing. */
 static uint32_t relay_of(struct sim *s, uint32_t node, uint32_t peer)
 {
     const struct view *view = sim_view(s, node);
-    uint32_t relay = MEMBER_NOBODY;
+    uint32_t relay = MEMBER_NONE;
     for (uint32_t i = 0; i < s->options.nodes; i++) { /* the view is sorted by name, and so by number */
         if (strcmp(view->members[peer].relay, sim_machine(s, i)->name) == 0) relay = i;
     }
@@ -34,7 +34,7 @@ static uint32_t relay_of(struct sim *s, uint32_t node, uint32_t peer)
 
 static bool is_relayed(struct sim *s, uint32_t a, uint32_t b)
 {
-    return relay_of(s, a, b) != MEMBER_NOBODY && relay_of(s, a, b) == relay_of(s, b, a);
+    return relay_of(s, a, b) != MEMBER_NONE && relay_of(s, a, b) == relay_of(s, b, a);
 }
 
 static uint32_t notices(const struct sim *s, enum notice_kind kind)
@@ -73,7 +73,7 @@ void scenario_bad_link_is_masked(uint64_t seed, struct tally *tally)
     bad_link_end(s, &link);
     run_with_stable_routing(s, &link, 5000);
     sim_run_ms(s, RETURNED_MS);
-    scenario_expect(s, relay_of(s, link.a, link.b) == MEMBER_NOBODY, "the healthy link is used again");
+    scenario_expect(s, relay_of(s, link.a, link.b) == MEMBER_NONE, "the healthy link is used again");
     scenario_expect(s, notices(s, NOTICE_PEER_DOWN) + notices(s, NOTICE_PEER_INDIRECT) == 0, "no peer was ever lost");
     scenario_end(s);
 }

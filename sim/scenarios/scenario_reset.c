@@ -378,7 +378,7 @@ static bool has_received_gc_horizons(struct sim *s)
 {
     const struct node *n = sim_node(s, 3);
     for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->digest.heard_whole) return true;
+        if (n->links[i]->digest.received_full) return true;
     }
     return false;
 }

@@ -194,7 +194,7 @@ static uint64_t sum_of_replay(struct sim *s, const struct kept_records *all, uin
                                     .shards = 4,
                                     .hash_seed = 1,
                                     .random_seed = 1,
-                                    .nonce = 1,
+                                    .incarnation_id = 1,
                                     .replica = { { 1 } },
                                     .stats = &stats };
     struct node *n;

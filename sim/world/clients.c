@@ -401,29 +401,29 @@ void sim_seed(struct sim *s, uint32_t node, const char *address)
 
 /* --- admin requests --- */
 
-static void send_admin_request(struct sim *s, uint32_t node, enum order_kind kind, const char *name)
+static void send_admin_request(struct sim *s, uint32_t node, enum admin_request_kind kind, const char *name)
 {
-    struct event event = { .kind = EVENT_ORDER };
+    struct event event = { .kind = EVENT_ADMIN_REQUEST };
     sim_machine(s, node)->admin_replies = 0;
     oracle_removes_member(s);
-    event.as.order.kind = kind;
-    event.as.order.ticket = kind;
-    event.as.order.name = bytes_of_text(name);
+    event.as.admin.kind = kind;
+    event.as.admin.ticket = kind;
+    event.as.admin.name = bytes_of_text(name);
     sim_event(s, node, &event);
 }
 
 void sim_forget(struct sim *s, uint32_t node, const char *member)
 {
     oracle_forgets(s, node, member);
-    send_admin_request(s, node, ORDER_FORGET, member);
+    send_admin_request(s, node, ADMIN_FORGET, member);
 }
 
 void sim_leave(struct sim *s, uint32_t node)
 {
-    send_admin_request(s, node, ORDER_LEAVE, "");
+    send_admin_request(s, node, ADMIN_LEAVE, "");
 }
 
-bool sim_admin_result(const struct sim *s, uint32_t node, enum order_result *ret_result)
+bool sim_admin_result(const struct sim *s, uint32_t node, enum admin_result *ret_result)
 {
     *ret_result = sim_machine(s, node)->admin_result;
     return sim_machine(s, node)->admin_replies > 0;

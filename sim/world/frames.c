@@ -40,14 +40,15 @@ static bool occurs(struct sim *s, uint32_t per_10000)
 static bool has_options(struct bytes body)
 {
     struct reader items;
-    struct want request;
-    return wants_read(body, &items) == ERR_OK && want_next(&items, &request) && want_is_options(&request);
+    struct range_request request;
+    return range_requests_read(body, &items) == ERR_OK && range_request_next(&items, &request) &&
+           range_request_is_options(&request);
 }
 
 static bool may_tamper_with(const struct frame *frame)
 {
     switch (frame->kind) {
-    case FRAME_WANT:
+    case FRAME_RANGE_REQUEST:
         return !has_options(frame->body);
     case FRAME_BLOCK:
     case FRAME_LZ4:
@@ -56,7 +57,7 @@ static bool may_tamper_with(const struct frame *frame)
     case FRAME_ASK:
     case FRAME_HEARD:
     case FRAME_PONG:
-    case FRAME_TRAIL:
+    case FRAME_HISTORY:
         return true;
     case FRAME_BARRIER:
     case FRAME_RECEIPTS:
@@ -72,9 +73,9 @@ static bool may_tamper_with(const struct frame *frame)
     case FRAME_PING:
     case FRAME_GOODBYE:
     case FRAME_LEAVE:
-    case FRAME_CUT:
-    case FRAME_FLOORS:
-    case FRAME_SPREAD:
+    case FRAME_STABLE:
+    case FRAME_HORIZONS:
+    case FRAME_REPLICATED:
         break;
     }
     return false;

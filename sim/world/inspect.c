@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Read-only access to the simulated nodes, for tests. */
 #include "cluster/frame.h"
-#include "cluster/sweep.h"
+#include "cluster/full_scan.h"
 #include "crdt/replicas.h"
 #include "sim/world/world.h"
 
@@ -52,32 +52,32 @@ uint64_t sim_bytes_sent(const struct sim *s, uint32_t node)
     return sim_machine(s, node)->bytes_sent;
 }
 
-static struct sweep *scan_everything(struct node *n)
+static struct full_scan *scan_everything(struct node *n)
 {
     const struct replicas *replicas = node_replicas(n);
     uint32_t count = replicas_count(replicas) - 1, cap = 0;
-    struct sweep_want *ranges = sim_grow(NULL, &cap, count, sizeof *ranges);
+    struct full_scan_range *ranges = sim_grow(NULL, &cap, count, sizeof *ranges);
     for (uint32_t i = 0; i < count; i++)
-        ranges[i] = (struct sweep_want){ .replica = i + 1, .to = replicas_version(replicas, i + 1)->known };
-    struct sweep *scan;
-    REQUIRE(sweep_new(node_keyspace(n), replicas, ranges, count, &scan) == ERR_OK);
+        ranges[i] = (struct full_scan_range){ .replica = i + 1, .to = replicas_version(replicas, i + 1)->known };
+    struct full_scan *scan;
+    REQUIRE(full_scan_new(node_keyspace(n), replicas, ranges, count, &scan) == ERR_OK);
     free(ranges);
     return scan;
 }
 
 uint64_t sim_bytes_to_fill(struct sim *s, uint32_t node)
 {
-    struct sweep *scan = scan_everything(sim_node(s, node));
+    struct full_scan *scan = scan_everything(sim_node(s, node));
     uint64_t bytes = 0;
     bool walked = false, done = false;
-    while (!walked) REQUIRE(sweep_walk(scan, UINT32_MAX, &walked) == ERR_OK);
+    while (!walked) REQUIRE(full_scan_walk(scan, UINT32_MAX, &walked) == ERR_OK);
     while (!done) {
         struct buffer body = { 0 };
-        REQUIRE(sweep_write_delta(scan, FRAME_BODY_BYTES_GOAL, &body, &done) == ERR_OK);
+        REQUIRE(full_scan_write_delta(scan, FRAME_BODY_BYTES_GOAL, &body, &done) == ERR_OK);
         bytes += body.len;
         buffer_release(&body);
     }
-    sweep_free(scan);
+    full_scan_free(scan);
     return bytes;
 }
 

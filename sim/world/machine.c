@@ -48,12 +48,12 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .retention_ms = s->options.retention_ms,
                                     .is_diskless = m->is_diskless,
                                     .no_relay = !s->options.relays,
-                                    .tidies = s->options.has_gc,
+                                    .gc_enabled = s->options.has_gc,
                                     .shards = SIM_SHARDS,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),
                                     .random_seed = random_u64(&s->random),
-                                    .nonce = random_u64(&s->random) | 1,
+                                    .incarnation_id = random_u64(&s->random) | 1,
                                     .replica = random_id(s),
                                     .stats = &m->stats };
     struct node *made;

@@ -135,14 +135,15 @@ static void execute_action(struct sim *s, uint32_t node, struct action *a)
         record_notice(s, node, &a->as.notice);
         if (a->as.notice.kind == NOTICE_CAUGHT_UP) sim_machine(s, node)->is_newcomer = false;
         break;
-    case ACTION_ORDERED:
-        if (a->as.ordered.ticket >= QUERY_TICKET_FIRST) {
+    case ACTION_ADMIN_REPLY:
+        if (a->as.admin_reply.ticket >= QUERY_TICKET_FIRST) {
             oracle_query_ended(s, node, a);
             break;
         }
         sim_machine(s, node)->admin_replies++;
-        sim_machine(s, node)->admin_result = a->as.ordered.result;
-        if (a->as.ordered.ticket == ORDER_LEAVE && a->as.ordered.result == ORDER_RESULT_DONE) op_log_left(s, node);
+        sim_machine(s, node)->admin_result = a->as.admin_reply.result;
+        if (a->as.admin_reply.ticket == ADMIN_LEAVE && a->as.admin_reply.result == ADMIN_RESULT_DONE)
+            op_log_left(s, node);
         break;
     case ACTION_ACKED:
         oracle_acked(s, node, a->as.acked.ticket, &a->as.acked.acked);
@@ -226,7 +227,7 @@ static const char *event_name(enum event_kind kind)
         [EVENT_LINK_SENT] = "sent",
         [EVENT_LINK_DOWN] = "link down",
         [EVENT_SEED] = "seed",
-        [EVENT_ORDER] = "order",
+        [EVENT_ADMIN_REQUEST] = "order",
         [EVENT_ACK] = "ack",
         [EVENT_ACK_CANCEL] = "ack cancelled",
         [EVENT_STOP] = "stop",

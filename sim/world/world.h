@@ -81,7 +81,7 @@ struct machine {
     struct notice notice_last[NOTICE_COUNT];
     char *peers;
     uint32_t admin_replies;
-    enum order_result admin_result; /* of the last admin request */
+    enum admin_result admin_result; /* of the last admin request */
     /* For oracle_members.c. Times are on the node's clock. */
     struct peer_belief *peer_states; /* by node */
     uint32_t peer_states_cap;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backoff: the wait before the next attempt: min, 2 min, 4 min ... max, each changed by up to 20 % either way so that
- * nodes which lost the same peer do not come back in step. It never gives up. */
+/* backoff: the delay before the next attempt: min, 2 min, 4 min ... max. Each has 20% jitter, so that nodes which lost
+ * the same peer do not redial together. It never gives up. */
 #ifndef QUIPU_CLUSTER_BACKOFF_H
 #define QUIPU_CLUSTER_BACKOFF_H
 
@@ -12,7 +12,7 @@
 
 struct backoff {
     uint32_t ms_min, ms_max;
-    uint32_t failures; /* in a row */
+    uint32_t failures; /* consecutive */
 };
 
 /* Counts a failure and returns the milliseconds to wait. */

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum contact_kind { CONTACT_MEMBER, CONTACT_SEED, CONTACT_STRANGER };
+enum contact_kind { CONTACT_MEMBER, CONTACT_SEED, CONTACT_CANDIDATE };
 
 /* An attempt outside the backoff, whose failure does not lengthen it. */
 enum extra_dial { EXTRA_DIAL_NONE, EXTRA_DIAL_DUE, EXTRA_DIAL_RUNNING };
@@ -17,13 +17,13 @@ enum extra_dial { EXTRA_DIAL_NONE, EXTRA_DIAL_DUE, EXTRA_DIAL_RUNNING };
 struct contact {
     char address[ADDRESS_BYTES_MAX];
     enum contact_kind kind;
-    bool is_seed;               /* also while it is a member's: whoever leaves, seeds are dialled */
+    bool is_seed;               /* stays set when a member has it: seeds are always dialled */
     bool may_merge;             /* named by `join` or by discovery, so the merge guard does not apply */
-    uint64_t resolved_until_ms; /* it is an address of a configured DNS name, and kept until then; 0: it is not */
-    uint32_t member;            /* MEMBER_NOBODY until it answered */
+    uint64_t resolved_until_ms; /* from a configured DNS name, and kept until then; 0: it is not */
+    uint32_t member;            /* MEMBER_NONE until it answers */
     bool reached_self;          /* it answered, and was this node */
     bool is_self;               /* ... and is not dialled again */
-    bool gone;                  /* given up; the place may be used again */
+    bool gone;                  /* abandoned; the slot may be reused */
     link_id link;               /* dialling or up; 0: none */
     uint64_t next_ms;           /* not dialled before */
     struct backoff backoff;

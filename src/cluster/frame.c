@@ -24,15 +24,15 @@ static uint64_t body_checksum(uint8_t kind, struct bytes body)
     return XXH3_64bits_withSeed(body.ptr, body.len, kind);
 }
 
-/* Of length and kind, which are the first five bytes. */
-static uint32_t head_check(const uint8_t *head)
+/* Covers the length and the kind, which are the first five bytes. */
+static uint32_t header_check(const uint8_t *header)
 {
-    return XXH3_64bits(head, 5) & 0xffffff;
+    return XXH3_64bits(header, 5) & 0xffffff;
 }
 
 enum err frame_read(struct bytes input, struct frame *ret_frame, size_t *ret_bytes)
 {
-    if (input.len < FRAME_HEAD_BYTES) return ERR_PARTIAL;
+    if (input.len < FRAME_HEADER_BYTES) return ERR_PARTIAL;
     struct reader r;
     reader_init(&r, input);
     uint32_t len = reader_u32(&r);
@@ -40,36 +40,36 @@ enum err frame_read(struct bytes input, struct frame *ret_frame, size_t *ret_byt
     uint32_t check = reader_u16(&r);
     check |= (uint32_t)reader_u8(&r) << 16;
     uint64_t checksum = reader_u64(&r);
-    if (check != head_check(input.ptr) || !kind_is_known(kind) || len > FRAME_BODY_BYTES_MAX) return ERR_CORRUPT;
+    if (check != header_check(input.ptr) || !kind_is_known(kind) || len > FRAME_BODY_BYTES_MAX) return ERR_CORRUPT;
     if (reader_left(&r) < len) return ERR_PARTIAL;
     struct bytes body = reader_bytes(&r, len);
     if (body_checksum(kind, body) != checksum) return ERR_CORRUPT;
     *ret_frame = (struct frame){ (enum frame_kind)kind, body };
-    *ret_bytes = FRAME_HEAD_BYTES + len;
+    *ret_bytes = FRAME_HEADER_BYTES + len;
     return ERR_OK;
 }
 
-void frame_seal(uint8_t head[FRAME_HEAD_BYTES], enum frame_kind kind, struct bytes body)
+void frame_seal(uint8_t header[FRAME_HEADER_BYTES], enum frame_kind kind, struct bytes body)
 {
     REQUIRE(body.len <= FRAME_BODY_BYTES_MAX);
-    little_endian_store(head, body.len, 4);
-    little_endian_store(head + 4, (uint64_t)kind, 1);
-    little_endian_store(head + 5, head_check(head), 3);
-    little_endian_store(head + 8, body_checksum((uint8_t)kind, body), 8);
+    little_endian_store(header, body.len, 4);
+    little_endian_store(header + 4, (uint64_t)kind, 1);
+    little_endian_store(header + 5, header_check(header), 3);
+    little_endian_store(header + 8, body_checksum((uint8_t)kind, body), 8);
 }
 
 struct shared *frame_new(enum frame_kind kind, struct bytes body)
 {
-    struct shared *s = shared_new(FRAME_HEAD_BYTES + body.len);
+    struct shared *s = shared_new(FRAME_HEADER_BYTES + body.len);
     if (!s) return NULL;
-    if (body.len > 0) memcpy(s->ptr + FRAME_HEAD_BYTES, body.ptr, body.len);
+    if (body.len > 0) memcpy(s->ptr + FRAME_HEADER_BYTES, body.ptr, body.len);
     frame_seal(s->ptr, kind, body);
     return s;
 }
 
 struct shared *frame_compress(struct shared *frame)
 {
-    const struct bytes block = bytes_of(frame->ptr + FRAME_HEAD_BYTES, frame->len - FRAME_HEAD_BYTES);
+    const struct bytes block = bytes_of(frame->ptr + FRAME_HEADER_BYTES, frame->len - FRAME_HEADER_BYTES);
     if (block.len < FRAME_LZ4_BYTES_MIN || block.len > FRAME_LZ4_BYTES_MAX) return shared_hold(frame);
     struct buffer body = { 0 };
     buffer_u32(&body, (uint32_t)block.len);

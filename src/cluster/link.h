@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* link: a connection between two nodes as the core sees it: numbered, ordered, reliable while it lasts, and able to
- * break at any byte. Two implementations: TCP over libuv (net/links.c), and the simulator's network.
+/* link: a connection between two nodes as the core sees it: ordered and reliable, but able to break at any byte. It is
+ * implemented by TCP over libuv (net/links.c) and by the simulator's network.
  *
- * The core never calls a link. It hands out actions (connect, send, close), and hears of events (up, bytes, sent,
- * down); see node.h. Numbers are never used twice: the ones that the core dials are odd, those that come in are even.
- * Every link ends with exactly one down event, also one the core itself closed or could not open. */
+ * The core never calls a link. It emits actions (connect, send, close) and receives events (up, bytes, sent, down); see
+ * node.h. IDs are never reused; outgoing links have odd IDs and incoming links even ones. Every link ends with exactly
+ * one down event, even if the core closed it or it never opened. */
 #ifndef QUIPU_CLUSTER_LINK_H
 #define QUIPU_CLUSTER_LINK_H
 
@@ -31,16 +31,16 @@ enum link_failure {
     LINK_FAILURE_REJECTED,    /* a node answered, but TLS or the peer secret failed */
 };
 
-/* Bytes that go to several links and the journal without being copied. */
+/* A reference-counted buffer, which several links and the journal share without copying. */
 struct shared {
     atomic_uint holders;
     size_t len;
     uint8_t ptr[];
 };
 
-MUST_USE struct shared *shared_new(size_t len); /* one holder; NULL without memory */
+MUST_USE struct shared *shared_new(size_t len); /* with one reference; NULL without memory */
 MUST_USE struct shared *shared_copy(struct bytes bytes);
 struct shared *shared_hold(struct shared *s);
-void shared_drop(struct shared *s); /* frees with the last holder; NULL is fine; any thread */
+void shared_drop(struct shared *s); /* frees on the last reference; accepts NULL; any thread */
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* link_health: what node/peers/link_monitor.h records about the way to a member. It outlasts the member's links. */
+/* link_health: what node/peers/link_monitor.h records about the route to a member. It outlasts the member's links. */
 #ifndef QUIPU_CLUSTER_LINK_HEALTH_H
 #define QUIPU_CLUSTER_LINK_HEALTH_H
 
@@ -35,7 +35,7 @@ struct link_check {
 
 struct link_health {
     struct link_check check;
-    uint64_t switched_ms;     /* when a check last chose another way; 0: never */
+    uint64_t switched_ms;     /* when a check last chose another route; 0: never */
     uint64_t reconnect_by_ms; /* its link has just ended, and it counts as reachable until then; 0: it does not */
     uint64_t port_closed_ms;  /* when the last dial found its port closed; 0: it did not */
     uint64_t direct_ms;       /* when its last direct link came up */

@@ -41,7 +41,7 @@ uint32_t membership_find(const struct membership *m, struct bytes name)
     for (uint32_t i = 0; i < m->members_count; i++) {
         if (name_is(m->members[i].name, name)) return i;
     }
-    return MEMBER_NOBODY;
+    return MEMBER_NONE;
 }
 
 /* Makes room for one more item of an array. */
@@ -65,7 +65,7 @@ static struct contact *contact_find(struct membership *m, struct bytes address)
     return NULL;
 }
 
-static enum err contact_place(struct membership *m, struct contact **ret_contact)
+static enum err contact_allocate(struct membership *m, struct contact **ret_contact)
 {
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         if (m->contacts[i].gone) {
@@ -80,19 +80,19 @@ static enum err contact_place(struct membership *m, struct contact **ret_contact
     return ERR_OK;
 }
 
-static uint32_t strangers_count(const struct membership *m)
+static uint32_t candidates_count(const struct membership *m)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < m->contacts_count; i++)
-        count += !m->contacts[i].gone && m->contacts[i].kind == CONTACT_STRANGER;
+        count += !m->contacts[i].gone && m->contacts[i].kind == CONTACT_CANDIDATE;
     return count;
 }
 
-/* A member that left is nobody to whoever dials its address. */
-static uint32_t find_counting(const struct membership *m, struct bytes name)
+/* A member that has left is not associated with its address. */
+static uint32_t find_active(const struct membership *m, struct bytes name)
 {
     uint32_t found = membership_find(m, name);
-    return found != MEMBER_NOBODY && member_counts(&m->members[found]) ? found : MEMBER_NOBODY;
+    return found != MEMBER_NONE && member_is_active(&m->members[found]) ? found : MEMBER_NONE;
 }
 
 enum err membership_contact(struct membership *m, struct bytes address, enum contact_kind kind, uint64_t now_ms)
@@ -100,19 +100,19 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
     REQUIRE(address_is_valid(address));
     struct contact *c = contact_find(m, address);
     if (c) {
-        /* Somebody says that it is there: no need to wait out the delay. */
+        /* The address was just reported, so skip the backoff. */
         if (c->link == 0 && c->next_ms > now_ms) c->next_ms = now_ms;
         if (kind < c->kind) c->kind = kind;
         c->is_seed |= kind == CONTACT_SEED;
         c->error[0] = '\0';
         return ERR_OK;
     }
-    if (kind == CONTACT_STRANGER && strangers_count(m) >= STRANGERS_MAX) return ERR_TOO_LONG;
-    enum err err = contact_place(m, &c);
+    if (kind == CONTACT_CANDIDATE && candidates_count(m) >= CANDIDATES_MAX) return ERR_TOO_LONG;
+    enum err err = contact_allocate(m, &c);
     if (err != ERR_OK) return err;
     *c = (struct contact){ .kind = kind,
                            .is_seed = kind == CONTACT_SEED,
-                           .member = find_counting(m, address),
+                           .member = find_active(m, address),
                            .next_ms = now_ms,
                            .backoff = { m->backoff_ms_min, m->backoff_ms_max, 0 } };
     name_set(c->address, address);
@@ -121,7 +121,7 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
 
 enum err membership_invite(struct membership *m, struct bytes address, uint64_t now_ms)
 {
-    const enum err err = membership_contact(m, address, CONTACT_STRANGER, now_ms);
+    const enum err err = membership_contact(m, address, CONTACT_CANDIDATE, now_ms);
     if (err == ERR_OK) contact_find(m, address)->may_merge = true;
     m->version++; /* the outcome of an earlier attempt must leave the view at once */
     return err;
@@ -129,7 +129,7 @@ enum err membership_invite(struct membership *m, struct bytes address, uint64_t 
 
 enum err membership_resolved(struct membership *m, struct bytes address, uint64_t now_ms)
 {
-    const enum err err = membership_contact(m, address, CONTACT_STRANGER, now_ms);
+    const enum err err = membership_contact(m, address, CONTACT_CANDIDATE, now_ms);
     if (err == ERR_OK) contact_find(m, address)->resolved_until_ms = now_ms + RESOLVED_KEPT_MS;
     return err;
 }
@@ -154,10 +154,10 @@ bool membership_is_refused(const struct membership *m)
     return false;
 }
 
-bool membership_is_somebody_away(const struct membership *m)
+bool membership_has_unlinked(const struct membership *m)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {
-        if (member_counts(&m->members[i]) && m->members[i].link == 0) return true;
+        if (member_is_active(&m->members[i]) && m->members[i].link == 0) return true;
     }
     return false;
 }
@@ -165,15 +165,15 @@ bool membership_is_somebody_away(const struct membership *m)
 bool membership_has_members(const struct membership *m)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {
-        if (member_counts(&m->members[i])) return true;
+        if (member_is_active(&m->members[i])) return true;
     }
     return false;
 }
 
 bool membership_is_unreached(const struct membership *m, const struct contact *c)
 {
-    if (c->gone || !c->is_seed || c->reached_self || c->member != MEMBER_NOBODY) return false;
-    return membership_find(m, bytes_of_text(c->address)) == MEMBER_NOBODY;
+    if (c->gone || !c->is_seed || c->reached_self || c->member != MEMBER_NONE) return false;
+    return membership_find(m, bytes_of_text(c->address)) == MEMBER_NONE;
 }
 
 bool membership_is_alone(const struct membership *m)
@@ -185,119 +185,119 @@ bool membership_is_alone(const struct membership *m)
     return true;
 }
 
-/* Whatever explained its absence is out of date. */
-static void member_returned(struct member *who)
+/* Clears the state that explained its absence. */
+static void member_returned(struct member *peer)
 {
-    who->successor = 0;
-    who->has_shut_down = who->has_no_listener = false;
+    peer->successor = 0;
+    peer->has_shut_down = peer->has_no_listener = false;
 }
 
 static void member_changed(struct membership *m, uint32_t member)
 {
-    m->members[member].told_as = ++m->told_as;
+    m->members[member].gossip_seq = ++m->gossip_seq;
     m->version++;
 }
 
-/* From now on it counts, in state joining, and is dialled. */
-static enum err member_rise(struct membership *m, uint32_t member, uint64_t now_ms)
+/* Makes the member active, in state joining, and schedules a dial. */
+static enum err member_activate(struct membership *m, uint32_t member, uint64_t now_ms)
 {
-    struct member *who = &m->members[member];
-    struct bytes name = bytes_of_text(who->name);
+    struct member *peer = &m->members[member];
+    struct bytes name = bytes_of_text(peer->name);
     enum err err = membership_contact(m, name, CONTACT_MEMBER, now_ms);
     if (err != ERR_OK) return err;
     contact_find(m, name)->member = member;
-    who->state = MEMBER_JOINING;
-    who->heard_ms = who->asked_ms = who->added_ms = now_ms;
-    member_returned(who);
+    peer->state = MEMBER_JOINING;
+    peer->heard_ms = peer->asked_ms = peer->added_ms = now_ms;
+    member_returned(peer);
     return ERR_OK;
 }
 
-/* From now on it does not. Only what the operator or discovery names is dialled still, as nobody's. */
-static void member_strike(struct membership *m, uint32_t member)
+/* Marks the member as left. Its address is still dialled only if it is a seed. */
+static void member_remove(struct membership *m, uint32_t member)
 {
-    struct member *who = &m->members[member];
-    who->state = MEMBER_LEFT;
-    who->asking = who->met = false;
-    who->confirmed = who->lag_since_ms = who->voted = 0;
-    who->checked = false; /* what it brings back may be another history */
+    struct member *peer = &m->members[member];
+    peer->state = MEMBER_LEFT;
+    peer->asking = peer->met = false;
+    peer->confirmed = peer->lag_since_ms = peer->voted = 0;
+    peer->checked = false; /* it may return with a divergent history */
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         struct contact *c = &m->contacts[i];
         if (c->gone || c->member != member) continue;
-        c->member = MEMBER_NOBODY;
+        c->member = MEMBER_NONE;
         c->kind = CONTACT_SEED;
         c->may_merge = false;
         c->gone = !c->is_seed;
     }
 }
 
-static enum err member_new(struct membership *m, struct bytes name, struct standing said, uint64_t now_ms)
+static enum err member_new(struct membership *m, struct bytes name, struct membership_status status, uint64_t now_ms)
 {
     if (m->members_count >= MEMBERS_MAX) return ERR_TOO_LONG;
     enum err err = room_for_one((void **)&m->members, m->members_count, &m->members_cap, sizeof *m->members);
     if (err != ERR_OK) return err;
     uint32_t member = m->members_count;
-    m->members[member] = (struct member){ .state = MEMBER_LEFT, .epoch = said.epoch };
+    m->members[member] = (struct member){ .state = MEMBER_LEFT, .epoch = status.epoch };
     name_set(m->members[member].name, name);
     m->members[member].name_hash = member_name_hash(m->members[member].name);
-    if (!said.left) err = member_rise(m, member, now_ms);
+    if (!status.left) err = member_activate(m, member, now_ms);
     if (err != ERR_OK) return err;
     m->members_count++;
     member_changed(m, member);
     return ERR_OK;
 }
 
-enum err membership_merge(struct membership *m, struct bytes name, struct standing said, uint64_t now_ms,
-                          uint32_t *ret_member, enum news *ret_news)
+enum err membership_merge(struct membership *m, struct bytes name, struct membership_status status, uint64_t now_ms,
+                          uint32_t *ret_member, enum membership_change *ret_change)
 {
     uint32_t member = membership_find(m, name);
-    bool counted = false;
+    bool was_active = false;
     enum err err = ERR_OK;
-    if (member == MEMBER_NOBODY) {
-        err = member_new(m, name, said, now_ms);
+    if (member == MEMBER_NONE) {
+        err = member_new(m, name, status, now_ms);
         member = m->members_count - 1;
     } else {
-        struct member *who = &m->members[member];
-        counted = member_counts(who);
-        bool holds = standing_beats(said, member_standing(who));
-        if (holds && !said.left && !counted) err = member_rise(m, member, now_ms);
-        if (err == ERR_OK && holds) {
-            if (said.left) member_strike(m, member);
-            who->epoch = said.epoch;
+        struct member *peer = &m->members[member];
+        was_active = member_is_active(peer);
+        bool wins = membership_status_wins(status, membership_status_of(peer));
+        if (wins && !status.left && !was_active) err = member_activate(m, member, now_ms);
+        if (err == ERR_OK && wins) {
+            if (status.left) member_remove(m, member);
+            peer->epoch = status.epoch;
             member_changed(m, member);
         }
     }
     if (err != ERR_OK) return err;
-    bool counts = member_counts(&m->members[member]);
+    bool is_active = member_is_active(&m->members[member]);
     *ret_member = member;
-    *ret_news = counts == counted ? NEWS_NONE : counts ? NEWS_NEW : NEWS_LEFT;
+    *ret_change = is_active == was_active ? MEMBERSHIP_UNCHANGED : is_active ? MEMBERSHIP_JOINED : MEMBERSHIP_LEFT;
     return ERR_OK;
 }
 
 enum err membership_admit(struct membership *m, struct bytes name, uint64_t now_ms, uint32_t *ret_member,
-                          enum news *ret_news)
+                          enum membership_change *ret_change)
 {
     uint32_t member = membership_find(m, name);
-    struct standing said = { 0 };
-    if (member != MEMBER_NOBODY) {
-        const struct member *who = &m->members[member];
-        if (!member_counts(who) && who->epoch == UINT32_MAX) return ERR_RANGE;
-        said.epoch = who->epoch + !member_counts(who);
+    struct membership_status status = { 0 };
+    if (member != MEMBER_NONE) {
+        const struct member *peer = &m->members[member];
+        if (!member_is_active(peer) && peer->epoch == UINT32_MAX) return ERR_RANGE;
+        status.epoch = peer->epoch + !member_is_active(peer);
     }
-    return membership_merge(m, name, said, now_ms, ret_member, ret_news);
+    return membership_merge(m, name, status, now_ms, ret_member, ret_change);
 }
 
-bool membership_name_replica(struct membership *m, uint32_t member, const struct id128 *replica)
+bool membership_set_replica(struct membership *m, uint32_t member, const struct id128 *replica)
 {
-    struct member *who = &m->members[member];
-    if (id128_equal(&who->replica, replica)) return false;
-    who->replica = *replica;
+    struct member *peer = &m->members[member];
+    if (id128_equal(&peer->replica, replica)) return false;
+    peer->replica = *replica;
     member_changed(m, member);
     return true;
 }
 
-void membership_dial_extra(struct membership *m, const struct member *who)
+void membership_dial_extra(struct membership *m, const struct member *peer)
 {
-    struct contact *c = contact_find(m, bytes_of_text(who->name));
+    struct contact *c = contact_find(m, bytes_of_text(peer->name));
     if (c && c->link == 0) c->extra_dial = EXTRA_DIAL_DUE;
 }
 
@@ -309,10 +309,10 @@ static uint64_t contact_due_ms(const struct contact *c)
 static bool contact_is_due(const struct membership *m, const struct contact *c, uint64_t now_ms)
 {
     if (c->gone || c->is_self || c->link != 0 || contact_due_ms(c) > now_ms) return false;
-    return c->member == MEMBER_NOBODY || !member_has_direct_link(&m->members[c->member]);
+    return c->member == MEMBER_NONE || !member_has_direct_link(&m->members[c->member]);
 }
 
-/* The first moment at which less than the most was dialled in the second before it. */
+/* The earliest time at which the rate limit allows another dial. */
 static uint64_t dial_allowed_ms(const struct membership *m)
 {
     return m->dials < DIALS_PER_SECOND_MAX ? 0 : m->dialled_ms[m->dials % DIALS_PER_SECOND_MAX] + 1000;
@@ -323,14 +323,14 @@ struct contact *membership_due(struct membership *m, uint64_t now_ms)
     if (now_ms < dial_allowed_ms(m) || m->contacts_count == 0) return NULL;
     /* A random start, so that the budget is not used up by the same contacts each second. */
     uint32_t start = (uint32_t)random_below(m->random, m->contacts_count);
-    struct contact *stranger = NULL;
+    struct contact *candidate = NULL;
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         struct contact *c = &m->contacts[(start + i) % m->contacts_count];
         if (!contact_is_due(m, c, now_ms)) continue;
-        if (c->kind != CONTACT_STRANGER) return c;
-        stranger = c;
+        if (c->kind != CONTACT_CANDIDATE) return c;
+        candidate = c;
     }
-    return stranger;
+    return candidate;
 }
 
 void membership_dialled(struct membership *m, struct contact *c, link_id link, uint64_t now_ms)
@@ -357,7 +357,7 @@ uint64_t membership_dial_ended(struct membership *m, struct contact *c, uint64_t
     if (lived_ms >= HEALTHY_AFTER_MS) backoff_reset(&c->backoff);
     uint64_t delay = backoff_fail(&c->backoff, m->random);
     c->next_ms = now_ms + delay;
-    if (c->kind == CONTACT_STRANGER && c->member == MEMBER_NOBODY && c->backoff.failures >= STRANGER_ATTEMPTS_MAX &&
+    if (c->kind == CONTACT_CANDIDATE && c->member == MEMBER_NONE && c->backoff.failures >= CANDIDATE_ATTEMPTS_MAX &&
         now_ms >= c->resolved_until_ms) {
         c->gone = true;
         return 0;
@@ -367,24 +367,24 @@ uint64_t membership_dial_ended(struct membership *m, struct contact *c, uint64_t
 
 bool membership_linked(struct membership *m, uint32_t member, link_id link, uint64_t now_ms)
 {
-    struct member *who = &m->members[member];
-    REQUIRE(member_counts(who));
-    bool risen = who->state != MEMBER_ALIVE;
-    who->link = link;
-    who->met = who->ever_heard = true;
-    who->asking = false;
-    who->heard_ms = who->contact_ms = now_ms;
-    who->state = MEMBER_ALIVE;
-    member_returned(who);
-    if (risen) m->version++;
-    return risen;
+    struct member *peer = &m->members[member];
+    REQUIRE(member_is_active(peer));
+    bool was_not_alive = peer->state != MEMBER_ALIVE;
+    peer->link = link;
+    peer->met = peer->ever_heard = true;
+    peer->asking = false;
+    peer->heard_ms = peer->contact_ms = now_ms;
+    peer->state = MEMBER_ALIVE;
+    member_returned(peer);
+    if (was_not_alive) m->version++;
+    return was_not_alive;
 }
 
 uint64_t membership_unlinked(struct membership *m, uint32_t member, uint64_t now_ms)
 {
     m->members[member].link = 0;
     struct contact *c = contact_find(m, bytes_of_text(m->members[member].name));
-    /* The link had come in, so no attempt of ours has failed yet: begin the row of waits. */
+    /* The link was incoming, so no dial has failed yet: start the backoff. */
     if (!c || c->link != 0 || c->next_ms > now_ms) return 0;
     backoff_reset(&c->backoff);
     uint64_t delay = backoff_fail(&c->backoff, m->random);
@@ -394,81 +394,81 @@ uint64_t membership_unlinked(struct membership *m, uint32_t member, uint64_t now
 
 void membership_heard(struct membership *m, uint32_t member, uint64_t now_ms)
 {
-    struct member *who = &m->members[member];
-    who->heard_ms = who->contact_ms = now_ms;
-    who->asking = false;
+    struct member *peer = &m->members[member];
+    peer->heard_ms = peer->contact_ms = now_ms;
+    peer->asking = false;
 }
 
-void member_track_lag(struct member *who, uint64_t own, uint64_t now_ms)
+void member_track_lag(struct member *peer, uint64_t own, uint64_t now_ms)
 {
-    if (!member_counts(who) || who->confirmed >= own)
-        who->lag_since_ms = 0;
-    else if (who->lag_since_ms == 0)
-        who->lag_since_ms = now_ms;
-    else if (who->confirmed < who->lag_mark)
+    if (!member_is_active(peer) || peer->confirmed >= own)
+        peer->lag_since_ms = 0;
+    else if (peer->lag_since_ms == 0)
+        peer->lag_since_ms = now_ms;
+    else if (peer->confirmed < peer->lag_mark)
         return;
-    else if (who->lag_mark_ms > who->lag_since_ms)
-        who->lag_since_ms = who->lag_mark_ms; /* under constant writes a healthy peer never confirms everything */
-    who->lag_mark = own;
-    who->lag_mark_ms = now_ms;
+    else if (peer->lag_mark_ms > peer->lag_since_ms)
+        peer->lag_since_ms = peer->lag_mark_ms; /* under constant writes a healthy peer never confirms everything */
+    peer->lag_mark = own;
+    peer->lag_mark_ms = now_ms;
 }
 
 void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms)
 {
-    struct member *who = &m->members[member];
-    who->has_shut_down = true;
-    who->coordination.stopped_ms = now_ms;
-    who->state = MEMBER_DOWN;
-    who->asking = false;
-    who->asked_ms = now_ms;
+    struct member *peer = &m->members[member];
+    peer->has_shut_down = true;
+    peer->coordination.stopped_ms = now_ms;
+    peer->state = MEMBER_DOWN;
+    peer->asking = false;
+    peer->asked_ms = now_ms;
     m->version++;
 }
 
 void membership_port_closed(struct membership *m, uint32_t member, uint64_t at_ms)
 {
-    struct member *who = &m->members[member];
-    m->version += !who->has_no_listener;
-    who->has_no_listener = true;
-    who->coordination.stopped_ms = at_ms;
-    who->health.reconnect_by_ms = 0;
+    struct member *peer = &m->members[member];
+    m->version += !peer->has_no_listener;
+    peer->has_no_listener = true;
+    peer->coordination.stopped_ms = at_ms;
+    peer->health.reconnect_by_ms = 0;
 }
 
 void membership_may_run(struct membership *m, uint32_t member)
 {
-    struct member *who = &m->members[member];
-    m->version += who->has_no_listener;
-    who->has_no_listener = false;
-    who->coordination.stopped_ms = 0;
+    struct member *peer = &m->members[member];
+    m->version += peer->has_no_listener;
+    peer->has_no_listener = false;
+    peer->coordination.stopped_ms = 0;
 }
 
 void membership_vouch(struct membership *m, uint32_t member)
 {
-    struct member *who = &m->members[member];
-    if (who->asking) who->vouched = true;
-    who->removal = (struct removal_timer){ 0 };
+    struct member *peer = &m->members[member];
+    if (peer->asking) peer->vouched = true;
+    peer->removal = (struct removal_timer){ 0 };
 }
 
-void membership_forgive(struct membership *m, uint64_t now_ms)
+void membership_restart_timeouts(struct membership *m, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {
-        struct member *who = &m->members[i];
-        if (who->state == MEMBER_ALIVE || who->state == MEMBER_JOINING) who->heard_ms = now_ms;
-        if (who->state == MEMBER_INDIRECT) who->asked_ms = now_ms; /* links to who hears it may have ended unheard */
-        who->asking = false;
+        struct member *peer = &m->members[i];
+        if (peer->state == MEMBER_ALIVE || peer->state == MEMBER_JOINING) peer->heard_ms = now_ms;
+        if (peer->state == MEMBER_INDIRECT) peer->asked_ms = now_ms; /* the links to its witnesses may have ended */
+        peer->asking = false;
     }
 }
 
-/* When the member is to be asked about, while nobody is being asked; UINT64_MAX: never. */
-static uint64_t ask_at_ms(const struct membership *m, const struct member *who)
+/* When to start the next indirect probe of the member; UINT64_MAX: never. */
+static uint64_t ask_at_ms(const struct membership *m, const struct member *peer)
 {
-    switch (who->state) {
+    switch (peer->state) {
     case MEMBER_ALIVE:
     case MEMBER_JOINING:
-        return who->heard_ms + m->peer_timeout_ms + 1;
+        return peer->heard_ms + m->peer_timeout_ms + 1;
     case MEMBER_INDIRECT:
-        return who->asked_ms + m->peer_timeout_ms;
+        return peer->asked_ms + m->peer_timeout_ms;
     case MEMBER_DOWN:
-        return who->asked_ms + DOWN_ASK_AGAIN_MS; /* also after a goodbye: it may be back where only others reach it */
+        return peer->asked_ms + DOWN_ASK_AGAIN_MS; /* also after a goodbye: it may restart where only others reach it */
     case MEMBER_LEFT:
     case MEMBER_STATE_COUNT:
         break;
@@ -476,48 +476,48 @@ static uint64_t ask_at_ms(const struct membership *m, const struct member *who)
     return UINT64_MAX;
 }
 
-/* How long others have to answer. Once the member is off the list there is no hurry, and they may be far away. */
-static uint32_t answer_wait_ms(const struct membership *m, const struct member *who)
+/* How long others have to answer. Once the member is off the peer list there is no hurry, and they may be far away. */
+static uint32_t answer_wait_ms(const struct membership *m, const struct member *peer)
 {
-    if (who->state != MEMBER_INDIRECT && who->state != MEMBER_DOWN) return m->ask_wait_ms;
+    if (peer->state != MEMBER_INDIRECT && peer->state != MEMBER_DOWN) return m->ask_wait_ms;
     return m->peer_timeout_ms < DOWN_ASK_AGAIN_MS ? m->peer_timeout_ms : DOWN_ASK_AGAIN_MS;
 }
 
-enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t now_ms)
+enum verdict membership_evaluate(struct membership *m, uint32_t member, uint64_t now_ms)
 {
-    struct member *who = &m->members[member];
-    if (!member_counts(who)) return VERDICT_NONE;
-    if (!who->asking) {
-        if (now_ms < ask_at_ms(m, who) && !FORCE(JUDGE_EARLY)) return VERDICT_NONE;
-        who->asking = true;
-        who->vouched = false;
-        who->asked_ms = now_ms;
-        who->answer_by_ms = now_ms + answer_wait_ms(m, who);
+    struct member *peer = &m->members[member];
+    if (!member_is_active(peer)) return VERDICT_NONE;
+    if (!peer->asking) {
+        if (now_ms < ask_at_ms(m, peer) && !FORCE(JUDGE_EARLY)) return VERDICT_NONE;
+        peer->asking = true;
+        peer->vouched = false;
+        peer->asked_ms = now_ms;
+        peer->answer_by_ms = now_ms + answer_wait_ms(m, peer);
         return VERDICT_ASK;
     }
-    if (!who->vouched && now_ms < who->answer_by_ms) return VERDICT_NONE;
-    who->asking = false;
-    enum member_state state = who->vouched ? MEMBER_INDIRECT : MEMBER_DOWN;
-    if (who->vouched) member_returned(who);
-    if (state == who->state) return VERDICT_NONE;
-    who->state = state;
+    if (!peer->vouched && now_ms < peer->answer_by_ms) return VERDICT_NONE;
+    peer->asking = false;
+    enum member_state state = peer->vouched ? MEMBER_INDIRECT : MEMBER_DOWN;
+    if (peer->vouched) member_returned(peer);
+    if (state == peer->state) return VERDICT_NONE;
+    peer->state = state;
     m->version++;
     return state == MEMBER_INDIRECT ? VERDICT_INDIRECT : VERDICT_DOWN;
 }
 
-void membership_nobody_asked(struct membership *m, uint32_t member)
+void membership_skip_answers(struct membership *m, uint32_t member)
 {
-    struct member *who = &m->members[member];
-    who->answer_by_ms = who->asked_ms;
+    struct member *peer = &m->members[member];
+    peer->answer_by_ms = peer->asked_ms;
 }
 
 uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
 {
     uint64_t wake = UINT64_MAX;
     for (uint32_t i = 0; i < m->members_count; i++) {
-        const struct member *who = &m->members[i];
-        uint64_t at = who->asking ? who->answer_by_ms : ask_at_ms(m, who);
-        if (who->asking && who->vouched) at = now_ms;
+        const struct member *peer = &m->members[i];
+        uint64_t at = peer->asking ? peer->answer_by_ms : ask_at_ms(m, peer);
+        if (peer->asking && peer->vouched) at = now_ms;
         if (at < wake) wake = at;
     }
     uint64_t allowed_ms = dial_allowed_ms(m);

@@ -8,7 +8,7 @@ cluster_sources = files(
   'membership.c',
   'message.c',
   'quorum.c',
-  'recent.c',
+  'backlog.c',
   'relay_message.c',
-  'sweep.c',
+  'full_scan.c',
 )

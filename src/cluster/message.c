@@ -8,7 +8,7 @@ void hello_write(struct buffer *out, const struct hello *hello)
     buffer_string(out, hello->cluster);
     buffer_string(out, hello->node);
     buffer_id(out, &hello->replica);
-    buffer_u64(out, hello->nonce);
+    buffer_u64(out, hello->incarnation_id);
     /* Older releases reject any further field, but ignore this one, so a byte after the sample's hashes has to do. */
     buffer_varint(out, hello->sample.len + hello->reads_scoped);
     buffer_bytes(out, hello->sample);
@@ -25,25 +25,25 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
     h.cluster = reader_string(&r, CLUSTER_BYTES_MAX);
     h.node = reader_string(&r, NODE_BYTES_MAX);
     h.replica = reader_id(&r);
-    h.nonce = reader_u64(&r);
+    h.incarnation_id = reader_u64(&r);
     h.sample = reader_string(&r, 255);
     h.reads_scoped = h.sample.len % sizeof(uint64_t) == 1 && h.sample.ptr[h.sample.len - 1] == FEATURE_SCOPED_NAMES;
     h.sample.len -= h.reads_scoped;
-    /* What comes after is a later version's; that version decides whether it can talk to this one. */
+    /* A later version may append fields, and decides itself whether it is compatible with this one. */
     if (r.failed || (h.version == PROTOCOL_VERSION && reader_left(&r) > 0)) return ERR_CORRUPT;
-    if (!address_is_valid(h.node) || id128_is_zero(&h.replica) || h.nonce == 0) return ERR_CORRUPT;
+    if (!address_is_valid(h.node) || id128_is_zero(&h.replica) || h.incarnation_id == 0) return ERR_CORRUPT;
     *ret_hello = h;
     return ERR_OK;
 }
 
-#define BEAT_TELLS_WALL (UINT64_C(1) << 63) /* no monotonic clock in microseconds gets there */
+#define BEAT_HAS_WALL (UINT64_C(1) << 63) /* a monotonic time in microseconds never sets it */
 #define BEAT_US_BITS 30u
 #define BEAT_US_MASK ((UINT64_C(1) << BEAT_US_BITS) - 1)
 
 void beat_write(struct buffer *out, const struct beat *beat)
 {
-    uint64_t wall = beat->wall_s << BEAT_US_BITS & ~BEAT_TELLS_WALL;
-    buffer_u64(out, BEAT_TELLS_WALL | wall | (beat->now_us & BEAT_US_MASK));
+    uint64_t wall = beat->wall_s << BEAT_US_BITS & ~BEAT_HAS_WALL;
+    buffer_u64(out, BEAT_HAS_WALL | wall | (beat->now_us & BEAT_US_MASK));
 }
 
 enum err beat_read(struct bytes body, struct beat *ret_beat)
@@ -52,8 +52,8 @@ enum err beat_read(struct bytes body, struct beat *ret_beat)
     reader_init(&r, body);
     uint64_t token = reader_u64(&r);
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
-    if (!(token & BEAT_TELLS_WALL)) return ERR_STALE;
-    *ret_beat = (struct beat){ token & BEAT_US_MASK, (token & ~BEAT_TELLS_WALL) >> BEAT_US_BITS };
+    if (!(token & BEAT_HAS_WALL)) return ERR_STALE;
+    *ret_beat = (struct beat){ token & BEAT_US_MASK, (token & ~BEAT_HAS_WALL) >> BEAT_US_BITS };
     return ERR_OK;
 }
 
@@ -62,9 +62,9 @@ uint64_t beat_age_us(const struct beat *beat, uint64_t now_us)
     return (now_us - beat->now_us) & BEAT_US_MASK;
 }
 
-void digest_begin(struct buffer *out, bool whole)
+void digest_begin(struct buffer *out, bool is_full)
 {
-    buffer_u8(out, whole);
+    buffer_u8(out, is_full);
 }
 
 void digest_put(struct buffer *out, const struct digest_item *item)
@@ -72,18 +72,18 @@ void digest_put(struct buffer *out, const struct digest_item *item)
     buffer_id(out, &item->replica);
     buffer_u64(out, item->known);
     buffer_u64(out, item->durable);
-    buffer_u64(out, item->nonce);
+    buffer_u64(out, item->incarnation_id);
     buffer_u64(out, item->finalized);
     buffer_u64(out, item->voted);
-    buffer_u64(out, item->print);
+    buffer_u64(out, item->fingerprint);
 }
 
-enum err digest_read(struct bytes body, bool *ret_whole, struct reader *ret_items)
+enum err digest_read(struct bytes body, bool *ret_is_full, struct reader *ret_items)
 {
     reader_init(ret_items, body);
-    uint8_t whole = reader_u8(ret_items);
-    if (ret_items->failed || whole > 1 || reader_left(ret_items) % DIGEST_ITEM_BYTES != 0) return ERR_CORRUPT;
-    *ret_whole = whole == 1;
+    uint8_t is_full = reader_u8(ret_items);
+    if (ret_items->failed || is_full > 1 || reader_left(ret_items) % DIGEST_ITEM_BYTES != 0) return ERR_CORRUPT;
+    *ret_is_full = is_full == 1;
     return ERR_OK;
 }
 
@@ -93,111 +93,111 @@ bool digest_next(struct reader *items, struct digest_item *ret_item)
     ret_item->replica = reader_id(items);
     ret_item->known = reader_u64(items);
     ret_item->durable = reader_u64(items);
-    ret_item->nonce = reader_u64(items);
+    ret_item->incarnation_id = reader_u64(items);
     ret_item->finalized = reader_u64(items);
     ret_item->voted = reader_u64(items);
-    ret_item->print = reader_u64(items);
+    ret_item->fingerprint = reader_u64(items);
     return true;
 }
 
-void want_put(struct buffer *out, const struct want *want)
+void range_request_put(struct buffer *out, const struct range_request *request)
 {
-    buffer_id(out, &want->replica);
-    buffer_u64(out, want->from);
-    buffer_u64(out, want->nonce);
+    buffer_id(out, &request->replica);
+    buffer_u64(out, request->from);
+    buffer_u64(out, request->incarnation_id);
 }
 
-enum err wants_read(struct bytes body, struct reader *ret_items)
+enum err range_requests_read(struct bytes body, struct reader *ret_items)
 {
     reader_init(ret_items, body);
-    return body.len % WANT_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
+    return body.len % RANGE_REQUEST_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
 }
 
-bool want_next(struct reader *items, struct want *ret_want)
+bool range_request_next(struct reader *items, struct range_request *ret_request)
 {
-    if (reader_left(items) < WANT_BYTES) return false;
-    ret_want->replica = reader_id(items);
-    ret_want->from = reader_u64(items);
-    ret_want->nonce = reader_u64(items);
+    if (reader_left(items) < RANGE_REQUEST_BYTES) return false;
+    ret_request->replica = reader_id(items);
+    ret_request->from = reader_u64(items);
+    ret_request->incarnation_id = reader_u64(items);
     return true;
 }
 
 void options_put(struct buffer *out, uint64_t options)
 {
-    const struct want want = { .from = options };
-    want_put(out, &want);
+    const struct range_request request = { .from = options };
+    range_request_put(out, &request);
 }
 
-bool want_is_options(const struct want *want)
+bool range_request_is_options(const struct range_request *request)
 {
-    return id128_is_zero(&want->replica);
+    return id128_is_zero(&request->replica);
 }
 
-void cut_write(struct buffer *out, const struct cut *cut)
+void stable_mark_write(struct buffer *out, const struct stable_mark *mark)
 {
-    buffer_u64(out, cut->seen);
-    buffer_u64(out, cut->to);
-    buffer_u64(out, cut->at_ms);
-    buffer_u64(out, cut->until_ms);
+    buffer_u64(out, mark->seen);
+    buffer_u64(out, mark->to);
+    buffer_u64(out, mark->at_ms);
+    buffer_u64(out, mark->until_ms);
 }
 
-enum err cut_read(struct bytes body, struct cut *ret_cut)
-{
-    struct reader r;
-    reader_init(&r, body);
-    struct cut cut = { .seen = reader_u64(&r) };
-    cut.to = reader_u64(&r);
-    cut.at_ms = reader_u64(&r);
-    cut.until_ms = reader_u64(&r);
-    if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
-    *ret_cut = cut;
-    return ERR_OK;
-}
-
-void spread_write(struct buffer *out, const struct spread_to *spread)
-{
-    buffer_u64(out, spread->seen);
-    buffer_u64(out, spread->to);
-    buffer_u64(out, spread->members);
-}
-
-enum err spread_read(struct bytes body, struct spread_to *ret_spread)
+enum err stable_mark_read(struct bytes body, struct stable_mark *ret_mark)
 {
     struct reader r;
     reader_init(&r, body);
-    struct spread_to spread = { .seen = reader_u64(&r) };
-    spread.to = reader_u64(&r);
-    spread.members = reader_u64(&r);
+    struct stable_mark mark = { .seen = reader_u64(&r) };
+    mark.to = reader_u64(&r);
+    mark.at_ms = reader_u64(&r);
+    mark.until_ms = reader_u64(&r);
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
-    *ret_spread = spread;
+    *ret_mark = mark;
     return ERR_OK;
 }
 
-void floor_put(struct buffer *out, const struct floor_item *item)
+void replicated_mark_write(struct buffer *out, const struct replicated_mark *mark)
+{
+    buffer_u64(out, mark->seen);
+    buffer_u64(out, mark->to);
+    buffer_u64(out, mark->members);
+}
+
+enum err replicated_mark_read(struct bytes body, struct replicated_mark *ret_mark)
+{
+    struct reader r;
+    reader_init(&r, body);
+    struct replicated_mark mark = { .seen = reader_u64(&r) };
+    mark.to = reader_u64(&r);
+    mark.members = reader_u64(&r);
+    if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
+    *ret_mark = mark;
+    return ERR_OK;
+}
+
+void horizon_item_put(struct buffer *out, const struct horizon_item *item)
 {
     buffer_id(out, &item->replica);
-    buffer_u64(out, item->floor);
+    buffer_u64(out, item->gc_horizon);
 }
 
-enum err floors_read(struct bytes body, struct reader *ret_items)
+enum err horizon_items_read(struct bytes body, struct reader *ret_items)
 {
     reader_init(ret_items, body);
-    return body.len % FLOOR_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
+    return body.len % HORIZON_ITEM_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
 }
 
-bool floor_next(struct reader *items, struct floor_item *ret_item)
+bool horizon_item_next(struct reader *items, struct horizon_item *ret_item)
 {
-    if (reader_left(items) < FLOOR_BYTES) return false;
+    if (reader_left(items) < HORIZON_ITEM_BYTES) return false;
     ret_item->replica = reader_id(items);
-    ret_item->floor = reader_u64(items);
+    ret_item->gc_horizon = reader_u64(items);
     return true;
 }
 
-void trail_put(struct buffer *out, const struct trail_item *item, const struct incarnation_history *history)
+void history_item_put(struct buffer *out, const struct history_item *item, const struct incarnation_history *history)
 {
     buffer_id(out, &item->replica);
     buffer_u64(out, item->known);
-    buffer_u64(out, item->gone);
+    buffer_u64(out, item->reassigned_id);
     buffer_u8(out, item->asks);
     buffer_u64(out, history->finalized);
     buffer_u64(out, history->voted);
@@ -208,22 +208,23 @@ void trail_put(struct buffer *out, const struct trail_item *item, const struct i
     }
 }
 
-enum err trail_next(struct reader *items, struct trail_item *ret_item, struct incarnation_history *ret_trail)
+enum err history_item_next(struct reader *items, struct history_item *ret_item, struct incarnation_history *ret_history)
 {
     struct incarnation_history history = { 0 };
-    struct trail_item item = { .replica = reader_id(items) };
+    struct history_item item = { .replica = reader_id(items) };
     item.known = reader_u64(items);
-    item.gone = reader_u64(items);
+    item.reassigned_id = reader_u64(items);
     uint8_t asks = reader_u8(items);
     item.asks = asks == 1;
     uint64_t finalized = reader_u64(items), voted = reader_u64(items);
     uint8_t count = reader_u8(items);
     if (items->failed || id128_is_zero(&item.replica) || asks > 1 || count > INCARNATIONS_MAX) return ERR_CORRUPT;
     for (uint8_t i = 0; i < count; i++) {
-        struct incarnation boot = { .start = reader_u64(items) };
-        boot.id = reader_u64(items);
-        bool rises = i == 0 || boot.start > history.incarnations[i - 1].start;
-        enum err err = items->failed || !rises ? ERR_CORRUPT : incarnations_extend(&history, boot.start, boot.id);
+        struct incarnation incarnation = { .start = reader_u64(items) };
+        incarnation.id = reader_u64(items);
+        bool rises = i == 0 || incarnation.start > history.incarnations[i - 1].start;
+        enum err err =
+            items->failed || !rises ? ERR_CORRUPT : incarnations_extend(&history, incarnation.start, incarnation.id);
         if (err != ERR_OK) {
             incarnations_release(&history);
             return err;
@@ -232,7 +233,7 @@ enum err trail_next(struct reader *items, struct trail_item *ret_item, struct in
     incarnations_set_finalized(&history, finalized);
     incarnations_set_voted(&history, voted);
     *ret_item = item;
-    *ret_trail = history;
+    *ret_history = history;
     return ERR_OK;
 }
 

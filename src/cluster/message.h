@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* message: the bodies of the small frames, written and read. Readers check every bound and hand out views into the
- * body; ERR_CORRUPT for anything that the writers could not have written. docs/internals/FORMATS.md has the bytes. */
+/* message: encodes and decodes the bodies of the small frames (docs/internals/FORMATS.md). Readers check every bound,
+ * return views into the body, and fail with ERR_CORRUPT on anything that the writers cannot produce. */
 #ifndef QUIPU_CLUSTER_MESSAGE_H
 #define QUIPU_CLUSTER_MESSAGE_H
 
@@ -21,10 +21,10 @@
 
 struct hello {
     uint16_t version;
-    uint64_t features; /* bits of what both sides must understand */
+    uint64_t features; /* bits that both sides must support */
     struct bytes cluster, node;
     struct id128 replica;
-    uint64_t nonce;      /* of this boot */
+    uint64_t incarnation_id;
     struct bytes sample; /* of the sender's cluster, or empty: see node/peers/merge_guard.h */
     bool reads_scoped;   /* the sender supports FEATURE_SCOPED_NAMES, whether or not it needs it */
 };
@@ -40,98 +40,99 @@ struct beat {
 void beat_write(struct buffer *out, const struct beat *beat);
 /* ERR_STALE: a token without a wall clock, as version 0.1.0 sends it. ERR_CORRUPT. */
 MUST_USE enum err beat_read(struct bytes body, struct beat *ret_beat);
-/* How long ago it was sent, by the sender's clock now; up to 17 minutes. */
+/* The age of the token by its sender's clock; it wraps after 17 minutes. */
 uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);
 
 struct digest_item {
     struct id128 replica;
     uint64_t known, durable;
-    uint64_t nonce;            /* of the boot that wrote seq known */
-    uint64_t finalized, voted; /* see crdt/incarnations.h; not above known */
-    uint64_t print;            /* of the entries, see crdt/replicas.h */
+    uint64_t incarnation_id;   /* of the incarnation that wrote seq `known` */
+    uint64_t finalized, voted; /* see crdt/incarnations.h; at most `known` */
+    uint64_t fingerprint;      /* of the entries, see crdt/replicas.h */
 };
 #define DIGEST_ITEM_BYTES 64u
-/* whole: what is not named is not known. Else only changes since the last digest on this link. */
-void digest_begin(struct buffer *out, bool whole);
+/* In a full digest, an omitted replica has version 0. Other digests hold the changes since the last one on the link. */
+void digest_begin(struct buffer *out, bool is_full);
 void digest_put(struct buffer *out, const struct digest_item *item);
-MUST_USE enum err digest_read(struct bytes body, bool *ret_whole, struct reader *ret_items);
+MUST_USE enum err digest_read(struct bytes body, bool *ret_is_full, struct reader *ret_items);
 /* False at the end. */
 bool digest_next(struct reader *items, struct digest_item *ret_item);
 
-struct want {
+struct range_request {
     struct id128 replica;
-    uint64_t from, nonce; /* the boot that wrote seq `from` */
+    uint64_t from, incarnation_id; /* the incarnation is the one that wrote seq `from` */
 };
-#define WANT_BYTES 32u
-#define WANT_NO_MORE UINT64_MAX /* as `from`: what was asked for is not needed any longer */
-void want_put(struct buffer *out, const struct want *want);
-MUST_USE enum err wants_read(struct bytes body, struct reader *ret_items);
-bool want_next(struct reader *items, struct want *ret_want);
+#define RANGE_REQUEST_BYTES 32u
+#define RANGE_REQUEST_CANCEL UINT64_MAX /* as `from`: cancels the request */
+void range_request_put(struct buffer *out, const struct range_request *request);
+MUST_USE enum err range_requests_read(struct bytes body, struct reader *ret_items);
+bool range_request_next(struct reader *items, struct range_request *ret_request);
 
-/* A want of the replica zero asks for nothing. It says which of these the sender understands; who knows none of them
- * passes it over, as any replica that it does not know. */
-#define OPTION_TIDY 1u
-#define OPTION_LEAVING 2u      /* it is about to go for good: nothing may be left to it */
-#define OPTION_DISKLESS 8u     /* what it calls durable is in its memory alone */
+/* A range request for the zero replica ID carries the sender's options. A release without options ignores it, like a
+ * request for any unknown replica. */
+#define OPTION_GC 1u
+#define OPTION_LEAVING 2u      /* it is leaving the cluster, so no data may be handed to it */
+#define OPTION_DISKLESS 8u     /* its `durable` entries are only in memory */
 #define OPTION_SCRIPTS 64u     /* it takes FRAME_SCRIPTS */
 #define OPTION_FORMAT_4 256u   /* required: the sender reads format version 4, and takes lock requests */
 #define OPTION_RELAY 512u      /* it takes and forwards FRAME_RELAY */
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 /* Release 0.4.0 also sends 4, 16 and 128, which must not get a new meaning. */
 void options_put(struct buffer *out, uint64_t options);
-/* Whether the want is one; its `from` has the options. */
-bool want_is_options(const struct want *want);
+/* If so, `from` holds the options. */
+bool range_request_is_options(const struct range_request *request);
 
-/* CUT: the sender knew the receiver's entries up to `seen` before it wrote what is above `to` of its own. */
-struct cut {
+/* STABLE: the sender had the receiver's entries up to `seen` before it wrote its own entries above `to`. */
+struct stable_mark {
     uint64_t seen, to;
-    uint64_t at_ms;    /* its wall clock showed that before it changed what is above `to` */
-    uint64_t until_ms; /* it waits for a cut that is not before that; 0: it does not */
+    uint64_t at_ms;    /* its wall clock showed this before it wrote anything above `to` */
+    uint64_t until_ms; /* it waits for a mark with at least this at_ms; 0: it does not */
 };
-void cut_write(struct buffer *out, const struct cut *cut);
-MUST_USE enum err cut_read(struct bytes body, struct cut *ret_cut);
+void stable_mark_write(struct buffer *out, const struct stable_mark *mark);
+MUST_USE enum err stable_mark_read(struct bytes body, struct stable_mark *ret_mark);
 
-/* SPREAD: all members have the sender's entries up to `seen`, of those that it had not written anew up to `to`. */
-struct spread_to {
+/* REPLICATED: all members have the sender's entries up to `seen`, except those that it superseded up to `to`. */
+struct replicated_mark {
     uint64_t seen, to;
-    uint64_t members; /* which boots of which nodes those were: a fingerprint of their nonces */
+    uint64_t members; /* identifies those members: a fingerprint of their incarnation IDs */
 };
-void spread_write(struct buffer *out, const struct spread_to *spread);
-MUST_USE enum err spread_read(struct bytes body, struct spread_to *ret_spread);
+void replicated_mark_write(struct buffer *out, const struct replicated_mark *mark);
+MUST_USE enum err replicated_mark_read(struct bytes body, struct replicated_mark *ret_mark);
 
-/* FLOORS: bare entries of the replica, up to that seq, were dropped. */
-struct floor_item {
+/* HORIZONS: the replica's tombstones up to this seq may have been collected. */
+struct horizon_item {
     struct id128 replica;
-    uint64_t floor;
+    uint64_t gc_horizon;
 };
-#define FLOOR_BYTES 24u
-void floor_put(struct buffer *out, const struct floor_item *item);
-MUST_USE enum err floors_read(struct bytes body, struct reader *ret_items);
-bool floor_next(struct reader *items, struct floor_item *ret_item);
+#define HORIZON_ITEM_BYTES 24u
+void horizon_item_put(struct buffer *out, const struct horizon_item *item);
+MUST_USE enum err horizon_items_read(struct bytes body, struct reader *ret_items);
+bool horizon_item_next(struct reader *items, struct horizon_item *ret_item);
 
-/* TRAIL: which boots wrote what the sender has of a replica. Sent where a claim, a want or a block does not fit to what
- * is here, so that both sides find out which of two histories gives way. */
-struct trail_item {
+/* HISTORY: the incarnations that wrote the sender's copy of a replica. It is sent when a digest, range request or block
+ * does not match the local history, so that both sides can decide which history is reassigned. */
+struct history_item {
     struct id128 replica;
     uint64_t known;
-    uint64_t gone; /* nonce of a boot that was split off the replica, with all after it; 0: none is named */
-    bool asks;     /* the receiver is to show its own */
+    uint64_t reassigned_id; /* an incarnation that was reassigned, with all later ones; 0: none */
+    bool asks;              /* the receiver must reply with its own history */
 };
-void trail_put(struct buffer *out, const struct trail_item *item, const struct incarnation_history *history);
-/* *ret_trail is to be released. ERR_CORRUPT, ERR_NOMEM. Several may stand one after the other. */
-MUST_USE enum err trail_next(struct reader *items, struct trail_item *ret_item, struct incarnation_history *ret_trail);
+void history_item_put(struct buffer *out, const struct history_item *item, const struct incarnation_history *history);
+/* Reads one of a series of items. The caller releases *ret_history. ERR_CORRUPT, ERR_NOMEM. */
+MUST_USE enum err history_item_next(struct reader *items, struct history_item *ret_item,
+                                    struct incarnation_history *ret_history);
 
 struct member_item {
     struct bytes node;
     struct id128 replica; /* zero while unknown */
-    uint32_t epoch;       /* with left: its standing; membership.h has the rules */
+    uint32_t epoch;       /* with `left`, its status; membership.h has the rules */
     bool left;
 };
 void member_put(struct buffer *out, const struct member_item *item);
-/* Fails in the middle on damage: what was handed out before is sound. ERR_STALE at the end. */
+/* ERR_STALE at the end. On corruption, the items returned earlier are still valid. */
 MUST_USE enum err member_next(struct reader *items, struct member_item *ret_item);
 
-/* LEAVE: the highest epoch that the sender knows of itself. */
+/* LEAVE: the highest epoch that the sender knows for its own name. */
 void leave_write(struct buffer *out, uint32_t epoch);
 MUST_USE enum err leave_read(struct bytes body, uint32_t *ret_epoch);
 

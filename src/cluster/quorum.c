@@ -40,7 +40,7 @@ static const struct member *first_free_newcomer(const struct membership *m, cons
     const struct member *first = NULL;
     for (uint32_t i = 0; i < m->members_count; i++) {
         const struct member *who = &m->members[i];
-        if (!member_counts(who) || who->added_ms <= lost->added_ms || who->added_ms <= lost->contact_ms) continue;
+        if (!member_is_active(who) || who->added_ms <= lost->added_ms || who->added_ms <= lost->contact_ms) continue;
         if ((!first || who->added_ms < first->added_ms) && !is_successor(m, who->name_hash)) first = who;
     }
     return first;
@@ -65,7 +65,7 @@ void quorum_write(const struct membership *m, struct buffer *out)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {
         const struct member *who = &m->members[i];
-        if (!member_counts(who) || who->successor == 0) continue;
+        if (!member_is_active(who) || who->successor == 0) continue;
         buffer_string(out, bytes_of_text(who->name));
         buffer_u64(out, who->successor);
     }
@@ -80,7 +80,7 @@ enum err quorum_adopt(struct membership *m, struct bytes replacements, bool *ret
         const uint32_t lost = membership_find(m, reader_string(&r, ADDRESS_BYTES_MAX));
         const uint64_t successor = reader_u64(&r);
         if (r.failed || successor == 0 || items > MEMBERS_MAX) return ERR_CORRUPT;
-        if (lost == MEMBER_NOBODY || !is_replaceable(m, &m->members[lost]) || is_successor(m, successor)) continue;
+        if (lost == MEMBER_NONE || !is_replaceable(m, &m->members[lost]) || is_successor(m, successor)) continue;
         m->members[lost].successor = successor;
         m->version++;
         *ret_has_changed = true;

@@ -15,7 +15,7 @@
 
 static inline bool member_is_voter(const struct member *who)
 {
-    return member_counts(who) && who->successor == 0;
+    return member_is_active(who) && who->successor == 0;
 }
 
 /* Whether this node and that many other voters are a majority. */

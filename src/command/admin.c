@@ -8,14 +8,14 @@ enum err command_join(struct command_context *c, struct bytes address)
     return c->service->ops->join(c->service->server, address);
 }
 
-static void on_admin_request_done(void *context, enum order_result result)
+static void on_admin_request_done(void *context, enum admin_result result)
 {
     struct blocked *b = context;
     b->result.admin_request = result;
     blocked_complete(b);
 }
 
-static enum err await_admin_request(struct command_context *c, enum order_kind kind, struct bytes member)
+static enum err await_admin_request(struct command_context *c, enum admin_request_kind kind, struct bytes member)
 {
     const struct service_ops *ops = c->service->ops;
     struct blocked *b = &c->blocked;
@@ -24,12 +24,12 @@ static enum err await_admin_request(struct command_context *c, enum order_kind k
                       ops->admin_request_cancel);
 }
 
-enum err command_change_membership(struct command_context *c, enum order_kind kind, struct bytes member)
+enum err command_change_membership(struct command_context *c, enum admin_request_kind kind, struct bytes member)
 {
     return await_admin_request(c, kind, member);
 }
 
-enum err command_share_scripts(struct command_context *c, enum order_kind kind)
+enum err command_share_scripts(struct command_context *c, enum admin_request_kind kind)
 {
     return await_admin_request(c, kind, bytes_of_text(""));
 }

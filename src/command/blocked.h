@@ -16,7 +16,7 @@ struct blocked {
     bool is_ready;
     union {
         struct acked acked;
-        enum order_result admin_request;
+        enum admin_result admin_request;
         struct verify_result verify;
         struct {
             enum err err;

@@ -36,7 +36,7 @@ struct barrier_wait {
     uint64_t fence_wait_ms; /* before this, a fenced write is refused, since a wait has just timed out */
     size_t input_bytes;     /* received and not yet consumed */
     bool covers_input;      /* rule (1) */
-    bool confirms_input;    /* likewise for the latest ORDER_CONFIRM (meters.h) */
+    bool confirms_input;    /* likewise for the latest ADMIN_CONFIRM (meters.h) */
     bool fell_back;         /* the latest barrier or lock was incomplete */
 };
 

@@ -34,8 +34,8 @@ struct command_context {
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms;    /* when a wait for the initial sync last timed out */
     struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
-    uint64_t confirmed_ms;          /* the time in the latest ORDER_CONFIRM, */
-    enum order_result confirmation; /* ... and its result */
+    uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM, */
+    enum admin_result confirmation; /* ... and its result */
     struct blocked blocked;
     struct barrier_wait barrier;
     struct key_claim claim;

@@ -9,8 +9,8 @@
 #include "base/err.h"
 #include "base/stats.h"
 #include "node/ack.h"
+#include "node/admin_request.h"
 #include "node/counters.h"
-#include "node/order.h"
 #include "node/stall.h"
 #include "node/view.h"
 
@@ -48,7 +48,7 @@ struct backup_progress {
 };
 typedef void backup_callback(void *context, const struct backup_progress *progress);
 
-typedef void admin_request_done(void *context, enum order_result result);
+typedef void admin_request_done(void *context, enum admin_result result);
 typedef void query_done(void *context, struct bytes answers); /* as in node/action.h; valid for the call */
 typedef void ack_done(void *context, const struct acked *acked);
 
@@ -73,11 +73,11 @@ struct service_ops {
     /* Appends the TZif file of a time zone. ERR_NOT_FOUND, ERR_NOMEM. May be NULL. */
     enum err (*read_zone)(struct bytes name, struct buffer *out);
     /* Sends the node an admin request; completes like verify. A cancelled request is still executed. name is the member
-     * to remove, or the time for ORDER_CONFIRM; otherwise empty. */
-    void *(*admin_request)(void *worker, enum order_kind kind, struct bytes name, admin_request_done *done,
+     * to remove, or the time for ADMIN_CONFIRM; otherwise empty. */
+    void *(*admin_request)(void *worker, enum admin_request_kind kind, struct bytes name, admin_request_done *done,
                            void *context);
     void (*admin_request_cancel)(void *handle);
-    /* Sends ORDER_QUERY. Cancel it with admin_request_cancel. */
+    /* Sends ADMIN_QUERY. Cancel it with admin_request_cancel. */
     void *(*query)(void *worker, struct bytes question, query_done *done, void *context);
     /* Waits until writes are durable on peers; completes like verify. Cancelling ends the wait. */
     void *(*ack)(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context);

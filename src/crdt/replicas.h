@@ -8,7 +8,7 @@
  *  (2) durable <= known: the same, and also on this node's disk.
  *  (3) incarnation_id: of the incarnation that wrote seq `known`; 0 if it is unknown.
  *  (4) fingerprint: a hash of the set of seqs that are held. Nodes with equal `known` have equal fingerprints once they
- *      also have the entries that superseded those that their deltas omitted (node/replication/chase.c).
+ *      also have the entries that superseded those that their deltas omitted (node/replication/pull.c).
  *  (5) Reassignment moves the last incarnation's writes to a new replica (incarnations.h). Nothing else lowers `known`.
  *  (6) unclaimed: entries up to this seq were recovered from beyond a corrupt range of the journal, and the history
  *      covers them. Some may be missing, so it is not announced to peers (node/replication/salvage.h). It has no

@@ -1,48 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* action: what a node wants done, in the order of the list. */
+/* action: the outputs of a node, to be executed in list order. */
 #ifndef QUIPU_NODE_ACTION_H
 #define QUIPU_NODE_ACTION_H
 
 #include "base/bytes.h"
 #include "cluster/link.h"
 #include "node/ack.h"
+#include "node/admin_request.h"
 #include "node/notice.h"
-#include "node/order.h"
 
 #include <stdint.h>
 
 /* Kinds of journal records; docs/internals/FORMATS.md has their contents. */
 enum record_kind {
-    RECORD_IDENTITY = 1,  /* which replica this node is */
-    RECORD_BOOT = 2,      /* a boot's nonce and the seq it began after */
-    RECORD_OWN = 3,       /* a block of own entries */
-    RECORD_PEER = 4,      /* a block of another replica's entries */
-    RECORD_MEMBERS = 5,   /* members known */
-    RECORD_VECTOR = 6,    /* how much of each replica is known */
-    RECORD_ENTRIES = 7,   /* a snapshot's block of entries */
-    RECORD_TRAILS = 8,    /* which boots wrote what is known */
-    RECORD_SPLIT = 9,     /* a replica was split at a fork */
-    RECORD_PLEDGES = 10,  /* boots that are not to be split off */
-    RECORD_DISCARDS = 11, /* entries that were removed without a tombstone */
-    RECORD_RECEIPTS = 12, /* a batch of receipts */
+    RECORD_IDENTITY = 1,     /* which replica this node is */
+    RECORD_INCARNATION = 2,  /* an incarnation's ID, and the seq after which it began */
+    RECORD_OWN = 3,          /* a block of own entries */
+    RECORD_PEER = 4,         /* a block of another replica's entries */
+    RECORD_MEMBERS = 5,      /* the member list */
+    RECORD_VECTOR = 6,       /* the version vector and GC horizons */
+    RECORD_ENTRIES = 7,      /* a snapshot's block of entries */
+    RECORD_HISTORIES = 8,    /* incarnation histories */
+    RECORD_REASSIGNMENT = 9, /* incarnations were moved to new replica IDs */
+    RECORD_VOTES = 10,       /* finalization votes */
+    RECORD_DISCARDS = 11,    /* entries that were removed without a tombstone */
+    RECORD_RECEIPTS = 12,    /* a batch of receipts */
 };
 enum action_kind {
-    ACTION_APPEND,   /* write these records to the journal as append `number`; sync at once, or soon under async */
-    ACTION_ROTATE,   /* journal_rotate, after the appends before it; answer EVENT_ROTATED */
-    ACTION_SNAPSHOT, /* write a snapshot that stands before `segment`; `records` go into it first */
-    ACTION_CONNECT,  /* dial; the greeting is sent by the shell; answer EVENT_LINK_UP or _DOWN */
-    ACTION_SEND,     /* queue these bytes on the link, in order; the shell takes over one hold */
-    ACTION_CLOSE,    /* send what is queued within a second, then close */
-    ACTION_NOTICE,   /* something that an operator may want to read */
-    ACTION_ORDERED,  /* what came of the EVENT_ORDER of this ticket; exactly one for each */
-    ACTION_ACKED,    /* who has the writes of the EVENT_ACK of this ticket; exactly one for each */
-    ACTION_STOPPED,  /* after EVENT_STOP, or once this node has left: goodbyes are queued, all is durable */
+    ACTION_APPEND,      /* write these records to the journal as append `number`; sync at once, or soon under async */
+    ACTION_ROTATE,      /* journal_rotate, after the appends before it; answer EVENT_ROTATED */
+    ACTION_SNAPSHOT,    /* write a snapshot of all before `segment`, starting with `records` */
+    ACTION_CONNECT,     /* dial; the greeting is sent by the shell; answer EVENT_LINK_UP or _DOWN */
+    ACTION_SEND,        /* queue these bytes on the link, in order; the shell takes one reference */
+    ACTION_CLOSE,       /* send what is queued within a second, then close */
+    ACTION_NOTICE,      /* a message for the operator */
+    ACTION_ADMIN_REPLY, /* the result of this ticket's EVENT_ADMIN_REQUEST; exactly one each */
+    ACTION_ACKED,       /* the result of this ticket's EVENT_ACK; exactly one each */
+    ACTION_STOPPED,     /* after EVENT_STOP, or once this node has left: goodbyes are queued, all is durable */
 };
 
 struct record {
     uint8_t kind;
-    struct shared *bytes; /* held by the action; whoever carries it out drops it */
-    size_t skip;          /* bytes at the front that are not part of the record (a frame head for the wire) */
+    struct shared *bytes; /* a reference that the action's executor drops */
+    size_t skip;          /* leading bytes that are not part of the record (a frame header) */
 };
 
 struct action {
@@ -61,9 +61,9 @@ struct action {
         struct notice notice;
         struct {
             uint64_t ticket;
-            enum order_result result;
-            struct shared *answers; /* of ORDER_QUERY: two strings for each peer, its name and its answer; or NULL */
-        } ordered;
+            enum admin_result result;
+            struct shared *answers; /* of ADMIN_QUERY: two strings for each peer, its name and its answer; or NULL */
+        } admin_reply;
         struct {
             uint64_t ticket;
             struct acked acked;
@@ -76,9 +76,9 @@ struct actions {
     struct action *items;
     uint32_t count, cap;
 };
-/* Drops what the actions still hold. */
+/* Drops the references that the actions still hold. */
 void actions_clear(struct actions *a);
 void actions_release(struct actions *a);
-void action_release(struct action *a); /* drops what one action holds */
+void action_release(struct action *a); /* drops the references of one action */
 
 #endif

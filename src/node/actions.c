@@ -15,9 +15,9 @@ void action_release(struct action *a)
         shared_drop(a->as.link.bytes);
         a->as.link.bytes = NULL;
         break;
-    case ACTION_ORDERED:
-        shared_drop(a->as.ordered.answers);
-        a->as.ordered.answers = NULL;
+    case ACTION_ADMIN_REPLY:
+        shared_drop(a->as.admin_reply.answers);
+        a->as.admin_reply.answers = NULL;
         break;
     case ACTION_ROTATE:
     case ACTION_CONNECT:
@@ -58,7 +58,7 @@ void *node_grow(struct node *n, void *items, uint32_t count, uint32_t *cap, size
     return grown;
 }
 
-/* Nothing in it is set. NULL if the node has failed. */
+/* The action is uninitialized. NULL if the node has failed. */
 static struct action *action_add(struct node *n)
 {
     struct actions *list = n->actions;
@@ -77,12 +77,12 @@ struct action *node_act(struct node *n, enum action_kind kind)
     return a;
 }
 
-struct action *node_answer_order(struct node *n, uint64_t ticket, enum order_result result)
+struct action *node_admin_reply(struct node *n, uint64_t ticket, enum admin_result result)
 {
-    struct action *a = node_act(n, ACTION_ORDERED);
+    struct action *a = node_act(n, ACTION_ADMIN_REPLY);
     if (!a) return NULL;
-    a->as.ordered.ticket = ticket;
-    a->as.ordered.result = result;
+    a->as.admin_reply.ticket = ticket;
+    a->as.admin_reply.result = result;
     return a;
 }
 
@@ -121,7 +121,7 @@ void node_send(struct node *n, struct peer_link *l, struct shared *frame)
         shared_drop(frame);
         return;
     }
-    a->kind = ACTION_SEND; /* and no more than it needs: an action has room for texts, which takes long to clear */
+    a->kind = ACTION_SEND; /* no memset: an action's text buffers are slow to clear */
     a->as.link.link = l->id;
     a->as.link.bytes = frame;
     l->outstanding += frame->len;

@@ -7,11 +7,11 @@ static const char *check_replicas(const struct node *n)
 {
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         const struct replica_sync *sync = &n->syncs[i];
-        const struct replica_version *known = replicas_version(n->replicas, i);
-        if (known->durable > known->known) return "only merged entries count as durable";
-        if (i != n->own && known->known > sync->accepted) return "node.h (4): only accepted blocks are claimed";
-        if (sync->recent.top > known->known) return "node.h (3), (4): the backlog holds only claimed entries";
-        if (sync->split_due && !n->splits_due) return "a pending split is scheduled";
+        const struct replica_version *version = replicas_version(n->replicas, i);
+        if (version->durable > version->known) return "only merged entries count as durable";
+        if (i != n->own && version->known > sync->accepted) return "node.h (4): only accepted blocks are claimed";
+        if (sync->backlog.top > version->known) return "node.h (3), (4): the backlog holds only claimed entries";
+        if (sync->reassignment_due && !n->reassignments_due) return "a pending split is scheduled";
         if (sync->vote.append != 0 && sync->vote.append <= n->commits.synced) return "a synced vote has been cast";
     }
     return NULL;
@@ -24,8 +24,8 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (t->sent - t->acknowledged > TUNNEL_WINDOW_BYTES) return "tunnel.h (2): the data in flight fits the window";
     if (link_is_tunnel(l) && l->outstanding != t->output.len) return "tunnel.h (2): unsent data is outstanding";
     if (link_is_tunnel(l) && (t->relay == t->peer || l->stage == LINK_STANDBY)) return "a tunnel has a third member";
-    if (l->stage != LINK_TALKING)
-        return l->lanes.sweep || l->lanes.serving_count > 0 || l->lanes.wants_count > 0
+    if (l->stage != LINK_ESTABLISHED)
+        return l->scheduler.scan || l->scheduler.serving_count > 0 || l->scheduler.ranges_count > 0
                    ? "only established links send entries"
                    : NULL;
     if (l->member >= n->members.members_count) return "an established link has a member";
@@ -35,9 +35,9 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (member->successor != 0) return "quorum.h (3): a reachable member is not replaced";
     if (link_is_present(n, l) && member->absence.state != ABSENCE_NONE)
         return "outage.h (1): an absent member gets no entries";
-    if (!link_is_present(n, l) && (l->lanes.sweep || l->resync.is_peer_current))
+    if (!link_is_present(n, l) && (l->scheduler.scan || l->resync.is_peer_current))
         return "outage.h (5): a member on probation gets no entries, and is not current";
-    if (l->lanes.sweep_own_to > replicas_version(n->replicas, n->own)->durable)
+    if (l->scheduler.scan_own_to > replicas_version(n->replicas, n->own)->durable)
         return "node.h (3): a full sync sends only synced entries";
     return NULL;
 }

@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* commit: one batch, three uses. The dirty counters and the peers' blocks that have come in since the last append make
- * the next one. What it holds is shown to nobody but this node's own readers until it is in the journal:
+/* commit: an append holds the dirty counters and the peer blocks that have arrived since the previous one. Until it is
+ * in the journal, only this node's readers see its own entries:
  *
  *   begin ----> written ----------------------> synced
- *   seqs given  peers' blocks are joined and    own entries are published: they may leave the node;
- *               claimed; `async` replies go     `sync` replies go; claims become durable
+ *   assigns     peer blocks are merged and      own entries are published and may be sent;
+ *   seqs        reported; `async` replies go    `sync` replies go; versions become durable
  *
- * Under `sync` the next append begins when the last one is synced, under `async` when it is written, so that batches
- * grow with the load by themselves. A counter changed a million times between two appends costs one entry. */
+ * The next append begins when the previous one is synced (`sync`) or written (`async`), so batches grow with the load.
+ * A counter that changes a million times between two appends costs one entry. */
 #include "node/commit.h"
 
 #include "base/force.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/records.h"
-#include "node/replication/fresh.h"
+#include "node/replication/frame_cache.h"
 
-#define TRAIL_EACH_BYTES (8u << 10) /* more than a sector: no single one has all that tells where a boot began */
-#define TRAIL_AGAIN_BYTES (64u << 10)
-/* A commit's block that reaches this is followed by another: a record of the journal has an end, a commit has none. */
+#define HISTORY_EACH_BYTES (8u << 10) /* over a sector, so losing one cannot erase an incarnation's start */
+#define HISTORY_AGAIN_BYTES (64u << 10)
+/* A commit starts another block at this size, because journal records have a size limit and commits do not. */
 #define COMMIT_BLOCK_BYTES_MAX (32u << 20)
 
 struct commit_queue {
@@ -26,7 +26,7 @@ struct commit_queue {
     uint32_t first, count, cap;
     struct record *held; /* records that the next append begins with */
     uint32_t held_count;
-    uint64_t traced_bytes; /* of own blocks and trails, since the identity was written */
+    uint64_t traced_bytes; /* of own blocks and histories since the identity record */
 };
 
 static struct commit *commit_at(const struct commit_queue *c, uint32_t index)
@@ -66,14 +66,14 @@ static enum err commits_grow(struct commit_queue *c)
     return ERR_OK;
 }
 
-/* Cuts the buffer, which begins with room for a frame's head, into the blocks that were written to it. */
+/* Splits the buffer, which begins with room for a frame header, into its blocks. */
 static enum err split_blocks(struct commit *c, struct bytes written)
 {
     uint32_t count = c->batch.blocks_count + 1;
     c->blocks = mem_alloc_zero(count, sizeof *c->blocks);
     if (!c->blocks) return ERR_NOMEM;
     for (uint32_t i = 0; i < count; i++) {
-        size_t from = i > 0 ? c->batch.blocks[i - 1] : FRAME_HEAD_BYTES;
+        size_t from = i > 0 ? c->batch.blocks[i - 1] : FRAME_HEADER_BYTES;
         size_t to = i + 1 < count ? c->batch.blocks[i] : written.len;
         c->blocks[i] = shared_copy(bytes_of(written.ptr + from, to - from));
         if (!c->blocks[i]) return ERR_NOMEM;
@@ -82,35 +82,35 @@ static enum err split_blocks(struct commit *c, struct bytes written)
     return ERR_OK;
 }
 
-/* One block can go to a peer as it is; several were too long for that anyway. */
+/* A single block can be sent to peers unchanged. Several would be too long for that anyway. */
 static enum err commit_keep_blocks(struct commit *c, struct bytes written)
 {
     if (c->batch.blocks_count > 0) return split_blocks(c, written);
     c->frame = shared_copy(written);
     if (!c->frame) return ERR_NOMEM;
-    size_t body = c->frame->len - FRAME_HEAD_BYTES;
+    size_t body = c->frame->len - FRAME_HEADER_BYTES;
     if (body <= FRAME_BODY_BYTES_MAX)
-        frame_seal(c->frame->ptr, FRAME_BLOCK, bytes_of(c->frame->ptr + FRAME_HEAD_BYTES, body));
+        frame_seal(c->frame->ptr, FRAME_BLOCK, bytes_of(c->frame->ptr + FRAME_HEADER_BYTES, body));
     return ERR_OK;
 }
 
-/* Takes the dirty counters into the commit, and their block into a frame that can go to a peer as it is. */
+/* Moves the dirty counters into the commit, and encodes their block as a frame that can be sent unchanged. */
 static enum err commit_take(struct node *n, struct commit *c)
 {
     struct buffer out = { 0 };
     struct block_writer writer;
-    struct block_header head = {
+    struct block_header header = {
         .kind = BLOCK_DELTA,
         .replica = *replicas_id(n->replicas, n->own),
-        .incarnation_id = n->nonce,
+        .incarnation_id = n->incarnation_id,
         .prev_incarnation_id = incarnations_writer_at(replicas_history(n->replicas, n->own), n->own_seq),
         .finalized = replicas_history(n->replicas, n->own)->finalized,
         .voted = replicas_history(n->replicas, n->own)->voted,
         .from = n->own_seq,
     };
-    static const uint8_t frame_head[FRAME_HEAD_BYTES];
-    buffer_bytes(&out, bytes_of(frame_head, sizeof frame_head));
-    block_begin(&writer, &out, &head);
+    static const uint8_t frame_header[FRAME_HEADER_BYTES];
+    buffer_bytes(&out, bytes_of(frame_header, sizeof frame_header));
+    block_begin(&writer, &out, &header);
     c->batch.block_bytes_max = COMMIT_BLOCK_BYTES_MAX;
     enum err err = buffer_end(&out);
     receipt_sync_set_writer(n);
@@ -140,18 +140,19 @@ static void members_record(struct node *n, bool has_identity, struct record *rec
     }
 }
 
-/* The own trail follows the identity, each of the first own blocks behind that, and then one now and then: what damage
- * leaves of a journal is to say which boots wrote it (salvage.h). */
-static void trail_record(struct node *n, const struct commit *c, bool is_first, struct record *records, uint32_t *count)
+/* The own history is written after the identity, after each of the first own blocks, and then periodically. So the
+ * remains of a corrupt journal still show which incarnations wrote them (salvage.h). */
+static void history_record(struct node *n, const struct commit *c, bool is_first, struct record *records,
+                           uint32_t *count)
 {
     uint64_t *bytes = &n->commit_queue->traced_bytes;
     if (is_first) *bytes = 0;
     const uint64_t before = *bytes;
-    *bytes += c->blocks_count > 0 ? TRAIL_AGAIN_BYTES : c->frame ? c->frame->len : 0;
-    const bool is_due = before < TRAIL_EACH_BYTES || before / TRAIL_AGAIN_BYTES != *bytes / TRAIL_AGAIN_BYTES;
+    *bytes += c->blocks_count > 0 ? HISTORY_AGAIN_BYTES : c->frame ? c->frame->len : 0;
+    const bool is_due = before < HISTORY_EACH_BYTES || before / HISTORY_AGAIN_BYTES != *bytes / HISTORY_AGAIN_BYTES;
     if (n->own_seq == 0 || !(is_first || (is_due && *bytes > before))) return;
     struct record *record = &records[(*count)++];
-    *record = records_trail(n);
+    *record = records_history(n);
     if (record->bytes) *bytes += record->bytes->len;
 }
 
@@ -169,7 +170,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     uint32_t count = 0;
     for (uint32_t i = 0; i < held; i++) records[count++] = n->commit_queue->held[i];
     n->commit_queue->held_count = 0;
-    if (staging_take_request(n, RECORD_VECTOR)) records[count++] = records_floors(n);
+    if (staging_take_request(n, RECORD_VECTOR)) records[count++] = records_horizons(n);
     const bool has_identity = staging_take_request(n, RECORD_IDENTITY) || c->number == 1;
     const bool has_members = staging_take_request(n, RECORD_MEMBERS);
     if (has_identity || has_members) members_record(n, has_identity, records, &count);
@@ -177,15 +178,15 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
         records[count++] = (struct record){ .kind = receipts[i].kind, .bytes = shared_hold(receipts[i].bytes) };
     if (c->frame)
         records[count++] =
-            (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->frame), .skip = FRAME_HEAD_BYTES };
+            (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->frame), .skip = FRAME_HEADER_BYTES };
     for (uint32_t i = 0; i < c->blocks_count; i++)
         records[count++] = (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->blocks[i]) };
-    trail_record(n, c, has_identity, records, &count);
+    history_record(n, c, has_identity, records, &count);
     for (uint32_t i = 0; i < c->incoming.count; i++)
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
     if (c->incoming.discards.len > 0) records[count++] = records_discards(n, buffer_view(&c->incoming.discards));
-    /* Behind the entries that they are about: a boot that begins is loose (incarnations_extend). */
-    if (staging_take_request(n, RECORD_PLEDGES)) records[count++] = records_pledges(n, c->number);
+    /* Votes follow the entries that they cover, since a new incarnation starts as provisional (incarnations_extend). */
+    if (staging_take_request(n, RECORD_VOTES)) records[count++] = records_votes(n, c->number);
     a->as.append.number = c->number;
     a->as.append.records = records;
     a->as.append.count = count;
@@ -212,19 +213,19 @@ static bool append_may_begin(const struct node *n)
     return n->config.durability_sync ? c->synced == c->appended : c->written == c->appended;
 }
 
-/* The next append begins with the record of a split. */
-enum err commit_hold_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce)
+/* Puts the record of a reassignment at the start of the next append. */
+enum err commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id)
 {
     struct commit_queue *c = n->commit_queue;
     struct record *grown = mem_resize(c->held, (c->held_count + 1) * sizeof *grown);
     if (!grown) return ERR_NOMEM;
     c->held = grown;
-    c->held[c->held_count] = records_split(n, replica, fork, nonce);
-    if (c->held[c->held_count].bytes) c->held_count++; /* also if something failed before */
+    c->held[c->held_count] = records_reassignment(n, replica, divergence, incarnation_id);
+    if (c->held[c->held_count].bytes) c->held_count++; /* even after an earlier failure */
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-bool commit_holds_split(const struct node *n)
+bool commit_holds_reassignment(const struct node *n)
 {
     return n->commit_queue->held_count > 0;
 }
@@ -257,36 +258,36 @@ struct incoming_list *commit_next_written(struct node *n, uint64_t append)
     return &commit_at(n->commit_queue, (uint32_t)(c->written - c->synced - 1))->incoming;
 }
 
-/* Its block may go to the peers as it is, unless it would keep a slow link busy for long. */
+/* Caches the commit's block for sending, unless it would occupy a slow link for long. */
 static void commit_offer(struct node *n, struct commit *c)
 {
     if (n->links_count == 0 || !c->frame || c->frame->len > LINK_WINDOW_BYTES) return;
-    (void)fresh_add(n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
+    (void)frame_cache_add(n->frame_cache, shared_hold(c->frame), c->seq_from, c->seq_to, false);
 }
 
-/* Places save a sweep, and a sweep of few counters is cheap. So beyond RECENT_OWN_BASE they may take half as much
- * memory as the counters do. Else a peer that stops reading would cost a node with a few busy counters 16 MB. */
-static void limit_places(const struct node *n, struct recent *recent)
+/* The backlog avoids full scans, which are cheap for few counters. So beyond BACKLOG_OWN_BASE it may use half as much
+ * memory as the counters. Otherwise a peer that stops reading would cost a node with a few busy counters 16 MB. */
+static void limit_backlog(const struct node *n, struct backlog *backlog)
 {
-    uint64_t places = keyspace_bytes_cached(n->keyspace) / 2 / sizeof(struct recent_place);
-    if (places < RECENT_OWN_BASE) places = RECENT_OWN_BASE;
-    if (places > RECENT_OWN_MAX) places = RECENT_OWN_MAX;
-    recent_limit(recent, (uint32_t)places);
+    uint64_t positions = keyspace_bytes_cached(n->keyspace) / 2 / sizeof(struct backlog_position);
+    if (positions < BACKLOG_OWN_BASE) positions = BACKLOG_OWN_BASE;
+    if (positions > BACKLOG_OWN_MAX) positions = BACKLOG_OWN_MAX;
+    backlog_limit(backlog, (uint32_t)positions);
 }
 
-/* A node that knows of nobody keeps no places: whoever comes has nothing, and needs a sweep anyway. */
-static void note_places(struct node *n, const struct commit *c)
+/* A node without peers keeps no backlog: a new peer has nothing, and needs a full scan anyway. */
+static void extend_backlog(struct node *n, const struct commit *c)
 {
-    struct recent *recent = &sync_of(n, n->own)->recent;
+    struct backlog *backlog = &sync_of(n, n->own)->backlog;
     if (c->batch.count > 0 && n->links_count == 0 && membership_is_alone(&n->members)) {
-        recent_forget(recent, c->seq_to);
+        backlog_clear(backlog, c->seq_to);
         return;
     }
-    if ((uint64_t)recent->count + c->batch.count > recent->cap) limit_places(n, recent);
+    if ((uint64_t)backlog->count + c->batch.count > backlog->cap) limit_backlog(n, backlog);
     for (uint32_t i = 0; i < c->batch.count; i++) {
         const struct batch_item *item = &c->batch.items[i];
-        recent_add(recent, item->entry.seq, item->cell);
-        if (n->links_count > 0) recent_supersede(recent, item->superseded);
+        backlog_add(backlog, item->entry.seq, item->cell);
+        if (n->links_count > 0) backlog_supersede(backlog, item->superseded);
     }
 }
 
@@ -294,14 +295,14 @@ static void commit_publish(struct node *n, struct commit *c)
 {
     keyspace_publish(n->keyspace, &c->batch);
     acks_synced(n, c->number, c->seq_to);
-    note_places(n, c);
+    extend_backlog(n, c);
     if (c->batch.count > 0) {
-        replicas_raise_known(n->replicas, n->own, c->seq_to, n->nonce);
+        replicas_raise_known(n->replicas, n->own, c->seq_to, n->incarnation_id);
         replicas_raise_complete(n->replicas, n->own, c->seq_to);
         replicas_raise_durable(n->replicas, n->own, c->seq_to);
         commit_offer(n, c);
         FOR_EACH_MEMBER (n, m) {
-            if (member_counts(m) && m->lag_since_ms == 0) m->lag_since_ms = n->now_ms;
+            if (member_is_active(m) && m->lag_since_ms == 0) m->lag_since_ms = n->now_ms;
         }
     }
 }
@@ -321,8 +322,8 @@ bool commit_next_synced(struct node *n, uint64_t append)
     return true;
 }
 
-/* Whether clients' writes are taken, and if not, why: the gravest reason counts. */
-void commit_judge_writes(struct node *n)
+/* Decides whether client writes are refused. The most severe reason wins. */
+void commit_update_write_refusal(struct node *n)
 {
     enum err reason = n->journal_full ? ERR_FULL : ERR_OK;
     if (n->fenced) reason = ERR_FENCED;
@@ -334,7 +335,7 @@ void commit_set_journal_full(struct node *n, bool full)
 {
     if (full == n->journal_full) return;
     n->journal_full = full;
-    commit_judge_writes(n);
+    commit_update_write_refusal(n);
     node_notice(n, full ? NOTICE_WRITES_REFUSED : NOTICE_WRITES_TAKEN, n->name, 0, err_text(ERR_FULL));
     n->view_version++;
 }
@@ -363,7 +364,8 @@ static const char *check_commits(const struct node *n)
         if (commit->seq_from != seq) return "node.h (3): unsynced entries follow the durable ones";
         seq = commit->seq_to;
         for (uint32_t k = 0; commit->number > c->written && k < commit->incoming.count; k++) {
-            if (commit->incoming.items[k].claims) return "node.h (4): a peer's block is merged after it is written";
+            if (commit->incoming.items[k].raised_known)
+                return "node.h (4): a peer's block is merged after it is written";
         }
         const char *violation = incoming_check(n, &commit->incoming);
         if (violation) return violation;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* commit: appends under way, from the dirty counters to the disk. Private to src/node. */
+/* commit: the appends in flight, from the dirty counters to the disk. Private to src/node. */
 #ifndef QUIPU_NODE_COMMIT_H
 #define QUIPU_NODE_COMMIT_H
 
@@ -7,13 +7,13 @@
 #include "node/part.h"
 #include "node/staging.h"
 
-/* An append under way. */
+/* An append in flight. */
 struct commit {
     uint64_t number;
     struct batch batch;
     uint64_t seq_from, seq_to; /* own entries (from, to] */
-    struct shared *frame;      /* FRAME_BLOCK around them; NULL if there are none, or several blocks */
-    struct shared **blocks;    /* those */
+    struct shared *frame;      /* their FRAME_BLOCK; NULL if there are none, or several blocks */
+    struct shared **blocks;    /* if there are several */
     uint32_t blocks_count;
     struct incoming_list incoming; /* until it is written */
 };
@@ -32,9 +32,10 @@ struct incoming_list *commit_next_written(struct node *n, uint64_t append);
 /* Publishes and removes the next commit up to `append`, if there is one. */
 bool commit_next_synced(struct node *n, uint64_t append);
 
-void commit_judge_writes(struct node *n);
-MUST_USE enum err commit_hold_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce);
-bool commit_holds_split(const struct node *n); /* whose record is not in an append yet */
+void commit_update_write_refusal(struct node *n);
+MUST_USE enum err commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence,
+                                           uint64_t incarnation_id);
+bool commit_holds_reassignment(const struct node *n); /* whose record is not in an append yet */
 void commit_set_journal_full(struct node *n, bool full);
 /* The size of the peer blocks that are not written yet. */
 uint64_t commit_unwritten_bytes(const struct node *n);

@@ -24,8 +24,8 @@
 /* clang-format off */
 #define NODE_PARTS(X) \
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(rotation) X(salvage) /* the journal */ \
-    X(link_table) X(tunnels) X(roster) X(merge_guard) X(orders) X(queries) X(skew) X(readiness) /* peers */ \
-    X(fresh) X(chase) X(initial_sync) X(merge_queue) X(history) X(forks) /* replication */ \
+    X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(skew) X(readiness) /* peers */ \
+    X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
@@ -40,7 +40,7 @@ struct node_config {
     uint32_t heartbeat_ms, barrier_timeout_ms;
     uint32_t grace_ms;          /* until an absent member is excused; 0: never */
     uint32_t barrier_period_ms; /* between the steps of a node that waits for a peer, or makes one wait */
-    bool durability_sync, is_diskless, tidies, relays;
+    bool durability_sync, is_diskless, gc_enabled, relays;
 };
 
 /* The latest append at each stage (commit.c). */
@@ -58,7 +58,7 @@ struct wake_times {
     uint64_t relay_ms;             /* a tunnel, a standby link or a link check needs a step */
     uint64_t gossip_ms;            /* the next round of anti-entropy */
     bool has_due_keys;             /* now, to expire more keys */
-    bool acks, barrier, readiness; /* something has changed that this part has to look at */
+    bool acks, barrier, readiness; /* this part has a change to process */
 };
 
 enum leave_stage {
@@ -90,11 +90,11 @@ struct node {
     uint64_t view_version; /* raised by each change that shows in the view */
     bool failed;
 
-    /* The replica that this node writes as. Written by identity.c, rotation.c, fork.c, commit.c, node.c. */
+    /* The replica that this node writes as. Written by identity.c, rotation.c, divergence.c, commit.c, node.c. */
     uint32_t own;
-    uint64_t own_seq;           /* the last sequence number assigned */
-    uint64_t nonce, boot_start; /* of the running incarnation, which began after that sequence number */
-    bool has_new_id;            /* this process chose the replica ID */
+    uint64_t own_seq;                           /* the last sequence number assigned */
+    uint64_t incarnation_id, incarnation_start; /* of the running incarnation, which began after that sequence number */
+    bool has_new_id;                            /* this process chose the replica ID */
 
     /* Written by identity.c, roster.c. */
     uint32_t epoch; /* of this node's membership: how often it has rejoined */
@@ -103,10 +103,10 @@ struct node {
     struct commit_progress commits;
     bool journal_full;
 
-    /* Written by fork.c. */
-    bool splits_due, fenced; /* a reassignment is pending; client writes are refused for it */
+    /* Written by divergence.c. */
+    bool reassignments_due, fenced; /* a reassignment is pending; client writes are refused for it */
 
-    /* Written by orders.c. */
+    /* Written by admin_requests.c. */
     enum leave_stage leave;
     bool stopping, stopped;
 
@@ -137,7 +137,7 @@ static inline uint64_t view_version_of(const struct node *n)
 
 static inline struct peer_link *link_from(const struct node *n, uint32_t index, bool is_established)
 {
-    while (index < n->links_count && is_established && n->links[index]->stage != LINK_TALKING) index++;
+    while (index < n->links_count && is_established && n->links[index]->stage != LINK_ESTABLISHED) index++;
     return index < n->links_count ? n->links[index] : NULL;
 }
 
@@ -156,13 +156,14 @@ static inline struct member *member_from(const struct node *n, ptrdiff_t index)
 /* actions.c */
 struct action *node_act(struct node *n, enum action_kind kind); /* NULL: no memory, `failed` is set */
 void node_notice(struct node *n, enum notice_kind kind, const char *node, uint64_t number, const char *detail);
-void node_send(struct node *n, struct peer_link *l, struct shared *frame); /* takes over one hold; NULL: no memory */
+/* takes over one reference; NULL: no memory */
+void node_send(struct node *n, struct peer_link *l, struct shared *frame);
 void node_send_body(struct node *n, struct peer_link *l, enum frame_kind kind, struct buffer *body); /* empties it */
-/* False for a peer that asks and does not read: more answers would only pile up here. */
+/* False if the peer sends requests but does not read, so that more answers would only pile up. */
 bool node_may_answer(const struct peer_link *l);
-void node_fail(struct node *n, enum err err); /* ERR_OK is fine; ERR_NOMEM is remembered; else broken logic */
-/* Answers an EVENT_ORDER. Returns as node_act does. */
-struct action *node_answer_order(struct node *n, uint64_t ticket, enum order_result result);
+void node_fail(struct node *n, enum err err); /* ignores ERR_OK, records ERR_NOMEM; any other error is a bug */
+/* Answers an EVENT_ADMIN_REQUEST. Returns as node_act does. */
+struct action *node_admin_reply(struct node *n, uint64_t ticket, enum admin_result result);
 /* Returns the array with room for one more item. NULL: no memory, `failed` is set and the array is unchanged. */
 MUST_USE void *node_grow(struct node *n, void *items, uint32_t count, uint32_t *cap, size_t item_size);
 /* Copies as much as fits, and terminates it. NULL counts as empty. */

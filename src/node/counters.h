@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counters: the second door of the core, for workers: the keyspace calls that any thread may make. What is outside the
- * core includes this header and never count/ itself. */
+/* counters: the core's entry point for workers: the keyspace calls that any thread may make. Code outside the core
+ * includes this header instead of the keyspace's own. */
 #ifndef QUIPU_NODE_COUNTERS_H
 #define QUIPU_NODE_COUNTERS_H
 

@@ -178,7 +178,7 @@ static enum err retry(struct flusher *f, bool is_stuck)
     return ERR_OK;
 }
 
-/* Without room for a new segment the snapshot fails, and appends go on in the old one. */
+/* Without room for a new segment the snapshot fails, and appends continue in the old one. */
 static enum err rotate(struct flusher *f)
 {
     struct event outcome = { .kind = EVENT_ROTATED };

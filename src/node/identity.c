@@ -8,15 +8,15 @@
 #include "node/peers/format.h"
 #include "node/records.h"
 #include "node/replication/apply.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 #include "node/replication/salvage.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
 
 struct recovery {
-    bool has_identity, has_older_format; /* of the last identity record */
-    uint64_t own_to;                     /* the highest sequence number in a block of this node's entries */
-    uint64_t ahead_bytes, ahead_read;    /* the size of the snapshot, and how much of it has been read */
+    bool has_identity, has_older_format;    /* of the last identity record */
+    uint64_t own_to;                        /* the highest sequence number in a block of this node's entries */
+    uint64_t snapshot_bytes, snapshot_read; /* the size of the snapshot, and how much of it has been read */
 };
 
 static enum err recover_identity(struct node *n, struct bytes record)
@@ -29,11 +29,11 @@ static enum err recover_identity(struct node *n, struct bytes record)
     struct bytes cluster = reader_string(&r, CLUSTER_BYTES_MAX);
     if (reader_end(&r) != ERR_OK || version < FORMAT_1 || id128_is_zero(&id)) return ERR_CORRUPT;
     if (!bytes_equal(cluster, bytes_of_text(n->cluster))) return ERR_INVALID;
-    /* Each boot says it again. Another identity is a new one: nothing was ever written or heard of it. */
-    uint32_t met = replicas_find(n->replicas, &id);
-    bool is_own = n->recovery->has_identity && met == n->own;
-    if (met != REPLICA_NONE && !is_own && !salvage_is_damaged(n)) return ERR_CORRUPT;
-    if (met == REPLICA_NONE) n->recovery->own_to = 0;
+    /* Every start repeats the identity. A different one must be new, so no earlier record may mention it. */
+    uint32_t found = replicas_find(n->replicas, &id);
+    bool is_own = n->recovery->has_identity && found == n->own;
+    if (found != REPLICA_NONE && !is_own && !salvage_is_corrupt(n)) return ERR_CORRUPT;
+    if (found == REPLICA_NONE) n->recovery->own_to = 0;
     enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     keyspace_set_own(n->keyspace, n->own);
@@ -42,15 +42,15 @@ static enum err recover_identity(struct node *n, struct bytes record)
     return salvage_note_own(n, n->own);
 }
 
-static enum err recover_boot(struct node *n, struct bytes record)
+static enum err recover_incarnation(struct node *n, struct bytes record)
 {
     struct reader r;
     reader_init(&r, record);
     struct id128 replica = reader_id(&r);
-    uint64_t nonce = reader_u64(&r);
+    uint64_t incarnation_id = reader_u64(&r);
     uint64_t seq = reader_u64(&r);
-    if (reader_end(&r) != ERR_OK || nonce == 0) return ERR_CORRUPT;
-    salvage_note_boot(n, &replica, seq);
+    if (reader_end(&r) != ERR_OK || incarnation_id == 0) return ERR_CORRUPT;
+    salvage_note_incarnation(n, &replica, seq);
     return ERR_OK;
 }
 
@@ -63,13 +63,13 @@ static enum err recover_members(struct node *n, struct bytes record)
     outage_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
-        enum news news;
-        struct standing said = { item.epoch, item.left };
-        if (bytes_equal(item.node, bytes_of_text(n->name))) { /* also a peer's, if this node had another name before */
+        enum membership_change change;
+        struct membership_status status = { item.epoch, item.left };
+        if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;
         }
-        err = membership_merge(&n->members, item.node, said, 0, &member, &news);
+        err = membership_merge(&n->members, item.node, status, 0, &member, &change);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         struct member *m = &n->members.members[member];
         outage_recover(m, &item.replica);
@@ -88,27 +88,28 @@ static enum err recover_vector(struct node *n, struct bytes record)
         uint32_t replica;
         enum err err = replicas_intern(n->replicas, &item.replica, &replica);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-        /* In a snapshot of 0.1.0 that was a fingerprint. */
-        if (item.known == 0 || item.print <= item.known) replicas_raise_gc_horizon(n->replicas, replica, item.print);
+        /* In a snapshot of 0.1.0 this field was a fingerprint. */
+        if (item.known == 0 || item.fingerprint <= item.known)
+            replicas_raise_gc_horizon(n->replicas, replica, item.fingerprint);
         if (item.known == 0) initial_sync_recover(n, item.finalized != 0);
-        /* With a hole in the snapshot it may claim what is not there. */
-        if (!salvage_is_damaged(n)) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
+        /* If the snapshot is corrupt, the vector may cover entries that were lost. */
+        if (!salvage_is_corrupt(n)) replicas_raise_known(n->replicas, replica, item.known, item.incarnation_id);
         checkpoint_recover(n, replica, &item);
         if (item.known > 0) salvage_note_vector(n);
     }
     return ERR_OK;
 }
 
-/* It takes the place of the one that blocks have made if it reaches further, if there is none yet, or after damage. */
-static enum err recover_trail(struct node *n, const struct trail_item *item, struct incarnation_history *history)
+/* Replaces the history built from blocks if this one reaches further, if there is none yet, or after corruption. */
+static enum err recover_history(struct node *n, const struct history_item *item, struct incarnation_history *history)
 {
     uint32_t replica;
     enum err err = replicas_intern(n->replicas, &item->replica, &replica);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-    if (salvage_is_damaged(n)) err = salvage_meet(n, replica);
+    if (salvage_is_corrupt(n)) err = salvage_prepare_replica(n, replica);
     if (err != ERR_OK) return err;
     const bool is_more = item->known > version_highest_seq(replicas_version(n->replicas, replica));
-    if (!is_more && !salvage_is_damaged(n) && replicas_history(n->replicas, replica)->count > 0) return ERR_OK;
+    if (!is_more && !salvage_is_corrupt(n) && replicas_history(n->replicas, replica)->count > 0) return ERR_OK;
     if (is_more) replicas_set_unclaimed(n->replicas, replica, item->known);
     incarnations_release(replicas_history(n->replicas, replica));
     *replicas_history(n->replicas, replica) = *history;
@@ -116,22 +117,22 @@ static enum err recover_trail(struct node *n, const struct trail_item *item, str
     return ERR_OK;
 }
 
-static enum err recover_trails(struct node *n, struct bytes record)
+static enum err recover_histories(struct node *n, struct bytes record)
 {
     struct reader items;
     enum err err = ERR_OK;
     reader_init(&items, record);
     while (err == ERR_OK && reader_left(&items) > 0) {
-        struct trail_item item;
+        struct history_item item;
         struct incarnation_history history = { 0 };
-        err = trail_next(&items, &item, &history);
-        if (err == ERR_OK) err = recover_trail(n, &item, &history);
+        err = history_item_next(&items, &item, &history);
+        if (err == ERR_OK) err = recover_history(n, &item, &history);
         incarnations_release(&history);
     }
     return err;
 }
 
-static enum err recover_pledges(struct node *n, struct bytes record)
+static enum err recover_votes(struct node *n, struct bytes record)
 {
     struct reader r;
     reader_init(&r, record);
@@ -142,48 +143,50 @@ static enum err recover_pledges(struct node *n, struct bytes record)
         enum err err = r.failed ? ERR_CORRUPT : replicas_intern(n->replicas, &id, &replica);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         incarnations_set_voted(replicas_history(n->replicas, replica), voted);
-        /* With a split in the hole it may be about another history, and could not be taken back. Peers say it anew. */
+        /* The corrupt range may hold a reassignment, and finalizing the wrong history is irreversible. Peers resend
+         * this. */
         if (salvage_is_intact(n, replica)) history_finalize(n, replica, finalized);
     }
     return ERR_OK;
 }
 
-/* A boot gives way as a whole (fork.c), and the own one with all its entries claimed; behind damage it is not known
- * which there were. */
-static bool is_split_possible(const struct node *n, uint32_t replica, uint64_t fork, bool is_own)
+/* An incarnation is reassigned as a whole (divergence.c), and the own one only if the version covers all its entries.
+ * After corruption the incarnations are unknown. */
+static bool can_reassign(const struct node *n, uint32_t replica, uint64_t divergence, bool is_own)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    if (salvage_is_damaged(n)) return true;
-    if (is_own && (known->unclaimed > known->known || n->recovery->own_to > known->known)) return false;
-    return fork >= version_highest_seq(known) || incarnations_find_start(replicas_history(n->replicas, replica), fork);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    if (salvage_is_corrupt(n)) return true;
+    if (is_own && (version->unclaimed > version->known || n->recovery->own_to > version->known)) return false;
+    return divergence >= version_highest_seq(version) ||
+           incarnations_find_start(replicas_history(n->replicas, replica), divergence);
 }
 
-/* A boot that had written nothing when its trail was recorded has given its place to the one that split. Elsewhere, on
- * a later state of this disk, it may have written. */
-static enum err replace_idle_boot(struct node *n, uint32_t replica, uint64_t nonce)
+/* An incarnation that had written nothing when the history was recorded was replaced by the one that reassigned. On a
+ * later copy of this disk it may have written. */
+static enum err replace_idle_incarnation(struct node *n, uint32_t replica, uint64_t incarnation_id)
 {
     struct incarnation_history *history = replicas_history(n->replicas, replica);
     const uint64_t reach = version_highest_seq(replicas_version(n->replicas, replica));
     return history->count > 0 && history->incarnations[history->count - 1].start == reach
-               ? incarnations_extend(history, reach, nonce)
+               ? incarnations_extend(history, reach, incarnation_id)
                : ERR_OK;
 }
 
-static enum err recover_split(struct node *n, struct bytes record)
+static enum err recover_reassignment(struct node *n, struct bytes record)
 {
     struct reader r;
     reader_init(&r, record);
     struct id128 id = reader_id(&r);
-    uint64_t fork = reader_u64(&r), nonce = reader_u64(&r);
+    uint64_t divergence = reader_u64(&r), incarnation_id = reader_u64(&r);
     uint32_t replica;
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
     enum err err = replicas_intern(n->replicas, &id, &replica);
     uint32_t own = n->own;
-    if (err == ERR_OK && !is_split_possible(n, replica, fork, nonce != 0)) return ERR_CORRUPT;
-    if (err == ERR_OK && nonce != 0) err = replace_idle_boot(n, replica, nonce);
-    if (err == ERR_OK) err = fork_split(n, replica, fork, nonce);
-    if (n->own != own) n->recovery->own_to = 0; /* what went along is known of the new one */
-    if (err == ERR_OK && nonce != 0) err = salvage_note_own(n, n->own);
+    if (err == ERR_OK && !can_reassign(n, replica, divergence, incarnation_id != 0)) return ERR_CORRUPT;
+    if (err == ERR_OK && incarnation_id != 0) err = replace_idle_incarnation(n, replica, incarnation_id);
+    if (err == ERR_OK) err = divergence_reassign(n, replica, divergence, incarnation_id);
+    if (n->own != own) n->recovery->own_to = 0; /* the new replica's version covers the moved entries */
+    if (err == ERR_OK && incarnation_id != 0) err = salvage_note_own(n, n->own);
     return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
 }
 
@@ -192,27 +195,27 @@ static enum err recover_block(struct node *n, uint8_t kind, struct bytes record)
     struct block_reader reader;
     struct incoming item = { 0 };
     enum err err = block_open(&reader, record);
-    bool is_first = !n->recovery->has_identity && !salvage_is_damaged(n); /* the identity comes before all else */
+    bool is_first = !n->recovery->has_identity && !salvage_is_corrupt(n); /* the identity must be the first record */
     if (err == ERR_OK && is_first) err = ERR_CORRUPT;
     if (err == ERR_OK) err = replicas_intern(n->replicas, &reader.header.replica, &item.replica);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     if (item.replica == n->own && reader.header.to > n->recovery->own_to) n->recovery->own_to = reader.header.to;
-    item.head = reader.header;
+    item.header = reader.header;
     if (kind == RECORD_OWN) err = salvage_note_own(n, item.replica);
     item.bytes = err == ERR_OK ? shared_copy(record) : NULL;
     if (!item.bytes) return ERR_NOMEM;
-    err = salvage_is_damaged(n) ? salvage_block(n, kind, &item) : apply_block(n, &item);
+    err = salvage_is_corrupt(n) ? salvage_block(n, kind, &item) : apply_block(n, &item);
     shared_drop(item.bytes);
-    n->recovery->ahead_read += record.len;
-    keyspace_size_hint(n->keyspace, n->recovery->ahead_read, n->recovery->ahead_bytes);
+    n->recovery->snapshot_read += record.len;
+    keyspace_size_hint(n->keyspace, n->recovery->snapshot_read, n->recovery->snapshot_bytes);
     return err;
 }
 
-static enum err recover_ahead(struct node *n, struct bytes record)
+static enum err recover_size_hint(struct node *n, struct bytes record)
 {
     struct reader r;
     reader_init(&r, record);
-    n->recovery->ahead_bytes = reader_u64(&r);
+    n->recovery->snapshot_bytes = reader_u64(&r);
     return reader_end(&r);
 }
 
@@ -222,14 +225,14 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
     REQUIRE(!n->started);
     switch (kind) {
     case JOURNAL_CORRUPT_RANGE:
-        salvage_hole(n, record);
+        salvage_corrupt_range(n, record);
         return ERR_OK;
     case JOURNAL_SIZE_HINT:
-        return recover_ahead(n, record);
+        return recover_size_hint(n, record);
     case RECORD_IDENTITY:
         return recover_identity(n, record);
-    case RECORD_BOOT:
-        return recover_boot(n, record);
+    case RECORD_INCARNATION:
+        return recover_incarnation(n, record);
     case RECORD_OWN:
     case RECORD_PEER:
     case RECORD_ENTRIES:
@@ -238,16 +241,16 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
         return recover_members(n, record);
     case RECORD_VECTOR:
         return recover_vector(n, record);
-    case RECORD_TRAILS:
-        return recover_trails(n, record);
-    case RECORD_PLEDGES:
-        return recover_pledges(n, record);
+    case RECORD_HISTORIES:
+        return recover_histories(n, record);
+    case RECORD_VOTES:
+        return recover_votes(n, record);
     case RECORD_RECEIPTS:
         return receipt_sync_recover(n, record);
     case RECORD_DISCARDS:
         return discards_remove(n, record);
-    case RECORD_SPLIT:
-        return recover_split(n, record);
+    case RECORD_REASSIGNMENT:
+        return recover_reassignment(n, record);
     default:
         return ERR_CORRUPT;
     }
@@ -256,23 +259,23 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
 static enum err take_identity(struct node *n)
 {
     if (n->recovery->has_identity) return ERR_OK;
-    /* A journal that holds entries but does not say whose it is was not written by this program. */
+    /* This program never writes a journal with entries but no identity. */
     if (replicas_count(n->replicas) > 1) return ERR_CORRUPT;
     return rotation_take_new_id(n);
 }
 
-/* Own entries come without a gap, or a seq would be given twice; and there is always a next one. */
+/* Own entries must have no gap, or a seq would be assigned twice. There must also be room for another seq. */
 static enum err check_own(const struct node *n)
 {
     const struct replica_version *own = replicas_version(n->replicas, n->own);
     const struct incarnation_history *history = replicas_history(n->replicas, n->own);
-    if (n->recovery->own_to > own->known && !salvage_is_damaged(n)) return ERR_CORRUPT;
+    if (n->recovery->own_to > own->known && !salvage_is_corrupt(n)) return ERR_CORRUPT;
     if (own->unclaimed > own->known || own->known > OWN_SEQ_MAX) return ERR_CORRUPT;
     return history->count > 0 && history->incarnations[history->count - 1].start > own->known ? ERR_CORRUPT : ERR_OK;
 }
 
-/* All that was recovered has been synced by the journal before it opened. */
-static enum err settle_recovered(struct node *n)
+/* The journal has synced all recovered records before it opened. */
+static enum err mark_recovered_durable(struct node *n)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         struct replica_sync *sync = sync_of(n, i);
@@ -280,28 +283,28 @@ static enum err settle_recovered(struct node *n)
         uint64_t known = replicas_version(n->replicas, i)->known;
         replicas_raise_durable(n->replicas, i, known);
         sync->accepted = known;
-        recent_init(&sync->recent, i == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known);
+        backlog_init(&sync->backlog, i == n->own ? BACKLOG_OWN_BASE : BACKLOG_PEER_MAX, known);
         keyspace_prune_before_images(n->keyspace, i);
         incarnations_set_durable(replicas_history(n->replicas, i), replicas_history(n->replicas, i)->finalized,
                                  replicas_history(n->replicas, i)->voted);
     }
-    n->own_seq = n->boot_start = replicas_version(n->replicas, n->own)->known;
-    keyspace_set_own(n->keyspace, n->own); /* with what is known of it by now */
-    keyspace_size_hint(n->keyspace, 0, 0); /* from now on nobody knows */
+    n->own_seq = n->incarnation_start = replicas_version(n->replicas, n->own)->known;
+    keyspace_set_own(n->keyspace, n->own); /* again, with its recovered version */
+    keyspace_size_hint(n->keyspace, 0, 0); /* ends the size hint */
     history_start(n);
-    fork_restored(n);
+    divergence_restored(n);
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
 enum err identity_finish_recovery(struct node *n)
 {
-    const bool may_be_outdated = rotation_is_copy(n) || salvage_is_damaged(n);
+    const bool may_be_outdated = rotation_is_copy(n) || salvage_is_corrupt(n);
     if (may_be_outdated || n->config.grace_ms == 0) outage_discard(n);
-    enum err err = salvage_is_damaged(n) ? salvage_finish(n) : take_identity(n);
+    enum err err = salvage_is_corrupt(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
-    if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_damaged(n));
+    if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_corrupt(n));
     if (err == ERR_OK) err = rotation_start(n);
-    if (err == ERR_OK) err = settle_recovered(n);
+    if (err == ERR_OK) err = mark_recovered_durable(n);
     return err;
 }
 
@@ -312,7 +315,7 @@ void identity_announce(struct node *n)
     node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
     if (n->recovery->has_older_format) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_LATEST, "");
     salvage_notice(n);
-    if (salvage_is_damaged(n)) snapshots_request_repair(n);
+    if (salvage_is_corrupt(n)) snapshots_request_repair(n);
 }
 
 const struct node_part recovery_part = { .size = sizeof(struct recovery) };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* identity: which replica this node is and what it knew before it stopped, recovered from the journal (node_recover).
- * docs/internals/FORMATS.md has the records byte by byte. Private to src/node. */
+/* identity: recovers the node's replica ID and state from the journal (node_recover). docs/internals/FORMATS.md
+ * describes the records. Private to src/node. */
 #ifndef QUIPU_NODE_IDENTITY_H
 #define QUIPU_NODE_IDENTITY_H
 

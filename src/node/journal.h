@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* journal: the third door of the core, for one thread at a time, which carries out what ACTION_APPEND, _ROTATE and
- * _SNAPSHOT ask for. What is outside the core includes this header and never journal/ itself, storage.h excepted. */
+/* journal: the core's entry point for the thread that executes ACTION_APPEND, _ROTATE and _SNAPSHOT, one thread at a
+ * time. Code outside the core includes this header instead of those in journal/, except storage.h. */
 #ifndef QUIPU_NODE_JOURNAL_H
 #define QUIPU_NODE_JOURNAL_H
 

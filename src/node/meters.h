@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* meters: the part of the door for workers (counters.h) that concerns meters. */
+/* meters: the meter calls of the workers' entry point (counters.h). */
 #ifndef QUIPU_NODE_METERS_H
 #define QUIPU_NODE_METERS_H
 

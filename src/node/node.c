@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node: the door of the core. An event is taken in by the file whose business it is; then everything that may have
- * become possible by it is done: a new append, frames on links that have room. */
+/* node: the core's main entry point. A step passes the event to the part that handles it, and then does whatever has
+ * become possible: a new append, and frames on links that have room. */
 #include "node/node.h"
 
 #include "base/invariant.h"
@@ -13,14 +13,14 @@
 #include "node/ids/corrector.h"
 #include "node/meters/confirmation.h"
 #include "node/meters/sweeper.h"
-#include "node/peers/orders.h"
+#include "node/peers/admin_requests.h"
 #include "node/peers/query.h"
 #include "node/peers/removal.h"
 #include "node/peers/roster.h"
 #include "node/peers/skew.h"
+#include "node/replication/divergence.h"
 #include "node/replication/finalize.h"
-#include "node/replication/fork.h"
-#include "node/replication/fresh.h"
+#include "node/replication/frame_cache.h"
 #include "node/replication/lock.h"
 #include "node/replication/merge_queue.h"
 #include "node/snapshots.h"
@@ -37,7 +37,7 @@ static enum err options_check(const struct node_options *o)
     if (o->region && !region_is_valid(bytes_of_text(o->region))) return ERR_INVALID;
     if (o->heartbeat_ms == 0 || o->peer_timeout_ms <= o->heartbeat_ms) return ERR_INVALID;
     if (o->backoff_ms_min == 0 || o->backoff_ms_max < o->backoff_ms_min) return ERR_INVALID;
-    if (o->nonce == 0 || id128_is_zero(&o->replica) || !o->stats) return ERR_INVALID;
+    if (o->incarnation_id == 0 || id128_is_zero(&o->replica) || !o->stats) return ERR_INVALID;
     for (uint32_t i = 0; i < o->seeds_count; i++) {
         if (!address_is_valid(bytes_of_text(o->seeds[i]))) return ERR_INVALID;
     }
@@ -54,10 +54,10 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .barrier_period_ms = (barrier_timeout_ms + 4) / 5,
                                       .durability_sync = o->durability_sync,
                                       .is_diskless = o->is_diskless,
-                                      .tidies = o->tidies,
+                                      .gc_enabled = o->gc_enabled,
                                       .grace_ms = o->grace_ms,
                                       .relays = !o->no_relay };
-    n->nonce = o->nonce;
+    n->incarnation_id = o->incarnation_id;
     n->stats = o->stats;
     n->wake.relay_ms = UINT64_MAX;
     random_init(&n->random, o->random_seed);
@@ -148,13 +148,13 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     if (err != ERR_OK) return err;
     n->started = true;
     keyspace_end_recovery(n->keyspace);
-    n->view_version++; /* it may have become another replica */
+    n->view_version++; /* its replica ID may have changed */
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->clock_ms = wall_ms;
     while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
-    chase_plan_round(n);
+    pull_plan_round(n);
     n->actions = actions;
-    membership_forgive(&n->members, now_ms);
+    membership_restart_timeouts(&n->members, now_ms);
     identity_announce(n);
     corrector_start(n);
     begin_append(n, COMMIT_NOW);
@@ -162,19 +162,19 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
-    skew_judge(n);
+    skew_evaluate(n);
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-/* A process that was stopped, or a machine that slept, has heard nobody: that is no sign of their death. */
+/* A process that was suspended has heard no peer meanwhile, which does not mean that they have failed. */
 static void notice_pause(struct node *n, uint64_t now_ms)
 {
     uint64_t gap_ms = now_ms - n->now_ms;
     if (gap_ms <= n->config.heartbeat_ms + PAUSE_MS) return;
-    n->started_ms += gap_ms; /* nor has anybody turned up meanwhile (finalize.h) */
+    n->started_ms += gap_ms; /* nor could unknown members connect (finalize.h) */
     skew_paused(n, now_ms);
-    roster_forgive(n, now_ms);
+    roster_restart_timeouts(n, now_ms);
     node_notice(n, NOTICE_PAUSED, n->name, gap_ms, "");
 }
 
@@ -192,9 +192,9 @@ static void finish_sync(struct node *n)
 
 static void resume_merging(struct node *n)
 {
-    const uint64_t settled = commits_settled(&n->commits);
+    const uint64_t merged_and_synced = commits_settled(&n->commits);
     merge_queue_step(n);
-    if (commits_settled(&n->commits) == settled) return;
+    if (commits_settled(&n->commits) == merged_and_synced) return;
     finish_sync(n);
     n->wake.pump_ms = 0;
 }
@@ -240,8 +240,8 @@ static void take_event(struct node *n, const struct event *event)
     case EVENT_SEED:
         roster_take_seed(n, event->as.seed.address, event->as.seed.from_discovery, event->as.seed.from_dns);
         break;
-    case EVENT_ORDER:
-        orders_take(n, event);
+    case EVENT_ADMIN_REQUEST:
+        admin_requests_take(n, event);
         break;
     case EVENT_ACK:
         acks_take(n, event);
@@ -250,7 +250,7 @@ static void take_event(struct node *n, const struct event *event)
         acks_cancel(n, event->as.ack.ticket);
         break;
     case EVENT_STOP:
-        orders_stop(n);
+        admin_begin_stop(n);
         break;
     }
 }
@@ -260,17 +260,17 @@ static void pump_link(struct node *n, struct peer_link *l)
     outage_send(n, l);
     if (outage_holds_link(n, l)) return;
     sharing_send(n, l);
-    if (receipt_sync_send(n, l)) lanes_pump(n, l);
-    uint64_t at_ms = lanes_wake_at_ms(n, l);
+    if (receipt_sync_send(n, l)) send_scheduler_pump(n, l);
+    uint64_t at_ms = send_scheduler_wake_at_ms(n, l);
     if (at_ms < n->wake.pump_ms) n->wake.pump_ms = at_ms;
 }
 
-/* What came on one link makes work on that link alone, until the time for another has come: to look through hundreds
- * at each frame would be most of what a node does. */
+/* An event on one link pumps only that link, until another is due. Otherwise visiting hundreds of links per frame would
+ * dominate the node's work. */
 static void pump_links(struct node *n, const struct event *event)
 {
     bool on_link = event->kind == EVENT_LINK_BYTES || event->kind == EVENT_LINK_SENT;
-    /* What has only begun its way to the disk may not leave yet. */
+    /* Entries that are not synced yet cannot be sent. */
     bool on_none = event->kind == EVENT_DIRTY || event->kind == EVENT_WRITTEN || event->kind == EVENT_JOURNAL;
     if ((on_link || on_none) && n->now_ms < n->wake.pump_ms) {
         struct peer_link *l = on_link ? link_find(n, event->as.link.link) : NULL;
@@ -281,21 +281,20 @@ static void pump_links(struct node *n, const struct event *event)
     uint64_t sent = UINT64_MAX;
     FOR_EACH_LINK (n, l) {
         pump_link(n, l);
-        if (l->stage == LINK_TALKING && l->cursor < sent) sent = l->cursor;
+        if (l->stage == LINK_ESTABLISHED && l->cursor < sent) sent = l->cursor;
     }
-    fresh_trim(n->fresh, sent);
+    frame_cache_trim(n->frame_cache, sent);
 }
 
-/* When time alone makes work again: the next heartbeat, or sooner while something is under way that may take too long.
- */
+/* The time of the next periodic step: the next heartbeat, or sooner while something in progress may time out. */
 static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->config.heartbeat_ms;
     if (gc_pace(n) == GC_PACE_URGENT) return n->now_ms + GC_TICK_MS;
     if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || gc_pace(n) == GC_PACE_STEADY) return soon;
-    if (!n->ready || initial_sync_blocks(n) || n->stopping || orders_are_pending(n)) return soon;
+    if (!n->ready || initial_sync_blocks(n) || n->stopping || admin_requests_are_pending(n)) return soon;
     FOR_EACH_LINK (n, l) {
-        if (!link_is_present(n, l) || l->members_told != n->members.told_as) return soon;
+        if (!link_is_present(n, l) || l->gossip_seq_sent != n->members.gossip_seq) return soon;
         if (l->ping_ms + n->config.heartbeat_ms < at) at = l->ping_ms + n->config.heartbeat_ms;
     }
     return at > soon ? at : soon;
@@ -305,22 +304,22 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
 {
     if (timed) roster_tick(n);
     if (timed) removal_step(n);
-    if (timed || !n->ready) skew_judge(n);
+    if (timed || !n->ready) skew_evaluate(n);
     if (timed) snapshots_tick(n);
     if (timed) gc_tick(n);
-    chase_step(n);
-    if (roster_tell_changes(n, timed)) n->wake.tick_ms = next_tick_ms(n);
+    pull_step(n);
+    if (roster_send_changes(n, timed)) n->wake.tick_ms = next_tick_ms(n);
     finalize_step(n);
-    const enum commit_demand demand = fork_step(n);
+    const enum commit_demand demand = divergence_step(n);
     reconcile_step(n);
     initial_sync_step(n, timed);
     corrector_step(n);
     sweeper_step(n);
     begin_append(n, demand);
-    orders_judge(n);
+    admin_requests_step(n);
     readiness_step(n, timed);
     n->wake.acks |= timed;
-    acks_judge(n);
+    acks_step(n);
     sharing_step(n);
     queries_step(n);
     barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
@@ -329,7 +328,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     lock_step(n);
     pump_links(n, event);
     tunnels_flush(n);
-    orders_finish_stop(n);
+    admin_finish_stop(n);
     roster_plan_wake(n, timed);
 }
 
@@ -339,7 +338,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     REQUIRE(event->now_ms >= n->now_ms);
     n->actions = actions;
     notice_pause(n, event->now_ms);
-    skew_tell(n, event->now_ms, event->wall_ms);
+    skew_update_clock(n, event->now_ms, event->wall_ms);
     n->now_ms = event->now_ms;
     n->now_us = event->now_us;
     readiness_detect_stall(n);
@@ -347,9 +346,9 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     if (n->commits.merged < n->commits.written) resume_merging(n);
     take_event(n, event);
     const bool has_lost_tunnel = n->now_ms >= n->wake.relay_ms && peering_step(n);
-    /* Members and links are looked after by time, not with each commit and each frame. */
+    /* Member and link maintenance runs on a timer, not for each commit and frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
-                 event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
+                 event->kind == EVENT_ADMIN_REQUEST || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
                  has_lost_tunnel;
     if (timed || n->wake.has_due_keys) n->wake.has_due_keys = keyspace_expire(n->keyspace, EXPIRIES_PER_STEP);
     if (!n->failed) follow_up(n, event, timed);
@@ -367,7 +366,7 @@ uint64_t node_wake_at_ms(const struct node *n)
 {
     if (n->wake.has_due_keys || reconcile_can_continue(n) || merge_queue_is_merging(n)) return n->now_ms;
     uint64_t wake = earlier(n->wake.tick_ms, earlier(n->wake.pump_ms, n->wake.relay_ms));
-    if (!n->stopping) wake = earlier(wake, n->wake.members_ms); /* else it dials and judges nobody any more */
+    if (!n->stopping) wake = earlier(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
     wake = earlier(wake, n->wake.gossip_ms);
     wake = earlier(wake, corrector_wake_at_ms(n));
     wake = earlier(wake, sweeper_wake_at_ms(n));

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node: one Quipu node as a state machine. Events and the time go in, actions come out; no socket, file, clock, thread
- * or randomness of its own. One thread steps it at a time; the other door (counters.h) is open to all.
+/* node: one Quipu node as a state machine. It takes events and the time, and emits actions; it has no sockets, files,
+ * clock, threads or entropy of its own. One thread steps it at a time, while any thread may use counters.h.
  *
- * Life: node_new, node_recover for each record that the journal hands out, node_start, then node_step for each event.
- *  (1) Actions are to be carried out in the order of the list; an append comes before what relies on it.
- *  (2) Appends are numbered 1, 2, 3 ... without a gap. Append n is commit n: replies gated on commits up to n may leave
- *      when it was written (`async`) or synced (`sync`), which the shell may act on before it tells the node.
- *  (3) Nothing of this node's own is sent before the append that holds it was synced.
- *  (4) A peer's block is shown, and claimed in digests, after the append that holds it was written, and never
- *      during an atomic section (keyspace/merge_gate.h). */
+ * Call node_new, node_recover for each journal record, node_start, and then node_step for each event.
+ *  (1) Actions must be executed in list order; an append precedes the actions that rely on it.
+ *  (2) Appends are numbered 1, 2, 3 ... without a gap. Append n is commit n: replies that wait for commits up to n may
+ *      be sent once it is written (`async`) or synced (`sync`), even before the shell reports that to the node.
+ *  (3) The node's own entries are sent only after their append is synced.
+ *  (4) A peer's block becomes visible, and is reported in digests, after its append is written, and never during an
+ *      atomic section (keyspace/merge_gate.h). */
 #ifndef QUIPU_NODE_NODE_H
 #define QUIPU_NODE_NODE_H
 
@@ -42,14 +42,14 @@ struct node_options {
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */
-    bool tidies;             /* what resets leave behind goes (crdt/gc/rules.h), where all members do so */
+    bool gc_enabled;         /* GC runs (crdt/gc/rules.h), provided that all members enable it */
     bool no_relay;           /* for tests: it takes no part in relaying (peers/relay.h), like release 0.4.0 */
     bool serves_partial;     /* clients do not wait for the initial sync */
     uint32_t shards;         /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */
     /* Entropy from outside. */
-    uint64_t hash_seed, random_seed, nonce; /* nonce: of this boot, not 0 */
-    struct id128 replica;                   /* the id to take if the journal holds none */
+    uint64_t hash_seed, random_seed, incarnation_id; /* the incarnation ID must not be 0 */
+    struct id128 replica;                            /* the id to take if the journal holds none */
     struct stats *stats;
 };
 
@@ -63,8 +63,8 @@ const struct replicas *node_replicas(const struct node *n);
  * to another cluster, ERR_NOMEM. */
 MUST_USE enum err node_recover(void *node, uint8_t kind, struct bytes record);
 
-/* After recovery, of a backup that had the entries of `replica` up to `seq`. Others may have written on from there, so
- * what this node has written since becomes another replica, as soon as there is a member. */
+/* After recovery of a backup that held `replica` up to `seq`. The original may have written on from there, so this
+ * node's later writes are reassigned to a new replica as soon as it has a member. */
 void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq);
 /* After recovery, of a data directory that is known to be a copy: the original may have written more. */
 void node_was_copied(struct node *n);
@@ -72,13 +72,13 @@ void node_was_copied(struct node *n);
 void node_share_scripts(struct node *n, struct script_cache *cache);
 /* Without this call the node declines its peers' queries. `respond` runs inside node_step. */
 void node_answer_queries(struct node *n, query_responder *respond, void *context);
-/* After recovery: makes identity and boot durable (append 1) and begins to look for peers. */
+/* After recovery: makes the identity and the incarnation durable (append 1), and starts dialling peers. */
 MUST_USE enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions);
-/* ERR_NOMEM: the event was not taken in full and the process must end (nothing unanswered is lost by that). */
+/* ERR_NOMEM: the event was only partly processed and the process must exit. No acknowledged write is lost. */
 MUST_USE enum err node_step(struct node *n, const struct event *event, struct actions *actions);
 /* When the next EVENT_TICK is due. */
 uint64_t node_wake_at_ms(const struct node *n);
-/* False while so much from peers waits to be written that no more should be read from links. */
+/* False while so many peer blocks wait to be written that links should not be read. */
 bool node_takes_bytes(const struct node *n);
 /* Clients wait while a commit merges peers' entries, so a backlog is better left in the sockets. */
 enum intake {
@@ -87,7 +87,7 @@ enum intake {
     INTAKE_NONE,     /* node_takes_bytes is false */
 };
 enum intake node_intake(const struct node *n);
-/* More than room on the disk depends on the end of a snapshot: a split cannot be made before, or damage is mended. */
+/* Whether a reassignment or the repair of a corrupt journal waits for a snapshot, and not only disk space. */
 bool node_awaits_snapshot(const struct node *n);
 
 /* Set while clients must wait for the initial sync. Any thread may read it while the node exists. */

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* notice: something that an operator may want to read. The core does not log: the shell words it and decides who hears.
- */
+/* notice: an event for the operator. The core does not log; the shell formats notices and routes them. */
 #ifndef QUIPU_NODE_NOTICE_H
 #define QUIPU_NODE_NOTICE_H
 
@@ -14,7 +13,7 @@
     X(PEER_UP, INFO)         /* first heard, or again */                                                               \
     X(PEER_DOWN, WARN)       /* off the peer list; detail: why */                                                      \
     X(PEER_INDIRECT, WARN)   /* off the peer list; others hear it */                                                   \
-    X(PEER_LEFT, INFO)       /* no member any more; detail: who said so */                                             \
+    X(PEER_LEFT, INFO)       /* detail: who reported it */                                                             \
     X(MEMBER_NEW, INFO)      /* a member met for the first time, or after it had left; detail: from whom */            \
     X(LINK_RELAYED, WARN)    /* detail: the relay, and the cause */                                                    \
     X(LINK_DIRECT, INFO)     /* ... and is not any more */                                                             \
@@ -22,21 +21,21 @@
     X(LOCK_INCLUDES_PEER, INFO)                                                                                        \
     X(LOCK_BYPASSED, WARN)   /* exact commands go on without any peer; detail: why */                                  \
     X(RETRY, INFO)           /* node: address; number: milliseconds to the next attempt; detail: what failed */        \
-    X(LINK_REFUSED, WARN)    /* detail: why, as of another cluster or version */                                       \
-    X(LINK_BROKEN, WARN)     /* a frame was damaged or not understood; detail: which */                                \
-    X(ROLLBACK, ERROR)       /* this disk went back in time or was copied; number: the last seq that is */             \
-                             /* shared; detail: old and new replica id */                                              \
+    X(LINK_REFUSED, WARN)    /* detail: why, such as another cluster or version */                                     \
+    X(LINK_BROKEN, WARN)     /* a frame was corrupt or unknown; detail: which */                                       \
+    X(ROLLBACK, ERROR)       /* this disk was rolled back or copied; number: the last common seq; */                   \
+                             /* detail: old and new replica id */                                                      \
     X(RESTORED, INFO)        /* a restored backup takes a new replica id; as above */                                  \
-    X(SPLIT, WARN)           /* another node's replica has two histories, told apart now; as above */                  \
-    X(HISTORIES, ERROR)      /* ... that cannot be told apart; node: who has the other one; detail: replica id */      \
+    X(SPLIT, WARN)           /* another replica's divergence was resolved; as above */                                 \
+    X(HISTORIES, ERROR)      /* ... or cannot be; node: the peer that differs; detail: replica id */                   \
     X(CLONE, ERROR)          /* another process runs under this node's replica id or name */                           \
-    X(PAUSED, WARN)          /* this process stood still; number: for how many milliseconds */                         \
+    X(PAUSED, WARN)          /* this process was suspended; number: milliseconds */                                    \
     X(WRITES_REFUSED, ERROR) /* detail: why */                                                                         \
     X(WRITES_TAKEN, INFO)                                                                                              \
-    X(LEAVING, INFO)      /* this node is to leave: writes are refused until its peers have all of it */               \
-    X(LEAVE_FAILED, WARN) /* detail: why; writes are taken again */                                                    \
-    X(DAMAGED, ERROR)     /* the journal had holes; number: how many; detail: the first, and what the replica is */    \
-    X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
+    X(LEAVING, INFO)      /* writes are refused until the peers have all of this node's data */                        \
+    X(LEAVE_FAILED, WARN) /* detail: why; writes are accepted again */                                                 \
+    X(DAMAGED, ERROR)     /* number: corrupt journal ranges; detail: the first, and the replica id */                  \
+    X(GUESSED, ERROR)     /* ... number: replicas whose incarnation history was lost */                                \
     X(RECONCILED, INFO)   /* entries were removed that this peer had collected */                                      \
     X(EXCUSED, WARN)      /* garbage collection continues without this member */                                       \
     X(PROBATION, WARN)    /* it keeps restarting; number: how long it gets no entries, in ms */                        \
@@ -44,8 +43,8 @@
     X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
-    X(CLOCK_OFF, ERROR)      /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */  \
-    X(CLOCK_RIGHT, INFO)     /* ... and taken again */                                                                 \
+    X(CLOCK_OFF, ERROR)      /* TTLs are refused; number: seconds; detail: "behind" or "ahead of" */                   \
+    X(CLOCK_RIGHT, INFO)     /* ... and accepted again */                                                              \
     X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
     X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \
     X(SETTING_DIFFERS, WARN) /* detail: its name */                                                                    \

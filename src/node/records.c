@@ -13,24 +13,24 @@ static struct record record_from(struct node *n, uint8_t kind, struct buffer *bo
     return (struct record){ .kind = kind, .bytes = bytes };
 }
 
-static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
+static struct digest_item horizon_item_of(const struct node *n, uint32_t replica)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
     return (struct digest_item){ .replica = *replicas_id(n->replicas, replica),
-                                 .print = known->gc_horizon,
-                                 .nonce = version_is_partial(known),
-                                 .durable = known->complete,
-                                 .voted = known->is_tracked ? COMPLETE_TRACKED : COMPLETE_UNTRACKED,
+                                 .fingerprint = version->gc_horizon,
+                                 .incarnation_id = version_is_partial(version),
+                                 .durable = version->complete,
+                                 .voted = version->is_tracked ? COMPLETE_TRACKED : COMPLETE_UNTRACKED,
                                  .finalized = initial_sync_is_unfinished(n) };
 }
 
-struct record records_floors(struct node *n)
+struct record records_horizons(struct node *n)
 {
     struct buffer out = { 0 };
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct digest_item item = floor_item_of(n, i);
+        const struct digest_item item = horizon_item_of(n, i);
         const bool carries_marker = i != n->own && initial_sync_take_marker(n); /* one item is enough */
-        if (item.print > 0 || item.durable > 0 || item.voted == COMPLETE_TRACKED || carries_marker)
+        if (item.fingerprint > 0 || item.durable > 0 || item.voted == COMPLETE_TRACKED || carries_marker)
             digest_put(&out, &item);
     }
     return record_from(n, RECORD_VECTOR, &out);
@@ -50,22 +50,22 @@ static void write_identity(const struct node *n, struct buffer *out)
     buffer_string(out, bytes_of_text(n->cluster));
 }
 
-static void write_boot(const struct node *n, struct buffer *out)
+static void write_incarnation(const struct node *n, struct buffer *out)
 {
     buffer_id(out, replicas_id(n->replicas, n->own));
-    buffer_u64(out, n->nonce);
+    buffer_u64(out, n->incarnation_id);
     buffer_u64(out, n->commits.seq_before);
 }
 
 static void write_members(const struct node *n, struct buffer *out)
 {
     FOR_EACH_MEMBER (n, m) {
-        struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_counts(m) };
+        struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_is_active(m) };
         if (m->absence.state != ABSENCE_NONE) member_put(out, &item);
         item.replica = m->replica;
         member_put(out, &item);
     }
-    /* Under its own name: as which it is a member. */
+    /* An item under the node's own name records its epoch. */
     const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
     if (n->epoch > 0) member_put(out, &self);
 }
@@ -74,52 +74,52 @@ static void write_vector(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         struct digest_item item = digest_item_of(n->replicas, i);
-        item.print = replicas_version(n->replicas, i)->gc_horizon; /* nobody needs that of the entries */
-        if (item.known > 0) digest_put(out, &item);                /* else hearsay, from a digest or another's reset */
-        const struct digest_item ahead = floor_item_of(n, i);
-        const bool has_state = item.known > 0 || item.print > 0 || ahead.voted == COMPLETE_TRACKED;
-        if ((has_state && i != n->own) || ahead.finalized) digest_put(out, &ahead); /* see recover_vector */
+        item.fingerprint = replicas_version(n->replicas, i)->gc_horizon; /* the record has no use for a fingerprint */
+        if (item.known > 0) digest_put(out, &item);                      /* else only a digest or baseline named it */
+        const struct digest_item horizon = horizon_item_of(n, i);
+        const bool has_state = item.known > 0 || item.fingerprint > 0 || horizon.voted == COMPLETE_TRACKED;
+        if ((has_state && i != n->own) || horizon.finalized) digest_put(out, &horizon); /* see recover_vector */
     }
 }
 
-static void write_trails(const struct node *n, struct buffer *out)
+static void write_histories(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        struct trail_item item = { *replicas_id(n->replicas, i), version_highest_seq(replicas_version(n->replicas, i)),
-                                   0, false };
+        struct history_item item = { *replicas_id(n->replicas, i),
+                                     version_highest_seq(replicas_version(n->replicas, i)), 0, false };
         struct incarnation_history history = *replicas_history(n->replicas, i);
-        /* What came of a peer's later boots is not in the journal yet, and may never be. */
+        /* The blocks of a peer's later incarnations are not in the journal yet, and may never be. */
         while (i != n->own && history.count > 0 && history.incarnations[history.count - 1].start >= item.known)
             history.count--;
-        if (item.known > 0 || i == n->own) trail_put(out, &item, &history);
+        if (item.known > 0 || i == n->own) history_item_put(out, &item, &history);
     }
 }
 
-struct record records_trail(struct node *n)
+struct record records_history(struct node *n)
 {
-    const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
+    const struct history_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
     const struct incarnation_history history =
         history_own_with_vote(n); /* or it would undo a vote earlier in the journal */
     struct buffer out = { 0 };
-    trail_put(&out, &item, &history);
-    return record_from(n, RECORD_TRAILS, &out);
+    history_item_put(&out, &item, &history);
+    return record_from(n, RECORD_HISTORIES, &out);
 }
 
-/* Those that wait to be written; they are on disk with that append. */
-struct record records_pledges(struct node *n, uint64_t append)
+/* The pending votes, which become durable with that append. */
+struct record records_votes(struct node *n, uint64_t append)
 {
     struct buffer out = { 0 };
     history_write_votes(n, append, &out);
-    return record_from(n, RECORD_PLEDGES, &out);
+    return record_from(n, RECORD_VOTES, &out);
 }
 
-struct record records_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce)
+struct record records_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id)
 {
     struct buffer out = { 0 };
     buffer_id(&out, replicas_id(n->replicas, replica));
-    buffer_u64(&out, fork);
-    buffer_u64(&out, nonce);
-    return record_from(n, RECORD_SPLIT, &out);
+    buffer_u64(&out, divergence);
+    buffer_u64(&out, incarnation_id);
+    return record_from(n, RECORD_REASSIGNMENT, &out);
 }
 
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector)
@@ -128,8 +128,8 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
     *count = 0;
     write_identity(n, &out);
     records[(*count)++] = record_from(n, RECORD_IDENTITY, &out);
-    write_boot(n, &out);
-    records[(*count)++] = record_from(n, RECORD_BOOT, &out);
+    write_incarnation(n, &out);
+    records[(*count)++] = record_from(n, RECORD_INCARNATION, &out);
     if (n->members.members_count > 0) {
         write_members(n, &out);
         records[(*count)++] = record_from(n, RECORD_MEMBERS, &out);
@@ -137,7 +137,7 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
     if (with_vector) {
         write_vector(n, &out);
         records[(*count)++] = record_from(n, RECORD_VECTOR, &out);
-        write_trails(n, &out);
-        records[(*count)++] = record_from(n, RECORD_TRAILS, &out);
+        write_histories(n, &out);
+        records[(*count)++] = record_from(n, RECORD_HISTORIES, &out);
     }
 }

@@ -10,10 +10,10 @@
 #define IDENTITY_RECORDS_MAX 5u
 
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector);
-struct record records_pledges(struct node *n, uint64_t append);
-struct record records_trail(struct node *n); /* of the own replica, up to the seq given last */
-struct record records_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce);
+struct record records_votes(struct node *n, uint64_t append);
+struct record records_history(struct node *n); /* of the own replica, up to the last assigned seq */
+struct record records_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id);
 struct record records_discards(struct node *n, struct bytes list);
-struct record records_floors(struct node *n);
+struct record records_horizons(struct node *n);
 
 #endif

@@ -95,12 +95,12 @@ static bool is_due(const struct node *n)
     for (; incarnations < history->count && history->incarnations[incarnations].start < last_seq(n, n->own);
          incarnations++)
         provisional += history->incarnations[incarnations].start >= history->finalized;
-    return incarnations >= ROTATION_BOOTS_MAX || provisional >= ROTATION_PROVISIONAL_MAX ||
+    return incarnations >= ROTATION_INCARNATIONS_MAX || provisional >= ROTATION_PROVISIONAL_MAX ||
            (incarnations > 0 && FORCE(NEW_REPLICA_ID));
 }
 
 /* A node without members finalizes by itself, so it must not write under an id that the original may still use. A
- * backup with configured peers is reassigned when it meets one (fork_restored). */
+ * backup with configured peers is reassigned when it meets one (divergence_restored). */
 static bool is_lone_copy(const struct node *n)
 {
     if (n->config.grace_ms == 0 || n->has_new_id || membership_has_members(&n->members)) return false;

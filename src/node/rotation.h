@@ -14,8 +14,8 @@
 #include "crdt/incarnations.h"
 #include "node/part.h"
 
-/* Incarnations per replica id. One slot stays free for a split of the running incarnation (fork.c, begin_anew). */
-#define ROTATION_BOOTS_MAX (INCARNATIONS_MAX - 1)
+/* Incarnations per replica id. One slot stays free for reassigning the running incarnation (divergence.c). */
+#define ROTATION_INCARNATIONS_MAX (INCARNATIONS_MAX - 1)
 /* Provisional incarnations per replica id. With n of them, a peer catches up on (n+1)(n+2)/2 versions of a counter. */
 #define ROTATION_PROVISIONAL_MAX 8u
 
@@ -34,7 +34,7 @@ MUST_USE enum err rotation_take_new_id(struct node *n);
 /* Call after recovery, before the new incarnation begins. Changes n->own if a limit is reached, and marks the former
  * ids (replicas_former_to). Fails as replicas_intern does. */
 MUST_USE enum err rotation_start(struct node *n);
-/* Changes n->own of a running node that has no pending writes; fork_rotate arranges that. */
+/* Changes n->own of a running node that has no pending writes; divergence_rotate arranges that. */
 MUST_USE enum err rotation_switch(struct node *n);
 
 /* The hash that the replica's successor has in its id, and whether an id has it. */

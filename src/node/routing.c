@@ -46,7 +46,7 @@ void routing_prepare(struct view *v)
 struct votes {
     uint32_t voters;
     uint32_t present, agreeing; /* with a current report; ... that names no other primary */
-    uint32_t missing, lost;     /* without one, and possibly running; ... and judged to be down */
+    uint32_t missing, lost;     /* without one, and possibly running; ... and marked down */
 };
 
 static struct votes count_votes(const struct view *v)

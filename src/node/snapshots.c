@@ -11,13 +11,13 @@ enum snapshot_stage { SNAPSHOT_NONE, SNAPSHOT_ROTATING, SNAPSHOT_WAITING, SNAPSH
 struct snapshots {
     enum snapshot_stage stage;
     uint64_t after;   /* append that must be synced before the walk begins */
-    uint64_t segment; /* the boundary of the one under way, or of one that failed; 0: none */
+    uint64_t segment; /* the boundary of the running or failed snapshot; 0: none */
     uint64_t retry_ms;
     uint64_t threshold_bytes, journal_bytes, latest_bytes;
     bool is_repair_due; /* the journal is corrupt until a snapshot replaces it */
 };
 
-/* The walk of a snapshot begins when all from before its boundary is in the keyspace. */
+/* A snapshot's scan begins once everything before its boundary is in the keyspace. */
 void snapshots_begin_if_settled(struct node *n)
 {
     struct snapshots *s = n->snapshots;
@@ -36,14 +36,14 @@ void snapshots_begin_if_settled(struct node *n)
     s->stage = SNAPSHOT_RUNNING;
 }
 
-/* A rotation uses up a segment, so the boundary of a snapshot that failed serves the next one as well: what was written
- * before it is in the keyspace still. */
+/* A rotation uses up a segment, so a failed snapshot's boundary is reused: everything before it is still in the
+ * keyspace. */
 static void snapshot_seek(struct node *n)
 {
     struct snapshots *s = n->snapshots;
     uint64_t limit = s->threshold_bytes;
-    if (s->stage != SNAPSHOT_NONE || n->stopping || n->splits_due || n->now_ms < s->retry_ms) return;
-    if (commit_holds_split(n)) return; /* a split's record must precede a snapshot that shows its result */
+    if (s->stage != SNAPSHOT_NONE || n->stopping || n->reassignments_due || n->now_ms < s->retry_ms) return;
+    if (commit_holds_reassignment(n)) return; /* its record must precede a snapshot with its result */
     if (limit < 2 * s->latest_bytes) limit = 2 * s->latest_bytes;
     const bool is_due = s->journal_bytes >= limit || s->is_repair_due || s->segment != 0;
     if (!is_due && !FORCE(SNAPSHOT_NOW)) return;
@@ -73,7 +73,7 @@ void snapshots_rotated(struct node *n, uint64_t segment)
     REQUIRE(n->snapshots->stage == SNAPSHOT_ROTATING);
     n->snapshots->stage = SNAPSHOT_WAITING;
     n->snapshots->segment = segment;
-    /* The new segment says whose it is too, should the snapshot ever be damaged just where it does. */
+    /* The new segment repeats the identity, in case the snapshot's copy is ever corrupted. */
     staging_request(n, RECORD_IDENTITY);
     snapshots_begin_if_settled(n);
 }
@@ -100,7 +100,7 @@ void snapshots_request_repair(struct node *n)
 
 bool node_awaits_snapshot(const struct node *n)
 {
-    return n->splits_due || n->snapshots->is_repair_due;
+    return n->reassignments_due || n->snapshots->is_repair_due;
 }
 
 bool snapshots_is_running(const struct node *n)

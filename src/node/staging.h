@@ -12,8 +12,8 @@
 struct incoming {
     struct shared *bytes; /* the block */
     uint32_t replica;
-    struct block_header head;
-    bool claims; /* it raised what is known of the replica */
+    struct block_header header;
+    bool raised_known; /* it has raised the replica's `known` */
 };
 
 struct incoming_list {
@@ -26,7 +26,7 @@ struct incoming_list {
 void incoming_release(struct incoming_list *list);
 const char *incoming_check(const struct node *n, const struct incoming_list *list); /* as node_check */
 
-/* Takes over one hold on item->bytes. If that is NULL, the node fails for lack of memory. */
+/* Takes over one reference to item->bytes. If that is NULL, the node fails for lack of memory. */
 void staging_add_block(struct node *n, const struct incoming *item);
 void staging_add_discards(struct node *n, struct bytes list);
 void staging_drop_blocks(struct node *n, uint32_t replica);

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* stall: after a stall, a node runs no write from a connection that has closed. Its client has timed out, and may have
- * retried on another node and gone on. Workers and the simulator decide this here. Times are those of the node's
+ * retried on another node and moved on. Workers and the simulator decide this here. Times are those of the node's
  * monotonic clock.
  *
  *  (1) Input is delayed if the connection has not been served for STALL_MS, and the node has noticed a stall. That
- *      holds until DISCARD_MS after the catch-up, for what arrives late because the whole machine had stopped, and for
- *      requests that were blocked at any moment of that time.
- *  (2) Input is also delayed if it lay in the socket for STALL_MS. This covers stalls that the node overlooks because
- *      it had no step planned, and those of a single worker. Asking costs a system call, so a worker asks only after a
- *      gap in its own work.
+ *      holds until DISCARD_MS after the catch-up, for input that arrives late because the whole machine had stopped,
+ *      and for requests that were blocked at any moment of that time.
+ *  (2) Input is also delayed if it waited in the socket for STALL_MS. This covers stalls that the node overlooks
+ *      because it had no step planned, and those of a single worker. The check costs a system call, so a worker makes
+ *      it only after a gap in its own work.
  *  (3) So are requests that were blocked for STALL_MS while the node caught up for another reason, as after a restart.
  *  (4) Other input always runs, so a client may send and close at once.
- *  (5) A connection that has delayed input and is closed, or half-closed, is abandoned for good. */
+ *  (5) A connection that has delayed input and is closed, or half-closed, is abandoned permanently. */
 #ifndef QUIPU_NODE_STALL_H
 #define QUIPU_NODE_STALL_H
 
@@ -72,7 +72,7 @@ static inline bool stall_needs_wait(const struct stall_watch *w, uint64_t now_ms
 /* For input that has just been read, and lay in the socket for waited_ms. */
 void stall_check_read(struct stall_watch *w, struct stall_client *c, const struct stall_status *s, uint64_t now_ms,
                       uint64_t waited_ms);
-/* For a connection that was blocked, and goes on with input that was read earlier. */
+/* For a connection that was blocked, and resumes with input that was read earlier. */
 void stall_check_resumed(struct stall_client *c, const struct stall_status *s, uint64_t now_ms);
 /* Call after those, and each time that a connection with delayed input is served. Then set its served_ms. */
 void stall_check_closed(struct stall_client *c, bool is_closed);

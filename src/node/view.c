@@ -84,7 +84,7 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     shown->ever_heard = m->ever_heard;
     const uint64_t heard_ms = m->heard_ms > 0 ? m->heard_ms : n->started_ms;
     shown->last_heard_ms = now_ms > heard_ms ? now_ms - heard_ms : 0;
-    if (!member_counts(m)) return; /* it lags behind nothing: nobody waits for it */
+    if (!member_is_active(m)) return; /* a member that has left has no lag or status */
     shown->status = readiness_of(m);
     shown->has_report = readiness_has_report(m);
     shown->is_replaced = m->successor != 0;
@@ -112,10 +112,10 @@ static void show_self(const struct node *n, struct view_member *shown)
 static void show_replicas(const struct node *n, struct view *v)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct replica_version *known = replicas_version(n->replicas, i);
-        if (known->known == 0) continue;
+        const struct replica_version *version = replicas_version(n->replicas, i);
+        if (version->known == 0) continue;
         v->replicas[v->replicas_count++] =
-            (struct view_replica){ *replicas_id(n->replicas, i), known->known, known->durable, rotation_tag(n, i) };
+            (struct view_replica){ *replicas_id(n->replicas, i), version->known, version->durable, rotation_tag(n, i) };
     }
     qsort(v->replicas, v->replicas_count, sizeof *v->replicas, by_id);
 }
@@ -129,7 +129,7 @@ static void show_contact(const struct membership *m, const struct contact *c, st
 {
     memcpy(shown->address, c->address, sizeof shown->address);
     shown->is_unreached = membership_is_unreached(m, c);
-    if (c->member != MEMBER_NOBODY && m->members[c->member].link != 0) {
+    if (c->member != MEMBER_NONE && m->members[c->member].link != 0) {
         shown->state = "connected";
     } else if (c->reached_self) {
         shown->state = "self";

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* view: what a node knows of its cluster at one moment, made by the replica thread and then never changed, so that
- * workers can answer from it. Counted by holders; any thread. */
+/* view: an immutable snapshot of what a node knows of its cluster. The node thread builds it, and workers answer from
+ * it. It is reference-counted, and any thread may use it. */
 #ifndef QUIPU_NODE_VIEW_H
 #define QUIPU_NODE_VIEW_H
 
@@ -28,9 +28,9 @@ struct view_member {
     bool ever_heard;             /* by this process; if not, last_heard_ms counts from when the member became known */
     struct id128 replica;        /* zero while unknown */
     uint64_t rtt_us;             /* 0 while unknown */
-    uint64_t last_heard_ms;      /* since then; 0 for the node itself */
+    uint64_t last_heard_ms;      /* time since it was heard; 0 for the node itself */
     uint64_t lag_entries;        /* own seqs that it has not confirmed on its disk */
-    uint64_t lag_ms;             /* for how long there have been such */
+    uint64_t lag_ms;             /* how long it has had such seqs */
     struct member_status status;
 };
 
@@ -71,8 +71,8 @@ struct view {
     uint64_t forget_after_ms;           /* the setting */
     enum sync_state sync_state;
     uint32_t sync_percent;
-    int64_t clock_ahead_ms;      /* of what most peers say; 0 when they do not agree on that */
-    bool clock_is_off;           /* by so much that no deadlines are taken */
+    int64_t clock_ahead_ms;      /* relative to most peers; 0 if they disagree */
+    bool clock_is_off;           /* by so much that TTLs are refused */
     struct view_member *members; /* by name, the node itself among them */
     uint32_t members_count;
     uint32_t ring_count;
@@ -89,6 +89,6 @@ struct view {
 const struct view_member *view_replica_owner(const struct view *v, const struct id128 *replica);
 
 const struct view *view_hold(const struct view *v);
-void view_drop(const struct view *v); /* NULL is fine */
+void view_drop(const struct view *v); /* accepts NULL */
 
 #endif

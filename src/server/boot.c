@@ -82,7 +82,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .backoff_ms_max = s->backoff_ms_max,
         .durability_sync = s->durability_sync,
         .is_diskless = s->data_dir_none,
-        .tidies = s->reclaims,
+        .gc_enabled = s->reclaims,
         .grace_ms = s->outage_grace_ms,
         .forget_after_ms = s->forget_after_ms,
         .retention_ms = s->retire_deleted_after_ms,
@@ -90,7 +90,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .shards = shards_for(s->workers),
         .hash_seed = entropy_u64(),
         .random_seed = entropy_u64(),
-        .nonce = b->incarnation_id,
+        .incarnation_id = b->incarnation_id,
         .replica = entropy_id(),
         .stats = stats,
     };

@@ -89,7 +89,7 @@ static void on_links_stopped(void *context)
 
 static void complete_request(const struct action *a)
 {
-    const uint64_t ticket = a->kind == ACTION_ORDERED ? a->as.ordered.ticket : a->as.acked.ticket;
+    const uint64_t ticket = a->kind == ACTION_ADMIN_REPLY ? a->as.admin_reply.ticket : a->as.acked.ticket;
     struct node_request *request = (struct node_request *)(uintptr_t)ticket;
     request->done(request, a);
 }
@@ -123,7 +123,7 @@ static enum err carry_out(struct node_thread *nt, struct action *a)
     case ACTION_NOTICE:
         notice_log(&a->as.notice);
         return ERR_OK;
-    case ACTION_ORDERED:
+    case ACTION_ADMIN_REPLY:
     case ACTION_ACKED:
         complete_request(a);
         return ERR_OK;
@@ -581,15 +581,15 @@ enum err node_thread_seed(struct node_thread *nt, const char *address, bool from
     return ERR_OK;
 }
 
-enum err node_thread_admin_request(struct node_thread *nt, enum order_kind kind, struct bytes name,
+enum err node_thread_admin_request(struct node_thread *nt, enum admin_request_kind kind, struct bytes name,
                                    struct node_request *request)
 {
     /* A name that is too long or contains a NUL cannot be a member's. */
     const bool is_name = name.len > 0 && name.len < ADDRESS_BYTES_MAX && !memchr(name.ptr, '\0', name.len);
-    struct post *post = post_new("", is_name || kind == ORDER_QUERY ? name : bytes_of(NULL, 0));
+    struct post *post = post_new("", is_name || kind == ADMIN_QUERY ? name : bytes_of(NULL, 0));
     if (!post) return ERR_NOMEM;
     const struct bytes copy = bytes_of(post->first, post->first_bytes);
-    post->event = (struct event){ .kind = EVENT_ORDER, .as.order = { kind, (uintptr_t)request, copy } };
+    post->event = (struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { kind, (uintptr_t)request, copy } };
     inbox_post(nt, post);
     return ERR_OK;
 }

@@ -52,13 +52,13 @@ void node_thread_note_progress(void *node_thread, enum flush_role role);
 void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address);
 /* ERR_NOMEM. */
 MUST_USE enum err node_thread_seed(struct node_thread *nt, const char *address, bool from_discovery);
-/* `done` is called exactly once, on the node thread before it ends, with ACTION_ORDERED or ACTION_ACKED. The request
- * must stay valid until then. After ERR_NOMEM it is not called. */
+/* `done` is called exactly once, on the node thread before it ends, with ACTION_ADMIN_REPLY or ACTION_ACKED. The
+ * request must stay valid until then. After ERR_NOMEM it is not called. */
 struct node_request {
     void (*done)(struct node_request *request, const struct action *result);
 };
 /* The name need not be a member's. */
-MUST_USE enum err node_thread_admin_request(struct node_thread *nt, enum order_kind kind, struct bytes name,
+MUST_USE enum err node_thread_admin_request(struct node_thread *nt, enum admin_request_kind kind, struct bytes name,
                                             struct node_request *request);
 /* Waits for peers to acknowledge writes. A second call from the same thread, with NULL for `wanted`, ends the wait. */
 MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted,

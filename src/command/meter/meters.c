@@ -162,11 +162,11 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
                              char ret_detail[METER_DETAIL_BYTES])
 {
     const char *const details[] = {
-        [INCOMPLETE_RANGE_NOT_ENDED] = order_result_text(ORDER_RESULT_NOT_YET),
-        [INCOMPLETE_CLOCK_SKEW] = order_result_text(ORDER_RESULT_SKEWED),
-        [INCOMPLETE_MEMBER_UNREACHABLE] = order_result_text(ORDER_RESULT_UNREACHABLE),
+        [INCOMPLETE_RANGE_NOT_ENDED] = admin_result_text(ADMIN_RESULT_NOT_YET),
+        [INCOMPLETE_CLOCK_SKEW] = admin_result_text(ADMIN_RESULT_SKEWED),
+        [INCOMPLETE_MEMBER_UNREACHABLE] = admin_result_text(ADMIN_RESULT_UNREACHABLE),
         [INCOMPLETE_NOT_CONFIRMED] = c->is_atomic ? "a transaction or script cannot wait for the members"
-                                                  : order_result_text(ORDER_RESULT_UNCONFIRMED),
+                                                  : admin_result_text(ADMIN_RESULT_UNCONFIRMED),
         [INCOMPLETE_DUPLICATES_WAITING] =
             "two nodes accepted the same id, and the duplicate has not been corrected yet",
         [INCOMPLETE_REPAIR_PENDING] = "an event reached only some of its buckets, which have not been repaired yet",
@@ -176,23 +176,23 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
     if (why == INCOMPLETE_MEMBER_UNREACHABLE) name_unreachable_member(c->service, ret_detail);
 }
 
-static enum completeness completeness_of(enum order_result result)
+static enum completeness completeness_of(enum admin_result result)
 {
     switch (result) {
-    case ORDER_RESULT_DONE:
+    case ADMIN_RESULT_DONE:
         return COMPLETE;
-    case ORDER_RESULT_NOT_YET:
+    case ADMIN_RESULT_NOT_YET:
         return INCOMPLETE_RANGE_NOT_ENDED;
-    case ORDER_RESULT_SKEWED:
+    case ADMIN_RESULT_SKEWED:
         return INCOMPLETE_CLOCK_SKEW;
-    case ORDER_RESULT_UNREACHABLE:
+    case ADMIN_RESULT_UNREACHABLE:
         return INCOMPLETE_MEMBER_UNREACHABLE;
     default:
         return INCOMPLETE_NOT_CONFIRMED;
     }
 }
 
-static void on_confirmed(void *context, enum order_result result)
+static void on_confirmed(void *context, enum admin_result result)
 {
     struct command_context *c = context;
     c->confirmation = result;
@@ -202,8 +202,8 @@ static void on_confirmed(void *context, enum order_result result)
 static bool confirmation_applies(const struct command_context *c, uint64_t end_ms)
 {
     if (!c->barrier.confirms_input) return false;
-    if (c->confirmation == ORDER_RESULT_DONE) return end_ms <= c->confirmed_ms;
-    return c->confirmation != ORDER_RESULT_NOT_YET || end_ms >= c->confirmed_ms;
+    if (c->confirmation == ADMIN_RESULT_DONE) return end_ms <= c->confirmed_ms;
+    return c->confirmation != ADMIN_RESULT_NOT_YET || end_ms >= c->confirmed_ms;
 }
 
 enum err command_confirm_range(struct command_context *c, const struct usage_range *range,
@@ -221,9 +221,9 @@ enum err command_confirm_range(struct command_context *c, const struct usage_ran
     char time[24];
     snprintf(time, sizeof time, "%" PRIu64, end_ms);
     c->confirmed_ms = end_ms;
-    c->confirmation = ORDER_RESULT_UNCONFIRMED;
+    c->confirmation = ADMIN_RESULT_UNCONFIRMED;
     blocked_prepare(&c->blocked);
-    void *handle = service->ops->admin_request(service->worker, ORDER_CONFIRM, bytes_of_text(time), on_confirmed, c);
+    void *handle = service->ops->admin_request(service->worker, ADMIN_CONFIRM, bytes_of_text(time), on_confirmed, c);
     const enum err err = blocked_on(&c->blocked, handle, service->ops->admin_request_cancel);
     c->barrier.confirms_input = err == ERR_OK;
     return err == ERR_OK ? ERR_PARTIAL : err;

@@ -15,7 +15,7 @@ bool gc_may_lose_reset(const struct entry *before, const struct entry *after);
 /* In the next two, `changes` are the entries that are about to replace those of `view`; seq 0 removes one. */
 bool gc_loses_needed_reset(const struct replicas *replicas, struct counter_view view, uint32_t own,
                            struct counter_view changes);
-/* The own share is the last of the view and has had entry_renew. After ERR_NOMEM a part may have been copied. */
+/* The own entry must be the last of the view, and renewed by entry_renew. After ERR_NOMEM the copy may be partial. */
 MUST_USE enum err gc_copy_needed_resets(const struct replicas *replicas, struct counter_view view,
                                         struct counter_view changes);
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "crdt/gc/retirement.h"
 
-bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *share)
+bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *re)
 {
-    return share->replica < rules->marks.count && rules->ownerless_since_ms[share->replica] > 0 &&
-           share->entry.seq > 0 && !entry_is_tombstone(&share->entry);
+    return re->replica < rules->marks.count && rules->ownerless_since_ms[re->replica] > 0 && re->entry.seq > 0 &&
+           !entry_is_tombstone(&re->entry);
 }
 
 /* Rule (1). */
@@ -28,7 +28,7 @@ static bool is_empty_alone(const struct gc_subject *g, uint32_t which)
     return g->role != GC_HOLDS_DATA || !contents_next(&contents, &h);
 }
 
-/* Whether only another replica's reset keeps some of the share from counting. */
+/* Whether only another replica's reset keeps a part of the entry from counting. */
 static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
 {
     if (g->role != GC_HOLDS_DATA) return false;
@@ -53,7 +53,8 @@ static bool is_retained(const struct gc_subject *g, uint32_t which, const struct
     return deleted_ms > rules->deleted_before_ms;
 }
 
-enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own, const struct retirement_rules *rules)
+enum retirement_verdict retirement_evaluate(const struct gc_subject *g, uint32_t own,
+                                            const struct retirement_rules *rules)
 {
     bool has_ownerless = false, waits = false;
     for (uint32_t i = 0; i < g->view.count; i++) has_ownerless |= retirement_covers(rules, &g->view.entries[i]);

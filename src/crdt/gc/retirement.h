@@ -23,10 +23,10 @@ enum retirement_verdict {
     RETIREMENT_DUE,
 };
 
-/* Whether the share is one of those that retirement removes. Tombstones are collected as usual. */
-bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *share);
+/* Whether retirement removes this entry. Tombstones are collected as usual. */
+bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *re);
 /* The subject's watermarks are those of the rules. */
-enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own,
-                                         const struct retirement_rules *rules);
+enum retirement_verdict retirement_evaluate(const struct gc_subject *g, uint32_t own,
+                                            const struct retirement_rules *rules);
 
 #endif

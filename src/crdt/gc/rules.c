@@ -5,9 +5,9 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
-bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *share)
+bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *re)
 {
-    return share->replica < marks->count && share->entry.seq <= marks->replicated[share->replica];
+    return re->replica < marks->count && re->entry.seq <= marks->replicated[re->replica];
 }
 
 /* An excused member may have seen what happened at this HLC time. */
@@ -27,7 +27,7 @@ bool gc_is_final(const struct gc_subject *g, generation_id generation)
 
 enum age { AGE_LIVE = 1, AGE_ENDED = 2, AGE_FINAL = 4, AGE_NOT_FINAL = AGE_LIVE | AGE_ENDED };
 
-/* What the counter holds, seen from one share. */
+/* What the counter holds, from the view of one entry. */
 struct census {
     unsigned parts, value, others; /* sets of enum age: the share's increments and value, and all of other shares */
     bool exists;
@@ -61,23 +61,24 @@ static struct census census_of(const struct gc_subject *g, uint32_t which)
 
 /* The target's owner has recorded it on all members, and no incarnation that was observed can be reassigned any more.
  */
-static bool is_spare_base(const struct gc_subject *g, const struct baseline_list *bases, uint32_t at)
+static bool is_spare_baseline(const struct gc_subject *g, const struct baseline_list *baselines, uint32_t at)
 {
-    const struct replica_baseline *item = &bases->items[at];
+    const struct replica_baseline *item = &baselines->items[at];
     const struct watermarks *marks = g->marks;
-    if (!baseline_list_lacks_provenance(bases, at)) return false;
-    const struct replica_entry *share = view_find(g->view, item->replica);
-    if (!share && marks->horizons && item->replica < marks->count)
+    if (!baseline_list_lacks_provenance(baselines, at)) return false;
+    const struct replica_entry *re = view_find(g->view, item->replica);
+    if (!re && marks->horizons && item->replica < marks->count)
         return item->baseline.seq <= marks->horizons[item->replica] &&
                item->baseline.seq <= marks->replicated[item->replica];
-    return share && gc_is_replicated(marks, share) && entry_records_reset(&share->entry, item->baseline);
+    return re && gc_is_replicated(marks, re) && entry_records_reset(&re->entry, item->baseline);
 }
 
-/* A step names an incarnation that has been reassigned. Any rewrite turns it into a plain baseline, which can go. */
-static bool has_reassigned_step(const struct watermarks *marks, const struct baseline_list *bases)
+/* A baseline's provenance names a reassigned incarnation. Any rewrite makes it a plain baseline, which can be
+ * removed. */
+static bool has_reassigned_provenance(const struct watermarks *marks, const struct baseline_list *baselines)
 {
-    for (uint32_t i = 0; i < bases->count && bases->has_divergent; i++) {
-        if (bases->items[i].resolved != REPLICA_NONE && bases->items[i].resolved < marks->count) return true;
+    for (uint32_t i = 0; i < baselines->count && baselines->has_divergent; i++) {
+        if (baselines->items[i].resolved != REPLICA_NONE && baselines->items[i].resolved < marks->count) return true;
     }
     return false;
 }
@@ -90,10 +91,10 @@ static bool is_none(const struct assignment *a)
 
 /* What the other entries mean for a share's assignment. */
 struct rivals {
-    bool hide_value, supersede_stamp; /* by an entry that all members have */
-    bool have_hidden_value;           /* which the share's stamp hides */
-    bool assign;                      /* some entry has a value or "none" */
-    bool are_stable;                  /* all members have all entries, and no concurrent write can still arrive */
+    bool hide_value, supersede_timestamp; /* by an entry that all members have */
+    bool have_hidden_value;               /* which this entry's timestamp hides */
+    bool assign;                          /* some entry has a value or "none" */
+    bool are_stable;                      /* all members have all entries, and no concurrent write can still arrive */
 };
 
 static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
@@ -111,7 +112,7 @@ static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
         r.have_hidden_value |= assignment_hides(g->replicas, &none, &x->assigned);
         if (!is_replicated || x->assigned.timestamp.time == 0) continue;
         r.hide_value |= assignment_hides(g->replicas, &x->assigned, own);
-        r.supersede_stamp |=
+        r.supersede_timestamp |=
             own->timestamp.time > 0 && timestamp_is_later(g->replicas, x->assigned.timestamp, own->timestamp);
     }
     return r;
@@ -132,7 +133,7 @@ static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 
 static bool is_spare_none(const struct gc_subject *g, const struct census *c, const struct rivals *r)
 {
-    if (r->supersede_stamp) return true;
+    if (r->supersede_timestamp) return true;
     /* An excused member may yet bring a value that this has to hide. Keeping it for live counters takes bounded
      * memory. */
     if (g->marks->contact_ms > 0 && c->exists) return false;
@@ -155,14 +156,15 @@ static bool plan_reset(struct gc_plan *p, const struct gc_subject *g, const stru
 {
     const struct assignment *a = &x->assigned;
     const bool is_kept = keeps_reset(g, x);
-    uint32_t spare_bases = 0;
-    for (uint32_t i = 0; i < x->baselines.count && !is_kept; i++) spare_bases += is_spare_base(g, &x->baselines, i);
-    if (spare_bases > 0) p->removals |= GC_BASELINES;
+    uint32_t spare_baselines = 0;
+    for (uint32_t i = 0; i < x->baselines.count && !is_kept; i++)
+        spare_baselines += is_spare_baseline(g, &x->baselines, i);
+    if (spare_baselines > 0) p->removals |= GC_BASELINES;
     if (a->has_value && (c->value ? c->value == AGE_FINAL : r->hide_value)) p->removals |= GC_VALUE;
     const bool leaves_none = is_none(a) || (a->timestamp.time > 0 && p->removals & GC_VALUE);
     /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
-    const bool dates_bases = spare_bases < x->baselines.count && !c->exists && !r->hide_value;
-    if (leaves_none && !is_kept && !dates_bases && is_spare_none(g, c, r)) p->removals |= GC_STAMP;
+    const bool dates_baselines = spare_baselines < x->baselines.count && !c->exists && !r->hide_value;
+    if (leaves_none && !is_kept && !dates_baselines && is_spare_none(g, c, r)) p->removals |= GC_STAMP;
     return x->baselines.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->value);
 }
 
@@ -178,22 +180,22 @@ static bool plan_ttls(struct gc_plan *p, const struct gc_subject *g, const struc
 }
 
 /* Whether the entry has yet to record that other replicas' resets cleared its increments, or that it has none left. */
-static bool is_outdated(struct counter_view view, const struct replica_entry *share, bool is_empty)
+static bool is_outdated(struct counter_view view, const struct replica_entry *re, bool is_empty)
 {
-    const struct extras *x = share->entry.extras;
-    const struct baseline foreign = entries_foreign_baseline(view.entries, view.count, share);
-    if (!is_empty) return foreign.seq > 0 && !entry_covers(&share->entry, foreign);
-    const bool is_zeroed = x && share->entry.net == 0 && x->self_baseline.net == 0 &&
+    const struct extras *x = re->entry.extras;
+    const struct baseline foreign = entries_foreign_baseline(view.entries, view.count, re);
+    if (!is_empty) return foreign.seq > 0 && !entry_covers(&re->entry, foreign);
+    const bool is_zeroed = x && re->entry.net == 0 && x->self_baseline.net == 0 &&
                            x->self_baseline.seq >= foreign.seq && x->parts.count == 0 && !x->after;
     const bool has_metadata = x && (x->baselines.count > 0 || extras_have_assignment(x) || extras_have_ttl(x));
-    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&share->entry));
+    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&re->entry));
 }
 
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
 {
     REQUIRE(which < g->view.count);
-    const struct replica_entry *share = &g->view.entries[which];
-    const struct extras *x = share->entry.extras;
+    const struct replica_entry *re = &g->view.entries[which];
+    const struct extras *x = re->entry.extras;
     const struct census c = census_of(g, which);
     const bool is_empty = !(c.parts & AGE_NOT_FINAL);
     struct gc_plan p = { .until_ms = c.until_ms };
@@ -206,8 +208,8 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
                         (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x));
     }
     if (waits) p.verdict = awaits_member ? GC_AWAITS_MEMBER : GC_WAITS;
-    if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, share, is_empty) ||
-        (x && has_reassigned_step(g->marks, &x->baselines)))
+    if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, re, is_empty) ||
+        (x && has_reassigned_provenance(g->marks, &x->baselines)))
         p.verdict = GC_REWRITE;
     p.removals |= is_empty ? GC_ALL_INCREMENTS : c.parts & AGE_FINAL ? GC_FINAL_PARTS : 0;
     REQUIRE(!(p.removals & GC_TTL_RECORD) || (is_empty && !c.exists)); /* rule (4) */
@@ -221,21 +223,21 @@ static bool selects_final(const void *subject, generation_id generation)
     return gc_is_final(subject, generation);
 }
 
-static void drop_spare_bases(const struct gc_subject *g, struct baseline_list *bases)
+static void drop_spare_baselines(const struct gc_subject *g, struct baseline_list *baselines)
 {
     uint32_t left = 0;
-    for (uint32_t i = 0; i < bases->count; i++) {
-        if (!is_spare_base(g, bases, i)) bases->items[left++] = bases->items[i];
+    for (uint32_t i = 0; i < baselines->count; i++) {
+        if (!is_spare_baseline(g, baselines, i)) baselines->items[left++] = baselines->items[i];
     }
-    bases->count = left;
+    baselines->count = left;
 }
 
 enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t pending_seq)
 {
     REQUIRE(plan->verdict == GC_REWRITE);
-    struct replica_entry *share = &g->view.entries[g->view.count - 1];
-    struct entry *own = &share->entry;
-    const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, share);
+    struct replica_entry *re = &g->view.entries[g->view.count - 1];
+    struct entry *own = &re->entry;
+    const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, re);
     enum err err = entry_renew(own, pending_seq);
     if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, selects_final, g);
     if (err != ERR_OK) return err;
@@ -246,7 +248,7 @@ enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint
     if (plan->removals & GC_ALL_INCREMENTS) entry_zero(own);
     if (plan->removals & GC_ALL_INCREMENTS && !x->assigned.has_value) own->position = 0;
     if (foreign.seq > 0 && !entry_covers(own, foreign)) entry_adopt_baseline(own, foreign);
-    if (plan->removals & GC_BASELINES) drop_spare_bases(g, &x->baselines);
+    if (plan->removals & GC_BASELINES) drop_spare_baselines(g, &x->baselines);
     if (!(plan->removals & GC_TTL_RECORD)) return ERR_OK;
     mem_free(x->legacy.observed.items);
     x->legacy = (struct legacy_ttl){ 0 };
@@ -270,18 +272,18 @@ bool gc_is_idle(struct counter_view view)
     return view.count > 0 && assigners <= 1;
 }
 
-bool gc_may_drop_share(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks)
+bool gc_may_drop_entry(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks)
 {
-    const struct replica_entry *share = &view.entries[which], *own_share = view_find(view, own);
+    const struct replica_entry *re = &view.entries[which], *own_share = view_find(view, own);
     const struct extras *x = own_share ? own_share->entry.extras : NULL;
-    return entry_is_tombstone(&share->entry) && gc_is_replicated(marks, share) &&
-           !(x && baseline_list_find(&x->baselines, share->replica));
+    return entry_is_tombstone(&re->entry) && gc_is_replicated(marks, re) &&
+           !(x && baseline_list_find(&x->baselines, re->replica));
 }
 
-bool gc_has_only_tombstones(const struct replica_entry *shares, uint32_t count)
+bool gc_has_only_tombstones(const struct replica_entry *entries, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (shares[i].entry.seq > 0 && !entry_is_tombstone(&shares[i].entry)) return false;
+        if (entries[i].entry.seq > 0 && !entry_is_tombstone(&entries[i].entry)) return false;
     }
     return true;
 }
@@ -289,9 +291,9 @@ bool gc_has_only_tombstones(const struct replica_entry *shares, uint32_t count)
 bool gc_may_drop_counter(struct counter_view view, uint32_t own, const struct watermarks *marks)
 {
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct replica_entry *share = &view.entries[i];
-        if (share->entry.seq > 0 && !gc_is_replicated(marks, share)) return false;
-        if (share->replica == own && share->entry.seq > marks->stable) return false;
+        const struct replica_entry *re = &view.entries[i];
+        if (re->entry.seq > 0 && !gc_is_replicated(marks, re)) return false;
+        if (re->replica == own && re->entry.seq > marks->stable) return false;
     }
     return gc_has_only_tombstones(view.entries, view.count);
 }

@@ -43,7 +43,7 @@ struct gc_subject {
     bool may_be_reverted; /* a reassignment could restore an own assignment or TTL, which the entry has to outlast */
 };
 
-bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *share);
+bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *re);
 /* Rule (1). */
 bool gc_is_final(const struct gc_subject *g, generation_id generation);
 
@@ -71,14 +71,14 @@ struct gc_plan {
 
 /* What the owner of view.shares[which] can do. */
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which);
-/* The own share is now the last of the view; pending_seq as in reset.h. After ERR_NOMEM a part of it may be done. */
+/* The own entry must be the last of the view; pending_seq as in reset.h. After ERR_NOMEM the rewrite may be partial. */
 MUST_USE enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t pending_seq);
 
-/* A quick test, for a counter all of whose holdings live: no entry can be rewritten or dropped until that changes. */
+/* A quick test for a counter in which nothing has expired: no entry can be rewritten or dropped until that changes. */
 bool gc_is_idle(struct counter_view view);
-/* view.shares[which], another replica's, is a tombstone that all members have and that the own entry does not need. */
-bool gc_may_drop_share(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks);
-bool gc_has_only_tombstones(const struct replica_entry *shares, uint32_t count);
+/* Whether entry `which`, another replica's, is a fully replicated tombstone that the own entry does not need. */
+bool gc_may_drop_entry(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks);
+bool gc_has_only_tombstones(const struct replica_entry *entries, uint32_t count);
 /* The same, all members have them, and no write that is concurrent with the own one can still arrive. */
 bool gc_may_drop_counter(struct counter_view view, uint32_t own, const struct watermarks *marks);
 

@@ -117,14 +117,14 @@ void cluster_get(struct exchange *x)
 
 /* Forget and leave */
 
-static enum fault fault_of_admin_result(enum order_result result)
+static enum fault fault_of_admin_result(enum admin_result result)
 {
     switch (result) {
-    case ORDER_RESULT_UNKNOWN:
+    case ADMIN_RESULT_UNKNOWN:
         return FAULT_NOT_FOUND;
-    case ORDER_RESULT_STOPPING:
+    case ADMIN_RESULT_STOPPING:
         return FAULT_CLOSING;
-    case ORDER_RESULT_FULL:
+    case ADMIN_RESULT_FULL:
         return FAULT_DISK_FULL;
     default:
         return FAULT_CONFLICT;
@@ -133,14 +133,14 @@ static enum fault fault_of_admin_result(enum order_result result)
 
 static void admin_request_finish(struct exchange *x)
 {
-    enum order_result result = x->context->blocked.result.admin_request;
-    if (result == ORDER_RESULT_DONE)
+    enum admin_result result = x->context->blocked.result.admin_request;
+    if (result == ADMIN_RESULT_DONE)
         x->answer->status = 204;
     else
-        answer_fail(x->answer, fault_of_admin_result(result), order_result_text(result));
+        answer_fail(x->answer, fault_of_admin_result(result), admin_result_text(result));
 }
 
-static void admin_request_submit(struct exchange *x, enum order_kind kind, struct bytes name)
+static void admin_request_submit(struct exchange *x, enum admin_request_kind kind, struct bytes name)
 {
     exchange_block(x, command_change_membership(x->context, kind, name), admin_request_finish);
 }
@@ -149,7 +149,7 @@ void cluster_forget(struct exchange *x)
 {
     struct name node;
     if (exchange_decode(x, x->segment, false, &node))
-        admin_request_submit(x, ORDER_FORGET, bytes_of(node.ptr, node.len));
+        admin_request_submit(x, ADMIN_FORGET, bytes_of(node.ptr, node.len));
 }
 
 void cluster_leave(struct exchange *x)
@@ -157,7 +157,7 @@ void cluster_leave(struct exchange *x)
     if (x->request->body.len > 0)
         answer_fail(x->answer, FAULT_INVALID, "this route takes no parameters; send an empty body");
     else
-        admin_request_submit(x, ORDER_LEAVE, bytes_of(NULL, 0));
+        admin_request_submit(x, ADMIN_LEAVE, bytes_of(NULL, 0));
 }
 
 /* Verify */

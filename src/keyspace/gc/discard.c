@@ -17,14 +17,14 @@ static void search_visit(void *context, const struct visit *visit)
 {
     struct search *search = context;
     for (uint32_t i = 0; i < visit->count && search->found == REPLICA_NONE; i++) {
-        const struct replica_entry *share = &visit->entries[i];
-        if (share->entry.seq > 0 && !search->stays(search->context, share->replica, share->entry.seq))
-            search->found = share->replica;
+        const struct replica_entry *re = &visit->entries[i];
+        if (re->entry.seq > 0 && !search->stays(search->context, re->replica, re->entry.seq))
+            search->found = re->replica;
     }
 }
 
-/* The replica of a share of the cell that does not stay; REPLICA_NONE if all do. */
-static uint32_t cell_next_to_go(const struct shard *s, const struct cell *c, entry_stays *stays, void *context)
+/* The replica of an entry of the cell that has to be removed, or REPLICA_NONE. */
+static uint32_t cell_next_to_drop(const struct shard *s, const struct cell *c, entry_stays *stays, void *context)
 {
     struct search search = { stays, context, REPLICA_NONE };
     cell_visit_durable(s, c, &(struct visit){ 0 }, search_visit, &search);
@@ -52,7 +52,7 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
         for (uint32_t number = 1; number <= s->cells.used && err == ERR_OK; number++) {
             uint32_t replica;
             while (err == ERR_OK &&
-                   (replica = cell_next_to_go(s, shard_cell(s, number), stays, context)) != REPLICA_NONE) {
+                   (replica = cell_next_to_drop(s, shard_cell(s, number), stays, context)) != REPLICA_NONE) {
                 err = shard_drop(k, s, number, replica);
                 if (err == ERR_OK) shard_serialize(k, s, number);
             }
@@ -62,18 +62,18 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
     return err;
 }
 
-static bool is_collected(const struct keyspace *k, const struct shard *s, uint32_t number, struct entry_version version)
+static bool is_collected(const struct keyspace *k, const struct shard *s, uint32_t number, struct entry_version queried)
 {
-    const struct replica_version *known = replicas_version(k->replicas, version.replica);
-    if (version.seq > version_collected(known)) return false;
+    const struct replica_version *version = replicas_version(k->replicas, queried.replica);
+    if (queried.seq > version_collected(version)) return false;
     if (number == 0) return true;
     struct counter_room room;
-    const struct entry held = cell_entry(s, shard_cell(s, number), version.replica, &room);
+    const struct entry held = cell_entry(s, shard_cell(s, number), queried.replica, &room);
     if (held.seq == 0) return true;
-    /* A sweep omits such a tombstone, so the peer may never receive it. */
-    struct entry older[BEFORE_IMAGES_MAX];
-    return entry_is_tombstone(&held) && held.seq > version.seq && held.seq <= known->gc_horizon &&
-           before_images_find(keyspace_before_images(k, s), number, version.replica, UINT64_MAX, older) == 0;
+    /* A full scan omits such a tombstone, so the peer may never receive it. */
+    struct entry images[BEFORE_IMAGES_MAX];
+    return entry_is_tombstone(&held) && held.seq > queried.seq && held.seq <= version->gc_horizon &&
+           before_images_find(keyspace_before_images(k, s), number, queried.replica, UINT64_MAX, images) == 0;
 }
 
 void keyspace_select_collected(struct keyspace *k, struct counter_versions *counter)
@@ -98,19 +98,19 @@ static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t numb
     struct read_result before;
     if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
     shard_read(k, s, number, by, &before);
-    struct replica_entry shares[COUNTER_VERSIONS_MAX];
-    struct counter_view removed = { shares, 0 };
+    struct replica_entry entries[COUNTER_VERSIONS_MAX];
+    struct counter_view removed = { entries, 0 };
     for (uint32_t i = 0; i < counter->count; i++) {
         const struct entry_version version = counter->versions[i];
         struct counter_room room;
         if (version.replica == own) continue;
         if (cell_entry(s, shard_cell(s, number), version.replica, &room).seq != version.seq) continue;
         if (!view_find(removed, version.replica))
-            shares[removed.count++] = (struct replica_entry){ .replica = version.replica };
+            entries[removed.count++] = (struct replica_entry){ .replica = version.replica };
     }
     if (shard_copy_lost_resets(k, s, number, by, removed) != ERR_OK) return ERR_NOMEM;
     for (uint32_t i = 0; i < removed.count; i++) {
-        if (shard_drop(k, s, number, shares[i].replica) != ERR_OK) return ERR_NOMEM;
+        if (shard_drop(k, s, number, entries[i].replica) != ERR_OK) return ERR_NOMEM;
     }
     if (feed_is_on(k->feed))
         shard_notify_merged(k, s, number, by, &before, 0);

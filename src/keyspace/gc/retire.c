@@ -27,17 +27,17 @@ static void report(const struct keyspace *k, const struct shard *s, uint32_t num
                    const struct retirement_scan *scan)
 {
     struct counter_versions counter;
-    struct entry older[BEFORE_IMAGES_MAX];
+    struct entry images[BEFORE_IMAGES_MAX];
     struct name_buffer name;
     counter.name = cell_name(s, shard_cell(s, number), &name);
     counter.count = 0;
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct replica_entry *share = &view.entries[i];
+        const struct replica_entry *re = &view.entries[i];
         /* A reassignment would restore the before-image, which may need a removed baseline. */
-        if (before_images_find(keyspace_before_images(k, s), number, share->replica, UINT64_MAX, older) > 0) return;
-        if (!retirement_covers(&scan->rules, share)) continue;
+        if (before_images_find(keyspace_before_images(k, s), number, re->replica, UINT64_MAX, images) > 0) return;
+        if (!retirement_covers(&scan->rules, re)) continue;
         if (counter.count == COUNTER_VERSIONS_MAX) return;
-        counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
+        counter.versions[counter.count++] = (struct entry_version){ re->replica, re->entry.seq };
     }
     scan->found(scan->context, &counter);
 }
@@ -46,12 +46,12 @@ static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, co
 {
     const struct cell *c = shard_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
-    struct read_result seen;
-    shard_read(k, s, number, by, &seen);
-    if (cell_is_free(c) || seen.exists || c->pending) return ERR_OK;
+    struct read_result reading;
+    shard_read(k, s, number, by, &reading);
+    if (cell_is_free(c) || reading.exists || c->pending) return ERR_OK;
     struct gc_room room;
     const struct gc_subject subject = shard_gc_subject(s, number, by, &scan->rules.marks, &room);
-    const enum retirement_verdict verdict = retirement_judge(&subject, atomic_load(&k->own), &scan->rules);
+    const enum retirement_verdict verdict = retirement_evaluate(&subject, atomic_load(&k->own), &scan->rules);
     if (verdict == RETIREMENT_DUE) report(k, s, number, subject.view, scan);
     return verdict == RETIREMENT_NEEDS_OWN_REWRITE ? empty_own_entry(k, s, number, by) : ERR_OK;
 }

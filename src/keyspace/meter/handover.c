@@ -59,8 +59,8 @@ static enum err end_visit(struct handover *h, struct open_key *o)
     spinlock_give(&o->k->receipts->lock);
     if (h->selection.deferred_ms <= h->stored_ms) h->stored_ms = h->selection.deferred_ms - 1;
     if (h->epoch != NO_EPOCH || h->selection.deferred_ms == UINT64_MAX) return ERR_OK;
-    struct read_result seen;
-    if (meter_see(o, &seen) == ERR_OK && !seen.exists) return ERR_OK;
+    struct read_result reading;
+    if (meter_read(o, &reading) == ERR_OK && !reading.exists) return ERR_OK;
     return anchor_create(o, o->by.now_us + h->number);
 }
 

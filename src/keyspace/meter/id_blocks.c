@@ -84,9 +84,9 @@ static bool last_value_is_live(const struct held_values *v)
     return lifetime_is_live(&l, v->holding.generation);
 }
 
-static bool share_is_settled(const struct replica_entry *share, struct settled_seqs settled)
+static bool entry_is_settled(const struct replica_entry *re, struct settled_seqs settled)
 {
-    return share->replica < settled.count && share->entry.seq <= settled.seqs[share->replica];
+    return re->replica < settled.count && re->entry.seq <= settled.seqs[re->replica];
 }
 
 /* The anchor */
@@ -111,9 +111,9 @@ uint64_t anchor_settled_epoch(const struct open_key *o, struct settled_seqs sett
     struct held_values v;
     uint64_t lowest = NO_EPOCH;
     values_init(&v, o, meter_find_anchor(o).cell);
-    for (const struct replica_entry *share; (share = values_next(&v));) {
+    for (const struct replica_entry *re; (re = values_next(&v));) {
         const bool is_lower = v.holding.amount > 0 && (lowest == NO_EPOCH || v.holding.amount < lowest);
-        if (is_lower && share_is_settled(share, settled) && last_value_is_live(&v)) lowest = (uint64_t)v.holding.amount;
+        if (is_lower && entry_is_settled(re, settled) && last_value_is_live(&v)) lowest = (uint64_t)v.holding.amount;
     }
     return lowest;
 }
@@ -122,16 +122,16 @@ enum err anchor_create(struct open_key *o, uint64_t epoch)
 {
     REQUIRE(epoch != NO_EPOCH && epoch <= INT64_MAX);
     struct key_member m = meter_find_anchor(o);
-    struct read_result seen;
-    key_member_read(o, &m, &seen);
+    struct read_result reading;
+    key_member_read(o, &m, &reading);
     const struct assign_request request = { .kind = ASSIGN_IF_ABSENT, .value = value_of_integer((int64_t)epoch) };
-    return seen.exists ? ERR_OK : key_member_assign(o, &m, &request);
+    return reading.exists ? ERR_OK : key_member_assign(o, &m, &request);
 }
 
 /* Copies */
 
 struct block_copy {
-    const struct replica_entry *share;
+    const struct replica_entry *re;
     uint64_t epoch;
     const uint8_t *hashes; /* rising */
     size_t count;
@@ -139,17 +139,17 @@ struct block_copy {
 
 static bool copies_next(struct held_values *v, struct block_copy *ret_copy)
 {
-    for (const struct replica_entry *share; (share = values_next(v));) {
-        const struct bytes text = assignment_value(&share->entry.extras->assigned).text;
+    for (const struct replica_entry *re; (re = values_next(v));) {
+        const struct bytes text = assignment_value(&re->entry.extras->assigned).text;
         if (text.len < HEADER_BYTES || text.ptr[0] != COPY_FORMAT) continue;
-        *ret_copy = (struct block_copy){ share, little_endian_load(text.ptr + 1, 8), text.ptr + HEADER_BYTES,
+        *ret_copy = (struct block_copy){ re, little_endian_load(text.ptr + 1, 8), text.ptr + HEADER_BYTES,
                                          (text.len - HEADER_BYTES) / HASH_BYTES };
         return true;
     }
     return false;
 }
 
-/* Rule (3), for the one that copies_next has just found. */
+/* Rule (3), for the copy that copies_next has just found. */
 static bool copy_is_valid(const struct held_values *v, const struct block_copy *copy)
 {
     return last_value_is_live(v) && (copy->epoch == NO_EPOCH || anchor_holds(v->key, copy->epoch));
@@ -179,9 +179,9 @@ static bool copy_has(const struct block_copy *copy, uint64_t hash)
 
 void member_raise_commit(const struct open_key *o, const struct key_member *m, uint64_t *commit)
 {
-    struct read_result seen;
-    key_member_read(o, m, &seen);
-    if (seen.commit > *commit) *commit = seen.commit;
+    struct read_result reading;
+    key_member_read(o, m, &reading);
+    if (reading.commit > *commit) *commit = reading.commit;
 }
 
 static bool block_has(const struct open_key *o, uint32_t cell, uint64_t hash)
@@ -254,7 +254,7 @@ static size_t drop_known(const struct open_key *o, struct id_write *w, struct id
     values_init(&v, o, m.cell);
     w->work++;
     for (struct block_copy copy; copies_next(&v, &copy);) {
-        const bool is_trusted = !w->settled || copy.share->replica == own || share_is_settled(copy.share, *w->settled);
+        const bool is_trusted = !w->settled || copy.re->replica == own || entry_is_settled(copy.re, *w->settled);
         if (!is_trusted || !copy_is_valid(&v, &copy)) continue;
         size_t left = 0;
         for (size_t i = 0; i < count; i++) {
@@ -299,7 +299,7 @@ static enum err fill_block(struct open_key *o, struct id_write *w, struct id_blo
     for (struct block_copy copy; copies_next(&v, &copy);) {
         if (!copy_is_valid(&v, &copy)) continue;
         capacity -= copy.count < capacity ? copy.count : capacity;
-        if (copy.share->replica == replica) own = copy;
+        if (copy.re->replica == replica) own = copy;
     }
     if (*count > capacity) *count = capacity;
     if (*count == 0) return ERR_OK;
@@ -394,13 +394,13 @@ enum err id_blocks_add(struct open_key *o, struct id_write *w, struct event_hash
 
 /* Expiry */
 
-static uint64_t newest_stamp(const struct open_key *o, uint32_t cell)
+static uint64_t newest_timestamp(const struct open_key *o, uint32_t cell)
 {
     struct held_values v;
     uint64_t newest = 0;
     values_init(&v, o, cell);
-    for (const struct replica_entry *share; (share = values_next(&v));) {
-        const struct assignment *a = &share->entry.extras->assigned;
+    for (const struct replica_entry *re; (re = values_next(&v));) {
+        const struct assignment *a = &re->entry.extras->assigned;
         const uint64_t timestamp = a->created > 0 ? a->created : a->timestamp.time;
         if (timestamp > newest) newest = timestamp;
     }
@@ -409,12 +409,12 @@ static uint64_t newest_stamp(const struct open_key *o, uint32_t cell)
 
 uint64_t id_member_written_ms(const struct open_key *o, const struct key_member *m)
 {
-    return newest_stamp(o, m->cell) / 1000;
+    return newest_timestamp(o, m->cell) / 1000;
 }
 
 enum err id_member_expire(struct open_key *o, struct key_member *m)
 {
-    const uint64_t newest = newest_stamp(o, m->cell);
+    const uint64_t newest = newest_timestamp(o, m->cell);
     const struct assign_request request = { .kind = ASSIGN_DELETE, .time = newest + 1 };
     return newest > 0 ? key_member_assign(o, m, &request) : ERR_OK;
 }

@@ -32,7 +32,7 @@ struct id_block {
 
 /* False for any other member. */
 bool id_block_decode(const struct key_member *m, struct id_block *ret_block);
-/* To what the member's value depends on. */
+/* Raises *commit to the commit that the member's value depends on. */
 void member_raise_commit(const struct open_key *o, const struct key_member *m, uint64_t *commit);
 /* Raises *commit to what a positive answer depends on. */
 bool id_blocks_have(const struct open_key *o, struct event_hash event, uint64_t *commit);
@@ -44,7 +44,7 @@ struct id_write {
     uint64_t epoch;
     const struct settled_seqs *settled; /* unless NULL, other replicas' copies beyond these do not count */
     uint64_t added, commit;             /* that also covers the ids that were there */
-    int64_t work;                       /* in the units of a sweep: members looked at */
+    int64_t work;                       /* in the units of a sweep: members visited */
 };
 /* Groups the events by block. */
 void events_sort(struct event_hash *events, size_t count);

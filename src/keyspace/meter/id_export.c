@@ -54,8 +54,8 @@ static void list_blocks(const struct open_key *o, struct id_page *page, struct b
     uint32_t cell = (uint32_t)(page->cursor >> 1);
     struct key_member m;
     struct id_block block;
-    for (uint32_t seen = 0; seen < KEY_ATOMIC_MEMBERS_MAX && page->ids.len < PAGE_IDS * sizeof(struct stored_id);
-         seen++) {
+    for (uint32_t visited = 0; visited < KEY_ATOMIC_MEMBERS_MAX && page->ids.len < PAGE_IDS * sizeof(struct stored_id);
+         visited++) {
         if (!key_member_next(o, &cell, &m)) {
             page->cursor = 0;
             return;
@@ -80,9 +80,9 @@ enum err meter_list_ids(const struct open_key *o, struct id_page *page, uint64_t
 enum err keyspace_meter_ids(struct keyspace *k, const struct key_ref *key, struct id_page *page, uint64_t *ret_commit)
 {
     const struct open_key o = key_lock(k, key);
-    struct read_result seen;
-    enum err err = meter_see(&o, &seen);
-    *ret_commit = seen.commit;
+    struct read_result reading;
+    enum err err = meter_read(&o, &reading);
+    *ret_commit = reading.commit;
     if (err == ERR_OK) err = meter_list_ids(&o, page, ret_commit);
     key_unlock(&o);
     return err;
@@ -113,8 +113,8 @@ enum err keyspace_meter_add_ids(struct keyspace *k, const struct key_ref *key, c
     REQUIRE(import->count <= IMPORT_IDS_MAX);
     struct open_key o = key_lock(k, key);
     struct id_write w = { .epoch = NO_EPOCH };
-    struct read_result seen;
-    enum err err = meter_see(&o, &seen);
+    struct read_result reading;
+    enum err err = meter_read(&o, &reading);
     const bool is_retained =
         bucket_start_ms(import->period) >= floors_of_retention(retention, view_ms(o.by)).ms[RESOLUTION_DAY];
     if (err == ERR_OK) err = keyspace_may_write(k);
@@ -122,6 +122,6 @@ enum err keyspace_meter_add_ids(struct keyspace *k, const struct key_ref *key, c
     if (err == ERR_OK && is_retained) err = add_ids(&o, import, &w);
     key_unlock(&o);
     *ret_added = w.added;
-    *ret_commit = w.commit > seen.commit ? w.commit : seen.commit;
+    *ret_commit = w.commit > reading.commit ? w.commit : reading.commit;
     return err;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/meter/open_meter.h"
 
-enum err meter_see(const struct open_key *o, struct read_result *ret_reading)
+enum err meter_read(const struct open_key *o, struct read_result *ret_reading)
 {
     return key_read_as(o, KEY_METER, ret_reading);
 }
@@ -23,15 +23,15 @@ bool meter_next(const struct open_key *o, uint32_t *cursor, struct key_member *r
 
 decimal meter_amount(const struct open_key *o, const struct key_member *m, bool *ret_exists, uint64_t *commit)
 {
-    struct read_result seen;
-    key_member_read(o, m, &seen);
-    *ret_exists = seen.exists;
-    if (seen.commit > *commit) *commit = seen.commit;
-    if (!seen.exists) return 0;
-    if (seen.value == INT64_MAX || seen.value == INT64_MIN) /* several nodes together can pass these */
+    struct read_result reading;
+    key_member_read(o, m, &reading);
+    *ret_exists = reading.exists;
+    if (reading.commit > *commit) *commit = reading.commit;
+    if (!reading.exists) return 0;
+    if (reading.value == INT64_MAX || reading.value == INT64_MIN) /* several nodes together can pass these */
         return cell_exact_value(shard_cell(o->s, m->cell)) * DECIMAL_ONE;
-    if (seen.form == VALUE_INTEGER) return decimal_make(seen.value, 0);
-    const struct value value = key_member_value(o, m, &seen);
+    if (reading.form == VALUE_INTEGER) return decimal_make(reading.value, 0);
+    const struct value value = key_member_value(o, m, &reading);
     return decimal_make(value.integer, value.fraction);
 }
 
@@ -39,9 +39,9 @@ enum err meter_add(struct open_key *o, struct bucket bucket, decimal amount, uin
 {
     struct bucket_name room;
     struct key_member m = meter_find(o, bucket, &room);
-    struct read_result seen = { 0 };
-    const enum err err = key_member_add_decimal(o, &m, amount, &seen);
-    if (seen.commit > *commit) *commit = seen.commit;
+    struct read_result reading = { 0 };
+    const enum err err = key_member_add_decimal(o, &m, amount, &reading);
+    if (reading.commit > *commit) *commit = reading.commit;
     return err;
 }
 
@@ -85,8 +85,8 @@ static int64_t own_net(const struct open_key *o, uint32_t cell)
 {
     struct counter_room room;
     const uint32_t own = atomic_load_explicit(&o->k->own, memory_order_relaxed);
-    const struct replica_entry *share = cell > 0 ? view_find(shard_view(o->s, cell, &room), own) : NULL;
-    return share ? (int64_t)share->entry.net : 0;
+    const struct replica_entry *re = cell > 0 ? view_find(shard_view(o->s, cell, &room), own) : NULL;
+    return re ? (int64_t)re->entry.net : 0;
 }
 
 enum err meter_hold_floor(struct open_key *o, enum resolution r, uint64_t floor_ms)
@@ -98,8 +98,8 @@ enum err meter_hold_floor(struct open_key *o, enum resolution r, uint64_t floor_
     const enum err err = floor_ms > present_ms ? key_member_assign(o, &m, &request) : ERR_OK;
     if (err != ERR_OK) return err;
     const int64_t held_ms = (int64_t)(floor_ms > present_ms ? floor_ms : present_ms);
-    struct read_result seen;
-    return key_member_add(o, &m, held_ms - own_net(o, m.cell), &seen);
+    struct read_result reading;
+    return key_member_add(o, &m, held_ms - own_net(o, m.cell), &reading);
 }
 
 /* Copies */

@@ -14,7 +14,7 @@
 #include "keyspace/meter/bucket.h"
 
 /* ERR_WRONG_TYPE. */
-MUST_USE enum err meter_see(const struct open_key *o, struct read_result *ret_reading);
+MUST_USE enum err meter_read(const struct open_key *o, struct read_result *ret_reading);
 
 /* The member's name is a view of *room. */
 struct key_member meter_find(const struct open_key *o, struct bucket bucket, struct bucket_name *room);

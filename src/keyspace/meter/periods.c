@@ -14,13 +14,13 @@ void period_examine(struct period *p, const struct open_key *o, uint32_t cell, s
     struct counter_room room;
     const struct counter_view view = shard_view(o->s, cell, &room);
     p->is_settled = shard_cell(o->s, cell)->pending == 0;
-    for (const struct replica_entry *share = view.entries; share < view.entries + view.count; share++) {
-        p->is_settled &= share->replica < settled.count && share->entry.seq <= settled.seqs[share->replica];
-        p->is_being_filled |= share->entry.extras && is_recent(&share->entry.extras->assigned, view_ms(o->by));
+    for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
+        p->is_settled &= re->replica < settled.count && re->entry.seq <= settled.seqs[re->replica];
+        p->is_being_filled |= re->entry.extras && is_recent(&re->entry.extras->assigned, view_ms(o->by));
     }
 }
 
-/* What one of its buckets shows of a period. */
+/* The contribution of one bucket to a period. */
 static struct period period_part(const struct open_key *o, struct bucket period, const struct key_member *m,
                                  bool is_finer, struct settled_seqs settled)
 {

@@ -5,7 +5,8 @@
 
 #include "keyspace/meter/open_meter.h"
 
-/* The seqs, by replica, that this node knew before a poll of all members. It holds all that was written with them. */
+/* The version vector of this node before a poll of all members. After the poll it has every write that accompanied
+ * those entries. */
 struct settled_seqs {
     const uint64_t *seqs;
     uint32_t count;
@@ -15,7 +16,7 @@ struct period {
     decimal stored, finer; /* its own bucket, and the sum of the finer ones */
     struct bucket bucket;
     bool has_finer, has_deleted_finer;
-    bool is_settled;      /* all entries of these buckets are */
+    bool is_settled;      /* all entries of these buckets are within settled_seqs */
     bool is_being_filled; /* one was assigned a moment ago, so an import or a copy may be under way */
 };
 

@@ -23,7 +23,7 @@ uint32_t recent_ids_count(const struct open_key *o)
     return count;
 }
 
-/* Judging */
+/* Selecting */
 
 enum verdict { VERDICT_SKIP, VERDICT_TAKE, VERDICT_DEFER };
 
@@ -64,7 +64,7 @@ static void enter_bucket(struct examiner *e, uint32_t ref)
     e->view = e->cell > 0 ? shard_view(e->key->s, e->cell, &e->room) : (struct counter_view){ 0 };
 }
 
-static enum verdict judge(struct examiner *e, uint32_t ref)
+static enum verdict classify(struct examiner *e, uint32_t ref)
 {
     const struct receipts *r = e->receipts;
     const struct id_selection *selection = e->selection;
@@ -76,13 +76,12 @@ static enum verdict judge(struct examiner *e, uint32_t ref)
     const struct settled_seqs settled = *selection->settled;
     if (counts)
         return log->replica < settled.count && data.seq <= settled.seqs[log->replica] ? VERDICT_TAKE : VERDICT_DEFER;
-    const struct replica_entry *share = view_find(e->view, log->replica);
-    const bool may_arrive =
-        data.time_ms > selection->polled_ms && !receipt_is_in_force(r, ref, share ? share->entry.seq : 0);
+    const struct replica_entry *re = view_find(e->view, log->replica);
+    const bool may_arrive = data.time_ms > selection->polled_ms && !receipt_is_in_force(r, ref, re ? re->entry.seq : 0);
     return may_arrive ? VERDICT_DEFER : VERDICT_SKIP;
 }
 
-/* After judge. */
+/* Call after `classify`. */
 static void take(const struct examiner *e, uint64_t hash, int64_t minute_from_one)
 {
     const struct event_hash event = { hash, e->first_minute + (uint32_t)minute_from_one - 1 };
@@ -91,7 +90,7 @@ static void take(const struct examiner *e, uint64_t hash, int64_t minute_from_on
 
 static enum verdict examine_trailer(struct examiner *e, uint32_t ref)
 {
-    const enum verdict verdict = judge(e, ref);
+    const enum verdict verdict = classify(e, ref);
     if (verdict == VERDICT_TAKE) take(e, receipt_at(e->receipts, ref)->id_low, receipt_at(e->receipts, ref)->delta);
     return verdict;
 }
@@ -99,7 +98,7 @@ static enum verdict examine_trailer(struct examiner *e, uint32_t ref)
 static void examine_pending(void *examiner, uint32_t ref)
 {
     struct examiner *e = examiner;
-    if (judge(e, ref) != VERDICT_TAKE) return;
+    if (classify(e, ref) != VERDICT_TAKE) return;
     const struct receipt_data trailer =
         trailer_data(receipt_read(e->receipts, ref), receipt_at(e->receipts, ref)->event_ms - 1);
     take(e, trailer.id.low, trailer.delta);

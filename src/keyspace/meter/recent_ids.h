@@ -19,7 +19,7 @@ struct id_selection {
 struct id_transfer {
     struct trailer_cursor cursor;
     struct trailer_cursor complete; /* the same, but it stops before the first that was deferred */
-    uint32_t left;                  /* trailers that it may still look at */
+    uint32_t left;                  /* trailers that it may still examine */
     struct buffer batch;            /* struct event_hash */
     size_t written;                 /* of a batch that is being written */
     bool is_writing;
@@ -29,12 +29,12 @@ struct id_transfer {
 uint32_t recent_ids_count(const struct open_key *o);
 /* Appends the selected ids of increments that no commit has taken yet. May set `failed`. */
 void recent_ids_read_pending(const struct open_key *o, const struct id_selection *selection, struct buffer *events);
-/* Appends ids from the newest to the oldest, and looks at count_max trailers. *cursor starts and ends as zeroes. */
+/* Appends the ids of up to count_max trailers, from the newest to the oldest. *cursor starts and ends as zeroes. */
 void recent_ids_read(const struct open_key *o, struct trailer_cursor *cursor, uint32_t count_max,
                      struct buffer *events);
 
 /* Adds the selected ids to the blocks of `to`, which may be `from`. ERR_PARTIAL once w->work has reached work_max.
- * Otherwise it fails like id_blocks_add. After ERR_OK it can go on with trailers that have arrived since. */
+ * Otherwise it fails like id_blocks_add. After ERR_OK it can continue with trailers that have arrived since. */
 MUST_USE enum err id_transfer_step(struct id_transfer *t, const struct open_key *from, struct id_selection *selection,
                                    struct open_key *to, struct id_write *w, int64_t work_max);
 

@@ -15,9 +15,9 @@ static void depend_on(uint64_t *commit, uint64_t other)
 
 static enum err begin_write(const struct open_key *o, struct recorded *ret_recorded)
 {
-    struct read_result seen;
-    const enum err err = meter_see(o, &seen);
-    *ret_recorded = (struct recorded){ .outcome = RECORD_APPLIED, .commit = seen.commit };
+    struct read_result reading;
+    const enum err err = meter_read(o, &reading);
+    *ret_recorded = (struct recorded){ .outcome = RECORD_APPLIED, .commit = reading.commit };
     return err == ERR_OK ? keyspace_may_write(o->k) : err;
 }
 
@@ -60,10 +60,10 @@ static void depend_on_first_attempt(const struct open_key *o, struct counter_nam
         REQUIRE(meter_bucket_of_name(receipt_name(r, ref), &leaf));
         for (enum resolution at = leaf.resolution; at < RESOLUTIONS; at++) {
             struct bucket_name room;
-            struct read_result seen;
+            struct read_result reading;
             const struct key_member m = meter_find(o, bucket_at(at, bucket_start_ms(leaf)), &room);
-            key_member_read(o, &m, &seen);
-            depend_on(commit, seen.commit);
+            key_member_read(o, &m, &reading);
+            depend_on(commit, reading.commit);
         }
     }
     spinlock_give(&r->lock);

@@ -5,7 +5,7 @@
 #include "keyspace/meter/id_blocks.h"
 #include "keyspace/receipts/effect.h"
 
-#define STEP_WORK 16384 /* in members looked at */
+#define STEP_WORK 16384 /* in members visited */
 #define WRITE_WORK 32
 #define LOOKUP_WORK 2
 
@@ -179,8 +179,8 @@ static enum err visit_resolution(struct meter_visit *v, enum resolution r)
     return err == ERR_OK && !has_ended ? ERR_PARTIAL : err;
 }
 
-/* A meter without buckets ceases to exist: its floors and ids go. */
-static enum err delete_remains(struct meter_visit *v)
+/* A meter without buckets ceases to exist, so its floors and ids are deleted. */
+static enum err delete_metadata(struct meter_visit *v)
 {
     enum err err = ERR_OK;
     struct key_member m;
@@ -212,7 +212,7 @@ static enum err visit_meter(struct meter_visit *v)
     if (err != ERR_OK) return err;
     progress->phase = VISIT_PERIODS;
     /* A survey in several slices may have missed a new bucket. */
-    if (!progress->has_buckets) return is_first_slice ? delete_remains(v) : ERR_OK;
+    if (!progress->has_buckets) return is_first_slice ? delete_metadata(v) : ERR_OK;
     for (enum resolution r = 0; r < RESOLUTION_DAY && err == ERR_OK; r++) {
         if (progress->difference != 0 || progress->oldest.ms[r] < limits->ms[r]) err = visit_resolution(v, r);
     }
@@ -229,8 +229,8 @@ static bool visit_collection(struct keyspace *k, struct shard *s, struct meter_s
     if (!h || h->type != KEY_METER) return true;
     const struct key_ref key = collection_key(h);
     struct meter_visit v = { .sweep = sweep, .progress = &sweep->meter, .key = key_open(k, &key, keyspace_view(k, s)) };
-    struct read_result seen;
-    if (meter_see(&v.key, &seen) != ERR_OK || !seen.exists) return true;
+    struct read_result reading;
+    if (meter_read(&v.key, &reading) != ERR_OK || !reading.exists) return true;
     const enum err err = visit_meter(&v);
     *work -= v.work;
     if (err == ERR_NOMEM) mem_tolerate_failure();

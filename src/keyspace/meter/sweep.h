@@ -7,11 +7,11 @@
  *  (3) A crash or a lost disk can leave an event in only some of its buckets. The difference is added to the coarser
  *      bucket, but only if it cannot be due to entries in transit.
  *  (4) A large meter, such as one after a backfill, is visited in slices. A survey of its members only chooses the
- *      periods to look at. Each of those is then read and judged under one hold of the lock.
- *  (5) A void bucket stays while it has receipts. It shows whether a duplicate still counts in the coarser ones.
- *      So does the hour of such a minute: a correction would revive it with the wrong amount, which counts if a reset
- *      has removed the floor.
- *  (6) A block of ids goes when nothing has been added to it for the retention, or with the last bucket. */
+ *      periods to visit. Each of those is then read and evaluated under one hold of the lock.
+ *  (5) A void bucket stays while it has receipts. It shows whether a duplicate still counts in the coarser ones. So
+ *      does the hour of such a minute: a correction would revive it with the wrong amount, which counts if a reset has
+ *      removed the floor.
+ *  (6) A block of ids is deleted when nothing has been added to it for the retention, or with the last bucket. */
 #ifndef QUIPU_METER_SWEEP_H
 #define QUIPU_METER_SWEEP_H
 
@@ -35,7 +35,7 @@ struct meter_progress {
     uint32_t cursor;                           /* of the survey */
     struct meter_times oldest;                 /* the start of each resolution's first bucket above its floor */
     uint128 difference;                        /* the sum of bucket_imbalance */
-    struct period_set periods[RESOLUTION_DAY]; /* still to be judged, by their finer resolution */
+    struct period_set periods[RESOLUTION_DAY]; /* still to be visited, by their finer resolution */
     uint64_t blocked_ms[RESOLUTION_DAY];       /* the floor of this resolution and the coarser ones may not pass it */
 };
 

@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#define SLICE_WORK 16384u /* in members looked at: a millisecond or two, and more than a meter has by default */
+#define SLICE_WORK 16384u /* in members visited: a millisecond or two, and more than a meter has by default */
 #define PERIOD_WORK 120u
 
 /* One slice of a scan. */
@@ -22,17 +22,17 @@ struct reading {
 static enum err reading_begin(struct reading *r, const struct meter_times *retention)
 {
     struct meter_scan *scan = r->scan;
-    struct read_result seen;
-    const enum err err = meter_see(&r->key, &seen);
+    struct read_result meter;
+    const enum err err = meter_read(&r->key, &meter);
     const struct meter_times floors = meter_floors(&r->key);
     struct meter_times retained = floors_of_retention(retention, view_ms(r->key.by));
     for (enum resolution at = 0; at < RESOLUTIONS; at++) {
         if (floors.ms[at] > retained.ms[at]) retained.ms[at] = floors.ms[at];
     }
-    if (seen.exists != scan->exists || memcmp(&floors, &scan->floors, sizeof floors) != 0 ||
+    if (meter.exists != scan->exists || memcmp(&floors, &scan->floors, sizeof floors) != 0 ||
         memcmp(&retained, &scan->retained, sizeof retained) != 0)
-        *scan = (struct meter_scan){ retained, scan->commit, seen.exists, .floors = floors, .retained = retained };
-    if (seen.commit > scan->commit) scan->commit = seen.commit;
+        *scan = (struct meter_scan){ retained, scan->commit, meter.exists, .floors = floors, .retained = retained };
+    if (meter.commit > scan->commit) scan->commit = meter.commit;
     return err;
 }
 

@@ -15,7 +15,7 @@ static void write_receipts(const struct receipts *r, uint32_t ref, uint64_t *pos
     *position = receipt_position(r, ref);
     buffer_u64(out, r->horizon_ms);
     buffer_id(out, &chunk->log->writer);
-    buffer_u64(out, chunk->log->nonce);
+    buffer_u64(out, chunk->log->incarnation_id);
     buffer_varint(out, *position);
     for (; *position < chunk->position + chunk->count && out->len - start < BATCH_BYTES_GOAL; ++*position, ref++) {
         const struct receipt_data data = receipt_read(r, ref);
@@ -110,10 +110,11 @@ static enum err merge_receipts(struct keyspace *k, struct reader *in, uint64_t n
 {
     struct receipts *r = keyspace_receipts(k);
     const struct id128 writer = reader_id(in);
-    const uint64_t nonce = reader_u64(in);
+    const uint64_t incarnation_id = reader_u64(in);
     extent->end = reader_varint(in);
-    if (in->failed || id128_is_zero(&writer) || nonce == 0 || nonce == r->own_nonce) return ERR_CORRUPT;
-    enum err err = receipts_log(r, &writer, nonce, &extent->log);
+    if (in->failed || id128_is_zero(&writer) || incarnation_id == 0 || incarnation_id == r->own_incarnation_id)
+        return ERR_CORRUPT;
+    enum err err = receipts_log(r, &writer, incarnation_id, &extent->log);
     struct counter_name name = { 0 };
     struct receipt_data data = { .seq = 0 };
     for (; err == ERR_OK && reader_left(in) > 0; extent->end++) {

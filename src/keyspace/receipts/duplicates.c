@@ -17,13 +17,13 @@ struct examination {
     const struct duplicate_pass *pass;
     const struct open_key *key;
     bool is_meter, has_trailer;
-    bool has_earlier;  /* the id has an earlier receipt, */
-    bool has_rival;    /* ... and one of those has not been cleared */
-    bool is_original;  /* it will need no correction, unless an earlier receipt arrives */
-    bool is_pending;   /* a correction has not been committed yet */
-    bool is_closed;    /* dropped, or at or below the horizon */
-    bool may_correct;  /* the winner is on every member's disk, and no correction is pending */
-    bool is_spreading; /* some member lacks a correction */
+    bool has_earlier;    /* the id has an earlier receipt, */
+    bool has_rival;      /* ... and one of those has not been cleared */
+    bool is_original;    /* it will need no correction, unless an earlier receipt arrives */
+    bool is_pending;     /* a correction has not been committed yet */
+    bool is_closed;      /* dropped, or at or below the horizon */
+    bool may_correct;    /* the winner is on every member's disk, and no correction is pending */
+    bool is_replicating; /* some member lacks a correction */
     bool has_corrections;
     decimal excess;
     uint32_t cell;            /* that holds the excess, */
@@ -54,8 +54,8 @@ static bool is_in_force(const struct examination *e, uint32_t ref)
 {
     struct counter_room room;
     const struct counter_view view = view_of(e, receipt_cell(e->key->k, e->key->s, ref), &room);
-    const struct replica_entry *share = view_find(view, receipt_chunk_of(e->r, ref)->log->replica);
-    return receipt_is_in_force(e->r, ref, share ? share->entry.seq : 0);
+    const struct replica_entry *re = view_find(view, receipt_chunk_of(e->r, ref)->log->replica);
+    return receipt_is_in_force(e->r, ref, re ? re->entry.seq : 0);
 }
 
 static bool is_replicated(const struct examination *e, uint32_t ref)
@@ -110,7 +110,7 @@ static void add_excess(struct examination *e, uint32_t ref)
 static struct request_id correction_id(const struct receipts *r, uint32_t ref)
 {
     const struct receipt_data data = receipt_read(r, ref);
-    return request_id_derive(request_id_derive(data.id, receipt_chunk_of(r, ref)->log->nonce), data.seq);
+    return request_id_derive(request_id_derive(data.id, receipt_chunk_of(r, ref)->log->incarnation_id), data.seq);
 }
 
 /* Returns whether one with this id is in force. */
@@ -122,7 +122,7 @@ static bool add_corrections(struct examination *e, uint32_t suspect, struct requ
         e->is_pending |= !receipt_chunk_of(r, ref)->log;
         if (!receipt_chunk_of(r, ref)->log || !is_in_force(e, ref)) continue;
         has_any = e->has_corrections = true;
-        e->is_spreading |= !is_replicated(e, ref);
+        e->is_replicating |= !is_replicated(e, ref);
         add_excess(e, ref);
     }
     return has_any;
@@ -165,7 +165,7 @@ static void sum_excess(struct examination *e, uint32_t suspect)
     e->may_correct = (e->may_correct || e->has_corrections) && !e->is_pending;
     /* A node that had the correction without its event could rename the meter. */
     if (e->is_meter) e->may_correct &= is_replicated(e, suspect);
-    e->is_spreading |= e->is_pending;
+    e->is_replicating |= e->is_pending;
     e->is_original = e->has_trailer && !e->has_rival && !e->has_corrections && !e->is_pending &&
                      (!e->has_earlier || receipt_counts_in_meter(e->key, suspect));
     e->is_closed = e->is_original || data.time_ms <= r->horizon_ms;
@@ -288,7 +288,7 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
         }
         pass->next++;
         pass->waiting += e.excess != 0;
-        if (pass->corrects) suspect->clean_polls = e.excess != 0 || e.is_spreading ? 0 : suspect->clean_polls + 1;
+        if (pass->corrects) suspect->clean_polls = e.excess != 0 || e.is_replicating ? 0 : suspect->clean_polls + 1;
         if (suspect->clean_polls < CLEAN_POLLS_MIN && e.earliest_ms <= pass->horizon_ms)
             pass->horizon_ms = e.earliest_ms - 1;
     }

@@ -26,9 +26,9 @@ static uint32_t reset_tag(const struct extras *x)
     return x && x->assigned.timestamp.time > 0 ? tag_of(x->assigned.timestamp.time) : 0;
 }
 
-static uint32_t baseline_tag(struct baseline base)
+static uint32_t baseline_tag(struct baseline baseline)
 {
-    return tag_of((uint64_t)base.net * UINT64_C(0x9e3779b97f4a7c15));
+    return tag_of((uint64_t)baseline.net * UINT64_C(0x9e3779b97f4a7c15));
 }
 
 bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_seq)
@@ -55,14 +55,15 @@ static generation_id recorded_generation(const struct entry *entry, const struct
 
 generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view)
 {
-    const struct replica_entry *share = view_find(view, receipt_chunk_of(r, ref)->log->replica);
-    if (!share || !receipt_is_in_force(r, ref, share->entry.seq)) return 0;
-    const uint32_t which = (uint32_t)(share - view.entries);
+    const struct replica_entry *re = view_find(view, receipt_chunk_of(r, ref)->log->replica);
+    if (!re || !receipt_is_in_force(r, ref, re->entry.seq)) return 0;
+    const uint32_t which = (uint32_t)(re - view.entries);
     bool is_foreign;
-    const struct baseline base = entries_baseline(view.entries, view.count, which, &is_foreign);
+    const struct baseline baseline = entries_baseline(view.entries, view.count, which, &is_foreign);
     const struct receipt_data data = receipt_read(r, ref);
-    if (base.seq > data.seq || (base.seq == data.seq && (is_foreign || data.tag != baseline_tag(base)))) return 0;
-    const generation_id g = entry_part_generation(view, which, recorded_generation(&share->entry, &data));
+    if (baseline.seq > data.seq || (baseline.seq == data.seq && (is_foreign || data.tag != baseline_tag(baseline))))
+        return 0;
+    const generation_id g = entry_part_generation(view, which, recorded_generation(&re->entry, &data));
     return g != GENERATION_DISCARDED ? g : 0;
 }
 

@@ -290,7 +290,8 @@ struct bytes receipt_name(const struct receipts *r, uint32_t ref)
 bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
 {
     const struct receipt_data a = receipt_read(r, ref), b = receipt_read(r, other);
-    const uint64_t a_nonce = receipt_chunk_of(r, ref)->log->nonce, b_nonce = receipt_chunk_of(r, other)->log->nonce;
+    const uint64_t a_nonce = receipt_chunk_of(r, ref)->log->incarnation_id,
+                   b_nonce = receipt_chunk_of(r, other)->log->incarnation_id;
     if (a.time_ms != b.time_ms) return a.time_ms < b.time_ms;
     return a_nonce != b_nonce ? a_nonce < b_nonce : a.seq < b.seq;
 }
@@ -392,10 +393,13 @@ static void receipt_destroy(struct receipts *r, uint32_t ref)
 
 /* Logs */
 
-enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t nonce, struct receipt_log **ret_log)
+enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t incarnation_id,
+                      struct receipt_log **ret_log)
 {
     uint32_t at = 0;
-    while (at < r->logs_count && !(r->logs[at]->nonce == nonce && id128_equal(&r->logs[at]->writer, writer))) at++;
+    while (at < r->logs_count &&
+           !(r->logs[at]->incarnation_id == incarnation_id && id128_equal(&r->logs[at]->writer, writer)))
+        at++;
     if (at == RECEIPT_LOGS_MAX) return ERR_TOO_LONG;
     if (at == r->logs_count) {
         struct receipt_log **logs = mem_resize(r->logs, (at + 1) * sizeof *logs);
@@ -403,7 +407,7 @@ enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t n
         r->logs = logs;
         logs[at] = mem_alloc(sizeof **logs);
         if (!logs[at]) return ERR_NOMEM;
-        *logs[at] = (struct receipt_log){ .writer = *writer, .nonce = nonce, .number = at };
+        *logs[at] = (struct receipt_log){ .writer = *writer, .incarnation_id = incarnation_id, .number = at };
         r->logs_count++;
     }
     *ret_log = r->logs[at];
@@ -637,7 +641,7 @@ enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, u
 {
     uint64_t time_ms = now_ms > r->horizon_ms ? now_ms : r->horizon_ms + 1;
     if (receipt_at(r, ref)->is_correction && time_ms < r->correction_ms) time_ms = r->correction_ms;
-    if (!r->own && receipts_log(r, &r->own_writer, r->own_nonce, &r->own) != ERR_OK) return ERR_NOMEM;
+    if (!r->own && receipts_log(r, &r->own_writer, r->own_incarnation_id, &r->own) != ERR_OK) return ERR_NOMEM;
     const uint32_t logged = log_reserve(r, r->own, seq, time_ms);
     if (logged == 0) return ERR_NOMEM;
     if (set_fraction(r, logged, fraction_at(r, ref)) != ERR_OK) return log_unreserve(r, r->own, logged);

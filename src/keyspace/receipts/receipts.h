@@ -91,7 +91,7 @@ struct receipt_counter {
 struct receipt_log {
     /* Only the node writes this group, so the node reads it without the lock. */
     struct id128 writer;
-    uint64_t nonce;
+    uint64_t incarnation_id;
     uint32_t number;    /* its index in receipts.logs */
     uint64_t end;       /* the next position */
     uint64_t journaled; /* the position up to which it has been appended to the journal */
@@ -132,14 +132,14 @@ struct receipts {
     struct receipt_log **logs;
     uint32_t logs_count;
     struct id128 own_writer;
-    uint64_t own_nonce;
+    uint64_t own_incarnation_id;
     struct receipt_log *own; /* NULL until this incarnation has sealed a receipt */
     struct buffer suspects;  /* struct suspect */
     bool seal_failed;        /* for lack of memory: the commit must not be written */
 };
 
 struct receipts *receipts_new(uint64_t secret); /* NULL without memory */
-void receipts_free(struct receipts *r);         /* NULL is fine */
+void receipts_free(struct receipts *r);         /* accepts NULL */
 struct receipts *keyspace_receipts(const struct keyspace *k);
 
 /* --- The rest needs the lock. --- */
@@ -195,7 +195,7 @@ void receipts_cancel_pending(struct receipts *r, uint32_t ref); /* the counter's
 MUST_USE enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms); /* likewise */
 
 /* Finds or creates a log. ERR_NOMEM, ERR_TOO_LONG. */
-MUST_USE enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t nonce,
+MUST_USE enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t incarnation_id,
                                struct receipt_log **ret_log);
 /* Adds a receipt at log->end. */
 MUST_USE enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_name name,

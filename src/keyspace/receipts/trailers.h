@@ -5,7 +5,7 @@
  * and the time. It has the form of a correction that no duplicate refers to, which release 0.4.0 stores, relays and
  * expires without using it.
  *
- *  (1) A trailer has the counter, seq, date and tag of its receipt, so it can be judged without that.
+ *  (1) A trailer has the counter, seq, date and tag of its receipt, so it can be evaluated without the receipt.
  *  (2) It is not indexed by id. Instead, each meter lists its trailers in the order of their arrival.
  *
  * Everything here needs the store's lock. */

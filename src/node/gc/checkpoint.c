@@ -13,17 +13,17 @@ struct checkpoints {
 
 static void checkpoint_put(struct node *n, struct peer_link *l, uint32_t replica, struct buffer *body)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    const uint64_t sum = known->known + known->fingerprint + known->complete + known->gc_horizon;
-    uint64_t *told = &l->digest.claims[replica].told_checkpoint;
-    if (known->known == 0 || *told == sum) return;
-    *told = sum;
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    const uint64_t sum = version->known + version->fingerprint + version->complete + version->gc_horizon;
+    uint64_t *sent = &l->digest.entries[replica].sent_checkpoint;
+    if (version->known == 0 || *sent == sum) return;
+    *sent = sum;
     buffer_id(body, replicas_id(n->replicas, replica));
-    buffer_u64(body, known->known);
-    buffer_u64(body, known->incarnation_id);
-    buffer_u64(body, known->fingerprint);
-    buffer_u64(body, known->complete);
-    buffer_u64(body, known->gc_horizon);
+    buffer_u64(body, version->known);
+    buffer_u64(body, version->incarnation_id);
+    buffer_u64(body, version->fingerprint);
+    buffer_u64(body, version->complete);
+    buffer_u64(body, version->gc_horizon);
 }
 
 void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
@@ -31,7 +31,7 @@ void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
     struct buffer body = { 0 };
     const bool is_all = only == REPLICA_NONE;
     const uint32_t end = is_all ? replicas_count(n->replicas) : only + 1;
-    if (l->stage != LINK_TALKING || !(l->options & OPTION_TIDY) || !node_may_answer(l)) return;
+    if (l->stage != LINK_ESTABLISHED || !(l->options & OPTION_GC) || !node_may_answer(l)) return;
     for (uint32_t i = is_all ? 1 : only; i < end && i < l->digest.count; i++) checkpoint_put(n, l, i, &body);
     node_fail(n, buffer_end(&body));
     if (body.len > 0) node_send_body(n, l, FRAME_CHECKPOINT, &body);
@@ -45,18 +45,18 @@ static void announce_complete(struct node *n, uint32_t replica)
 {
     horizon_publish(n, replica);
     FOR_EACH_PEER (n, l) {
-        if (l->digest.heard_whole) checkpoint_send(n, l, replica);
+        if (l->digest.received_full) checkpoint_send(n, l, replica);
     }
 }
 
 static void raise_complete(struct node *n, uint32_t replica, uint64_t complete)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    const bool was_partial = version_is_partial(known);
-    if (complete <= known->complete) return;
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    const bool was_partial = version_is_partial(version);
+    if (complete <= version->complete) return;
     replicas_raise_complete(n->replicas, replica, complete);
     n->checkpoints->is_unsaved = true;
-    if (was_partial && !version_is_partial(known)) announce_complete(n, replica);
+    if (was_partial && !version_is_partial(version)) announce_complete(n, replica);
 }
 
 enum source { SOURCE_OWNER, SOURCE_WITHOUT_OWNER, SOURCE_BESIDE_OWNER };
@@ -64,7 +64,7 @@ enum repair { REPAIR_RECONCILE = 1, REPAIR_REFETCH = 2, REPAIR_ASK_PEER = 4 };
 
 static uint64_t checkpoint_collected(const struct checkpoint *c)
 {
-    return c->floor < c->complete ? c->floor : c->complete;
+    return c->gc_horizon < c->complete ? c->gc_horizon : c->complete;
 }
 
 /* What to do, as a set of enum repair, about a checkpoint that does not match the local entries. */
@@ -79,7 +79,7 @@ static unsigned choose_repair(const struct replica_version *here, const struct c
     if (source == SOURCE_BESIDE_OWNER) /* the owner may be sending one of the two nodes the rest */
         return has_missed_gc ? REPAIR_RECONCILE : 0;
     /* A peer that is catching up explains the difference by itself. */
-    unsigned repair = has_missed_gc || (collected > 0 && theirs->complete >= theirs->floor) ? REPAIR_RECONCILE : 0;
+    unsigned repair = has_missed_gc || (collected > 0 && theirs->complete >= theirs->gc_horizon) ? REPAIR_RECONCILE : 0;
     if (collected > 0 && !was_futile) return repair;
     /* This node has nothing to remove. So it lacks entries, or the peer holds some that were retired here. */
     if (source == SOURCE_OWNER) repair |= REPAIR_REFETCH;
@@ -89,10 +89,12 @@ static unsigned choose_repair(const struct replica_version *here, const struct c
 static bool is_comparable(const struct node *n, const struct peer_link *l, uint32_t replica,
                           const struct checkpoint *theirs)
 {
-    const struct claim *claim = &l->digest.claims[replica];
+    const struct digest_entry *peer = &l->digest.entries[replica];
     if (theirs->known == 0 || theirs->known > replicas_version(n->replicas, replica)->known) return false;
-    if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return false;
-    return !incarnations_differ(theirs->nonce,
+    if (l->stage != LINK_ESTABLISHED || peer->has_reassigned || peer->is_divergence_logged || n->reassignments_due ||
+        n->journal_full)
+        return false;
+    return !incarnations_differ(theirs->incarnation_id,
                                 incarnations_writer_at(replicas_history(n->replicas, replica), theirs->known));
 }
 
@@ -100,12 +102,12 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
 {
     if (!is_comparable(n, l, replica, theirs)) return;
     REQUIRE(theirs->complete <= theirs->known);
-    l->digest.claims[replica].collected = checkpoint_collected(theirs);
+    l->digest.entries[replica].collected = checkpoint_collected(theirs);
     if (replica == n->own) return;
     horizon_inherit(n, replica, checkpoint_collected(theirs));
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    const bool is_same_version = theirs->known == version_highest_seq(known);
-    if (is_same_version && theirs->print == known->fingerprint) {
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    const bool is_same_version = theirs->known == version_highest_seq(version);
+    if (is_same_version && theirs->fingerprint == version->fingerprint) {
         n->syncs[replica].lacks_entries = false;
         raise_complete(n, replica, theirs->complete);
         return;
@@ -114,7 +116,7 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
                                : link_of_owner(n, replica)   ? SOURCE_BESIDE_OWNER
                                                              : SOURCE_WITHOUT_OWNER;
     if (is_same_version && source == SOURCE_WITHOUT_OWNER && resync_is_retiring(n)) return;
-    const unsigned repair = choose_repair(known, theirs, source, l->resync.futile > 0);
+    const unsigned repair = choose_repair(version, theirs, source, l->resync.futile > 0);
     if (repair & REPAIR_REFETCH) n->syncs[replica].lacks_entries = true;
     if (repair & REPAIR_ASK_PEER) l->resync.is_request_due = true;
     if (repair & REPAIR_RECONCILE) resync_request(n, l);
@@ -123,14 +125,14 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
 void checkpoint_compare_all(struct node *n, struct peer_link *l)
 {
     for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++)
-        compare(n, l, i, &l->digest.claims[i].checkpoint);
+        compare(n, l, i, &l->digest.entries[i].checkpoint);
 }
 
 static void take(struct node *n, struct peer_link *l, uint32_t replica, struct checkpoint checkpoint)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    l->digest.claims[replica].checkpoint = checkpoint;
+    l->digest.entries[replica].checkpoint = checkpoint;
     if (checkpoint.known <= replicas_version(n->replicas, replica)->known)
         compare(n, l, replica, &checkpoint);
     else if (checkpoint.known == sync->accepted) /* the oldest stays, or on a slow disk none would be reached */
@@ -141,46 +143,47 @@ void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader r;
     reader_init(&r, body);
-    while (reader_left(&r) > 0 && l->stage == LINK_TALKING) {
+    while (reader_left(&r) > 0 && l->stage == LINK_ESTABLISHED) {
         struct checkpoint checkpoint;
         const struct id128 id = reader_id(&r);
         checkpoint.known = reader_u64(&r);
-        checkpoint.nonce = reader_u64(&r);
-        checkpoint.print = reader_u64(&r);
+        checkpoint.incarnation_id = reader_u64(&r);
+        checkpoint.fingerprint = reader_u64(&r);
         checkpoint.complete = reader_u64(&r);
-        checkpoint.floor = reader_u64(&r);
+        checkpoint.gc_horizon = reader_u64(&r);
         if (r.failed || checkpoint.complete > checkpoint.known) {
             link_broken(n, l, "malformed checkpoint");
             return;
         }
-        const uint32_t replica = horizon_note(n, l, &id, checkpoint.floor);
+        const uint32_t replica = horizon_note(n, l, &id, checkpoint.gc_horizon);
         if (replica == REPLICA_NONE) return;
-        l->digest.claims[replica].is_part = checkpoint.complete < checkpoint.floor;
+        l->digest.entries[replica].is_partial = checkpoint.complete < checkpoint.gc_horizon;
         take(n, l, replica, checkpoint);
     }
 }
 
 void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    if (!known->is_tracked && n->config.tidies) {
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    if (!version->is_tracked && n->config.gc_enabled) {
         replicas_set_tracked(n->replicas, replica, true);
         staging_request(n, RECORD_VECTOR);
     }
-    horizon_inherit(n, replica, digest_claim(&l->digest, replica).floor);
-    if (version_is_partial(known)) resync_note_transfer(n);
+    horizon_inherit(n, replica, digest_lookup(&l->digest, replica).gc_horizon);
+    if (version_is_partial(version)) resync_note_transfer(n);
 }
 
 void checkpoint_block_merged(struct node *n, const struct incoming *item)
 {
-    const struct block_header *head = &item->head;
-    const struct replica_version *known = replicas_version(n->replicas, item->replica);
-    const bool was_partial = version_is_partial(known), omits_nothing = head->count == head->to - head->from;
-    if (omits_nothing && head->from <= known->complete) replicas_raise_complete(n->replicas, item->replica, head->to);
+    const struct block_header *header = &item->header;
+    const struct replica_version *version = replicas_version(n->replicas, item->replica);
+    const bool was_partial = version_is_partial(version), omits_nothing = header->count == header->to - header->from;
+    if (omits_nothing && header->from <= version->complete)
+        replicas_raise_complete(n->replicas, item->replica, header->to);
     if (!n->started) return;
-    if (was_partial && !version_is_partial(known)) announce_complete(n, item->replica);
+    if (was_partial && !version_is_partial(version)) announce_complete(n, item->replica);
     struct waiting_checkpoint *waiting = n->syncs[item->replica].waiting;
-    while (waiting[0].link != 0 && waiting[0].checkpoint.known <= known->known) {
+    while (waiting[0].link != 0 && waiting[0].checkpoint.known <= version->known) {
         struct peer_link *l = link_find(n, waiting[0].link);
         if (l) compare(n, l, item->replica, &waiting[0].checkpoint);
         waiting[0] = waiting[1];
@@ -192,18 +195,18 @@ void checkpoint_block_merged(struct node *n, const struct incoming *item)
  * checkpoint. Its replica counts as complete once all members hold the same entries. */
 static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    if (known->is_tracked || known->complete == known->known || version_is_partial(known)) return false;
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    if (version->is_tracked || version->complete == version->known || version_is_partial(version)) return false;
     FOR_EACH_PEER (n, l) {
-        const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.is_part || claim.known != known->known || claim.print != known->fingerprint) return false;
+        const struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (peer.is_partial || peer.known != version->known || peer.fingerprint != version->fingerprint) return false;
     }
-    return n->ready && !membership_is_somebody_away(&n->members);
+    return n->ready && !membership_has_unlinked(&n->members);
 }
 
 void checkpoint_round(struct node *n)
 {
-    if (!n->config.tidies || n->journal_full || n->stopping) return;
+    if (!n->config.gc_enabled || n->journal_full || n->stopping) return;
     FOR_EACH_LINK (n, l) {
         l->resync.is_checkpoint_due = true;
         checkpoint_compare_all(n, l);
@@ -224,7 +227,8 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
     if (replica == n->own) replicas_raise_complete(n->replicas, replica, item->known);
     if (item->known > 0) return;
     if (item->voted == COMPLETE_ABSENT) {
-        replicas_set_tracked(n->replicas, replica, item->nonce != 0); /* a partial copy gets no benefit of the doubt */
+        replicas_set_tracked(n->replicas, replica,
+                             item->incarnation_id != 0); /* a partial copy gets no benefit of the doubt */
         return;
     }
     n->checkpoints->is_recorded = true;
@@ -235,13 +239,13 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
 void checkpoint_finish_recovery(struct node *n, bool is_damaged)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct replica_version *known = replicas_version(n->replicas, i);
+        const struct replica_version *version = replicas_version(n->replicas, i);
         /* Release 0.2.0 trusts a copy up to its horizon. */
-        if (!n->checkpoints->is_recorded && !known->is_tracked)
-            replicas_raise_complete(n->replicas, i, known->gc_horizon);
+        if (!n->checkpoints->is_recorded && !version->is_tracked)
+            replicas_raise_complete(n->replicas, i, version->gc_horizon);
         if (is_damaged) replicas_reset_complete(n->replicas, i);
-        if (i == n->own) replicas_raise_complete(n->replicas, i, known->known);
-        n->checkpoints->is_unsaved |= !n->checkpoints->is_recorded && known->complete > 0;
+        if (i == n->own) replicas_raise_complete(n->replicas, i, version->known);
+        n->checkpoints->is_unsaved |= !n->checkpoints->is_recorded && version->complete > 0;
     }
 }
 

@@ -17,10 +17,10 @@ void discards_put(const struct node *n, struct buffer *list, const struct counte
     }
 }
 
-static bool is_in_history(const struct node *n, uint32_t replica, uint64_t seq, uint64_t nonce)
+static bool is_in_history(const struct node *n, uint32_t replica, uint64_t seq, uint64_t incarnation_id)
 {
     if (replica == REPLICA_NONE || seq > version_highest_seq(replicas_version(n->replicas, replica))) return false;
-    return !incarnations_differ(incarnations_writer_at(replicas_history(n->replicas, replica), seq), nonce);
+    return !incarnations_differ(incarnations_writer_at(replicas_history(n->replicas, replica), seq), incarnation_id);
 }
 
 bool discards_next(const struct node *n, struct reader *r, struct counter_versions *ret_counter)
@@ -32,10 +32,10 @@ bool discards_next(const struct node *n, struct reader *r, struct counter_versio
     if (count == 0 || !name_is_well_formed(ret_counter->name)) r->failed = true;
     for (uint32_t i = 0; i < count && !r->failed; i++) {
         const struct id128 id = reader_id(r);
-        const uint64_t seq = reader_varint(r), nonce = reader_u64(r);
+        const uint64_t seq = reader_varint(r), incarnation_id = reader_u64(r);
         const uint32_t replica = replicas_find(n->replicas, &id);
         if (seq == 0) r->failed = true;
-        if (is_in_history(n, replica, seq, nonce))
+        if (is_in_history(n, replica, seq, incarnation_id))
             ret_counter->versions[ret_counter->count++] = (struct entry_version){ replica, seq };
     }
     return !r->failed;
@@ -67,7 +67,7 @@ void discards_synced(struct node *n, uint64_t append)
         sync->discards_append = 0;
         replicas_note_filling(n->replicas, replica, true);
         FOR_EACH_PEER (n, l) {
-            if (!l->digest.told_whole) continue;
+            if (!l->digest.sent_full) continue;
             sync_send_digest(n, l, replica);
             checkpoint_send(n, l, replica);
         }

@@ -8,7 +8,7 @@
 
 #define PASS_CELLS 4096u /* a few milliseconds */
 #define BUSY_CELLS (PASS_CELLS / 16)
-#define CLAIMS_PER_MS 5000u /* computing the watermarks of a large cluster takes time as well */
+#define DIGEST_ENTRIES_PER_MS 5000u /* computing the watermarks of a large cluster takes time as well */
 
 struct gc {
     enum gc_pace pace;
@@ -57,7 +57,7 @@ static void collect(struct node *n)
     struct gc *gc = n->gc;
     const enum gc_mode mode = gc_decide((struct gc_conditions){
         .has_garbage = keyspace_has_garbage(n->keyspace),
-        .can_write = !n->splits_due && keyspace_writes_refused(n->keyspace) == ERR_OK,
+        .can_write = !n->reassignments_due && keyspace_writes_refused(n->keyspace) == ERR_OK,
         .awaits_sync = n->commits.synced < gc->rewrite_append,
         .awaits_refetch = n->commits.merged < gc->refetch_append,
         .is_snapshotting = snapshots_has_boundary(n),
@@ -73,14 +73,14 @@ static void collect(struct node *n)
     if (pass.written >= BUSY_CELLS) gc->rewrite_append = n->commits.appended + 1;
     /* A pass that achieves little may be visiting counters that will wait for a long time. */
     gc->pace = !pass.more ? GC_PACE_IDLE : pass.dropped + pass.written >= BUSY_CELLS ? GC_PACE_URGENT : GC_PACE_STEADY;
-    const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / CLAIMS_PER_MS;
+    const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / DIGEST_ENTRIES_PER_MS;
     gc->pass_at_ms = n->now_ms + pause_ms + (pass.more ? 0 : GC_PASS_MS);
 }
 
 void gc_tick(struct node *n)
 {
     outage_step(n);
-    if (!n->config.tidies) return;
+    if (!n->config.gc_enabled) return;
     watermarks_step(n);
     if (n->now_ms >= n->gc->pass_at_ms && !n->failed) collect(n);
     retire_step(n);

@@ -9,7 +9,7 @@
 #include "node/peers/heartbeat.h"
 #include "node/peers/skew.h"
 
-/* Covers the error in what heartbeats tell of the peers' clocks. */
+/* Covers the error in the peers' clock readings from heartbeats. */
 #define CONTACT_MARGIN_MS 2000u
 #define PROGRESS_ROUNDS 3u
 #define PROBATION_BASE_MS_MAX (READY_AFTER_MS / 2)
@@ -53,7 +53,7 @@ static uint64_t latest_clock_ms(const struct node *n)
 {
     int64_t lead_ms = 0;
     FOR_EACH_LINK (n, l) {
-        if (!l->tells_wall) continue;
+        if (!l->has_wall_clock) continue;
         const int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->clock_ms;
         if (ahead_ms > lead_ms && ahead_ms <= SKEW_MS_MAX) lead_ms = ahead_ms;
     }
@@ -87,7 +87,7 @@ static void end_membership(struct node *n, struct absence *a)
 
 bool outage_holds_link(const struct node *n, const struct peer_link *l)
 {
-    if (l->stage != LINK_TALKING) return false;
+    if (l->stage != LINK_ESTABLISHED) return false;
     return !link_is_present(n, l) || n->commits.synced < n->members.members[l->member].absence.ended_append;
 }
 
@@ -108,7 +108,7 @@ static void track(struct node *n, struct member *m, uint64_t clock_ms)
         staging_request(n, RECORD_MEMBERS);
     }
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + remaining_grace_ms(n, a, clock_ms);
-    const bool is_finalized = replicas_history(n->replicas, n->own)->finalized > n->boot_start;
+    const bool is_finalized = replicas_history(n->replicas, n->own)->finalized > n->incarnation_start;
     if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) {
         a->is_verified = true;
         staging_request(n, RECORD_MEMBERS);
@@ -123,7 +123,7 @@ static void show(struct node *n, struct member *m)
     if (m->absence.is_shown == (m->absence.state == ABSENCE_EXCUSED)) return;
     m->absence.is_shown = !m->absence.is_shown;
     n->view_version++;
-    if (member_counts(m)) node_notice(n, m->absence.is_shown ? NOTICE_EXCUSED : NOTICE_AWAITED, m->name, 0, "");
+    if (member_is_active(m)) node_notice(n, m->absence.is_shown ? NOTICE_EXCUSED : NOTICE_AWAITED, m->name, 0, "");
 }
 
 static void excuse_overdue(struct node *n)
@@ -133,7 +133,7 @@ static void excuse_overdue(struct node *n)
     FOR_EACH_LINK (n, l) {
         if (!link_is_present(n, l)) continue;
         peers++;
-        has_new_peer |= n->now_ms - l->talking_ms < n->members.peer_timeout_ms;
+        has_new_peer |= n->now_ms - l->established_ms < n->members.peer_timeout_ms;
         for (uint32_t k = 0; k < l->outage.overdue_count; k++)
             n->members.members[l->outage.overdue[k]].absence.reports++;
     }
@@ -155,40 +155,40 @@ static uint64_t base_probation_ms(const struct node *n)
 }
 
 /* Sums up the version vectors: all that this node has, and how much of it the peer lacks. */
-struct backlog {
+struct lag {
     uint64_t total, missing;
 };
 
-static struct backlog backlog_of(const struct node *n, const struct peer_link *l)
+static struct lag lag_of(const struct node *n, const struct peer_link *l)
 {
-    struct backlog backlog = { 0 };
+    struct lag lag = { 0 };
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct claim claim = digest_claim(&l->digest, i);
-        const uint64_t here = replicas_version(n->replicas, i)->durable;
-        backlog.total += here;
-        if (here > claim.durable && claim_fits(&claim)) backlog.missing += here - claim.durable;
+        const struct digest_entry peer = digest_lookup(&l->digest, i);
+        const uint64_t local = replicas_version(n->replicas, i)->durable;
+        lag.total += local;
+        if (local > peer.durable && digest_entry_matches(&peer)) lag.missing += local - peer.durable;
     }
-    return backlog;
+    return lag;
 }
 
 static bool has_caught_up(const struct node *n, const struct peer_link *l)
 {
-    const struct backlog backlog = backlog_of(n, l);
-    return n->members.members[l->member].checked && backlog.total - backlog.missing >= l->outage.awaited_total &&
+    const struct lag lag = lag_of(n, l);
+    return n->members.members[l->member].checked && lag.total - lag.missing >= l->outage.awaited_total &&
            resync_peer_is_current(n, l);
 }
 
 /* Rule (5): sets the probation that the member gets if it crashes now. */
-static void judge_run(const struct node *n, const struct peer_link *l, struct absence *a)
+static void evaluate_run(const struct node *n, const struct peer_link *l, struct absence *a)
 {
-    const uint64_t base_ms = base_probation_ms(n), run_ms = l->heard_ms - l->talking_ms;
+    const uint64_t base_ms = base_probation_ms(n), run_ms = l->heard_ms - l->established_ms;
     const bool has_collected = l->outage.caught_up_ms > 0 && l->heard_ms >= l->outage.caught_up_ms + base_ms / 2;
     if (run_ms < base_ms) {
         a->probation_ms = base_ms;
     } else if (has_collected || run_ms > CRASH_LOOP_RUN_MS_MAX) {
         a->probation_ms = a->backlog = a->backlog_min = 0;
     } else {
-        a->backlog = 1 + backlog_of(n, l).missing;
+        a->backlog = 1 + lag_of(n, l).missing;
         a->probation_ms = a->backlog_min == 0 || a->backlog < a->backlog_min ? 0 : 2 * run_ms;
     }
 }
@@ -196,12 +196,13 @@ static void judge_run(const struct node *n, const struct peer_link *l, struct ab
 static void admit(struct node *n, struct peer_link *l)
 {
     struct absence *a = &n->members.members[l->member].absence;
-    REQUIRE(l->stage == LINK_TALKING);
-    if (a->run_nonce != l->nonce && (a->backlog_min == 0 || a->backlog < a->backlog_min)) a->backlog_min = a->backlog;
-    a->run_nonce = l->nonce;
+    REQUIRE(l->stage == LINK_ESTABLISHED);
+    if (a->run_incarnation_id != l->incarnation_id && (a->backlog_min == 0 || a->backlog < a->backlog_min))
+        a->backlog_min = a->backlog;
+    a->run_incarnation_id = l->incarnation_id;
     a->probation_link = 0;
-    l->outage.awaited_total = backlog_of(n, l).total;
-    judge_run(n, l, a);
+    l->outage.awaited_total = lag_of(n, l).total;
+    evaluate_run(n, l, a);
     end_absence(n, a);
 }
 
@@ -211,9 +212,9 @@ void outage_link_up(struct node *n, struct peer_link *l)
     struct absence *a = &m->absence;
     if (n->config.grace_ms == 0) return;
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + n->config.grace_ms; /* it may replace a silent link */
-    const bool has_crashed_early = a->probation_ms > 0 && a->run_nonce != l->nonce;
+    const bool has_crashed_early = a->probation_ms > 0 && a->run_incarnation_id != l->incarnation_id;
     n->wake.tick_ms = n->now_ms;
-    if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->config.tidies) {
+    if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->config.gc_enabled) {
         admit(n, l);
         return;
     }
@@ -231,13 +232,13 @@ static uint64_t probation_length_ms(const struct node *n, const struct member *m
 static void continue_probation(struct node *n, struct peer_link *l)
 {
     const uint64_t length_ms = probation_length_ms(n, &n->members.members[l->member]);
-    if (l->heard_ms < l->talking_ms + length_ms && !barrier_is_awaited(&l->barrier)) {
+    if (l->heard_ms < l->established_ms + length_ms && !barrier_is_awaited(&l->barrier)) {
         if (node_may_answer(l)) heartbeat_send(n, l); /* its clients wait only while it hears this node */
         return;
     }
     admit(n, l);
     sync_send_options(n, l);
-    if (l->is_greeted && l->options & OPTION_TIDY) horizons_send(n, l); /* they have risen since the greeting */
+    if (l->is_greeted && l->options & OPTION_GC) horizons_send(n, l); /* they have risen since the greeting */
 }
 
 bool outage_is_on_probation(const struct node *n)
@@ -253,10 +254,10 @@ static void track_progress(struct node *n, struct peer_link *l)
     struct member *m = &n->members.members[l->member];
     struct outage_link *link = &l->outage;
     if (link->caught_up_ms == 0 && has_caught_up(n, l)) link->caught_up_ms = n->now_ms;
-    judge_run(n, l, &m->absence);
-    const uint64_t new_since_ms = link->caught_up_ms > 0 ? link->caught_up_ms : l->talking_ms;
+    evaluate_run(n, l, &m->absence);
+    const uint64_t new_since_ms = link->caught_up_ms > 0 ? link->caught_up_ms : l->established_ms;
     n->outage->is_hurried |= n->now_ms < new_since_ms + base_probation_ms(n);
-    const uint64_t round_ms = n->config.heartbeat_ms > CUT_MS ? n->config.heartbeat_ms : CUT_MS;
+    const uint64_t round_ms = n->config.heartbeat_ms > STABLE_MARK_MS ? n->config.heartbeat_ms : STABLE_MARK_MS;
     if (link->caught_up_ms > 0 && l->heard_ms >= link->caught_up_ms + PROGRESS_ROUNDS * round_ms)
         m->absence.overdue_at_ms = 0;
 }
@@ -267,7 +268,7 @@ void outage_step(struct node *n)
     const uint64_t clock_ms = latest_clock_ms(n);
     for (uint32_t i = 0; i < n->members.members_count && !n->stopping; i++) {
         struct member *m = &n->members.members[i];
-        if (member_counts(m))
+        if (member_is_active(m))
             track(n, m, clock_ms);
         else
             end_membership(n, &m->absence);
@@ -295,7 +296,7 @@ uint64_t outage_contact_ms(const struct node *n)
 
 void outage_send(struct node *n, struct peer_link *l)
 {
-    if (l->outage.version_sent == n->outage->version || l->stage != LINK_TALKING) return;
+    if (l->outage.version_sent == n->outage->version || l->stage != LINK_ESTABLISHED) return;
     if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
     FOR_EACH_MEMBER (n, m) {
@@ -337,7 +338,7 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
             link_broken(n, l, "malformed list of overdue members");
             return;
         }
-        if (member == MEMBER_NOBODY) continue;
+        if (member == MEMBER_NONE) continue;
         overdue[report->overdue_count++] = member;
         merge_report(n, &n->members.members[member], contact_ms);
     }

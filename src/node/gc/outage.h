@@ -41,7 +41,7 @@ void outage_link_up(struct node *n, struct peer_link *l);
 bool outage_is_on_probation(const struct node *n);
 /* Rules (3) and (5): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
-/* Sends the report if it has changed. Call before stability watermarks are sent, which are judged by it. */
+/* Sends the report if it has changed. Call before sending stability watermarks, which are interpreted by it. */
 void outage_send(struct node *n, struct peer_link *l);
 void outage_receive(struct node *n, struct peer_link *l, struct bytes body);
 

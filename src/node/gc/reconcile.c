@@ -4,7 +4,7 @@
 #include "base/force.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 
 #define STEP_CELLS 4096u
 #define SLICE_CELLS 16u
@@ -26,7 +26,7 @@ struct reconcile {
 
 bool reconcile_may_remove(const struct node *n)
 {
-    return !n->journal_full && !n->splits_due && !n->stopping;
+    return !n->journal_full && !n->reassignments_due && !n->stopping;
 }
 
 /* One run should cover all replicas, since an entry of one may hold the baseline that clears an entry of another. */
@@ -34,9 +34,10 @@ static bool awaits_deltas(struct node *n, struct peer_link *l)
 {
     checkpoint_compare_all(n, l);
     for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++) {
-        const struct claim *claim = &l->digest.claims[i];
-        const struct replica_version *known = replicas_version(n->replicas, i);
-        if (claim_fits(claim) && claim->collected == 0 && claim->floor > known->complete && claim->known > known->known)
+        const struct digest_entry *peer = &l->digest.entries[i];
+        const struct replica_version *version = replicas_version(n->replicas, i);
+        if (digest_entry_matches(peer) && peer->collected == 0 && peer->gc_horizon > version->complete &&
+            peer->known > version->known)
             return n->now_ms - l->resync.requested_ms < DELTAS_WAIT_MS;
     }
     return false;
@@ -59,7 +60,7 @@ static void run_end(struct node *n, struct peer_link *l)
     if (!has_removed) return;
     node_notice(n, NOTICE_RECONCILED, link_name(n, l), 0, "");
     FOR_EACH_PEER (n, other) {
-        if (!other->digest.told_whole) continue;
+        if (!other->digest.sent_full) continue;
         other->resync.differs = false; /* probably the same difference; if not, it is found again */
         checkpoint_compare_all(n, other);
         sync_send_digest(n, other, REPLICA_NONE);
@@ -83,19 +84,19 @@ struct query {
     struct buffer body;
 };
 
-static bool is_queryable(const struct query *q, const struct replica_entry *share)
+static bool is_queryable(const struct query *q, const struct replica_entry *re)
 {
-    if (share->replica >= q->link->digest.count) return false;
-    const struct claim *claim = &q->link->digest.claims[share->replica];
-    if (claim->gone || claim->alarmed) return false;
-    return share->entry.seq > 0 && !entry_is_tombstone(&share->entry);
+    if (re->replica >= q->link->digest.count) return false;
+    const struct digest_entry *peer = &q->link->digest.entries[re->replica];
+    if (peer->has_reassigned || peer->is_divergence_logged) return false;
+    return re->entry.seq > 0 && !entry_is_tombstone(&re->entry);
 }
 
 static bool may_have_collected_entry(const struct query *q, const struct visit *visit)
 {
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct replica_entry *share = &visit->entries[i];
-        if (is_queryable(q, share) && share->entry.seq <= q->link->digest.claims[share->replica].collected) return true;
+        const struct replica_entry *re = &visit->entries[i];
+        if (is_queryable(q, re) && re->entry.seq <= q->link->digest.entries[re->replica].collected) return true;
     }
     return false;
 }
@@ -110,9 +111,9 @@ static void query_visit(void *context, const struct visit *visit)
     counter.name = visit->name;
     counter.count = 0;
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct replica_entry *share = &visit->entries[i];
-        if (!is_queryable(q, share)) continue;
-        counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
+        const struct replica_entry *re = &visit->entries[i];
+        if (!is_queryable(q, re)) continue;
+        counter.versions[counter.count++] = (struct entry_version){ re->replica, re->entry.seq };
         if (counter.count < COUNTER_VERSIONS_MAX) continue;
         discards_put(q->node, &q->body, &counter);
         counter.count = 0;
@@ -143,7 +144,7 @@ static void query_next(struct node *n, struct peer_link *l)
 
 static bool may_query(const struct reconcile *run, const struct peer_link *l)
 {
-    if (run->is_walked || run->unanswered >= UNANSWERED_MAX || l->stage != LINK_TALKING) return false;
+    if (run->is_walked || run->unanswered >= UNANSWERED_MAX || l->stage != LINK_ESTABLISHED) return false;
     /* One query is always allowed, or a link that is full of deltas would never carry any. */
     return run->unanswered == 0 || l->outstanding < LINK_WINDOW_BYTES;
 }
@@ -155,7 +156,7 @@ void reconcile_step(struct node *n)
     if (next && n->now_ms >= next->resync.not_before_ms && !awaits_deltas(n, next)) run->link = next->id;
     if (run->link == 0) return;
     struct peer_link *l = link_find(n, run->link);
-    if (!l || l->stage != LINK_TALKING) {
+    if (!l || l->stage != LINK_ESTABLISHED) {
         run_clear(n);
         return;
     }
@@ -231,7 +232,7 @@ void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
         run->unanswered--;
         if (!reconcile_may_remove(n) || body.len == 1) return;
         if (names_own_entry(n, list_of(body)))
-            fork_rotate(n); /* the next run removes it as an entry of the former id */
+            divergence_rotate(n); /* the next run removes it as an entry of the former id */
         else
             run_remove(n, list_of(body));
     }

@@ -69,7 +69,7 @@ bool resync_is_pending(const struct node *n)
 {
     for (uint32_t i = 0; n->resync->is_requested && i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage == LINK_TALKING && l->resync.differs && l->resync.futile == 0) return true;
+        if (l->stage == LINK_ESTABLISHED && l->resync.differs && l->resync.futile == 0) return true;
     }
     for (uint32_t i = 1; n->now_ms < n->resync->transfer_until_ms && i < n->syncs_count; i++) {
         if (version_is_partial(replicas_version(n->replicas, i))) return true;
@@ -79,23 +79,24 @@ bool resync_is_pending(const struct node *n)
 
 bool resync_peer_is_stale(const struct node *n, const struct peer_link *l, uint32_t replica)
 {
-    const struct claim claim = digest_claim(&l->digest, replica);
-    return claim.is_part && claim.checkpoint.complete < version_collected(replicas_version(n->replicas, replica));
+    const struct digest_entry peer = digest_lookup(&l->digest, replica);
+    return peer.is_partial && peer.checkpoint.complete < version_collected(replicas_version(n->replicas, replica));
 }
 
 static bool has_reached_horizons(const struct node *n, const struct peer_link *l)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct claim claim = digest_claim(&l->digest, i);
-        if (claim.gone || claim.alarmed) continue; /* a divergent history never reaches the horizon */
-        if (claim.checkpoint.complete < version_collected(replicas_version(n->replicas, i))) return false;
+        const struct digest_entry peer = digest_lookup(&l->digest, i);
+        if (peer.has_reassigned || peer.is_divergence_logged)
+            continue; /* a divergent history never reaches the horizon */
+        if (peer.checkpoint.complete < version_collected(replicas_version(n->replicas, i))) return false;
     }
     return true;
 }
 
 bool resync_peer_is_current(const struct node *n, const struct peer_link *l)
 {
-    return !(l->options & OPTION_TIDY) || l->resync.is_peer_current || has_reached_horizons(n, l);
+    return !(l->options & OPTION_GC) || l->resync.is_peer_current || has_reached_horizons(n, l);
 }
 
 /* A peer stays current while GC raises the horizons, since GC drops only tombstones that the peer has. */

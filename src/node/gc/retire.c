@@ -84,7 +84,7 @@ static bool is_backlogged(const struct node *n)
     FOR_EACH_LINK (n, l) {
         if (l->outstanding >= LINK_WINDOW_BYTES) return true;
     }
-    return commit_holds_split(n);
+    return commit_holds_reassignment(n);
 }
 
 void retire_step(struct node *n)

@@ -16,7 +16,7 @@ struct stability {
     uint64_t next_cut_ms, cut_append, cut_clock_ms;
     uint32_t cut_count, cap;
     uint64_t *cut_seen, *replicated, *horizons; /* by replica, each with room for `cap` */
-    struct spread_to spread;                    /* of this node's entries, as of the last cut */
+    struct replicated_mark spread;              /* of this node's entries, as of the last cut */
     uint64_t awaited_ms;
 };
 
@@ -48,11 +48,11 @@ static bool has_accepted(struct node *n, struct peer_link *l, uint64_t seq)
 static bool all_members_take_part(const struct node *n)
 {
     uint32_t members = 0, here = 0;
-    FOR_EACH_MEMBER (n, m) members += member_counts(m) && m->absence.state != ABSENCE_EXCUSED;
+    FOR_EACH_MEMBER (n, m) members += member_is_active(m) && m->absence.state != ABSENCE_EXCUSED;
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        here += link_is_present(n, l) && member_counts(m) && m->link == l->id && m->checked && l->digest.heard_whole &&
-                l->options & OPTION_TIDY;
+        here += link_is_present(n, l) && member_is_active(m) && m->link == l->id && m->checked &&
+                l->digest.received_full && l->options & OPTION_GC;
     }
     return here == members;
 }
@@ -60,8 +60,9 @@ static bool all_members_take_part(const struct node *n)
 /* Identifies the running incarnations of those members. A SPREAD holds only for these: a restart can lose entries. */
 static uint64_t members_fingerprint(const struct node *n)
 {
-    uint64_t sum = n->nonce;
-    FOR_EACH_PEER (n, l) sum += link_is_present(n, l) && n->members.members[l->member].link == l->id ? l->nonce : 0;
+    uint64_t sum = n->incarnation_id;
+    FOR_EACH_PEER (n, l)
+        sum += link_is_present(n, l) && n->members.members[l->member].link == l->id ? l->incarnation_id : 0;
     return sum;
 }
 
@@ -108,29 +109,30 @@ static uint64_t replicated_seq(const struct node *n, uint32_t replica, bool *is_
     }
     FOR_EACH_PEER (n, l) {
         if (!link_is_present(n, l)) continue;
-        const struct claim claim = digest_claim(&l->digest, replica);
+        const struct digest_entry claim = digest_lookup(&l->digest, replica);
         seq = lesser(seq, lesser(claim.durable, unassignable_seq(history, claim.finalized)));
-        *is_agreed &= owner || replica == n->own || (claim.known == known->known && claim.print == known->fingerprint);
+        *is_agreed &=
+            owner || replica == n->own || (claim.known == known->known && claim.fingerprint == known->fingerprint);
     }
     return seq;
 }
 
 static void send_spread(struct node *n, struct peer_link *l)
 {
-    struct spread_to spread = n->stability->spread, *sent = &l->watermarks.sent_spread;
-    if (!(l->options & OPTION_TIDY) || (spread.seen == sent->seen && spread.members == sent->members)) return;
+    struct replicated_mark spread = n->stability->spread, *sent = &l->watermarks.sent_spread;
+    if (!(l->options & OPTION_GC) || (spread.seen == sent->seen && spread.members == sent->members)) return;
     if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
     spread.to = l->cursor;
-    spread_write(&body, &spread);
-    node_send_body(n, l, FRAME_SPREAD, &body);
+    replicated_mark_write(&body, &spread);
+    node_send_body(n, l, FRAME_REPLICATED, &body);
     *sent = spread;
 }
 
 void watermarks_receive_spread(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct spread_to spread;
-    if (spread_read(body, &spread) != ERR_OK) {
+    struct replicated_mark spread;
+    if (replicated_mark_read(body, &spread) != ERR_OK) {
         link_broken(n, l, "malformed stability watermark (SPREAD)");
     } else if (has_accepted(n, l, spread.to)) {
         apply_spread(n, l, link_replica(n, l));
@@ -163,10 +165,10 @@ void watermarks_synced(struct node *n)
     if (s->stage != CUT_AWAITS_SYNC || s->cut_append > n->commits.synced) return;
     s->stage = CUT_NONE;
     FOR_EACH_PEER (n, l) {
-        if (!(l->options & OPTION_TIDY)) continue;
+        if (!(l->options & OPTION_GC)) continue;
         const uint32_t replica = link_replica(n, l);
         const uint64_t seen = replica != REPLICA_NONE && replica < s->cut_count ? s->cut_seen[replica] : 0;
-        l->watermarks.due_cut = (struct cut){ .seen = seen, .at_ms = s->cut_clock_ms };
+        l->watermarks.due_cut = (struct stable_mark){ .seen = seen, .at_ms = s->cut_clock_ms };
         l->watermarks.is_cut_due = true; /* a peer that has never written still needs the time */
     }
 }
@@ -175,7 +177,7 @@ void watermarks_step(struct node *n)
 {
     struct stability *s = n->stability;
     if (n->now_ms < s->next_cut_ms || s->stage == CUT_AWAITS_SYNC) return;
-    s->next_cut_ms = n->now_ms + (outage_is_hurried(n) ? GC_PASS_MS : CUT_MS);
+    s->next_cut_ms = n->now_ms + (outage_is_hurried(n) ? GC_PASS_MS : STABLE_MARK_MS);
     s->spread.seen = all_members_take_part(n) ? replicated_seq(n, n->own, &(bool){ true }) : 0;
     s->spread.members = members_fingerprint(n);
     s->stage = CUT_AWAITS_APPEND;
@@ -189,15 +191,15 @@ void watermarks_step(struct node *n)
 static void send_cut(struct node *n, struct peer_link *l)
 {
     struct watermarks_link *w = &l->watermarks;
-    const struct cut cut = { w->due_cut.seen, l->cursor, w->due_cut.at_ms, n->stability->awaited_ms },
-                     *sent = &w->sent_cut;
-    if (!w->is_cut_due || l->members_told != n->members.told_as || !node_may_answer(l)) return;
+    const struct stable_mark cut = { w->due_cut.seen, l->cursor, w->due_cut.at_ms, n->stability->awaited_ms },
+                             *sent = &w->sent_cut;
+    if (!w->is_cut_due || l->gossip_seq_sent != n->members.gossip_seq || !node_may_answer(l)) return;
     w->is_cut_due = false;
     const bool is_awaited = sent->at_ms < w->awaited_ms && cut.at_ms >= w->awaited_ms;
     if (cut.seen == sent->seen && cut.to == sent->to && cut.until_ms == sent->until_ms && !is_awaited) return;
     struct buffer body = { 0 };
-    cut_write(&body, &cut);
-    node_send_body(n, l, FRAME_CUT, &body);
+    stable_mark_write(&body, &cut);
+    node_send_body(n, l, FRAME_STABLE, &body);
     w->sent_cut = cut;
 }
 
@@ -210,15 +212,15 @@ static void apply_cuts(const struct node *n, struct peer_link *l)
         if (w->next_cut.seen > w->stable) w->stable = w->next_cut.seen;
         if (w->next_cut.at_ms > 0) w->delivered_ms = w->next_cut.at_ms; /* the clock may have been set back */
         w->next_cut = w->last_cut;
-        w->last_cut = (struct cut){ 0 };
+        w->last_cut = (struct stable_mark){ 0 };
     }
 }
 
 void watermarks_receive_cut(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct watermarks_link *w = &l->watermarks;
-    struct cut cut;
-    if (cut_read(body, &cut) != ERR_OK) {
+    struct stable_mark cut;
+    if (stable_mark_read(body, &cut) != ERR_OK) {
         link_broken(n, l, "malformed stability watermark (CUT)");
         return;
     }
@@ -239,8 +241,8 @@ void watermarks_send(struct node *n, struct peer_link *l)
 
 void watermarks_link_rewound(struct peer_link *l)
 {
-    l->watermarks.sent_spread = (struct spread_to){ 0 };
-    l->watermarks.sent_cut = (struct cut){ 0 };
+    l->watermarks.sent_spread = (struct replicated_mark){ 0 };
+    l->watermarks.sent_cut = (struct stable_mark){ 0 };
 }
 
 void watermarks_await(struct node *n, uint64_t time_ms)
@@ -270,7 +272,8 @@ bool watermarks_find(struct node *n, struct watermarks *marks)
      */
     marks->is_alone = !membership_has_members(&n->members);
     if (marks->is_alone) s->replicated[n->own] = durable;
-    for (uint32_t i = 0; i < n->syncs_count; i++) is_agreed &= n->syncs[i].mending == 0; /* older versions may arrive */
+    for (uint32_t i = 0; i < n->syncs_count; i++)
+        is_agreed &= n->syncs[i].repair_link == 0; /* older versions may arrive */
     if (!is_agreed) return false;
     marks->replicated = s->replicated;
     marks->horizons = s->horizons;

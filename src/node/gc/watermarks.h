@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* watermarks: computes the struct watermarks of crdt/gc/rules.h, by which GC decides. Private to src/node.
  *
- * Peers with OPTION_TIDY exchange two messages for it, each after the sender's entries up to `to`:
+ * Peers with OPTION_GC exchange two messages for it, each after the sender's entries up to `to`:
  *   SPREAD  all members have the sender's entries up to `seen`, except those that it has superseded
  *   CUT     the sender had the receiver's entries up to `seen`, and its clock showed `at_ms`, before it wrote any
  *           entry above `to`
@@ -12,14 +12,14 @@
 #include "cluster/message.h"
 #include "node/part.h"
 
-#define CUT_MS 500u
+#define STABLE_MARK_MS 500u
 #define GC_PASS_MS 100u
 
 /* A received message applies once the peer's entries up to its `to` are merged. */
 struct watermarks_link {
-    struct spread_to spread, next_spread, sent_spread;
-    struct cut next_cut, last_cut; /* received and not applied yet: the oldest and the newest */
-    struct cut due_cut, sent_cut;
+    struct replicated_mark spread, next_spread, sent_spread;
+    struct stable_mark next_cut, last_cut; /* received and not applied yet: the oldest and the newest */
+    struct stable_mark due_cut, sent_cut;
     bool is_cut_due;
     uint64_t stable, delivered_ms; /* as in struct watermarks, for this peer alone */
     uint64_t awaited_ms;           /* the peer waits for a CUT of this time */

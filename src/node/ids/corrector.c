@@ -29,7 +29,7 @@ void corrector_start(struct node *n)
     receipt_sync_locate(n);
     spinlock_take(&r->lock);
     /* Corruption may have destroyed the receipt of a correction, which must not be made again. */
-    if (salvage_is_damaged(n) && r->logs_count > 0) receipts_raise_horizon(r, n->wall_ms);
+    if (salvage_is_corrupt(n) && r->logs_count > 0) receipts_raise_horizon(r, n->wall_ms);
     spinlock_give(&r->lock);
 }
 
@@ -43,7 +43,7 @@ static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
 {
     uint32_t missing = 0;
     *ret_clock_ms = keyspace_clock_ms(n->keyspace);
-    FOR_EACH_MEMBER (n, m) missing += member_counts(m);
+    FOR_EACH_MEMBER (n, m) missing += member_is_active(m);
     FOR_EACH_PEER (n, l) {
         const struct receipt_link *link = &l->receipts;
         if (!link->elects_this_node) continue;

@@ -92,7 +92,7 @@ void handover_round_step(struct node *n)
         round->state = HANDOVER_PASSING;
     }
     const bool has_new_replica = round->state != HANDOVER_POLLING && round->replica != n->own;
-    if (poll == POLL_VOID || has_new_replica || n->fenced || n->splits_due) end_round(n, round);
+    if (poll == POLL_VOID || has_new_replica || n->fenced || n->reassignments_due) end_round(n, round);
     if (round->state == HANDOVER_PASSING && !n->stopping) step_passing(n, round);
     if (round->state != HANDOVER_PASSING) handover_release(round->pass);
     if (round->state == HANDOVER_SYNCING && n->commits.synced >= round->append) {

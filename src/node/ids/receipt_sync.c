@@ -10,7 +10,7 @@ const char *receipt_sync_corrector(const struct node *n)
 {
     const char *lowest = n->name;
     FOR_EACH_MEMBER (n, m) {
-        if (member_counts(m) && strcmp(m->name, lowest) < 0) lowest = m->name;
+        if (member_is_active(m) && strcmp(m->name, lowest) < 0) lowest = m->name;
     }
     return lowest;
 }
@@ -19,12 +19,12 @@ uint64_t receipt_sync_replicated_seq(const struct node *n, uint32_t replica)
 {
     uint64_t seq = replicas_version(n->replicas, replica)->durable;
     uint32_t missing = 0;
-    FOR_EACH_MEMBER (n, m) missing += member_counts(m);
+    FOR_EACH_MEMBER (n, m) missing += member_is_active(m);
     FOR_EACH_PEER (n, l) {
-        const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.gone) continue;
+        const struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (peer.has_reassigned) continue;
         missing--;
-        if (claim.durable < seq) seq = claim.durable;
+        if (peer.durable < seq) seq = peer.durable;
     }
     return missing == 0 ? seq : 0;
 }
@@ -35,10 +35,10 @@ void receipt_sync_set_writer(struct node *n)
 {
     struct receipts *r = n->receipts;
     const struct id128 *writer = replicas_id(n->replicas, n->own);
-    if (r->own_nonce == n->nonce && id128_equal(&r->own_writer, writer)) return;
+    if (r->own_incarnation_id == n->incarnation_id && id128_equal(&r->own_writer, writer)) return;
     spinlock_take(&r->lock);
     r->own_writer = *writer;
-    r->own_nonce = n->nonce;
+    r->own_incarnation_id = n->incarnation_id;
     r->own = NULL;
     spinlock_give(&r->lock);
 }
@@ -47,12 +47,12 @@ static bool locate_in(const struct node *n, struct receipt_log *log, uint32_t re
 {
     if (replica == REPLICA_NONE) return false;
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
-    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
     for (uint32_t i = history->count; i-- > 0;) {
-        if (history->incarnations[i].id != log->nonce) continue;
+        if (history->incarnations[i].id != log->incarnation_id) continue;
         log->replica = replica;
         log->seq_max = i + 1 < history->count ? history->incarnations[i + 1].start : UINT64_MAX;
-        log->collected = known->gc_horizon < known->known ? known->gc_horizon : known->known;
+        log->collected = version->gc_horizon < version->known ? version->gc_horizon : version->known;
         return true;
     }
     return false;
@@ -66,7 +66,7 @@ void receipt_sync_locate(struct node *n)
         struct receipt_log *log = r->logs[i];
         if (log_chunk_count(log) == 0 || locate_in(n, log, log->replica)) continue;
         if (locate_in(n, log, replicas_find(n->replicas, &log->writer))) continue;
-        const struct id128 reassigned = incarnations_reassigned_id(&log->writer, log->nonce);
+        const struct id128 reassigned = incarnations_reassigned_id(&log->writer, log->incarnation_id);
         if (!locate_in(n, log, replicas_find(n->replicas, &reassigned))) log->seq_max = 0;
     }
     spinlock_give(&r->lock);
@@ -123,13 +123,13 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     buffer_u64(&body, keyspace_clock_ms(n->keyspace));
     FOR_EACH_PEER (n, other) linked++;
     buffer_u32(&body, linked);
-    FOR_EACH_PEER (n, other) buffer_u64(&body, other->nonce);
+    FOR_EACH_PEER (n, other) buffer_u64(&body, other->incarnation_id);
     spinlock_take(&r->lock);
     buffer_u64(&body, r->horizon_ms);
     for (uint32_t i = 0; i < r->logs_count; i++) {
         if (log_chunk_count(r->logs[i]) == 0) continue;
         buffer_id(&body, &r->logs[i]->writer);
-        buffer_u64(&body, r->logs[i]->nonce);
+        buffer_u64(&body, r->logs[i]->incarnation_id);
         buffer_u64(&body, r->logs[i]->end);
     }
     spinlock_give(&r->lock);
@@ -153,13 +153,13 @@ static enum err grow_cursors(struct receipt_link *link, uint32_t count)
 }
 
 /* Rule (2). Unless the peer has reported otherwise, it has the same links as this node. */
-static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, uint64_t nonce)
+static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, uint64_t incarnation_id)
 {
     bool is_linked = false;
-    FOR_EACH_PEER (n, other) is_linked |= other->nonce == nonce;
-    if (!is_linked || !l->receipts.has_report || nonce == l->nonce) return is_linked;
-    for (size_t at = 0; at < l->receipts.linked.len; at += sizeof nonce) {
-        if (little_endian_load(l->receipts.linked.ptr + at, sizeof nonce) == nonce) return true;
+    FOR_EACH_PEER (n, other) is_linked |= other->incarnation_id == incarnation_id;
+    if (!is_linked || !l->receipts.has_report || incarnation_id == l->incarnation_id) return is_linked;
+    for (size_t at = 0; at < l->receipts.linked.len; at += sizeof incarnation_id) {
+        if (little_endian_load(l->receipts.linked.ptr + at, sizeof incarnation_id) == incarnation_id) return true;
     }
     return false;
 }
@@ -167,12 +167,12 @@ static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, ui
 bool receipt_sync_send(struct node *n, struct peer_link *l)
 {
     struct receipts *r = n->receipts;
-    if (r->logs_count == 0 || l->stage != LINK_TALKING || !l->digest.heard_whole) return true;
+    if (r->logs_count == 0 || l->stage != LINK_ESTABLISHED || !l->digest.received_full) return true;
     node_fail(n, grow_cursors(&l->receipts, r->logs_count));
     for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
         const struct receipt_log *log = r->logs[i];
         uint64_t *cursor = &l->receipts.cursors[i];
-        if (*cursor >= log->end || is_fed_by_writer(n, l, log->nonce)) continue;
+        if (*cursor >= log->end || is_fed_by_writer(n, l, log->incarnation_id)) continue;
         while (*cursor < log->end && !n->failed) {
             if (l->outstanding >= LINK_WINDOW_BYTES) return false;
             struct buffer body = { 0 };
@@ -210,9 +210,9 @@ static enum err receive_report(struct receipts *r, struct receipt_link *link, st
     receipts_raise_horizon(r, horizon_ms);
     while (err == ERR_OK && reader_left(in) > 0) {
         const struct id128 writer = reader_id(in);
-        const uint64_t nonce = reader_u64(in);
+        const uint64_t incarnation_id = reader_u64(in);
         struct batch_extent has = { .end = reader_u64(in) };
-        err = in->failed ? ERR_CORRUPT : receipts_log(r, &writer, nonce, &has.log);
+        err = in->failed ? ERR_CORRUPT : receipts_log(r, &writer, incarnation_id, &has.log);
         if (err == ERR_OK) err = raise_cursor(link, has);
     }
     spinlock_give(&r->lock);

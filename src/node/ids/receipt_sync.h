@@ -19,7 +19,7 @@ struct receipt_link {
     bool has_report, wants_report;
     bool elects_this_node; /* as the corrector */
     uint64_t clock_ms;
-    struct buffer linked; /* the nonces of its peers, as sent */
+    struct buffer linked; /* the incarnation IDs of its peers, as sent */
 };
 
 static inline void receipt_link_release(struct receipt_link *link)

@@ -19,29 +19,29 @@ struct waiter {
 };
 
 /* A peer whose clock is far behind most others goes by their time (skew.h). A heartbeat understates a clock. */
-static enum order_result judge_time(const struct node *n, uint64_t time_ms)
+static enum admin_result check_time(const struct node *n, uint64_t time_ms)
 {
     const int64_t own_ms = (int64_t)keyspace_clock_ms(n->keyspace);
-    if (keyspace_ttls_refused(n->keyspace) && !skew_status(n).is_corrected) return ORDER_RESULT_SKEWED;
+    if (keyspace_ttls_refused(n->keyspace) && !skew_status(n).is_corrected) return ADMIN_RESULT_SKEWED;
     int64_t earliest_ms = own_ms;
     FOR_EACH_PEER (n, l) {
         const int64_t peer_ms = l->wall_lead_ms + (int64_t)n->now_ms;
-        if (!l->tells_wall || own_ms - peer_ms > SKEW_MS_MAX) continue;
+        if (!l->has_wall_clock || own_ms - peer_ms > SKEW_MS_MAX) continue;
         if (peer_ms < earliest_ms) earliest_ms = peer_ms;
     }
-    return earliest_ms >= (int64_t)time_ms ? ORDER_RESULT_DONE : ORDER_RESULT_NOT_YET;
+    return earliest_ms >= (int64_t)time_ms ? ADMIN_RESULT_DONE : ADMIN_RESULT_NOT_YET;
 }
 
 void confirmation_take(struct node *n, const struct event *event)
 {
-    const struct waiter waiter = { event->as.order.ticket, n->now_ms + TIMEOUT_MS };
+    const struct waiter waiter = { event->as.admin.ticket, n->now_ms + TIMEOUT_MS };
     int64_t time_ms = 0;
-    REQUIRE(bytes_to_int64(event->as.order.name, &time_ms) == ERR_OK && time_ms >= 0);
-    const enum order_result result = judge_time(n, (uint64_t)time_ms);
-    if (result == ORDER_RESULT_DONE)
+    REQUIRE(bytes_to_int64(event->as.admin.name, &time_ms) == ERR_OK && time_ms >= 0);
+    const enum admin_result result = check_time(n, (uint64_t)time_ms);
+    if (result == ADMIN_RESULT_DONE)
         buffer_bytes(&n->confirmations->waiters, bytes_of(&waiter, sizeof waiter));
     else
-        node_answer_order(n, waiter.ticket, result);
+        node_admin_reply(n, waiter.ticket, result);
     node_fail(n, buffer_end(&n->confirmations->waiters));
 }
 
@@ -55,10 +55,10 @@ static size_t waiter_count(const struct confirmations *c)
     return c->waiters.len / sizeof(struct waiter);
 }
 
-static void answer_oldest(struct node *n, size_t count, enum order_result result)
+static void answer_oldest(struct node *n, size_t count, enum admin_result result)
 {
     struct confirmations *c = n->confirmations;
-    for (size_t i = 0; i < count; i++) node_answer_order(n, waiter_at(c, i)->ticket, result);
+    for (size_t i = 0; i < count; i++) node_admin_reply(n, waiter_at(c, i)->ticket, result);
     buffer_drop(&c->waiters, count * sizeof(struct waiter));
     c->polled -= count < c->polled ? count : c->polled;
 }
@@ -73,17 +73,17 @@ void confirmation_step(struct node *n)
 {
     struct confirmations *c = n->confirmations;
     if (waiter_count(c) == 0) return;
-    const enum order_result obstacle = n->stopping ? ORDER_RESULT_STOPPING : full_poll_obstacle(n);
-    if (obstacle != ORDER_RESULT_DONE) answer_oldest(n, waiter_count(c), obstacle);
+    const enum admin_result obstacle = n->stopping ? ADMIN_RESULT_STOPPING : full_poll_obstacle(n);
+    if (obstacle != ADMIN_RESULT_DONE) answer_oldest(n, waiter_count(c), obstacle);
     while (waiter_count(c) > 0) {
         if (c->polled == 0) {
             c->polled = waiter_count(c);
             c->poll = full_poll_start(n);
         }
         if (!awaits_unknown_peers(n) && full_poll_has_ended(n, &c->poll))
-            answer_oldest(n, c->polled, ORDER_RESULT_DONE);
+            answer_oldest(n, c->polled, ADMIN_RESULT_DONE);
         else if (waiter_at(c, 0)->deadline_ms <= n->now_ms)
-            answer_oldest(n, 1, ORDER_RESULT_UNCONFIRMED);
+            answer_oldest(n, 1, ADMIN_RESULT_UNCONFIRMED);
         else
             return;
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* confirmation: ORDER_CONFIRM, which makes a query of a meter complete. Private to src/node.
+/* confirmation: ADMIN_CONFIRM, which makes a query of a meter complete. Private to src/node.
  *
- * It succeeds if the time that it names has passed on every member, and a full poll that began after the order has
- * ended. The orders that arrive during one poll share the next. */
+ * It succeeds if the time that it names has passed on every member, and a full poll that began after the request has
+ * ended. Requests that arrive during one poll share the next. */
 #ifndef QUIPU_NODE_CONFIRMATION_H
 #define QUIPU_NODE_CONFIRMATION_H
 

@@ -3,15 +3,15 @@
 
 #include "node/context.h"
 
-enum order_result full_poll_obstacle(const struct node *n)
+enum admin_result full_poll_obstacle(const struct node *n)
 {
     uint32_t missing = 0;
-    FOR_EACH_MEMBER (n, m) missing += member_counts(m);
-    if (missing == 0 && !membership_is_alone(&n->members)) return ORDER_RESULT_UNREACHABLE;
+    FOR_EACH_MEMBER (n, m) missing += member_is_active(m);
+    if (missing == 0 && !membership_is_alone(&n->members)) return ADMIN_RESULT_UNREACHABLE;
     FOR_EACH_PEER (n, l) {
-        if (member_counts(&n->members.members[l->member])) missing--;
+        if (member_is_active(&n->members.members[l->member])) missing--;
     }
-    return missing > 0 ? ORDER_RESULT_UNREACHABLE : ORDER_RESULT_DONE;
+    return missing > 0 ? ADMIN_RESULT_UNREACHABLE : ADMIN_RESULT_DONE;
 }
 
 struct full_poll full_poll_start(struct node *n)
@@ -24,10 +24,10 @@ struct full_poll full_poll_start(struct node *n)
 /* Rule (2). */
 static bool peers_hold_the_same(const struct node *n, uint32_t replica)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
     FOR_EACH_PEER (n, l) {
-        const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.known != known->known || claim.print != known->fingerprint) return false;
+        const struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (peer.known != version->known || peer.fingerprint != version->fingerprint) return false;
     }
     return true;
 }
@@ -37,7 +37,7 @@ static bool is_consistent(const struct node *n)
     for (uint32_t replica = 1; replica < replicas_count(n->replicas); replica++) {
         if (replica != n->own && !link_of_owner(n, replica) && !peers_hold_the_same(n, replica)) return false;
     }
-    return !n->fenced && !n->splits_due;
+    return !n->fenced && !n->reassignments_due;
 }
 
 bool full_poll_has_ended(struct node *n, struct full_poll *p)

@@ -9,7 +9,7 @@
 #ifndef QUIPU_NODE_FULL_POLL_H
 #define QUIPU_NODE_FULL_POLL_H
 
-#include "node/order.h"
+#include "node/admin_request.h"
 #include "node/replication/barrier.h"
 
 #define FULL_POLL_RETRY_MS 100u /* the caller has the node stepped at least this often */
@@ -19,8 +19,8 @@ struct full_poll {
     uint64_t append, retry_at_ms;
 };
 
-/* ORDER_RESULT_DONE if every member can be asked. Otherwise ORDER_RESULT_UNREACHABLE. */
-enum order_result full_poll_obstacle(const struct node *n);
+/* ADMIN_RESULT_DONE if every member can be asked. Otherwise ADMIN_RESULT_UNREACHABLE. */
+enum admin_result full_poll_obstacle(const struct node *n);
 struct full_poll full_poll_start(struct node *n);
 /* Polls again when that may help. */
 bool full_poll_has_ended(struct node *n, struct full_poll *p);

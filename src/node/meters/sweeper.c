@@ -43,7 +43,7 @@ static bool has_last_pass(const struct node *n, const struct peer_link *l)
 {
     const struct sweeper *s = n->sweeper;
     if (s->seq == 0 || s->replica != n->own) return true;
-    return digest_claim(&l->digest, s->replica).durable >= s->seq;
+    return digest_lookup(&l->digest, s->replica).durable >= s->seq;
 }
 
 /* Rules (1) and (4). */
@@ -51,7 +51,7 @@ static bool may_sweep(const struct node *n)
 {
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        if (strcmp(m->name, n->name) < 0 || !l->tells_wall || !readiness_has_report(m)) return false;
+        if (strcmp(m->name, n->name) < 0 || !l->has_wall_clock || !readiness_has_report(m)) return false;
         if (!has_retention(&m->status.usage) || !has_last_pass(n, l)) return false;
     }
     return n->ready && !resync_is_pending(n);
@@ -73,7 +73,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     bool knows_all = true;
     lengthen(&retention, &n->status.usage);
     FOR_EACH_MEMBER (n, m) {
-        if (!member_counts(m)) continue;
+        if (!member_is_active(m)) continue;
         lengthen(&retention, &m->status.usage);
         knows_all &= has_retention(&m->status.usage);
         if (m->status.usage.settings[SHARED_METER_IDS] > ids_ms) ids_ms = m->status.usage.settings[SHARED_METER_IDS];
@@ -90,7 +90,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     const uint64_t steady_since_ms = jumped_ms > n->started_ms ? jumped_ms : n->started_ms;
     const bool trusts_clock = peers > 0 || n->now_ms >= steady_since_ms + STEADY_CLOCK_MS;
     if (!trusts_clock || !knows_all || !quorum_is_majority(&n->members, voters)) limits.ms[RESOLUTION_HOUR] = 0;
-    if (!trusts_clock || full_poll_obstacle(n) != ORDER_RESULT_DONE || n->now_ms < n->sweeper->days_at_ms)
+    if (!trusts_clock || full_poll_obstacle(n) != ADMIN_RESULT_DONE || n->now_ms < n->sweeper->days_at_ms)
         limits.ms[RESOLUTION_DAY] = 0;
     const bool frees_ids =
         limits.ms[RESOLUTION_HOUR] > 0 && ids_ms > 0 && (uint64_t)clock_ms > ids_ms + CLOCK_MARGIN_MS;
@@ -140,7 +140,7 @@ static void step_idle(struct node *n)
     if (!may_sweep(n)) return;
     uint64_t ids_from_ms;
     const struct meter_times limits = choose_limits(n, &ids_from_ms);
-    const bool polls = s->sweep && s->sweep->needs_poll && full_poll_obstacle(n) == ORDER_RESULT_DONE;
+    const bool polls = s->sweep && s->sweep->needs_poll && full_poll_obstacle(n) == ADMIN_RESULT_DONE;
     const bool is_first_poll = polls && s->sweep->settled.count == 0;
     if (!is_first_poll && !is_due(n, &limits)) return;
     if (polls)
@@ -151,7 +151,7 @@ static void step_idle(struct node *n)
 
 static void step_polling(struct node *n)
 {
-    if (!may_sweep(n) || full_poll_obstacle(n) != ORDER_RESULT_DONE)
+    if (!may_sweep(n) || full_poll_obstacle(n) != ADMIN_RESULT_DONE)
         n->sweeper->state = SWEEPER_IDLE;
     else if (full_poll_has_ended(n, &n->sweeper->poll))
         start_pass(n, true);
@@ -165,7 +165,8 @@ static void step_sweeping(struct node *n)
     struct meter_sweep *sweep = s->sweep;
     const bool has_polled = sweep->settled.count > 0;
     /* Another node may take over the repairs, or entries may change their replica. */
-    const bool is_void = has_polled && (barrier_poll_state(n, s->poll.poll) == POLL_VOID || n->fenced || n->splits_due);
+    const bool is_void =
+        has_polled && (barrier_poll_state(n, s->poll.poll) == POLL_VOID || n->fenced || n->reassignments_due);
     sweep->has_written = false;
     const bool has_ended = is_void || meter_sweep_step(n->keyspace, sweep);
     if (sweep->has_written) s->append = n->commits.appended + keyspace_is_dirty(n->keyspace);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* heartbeat: the token of a PING is any 8 bytes to version 0.1.0, which sends them back. Later versions put their wall
- * clock in it (message.h), so that nothing has to be agreed upon first. */
+/* heartbeat: release 0.1.0 echoes any 8-byte PING token. Later releases put their wall clock in it (message.h), which
+ * therefore needs no negotiation. */
 #include "node/peers/heartbeat.h"
 
 #include "node/context.h"

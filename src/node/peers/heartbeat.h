@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* heartbeat: signs of life on a link, and what they tell beside that: how long a round trip takes, how the other's wall
- * clock stands, and that it would like to know soon what of its entries is on disk here. Private to src/node. */
+/* heartbeat: PING and PONG. Besides liveness they give the round-trip time and the peer's wall clock, and a PING asks
+ * for a prompt confirmation of the sender's entries. Private to src/node. */
 #ifndef QUIPU_NODE_HEARTBEAT_H
 #define QUIPU_NODE_HEARTBEAT_H
 

@@ -93,7 +93,7 @@ void initial_sync_start(struct node *n)
 
 static bool is_wanted(const struct node *n, uint32_t replica)
 {
-    return replica != n->own && n->syncs[replica].initial.target > 0 && !n->syncs[replica].is_elsewhere;
+    return replica != n->own && n->syncs[replica].initial.target > 0 && !n->syncs[replica].is_unmergeable;
 }
 
 uint32_t initial_sync_percent(const struct node *n)
@@ -110,7 +110,7 @@ uint32_t initial_sync_percent(const struct node *n)
     return percent < 99 ? percent : 99;
 }
 
-void initial_sync_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known)
+void initial_sync_note_version(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known)
 {
     struct replica_sync *sync = n->initial_sync->is_new ? sync_of(n, replica) : NULL;
     if (!sync || sync->initial.is_final || known != sync->accepted) return;
@@ -148,7 +148,7 @@ static struct missing find_missing(struct node *n)
 static bool has_peer(const struct node *n)
 {
     FOR_EACH_PEER (n, l) {
-        if (l->digest.heard_whole) return true;
+        if (l->digest.received_full) return true;
     }
     return false;
 }
@@ -160,10 +160,10 @@ static bool awaits_digest(const struct node *n, bool untried_only)
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
         if (c->gone || c->reached_self || (untried_only && c->backoff.failures > 0)) continue;
-        if (c->member == MEMBER_NOBODY || m->members[c->member].link == 0) return true;
+        if (c->member == MEMBER_NONE || m->members[c->member].link == 0) return true;
     }
     FOR_EACH_PEER (n, l) {
-        if (!l->digest.heard_whole) return true;
+        if (!l->digest.received_full) return true;
     }
     return false;
 }
@@ -218,10 +218,10 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l)
     bool offers_more = false;
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         struct replica_sync *sync = &n->syncs[i];
-        const struct claim claim = digest_claim(&l->digest, i);
-        if (i == n->own || claim.gone || sync->initial.is_final || claim.known <= sync->accepted) continue;
-        if (claim.known > sync->initial.target) sync->initial = (struct sync_target){ .target = claim.known };
-        if (sync->accepted == 0) unseen += claim.known;
+        const struct digest_entry peer = digest_lookup(&l->digest, i);
+        if (i == n->own || peer.has_reassigned || sync->initial.is_final || peer.known <= sync->accepted) continue;
+        if (peer.known > sync->initial.target) sync->initial = (struct sync_target){ .target = peer.known };
+        if (sync->accepted == 0) unseen += peer.known;
         offers_more = true;
     }
     if (!offers_more || s->state == SYNC_LOADING) return;
@@ -261,7 +261,7 @@ void initial_sync_step(struct node *n, bool timed)
         return;
     }
     const struct missing missing = find_missing(n);
-    if (s->state == SYNC_STALLED && !missing.has_source && !membership_is_somebody_away(&n->members) &&
+    if (s->state == SYNC_STALLED && !missing.has_source && !membership_has_unlinked(&n->members) &&
         !awaits_digest(n, true)) {
         finish(n); /* every member that had the rest was removed, or has lost it */
     } else if (missing.any) {

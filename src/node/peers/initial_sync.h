@@ -2,14 +2,14 @@
 /* initial_sync: tracks the first transfer of the cluster's data to a new node, so that clients do not act on a part of
  * it. It only observes replication; its output is node_loading_flag, the view and notices.
  *
- *  (1) The targets are what each peer claims in the first digest of a link. Later writes do not move them.
+ *  (1) The targets are the versions in the first digest of each link. Later writes do not move them.
  *  (2) Reaching a target is not enough: a sender skips entries that are rewritten during the transfer, and those are
- *      the busiest counters. A replica is complete when its sender claims exactly what has arrived.
+ *      the busiest counters. A replica is complete when its sender reports exactly what has arrived.
  *  (3) A node waits for data, never for a peer's readiness, so new nodes cannot block each other.
  *  (4) A node that already serves starts a sync only if a peer offers more new data than the node holds.
  *  (5) The journal marks a sync as unfinished before its first block, so it resumes after a restart.
- *  (6) Where machines are replaced automatically, an empty node is not ready before it has a peer's digest. Otherwise
- *      a rollout with a wrong peer name would replace every node by an empty one. The node that its own list of peers
+ *  (6) Where machines are replaced automatically, an empty node is not ready before it has a peer's digest. Otherwise a
+ *      rollout with a wrong peer name would replace every node by an empty one. The node that its own list of peers
  *      names first is exempt, so that a cluster can be founded one node at a time. */
 #ifndef QUIPU_NODE_INITIAL_SYNC_H
 #define QUIPU_NODE_INITIAL_SYNC_H
@@ -27,7 +27,7 @@ struct sync_target {
 
 void initial_sync_start(struct node *n);
 /* Call for each item of a peer's digest, and initial_sync_peer_met after the first digest of a link. */
-void initial_sync_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known);
+void initial_sync_note_version(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known);
 void initial_sync_peer_met(struct node *n, const struct peer_link *l);
 void initial_sync_step(struct node *n, bool timed);
 /* Whether reads, resets and conditional writes must wait. */
@@ -38,7 +38,7 @@ bool initial_sync_awaits_peer(const struct node *n);
 uint32_t initial_sync_percent(const struct node *n);
 enum sync_state initial_sync_state(const struct node *n);
 
-/* The marker of (5): restores it, reads it, and tells once after each change that it has to be journaled. */
+/* The marker of (5): restores it, reads it, and returns true once after each change, so that it is journaled. */
 void initial_sync_recover(struct node *n, bool is_unfinished);
 bool initial_sync_is_unfinished(const struct node *n);
 bool initial_sync_take_marker(struct node *n);

@@ -107,7 +107,7 @@ static bool is_running(struct node *n, struct member *m)
         l->watch.suspect_rtt_us = 0;
         l->watch.accepted_until_ms = n->now_ms + RECHECK_MS;
     }
-    if (has_won || !is_same_link || n->stopping || !member_counts(m)) c->state = LINK_CHECK_IDLE;
+    if (has_won || !is_same_link || n->stopping || !member_is_active(m)) c->state = LINK_CHECK_IDLE;
     return c->state != LINK_CHECK_IDLE;
 }
 
@@ -116,7 +116,7 @@ static void begin_check(struct node *n, struct member *m, enum link_check_urgenc
 {
     struct link_check *c = &m->health.check;
     struct peer_link *l = region_link(n, m);
-    if (n->stopping || !member_counts(m)) return;
+    if (n->stopping || !member_is_active(m)) return;
     if (is_running(n, m)) {
         if (c->urgency > urgency) urgency = c->urgency;
         c->urgency = urgency;
@@ -233,7 +233,7 @@ static bool is_suspect(const struct node *n, struct peer_link *l, bool is_lock_i
         w->suspect_rtt_us = rtt_us;
         return true;
     }
-    const uint64_t answered_ms = l->answered_us > 0 ? l->answered_us / 1000 : l->talking_ms;
+    const uint64_t answered_ms = l->answered_us > 0 ? l->answered_us / 1000 : l->established_ms;
     const uint64_t usual_us = rtt_us > w->accepted_rtt_us ? rtt_us : w->accepted_rtt_us;
     return n->now_ms > answered_ms + n->config.heartbeat_ms * 3 / 2 + 2 * usual_us / 1000;
 }
@@ -241,14 +241,14 @@ static bool is_suspect(const struct node *n, struct peer_link *l, bool is_lock_i
 void link_monitor_tick(struct node *n, struct peer_link *l, bool is_lock_in_use)
 {
     if (l->stage == LINK_STANDBY && l->dialled) probe_standby(n, l);
-    uint32_t member = MEMBER_NOBODY;
-    if (l->stage == LINK_TALKING && is_suspect(n, l, is_lock_in_use)) member = l->member;
+    uint32_t member = MEMBER_NONE;
+    if (l->stage == LINK_ESTABLISHED && is_suspect(n, l, is_lock_in_use)) member = l->member;
     if ((l->stage == LINK_DIALLING || l->stage == LINK_OPENING) && n->now_ms - l->opened_ms >= n->config.heartbeat_ms) {
         const struct contact *contact = membership_contact_of(&n->members, l->id);
-        if (contact && contact->member != MEMBER_NOBODY && n->members.members[contact->member].link == 0)
+        if (contact && contact->member != MEMBER_NONE && n->members.members[contact->member].link == 0)
             member = contact->member;
     }
-    if (member != MEMBER_NOBODY && !is_running(n, &n->members.members[member]))
+    if (member != MEMBER_NONE && !is_running(n, &n->members.members[member]))
         begin_check(n, &n->members.members[member], LINK_CHECK_ROUTINE);
 }
 
@@ -325,7 +325,7 @@ void link_monitor_unlinked(struct node *n, const struct peer_link *l)
     if (m->state != MEMBER_ALIVE || n->stopping) return;
     m->health.reconnect_by_ms = n->now_ms + n->config.barrier_timeout_ms;
     relay_wake_by(n, m->health.reconnect_by_ms);
-    const bool has_lasted = n->now_ms - l->talking_ms >= n->config.heartbeat_ms;
+    const bool has_lasted = n->now_ms - l->established_ms >= n->config.heartbeat_ms;
     if (has_lasted) region_redial(n, m);
     if (has_lasted || !link_is_tunnel(l)) begin_check(n, m, LINK_CHECK_URGENT);
 }

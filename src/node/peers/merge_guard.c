@@ -42,7 +42,7 @@ void merge_guard_sample(const struct node *n, const struct contact *to, struct b
     uint64_t hashes[SAMPLE_HASHES_MAX] = { hash_name(n->name) };
     uint32_t count = 1;
     for (uint32_t i = 0; i < n->members.members_count && count < SAMPLE_MEMBERS_MAX; i++) {
-        if (member_counts(&n->members.members[i])) hashes[count++] = hash_name(n->members.members[i].name);
+        if (member_is_active(&n->members.members[i])) hashes[count++] = hash_name(n->members.members[i].name);
     }
     for (uint32_t i = 0; i < MERGE_REFUSED_MAX; i++) {
         if (n->merge_guard->refused[i] != 0) hashes[count++] = n->merge_guard->refused[i];

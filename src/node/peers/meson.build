@@ -4,7 +4,7 @@ node_sources += files(
   'initial_sync.c',
   'link_monitor.c',
   'merge_guard.c',
-  'orders.c',
+  'admin_requests.c',
   'peer_link.c',
   'peering.c',
   'query.c',

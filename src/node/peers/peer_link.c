@@ -35,12 +35,12 @@ struct peer_link *link_of_owner(const struct node *n, uint32_t replica)
 
 bool link_is_present(const struct node *n, const struct peer_link *l)
 {
-    return l->stage == LINK_TALKING && n->members.members[l->member].absence.probation_link != l->id;
+    return l->stage == LINK_ESTABLISHED && n->members.members[l->member].absence.probation_link != l->id;
 }
 
 const char *link_name(const struct node *n, const struct peer_link *l)
 {
-    return l->member == MEMBER_NOBODY ? l->remote : n->members.members[l->member].name;
+    return l->member == MEMBER_NONE ? l->remote : n->members.members[l->member].name;
 }
 
 struct peer_link *link_new(struct node *n, link_id id, const char *remote)
@@ -54,7 +54,7 @@ struct peer_link *link_new(struct node *n, link_id id, const char *remote)
         return NULL;
     }
     l->id = id;
-    l->member = MEMBER_NOBODY;
+    l->member = MEMBER_NONE;
     l->opened_ms = l->heard_ms = n->now_ms;
     text_copy(l->remote, sizeof l->remote, remote);
     l->index = n->links_count++;
@@ -64,7 +64,7 @@ struct peer_link *link_new(struct node *n, link_id id, const char *remote)
 
 static void link_free(struct peer_link *l)
 {
-    lanes_link_release(&l->lanes);
+    send_scheduler_release(&l->scheduler);
     digest_release(&l->digest);
     receipt_link_release(&l->receipts);
     peering_link_release(&l->peering);
@@ -107,7 +107,7 @@ void link_close(struct node *n, struct peer_link *l, const char *why)
     }
     l->stage = LINK_CLOSING;
     text_copy(l->why, sizeof l->why, why);
-    lanes_link_release(&l->lanes);
+    send_scheduler_release(&l->scheduler);
 }
 
 void link_close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why)

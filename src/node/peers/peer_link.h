@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* peer_link: a link as the node keeps it, from the first byte to the last. Private to src/node. */
+/* peer_link: the node's state for one link. Private to src/node. */
 #ifndef QUIPU_NODE_PEER_LINK_H
 #define QUIPU_NODE_PEER_LINK_H
 
@@ -14,20 +14,20 @@
 #include "node/peers/tunnel.h"
 #include "node/replication/acks.h"
 #include "node/replication/barrier.h"
-#include "node/replication/lanes.h"
 #include "node/replication/replica_sync.h"
+#include "node/replication/send_scheduler.h"
 #include "node/scripts/sharing.h"
 
-#define LINK_WINDOW_BYTES (32u << 10)       /* bulk waits while more than this has not left the process */
-#define LINK_ANSWERS_BYTES_MAX (256u << 10) /* with more than this unread a peer's questions are not answered */
-#define LINK_UNREAD_BYTES_MAX (16u << 20)   /* with more than this unread the link ends */
+#define LINK_WINDOW_BYTES (32u << 10)       /* bulk transfers pause while this much is unsent */
+#define LINK_ANSWERS_BYTES_MAX (256u << 10) /* with this much unsent, requests are not answered */
+#define LINK_UNREAD_BYTES_MAX (16u << 20)   /* with more than this unsent, the link is closed */
 
 enum link_stage {
-    LINK_DIALLING, /* not connected yet */
-    LINK_OPENING,  /* connected; HELLO has not come */
-    LINK_STANDBY,  /* direct, and past the handshake, while the member's link is a tunnel: see link_monitor.h */
-    LINK_TALKING,  /* the member's one link */
-    LINK_CLOSING,  /* nothing is read or sent any more; the down event is to come */
+    LINK_DIALLING,    /* not connected yet */
+    LINK_OPENING,     /* connected; HELLO has not come */
+    LINK_STANDBY,     /* direct, and past the handshake, while the member's link is a tunnel: see link_monitor.h */
+    LINK_ESTABLISHED, /* the member's one link */
+    LINK_CLOSING,     /* no more I/O; the down event will follow */
 };
 
 /* Each group names its writers, as in struct node (context.h). */
@@ -37,17 +37,17 @@ struct peer_link {
     enum link_stage stage;
     bool dialled, to_copy, was_refused;
     uint32_t index, member;         /* in n->links and n->members */
-    uint32_t replica;               /* the member's, as it was found last: see link_replica */
-    char remote[ADDRESS_BYTES_MAX]; /* dialled address, or where it came from */
+    uint32_t replica;               /* the member's; a cache for link_replica */
+    char remote[ADDRESS_BYTES_MAX]; /* the dialled or remote address */
     char why[LINK_ERROR_BYTES];     /* why this side closed it */
-    uint64_t nonce;                 /* of the peer's boot */
-    uint64_t opened_ms, talking_ms;
+    uint64_t incarnation_id;        /* the peer's */
+    uint64_t opened_ms, established_ms;
 
     /* Written by peer_link.c, peering.c, roster.c. */
     uint64_t heard_ms, ping_ms;
 
     /* Written by actions.c, peering.c, tunnel.c. */
-    uint64_t outstanding; /* bytes handed out and not yet gone */
+    uint64_t outstanding; /* bytes queued and not yet sent */
     struct tunnel tunnel;
 
     /* Written by actions.c, peering.c, link_monitor.c. */
@@ -59,18 +59,18 @@ struct peer_link {
     uint64_t entries_ms; /* when a block of the peer's own entries was last accepted; 0: never */
 
     /* Written by heartbeat.c. */
-    uint64_t answered_us; /* when the heartbeat was sent that it answered last */
+    uint64_t answered_us; /* when the last answered heartbeat was sent */
     uint64_t rtt_us, rtt_us_min, rtt_samples;
 
     /* Written by skew.c. */
-    bool tells_wall;      /* its heartbeats say how its wall clock stands: */
-    int64_t wall_lead_ms; /* so far ahead of this node's monotonic one */
+    bool has_wall_clock;  /* its heartbeats have reported its wall clock, */
+    int64_t wall_lead_ms; /* ... which is this far ahead of this node's monotonic clock */
 
     /* Written by roster.c. */
-    uint64_t members_told, members_ms; /* the last change of members that it was sent, and when */
+    uint64_t gossip_seq_sent, members_ms; /* the last member change that it was sent, and when */
 
-    /* Written by lanes.c. */
-    uint64_t cursor; /* own entries up to this seq were sent; reset from the peer's digest and wants */
+    /* Written by send_scheduler.c. */
+    uint64_t cursor; /* own entries up to this seq were sent; reset by the peer's digest and range requests */
 
     /* Written by receipt_sync.c. */
     struct receipt_link receipts;
@@ -84,13 +84,13 @@ struct peer_link {
     /* Written by outage.c. */
     struct outage_link outage;
 
-    /* Written by checkpoint.c, lanes.c, reconcile.c, resync.c. */
+    /* Written by checkpoint.c, send_scheduler.c, reconcile.c, resync.c. */
     struct resync_link resync;
 
     /* Private to the part that declares the type. */
     struct peering_link peering;
     struct readiness_link readiness;
-    struct lanes_link lanes;
+    struct send_scheduler scheduler;
     struct confirm_link confirm;
     struct acks_link acks;
     struct watermarks_link watermarks;
@@ -104,7 +104,7 @@ static inline bool link_is_tunnel(const struct peer_link *l)
 
 struct peer_link *link_find(const struct node *n, link_id id);
 uint32_t link_replica(const struct node *n, struct peer_link *l); /* the peer's own; REPLICA_NONE: it never wrote */
-struct peer_link *link_of_owner(const struct node *n, uint32_t replica); /* NULL: it is not linked */
+struct peer_link *link_of_owner(const struct node *n, uint32_t replica); /* NULL if the owner is not connected */
 const char *link_name(const struct node *n, const struct peer_link *l);
 /* Whether the link is established and not on probation (outage.h). GC takes account of no other. */
 bool link_is_present(const struct node *n, const struct peer_link *l);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* peering: links from the first byte to the last. The side that dialled says HELLO first, the other answers with its
- * own; then both send their options and members, and answer the other's options with a digest.
+/* peering: the life cycle of links. The dialling side sends HELLO first, and the other replies with its own. Both then
+ * send their options and members, and answer the other's options with a digest.
  *
- * Two nodes may dial each other at the same time, and a peer may come back before its old link is seen to be dead. One
- * link a pair stays: a new boot or a link from the same side replaces the old one, and so does any when the old one
- * has been silent; else the link dialled by the node with the smaller name stays. Both sides judge alike.
+ * Two nodes may dial each other simultaneously, and a peer may reconnect before its old link is found dead. Each pair
+ * keeps one link. A new link replaces the old one if the peer has restarted, the same side dialled both, or the old one
+ * is silent; otherwise the link dialled by the smaller name stays. Both sides reach the same decision.
  *
  * A tunnel (tunnel.h) replaces any link but one that has just come up, since its opener has found that link bad. A
  * direct link replaces a tunnel only after a time as a standby (link_monitor.h). The side that ends this time starts to
- * talk on it, and the other follows at the first such frame. */
+ * use it, and the other follows at the first such frame. */
 #include "node/peers/peering.h"
 
 #include "base/force.h"
@@ -22,10 +22,10 @@
 #include "node/peers/region.h"
 #include "node/peers/relay.h"
 #include "node/peers/roster.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 #include "node/replication/gossip.h"
 
-#define LIFE_BYTES 1024u /* of a frame under way say as much as a whole one */
+#define LIVENESS_BYTES 1024u /* of a partial frame count as a sign of life */
 
 static void send_hello(struct node *n, struct peer_link *l)
 {
@@ -39,7 +39,7 @@ static void send_hello(struct node *n, struct peer_link *l)
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
                            .replica = *replicas_id(n->replicas, n->own),
-                           .nonce = n->nonce,
+                           .incarnation_id = n->incarnation_id,
                            .sample = buffer_view(&sample) };
     hello_write(&body, &hello);
     buffer_release(&sample);
@@ -76,7 +76,7 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
     link_close_refused(n, l, name, why);
 }
 
-/* Why two nodes may not talk; the text goes to the other side and to the log. */
+/* Reasons to refuse a link. The text goes to the peer and to the log. */
 #define OBJECTION_LIST(X)                                                                                              \
     X(NONE, "")                                                                                                        \
     X(SELF, "the address is this node's own")                                                                          \
@@ -102,29 +102,29 @@ static enum objection hello_objection(const struct node *n, const struct hello *
     if (hello->version != PROTOCOL_VERSION) return OBJECTION_VERSION;
     if (hello->features & ~(uint64_t)FEATURES_FORMAT_3) return OBJECTION_FEATURES;
     if (!hello->reads_scoped) return OBJECTION_FORMAT;
-    if (hello->nonce == n->nonce && same_name) return OBJECTION_SELF;
+    if (hello->incarnation_id == n->incarnation_id && same_name) return OBJECTION_SELF;
     if (same_name) return OBJECTION_NAME;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return OBJECTION_COPY;
     return OBJECTION_NONE;
 }
 
-/* The other process must see the same, and both show their trails; that is all there is to say. */
-static void meet_copy(struct node *n, struct peer_link *l)
+/* The clone has to detect the conflict too. Both sides then exchange only their histories. */
+static void meet_clone(struct node *n, struct peer_link *l)
 {
     node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[OBJECTION_COPY]);
     if (!l->dialled) send_hello(n, l);
     l->to_copy = true;
-    fork_copy_met(n, l);
+    divergence_clone_met(n, l);
 }
 
-/* True if the link is not going to talk. */
+/* True if the link will not be established. */
 static bool objected(struct node *n, struct peer_link *l, const struct hello *hello)
 {
     enum objection objection = hello_objection(n, hello);
     if (objection == OBJECTION_NONE) return false;
     if (objection == OBJECTION_SELF) {
         struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
-        /* A seed may be a DNS name that stands for this node among others: another attempt may reach those. */
+        /* A seed may be a DNS name for several nodes, so another attempt may reach a peer. */
         if (contact) contact->is_self = contact->kind != CONTACT_SEED;
         if (contact) contact->reached_self = true;
         if (!l->dialled) send_hello(n, l); /* so that the dialling end finds out too */
@@ -133,7 +133,7 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
         return true;
     }
     if (objection == OBJECTION_COPY) {
-        meet_copy(n, l);
+        meet_clone(n, l);
         return true;
     }
     if (objection == OBJECTION_NAME) node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[objection]);
@@ -143,14 +143,14 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
 
 static bool is_same_incarnation(const struct peer_link *a, const struct peer_link *b)
 {
-    return a->nonce == b->nonce && id128_equal(&a->peering.hello_replica, &b->peering.hello_replica);
+    return a->incarnation_id == b->incarnation_id && id128_equal(&a->peering.hello_replica, &b->peering.hello_replica);
 }
 
-/* Whether the link that talks to this member already is to stay rather than the new one. */
+/* Whether the member's established link is kept instead of the new one. */
 static bool old_link_stays(struct node *n, const struct peer_link *old, const struct peer_link *new)
 {
-    if (!old || old->nonce != new->nonce || old->id == new->tunnel.replaces) return false;
-    if (link_is_tunnel(new) && n->now_ms - old->talking_ms >= 2 * link_monitor_period_ms(n)) return false;
+    if (!old || old->incarnation_id != new->incarnation_id || old->id == new->tunnel.replaces) return false;
+    if (link_is_tunnel(new) && n->now_ms - old->established_ms >= 2 * link_monitor_period_ms(n)) return false;
     if (link_is_tunnel(new) != link_is_tunnel(old)) return link_is_tunnel(new);
     if (old->dialled == new->dialled) return false;
     if (n->now_ms - old->heard_ms > 3 * n->config.heartbeat_ms) return false;
@@ -173,9 +173,9 @@ static void adopt(struct node *n, struct peer_link *l)
         if (other == old || (other->member == l->member && !is_same_incarnation(other, l)))
             link_close(n, other, "replaced by a newer link");
     }
-    roster_name_replica(n, l, &l->peering.hello_replica);
-    l->stage = LINK_TALKING;
-    l->talking_ms = l->heard_ms = n->now_ms;
+    roster_set_replica(n, l, &l->peering.hello_replica);
+    l->stage = LINK_ESTABLISHED;
+    l->established_ms = l->heard_ms = n->now_ms;
     l->ping_ms = 0;
     n->wake.barrier = true;
     member->checked = false;
@@ -183,12 +183,12 @@ static void adopt(struct node *n, struct peer_link *l)
     outage_link_up(n, l);
     if (membership_linked(&n->members, l->member, l->id, n->now_ms))
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");
-    heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
+    heartbeat_send(n, l);      /* before the digest, so that a ready node has checked its clock */
     sync_send_options(n, l);   /* before the digest, which is answered with entries */
-    roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (finalize.h) */
+    roster_send_members(n, l); /* before the digest, so that a vote includes these members (finalize.h) */
 }
 
-static void hello_taken(struct node *n, struct peer_link *l, const struct hello *hello)
+static void receive_hello(struct node *n, struct peer_link *l, const struct hello *hello)
 {
     if (link_is_tunnel(l) && membership_find(&n->members, hello->node) != l->tunnel.peer) {
         link_broken(n, l, "the handshake names another member than the relay does");
@@ -209,7 +209,7 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
     if (contact) contact->member = member;
     l->member = member;
-    l->nonce = hello->nonce;
+    l->incarnation_id = hello->incarnation_id;
     l->peering.hello_replica = hello->replica;
     const struct peer_link *old = region_link(n, &n->members.members[member]);
     /* A HELLO in reply would make the opener of a tunnel give up the link that stays. */
@@ -231,11 +231,11 @@ static void refused(struct node *n, struct peer_link *l, struct bytes why)
     link_close_refused(n, l, l->remote, text);
 }
 
-static void frame_before_talk(struct node *n, struct peer_link *l, const struct frame *frame)
+static void receive_opening_frame(struct node *n, struct peer_link *l, const struct frame *frame)
 {
     struct hello hello;
-    if (l->to_copy) { /* with anything but a trail it has moved to another id meanwhile */
-        if (frame->kind == FRAME_TRAIL) fork_trail(n, l, frame->body);
+    if (l->to_copy) { /* any other frame means that the clone has changed its ID meanwhile */
+        if (frame->kind == FRAME_HISTORY) divergence_receive_history(n, l, frame->body);
         link_close(n, l, objection_texts[OBJECTION_COPY]);
         return;
     }
@@ -244,14 +244,14 @@ static void frame_before_talk(struct node *n, struct peer_link *l, const struct 
     else if (frame->kind != FRAME_HELLO || hello_read(frame->body, &hello) != ERR_OK)
         link_broken(n, l, "malformed handshake");
     else
-        hello_taken(n, l, &hello);
+        receive_hello(n, l, &hello);
 }
 
 static void take_relay_frame(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct relay_message message;
     const uint32_t origin = relay_receive(n, l, body, &message);
-    if (origin == MEMBER_NOBODY) return;
+    if (origin == MEMBER_NONE) return;
     if (message.type == RELAY_PROBE || message.type == RELAY_PROBE_REPLY || message.type == RELAY_UNREACHABLE)
         link_monitor_receive(n, l, &n->members.members[origin], &message);
     else
@@ -274,23 +274,23 @@ static frame_handler *handler_of(enum frame_kind kind)
         return gossip_block;
     case FRAME_LZ4:
         return gossip_compressed;
-    case FRAME_WANT:
-        return gossip_wants;
+    case FRAME_RANGE_REQUEST:
+        return gossip_range_requests;
     case FRAME_MEMBERS:
         return roster_members;
     case FRAME_ASK:
         return roster_ask;
     case FRAME_HEARD:
         return roster_heard;
-    case FRAME_TRAIL:
-        return fork_trail;
+    case FRAME_HISTORY:
+        return divergence_receive_history;
     case FRAME_GOODBYE:
         return roster_goodbye;
     case FRAME_LEAVE:
         return roster_leave;
-    case FRAME_CUT:
+    case FRAME_STABLE:
         return watermarks_receive_cut;
-    case FRAME_SPREAD:
+    case FRAME_REPLICATED:
         return watermarks_receive_spread;
     case FRAME_BARRIER:
         return barrier_receive;
@@ -302,7 +302,7 @@ static frame_handler *handler_of(enum frame_kind kind)
         return sharing_receive;
     case FRAME_STATUS:
         return readiness_receive;
-    case FRAME_FLOORS:
+    case FRAME_HORIZONS:
         return horizons_receive;
     case FRAME_CHECKPOINT:
         return checkpoint_receive;
@@ -319,7 +319,7 @@ static frame_handler *handler_of(enum frame_kind kind)
     return NULL;
 }
 
-static void frame_in_talk(struct node *n, struct peer_link *l, const struct frame *frame)
+static void dispatch_frame(struct node *n, struct peer_link *l, const struct frame *frame)
 {
     frame_handler *handler = handler_of(frame->kind);
     if (handler)
@@ -328,19 +328,19 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
         link_broken(n, l, "duplicate handshake");
 }
 
-static void heard(struct node *n, struct peer_link *l)
+static void note_alive(struct node *n, struct peer_link *l)
 {
     l->heard_ms = n->now_ms;
-    if (l->stage == LINK_TALKING) membership_heard(&n->members, l->member, n->now_ms);
+    if (l->stage == LINK_ESTABLISHED) membership_heard(&n->members, l->member, n->now_ms);
 }
 
-/* On a slow link a long frame takes longer than the peer timeout, and heartbeats wait behind it. So what comes of it is
- * a sign of life as well, but not byte by byte: a frame has an end, and who trickles must get there. */
-static void hear_part(struct node *n, struct peer_link *l)
+/* On a slow link a long frame can outlast the peer timeout and delay heartbeats, so partial frames count as signs of
+ * life. It takes LIVENESS_BYTES each time, so that a peer cannot stay alive by trickling bytes. */
+static void note_partial_frame(struct node *n, struct peer_link *l)
 {
-    if (l->peering.input.len - l->peering.input_heard < LIFE_BYTES) return;
-    l->peering.input_heard = l->peering.input.len;
-    heard(n, l);
+    if (l->peering.input.len - l->peering.input_credited < LIVENESS_BYTES) return;
+    l->peering.input_credited = l->peering.input.len;
+    note_alive(n, l);
 }
 
 /* Handles whole frames at the front; returns how many bytes they took. */
@@ -351,20 +351,20 @@ static size_t take_frames(struct node *n, struct peer_link *l, struct bytes inpu
         struct frame frame;
         size_t len;
         enum err err = frame_read(bytes_of(input.ptr + taken, input.len - taken), &frame, &len);
-        /* Strangers get no memory for a frame of 4 MiB that never ends. */
-        size_t here = err == ERR_OK ? len : input.len - taken;
-        if (l->stage == LINK_OPENING && here > HANDSHAKE_BYTES_MAX) err = ERR_CORRUPT;
+        /* An unidentified peer must not make the node buffer a large frame. */
+        size_t frame_bytes = err == ERR_OK ? len : input.len - taken;
+        if (l->stage == LINK_OPENING && frame_bytes > HANDSHAKE_BYTES_MAX) err = ERR_CORRUPT;
         if (err == ERR_PARTIAL) return taken;
         if (err != ERR_OK) {
             link_broken(n, l, "malformed frame");
             return input.len;
         }
         if (l->stage == LINK_STANDBY && frame.kind != FRAME_RELAY) adopt(n, l);
-        heard(n, l);
+        note_alive(n, l);
         if (l->stage == LINK_OPENING)
-            frame_before_talk(n, l, &frame);
+            receive_opening_frame(n, l, &frame);
         else if (l->stage != LINK_CLOSING)
-            frame_in_talk(n, l, &frame);
+            dispatch_frame(n, l, &frame);
         taken += len;
     }
     return input.len;
@@ -385,24 +385,24 @@ static void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes)
         buffer_bytes(&l->peering.input, bytes_of(bytes.ptr + taken, bytes.len - taken));
     }
     if (l->peering.input.failed) n->failed = true;
-    if (taken > 0) l->peering.input_heard = 0;
-    if (l->stage == LINK_TALKING) hear_part(n, l);
+    if (taken > 0) l->peering.input_credited = 0;
+    if (l->stage == LINK_ESTABLISHED) note_partial_frame(n, l);
 }
 
 static void dial_ended(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)
 {
     struct contact *c = membership_contact_of(&n->members, l->id);
     if (!c) return;
-    struct member *member = c->member == MEMBER_NOBODY ? NULL : &n->members.members[c->member];
+    struct member *member = c->member == MEMBER_NONE ? NULL : &n->members.members[c->member];
     if (member && member->link != l->id && member_has_direct_link(member)) {
         c->link = 0; /* the pair has another link: no failure */
         return;
     }
     text_copy(c->error, sizeof c->error, reason);
-    c->was_refused = l->was_refused || (failure == LINK_FAILURE_REJECTED && l->talking_ms == 0);
-    if (member && l->talking_ms == 0 && strcmp(c->address, member->name) == 0)
+    c->was_refused = l->was_refused || (failure == LINK_FAILURE_REJECTED && l->established_ms == 0);
+    if (member && l->established_ms == 0 && strcmp(c->address, member->name) == 0)
         link_monitor_dial_failed(n, member, c->was_refused ? LINK_FAILURE_REJECTED : failure);
-    uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;
+    uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->established_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
     if (delay > 0 && !n->stopping && !l->peering.to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);
 }
@@ -411,7 +411,7 @@ static void link_down(struct node *n, struct peer_link *l, const char *reason, e
 {
     const char *why = l->why[0] ? l->why : reason ? reason : "connection closed";
     if (l->dialled) dial_ended(n, l, why, failure);
-    if (l->member != MEMBER_NOBODY && n->members.members[l->member].link == l->id) {
+    if (l->member != MEMBER_NONE && n->members.members[l->member].link == l->id) {
         uint64_t delay = membership_unlinked(&n->members, l->member, n->now_ms);
         if (delay > 0 && !n->stopping) node_notice(n, NOTICE_RETRY, link_name(n, l), delay, why);
         link_monitor_unlinked(n, l);
@@ -449,7 +449,7 @@ bool peering_step(struct node *n)
 {
     bool has_ended = false;
     link_monitor_step(n);
-    for (uint32_t i = n->links_count; i-- > 0 && !n->failed;) { /* link_down moves the last link to the free place */
+    for (uint32_t i = n->links_count; i-- > 0 && !n->failed;) { /* link_down moves the last link to the free slot */
         struct peer_link *l = n->links[i];
         if (l->stage == LINK_STANDBY && l->watch.is_chosen) adopt(n, l);
         if (link_is_tunnel(l)) read_tunnel(n, l);

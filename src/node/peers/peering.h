@@ -6,13 +6,13 @@
 #include "node/part.h"
 
 #define HANDSHAKES_MAX 128u
-#define HANDSHAKE_BYTES_MAX 4096u /* of a frame from somebody who has not said who it is */
+#define HANDSHAKE_BYTES_MAX 4096u /* of a frame before the peer's HELLO */
 
 struct peering_link {
     bool to_self;
     struct id128 hello_replica; /* that the peer named in its HELLO */
-    struct buffer input;        /* the front part of a frame whose rest has not come */
-    size_t input_heard;         /* so much of it was taken for signs of life */
+    struct buffer input;        /* the start of an incomplete frame */
+    size_t input_credited;      /* how much of it has counted as a sign of life */
 };
 
 static inline void peering_link_release(struct peering_link *link)

@@ -53,7 +53,7 @@ static void ask_peers(struct node *n, struct query *q, struct bytes question)
     }
 }
 
-void query_order(struct node *n, const struct event *event)
+void query_request(struct node *n, const struct event *event)
 {
     struct query *q = mem_alloc_zero(1, sizeof *q + n->links_count * sizeof *q->awaited);
     if (!q) {
@@ -61,13 +61,13 @@ void query_order(struct node *n, const struct event *event)
         return;
     }
     q->id = ++n->queries->last_id;
-    q->ticket = event->as.order.ticket;
+    q->ticket = event->as.admin.ticket;
     q->deadline_ms = n->now_ms + QUERY_TIMEOUT_MS;
     uint32_t open = 0;
     struct query **end = &n->queries->first;
     for (; *end; end = &(*end)->next) open++;
     *end = q;
-    if (open < QUERIES_MAX && event->as.order.name.len <= QUERY_BYTES_MAX) ask_peers(n, q, event->as.order.name);
+    if (open < QUERIES_MAX && event->as.admin.name.len <= QUERY_BYTES_MAX) ask_peers(n, q, event->as.admin.name);
 }
 
 static void answer_question(struct node *n, struct peer_link *l, uint64_t id, struct bytes question)
@@ -122,17 +122,17 @@ static bool is_done(struct node *n, const struct query *q)
     if (n->stopping || n->now_ms >= q->deadline_ms) return true;
     for (uint32_t i = 0; i < q->awaited_count; i++) {
         const struct peer_link *l = link_find(n, q->awaited[i]);
-        if (l && l->stage == LINK_TALKING) return false;
+        if (l && l->stage == LINK_ESTABLISHED) return false;
     }
     return true;
 }
 
 static void report(struct node *n, const struct query *q)
 {
-    struct action *a = node_answer_order(n, q->ticket, ORDER_RESULT_DONE);
+    struct action *a = node_admin_reply(n, q->ticket, ADMIN_RESULT_DONE);
     if (!a || q->answers.len == 0) return;
-    a->as.ordered.answers = shared_copy(buffer_view(&q->answers));
-    if (!a->as.ordered.answers) node_fail(n, ERR_NOMEM);
+    a->as.admin_reply.answers = shared_copy(buffer_view(&q->answers));
+    if (!a->as.admin_reply.answers) node_fail(n, ERR_NOMEM);
 }
 
 void queries_step(struct node *n)

@@ -2,7 +2,7 @@
 /* query: asks every connected peer a question and collects the answers. The core treats both as opaque bytes, and a
  * function of the server answers (node_answer_queries). Private to src/node.
  *
- *  (1) Each ORDER_QUERY gets exactly one ACTION_ORDERED: once all asked peers have answered or disconnected, after
+ *  (1) Each ADMIN_QUERY gets exactly one ACTION_ADMIN_REPLY: once all asked peers have answered or disconnected, after
  *      QUERY_TIMEOUT_MS, or when the node stops.
  *  (2) A peer is asked only once it has passed the version check (gossip.c). */
 #ifndef QUIPU_NODE_PEERS_QUERY_H
@@ -16,7 +16,7 @@
 /* The first byte of a FRAME_QUERY. */
 enum query_message { QUERY_QUESTION, QUERY_ANSWER, QUERY_DECLINED };
 
-void query_order(struct node *n, const struct event *event);
+void query_request(struct node *n, const struct event *event);
 void query_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Ends the queries that are done. */
 void queries_step(struct node *n);

@@ -34,7 +34,7 @@ bool readiness_has_report(const struct member *m)
 void readiness_link_up(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
-    if (member_is_connected(m) && m->status_nonce == l->nonce) return;
+    if (member_is_connected(m) && m->status_incarnation_id == l->incarnation_id) return;
     m->status_link = 0; /* it may return with another rank */
     n->view_version++;
 }
@@ -62,7 +62,7 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     m->status_link = l->id;
-    m->status_nonce = l->nonce;
+    m->status_incarnation_id = l->incarnation_id;
     m->coordination.is_foreign = strcmp(m->status.region, n->status.region) != 0;
     if (has_adopted) n->readiness->has_changed = n->wake.readiness = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
@@ -116,11 +116,11 @@ static uint32_t next_rank(struct node *n)
     }
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        if (!l->digest.heard_whole || m->status_link != l->id) return 0;
-        if (l->answered_us < n->readiness->resumed_us) return 0; /* its claims may predate the stall */
+        if (!l->digest.received_full || m->status_link != l->id) return 0;
+        if (l->answered_us < n->readiness->resumed_us) return 0; /* its digest may predate the stall */
         if (m->status.rank > highest) highest = m->status.rank;
     }
-    return chase_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
+    return pull_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
 }
 
 static void choose_primary(struct node *n)
@@ -144,7 +144,7 @@ static void send_status(struct node *n)
 {
     FOR_EACH_LINK (n, l) {
         if (n->readiness->has_changed) l->readiness.has_status = false;
-        if (l->readiness.has_status || l->stage != LINK_TALKING || !node_may_answer(l)) continue;
+        if (l->readiness.has_status || l->stage != LINK_ESTABLISHED || !node_may_answer(l)) continue;
         struct buffer body = { 0 }, replacements = { 0 };
         if (n->members.forget_after_ms > 0) quorum_write(&n->members, &replacements);
         body.failed = replacements.failed;
@@ -170,13 +170,13 @@ void readiness_detect_stall(struct node *n)
     n->view_version++;
 }
 
-/* Ready once it holds all that the peers it met had, or after ten seconds without any. */
-static void judge_readiness(struct node *n)
+/* The node is ready once it has caught up with the peers that it has met, or after ten seconds. */
+static void update_ready(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);
     bool met = false;
-    FOR_EACH_LINK (n, l) met |= l->digest.heard_whole;
-    if (!n->readiness->caught_up && n->commits.synced >= 1 && met && !chase_is_behind(n) && !resync_is_pending(n)) {
+    FOR_EACH_LINK (n, l) met |= l->digest.received_full;
+    if (!n->readiness->caught_up && n->commits.synced >= 1 && met && !pull_is_behind(n) && !resync_is_pending(n)) {
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
@@ -190,7 +190,7 @@ static void judge_readiness(struct node *n)
 void readiness_step(struct node *n, bool timed)
 {
     struct readiness *r = n->readiness;
-    if (!r->caught_up || !n->ready) judge_readiness(n);
+    if (!r->caught_up || !n->ready) update_ready(n);
     if (!timed && !n->wake.readiness && n->status.rank > 0 && r->view_version == view_version_of(n)) return;
     if (timed || n->wake.readiness) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;

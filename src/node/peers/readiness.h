@@ -2,7 +2,7 @@
 /* readiness: tells the peers whether clients should be sent to this node, and records what they report. It only
  * observes replication; its output is the view, from which node/routing.h chooses. Private to src/node.
  *
- *  (1) A node takes a rank when it is ready, reaches a majority (cluster/quorum.h) and holds all that its peers claim.
+ *  (1) A node takes a rank when it is ready, reaches a majority (cluster/quorum.h) and holds all that its peers report.
  *      A node that has never reached a configured peer has no majority, and one that is refused is not ready.
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.

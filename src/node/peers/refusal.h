@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* refusal: for the transport, which rejects some peers before the node hears of their link. */
+/* refusal: for the transport, which rejects some peers before their link reaches the node. */
 #ifndef QUIPU_NODE_REFUSAL_H
 #define QUIPU_NODE_REFUSAL_H
 

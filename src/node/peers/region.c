@@ -8,7 +8,7 @@
 struct peer_link *region_link(struct node *n, const struct member *m)
 {
     struct peer_link *l = m->link != 0 ? link_find(n, m->link) : NULL;
-    return l && l->stage == LINK_TALKING ? l : NULL;
+    return l && l->stage == LINK_ESTABLISHED ? l : NULL;
 }
 
 void region_redial(struct node *n, struct member *m)

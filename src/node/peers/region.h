@@ -12,7 +12,7 @@
 
 static inline bool region_includes(const struct member *m)
 {
-    return member_counts(m) && !m->coordination.is_foreign;
+    return member_is_active(m) && !m->coordination.is_foreign;
 }
 
 /* Whether an unlinked member is known not to run, by evidence from since_ms or later. */

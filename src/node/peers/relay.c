@@ -11,7 +11,7 @@ void relay_wake_by(struct node *n, uint64_t at_ms)
 
 bool relay_can_carry(const struct peer_link *l)
 {
-    return l->stage == LINK_TALKING && !link_is_tunnel(l) && (l->options & OPTION_RELAY);
+    return l->stage == LINK_ESTABLISHED && !link_is_tunnel(l) && (l->options & OPTION_RELAY);
 }
 
 static void transmit(struct node *n, struct peer_link *l, const struct relay_message *message)
@@ -32,9 +32,9 @@ void relay_send(struct node *n, struct peer_link *carrier, uint32_t member, stru
 static uint32_t find_member(const struct node *n, uint64_t name_hash)
 {
     for (uint32_t i = 0; i < n->members.members_count; i++) {
-        if (n->members.members[i].name_hash == name_hash && member_counts(&n->members.members[i])) return i;
+        if (n->members.members[i].name_hash == name_hash && member_is_active(&n->members.members[i])) return i;
     }
-    return MEMBER_NOBODY;
+    return MEMBER_NONE;
 }
 
 static void report_dropped(struct node *n, struct peer_link *origin, const struct relay_message *dropped)
@@ -48,7 +48,7 @@ static void report_dropped(struct node *n, struct peer_link *origin, const struc
 
 static void forward(struct node *n, struct peer_link *origin, uint32_t destination, struct relay_message message)
 {
-    struct peer_link *onward = destination == MEMBER_NOBODY ? NULL : region_link(n, &n->members.members[destination]);
+    struct peer_link *onward = destination == MEMBER_NONE ? NULL : region_link(n, &n->members.members[destination]);
     if (!onward || !relay_can_carry(onward) || onward->outstanding >= RELAY_QUEUE_BYTES_MAX) {
         report_dropped(n, origin, &message);
         return;
@@ -64,15 +64,15 @@ uint32_t relay_receive(struct node *n, struct peer_link *carrier, struct bytes b
     struct relay_message message;
     if (link_is_tunnel(carrier) || relay_message_read(body, &message) != ERR_OK) {
         link_broken(n, carrier, "malformed relay message");
-        return MEMBER_NOBODY;
+        return MEMBER_NONE;
     }
     const uint32_t peer = find_member(n, message.peer);
     if (!message.is_last_hop) {
-        if (carrier->stage == LINK_TALKING) forward(n, carrier, peer, message);
-        return MEMBER_NOBODY;
+        if (carrier->stage == LINK_ESTABLISHED) forward(n, carrier, peer, message);
+        return MEMBER_NONE;
     }
-    if (peer == MEMBER_NOBODY) return MEMBER_NOBODY;
-    if (n->members.members[peer].health.is_refused && message.type != RELAY_UNREACHABLE) return MEMBER_NOBODY;
+    if (peer == MEMBER_NONE) return MEMBER_NONE;
+    if (n->members.members[peer].health.is_refused && message.type != RELAY_UNREACHABLE) return MEMBER_NONE;
     *ret_message = message;
     return peer;
 }

@@ -21,7 +21,7 @@ static void count_answers(struct node *n, uint32_t member)
     bool has_asked_all = true;
     FOR_EACH_PEER (n, l) {
         if (l->answered_us <= m->removal.asked_us) return;
-        has_asked_all &= l->talking_ms < m->removal.asked_ms;
+        has_asked_all &= l->established_ms < m->removal.asked_ms;
         answers++;
     }
     if (has_asked_all && quorum_is_majority(&n->members, answers))

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* roster: the members as the node lives with them: whom to dial, heartbeats, who is asked about a silent one, and how
- * all hear of a new one. */
+/* roster: dialling, heartbeats, indirect probes and membership gossip. */
 #include "node/peers/roster.h"
 
 #include "base/force.h"
@@ -10,89 +9,91 @@
 
 /* The versions of the member table that the last step acted on. */
 struct roster {
-    uint64_t told_as, version;
+    uint64_t gossip_seq, version;
 };
 
-/* The member's links, and dials that nobody wants any more: the contact behind them has gone. */
+/* Closes the member's links, and the dials whose contact has been dropped. */
 static void close_links(struct node *n, const struct member *m)
 {
     FOR_EACH_LINK (n, l) {
         bool opening = l->dialled && !link_is_tunnel(l) && (l->stage == LINK_DIALLING || l->stage == LINK_OPENING);
         bool unwanted = opening && !membership_contact_of(&n->members, l->id);
         const uint32_t peer = link_is_tunnel(l) ? l->tunnel.peer : l->member;
-        if ((peer != MEMBER_NOBODY && &n->members.members[peer] == m) || unwanted)
+        if ((peer != MEMBER_NONE && &n->members.members[peer] == m) || unwanted)
             link_close(n, l, "it is no longer a member");
     }
 }
 
-/* What follows from it here, and that the journal and the peers are to hear of it. told_by: the link whose other end
- * knows as much of it now as this node; 0: none does. */
-static void take_news(struct node *n, uint32_t index, enum news news, link_id told_by, const char *from)
+/* Acts on a membership change, and schedules it for the journal and the peers. gossip_source is the link whose peer
+ * already knows the result, or 0. */
+static void apply_change(struct node *n, uint32_t index, enum membership_change news, link_id gossip_source,
+                         const char *from)
 {
     struct member *m = &n->members.members[index];
-    if (news == NEWS_NEW) node_notice(n, NOTICE_MEMBER_NEW, m->name, 0, from);
-    if (news == NEWS_LEFT) {
+    if (news == MEMBERSHIP_JOINED) node_notice(n, NOTICE_MEMBER_NEW, m->name, 0, from);
+    if (news == MEMBERSHIP_LEFT) {
         node_notice(n, NOTICE_PEER_LEFT, m->name, 0, from);
         close_links(n, m);
     }
-    m->told_by = told_by;
+    m->gossip_source = gossip_source;
     staging_request(n, RECORD_MEMBERS);
 }
 
 enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *hello, uint32_t *ret_member)
 {
-    enum news news;
-    uint64_t before = n->members.told_as;
+    enum membership_change news;
+    uint64_t before = n->members.gossip_seq;
     enum err err = membership_admit(&n->members, hello->node, n->now_ms, ret_member, &news);
     if (err != ERR_OK) return err;
-    if (n->members.told_as > before) take_news(n, *ret_member, news, 0, l->remote);
+    if (n->members.gossip_seq > before) apply_change(n, *ret_member, news, 0, l->remote);
     return ERR_OK;
 }
 
-void roster_name_replica(struct node *n, const struct peer_link *l, const struct id128 *replica)
+void roster_set_replica(struct node *n, const struct peer_link *l, const struct id128 *replica)
 {
-    if (membership_name_replica(&n->members, l->member, replica)) take_news(n, l->member, NEWS_NONE, 0, l->remote);
+    if (membership_set_replica(&n->members, l->member, replica))
+        apply_change(n, l->member, MEMBERSHIP_UNCHANGED, 0, l->remote);
 }
 
-static enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct member_item *item)
+static enum err roster_merge(struct node *n, const struct peer_link *l, const struct member_item *item)
 {
-    enum news news;
+    enum membership_change news;
     uint32_t index;
-    uint64_t before = n->members.told_as;
-    struct standing said = { item->epoch, item->left };
+    uint64_t before = n->members.gossip_seq;
+    struct membership_status said = { item->epoch, item->left };
     enum err err = membership_merge(&n->members, item->node, said, n->now_ms, &index, &news);
     if (err != ERR_OK) return err;
-    /* A name that is known keeps the replica it showed itself; hearsay only fills a gap. */
-    if (id128_is_zero(&n->members.members[index].replica)) membership_name_replica(&n->members, index, &item->replica);
-    if (n->members.told_as == before) return ERR_OK;
+    /* A member's own HELLO decides its replica ID; gossip only fills in an unknown one. */
+    if (id128_is_zero(&n->members.members[index].replica)) membership_set_replica(&n->members, index, &item->replica);
+    if (n->members.gossip_seq == before) return ERR_OK;
     const struct member *m = &n->members.members[index];
-    bool agrees = m->epoch == said.epoch && member_counts(m) == !said.left;
-    take_news(n, index, news, agrees ? l->id : 0, link_name(n, l));
+    bool agrees = m->epoch == said.epoch && member_is_active(m) == !said.left;
+    apply_change(n, index, news, agrees ? l->id : 0, link_name(n, l));
     return ERR_OK;
 }
 
 void roster_forget(struct node *n, uint32_t member, const char *source)
 {
     const struct member *m = &n->members.members[member];
-    enum news news = NEWS_NONE;
+    enum membership_change news = MEMBERSHIP_UNCHANGED;
     /* The member exists, so only memory can be short. */
-    node_fail(n, membership_merge(&n->members, bytes_of_text(m->name), (struct standing){ m->epoch, true }, n->now_ms,
-                                  &member, &news));
-    if (news == NEWS_LEFT) take_news(n, member, news, 0, source);
+    node_fail(n, membership_merge(&n->members, bytes_of_text(m->name), (struct membership_status){ m->epoch, true },
+                                  n->now_ms, &member, &news));
+    if (news == MEMBERSHIP_LEFT) apply_change(n, member, news, 0, source);
 }
 
-/* Those that changed after the change `since`. A peer is told of itself when there is something it may not know. */
-static void tell(struct node *n, struct peer_link *l, uint64_t since)
+/* Sends the members that changed after change `since`. The peer's own item is included only if it has ever rejoined. */
+static void send_members(struct node *n, struct peer_link *l, uint64_t since)
 {
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
-        if (m->told_as <= since || (i == l->member && m->epoch == 0)) continue;
-        if (m->told_by == l->id && since > 0) continue;
-        struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, !member_counts(m) };
+        if (m->gossip_seq <= since || (i == l->member && m->epoch == 0)) continue;
+        if (m->gossip_source == l->id && since > 0) continue;
+        struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, !member_is_active(m) };
         member_put(&body, &item);
     }
-    l->members_told = n->members.told_as;
+    l->gossip_seq_sent = n->members.gossip_seq;
     if (body.len > 0 || body.failed) {
         l->members_ms = n->now_ms;
         node_send_body(n, l, FRAME_MEMBERS, &body);
@@ -101,25 +102,25 @@ static void tell(struct node *n, struct peer_link *l, uint64_t since)
     }
 }
 
-void roster_tell_members(struct node *n, struct peer_link *l)
+void roster_send_members(struct node *n, struct peer_link *l)
 {
-    tell(n, l, 0);
+    send_members(n, l, 0);
 }
 
-/* What changes later is told once, however often it changed meanwhile, and not back to where it came from. (The node
- * wakes at least every 100 ms, so nothing has to be armed for it.) */
-static void tell_changes(struct node *n, struct peer_link *l)
+/* Changes are coalesced, and not sent back to their source. The node ticks every 100 ms while some are unsent, so this
+ * needs no timer. */
+static void send_changes(struct node *n, struct peer_link *l)
 {
-    if (l->stage != LINK_TALKING || l->members_told == n->members.told_as) return;
-    if (n->now_ms - l->members_ms < MEMBERS_PACE_MS || !node_may_answer(l)) return;
-    tell(n, l, l->members_told);
+    if (l->stage != LINK_ESTABLISHED || l->gossip_seq_sent == n->members.gossip_seq) return;
+    if (n->now_ms - l->members_ms < MEMBERS_INTERVAL_MS || !node_may_answer(l)) return;
+    send_members(n, l, l->gossip_seq_sent);
 }
 
-bool roster_tell_changes(struct node *n, bool timed)
+bool roster_send_changes(struct node *n, bool timed)
 {
-    if (!timed && n->members.told_as == n->roster->told_as) return false;
-    n->roster->told_as = n->members.told_as;
-    FOR_EACH_LINK (n, l) tell_changes(n, l);
+    if (!timed && n->members.gossip_seq == n->roster->gossip_seq) return false;
+    n->roster->gossip_seq = n->members.gossip_seq;
+    FOR_EACH_LINK (n, l) send_changes(n, l);
     return true;
 }
 
@@ -130,8 +131,8 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
     enum err err;
     uint32_t count = 0;
     reader_init(&items, body);
-    while (l->stage == LINK_TALKING && (err = member_next(&items, &item)) != ERR_STALE) {
-        /* No node can know more, and each costs a search. */
+    while (l->stage == LINK_ESTABLISHED && (err = member_next(&items, &item)) != ERR_STALE) {
+        /* No valid list is longer, and each item costs a search. */
         if (err == ERR_CORRUPT || ++count > MEMBERS_MAX) {
             link_broken(n, l, "malformed member list");
             return;
@@ -143,7 +144,7 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
             }
             continue;
         }
-        err = roster_hear_of(n, l, &item);
+        err = roster_merge(n, l, &item);
         if (err == ERR_NOMEM) {
             n->failed = true;
             return;
@@ -160,7 +161,7 @@ void roster_ask(struct node *n, struct peer_link *l, struct bytes body)
     if (!node_may_answer(l)) return;
     uint32_t index = membership_find(&n->members, body);
     bool heard = false;
-    if (index != MEMBER_NOBODY) {
+    if (index != MEMBER_NONE) {
         const struct member *m = &n->members.members[index];
         /* Less than the timeout: a failed member's last messages to its peers are up to a heartbeat apart. */
         heard = m->link != 0 && n->now_ms - m->heard_ms <= (n->members.peer_timeout_ms + n->config.heartbeat_ms) / 2;
@@ -180,7 +181,7 @@ void roster_heard(struct node *n, struct peer_link *l, struct bytes body)
     }
     if (!heard) return;
     uint32_t index = membership_find(&n->members, name);
-    if (index != MEMBER_NOBODY) membership_vouch(&n->members, index);
+    if (index != MEMBER_NONE) membership_vouch(&n->members, index);
 }
 
 void roster_goodbye(struct node *n, struct peer_link *l, struct bytes body)
@@ -194,7 +195,7 @@ void roster_goodbye(struct node *n, struct peer_link *l, struct bytes body)
     link_close(n, l, "it shut down");
 }
 
-/* For good. What others know of its name and this node does not, it may know itself. */
+/* The peer leaves the cluster. It may know a higher epoch for its name than this node does. */
 void roster_leave(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct member *m = &n->members.members[l->member];
@@ -204,17 +205,17 @@ void roster_leave(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     if (item.epoch < m->epoch) item.epoch = m->epoch;
-    node_fail(n, roster_hear_of(n, l, &item)); /* it is there, so nothing but memory can be short */
+    node_fail(n, roster_merge(n, l, &item)); /* the member exists, so only ERR_NOMEM is possible */
 }
 
-/* Asks up to three members, chosen by chance, whether they hear this one. */
+/* Asks up to three random members whether they hear this one. */
 static uint32_t ask_others(struct node *n, uint32_t about)
 {
     uint32_t asked = 0;
     uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
     for (uint32_t i = 0; i < n->links_count && asked < ASKED_MAX; i++) {
         struct peer_link *l = n->links[(start + i) % n->links_count];
-        if (l->stage != LINK_TALKING || l->member == about) continue;
+        if (l->stage != LINK_ESTABLISHED || l->member == about) continue;
         if (n->now_ms - l->heard_ms > n->members.peer_timeout_ms) continue;
         node_send(n, l, frame_new(FRAME_ASK, bytes_of_text(n->members.members[about].name)));
         asked++;
@@ -222,12 +223,12 @@ static uint32_t ask_others(struct node *n, uint32_t about)
     return asked;
 }
 
-static void judge(struct node *n, uint32_t index)
+static void evaluate_member(struct node *n, uint32_t index)
 {
-    enum verdict verdict = membership_judge(&n->members, index, n->now_ms);
+    enum verdict verdict = membership_evaluate(&n->members, index, n->now_ms);
     if (verdict == VERDICT_ASK && ask_others(n, index) == 0) {
-        membership_nobody_asked(&n->members, index);
-        verdict = membership_judge(&n->members, index, n->now_ms);
+        membership_skip_answers(&n->members, index);
+        verdict = membership_evaluate(&n->members, index, n->now_ms);
     }
     if (verdict != VERDICT_DOWN && verdict != VERDICT_INDIRECT) return;
     struct member *m = &n->members.members[index];
@@ -238,7 +239,7 @@ static void judge(struct node *n, uint32_t index)
     if (l) link_close(n, l, "heartbeat timeout on this link");
 }
 
-static void tend_link(struct node *n, struct peer_link *l)
+static void maintain_link(struct node *n, struct peer_link *l)
 {
     bool opening = l->stage == LINK_DIALLING || l->stage == LINK_OPENING;
     if (opening && n->now_ms - l->opened_ms > n->members.peer_timeout_ms) link_close(n, l, "no response");
@@ -250,14 +251,14 @@ static void tend_link(struct node *n, struct peer_link *l)
     if (n->now_ms - l->ping_ms < n->config.heartbeat_ms) return;
     l->ping_ms = n->now_ms;
     link_monitor_tick(n, l, lock_is_timed(n));
-    if (l->stage != LINK_TALKING) return;
-    /* Where nothing leaves any more, another heartbeat would only lie in the queue. */
+    if (l->stage != LINK_ESTABLISHED) return;
+    /* On a blocked link another heartbeat would only queue. */
     if (node_may_answer(l)) heartbeat_send(n, l);
 }
 
-void roster_forgive(struct node *n, uint64_t now_ms)
+void roster_restart_timeouts(struct node *n, uint64_t now_ms)
 {
-    membership_forgive(&n->members, now_ms);
+    membership_restart_timeouts(&n->members, now_ms);
     FOR_EACH_LINK (n, l) l->heard_ms = now_ms;
 }
 
@@ -278,9 +279,9 @@ void roster_tick(struct node *n)
     const uint64_t own = replicas_version(n->replicas, n->own)->durable;
     FOR_EACH_MEMBER (n, m) member_track_lag(m, own, n->now_ms);
     report_unreached(n);
-    if (!node_takes_bytes(n)) roster_forgive(n, n->now_ms); /* heartbeats may lie unread in the sockets */
-    FOR_EACH_LINK (n, l) tend_link(n, l);
-    for (uint32_t i = 0; i < n->members.members_count; i++) judge(n, i);
+    if (!node_takes_bytes(n)) roster_restart_timeouts(n, n->now_ms); /* heartbeats may lie unread in the sockets */
+    FOR_EACH_LINK (n, l) maintain_link(n, l);
+    for (uint32_t i = 0; i < n->members.members_count; i++) evaluate_member(n, i);
     struct contact *due;
     while (!n->stopping && !n->failed && (due = membership_due(&n->members, n->now_ms)) != NULL) link_dial(n, due);
 }
@@ -297,8 +298,8 @@ void roster_take_seed(struct node *n, const char *address, bool from_discovery, 
     struct bytes seed = bytes_of_text(address);
     if (!address_is_valid(seed) || bytes_equal(seed, bytes_of_text(n->name)) || n->stopping) return;
     uint32_t member = membership_find(&n->members, seed);
-    /* Discovery repeats itself; who is known is dialled at the pace of the waits. */
-    if (from_discovery && member != MEMBER_NOBODY && n->members.members[member].met) return; /* met: since it left */
+    /* Discovery repeats its results, which must not bypass the backoff of a known member. */
+    if (from_discovery && member != MEMBER_NONE && n->members.members[member].met) return; /* a removal clears `met` */
     enum err err =
         from_dns ? membership_resolved(&n->members, seed, n->now_ms) : membership_invite(&n->members, seed, n->now_ms);
     if (err == ERR_NOMEM) n->failed = true;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* skew: heartbeats tell the wall clock, and most peers decide: a clock is off when more than half of them are over a
- * minute on the same side of it. Then deadlines are judged by their time: an increment by a clock that is hours ahead
- * would end a window on all nodes.
+/* skew: heartbeats carry the wall clock. A node's clock is off if more than half of its peers differ from it by over a
+ * minute in the same direction. Keys then expire by the peers' time, because an increment under a clock that is hours
+ * ahead would end a TTL on all nodes.
  *
- * A clock that jumps by over a minute while the node runs is not believed before a peer has told the time since: it may
- * have been set right, or wrong, or the machine was asleep and its monotonic clock with it. While one is set
- * back by less the time stands still, so that no window begins again (keyspace_set_clock).
+ * After a jump of over a minute, the clock is not trusted until a peer has reported the time: it may have been
+ * corrected or set wrong, or the machine slept and its monotonic clock stopped. After a smaller step back, time stands
+ * still, so that no expired key returns (keyspace_set_clock).
  *
- * With one peer nobody can tell whose clock was wrong from the start, and both are careful. A heartbeat can lie in a
- * socket while its reader stands still, and then tells an old time; so the verdict waits for a few more. */
+ * Two nodes cannot tell whose clock was wrong from the start, so both are cautious. A heartbeat that waited in the
+ * socket of a stalled node carries an old time, so the verdict waits for a few more. */
 #include "node/peers/skew.h"
 
 #include "keyspace/change.h"
@@ -17,43 +17,44 @@
 #include <stdlib.h>
 
 #define SKEW_HEARTBEATS 3u
-#define SKEW_BIT_TOP 52 /* of the milliseconds looked through; more than a clock can be off */
-#define FOR_GOOD UINT64_MAX
+#define SKEW_BIT_TOP 52 /* bounds the binary search, in ms; above any real skew */
+#define INDEFINITELY UINT64_MAX
 
 struct skew {
-    bool is_off;        /* deadlines are refused */
-    uint64_t since_ms;  /* that it has looked so; 0: it does not */
-    bool has_agreed;    /* with its peers, since the start and since it jumped */
-    int64_t right_ms;   /* this, plus the node's monotonic time, is the time of day, */
-    uint64_t until_ms;  /* ... and holds instead of the clock's until then. 0: it does not */
-    uint64_t jumped_ms; /* when the clock did, or this node stood still, last; 0: never */
+    bool is_off;               /* TTLs are refused */
+    uint64_t since_ms;         /* since when it has seemed off; 0: it does not */
+    bool has_agreed;           /* with its peers, since the start or the last jump */
+    int64_t corrected_lead_ms; /* the corrected wall time minus the monotonic time */
+    uint64_t until_ms;         /* the correction applies until then; 0: it does not */
+    uint64_t jumped_ms;        /* the last clock jump or pause; 0: none */
 };
 
-static uint32_t telling(const struct node *n)
+static uint32_t reporting_peers(const struct node *n)
 {
     uint32_t count = 0;
-    FOR_EACH_PEER (n, l) count += l->tells_wall;
+    FOR_EACH_PEER (n, l) count += l->has_wall_clock;
     return count;
 }
 
-/* More than half of the peers that tell have a clock which is at least so far ahead (sign 1) or behind (sign -1). */
+/* Whether more than half of the reporting peers are at least `ms` ahead (sign 1) or behind (sign -1). */
 static bool most_are(const struct node *n, int64_t sign, int64_t ms)
 {
-    uint32_t tell = 0, are = 0;
+    uint32_t reporting = 0, matching = 0;
     FOR_EACH_PEER (n, l) {
-        if (!l->tells_wall) continue;
+        if (!l->has_wall_clock) continue;
         int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->wall_ms;
-        tell++;
-        are += sign * ahead_ms >= ms;
+        reporting++;
+        matching += sign * ahead_ms >= ms;
     }
-    return 2 * are > tell;
+    return 2 * matching > reporting;
 }
 
 int64_t skew_ahead_ms(const struct node *n)
 {
-    if (n->skew->until_ms > 0 && telling(n) == 0) return (int64_t)n->wall_ms - (int64_t)n->now_ms - n->skew->right_ms;
+    if (n->skew->until_ms > 0 && reporting_peers(n) == 0)
+        return (int64_t)n->wall_ms - (int64_t)n->now_ms - n->skew->corrected_lead_ms;
     int64_t sign = most_are(n, 1, 1) ? 1 : -1, ms = 0;
-    int bits = 0; /* few, as a rule */
+    int bits = 0; /* usually few */
     while (bits <= SKEW_BIT_TOP && most_are(n, sign, (int64_t)1 << bits)) bits++;
     for (int bit = bits - 1; bit >= 0; bit--) {
         if (most_are(n, sign, ms | (int64_t)1 << bit)) ms |= (int64_t)1 << bit;
@@ -61,82 +62,82 @@ int64_t skew_ahead_ms(const struct node *n)
     return -sign * ms;
 }
 
-/* --- The time that holds --- */
+/* --- The effective time --- */
 
-/* Who had heard somebody waits for what that says now; else it was set right, for all that is known. */
+/* A node that has had clock reports keeps its old time until new ones arrive. Any other trusts the new time. */
 static void jumped(struct node *n, uint64_t now_ms)
 {
     struct skew *skew = n->skew;
-    const uint32_t heartbeats = telling(n) > 0 ? SKEW_HEARTBEATS : 0;
-    n->wake.tick_ms = 0; /* it is judged in this step */
+    const uint32_t heartbeats = reporting_peers(n) > 0 ? SKEW_HEARTBEATS : 0;
+    n->wake.tick_ms = 0; /* evaluate it in this step */
     skew->jumped_ms = now_ms;
     skew->has_agreed = false;
-    FOR_EACH_LINK (n, l) l->tells_wall = false; /* until it tells anew */
+    FOR_EACH_LINK (n, l) l->has_wall_clock = false; /* until its next report */
     if (skew->until_ms > 0) return;
-    skew->right_ms = (int64_t)n->clock_ms - (int64_t)n->now_ms;
+    skew->corrected_lead_ms = (int64_t)n->clock_ms - (int64_t)n->now_ms;
     skew->until_ms = now_ms + heartbeats * n->config.heartbeat_ms;
 }
 
-/* What comes on the link may have been sent before this node slept, unless the link was opened since then, or has
- * answered a later heartbeat. */
+/* A heartbeat may predate the jump or pause, unless the link was opened since then or has answered a later
+ * heartbeat. */
 static bool skew_is_old(const struct node *n, const struct peer_link *l)
 {
     const uint64_t jumped_ms = n->skew->jumped_ms;
     return jumped_ms > 0 && l->opened_ms <= jumped_ms && l->answered_us / 1000 <= jumped_ms;
 }
 
-static void time_holds(struct node *n, uint64_t now_ms)
+static void apply_correction(struct node *n, uint64_t now_ms)
 {
     const struct skew *skew = n->skew;
-    const int64_t right_ms = skew->right_ms + (int64_t)now_ms;
-    const int64_t offset_us = skew->until_ms > 0 ? (right_ms - (int64_t)n->wall_ms) * 1000 : 0;
+    const int64_t corrected_ms = skew->corrected_lead_ms + (int64_t)now_ms;
+    const int64_t offset_us = skew->until_ms > 0 ? (corrected_ms - (int64_t)n->wall_ms) * 1000 : 0;
     keyspace_correct_clock(n->keyspace, offset_us, now_ms * 1000);
     keyspace_set_clock(n->keyspace, n->wall_ms * 1000 + (uint64_t)offset_us);
 }
 
-void skew_tell(struct node *n, uint64_t now_ms, uint64_t wall_ms)
+void skew_update_clock(struct node *n, uint64_t now_ms, uint64_t wall_ms)
 {
     const int64_t step_ms = (int64_t)(wall_ms - n->wall_ms) - (int64_t)(now_ms - n->now_ms);
     if (llabs(step_ms) > SKEW_MS_MAX) jumped(n, now_ms);
     n->wall_ms = wall_ms;
-    time_holds(n, now_ms);
+    apply_correction(n, now_ms);
     n->clock_ms = keyspace_clock_ms(n->keyspace);
 }
 
 /* --- The verdict --- */
 
-/* After a start: somebody is about to tell the time, and nobody has. Who is there does so at once; who did not answer
- * the first time is not waited for. */
-static bool is_to_hear_time(struct node *n)
+/* Whether, just after a start, the first clock report is about to arrive. A running peer reports at once, so one whose
+ * first dial has failed is not awaited. */
+static bool awaits_first_report(struct node *n)
 {
-    bool is_about_to = false;
+    bool is_imminent = false;
     FOR_EACH_LINK (n, l) {
         const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
-        is_about_to |= l->stage == LINK_TALKING || (contact && contact->backoff.failures == 0);
+        is_imminent |= l->stage == LINK_ESTABLISHED || (contact && contact->backoff.failures == 0);
     }
-    return is_about_to && !n->ready && telling(n) == 0 && n->now_ms - n->started_ms < n->config.heartbeat_ms;
+    return is_imminent && !n->ready && reporting_peers(n) == 0 && n->now_ms - n->started_ms < n->config.heartbeat_ms;
 }
 
-void skew_judge(struct node *n)
+void skew_evaluate(struct node *n)
 {
     struct skew *skew = n->skew;
-    const uint32_t tell = telling(n);
+    const uint32_t reporting = reporting_peers(n);
     const int64_t ahead_ms = skew_ahead_ms(n);
-    /* Who is left alone has nobody to disagree with. */
-    const bool is_told = tell > 0 || (n->now_ms < skew->until_ms && membership_has_members(&n->members));
-    const bool seems_off = is_told && llabs(ahead_ms) > SKEW_MS_MAX;
-    skew->has_agreed |= tell > 0 && !seems_off;
+    /* A node without peers has no clock to disagree with. */
+    const bool has_reference = reporting > 0 || (n->now_ms < skew->until_ms && membership_has_members(&n->members));
+    const bool seems_off = has_reference && llabs(ahead_ms) > SKEW_MS_MAX;
+    skew->has_agreed |= reporting > 0 && !seems_off;
     if (!seems_off)
         skew->until_ms = 0;
-    else if (tell > 1 || (tell > 0 && skew->until_ms > 0))
-        skew->until_ms = FOR_GOOD;
-    const bool is_held = skew->until_ms > 0;
-    skew->right_ms = (int64_t)n->wall_ms - (int64_t)n->now_ms - ahead_ms;
-    time_holds(n, n->now_ms);
-    /* A clock that did not jump may have stood still with its machine, and be behind, but it did not get ahead. */
-    const bool is_sure = skew->has_agreed && !is_held && ahead_ms > 0;
-    /* To set none for a moment does less harm than one that is wrong, which ends a counter on all nodes. */
-    keyspace_refuse_ttls(n->keyspace, (seems_off && !is_sure) || is_to_hear_time(n));
+    else if (reporting > 1 || (reporting > 0 && skew->until_ms > 0))
+        skew->until_ms = INDEFINITELY;
+    const bool is_corrected = skew->until_ms > 0;
+    skew->corrected_lead_ms = (int64_t)n->wall_ms - (int64_t)n->now_ms - ahead_ms;
+    apply_correction(n, n->now_ms);
+    /* A clock that has not jumped can fall behind while its machine is suspended, but cannot get ahead. */
+    const bool is_sure = skew->has_agreed && !is_corrected && ahead_ms > 0;
+    /* Briefly refusing TTLs does less harm than a wrong one, which would expire a counter on all nodes. */
+    keyspace_refuse_ttls(n->keyspace, (seems_off && !is_sure) || awaits_first_report(n));
     if (!seems_off) skew->since_ms = 0;
     if (seems_off && skew->since_ms == 0) skew->since_ms = n->now_ms;
     bool is_off = seems_off && (skew->is_off || n->now_ms - skew->since_ms >= SKEW_HEARTBEATS * n->config.heartbeat_ms);
@@ -150,10 +151,10 @@ void skew_judge(struct node *n)
 void skew_peer_time(struct node *n, struct peer_link *l, uint64_t wall_ms)
 {
     if (skew_is_old(n, l)) return;
-    const bool is_first = !l->tells_wall;
-    l->tells_wall = true;
+    const bool is_first = !l->has_wall_clock;
+    l->has_wall_clock = true;
     l->wall_lead_ms = (int64_t)wall_ms - (int64_t)n->now_ms;
-    if (is_first) skew_judge(n); /* before the deadlines come that it knows of */
+    if (is_first) skew_evaluate(n); /* before the peer's TTLs arrive */
 }
 
 void skew_paused(struct node *n, uint64_t now_ms)

@@ -21,7 +21,7 @@ static void send_message(struct node *n, struct peer_link *carrier, const struct
 static struct peer_link *tunnel_new(struct node *n, const struct peer_link *carrier, uint32_t member, bool is_outgoing)
 {
     FOR_EACH_LINK (n, l) { /* rule (3) */
-        if (link_is_tunnel(l) && l->tunnel.peer == member && l->dialled == is_outgoing && l->stage != LINK_TALKING)
+        if (link_is_tunnel(l) && l->tunnel.peer == member && l->dialled == is_outgoing && l->stage != LINK_ESTABLISHED)
             link_close(n, l, "replaced by a newer link");
     }
     const link_id id = TUNNEL_LINK_BIT | ++n->tunnels->made << 1 | is_outgoing;
@@ -39,7 +39,7 @@ void tunnel_open(struct node *n, struct peer_link *carrier, uint32_t member, con
     REQUIRE(relay_can_carry(carrier) && carrier->member != member);
     struct peer_link *l = tunnel_new(n, carrier, member, true);
     if (!l) return;
-    l->tunnel.id = n->nonce + n->tunnels->made; /* differs from those of the peer and of earlier processes */
+    l->tunnel.id = n->incarnation_id + n->tunnels->made; /* differs from those of the peer and of earlier processes */
     l->tunnel.cause = cause;
     l->tunnel.replaces = n->members.members[member].link;
     send_message(n, carrier, &l->tunnel, RELAY_OPEN, 0);
@@ -111,7 +111,7 @@ static void send_output(struct node *n, struct peer_link *carrier, struct peer_l
     t->sent += total;
     buffer_drop(&t->output, total);
     if (t->output.len == 0 && t->output.cap > TUNNEL_WINDOW_BYTES) buffer_release(&t->output);
-    /* A socket would report EVENT_LINK_SENT, after which the senders that had paused go on. */
+    /* A socket would report EVENT_LINK_SENT, after which paused senders resume. */
     if (l->outstanding >= LINK_WINDOW_BYTES || n->stopping) n->wake.pump_ms = n->now_ms;
     l->outstanding = t->output.len;
 }
@@ -120,7 +120,7 @@ static void flush(struct node *n, struct peer_link *l)
 {
     struct tunnel *t = &l->tunnel;
     struct peer_link *carrier = link_find(n, t->carrier);
-    if (!carrier || carrier->stage != LINK_TALKING) {
+    if (!carrier || carrier->stage != LINK_ESTABLISHED) {
         t->end = "the link to the relay has ended";
         return;
     }

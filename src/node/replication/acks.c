@@ -1,26 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* acks: a commit is a seq of this node's replica, and how far of that a peer has on its disk stands in its digests. So
- * nothing is sent for it but a heartbeat behind the entries, upon which the peer confirms as soon as it can (lanes.c).
+/* acks: a commit maps to a seq of this node's replica, and a peer's digests report how much of that is on its disk. So
+ * waiting needs only a heartbeat after the entries, which makes the peer confirm promptly (send_scheduler.c).
  *
- * Counted are the peers that are linked and whose claim is of the same history as this node's: a disk that nobody has
- * heard of lately may be gone. */
+ * Only connected peers with a matching history count, since an unreachable peer's disk may be gone. */
 #include "node/replication/acks.h"
 
 #include "keyspace/receipts/receipts.h"
 #include "node/context.h"
 #include "node/peers/heartbeat.h"
 
-#define CLOSING_MS 1000u /* that a node which takes no more writes has left for those that wait */
+#define CLOSING_MS 1000u /* the longest wait once the node is stopping or leaving */
 #define POLL_MS 20u
 
 struct ack_waiting {
     struct ack_wanted wanted;
-    uint64_t ticket, until_ms; /* UINT64_MAX: for ever */
-    uint64_t shown;            /* the last commit that the client may have been shown something of, when it asked */
+    uint64_t ticket, until_ms; /* UINT64_MAX: no timeout */
+    uint64_t shown;            /* the last commit that the client may have read before it asked */
     struct buffer originals;   /* struct ack_mark: the entries that replays had relied on by then */
 };
 
-/* What a commit goes to. A fork may have left that with this node's former replica id. */
+/* The last seq of a commit. After a reassignment it may belong to this node's former replica ID. */
 struct ack_mark {
     uint32_t replica;
     uint64_t seq;
@@ -29,9 +28,9 @@ struct ack_mark {
 struct acks {
     struct ack_waiting *items;
     uint32_t count, cap;
-    uint64_t wake_ms;                 /* when the first has waited for long enough */
+    uint64_t wake_ms;                 /* the earliest timeout */
     uint64_t poll_at_ms;              /* when peers may next be asked about the originals of replays */
-    uint64_t wanted_to;               /* the highest own seq that somebody waits for; 0: nobody does */
+    uint64_t wanted_to;               /* the highest own seq that a client waits for; 0: none */
     struct ack_mark marks[ACK_MARKS]; /* by the number of a commit on disk */
     struct ack_mark former;           /* where this node's former replica id ended, ... */
     uint64_t former_commit;           /* ... with this commit */
@@ -50,18 +49,18 @@ void acks_synced(struct node *n, uint64_t commit, uint64_t seq)
     n->wake.acks = true;
 }
 
-/* A block leaves out what was written anew beyond its end. So who has a seq on disk need not have the entry that it was
- * given to, nor the later one: but it has when it was sent all there was at that time. */
+/* A block omits entries that were superseded beyond its end, so a peer that confirms a seq may hold neither that entry
+ * nor its successor. A confirmation counts only for seqs at which the peer had been sent all entries. */
 void acks_sent_all(struct node *n, struct peer_link *l)
 {
-    const uint32_t last = l->acks.wholes_count > 0 ? l->acks.wholes_count - 1 : 0;
-    if (l->cursor <= l->acks.whole || (l->acks.wholes_count > 0 && l->acks.wholes[last] == l->cursor)) return;
-    if (l->acks.wholes_count ==
-        sizeof l->acks.wholes / sizeof *l->acks.wholes) { /* every other one will do, but the first stays */
-        l->acks.wholes_count /= 2;
-        for (uint32_t i = 0; i < l->acks.wholes_count; i++) l->acks.wholes[i] = l->acks.wholes[2 * i];
+    const uint32_t last = l->acks.pending_count > 0 ? l->acks.pending_count - 1 : 0;
+    if (l->cursor <= l->acks.covered || (l->acks.pending_count > 0 && l->acks.pending[last] == l->cursor)) return;
+    if (l->acks.pending_count ==
+        sizeof l->acks.pending / sizeof *l->acks.pending) { /* full: keep every other one, including the first */
+        l->acks.pending_count /= 2;
+        for (uint32_t i = 0; i < l->acks.pending_count; i++) l->acks.pending[i] = l->acks.pending[2 * i];
     }
-    l->acks.wholes[l->acks.wholes_count++] = l->cursor;
+    l->acks.pending[l->acks.pending_count++] = l->cursor;
     acks_confirmed(n, l);
 }
 
@@ -69,19 +68,19 @@ void acks_confirmed(struct node *n, struct peer_link *l)
 {
     const uint64_t confirmed = n->members.members[l->member].confirmed;
     uint32_t reached = 0;
-    while (reached < l->acks.wholes_count && l->acks.wholes[reached] <= confirmed)
-        l->acks.whole = l->acks.wholes[reached++];
-    l->acks.wholes_count -= reached;
-    memmove(l->acks.wholes, l->acks.wholes + reached, l->acks.wholes_count * sizeof *l->acks.wholes);
+    while (reached < l->acks.pending_count && l->acks.pending[reached] <= confirmed)
+        l->acks.covered = l->acks.pending[reached++];
+    l->acks.pending_count -= reached;
+    memmove(l->acks.pending, l->acks.pending + reached, l->acks.pending_count * sizeof *l->acks.pending);
     n->wake.acks |= reached > 0;
 }
 
-/* A client waits until peers have its writes on disk: behind them goes a heartbeat, which asks for that. */
+/* If a client waits for entries that have been sent, a heartbeat asks the peer to confirm them. */
 void acks_ask_to_confirm(struct node *n, struct peer_link *l)
 {
     const uint64_t to = n->acks->wanted_to,
-                   sent = l->acks.wholes_count > 0 ? l->acks.wholes[l->acks.wholes_count - 1] : l->acks.whole;
-    if (l->acks.asked_to >= to || l->acks.whole >= to || sent < to) return;
+                   sent = l->acks.pending_count > 0 ? l->acks.pending[l->acks.pending_count - 1] : l->acks.covered;
+    if (l->acks.asked_to >= to || l->acks.covered >= to || sent < to) return;
     l->acks.asked_to = sent;
     heartbeat_send(n, l);
 }
@@ -89,28 +88,28 @@ void acks_ask_to_confirm(struct node *n, struct peer_link *l)
 void acks_link_rewound(struct peer_link *l)
 {
     l->acks.asked_to = 0;
-    l->acks.wholes_count = 0;
+    l->acks.pending_count = 0;
 }
 
-void acks_moved(struct node *n, uint32_t from, uint64_t fork)
+void acks_reassigned(struct node *n, uint32_t from, uint64_t divergence)
 {
-    n->acks->former = (struct ack_mark){ from, fork };
+    n->acks->former = (struct ack_mark){ from, divergence };
     n->acks->former_commit = n->commits.synced;
     for (uint32_t i = 0; i < ACK_MARKS; i++) {
         struct ack_mark *mark = &n->acks->marks[i];
         if (mark->replica != from) continue;
-        if (mark->seq > n->boot_start)
+        if (mark->seq > n->incarnation_start)
             mark->replica = n->own;
         else
-            mark->seq = fork; /* who has as much has all that this node had to send of it */
+            mark->seq = divergence; /* a peer at this version has all of the old ID */
     }
 }
 
-/* The commit is on this disk. Of one that is long past, a later one of the same replica id stands in: it asks for more,
- * and for what peers had time to confirm. */
+/* The commit must be synced. For one that has left the ring, a later mark of the same replica ID is used: it demands
+ * more, but the peers have had time to confirm it. */
 static struct ack_mark mark_of(const struct node *n, uint64_t commit)
 {
-    if (commit == 0) return (struct ack_mark){ n->own, n->boot_start }; /* a read shows what was there at the start */
+    if (commit == 0) return (struct ack_mark){ n->own, n->incarnation_start }; /* a read shows the recovered state */
     uint64_t synced = n->commits.synced;
     uint64_t oldest = synced >= ACK_MARKS ? synced - ACK_MARKS + 1 : 1;
     if (commit < oldest && commit <= n->acks->former_commit) return n->acks->former;
@@ -121,13 +120,13 @@ static bool has_on_disk(const struct node *n, const struct peer_link *l, struct 
 {
     const struct member *m = &n->members.members[l->member];
     if (resync_peer_is_stale(n, l, mark.replica)) return false;
-    if (mark.replica == n->own) return m->checked && l->acks.whole >= mark.seq;
-    const struct claim claim = digest_claim(&l->digest, mark.replica);
-    return claim_fits(&claim) && claim.durable >= mark.seq;
+    if (mark.replica == n->own) return m->checked && l->acks.covered >= mark.seq;
+    const struct digest_entry peer = digest_lookup(&l->digest, mark.replica);
+    return digest_entry_matches(&peer) && peer.durable >= mark.seq;
 }
 
-/* Of what is waited for: the last write, the first one, if that was under a former id of this node, and what a read may
- * have shown. */
+/* A client waits for its last write, for its first one if that was under a former replica ID, and for what it may have
+ * read. */
 struct ack_marks {
     struct ack_mark last, first, shown;
     struct bytes originals;
@@ -220,7 +219,7 @@ static struct ack_marks marks_of(const struct node *n, const struct ack_waiting 
                                .shown = mark_of(n, w->shown),
                                .originals = buffer_view(&w->originals) };
     marks.first = is_synced && w->wanted.first > 0 ? mark_of(n, w->wanted.first) : marks.last;
-    if (marks.first.replica == n->own) marks.first = marks.last; /* that asks for more */
+    if (marks.first.replica == n->own) marks.first = marks.last; /* the last implies the first */
     return marks;
 }
 
@@ -240,15 +239,15 @@ static void acks_ask_for(struct node *n, struct ack_mark mark)
     if (mark.replica == n->own && mark.seq > n->acks->wanted_to) n->acks->wanted_to = mark.seq;
 }
 
-void acks_judge(struct node *n)
+void acks_step(struct node *n)
 {
     struct acks *acks = n->acks;
     if (acks->count == 0 || (!n->wake.acks && n->now_ms < acks->wake_ms)) return;
-    /* Who is about to stop lets nobody wait for long, and at the end for nothing. */
+    /* A stopping node shortens all waits, and finally ends them. */
     bool is_closing = n->stopping || keyspace_writes_refused(n->keyspace) == ERR_CLOSED;
     uint64_t latest_ms = n->stopped ? 0 : is_closing ? n->now_ms + CLOSING_MS : UINT64_MAX;
     uint32_t kept = 0, peers = 0;
-    /* Which `peers` have: many wait for the same ones. */
+    /* The marks for which `peers` was counted; many clients wait for the same ones. */
     struct ack_marks counted = { 0 };
     acks->wake_ms = UINT64_MAX;
     acks->wanted_to = 0;

@@ -8,21 +8,21 @@
 #define ACK_MARKS 1024u
 
 struct acks_link {
-    uint64_t asked_to;   /* the peer was asked to confirm this node's entries up to there */
-    uint64_t whole;      /* own entries that were live up to this seq are on the peer's disk: see acks_sent_all */
-    uint64_t wholes[16]; /* ... or will be, once it says that it has so much */
-    uint32_t wholes_count;
+    uint64_t asked_to;    /* the peer was asked to confirm this node's entries up to this seq */
+    uint64_t covered;     /* own entries that were live up to this seq are on the peer's disk: see acks_sent_all */
+    uint64_t pending[16]; /* later such seqs, which count once the peer confirms them */
+    uint32_t pending_count;
 };
 
 void acks_take(struct node *n, const struct event *event);
-void acks_cancel(struct node *n, uint64_t ticket);        /* it is answered at once, if it still waits */
-void acks_sent_all(struct node *n, struct peer_link *l);  /* ... that there is */
-void acks_confirmed(struct node *n, struct peer_link *l); /* the peer says how much it has on disk */
+void acks_cancel(struct node *n, uint64_t ticket);        /* answers it at once, if it still waits */
+void acks_sent_all(struct node *n, struct peer_link *l);  /* the peer has been sent all own entries */
+void acks_confirmed(struct node *n, struct peer_link *l); /* the peer has reported its durable version */
 void acks_synced(struct node *n, uint64_t commit, uint64_t seq);
-/* The id `from` was split at `fork`. What this boot wrote above that is under the present one now, with the same seqs;
- * what it began with is not. */
-void acks_moved(struct node *n, uint32_t from, uint64_t fork);
-void acks_judge(struct node *n);
+/* Replica `from` was reassigned after seq `divergence`. The running incarnation's writes keep their seqs under the new
+ * ID; the entries that it started with stay under the old one. */
+void acks_reassigned(struct node *n, uint32_t from, uint64_t divergence);
+void acks_step(struct node *n);
 uint64_t acks_wake_at_ms(const struct node *n);
 /* The highest seq of this node that a client waits for; 0: none does. */
 uint64_t acks_wanted_to(const struct node *n);

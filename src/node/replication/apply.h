@@ -7,11 +7,11 @@
 #include "node/part.h"
 #include "node/staging.h"
 
-/* The block is in the journal's file: its entries become visible and its claim holds. */
+/* Merges a block that has been written to the journal, and advances the replica's version. */
 MUST_USE enum err apply_block(struct node *n, struct incoming *item);
-/* The same at recovery, for a delta that may stand behind a hole: then it stays unclaimed. */
+/* The same during recovery, for a delta that may follow a corrupt range; it then stays unclaimed. */
 MUST_USE enum err apply_salvaged(struct node *n, struct incoming *item);
-/* It is on disk: others may be told of what its writer held for settled (crdt/incarnations.h). */
+/* The block is synced, so the votes in its header may be reported to peers (crdt/incarnations.h). */
 void apply_synced(struct node *n, const struct incoming *item);
 
 #endif

@@ -211,7 +211,7 @@ static bool step_links(struct node *n)
 
 static bool is_asked(const struct member *m, enum barrier_kind kind)
 {
-    return kind == BARRIER_POLL ? member_counts(m) : region_includes(m);
+    return kind == BARRIER_POLL ? member_is_active(m) : region_includes(m);
 }
 
 static bool all_members_answered(const struct node *n, enum barrier_kind kind, uint64_t round)
@@ -227,14 +227,14 @@ static bool all_members_answered(const struct node *n, enum barrier_kind kind, u
 
 bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t replica)
 {
-    if (l->stage != LINK_TALKING || replica == n->own || n->syncs[replica].is_elsewhere) return false;
-    const struct claim claim = digest_claim(&l->digest, replica);
-    return !claim.gone && claim.known > replicas_version(n->replicas, replica)->known;
+    if (l->stage != LINK_ESTABLISHED || replica == n->own || n->syncs[replica].is_unmergeable) return false;
+    const struct digest_entry peer = digest_lookup(&l->digest, replica);
+    return !peer.has_reassigned && peer.known > replicas_version(n->replicas, replica)->known;
 }
 
 static bool lacks_entries(const struct node *n, uint32_t replica)
 {
-    if (n->syncs[replica].claimed <= replicas_version(n->replicas, replica)->known) return false;
+    if (n->syncs[replica].reported <= replicas_version(n->replicas, replica)->known) return false;
     FOR_EACH_LINK (n, l) {
         if (barrier_has_more(n, l, replica)) return true;
     }
@@ -301,12 +301,12 @@ struct barrier_poll barrier_poll_start(struct node *n)
 {
     n->barrier->polls++;
     FOR_EACH_PEER (n, l) ask(n, l, BARRIER_POLL, n->barrier->polls);
-    return (struct barrier_poll){ n->barrier->polls, n->members.told_as };
+    return (struct barrier_poll){ n->barrier->polls, n->members.gossip_seq };
 }
 
 enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll)
 {
-    if (poll.members_version != n->members.told_as) return POLL_VOID;
+    if (poll.members_version != n->members.gossip_seq) return POLL_VOID;
     if (!all_members_answered(n, BARRIER_POLL, poll.round) || resync_is_pending(n)) return POLL_PENDING;
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         if (lacks_entries(n, i)) return POLL_PENDING;

@@ -53,7 +53,7 @@ bool catch_up_has_backlog(struct node *n, struct peer_link *l)
     const uint32_t replica = link_replica(n, l);
     if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
     return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && barrier_has_more(n, l, replica) &&
-           digest_claim(&l->digest, replica).known > n->syncs[replica].accepted;
+           digest_lookup(&l->digest, replica).known > n->syncs[replica].accepted;
 }
 
 /* --- Entries of unreachable members --- */
@@ -76,14 +76,14 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
 {
     struct replica_sync *sync = &n->syncs[replica];
     const uint64_t known = replicas_version(n->replicas, replica)->known;
-    if (sync->claimed <= known) return false;
+    if (sync->reported <= known) return false;
     struct peer_link *owner = link_of_owner(n, replica);
     struct peer_link *relay = !owner || is_unresponsive(n, owner) ? find_relay(n, replica, owner) : NULL;
     if (!relay) return false;
     /* While the owner is linked, its entries are not accepted from others (gossip.c). */
     if (owner) link_close(n, owner, "it does not answer, and another peer has more of its writes");
     if (known >= sync->relay.to) {
-        sync->relay.to = digest_claim(&relay->digest, replica).known;
+        sync->relay.to = digest_lookup(&relay->digest, replica).known;
         sync->relay.since_ms = n->now_ms;
     }
     if (n->now_ms - sync->relay.since_ms >= limit_ms) return false;
@@ -105,7 +105,7 @@ static bool awaits_member(struct node *n, struct member *m)
 {
     const struct catch_up *c = n->catch_up;
     const uint32_t timeout_ms = n->config.barrier_timeout_ms;
-    if (!member_counts(m)) return false;
+    if (!member_is_active(m)) return false;
     struct peer_link *l = region_link(n, m);
     const bool is_early =
         n->now_ms < c->began_ms + timeout_ms || (c->state == CATCH_UP_BLOCKING && link_monitor_is_switching(n, m));
@@ -118,7 +118,7 @@ static bool awaits_member(struct node *n, struct member *m)
     if (poll->answered >= c->poll) return false;
     if (is_early && n->now_ms - poll->requested_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
     const bool is_merging = poll->reply == BARRIER_REPLY_IN_ORDER && !n->journal_full;
-    if (c->state == CATCH_UP_BLOCKING && (is_merging || n->now_ms < l->talking_ms + timeout_ms)) return true;
+    if (c->state == CATCH_UP_BLOCKING && (is_merging || n->now_ms < l->established_ms + timeout_ms)) return true;
     return is_early || n->now_ms < l->entries_ms + timeout_ms || catch_up_has_backlog(n, l);
 }
 

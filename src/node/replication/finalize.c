@@ -5,7 +5,7 @@
 #include "keyspace/gc/collect.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 #include "node/rotation.h"
 
 /* After a start, all nodes that can reach each other have connected within this time, even unknown members. */
@@ -25,7 +25,7 @@ static uint64_t vote_through(const struct incarnation_history *history, uint64_t
 
 static bool is_busy(const struct node *n)
 {
-    return n->config.grace_ms > 0 && n->own_seq - n->boot_start >= FINALIZE_BUSY_ENTRIES;
+    return n->config.grace_ms > 0 && n->own_seq - n->incarnation_start >= FINALIZE_BUSY_ENTRIES;
 }
 
 /* Whether the running incarnation has given unknown members time to connect. */
@@ -40,12 +40,12 @@ static bool has_listened(const struct node *n)
  * votes are needed if they may hold entries from before this node's vote. */
 static void finalize_own(struct node *n, uint64_t vote)
 {
-    REQUIRE(vote <= n->boot_start + 1);
-    const bool is_running = vote > n->boot_start;
+    REQUIRE(vote <= n->incarnation_start + 1);
+    const bool is_running = vote > n->incarnation_start;
     bool have_all_voted = true;
     FOR_EACH_MEMBER (n, m) {
         const bool is_skipped = m->absence.is_verified && (m->absence.state == ABSENCE_EXCUSED || !is_running);
-        if (!member_counts(m) || is_skipped) continue;
+        if (!member_is_active(m) || is_skipped) continue;
         if (!m->checked) return;
         have_all_voted &= m->voted >= vote;
     }
@@ -55,7 +55,7 @@ static void finalize_own(struct node *n, uint64_t vote)
         history_vote(n, n->own, vote, vote);
 }
 
-/* What a restored backup wrote under its old id has to be reassigned when a member appears (fork_restored). */
+/* What a restored backup wrote under its old id has to be reassigned when a member appears (divergence_restored). */
 static bool may_vote_alone(const struct node *n, uint32_t replica)
 {
     const struct restore_point restored = rotation_restore_point(n);
@@ -66,7 +66,7 @@ static bool may_vote_alone(const struct node *n, uint32_t replica)
 
 static bool is_vote_open(const struct node *n)
 {
-    return replicas_history(n->replicas, n->own)->finalized <= n->boot_start &&
+    return replicas_history(n->replicas, n->own)->finalized <= n->incarnation_start &&
            (membership_has_members(&n->members) || may_vote_alone(n, n->own));
 }
 
@@ -75,10 +75,10 @@ void finalize_step(struct node *n)
 {
     if (n->config.grace_ms == 0 || !is_vote_open(n)) return;
     const struct incarnation_history *history = replicas_history(n->replicas, n->own);
-    if (incarnations_have_provisional(history, 0, n->boot_start))
-        finalize_own(n, vote_through(history, n->boot_start));
+    if (incarnations_have_provisional(history, 0, n->incarnation_start))
+        finalize_own(n, vote_through(history, n->incarnation_start));
     else if (is_busy(n) && has_listened(n))
-        finalize_own(n, n->boot_start + 1);
+        finalize_own(n, n->incarnation_start + 1);
 }
 
 /* While this node was removed, a member may have finalized its incarnations and then reset its entries. The node
@@ -90,7 +90,7 @@ static bool may_have_missed_finalization(const struct node *n)
     if (!has_rejoined || !n->ready || !keyspace_ignores_baselines(n->keyspace)) return false;
     if (history_is_changing(n)) return false; /* the baselines will be read again */
     FOR_EACH_MEMBER (n, m) {
-        if (member_counts(m) && m->link == 0) return true;
+        if (member_is_active(m) && m->link == 0) return true;
     }
     return false;
 }
@@ -100,7 +100,7 @@ static bool needs_new_id(const struct node *n)
 {
     if (n->stopping || n->journal_full) return false;
     if (may_have_missed_finalization(n)) return true;
-    if (!n->config.tidies || !keyspace_has_garbage(n->keyspace)) return false;
+    if (!n->config.gc_enabled || !keyspace_has_garbage(n->keyspace)) return false;
     for (uint32_t i = 0; i < n->members.members_count && !n->has_new_id; i++) {
         const struct absence *a = &n->members.members[i].absence;
         if (a->state == ABSENCE_EXCUSED && !a->is_verified) return is_busy(n) || FORCE(NEW_REPLICA_ID);
@@ -112,10 +112,11 @@ static bool needs_new_id(const struct node *n)
 static bool is_membership_stable(const struct node *n)
 {
     uint32_t members = 0, stable = 0;
-    FOR_EACH_MEMBER (n, m) members += member_counts(m);
+    FOR_EACH_MEMBER (n, m) members += member_is_active(m);
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        stable += member_counts(m) && m->link == l->id && m->checked && n->now_ms - l->talking_ms >= meeting_ms(n);
+        stable +=
+            member_is_active(m) && m->link == l->id && m->checked && n->now_ms - l->established_ms >= meeting_ms(n);
     }
     return members > 0 && stable == members && n->now_ms - n->started_ms >= meeting_ms(n);
 }
@@ -123,19 +124,19 @@ static bool is_membership_stable(const struct node *n)
 /* Votes once all members hold the same history of the replica, and finalizes once all have voted. */
 static void finalize_ownerless(struct node *n, uint32_t replica)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
-    const uint64_t end = known->known;
+    const uint64_t end = version->known;
     REQUIRE(replica != n->own);
-    if (!incarnations_have_provisional(history, 0, end) || known->durable < version_highest_seq(known) ||
+    if (!incarnations_have_provisional(history, 0, end) || version->durable < version_highest_seq(version) ||
         link_of_owner(n, replica))
         return;
     const uint64_t vote = vote_through(history, end);
     bool have_all_voted = history->voted_durable >= vote;
     FOR_EACH_PEER (n, l) {
-        const struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.gone || claim.known != end || claim.nonce != known->incarnation_id) return;
-        have_all_voted &= claim.voted >= vote;
+        const struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (peer.has_reassigned || peer.known != end || peer.incarnation_id != version->incarnation_id) return;
+        have_all_voted &= peer.voted >= vote;
     }
     history_vote(n, replica, vote, have_all_voted ? vote : 0);
 }
@@ -147,8 +148,8 @@ bool finalize_knows_all_owners(const struct node *n)
 
 void finalize_round(struct node *n)
 {
-    if (is_vote_open(n) && has_listened(n)) finalize_own(n, n->boot_start + 1);
-    if (is_vote_open(n) && needs_new_id(n)) fork_rotate(n);
+    if (is_vote_open(n) && has_listened(n)) finalize_own(n, n->incarnation_start + 1);
+    if (is_vote_open(n) && needs_new_id(n)) divergence_rotate(n);
     if (!finalize_knows_all_owners(n)) return;
     const bool is_alone = !membership_has_members(&n->members);
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gossip: what comes in. An owner pushes its own entries; everything else is pulled. A node asks (WANT) for a replica
- * when a peer's digest claims more of it than this node has accepted, and its owner is not there to push it; or when
- * a block leaves a gap. So a healthy mesh sends each entry once, and a dead node's entries still reach everyone.
+/* gossip: the receiving side of replication. An owner pushes its own entries; everything else is pulled. A node sends a
+ * range request when a peer's digest has more of a replica whose owner is not connected, or when a block leaves a gap.
+ * So a healthy mesh sends each entry once, and a dead node's entries still reach all members.
  *
  *   accepted >= known >= durable
  *
- * accepted counts blocks that wait for the journal or a script, so that the next one is not taken for a gap. */
+ * `accepted` includes blocks that wait for the journal or a script, so that the next one is not mistaken for a gap. */
 #include "node/replication/gossip.h"
 #include "crdt/baselines.h"
 #include "node/context.h"
@@ -13,15 +13,15 @@
 #include "node/gc/horizon.h"
 #include "node/peers/format.h"
 #include "node/peers/relay.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 #include "node/replication/merge_queue.h"
 #include "node/rotation.h"
 
 _Static_assert((ROTATION_PROVISIONAL_MAX + 3) * TEXT_BYTES_MAX <= PEER_ENTRY_BYTES_MAX,
                "an entry travels with a version from each provisional incarnation, and each may hold text");
 
-/* Reads the block through, so that nothing can fail once it is in the journal: every replica that it names is in the
- * table afterwards. ERR_TOO_LONG: that is full. */
+/* Validates the whole block and adds every replica that it names to the table, so that merging cannot fail once it is
+ * in the journal. ERR_TOO_LONG: the table is full. */
 static enum err block_inspect(struct node *n, struct bytes block, struct incoming *item)
 {
     struct block_reader reader;
@@ -30,21 +30,21 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
     enum err err = block_open(&reader, block);
     if (err == ERR_OK && reader.header.kind != BLOCK_DELTA) err = ERR_CORRUPT;
     if (err != ERR_OK) return err;
-    item->head = reader.header;
+    item->header = reader.header;
     for (;;) {
-        block_skip_plain(&reader); /* they name nobody, and are short */
+        block_skip_plain(&reader); /* plain entries name no replica, and are short */
         const size_t left = reader_left(&reader.rest);
         err = block_next(&reader, n->replicas, &name, &entry);
         if (err != ERR_OK) break;
-        struct entry older[BEFORE_IMAGES_MAX];
+        struct entry images[BEFORE_IMAGES_MAX];
         uint32_t image_count = 0;
         extras_free(entry.extras);
-        err = block_before_images(&reader, n->replicas, older, &image_count);
-        for (uint32_t i = 0; i < image_count; i++) extras_free(older[i].extras);
+        err = block_before_images(&reader, n->replicas, images, &image_count);
+        for (uint32_t i = 0; i < image_count; i++) extras_free(images[i].extras);
         if (err != ERR_OK) return err;
         if (left - reader_left(&reader.rest) > PEER_ENTRY_BYTES_MAX) return ERR_CORRUPT;
     }
-    return err == ERR_STALE ? replicas_intern(n->replicas, &item->head.replica, &item->replica) : err;
+    return err == ERR_STALE ? replicas_intern(n->replicas, &item->header.replica, &item->replica) : err;
 }
 
 /* While the owner is linked it sends all that is new itself. What another was asked for before may leave out what was
@@ -55,34 +55,34 @@ static bool is_owners_to_send(const struct node *n, struct peer_link *l, uint32_
     return link_replica(n, l) != replica && link_of_owner(n, replica);
 }
 
-static bool block_is_taken(struct node *n, struct peer_link *l, const struct incoming *item, uint64_t accepted)
+static bool block_is_accepted(struct node *n, struct peer_link *l, const struct incoming *item, uint64_t accepted)
 {
-    const struct block_header *head = &item->head;
-    if (item->replica == n->own) return false; /* nobody else writes this node's entries */
-    if (n->journal_full) return false;         /* it is asked for again when there is room */
-    if (n->stopping) return false;             /* or there would be no end to what is to be written */
+    const struct block_header *header = &item->header;
+    if (item->replica == n->own) return false; /* only this node writes its entries */
+    if (n->journal_full) return false;         /* it is requested again when there is room */
+    if (n->stopping) return false;             /* or the writes would never end */
     if (merge_queue_refuses(n)) return false;
-    if (n->syncs[item->replica].split_due || n->syncs[item->replica].is_elsewhere) return false;
+    if (n->syncs[item->replica].reassignment_due || n->syncs[item->replica].is_unmergeable) return false;
     if (is_owners_to_send(n, l, item->replica)) {
-        chase_withdraw(n, l, item->replica);
-        if (head->to > accepted) return false;
+        pull_cancel(n, l, item->replica);
+        if (header->to > accepted) return false;
     }
-    if (head->from > accepted) sync_request_missing(n, l, item->replica);
-    if (head->from > accepted) return false;
-    const bool is_old = head->to <= accepted; /* older entries that were asked for may come with new ones, too */
-    const bool mends = (is_old || head->from < accepted) && chase_mends(n, l, item);
-    if (is_old && !mends) return false;
-    return fork_block_fits(n, l, item);
+    if (header->from > accepted) sync_request_missing(n, l, item->replica);
+    if (header->from > accepted) return false;
+    const bool is_old = header->to <= accepted; /* a repair block may also hold new entries */
+    const bool is_repair = (is_old || header->from < accepted) && pull_accepts_repair(n, l, item);
+    if (is_old && !is_repair) return false;
+    return divergence_block_matches(n, l, item);
 }
 
-/* A list that names this replica and another one here would be read as one with a step (crdt/baselines.h), or not at
- * all. Random ids do not meet like that. */
-static bool is_taken_for_step(const struct node *n, uint32_t replica)
+/* A baseline list that names both this replica and a known one would be misread as provenance (crdt/baselines.h), or
+ * rejected. Random IDs do not collide like that. */
+static bool resembles_provenance(const struct node *n, uint32_t replica)
 {
     const struct id128 *id = replicas_id(n->replicas, replica);
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         const struct id128 *other = replicas_id(n->replicas, i);
-        if (i != n->own && n->syncs[i].accepted == 0) continue; /* hearsay, which anybody can spread */
+        if (i != n->own && n->syncs[i].accepted == 0) continue; /* only a name, which any peer can introduce */
         if (provenance_item_incarnation(other, id) != 0 || provenance_item_incarnation(id, other) != 0) return true;
     }
     return false;
@@ -99,20 +99,20 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         if (!n->failed) link_broken(n, l, what);
         return;
     }
-    if (sync->accepted == 0 && is_taken_for_step(n, item.replica)) {
+    if (sync->accepted == 0 && resembles_provenance(n, item.replica)) {
         link_broken(n, l, "invalid replica ID");
         return;
     }
-    if (!block_is_taken(n, l, &item, sync->accepted)) return;
-    if (item.head.to <= version_collected(replicas_version(n->replicas, item.replica))) return;
+    if (!block_is_accepted(n, l, &item, sync->accepted)) return;
+    if (item.header.to <= version_collected(replicas_version(n->replicas, item.replica))) return;
     item.bytes = horizon_trim_block(n, &item, body);
     n->failed |= history_note_block(n, &item, sync->accepted) != ERR_OK;
     staging_add_block(n, &item);
     if (n->failed) return;
     checkpoint_block_accepted(n, l, item.replica);
     if (item.replica == link_replica(n, l)) l->entries_ms = n->now_ms;
-    if (item.head.from < sync->accepted) gc_note_refetch(n);
-    if (item.head.to > sync->accepted) sync->accepted = item.head.to;
+    if (item.header.from < sync->accepted) gc_note_refetch(n);
+    if (item.header.to > sync->accepted) sync->accepted = item.header.to;
 }
 
 void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body)
@@ -125,36 +125,36 @@ void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body)
     buffer_release(&block);
 }
 
-/* What the peer says of each replica in this digest; whether what it says of this node's own fits. */
-static bool claims_fit(struct node *n, struct peer_link *l, struct bytes body)
+/* Checks each item of the digest against the local history. Returns whether the one for this node's replica matches. */
+static bool check_digest(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct member *member = &n->members.members[l->member];
-    bool whole, own_fits = true;
+    bool is_full, own_matches = true;
     struct reader items;
     struct digest_item item;
-    REQUIRE(digest_read(body, &whole, &items) == ERR_OK);
+    REQUIRE(digest_read(body, &is_full, &items) == ERR_OK);
     while (digest_next(&items, &item)) {
         uint32_t replica = replicas_find(n->replicas, &item.replica);
-        bool fits = fork_claim_fits(n, l, &item, replica);
-        chase_heard(n, replica, item.known);
-        if (fits && replica != n->own) initial_sync_claimed(n, l, replica, item.known);
+        bool matches = divergence_digest_matches(n, l, &item, replica);
+        pull_note_version(n, replica, item.known);
+        if (matches && replica != n->own) initial_sync_note_version(n, l, replica, item.known);
         if (replica != n->own) continue;
-        own_fits = fits;
-        if (fits) member->voted = item.voted;
+        own_matches = matches;
+        if (matches) member->voted = item.voted;
     }
-    return own_fits;
+    return own_matches;
 }
 
-/* Forgets the places of own entries that every member has on disk. Whoever asks for them again is swept. */
+/* Drops the backlog of own entries that every member has on disk. A later request for them needs a full scan. */
 static void forget_confirmed(struct node *n)
 {
-    struct recent *recent = &n->syncs[n->own].recent;
+    struct backlog *backlog = &n->syncs[n->own].backlog;
     uint64_t by_all = UINT64_MAX;
-    if (recent->count <= RECENT_OWN_KEPT) return;
+    if (backlog->count <= BACKLOG_OWN_KEPT) return;
     FOR_EACH_MEMBER (n, m) {
-        if (member_counts(m) && m->confirmed < by_all) by_all = m->confirmed;
+        if (member_is_active(m) && m->confirmed < by_all) by_all = m->confirmed;
     }
-    recent_trim(recent, by_all, RECENT_OWN_KEPT);
+    backlog_trim(backlog, by_all, BACKLOG_OWN_KEPT);
 }
 
 /* The first digest depends on the peer's options, which precede its own digest. */
@@ -173,33 +173,33 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
         return;
     }
     const bool could_carry = relay_can_carry(l);
-    l->options = n->config.tidies ? options : options & ~(uint64_t)OPTION_TIDY;
+    l->options = n->config.gc_enabled ? options : options & ~(uint64_t)OPTION_GC;
     if (!n->config.relays) l->options &= ~(uint64_t)OPTION_RELAY;
-    l->digest.knows_bare = l->options & OPTION_TIDY;
+    l->digest.omits_tombstones = l->options & OPTION_GC;
     n->wake.readiness = true;
     if (!could_carry && relay_can_carry(l)) link_monitor_carrier_added(n);
-    if (l->options & OPTION_TIDY) horizons_send(n, l); /* before the digest confirms entries */
+    if (l->options & OPTION_GC) horizons_send(n, l); /* before the digest confirms entries */
     greet(n, l);
 }
 
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
 {
     greet(n, l);
-    bool first = !l->digest.heard_whole;
-    enum err err = digest_take(&l->digest, n->replicas, body);
+    bool first = !l->digest.received_full;
+    enum err err = digest_receive(&l->digest, n->replicas, body);
     if (err == ERR_NOMEM) n->failed = true;
     if (err == ERR_CORRUPT) link_broken(n, l, "malformed digest");
     if (err == ERR_TOO_LONG) link_broken(n, l, "too many replicas");
     if (err != ERR_OK) return;
     struct member *member = &n->members.members[l->member];
-    const bool fits = claims_fit(n, l, body);
+    const bool matches = check_digest(n, l, body);
     if (first) initial_sync_peer_met(n, l);
     if (first) checkpoint_send(n, l, REPLICA_NONE);
-    if (!fits) {
-        lanes_suspend(l); /* until a split and a new link have settled that */
+    if (!matches) {
+        send_scheduler_suspend(l); /* until a reassignment and a new link resolve it */
         return;
     }
-    struct claim mine = digest_claim(&l->digest, n->own);
+    struct digest_entry mine = digest_lookup(&l->digest, n->own);
     member->confirmed = mine.durable;
     acks_confirmed(n, l);
     forget_confirmed(n);
@@ -207,24 +207,24 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     member_track_lag(member, replicas_version(n->replicas, n->own)->durable, n->now_ms);
     if (!first) return;
     member->checked = true;
-    lanes_serve(n, l, n->own, mine.known);
+    send_scheduler_serve(n, l, n->own, mine.known);
 }
 
-void gossip_wants(struct node *n, struct peer_link *l, struct bytes body)
+void gossip_range_requests(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader items;
-    struct want want;
-    if (wants_read(body, &items) != ERR_OK) {
+    struct range_request request;
+    if (range_requests_read(body, &items) != ERR_OK) {
         link_broken(n, l, "malformed range request");
         return;
     }
-    while (l->stage == LINK_TALKING && want_next(&items, &want)) {
-        if (want_is_options(&want)) take_options(n, l, want.from);
-        uint32_t replica = replicas_find(n->replicas, &want.replica);
+    while (l->stage == LINK_ESTABLISHED && range_request_next(&items, &request)) {
+        if (range_request_is_options(&request)) take_options(n, l, request.from);
+        uint32_t replica = replicas_find(n->replicas, &request.replica);
         if (replica == REPLICA_NONE) continue;
-        if (want.from == WANT_NO_MORE)
-            lanes_withdraw(n, l, replica);
-        else if (fork_want_fits(n, l, &want, replica))
-            lanes_serve(n, l, replica, want.from);
+        if (request.from == RANGE_REQUEST_CANCEL)
+            send_scheduler_cancel(n, l, replica);
+        else if (divergence_request_matches(n, l, &request, replica))
+            send_scheduler_serve(n, l, replica, request.from);
     }
 }

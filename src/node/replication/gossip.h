@@ -5,12 +5,12 @@
 
 #include "node/peers/peer_link.h"
 
-/* Larger entries of peers are refused. A block is cut after the entry that reaches the goal, so whatever came in can go
- * out again in one frame. */
+/* Larger entries from peers are refused. A block ends after the entry that reaches its target size, so every accepted
+ * entry can be forwarded in one frame. */
 #define PEER_ENTRY_BYTES_MAX (FRAME_BODY_BYTES_MAX - (64u << 10))
 
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body);
-void gossip_wants(struct node *n, struct peer_link *l, struct bytes body);
+void gossip_range_requests(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
 

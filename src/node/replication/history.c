@@ -3,53 +3,53 @@
 
 #include "keyspace/replica.h"
 #include "node/context.h"
-#include "node/replication/fresh.h"
+#include "node/replication/frame_cache.h"
 
-#define STEPS_AGAIN_MS 1000u /* that looks at all counters, and who joins hears of many boots */
+#define RESOLVE_AGAIN_MS 1000u /* it visits all counters, and a new node learns many incarnations */
 
 struct history {
-    bool has_changed;      /* an incarnation began or was finalized, so baselines may read differently */
-    uint64_t steps_at_ms;  /* the earliest time to evaluate them again */
-    uint64_t unpledged_to; /* this node's entries up to here may have been sent before its vote */
+    bool has_changed;        /* an incarnation began or was finalized, so baselines may read differently */
+    uint64_t resolve_at_ms;  /* the earliest time to evaluate them again */
+    uint64_t before_vote_to; /* this node's entries up to here may have been sent before its vote */
 };
 
-/* Which boot wrote an accepted block. Up to `noted`, and as far as anything is held, the trail stays as it is: one of
- * the two may not know who wrote that, and a boot that is put in there would seem to have written all the rest too.
- * Beyond that it may name boots of blocks that were accepted and then lost, with the power or in a split: those may
- * have been another history's. */
+/* The history stays unchanged up to `noted` and up to the highest entry held: either side may not know who wrote those,
+ * and an incarnation inserted there would seem to have written all later entries too. Beyond that, the history may name
+ * incarnations of blocks that were accepted and then lost, in a power failure or a reassignment. Those may belong to
+ * another history, and are replaced. */
 enum err history_note_block(struct node *n, const struct incoming *item, uint64_t noted)
 {
-    const struct block_header *head = &item->head;
+    const struct block_header *header = &item->header;
     struct incarnation_history *history = replicas_history(n->replicas, item->replica);
     const uint64_t reach = version_highest_seq(replicas_version(n->replicas, item->replica));
     if (noted < reach) noted = reach;
-    if (head->to <= noted) return ERR_OK;
-    const uint64_t from = head->from > noted ? head->from : noted;
-    if (incarnations_conflict(history, from, head->to, head->incarnation_id)) {
+    if (header->to <= noted) return ERR_OK;
+    const uint64_t from = header->from > noted ? header->from : noted;
+    if (incarnations_conflict(history, from, header->to, header->incarnation_id)) {
         incarnations_truncate(history, from);
         n->history->has_changed = true;
     }
-    if (history->count > 0 && incarnations_writer_at(history, from + 1) == head->incarnation_id) return ERR_OK;
+    if (history->count > 0 && incarnations_writer_at(history, from + 1) == header->incarnation_id) return ERR_OK;
     if (history->count > 0 && history->incarnations[history->count - 1].start > from) return ERR_OK;
     n->history->has_changed = true;
-    const bool goes_on =
-        history->count > 0 && from > 0 && incarnations_writer_at(history, from) == head->incarnation_id;
-    if (!goes_on) return incarnations_extend(history, from, head->incarnation_id);
-    incarnations_truncate(history, from); /* the last one began on a copy of that boot's disk, and wrote nothing */
+    const bool continues =
+        history->count > 0 && from > 0 && incarnations_writer_at(history, from) == header->incarnation_id;
+    if (!continues) return incarnations_extend(history, from, header->incarnation_id);
+    incarnations_truncate(history, from); /* the last one began on a copy of this one's disk, and wrote nothing */
     return ERR_OK;
 }
 
 void history_start(struct node *n)
 {
     n->history->has_changed = true;
-    n->failed |= incarnations_extend(replicas_history(n->replicas, n->own), n->own_seq, n->nonce) != ERR_OK;
+    n->failed |= incarnations_extend(replicas_history(n->replicas, n->own), n->own_seq, n->incarnation_id) != ERR_OK;
 }
 
 void history_restart(struct node *n)
 {
     struct incarnation_history *history = replicas_history(n->replicas, n->own);
     *n->history = (struct history){ .has_changed = true };
-    if (history->count == 0 && incarnations_extend(history, 0, n->nonce) != ERR_OK) n->failed = true;
+    if (history->count == 0 && incarnations_extend(history, 0, n->incarnation_id) != ERR_OK) n->failed = true;
 }
 
 void history_finalize(struct node *n, uint32_t replica, uint64_t finalized)
@@ -57,23 +57,23 @@ void history_finalize(struct node *n, uint32_t replica, uint64_t finalized)
     struct incarnation_history *history = replicas_history(n->replicas, replica);
     if (finalized <= history->finalized) return;
     incarnations_set_finalized(history, finalized);
-    /* At recovery a snapshot's entries are newer than the trails so far, and a split may yet need what is before them:
-     * what is of no use goes once all has been read (identity.c). */
+    /* During recovery, a snapshot's entries are newer than the histories read so far, and a later reassignment may need
+     * their before-images. So pruning waits until the end (identity.c). */
     if (n->started) keyspace_prune_before_images(n->keyspace, replica);
     n->history->has_changed = true;
 }
 
 void history_step(struct node *n)
 {
-    if (!n->history->has_changed || n->now_ms < n->history->steps_at_ms) return;
+    if (!n->history->has_changed || n->now_ms < n->history->resolve_at_ms) return;
     node_fail(n, keyspace_resolve_provenance(n->keyspace));
     n->history->has_changed = false;
-    n->history->steps_at_ms = n->now_ms + STEPS_AGAIN_MS;
+    n->history->resolve_at_ms = n->now_ms + RESOLVE_AGAIN_MS;
 }
 
 uint64_t history_version(const struct node *n)
 {
-    return n->history->steps_at_ms;
+    return n->history->resolve_at_ms;
 }
 
 bool history_is_changing(const struct node *n)
@@ -87,13 +87,13 @@ void history_vote(struct node *n, uint32_t replica, uint64_t voted, uint64_t fin
 {
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
     struct replica_sync *sync = sync_of(n, replica);
-    if (!sync || sync->split_due) return;
+    if (!sync || sync->reassignment_due) return;
     if (voted <= history->voted && finalized <= history->finalized) return;
     if (voted <= sync->vote.voted && finalized <= sync->vote.finalized) return;
     if (voted > sync->vote.voted) sync->vote.voted = voted;
     if (finalized > sync->vote.finalized) sync->vote.finalized = finalized;
     sync->vote.append = 0;
-    staging_request(n, RECORD_PLEDGES);
+    staging_request(n, RECORD_VOTES);
 }
 
 void history_write_votes(struct node *n, uint64_t append, struct buffer *out)
@@ -108,12 +108,12 @@ void history_write_votes(struct node *n, uint64_t append, struct buffer *out)
     }
 }
 
-/* All are asked to pledge by the owner, and each answers to the owner alone: a cluster that starts as a whole would
- * else send n^3 digests. Whoever has no link with the owner hears of it in a round of gossip. */
-static void tell_pledge(struct node *n, uint32_t replica)
+/* The owner asks all members to vote, and each replies only to the owner. Otherwise a cluster that starts at once would
+ * send n^3 digests. A member without a link to the owner learns of the vote by gossip. */
+static void send_vote(struct node *n, uint32_t replica)
 {
     FOR_EACH_PEER (n, l) {
-        if (!l->digest.told_whole) continue;
+        if (!l->digest.sent_full) continue;
         if (replica == n->own) sync_send_digest(n, l, replica);
         if (replica == link_replica(n, l)) sync_confirm_soon(l);
     }
@@ -125,13 +125,13 @@ void history_synced(struct node *n, uint64_t append)
         struct replica_sync *sync = &n->syncs[i];
         if (sync->vote.append == 0 || sync->vote.append > append) continue;
         struct incarnation_history *history = replicas_history(n->replicas, i);
-        if (i == n->own && history->voted <= n->boot_start) n->history->unpledged_to = n->own_seq;
+        if (i == n->own && history->voted <= n->incarnation_start) n->history->before_vote_to = n->own_seq;
         incarnations_set_voted(history, sync->vote.voted);
         history_finalize(n, i, sync->vote.finalized);
         incarnations_set_durable(history, sync->vote.finalized, sync->vote.voted);
         sync->vote.append = sync->vote.voted = sync->vote.finalized = 0;
-        if (i == n->own) fresh_clear(n->fresh); /* their heads were written before */
-        tell_pledge(n, i);
+        if (i == n->own) frame_cache_clear(n->frame_cache); /* their headers have the old votes */
+        send_vote(n, i);
     }
 }
 
@@ -145,7 +145,7 @@ struct incarnation_history history_own_with_vote(const struct node *n)
 
 bool history_wrote_before_vote(const struct node *n)
 {
-    return n->history->unpledged_to > n->boot_start;
+    return n->history->before_vote_to > n->incarnation_start;
 }
 
 const struct node_part history_part = { .size = sizeof(struct history) };

@@ -20,7 +20,7 @@ MUST_USE enum err history_note_block(struct node *n, const struct incoming *item
 void history_start(struct node *n);
 /* The running incarnation continues under a new replica ID. */
 void history_restart(struct node *n);
-/* Finalizes the incarnations that begin below `firm`, and frees their before-images. */
+/* Finalizes the incarnations that begin below `finalized`, and frees their before-images. */
 void history_finalize(struct node *n, uint32_t replica, uint64_t finalized);
 /* After a change, evaluates the baselines of all counters again; at most once a second. */
 void history_step(struct node *n);

@@ -105,7 +105,7 @@ static void ask(struct node *n, struct peer_link *l)
     region_check_distance(n, l);
 }
 
-/* The reply may be queued behind arriving entries, or need a new link. Not for ever: it may never come. */
+/* The reply may be queued behind arriving entries, or need a new link. The wait is bounded, since it may never come. */
 static bool is_overdue(const struct node *n, const struct member *m, const struct peer_link *l)
 {
     const uint32_t timeout_ms = n->config.barrier_timeout_ms;

@@ -108,8 +108,8 @@ static void mark_durable(struct node *n, const struct queued_blocks *queued)
     for (uint32_t i = 0; i < queued->blocks.count; i++) {
         const struct incoming *item = &queued->blocks.items[i];
         const uint64_t known = replicas_version(n->replicas, item->replica)->known;
-        replicas_raise_durable(n->replicas, item->replica, item->head.to < known ? item->head.to : known);
-        if (!item->claims) replicas_note_filling(n->replicas, item->replica, true);
+        replicas_raise_durable(n->replicas, item->replica, item->header.to < known ? item->header.to : known);
+        if (!item->raised_known) replicas_note_filling(n->replicas, item->replica, true);
     }
     for (uint32_t i = 0; i < queued->blocks.count; i++) apply_synced(n, &queued->blocks.items[i]);
     if (queued->blocks.discards.len > 0) discards_synced(n, queued->append);

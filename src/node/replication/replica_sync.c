@@ -4,13 +4,13 @@
 #include "base/force.h"
 #include "node/context.h"
 
-#define WANT_AGAIN_MS 250u
+#define REQUEST_AGAIN_MS 250u
 
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
-    *sync = (struct replica_sync){ .accepted = known->known };
-    recent_init(&sync->recent, replica == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known->known);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    *sync = (struct replica_sync){ .accepted = version->known };
+    backlog_init(&sync->backlog, replica == n->own ? BACKLOG_OWN_BASE : BACKLOG_PEER_MAX, version->known);
 }
 
 struct replica_sync *sync_of(struct node *n, uint32_t replica)
@@ -32,38 +32,38 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
 
 void sync_release_all(struct node *n)
 {
-    for (uint32_t i = 0; i < n->syncs_count; i++) recent_release(&n->syncs[i].recent);
+    for (uint32_t i = 0; i < n->syncs_count; i++) backlog_release(&n->syncs[i].backlog);
     mem_free(n->syncs);
 }
 
 struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t above)
 {
     struct replica_sync *sync = sync_of(n, replica);
-    if (!sync || sync->claimed <= above) return NULL;
+    if (!sync || sync->reported <= above) return NULL;
     struct peer_link *best = NULL;
     uint64_t best_known = above;
     uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[(start + i) % n->links_count];
-        if (l->stage != LINK_TALKING) continue;
-        struct claim claim = digest_claim(&l->digest, replica);
-        if (claim.gone || claim.known <= best_known) continue;
+        if (l->stage != LINK_ESTABLISHED) continue;
+        struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (peer.has_reassigned || peer.known <= best_known) continue;
         best = l;
-        best_known = claim.known;
+        best_known = peer.known;
     }
-    sync->claimed = best_known;
+    sync->reported = best_known;
     return best;
 }
 
 void sync_send_options(struct node *n, struct peer_link *l)
 {
-    const bool is_on_probation = l->stage == LINK_TALKING && !link_is_present(n, l);
+    const bool is_on_probation = l->stage == LINK_ESTABLISHED && !link_is_present(n, l);
     struct buffer body = { 0 };
-    options_put(&body, OPTION_FORMAT_4 | (n->config.tidies ? OPTION_TIDY : 0) | (n->config.relays ? OPTION_RELAY : 0) |
-                           (n->leave != LEAVE_NONE ? OPTION_LEAVING : 0) |
+    options_put(&body, OPTION_FORMAT_4 | (n->config.gc_enabled ? OPTION_GC : 0) |
+                           (n->config.relays ? OPTION_RELAY : 0) | (n->leave != LEAVE_NONE ? OPTION_LEAVING : 0) |
                            (n->config.is_diskless ? OPTION_DISKLESS : 0) |
                            (sharing_is_enabled(n) ? OPTION_SCRIPTS : 0) | (is_on_probation ? OPTION_PROBATION : 0));
-    node_send_body(n, l, FRAME_WANT, &body);
+    node_send_body(n, l, FRAME_RANGE_REQUEST, &body);
 }
 
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
@@ -72,9 +72,9 @@ void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
     uint32_t count;
     l->confirm.is_due = false;
     if (!l->is_greeted) return;
-    bool whole = !l->digest.told_whole;
-    enum err err = digest_tell(&l->digest, n->replicas, only, &body, &count);
-    if (err == ERR_OK && (whole || count > 0))
+    bool is_full = !l->digest.sent_full;
+    enum err err = digest_write_changes(&l->digest, n->replicas, only, &body, &count);
+    if (err == ERR_OK && (is_full || count > 0))
         node_send_body(n, l, FRAME_DIGEST, &body);
     else
         buffer_release(&body);
@@ -82,32 +82,33 @@ void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
     l->confirm.sent_ms = n->now_ms;
 }
 
-void sync_send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce)
+void sync_send_range_request(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from,
+                             uint64_t incarnation_id)
 {
     struct buffer body = { 0 };
-    want_put(&body, &(struct want){ *replicas_id(n->replicas, replica), from, nonce });
-    node_send_body(n, l, FRAME_WANT, &body);
+    range_request_put(&body, &(struct range_request){ *replicas_id(n->replicas, replica), from, incarnation_id });
+    node_send_body(n, l, FRAME_RANGE_REQUEST, &body);
 }
 
 void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    const struct peer_link *asked = link_find(n, sync->want.link);
-    const bool is_lost = !asked || asked->stage != LINK_TALKING;
-    bool again = is_lost || n->now_ms - sync->want.at_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
-    if (sync->want.accepted == sync->accepted && sync->want.at_ms > 0 && !again) return;
-    sync_send_want(n, l, replica, sync->accepted,
-                   incarnations_writer_at(replicas_history(n->replicas, replica), sync->accepted));
-    sync->want.at_ms = n->now_ms;
-    sync->want.link = l->id;
-    sync->want.accepted = sync->accepted;
+    const struct peer_link *asked = link_find(n, sync->request.link);
+    const bool is_lost = !asked || asked->stage != LINK_ESTABLISHED;
+    bool again = is_lost || n->now_ms - sync->request.at_ms >= REQUEST_AGAIN_MS || FORCE(WANT_AGAIN);
+    if (sync->request.accepted == sync->accepted && sync->request.at_ms > 0 && !again) return;
+    sync_send_range_request(n, l, replica, sync->accepted,
+                            incarnations_writer_at(replicas_history(n->replicas, replica), sync->accepted));
+    sync->request.at_ms = n->now_ms;
+    sync->request.link = l->id;
+    sync->request.accepted = sync->accepted;
 }
 
 void sync_send_end(struct node *n, struct peer_link *l, uint32_t replica)
 {
     const bool was_due = l->confirm.is_due;
-    if (replica < l->digest.count) l->digest.claims[replica].told_known = 0;
+    if (replica < l->digest.count) l->digest.entries[replica].sent_known = 0;
     sync_send_digest(n, l, replica);
     l->confirm.is_due = was_due;
 }
@@ -122,12 +123,12 @@ void sync_confirm_soon(struct peer_link *l)
 void sync_confirm_durable(struct node *n)
 {
     FOR_EACH_PEER (n, l) {
-        if (l->confirm.is_due || !l->digest.told_whole) continue;
+        if (l->confirm.is_due || !l->digest.sent_full) continue;
         uint32_t replica = link_replica(n, l);
         if (replica == REPLICA_NONE) continue;
-        const struct replica_version *known = replicas_version(n->replicas, replica);
-        struct claim claim = digest_claim(&l->digest, replica);
-        if (known->durable > claim.told_durable) l->confirm.is_due = true;
+        const struct replica_version *version = replicas_version(n->replicas, replica);
+        struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (version->durable > peer.sent_durable) l->confirm.is_due = true;
     }
 }
 
@@ -141,7 +142,7 @@ void sync_confirm_step(struct node *n, struct peer_link *l)
 {
     if (!l->confirm.is_due) return;
     uint32_t replica = l->confirm.wanted_to > 0 ? link_replica(n, l) : REPLICA_NONE;
-    bool is_asked = replica != REPLICA_NONE && digest_claim(&l->digest, replica).told_durable < l->confirm.wanted_to;
+    bool is_asked = replica != REPLICA_NONE && digest_lookup(&l->digest, replica).sent_durable < l->confirm.wanted_to;
     if (is_asked || n->now_ms - l->confirm.sent_ms >= CONFIRM_MS) sync_send_digest(n, l, link_replica(n, l));
 }
 

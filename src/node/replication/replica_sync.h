@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_sync: what a node keeps of a replica beside what it knows (crdt/replicas.h): what is on its way, what was
- * asked for, what is to be settled. Private to src/node. */
+/* replica_sync: the replication state of each replica besides its version (crdt/replicas.h): blocks in flight, open
+ * requests and pending votes. Private to src/node. */
 #ifndef QUIPU_NODE_REPLICA_SYNC_H
 #define QUIPU_NODE_REPLICA_SYNC_H
 
-#include "cluster/recent.h"
+#include "cluster/backlog.h"
 #include "node/gc/checkpoint.h"
 #include "node/peers/initial_sync.h"
 #include "node/replication/catch_up.h"
-#include "node/replication/chase.h"
 #include "node/replication/history.h"
+#include "node/replication/pull.h"
 
-#define RECENT_OWN_MAX (1u << 20)
-#define RECENT_OWN_BASE (1u << 18) /* 4 MB, allowed however few the counters are: see limit_places in commit.c */
-#define RECENT_OWN_KEPT (1u << 15) /* also when all members have confirmed them */
-#define RECENT_PEER_MAX (1u << 16)
+#define BACKLOG_OWN_MAX (1u << 20)
+#define BACKLOG_OWN_BASE (1u << 18) /* 4 MB, allowed at any keyspace size: see limit_backlog in commit.c */
+#define BACKLOG_OWN_KEPT (1u << 15) /* also when all members have confirmed them */
+#define BACKLOG_PEER_MAX (1u << 16)
 #define CONFIRM_MS 50u /* the least time between confirmations that a peer has not asked for */
 
 /* The last request for a replica. */
-struct want_sent {
+struct sent_request {
     link_id link;
     uint64_t at_ms, accepted;
 };
@@ -26,28 +26,28 @@ struct want_sent {
 /* Each group names its writers, as in struct node (context.h). */
 struct replica_sync {
     /* Written by gossip.c, identity.c, salvage.c. */
-    uint64_t accepted; /* as known, with blocks that wait for the journal */
+    uint64_t accepted; /* `known`, plus the blocks that wait for the journal */
 
-    /* Written by chase.c, replica_sync.c. */
-    uint64_t claimed; /* no peer that is linked claims more */
-    link_id mending;  /* over which older entries are taken in as well */
+    /* Written by pull.c, replica_sync.c. */
+    uint64_t reported;   /* no connected peer reports a higher version */
+    link_id repair_link; /* old entries are accepted on this link; 0: none */
 
-    /* Written by fork.c. */
-    bool split_due; /* it is to be split at `fork`; nothing of it is taken in until then */
-    uint64_t fork;
-    bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
+    /* Written by divergence.c. */
+    bool reassignment_due; /* after seq `divergence`; no block is accepted until then */
+    uint64_t divergence;
+    bool is_unmergeable; /* its incarnation is finalized here under another replica; no block is accepted */
 
     /* Written by any part. */
-    struct recent recent;
+    struct backlog backlog;
 
-    /* Written by checkpoint.c, chase.c, discards.c. */
+    /* Written by checkpoint.c, pull.c, discards.c. */
     uint64_t discards_append; /* removes entries and is not synced yet; 0: none */
     bool lacks_entries;       /* the fingerprint differs from the owner's, and not because of collected entries */
     struct waiting_checkpoint waiting[2]; /* the oldest and the newest */
 
     /* Private to the part that declares the type. */
-    struct want_sent want;
-    struct chase_replica chase;
+    struct sent_request request;
+    struct pull_replica pull;
     struct relay_wait relay;
     struct pending_vote vote;
     struct sync_target initial;
@@ -60,20 +60,21 @@ struct confirm_link {
     uint64_t wanted_to; /* the peer waits for a confirmation up to this seq */
 };
 
-/* As for a replica of which nothing is under way. */
+/* Initializes the state of a replica with nothing in flight. */
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);
 /* NULL: no memory, `failed` is set. */
 struct replica_sync *sync_of(struct node *n, uint32_t replica);
 
 void sync_release_all(struct node *n);
 
-/* The established link whose peer claims most of the replica, if that is more than `above`; ties by chance. */
+/* The established link with the highest version of the replica, if that is above `above`. Ties are broken at random. */
 struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t above);
 /* Tells the peer which OPTION_* apply. */
 void sync_send_options(struct node *n, struct peer_link *l);
-/* Sends the claims that changed since the last digest: for one replica, or for all if `only` is REPLICA_NONE. */
+/* Sends the versions that changed since the last digest: of one replica, or of all if `only` is REPLICA_NONE. */
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only);
-void sync_send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce);
+void sync_send_range_request(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from,
+                             uint64_t incarnation_id);
 /* Requests the entries after `accepted`, unless the same request has just been sent. */
 void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica);
 /* Sends the replica's digest item even if it is unchanged, to mark the end of a transfer. */

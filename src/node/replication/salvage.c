@@ -5,46 +5,46 @@
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/replication/apply.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 #include "node/rotation.h"
 
-/* What a hole in the journal leaves to do, while the node recovers. */
+/* The state of recovery from a corrupt journal. */
 struct salvage {
     bool is_damaged;
-    uint64_t holes;    /* told of */
-    uint32_t guessed;  /* replicas, by (6) */
-    char where[104];   /* the first hole */
-    bool own_is_whole; /* nothing of the last own replica can be missing */
+    uint64_t corrupt_ranges; /* reported so far */
+    uint32_t guessed;        /* replicas under rule (6) */
+    char where[104];         /* the first corrupt range */
+    bool own_is_intact;      /* nothing of the last own replica can be missing */
     uint32_t replica_before;
     uint32_t *former; /* replicas that were this node's own */
     uint32_t former_count, former_cap;
 };
 
-bool salvage_is_damaged(const struct node *n)
+bool salvage_is_corrupt(const struct node *n)
 {
     return n->salvage->is_damaged;
 }
 
 bool salvage_is_intact(const struct node *n, uint32_t replica)
 {
-    return !n->salvage->is_damaged || (replica == n->own && n->salvage->own_is_whole);
+    return !n->salvage->is_damaged || (replica == n->own && n->salvage->own_is_intact);
 }
 
 void salvage_note_vector(struct node *n)
 {
-    n->salvage->own_is_whole = false;
+    n->salvage->own_is_intact = false;
 }
 
-void salvage_hole(struct node *n, struct bytes where)
+void salvage_corrupt_range(struct node *n, struct bytes where)
 {
     struct salvage *s = n->salvage;
-    if (where.len > 0 && s->holes++ == 0) {
+    if (where.len > 0 && s->corrupt_ranges++ == 0) {
         size_t len = where.len < sizeof s->where ? where.len : sizeof s->where - 1;
         memcpy(s->where, where.ptr, len);
         s->where[len] = '\0';
     }
     s->is_damaged = true;
-    s->own_is_whole = false;
+    s->own_is_intact = false;
 }
 
 static bool was_own(const struct node *n, uint32_t replica)
@@ -66,36 +66,36 @@ enum err salvage_note_own(struct node *n, uint32_t replica)
     return ERR_OK;
 }
 
-void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq)
+void salvage_note_incarnation(struct node *n, const struct id128 *replica, uint64_t seq)
 {
     if (n->own == REPLICA_NONE || !id128_equal(replica, replicas_id(n->replicas, n->own))) return;
-    if (seq <= replicas_version(n->replicas, n->own)->known) n->salvage->own_is_whole = true;
+    if (seq <= replicas_version(n->replicas, n->own)->known) n->salvage->own_is_intact = true;
 }
 
 /* --- While the journal is read --- */
 
-/* If the replica was split off another, and that was not replayed, its record was in the hole: it is split now. */
-enum err salvage_meet(struct node *n, uint32_t replica)
+/* If the replica comes from a reassignment that was not replayed, that record was lost, so reassign now. */
+enum err salvage_prepare_replica(struct node *n, uint32_t replica)
 {
-    const struct incarnation *boot;
+    const struct incarnation *incarnation;
     if (version_highest_seq(replicas_version(n->replicas, replica)) > 0) return ERR_OK;
-    const uint32_t whole = fork_whole_of(n, replica, &boot);
-    if (whole == REPLICA_NONE) return ERR_OK;
-    if (whole == n->own) n->salvage->own_is_whole = false;
-    const enum err err = fork_split(n, whole, boot->start, 0);
+    const uint32_t origin = divergence_origin_of(n, replica, &incarnation);
+    if (origin == REPLICA_NONE) return ERR_OK;
+    if (origin == n->own) n->salvage->own_is_intact = false;
+    const enum err err = divergence_reassign(n, origin, incarnation->start, 0);
     return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
 }
 
-/* Whether the trail says who wrote everything up to the block's beginning, and that is the block's own history. */
-static bool is_traced(const struct incarnation_history *history, uint64_t reach, const struct block_header *head)
+/* Whether the history covers everything up to the block's start, and matches the block. */
+static bool is_traced(const struct incarnation_history *history, uint64_t reach, const struct block_header *header)
 {
-    if (head->from <= reach) return block_matches_history(head, history, head->to < reach ? head->to : reach);
+    if (header->from <= reach) return block_matches_history(header, history, header->to < reach ? header->to : reach);
     const struct incarnation *last = history->count > 0 ? &history->incarnations[history->count - 1] : NULL;
-    return last && last->start < head->from && last->id == head->prev_incarnation_id;
+    return last && last->start < header->from && last->id == header->prev_incarnation_id;
 }
 
-/* (6), unless the trail is still to come: nobody knows who wrote from `reach` on. */
-static enum err trail_guess(struct incarnation_history *history, uint64_t reach)
+/* Rule (6), unless a history record follows: the writer of the entries after `reach` is unknown. */
+static enum err guess_history(struct incarnation_history *history, uint64_t reach)
 {
     history->is_guessed = true;
     return history->count > 0 && history->incarnations[history->count - 1].start > reach
@@ -105,52 +105,53 @@ static enum err trail_guess(struct incarnation_history *history, uint64_t reach)
 
 enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 {
-    const struct block_header *head = &item->head;
-    if (head->kind != BLOCK_DELTA) return apply_block(n, item);
-    enum err err = salvage_meet(n, item->replica);
+    const struct block_header *header = &item->header;
+    if (header->kind != BLOCK_DELTA) return apply_block(n, item);
+    enum err err = salvage_prepare_replica(n, item->replica);
     if (err != ERR_OK) return err;
     struct incarnation_history *history = replicas_history(n->replicas, item->replica);
     const uint64_t reach = version_highest_seq(replicas_version(n->replicas, item->replica));
-    if (!is_traced(history, reach, head)) {
-        if (kind != RECORD_OWN || head->from <= reach) /* some peer had it */
+    if (!is_traced(history, reach, header)) {
+        if (kind != RECORD_OWN || header->from <= reach) /* a peer has it */
             return block_check(bytes_of(item->bytes->ptr, item->bytes->len));
-        err = trail_guess(history, reach);
+        err = guess_history(history, reach);
     }
     return err == ERR_OK ? apply_salvaged(n, item) : err;
 }
 
-/* --- When it was read --- */
+/* --- After the last record --- */
 
-/* (2), by what the journal says last: the owner may have left since. */
+/* Rule (2), by the latest member list, since the owner may have left. */
 static bool is_another_members(const struct node *n, uint32_t replica)
 {
     FOR_EACH_MEMBER (n, m) {
-        if (member_counts(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
+        if (member_is_active(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
             return !was_own(n, replica);
     }
     return false;
 }
 
-/* A snapshot can hold entries that are newer than its trails. Own ones stay: the boot that made it wrote them. Others
- * go: a peer has them. But a replica without any trail may be a former own one whose records were destroyed; that takes
- * several holes, or one that took the members too. */
+/* A snapshot can hold entries that are newer than its histories. Own entries stay, since the incarnation that took the
+ * snapshot wrote them. Others are dropped, since a peer has them. But a replica without any history may be a former own
+ * one whose records were destroyed; that takes several corrupt ranges, or one that included the member list. */
 static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
     struct node *n = context;
     if (seq <= version_highest_seq(replicas_version(n->replicas, replica))) return true;
-    const bool may_be_lost = n->salvage->holes > 1 || !membership_has_members(&n->members);
+    const bool may_be_lost = n->salvage->corrupt_ranges > 1 || !membership_has_members(&n->members);
     const bool is_untraced = may_be_lost && replicas_history(n->replicas, replica)->count == 0;
     if (!was_own(n, replica) && (!is_untraced || is_another_members(n, replica))) return false;
     replicas_set_unclaimed(n->replicas, replica, seq);
     return true;
 }
 
-/* (6): makes the unknown boot firm, and the next, whose beginning is unknown too: neither can be split off. */
-static enum err trail_settle(struct node *n, uint32_t replica)
+/* Rule (6): finalizes the unknown incarnation and the next, whose start is unknown too, so that neither is
+ * reassigned. */
+static enum err finalize_guessed(struct node *n, uint32_t replica)
 {
     struct incarnation_history *history = replicas_history(n->replicas, replica);
     const bool is_missing = history->count == 0 && replicas_version(n->replicas, replica)->unclaimed > 0;
-    const enum err err = is_missing ? trail_guess(history, 0) : ERR_OK;
+    const enum err err = is_missing ? guess_history(history, 0) : ERR_OK;
     if (err != ERR_OK || !history->is_guessed) return err;
     n->salvage->guessed++;
     for (uint32_t i = 0; i < history->count; i++) {
@@ -163,9 +164,9 @@ static enum err trail_settle(struct node *n, uint32_t replica)
 /* (3) */
 static enum err choose_own(struct node *n)
 {
-    const struct replica_version *known = n->own != REPLICA_NONE ? replicas_version(n->replicas, n->own) : NULL;
+    const struct replica_version *version = n->own != REPLICA_NONE ? replicas_version(n->replicas, n->own) : NULL;
     n->salvage->replica_before = n->own;
-    if (known && n->salvage->own_is_whole && known->unclaimed <= known->known) return ERR_OK;
+    if (version && n->salvage->own_is_intact && version->unclaimed <= version->known) return ERR_OK;
     return rotation_take_new_id(n);
 }
 
@@ -178,7 +179,7 @@ enum err salvage_finish(struct node *n)
         incarnations_truncate(replicas_history(n->replicas, i), replicas_version(n->replicas, i)->known);
     }
     enum err err = keyspace_drop(n->keyspace, stays, n);
-    for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) err = trail_settle(n, i);
+    for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) err = finalize_guessed(n, i);
     return err == ERR_OK ? choose_own(n) : err;
 }
 
@@ -193,17 +194,17 @@ void salvage_notice(struct node *n)
     buffer_printf(&text, "%s; replica ID changed from %s to %s", s->where, before, now);
     buffer_u8(&text, 0);
     if (buffer_end(&text) == ERR_OK)
-        node_notice(n, NOTICE_DAMAGED, n->name, s->holes, (const char *)text.ptr);
+        node_notice(n, NOTICE_DAMAGED, n->name, s->corrupt_ranges, (const char *)text.ptr);
     else
         n->failed = true;
     buffer_release(&text);
     if (s->guessed > 0) node_notice(n, NOTICE_GUESSED, n->name, s->guessed, "");
-    stats_add(n->stats, STAT_journal_holes, s->holes);
+    stats_add(n->stats, STAT_journal_holes, s->corrupt_ranges);
 }
 
-/* --- When the peers were heard --- */
+/* --- After the peers have answered --- */
 
-/* One delta for each boot, as they come from anybody. */
+/* One delta per incarnation, as a peer would send them. */
 void salvage_claim(struct node *n, uint32_t replica)
 {
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
@@ -212,20 +213,20 @@ void salvage_claim(struct node *n, uint32_t replica)
     while (sync->accepted < unclaimed && !n->failed) {
         const uint64_t end = incarnations_end_after(history, sync->accepted);
         struct incoming item = { .replica = replica,
-                                 .head = { .kind = BLOCK_DELTA,
-                                           .replica = *replicas_id(n->replicas, replica),
-                                           .incarnation_id = incarnations_writer_at(history, sync->accepted + 1),
-                                           .prev_incarnation_id = incarnations_writer_at(history, sync->accepted),
-                                           .from = sync->accepted,
-                                           .to = end < unclaimed ? end : unclaimed } };
+                                 .header = { .kind = BLOCK_DELTA,
+                                             .replica = *replicas_id(n->replicas, replica),
+                                             .incarnation_id = incarnations_writer_at(history, sync->accepted + 1),
+                                             .prev_incarnation_id = incarnations_writer_at(history, sync->accepted),
+                                             .from = sync->accepted,
+                                             .to = end < unclaimed ? end : unclaimed } };
         struct buffer out = { 0 };
         struct block_writer block;
-        block_begin(&block, &out, &item.head);
-        block_end(&block, item.head.to);
+        block_begin(&block, &out, &item.header);
+        block_end(&block, item.header.to);
         item.bytes = buffer_end(&out) == ERR_OK ? shared_copy(buffer_view(&out)) : NULL;
         staging_add_block(n, &item);
         buffer_release(&out);
-        sync->accepted = item.head.to;
+        sync->accepted = item.header.to;
     }
 }
 

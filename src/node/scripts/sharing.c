@@ -4,7 +4,7 @@
 #include "node/context.h"
 #include "node/scripts/cache.h"
 
-#define STARTUP_MS 3000u /* for this long, orders also wait for peers that have not connected yet */
+#define STARTUP_MS 3000u /* for this long, requests also wait for unconnected peers */
 
 struct waiter {
     uint64_t ticket, round, deadline_ms;
@@ -13,7 +13,7 @@ struct waiter {
 struct sharing {
     struct script_cache *cache; /* NULL: this node takes no part */
     uint64_t round;
-    struct buffer waiters; /* orders, oldest first */
+    struct buffer waiters; /* admin requests, oldest first */
 };
 
 void node_share_scripts(struct node *n, struct script_cache *cache)
@@ -29,7 +29,7 @@ bool sharing_is_enabled(const struct node *n)
 
 static bool shares(const struct node *n, const struct peer_link *l)
 {
-    return n->sharing->cache && l->stage == LINK_TALKING && l->options & OPTION_SCRIPTS;
+    return n->sharing->cache && l->stage == LINK_ESTABLISHED && l->options & OPTION_SCRIPTS;
 }
 
 static void send_round(struct node *n, struct peer_link *l, enum script_message message, uint64_t round)
@@ -106,13 +106,13 @@ void sharing_receive(struct node *n, struct peer_link *l, struct bytes body)
     if (!n->sharing->cache || !receive(n, &l->scripts, &r)) link_broken(n, l, "malformed script message");
 }
 
-void sharing_order(struct node *n, const struct event *event)
+void sharing_request(struct node *n, const struct event *event)
 {
-    const struct waiter waiter = { event->as.order.ticket, ++n->sharing->round,
+    const struct waiter waiter = { event->as.admin.ticket, ++n->sharing->round,
                                    n->now_ms + n->config.barrier_timeout_ms };
     buffer_bytes(&n->sharing->waiters, bytes_of(&waiter, sizeof waiter));
     node_fail(n, buffer_end(&n->sharing->waiters));
-    if (event->as.order.kind != ORDER_FLUSH_SCRIPTS) return;
+    if (event->as.admin.kind != ADMIN_FLUSH_SCRIPTS) return;
     FOR_EACH_LINK (n, l) {
         if (shares(n, l)) send_round(n, l, SCRIPTS_FLUSH, waiter.round);
     }
@@ -122,9 +122,9 @@ static bool has_ended(struct node *n, const struct waiter *waiter)
 {
     const bool is_overdue = n->stopping || n->now_ms >= waiter->deadline_ms;
     const bool is_starting = n->now_ms - n->started_ms < STARTUP_MS;
-    bool waits = is_starting && (!n->ready || membership_is_somebody_away(&n->members));
+    bool waits = is_starting && (!n->ready || membership_has_unlinked(&n->members));
     FOR_EACH_LINK (n, l) {
-        waits |= is_starting && l->stage == LINK_TALKING && !l->digest.heard_whole; /* its options are unknown */
+        waits |= is_starting && l->stage == LINK_ESTABLISHED && !l->digest.received_full; /* its options are unknown */
         if (!shares(n, l) || l->scripts.is_late || l->scripts.replied >= waiter->round) continue;
         l->scripts.is_late = is_overdue;
         waits = true;
@@ -138,7 +138,7 @@ void sharing_step(struct node *n)
     size_t done = 0;
     for (struct waiter waiter; done < waiters->len; done += sizeof waiter) {
         memcpy(&waiter, waiters->ptr + done, sizeof waiter);
-        if (!has_ended(n, &waiter) || !node_answer_order(n, waiter.ticket, ORDER_RESULT_DONE)) break;
+        if (!has_ended(n, &waiter) || !node_admin_reply(n, waiter.ticket, ADMIN_RESULT_DONE)) break;
     }
     if (done > 0) buffer_drop(waiters, done);
 }

@@ -3,8 +3,8 @@
  * can send SCRIPT LOAD to one node and EVALSHA to another. Private to src/node.
  *
  * In an exchange, a node sends the scripts that it has not yet sent on a link, then a REQUEST. The peer does the same
- * and ends with a REPLY. Every new link starts with one exchange. An order starts one on all links, and is done when
- * the peers have replied, or after the barrier timeout. A late peer is not awaited again until it replies. */
+ * and ends with a REPLY. Every new link starts with one exchange. An admin request starts one on all links, and is done
+ * when the peers have replied, or after the barrier timeout. A late peer is not awaited again until it replies. */
 #ifndef QUIPU_NODE_SCRIPTS_SHARING_H
 #define QUIPU_NODE_SCRIPTS_SHARING_H
 
@@ -21,12 +21,12 @@ struct script_link {
 };
 
 bool sharing_is_enabled(const struct node *n);
-void sharing_order(struct node *n, const struct event *event);
+void sharing_request(struct node *n, const struct event *event);
 void sharing_receive(struct node *n, struct peer_link *l, struct bytes body);
 void sharing_send(struct node *n, struct peer_link *l);
-/* Answers the orders that are done. */
+/* Answers the admin requests that are done. */
 void sharing_step(struct node *n);
-/* When the oldest order times out. UINT64_MAX: there is none. */
+/* When the oldest admin request times out. UINT64_MAX: there is none. */
 uint64_t sharing_deadline_ms(const struct node *n);
 
 #endif

@@ -59,21 +59,21 @@ void quipu_join(struct resp_session *s, const struct request *q)
 
 static void put_result(struct resp_session *s)
 {
-    if (s->context.blocked.result.admin_request == ORDER_RESULT_DONE)
+    if (s->context.blocked.result.admin_request == ADMIN_RESULT_DONE)
         reply_ok(&s->reply);
     else
-        reply_errorf(&s->reply, "ERR %s", order_result_text(s->context.blocked.result.admin_request));
+        reply_errorf(&s->reply, "ERR %s", admin_result_text(s->context.blocked.result.admin_request));
 }
 
 void quipu_forget(struct resp_session *s, const struct request *q)
 {
-    session_block(s, command_change_membership(&s->context, ORDER_FORGET, request_arg(q, 1)), put_result);
+    session_block(s, command_change_membership(&s->context, ADMIN_FORGET, request_arg(q, 1)), put_result);
 }
 
 void quipu_leave(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    session_block(s, command_change_membership(&s->context, ORDER_LEAVE, bytes_of(NULL, 0)), put_result);
+    session_block(s, command_change_membership(&s->context, ADMIN_LEAVE, bytes_of(NULL, 0)), put_result);
 }
 
 static void put_text(struct reply *r, const char *name, const char *value)

@@ -15,7 +15,7 @@ static struct script_cache *cache_of(const struct resp_session *s)
 }
 
 /* True: the client is blocked until the peers have answered. A transaction or a silenced command does not wait. */
-static bool await_peers(struct resp_session *s, enum order_kind kind, resp_finish *finish)
+static bool await_peers(struct resp_session *s, enum admin_request_kind kind, resp_finish *finish)
 {
     if (!s->service->resp->scripting.is_shared) return false;
     if (command_share_scripts(&s->context, kind) != ERR_OK) return false; /* the reply reflects this node's cache */
@@ -41,7 +41,7 @@ static void finish_flush(struct resp_session *s)
 /* True: the command will run again after an exchange with the peers, and is counted then. */
 static bool retry_after_sync(struct resp_session *s)
 {
-    if (s->has_synced_scripts || !await_peers(s, ORDER_SYNC_SCRIPTS, finish_sync)) return false;
+    if (s->has_synced_scripts || !await_peers(s, ADMIN_SYNC_SCRIPTS, finish_sync)) return false;
     s->pause.repeats = true;
     s->commands--;
     s->last_calls--;
@@ -128,7 +128,7 @@ void script_flush(struct resp_session *s, const struct request *q)
         return;
     }
     script_cache_flush(cache_of(s));
-    if (!await_peers(s, ORDER_FLUSH_SCRIPTS, finish_flush)) finish_flush(s);
+    if (!await_peers(s, ADMIN_FLUSH_SCRIPTS, finish_flush)) finish_flush(s);
 }
 
 void script_kill(struct resp_session *s, const struct request *q)

@@ -48,7 +48,7 @@ static enum err make_node(const struct contents *contents, struct stats *stats, 
         .shards = 64,
         .hash_seed = entropy_u64(),
         .random_seed = entropy_u64(),
-        .nonce = entropy_u64(),
+        .incarnation_id = entropy_u64(),
         .replica = entropy_id(),
         .stats = stats,
     };

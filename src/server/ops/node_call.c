@@ -23,7 +23,8 @@ static void on_result(struct node_request *request, const struct action *result)
     struct node_call *call = (struct node_call *)request;
     void *waker = call->waker;
     call->result = *result;
-    if (result->kind == ACTION_ORDERED && result->as.ordered.answers) shared_hold(result->as.ordered.answers);
+    if (result->kind == ACTION_ADMIN_REPLY && result->as.admin_reply.answers)
+        shared_hold(result->as.admin_reply.answers);
     atomic_store(&call->has_result, true);
     waker_wake(waker);
 }
@@ -38,10 +39,10 @@ static void on_wake(void *context)
 {
     struct node_call *call = context;
     REQUIRE(atomic_load(&call->has_result));
-    if (call->admin_done) call->admin_done(call->context, call->result.as.ordered.result);
+    if (call->admin_done) call->admin_done(call->context, call->result.as.admin_reply.result);
     if (call->acked) call->acked(call->context, &call->result.as.acked.acked);
     if (call->queried) {
-        const struct shared *answers = call->result.as.ordered.answers;
+        const struct shared *answers = call->result.as.admin_reply.answers;
         call->queried(call->context, answers ? bytes_of(answers->ptr, answers->len) : bytes_of(NULL, 0));
     }
     action_release(&call->result);
@@ -61,7 +62,7 @@ static struct node_call *call_new(void *worker, admin_request_done *admin_done, 
     return NULL;
 }
 
-void *node_call_admin_request(void *worker, enum order_kind kind, struct bytes name, admin_request_done *done,
+void *node_call_admin_request(void *worker, enum admin_request_kind kind, struct bytes name, admin_request_done *done,
                               void *context)
 {
     struct node_call *call = call_new(worker, done, NULL, context);
@@ -72,7 +73,7 @@ void *node_call_admin_request(void *worker, enum order_kind kind, struct bytes n
 
 void *node_call_query(void *worker, struct bytes question, query_done *done, void *context)
 {
-    struct node_call *call = node_call_admin_request(worker, ORDER_QUERY, question, NULL, context);
+    struct node_call *call = node_call_admin_request(worker, ADMIN_QUERY, question, NULL, context);
     if (call) call->queried = done; /* the result is delivered on this thread, so not before this */
     return call;
 }

@@ -55,18 +55,18 @@ static uint32_t tell(struct pair *p, uint32_t only, bool *ret_whole)
     struct buffer body = { 0 };
     struct reader items;
     uint32_t count;
-    assert_ok(digest_tell(&p->teller, p->here, only, &body, &count));
+    assert_ok(digest_write_changes(&p->teller, p->here, only, &body, &count));
     assert_ok(digest_read(buffer_view(&body), ret_whole, &items));
     assert_int_equal(reader_left(&items), count * DIGEST_ITEM_BYTES);
-    assert_ok(digest_take(&p->taker, p->there, buffer_view(&body)));
+    assert_ok(digest_receive(&p->taker, p->there, buffer_view(&body)));
     buffer_release(&body);
     return count;
 }
 
-static struct claim claim(const struct pair *p, uint32_t number)
+static struct digest_entry claim(const struct pair *p, uint32_t number)
 {
     struct id128 id = id_of(number);
-    return digest_claim(&p->taker, replicas_find(p->there, &id));
+    return digest_lookup(&p->taker, replicas_find(p->there, &id));
 }
 
 static void test_the_first_digest_is_whole_and_later_ones_are_what_rose(void **state)
@@ -142,11 +142,13 @@ static void test_whoever_takes_every_digest_knows_what_the_teller_knows(void **s
 static enum err take_item(struct pair *p, bool whole, struct id128 id, uint64_t known, uint64_t durable)
 {
     struct buffer body = { 0 };
-    struct digest_item item = { .replica = id, .known = known, .durable = durable, .nonce = 1, .finalized = 1 };
+    struct digest_item item = {
+        .replica = id, .known = known, .durable = durable, .incarnation_id = 1, .finalized = 1
+    };
     digest_begin(&body, whole);
     digest_put(&body, &item);
     struct fenced f = fenced_copy(buffer_view(&body));
-    enum err err = digest_take(&p->taker, p->there, f.bytes);
+    enum err err = digest_receive(&p->taker, p->there, f.bytes);
     fenced_release(&f);
     buffer_release(&body);
     return err;
@@ -158,15 +160,15 @@ static void test_what_no_digest_can_say_is_damage(void **state)
     struct pair p;
     pair_init(&p);
     assert_err(take_item(&p, false, id_of(1), 5, 5), ERR_CORRUPT); /* changes of nothing */
-    assert_false(p.taker.heard_whole);
+    assert_false(p.taker.received_full);
     assert_err(take_item(&p, true, (struct id128){ 0 }, 5, 5), ERR_CORRUPT);
     uint32_t before = replicas_count(p.there);
     assert_err(take_item(&p, true, id_of(100), 5, 6), ERR_CORRUPT); /* durable without being known */
     assert_int_equal(replicas_count(p.there), before);
-    assert_err(digest_take(&p.taker, p.there, bytes_of(NULL, 0)), ERR_CORRUPT);
-    assert_false(p.taker.heard_whole);
+    assert_err(digest_receive(&p.taker, p.there, bytes_of(NULL, 0)), ERR_CORRUPT);
+    assert_false(p.taker.received_full);
     assert_ok(take_item(&p, true, id_of(1), UINT64_MAX, UINT64_MAX));
-    assert_true(p.taker.heard_whole);
+    assert_true(p.taker.received_full);
     assert_ok(take_item(&p, false, id_of(1), 3, 3)); /* a claim may be taken back: the peer's disk did it */
     assert_int_equal(claim(&p, 1).known, 3);
     pair_release(&p);
@@ -211,11 +213,11 @@ static void test_both_directions_of_a_link_do_not_touch(void **state)
     raise_to(p.there, 1, 7, 7);
     struct buffer body = { 0 };
     uint32_t count;
-    assert_ok(digest_tell(&p.taker, p.there, REPLICA_NONE, &body, &count));
+    assert_ok(digest_write_changes(&p.taker, p.there, REPLICA_NONE, &body, &count));
     assert_int_equal(count, 1);
-    assert_ok(digest_take(&p.teller, p.here, buffer_view(&body)));
+    assert_ok(digest_receive(&p.teller, p.here, buffer_view(&body)));
     buffer_release(&body);
-    assert_int_equal(digest_claim(&p.teller, intern(p.here, 1)).known, 7);
+    assert_int_equal(digest_lookup(&p.teller, intern(p.here, 1)).known, 7);
     assert_int_equal(claim(&p, 1).known, 20);
     assert_int_equal(tell(&p, REPLICA_NONE, &whole), 0);
     pair_release(&p);

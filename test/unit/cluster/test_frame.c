@@ -18,7 +18,7 @@ static struct hello example_hello(void)
     struct hello hello = { .version = 1,
                            .cluster = bytes_of_text("quipu"),
                            .node = bytes_of_text("localhost:8000"),
-                           .nonce = 0x0102030405060708 };
+                           .incarnation_id = 0x0102030405060708 };
     for (uint8_t i = 0; i < 16; i++) hello.replica.bytes[i] = (uint8_t)(0xa0 + i);
     return hello;
 }
@@ -54,7 +54,7 @@ static void test_a_frame_goes_there_and_back(void **state)
         for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
             struct shared *s = frame_new(kinds[k], bytes_of(body, lengths[i]));
             assert_non_null(s);
-            assert_int_equal(s->len, FRAME_HEAD_BYTES + lengths[i]);
+            assert_int_equal(s->len, FRAME_HEADER_BYTES + lengths[i]);
             struct frame frame;
             size_t len;
             assert_ok(frame_read(bytes_of(s->ptr, s->len), &frame, &len));
@@ -178,7 +178,7 @@ static void test_a_hello_goes_there_and_back(void **state)
     hello_write(&body, &hello);
     assert_ok(hello_read(buffer_view(&body), &back));
     assert_int_equal(back.version, 1);
-    assert_true(back.features == hello.features && back.nonce == hello.nonce);
+    assert_true(back.features == hello.features && back.incarnation_id == hello.incarnation_id);
     assert_true(bytes_equal(back.cluster, hello.cluster) && bytes_equal(back.node, hello.node));
     assert_true(bytes_equal(back.sample, hello.sample) && id128_equal(&back.replica, &hello.replica));
     for (size_t len = 0; len < body.len; len++) assert_err(read_hello(bytes_of(body.ptr, len)), ERR_CORRUPT);
@@ -195,7 +195,7 @@ static void test_a_hello_that_cannot_be_is_damage(void **state)
     hello.version = 2;
     assert_ok(reread(&hello, "what version 2 says besides"));
     hello = example_hello();
-    hello.nonce = 0;
+    hello.incarnation_id = 0;
     assert_err(reread(&hello, ""), ERR_CORRUPT);
     hello = example_hello();
     hello.replica = (struct id128){ 0 };
@@ -230,7 +230,7 @@ static void test_digests_and_wants_come_in_whole_items(void **state)
         uint32_t count = 0;
         while (sound && digest_next(&items, &back)) {
             assert_true(id128_equal(&back.replica, &item.replica) && back.known == 9 && back.durable == 8);
-            assert_true(back.nonce == 7 && back.finalized == 5 && back.voted == 6 && back.print == 4);
+            assert_true(back.incarnation_id == 7 && back.finalized == 5 && back.voted == 6 && back.fingerprint == 4);
             count++;
         }
         assert_int_equal(count, sound ? len / DIGEST_ITEM_BYTES : 0);
@@ -240,14 +240,15 @@ static void test_digests_and_wants_come_in_whole_items(void **state)
     body.ptr[0] = 2;
     assert_err(digest_read(buffer_view(&body), &whole, &items), ERR_CORRUPT);
     buffer_clear(&body);
-    struct want want = { { { 5 } }, 0x1234, 0x5678 }, want_back;
-    want_put(&body, &want);
+    struct range_request want = { { { 5 } }, 0x1234, 0x5678 }, want_back;
+    range_request_put(&body, &want);
     for (size_t len = 0; len <= body.len; len++)
-        assert_err(wants_read(bytes_of(body.ptr, len), &items), len % WANT_BYTES == 0 ? ERR_OK : ERR_CORRUPT);
-    assert_true(want_next(&items, &want_back));
+        assert_err(range_requests_read(bytes_of(body.ptr, len), &items),
+                   len % RANGE_REQUEST_BYTES == 0 ? ERR_OK : ERR_CORRUPT);
+    assert_true(range_request_next(&items, &want_back));
     assert_true(id128_equal(&want_back.replica, &want.replica) && want_back.from == want.from);
-    assert_true(want_back.nonce == want.nonce);
-    assert_false(want_next(&items, &want_back));
+    assert_true(want_back.incarnation_id == want.incarnation_id);
+    assert_false(range_request_next(&items, &want_back));
     buffer_release(&body);
 }
 
@@ -264,12 +265,12 @@ static const uint8_t trail_bytes[] = {
     0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11, /* from 40 on */
 };
 
-static enum err read_trail(struct bytes body, struct trail_item *ret_item, struct incarnation_history *ret_trail)
+static enum err read_trail(struct bytes body, struct history_item *ret_item, struct incarnation_history *ret_trail)
 {
     struct fenced f = fenced_copy(body);
     struct reader items;
     reader_init(&items, f.bytes);
-    enum err err = trail_next(&items, ret_item, ret_trail);
+    enum err err = history_item_next(&items, ret_item, ret_trail);
     if (err == ERR_OK) assert_int_equal(reader_left(&items), 0);
     fenced_release(&f);
     return err;
@@ -279,18 +280,18 @@ static void test_the_example_of_a_trail(void **state)
 {
     (void)state;
     struct incarnation_history trail = { 0 }, back = { 0 };
-    struct trail_item item = { .replica = example_hello().replica, .known = 43, .asks = true }, item_back;
+    struct history_item item = { .replica = example_hello().replica, .known = 43, .asks = true }, item_back;
     struct buffer body = { 0 };
     assert_ok(incarnations_extend(&trail, 0, 0x0102030405060708));
     assert_ok(incarnations_extend(&trail, 40, 0x1122334455667788));
     incarnations_set_finalized(&trail, 40);
     incarnations_set_voted(&trail, 41);
-    trail_put(&body, &item, &trail);
+    history_item_put(&body, &item, &trail);
     assert_int_equal(body.len, sizeof trail_bytes);
     assert_memory_equal(body.ptr, trail_bytes, sizeof trail_bytes);
     assert_ok(read_trail(buffer_view(&body), &item_back, &back));
     assert_true(id128_equal(&item_back.replica, &item.replica) && item_back.asks);
-    assert_true(item_back.known == 43 && item_back.gone == 0 && back.finalized == 40 && back.voted == 41 &&
+    assert_true(item_back.known == 43 && item_back.reassigned_id == 0 && back.finalized == 40 && back.voted == 41 &&
                 back.count == 2);
     assert_memory_equal(back.incarnations, trail.incarnations, 2 * sizeof *back.incarnations);
     incarnations_release(&back);
@@ -304,7 +305,7 @@ static void test_the_example_of_a_trail(void **state)
 static enum err read_spoilt_trail(size_t at, uint8_t value)
 {
     uint8_t spoilt[sizeof trail_bytes];
-    struct trail_item item;
+    struct history_item item;
     struct incarnation_history trail = { 0 };
     memcpy(spoilt, trail_bytes, sizeof spoilt);
     spoilt[at] = value;
@@ -325,9 +326,9 @@ static void test_a_trail_that_cannot_be_is_damage(void **state)
     assert_err(read_spoilt_trail(50, 0x29), ERR_CORRUPT);
     struct buffer body = { 0 };
     struct incarnation_history longest = { 0 }, back = { 0 };
-    struct trail_item item = { .replica = { { 1 } } };
+    struct history_item item = { .replica = { { 1 } } };
     for (uint64_t i = 0; i < INCARNATIONS_MAX; i++) assert_ok(incarnations_extend(&longest, 5 * i, i + 1));
-    trail_put(&body, &item, &longest);
+    history_item_put(&body, &item, &longest);
     assert_ok(read_trail(buffer_view(&body), &item, &back));
     assert_int_equal(back.count, INCARNATIONS_MAX);
     incarnations_release(&back);
@@ -337,7 +338,7 @@ static void test_a_trail_that_cannot_be_is_damage(void **state)
     assert_err(read_trail(buffer_view(&body), &item, &back), ERR_CORRUPT);
     buffer_clear(&body);
     item.replica = (struct id128){ 0 };
-    trail_put(&body, &item, &longest);
+    history_item_put(&body, &item, &longest);
     assert_err(read_trail(buffer_view(&body), &item, &back), ERR_CORRUPT);
     incarnations_release(&longest);
     buffer_release(&body);
@@ -345,11 +346,11 @@ static void test_a_trail_that_cannot_be_is_damage(void **state)
 
 static enum err trail_in_memory(void *context)
 {
-    struct trail_item item;
+    struct history_item item;
     struct incarnation_history trail = { 0 };
     struct reader items;
     reader_init(&items, *(const struct bytes *)context);
-    enum err err = trail_next(&items, &item, &trail);
+    enum err err = history_item_next(&items, &item, &trail);
     incarnations_release(&trail);
     return err;
 }

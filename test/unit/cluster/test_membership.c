@@ -33,9 +33,9 @@ static void rig_release(struct rig *r)
 static uint32_t add(struct rig *r, const char *name, uint64_t now_ms)
 {
     uint32_t member;
-    enum news news;
-    assert_ok(membership_merge(&r->m, bytes_of_text(name), (struct standing){ 0 }, now_ms, &member, &news));
-    assert_int_equal(news, NEWS_NEW);
+    enum membership_change news;
+    assert_ok(membership_merge(&r->m, bytes_of_text(name), (struct membership_status){ 0 }, now_ms, &member, &news));
+    assert_int_equal(news, MEMBERSHIP_JOINED);
     return member;
 }
 
@@ -69,8 +69,8 @@ static void test_a_member_is_alive_up_to_the_timeout_and_asked_about_after_it(vo
     rig_init(&r, 1);
     uint32_t a = add_alive(&r, "a:1", 2, START);
     membership_heard(&r.m, a, START + 100);
-    assert_int_equal(membership_judge(&r.m, a, START + 100 + TIMEOUT), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, START + 101 + TIMEOUT), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, START + 100 + TIMEOUT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, START + 101 + TIMEOUT), VERDICT_ASK);
     assert_int_equal(state_of(&r, a), MEMBER_ALIVE); /* asking is no verdict */
     rig_release(&r);
 }
@@ -82,15 +82,15 @@ static void test_silence_with_nobody_vouching_is_down(void **state)
     rig_init(&r, 1);
     uint32_t a = add_alive(&r, "a:1", 2, START);
     uint64_t now = START + TIMEOUT + 1, version = r.m.version;
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + ASK_WAIT - 1), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, now + ASK_WAIT), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + ASK_WAIT - 1), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now + ASK_WAIT), VERDICT_DOWN);
     assert_int_equal(state_of(&r, a), MEMBER_DOWN);
     assert_true(r.m.version > version);
     /* It is asked about now and then, and said again only when it changes. */
-    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS - 1), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS + TIMEOUT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS - 1), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS + TIMEOUT), VERDICT_NONE);
     rig_release(&r);
 }
 
@@ -102,20 +102,20 @@ static void test_one_who_hears_it_makes_it_indirect_until_nobody_does(void **sta
     uint32_t a = add_alive(&r, "a:1", 2, START);
     uint64_t now = START + TIMEOUT + 1;
     membership_vouch(&r.m, a); /* nobody was asked: it means nothing */
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + 1), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 1), VERDICT_NONE);
     membership_vouch(&r.m, a);
     assert_int_equal(membership_wake_at_ms(&r.m, now + 1), now + 1);
-    assert_int_equal(membership_judge(&r.m, a, now + 1), VERDICT_INDIRECT);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 1), VERDICT_INDIRECT);
     assert_int_equal(state_of(&r, a), MEMBER_INDIRECT);
-    assert_int_equal(membership_judge(&r.m, a, now + TIMEOUT), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + TIMEOUT), VERDICT_ASK);
     membership_vouch(&r.m, a);
-    assert_int_equal(membership_judge(&r.m, a, now + TIMEOUT + 1), VERDICT_NONE); /* as before */
-    assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + 3 * TIMEOUT), VERDICT_DOWN);
-    assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + TIMEOUT + 1), VERDICT_NONE); /* as before */
+    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * TIMEOUT), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 3 * TIMEOUT), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
     membership_vouch(&r.m, a);
-    assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_INDIRECT);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_INDIRECT);
     rig_release(&r);
 }
 
@@ -127,18 +127,19 @@ static void test_witnesses_that_are_far_away_are_heard_the_next_time(void **stat
     rig_init(&r, 1);
     const uint32_t a = add_alive(&r, "a:1", 2, START);
     uint64_t now = START + TIMEOUT + 1;
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + ASK_WAIT), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + ASK_WAIT), VERDICT_DOWN);
     now += DOWN_ASK_AGAIN_MS;
     for (uint32_t round = 0; round < 3; round++, now += TIMEOUT) {
-        assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-        assert_int_equal(membership_judge(&r.m, a, now + 2 * ASK_WAIT), VERDICT_NONE);
+        assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+        assert_int_equal(membership_evaluate(&r.m, a, now + 2 * ASK_WAIT), VERDICT_NONE);
         membership_vouch(&r.m, a);
-        assert_int_equal(membership_judge(&r.m, a, now + 2 * ASK_WAIT), round == 0 ? VERDICT_INDIRECT : VERDICT_NONE);
+        assert_int_equal(membership_evaluate(&r.m, a, now + 2 * ASK_WAIT),
+                         round == 0 ? VERDICT_INDIRECT : VERDICT_NONE);
     }
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-    membership_nobody_asked(&r.m, a);
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+    membership_skip_answers(&r.m, a);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_DOWN);
     rig_release(&r);
 }
 
@@ -151,12 +152,12 @@ static void test_a_long_timeout_makes_nobody_ask_more_often_or_less(void **state
     const uint32_t a = add_alive(&r, "a:1", 2, START);
     membership_goodbye(&r.m, a, START);
     const uint64_t now = START + DOWN_ASK_AGAIN_MS;
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-    membership_nobody_asked(&r.m, a);
-    for (uint32_t i = 0; i < 3; i++) assert_int_equal(membership_judge(&r.m, a, now + i), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_NONE); /* nobody hears it */
-    assert_int_equal(membership_judge(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+    membership_skip_answers(&r.m, a);
+    for (uint32_t i = 0; i < 3; i++) assert_int_equal(membership_evaluate(&r.m, a, now + i), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_NONE); /* nobody hears it */
+    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_ASK);
     rig_release(&r);
 }
 
@@ -167,9 +168,9 @@ static void test_with_nobody_to_ask_the_verdict_comes_at_once(void **state)
     rig_init(&r, 1);
     uint32_t a = add_alive(&r, "a:1", 2, START);
     uint64_t now = START + TIMEOUT + 1;
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
-    membership_nobody_asked(&r.m, a);
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
+    membership_skip_answers(&r.m, a);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_DOWN);
     rig_release(&r);
 }
 
@@ -180,11 +181,11 @@ static void test_a_word_while_others_are_asked_ends_the_matter(void **state)
     rig_init(&r, 1);
     uint32_t a = add_alive(&r, "a:1", 2, START);
     uint64_t now = START + TIMEOUT + 1;
-    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
     membership_heard(&r.m, a, now + 10);
-    assert_int_equal(membership_judge(&r.m, a, now + ASK_WAIT), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, now + 10 + TIMEOUT), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, now + 11 + TIMEOUT), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, now + ASK_WAIT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 10 + TIMEOUT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, now + 11 + TIMEOUT), VERDICT_ASK);
     rig_release(&r);
 }
 
@@ -198,13 +199,13 @@ static void test_a_goodbye_is_down_at_once_and_nobody_is_asked_for_a_while(void 
     membership_goodbye(&r.m, a, START + 5);
     assert_int_equal(state_of(&r, a), MEMBER_DOWN);
     for (uint64_t now = START + 5; now < START + 10000; now += 500)
-        assert_int_equal(membership_judge(&r.m, a, now), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, START + 100000), VERDICT_ASK);
+        assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, START + 100000), VERDICT_ASK);
     membership_vouch(&r.m, a);
-    assert_int_equal(membership_judge(&r.m, a, START + 100000), VERDICT_INDIRECT);
+    assert_int_equal(membership_evaluate(&r.m, a, START + 100000), VERDICT_INDIRECT);
     assert_true(membership_linked(&r.m, a, 4, START + 100000));
     assert_int_equal(state_of(&r, a), MEMBER_ALIVE);
-    assert_int_equal(membership_judge(&r.m, a, START + 100001 + TIMEOUT), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, START + 100001 + TIMEOUT), VERDICT_ASK);
     rig_release(&r);
 }
 
@@ -215,9 +216,9 @@ static void test_one_that_was_never_heard_is_joining_then_down(void **state)
     rig_init(&r, 1);
     uint32_t a = add(&r, "a:1", START);
     assert_int_equal(state_of(&r, a), MEMBER_JOINING);
-    assert_int_equal(membership_judge(&r.m, a, START + TIMEOUT), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, START + TIMEOUT + 1), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, START + TIMEOUT + 1 + ASK_WAIT), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, a, START + TIMEOUT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, START + TIMEOUT + 1), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, START + TIMEOUT + 1 + ASK_WAIT), VERDICT_DOWN);
     assert_false(r.m.members[a].met);
     rig_release(&r);
 }
@@ -319,7 +320,7 @@ static void test_a_stranger_that_never_answers_is_dropped_and_a_seed_is_not(void
     (void)state;
     struct rig r;
     rig_init(&r, 1);
-    assert_ok(membership_contact(&r.m, bytes_of_text("stranger:1"), CONTACT_STRANGER, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("stranger:1"), CONTACT_CANDIDATE, START));
     assert_ok(membership_contact(&r.m, bytes_of_text("seed:1"), CONTACT_SEED, START));
     uint32_t strange = 0, seeded = 0;
     uint64_t now = START;
@@ -329,10 +330,10 @@ static void test_a_stranger_that_never_answers_is_dropped_and_a_seed_is_not(void
             dial_fails(&r, c, now);
         }
     }
-    assert_int_equal(strange, STRANGER_ATTEMPTS_MAX);
+    assert_int_equal(strange, CANDIDATE_ATTEMPTS_MAX);
     assert_int_equal(seeded, 60);
     /* Its place serves the next one. */
-    assert_ok(membership_contact(&r.m, bytes_of_text("another:1"), CONTACT_STRANGER, now));
+    assert_ok(membership_contact(&r.m, bytes_of_text("another:1"), CONTACT_CANDIDATE, now));
     assert_int_equal(r.m.contacts_count, 2);
     rig_release(&r);
 }
@@ -342,7 +343,7 @@ static void test_a_stranger_that_answered_or_became_a_member_is_kept(void **stat
     (void)state;
     struct rig r;
     rig_init(&r, 1);
-    assert_ok(membership_contact(&r.m, bytes_of_text("alias:1"), CONTACT_STRANGER, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("alias:1"), CONTACT_CANDIDATE, START));
     struct contact *alias = membership_due(&r.m, START);
     membership_dialled(&r.m, alias, 1, START);
     uint32_t a = add(&r, "a:1", START); /* its name is not the address that was dialled */
@@ -357,7 +358,7 @@ static void test_a_stranger_that_answered_or_became_a_member_is_kept(void **stat
         for (struct contact *c; (c = membership_due(&r.m, now)) != NULL; dials++) dial_fails(&r, c, now);
         assert_int_equal(dials, 2);
     }
-    assert_ok(membership_contact(&r.m, bytes_of_text("b:1"), CONTACT_STRANGER, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("b:1"), CONTACT_CANDIDATE, START));
     uint32_t contacts = r.m.contacts_count;
     add(&r, "b:1", START);
     assert_int_equal(r.m.contacts_count, contacts); /* it was there */
@@ -370,7 +371,7 @@ static void test_an_address_that_is_this_node_is_not_dialled_again(void **state)
     (void)state;
     struct rig r;
     rig_init(&r, 1);
-    assert_ok(membership_contact(&r.m, bytes_of_text("me:1"), CONTACT_STRANGER, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("me:1"), CONTACT_CANDIDATE, START));
     struct contact *c = membership_due(&r.m, START);
     membership_dialled(&r.m, c, 1, START);
     c->is_self = true;
@@ -389,7 +390,7 @@ static void test_who_is_said_to_be_there_is_dialled_at_once(void **state)
     struct contact *c = membership_due(&r.m, START);
     dial_fails(&r, c, START);
     assert_null(membership_due(&r.m, START + 1));
-    assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_STRANGER, START + 1));
+    assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_CANDIDATE, START + 1));
     assert_ptr_equal(membership_due(&r.m, START + 1), c);
     assert_int_equal(c->kind, CONTACT_MEMBER); /* hearsay does not make a member a stranger */
     rig_release(&r);
@@ -431,13 +432,13 @@ static void test_strangers_are_dialled_when_no_member_or_seed_is_due(void **stat
     char name[32];
     for (int i = 0; i < 100; i++) {
         snprintf(name, sizeof name, "s%d:1", i);
-        assert_ok(membership_contact(&r.m, bytes_of_text(name), CONTACT_STRANGER, START));
+        assert_ok(membership_contact(&r.m, bytes_of_text(name), CONTACT_CANDIDATE, START));
     }
     add(&r, "a:1", START);
     assert_ok(membership_contact(&r.m, bytes_of_text("seed:1"), CONTACT_SEED, START));
     for (int i = 0; i < 3; i++) {
         struct contact *c = membership_due(&r.m, START);
-        assert_int_equal(c->kind == CONTACT_STRANGER, i == 2);
+        assert_int_equal(c->kind == CONTACT_CANDIDATE, i == 2);
         membership_dialled(&r.m, c, 1 + 2 * (link_id)i, START);
     }
     rig_release(&r);
@@ -451,14 +452,14 @@ static void test_a_node_that_stood_still_blames_nobody_for_a_whole_timeout(void 
     struct rig r;
     rig_init(&r, 1);
     uint32_t a = add_alive(&r, "a:1", 2, START), b = add_alive(&r, "b:1", 4, START), down = add(&r, "c:1", START);
-    assert_int_equal(membership_judge(&r.m, down, START + TIMEOUT + 1), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, down, START + TIMEOUT + 1 + ASK_WAIT), VERDICT_DOWN);
-    assert_int_equal(membership_judge(&r.m, b, START + TIMEOUT + 1), VERDICT_ASK); /* the pause falls in here */
+    assert_int_equal(membership_evaluate(&r.m, down, START + TIMEOUT + 1), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, down, START + TIMEOUT + 1 + ASK_WAIT), VERDICT_DOWN);
+    assert_int_equal(membership_evaluate(&r.m, b, START + TIMEOUT + 1), VERDICT_ASK); /* the pause falls in here */
     uint64_t woke = START + 60000;
-    membership_forgive(&r.m, woke);
-    assert_int_equal(membership_judge(&r.m, a, woke + TIMEOUT), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, b, woke + TIMEOUT), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, woke + TIMEOUT + 1), VERDICT_ASK);
+    membership_restart_timeouts(&r.m, woke);
+    assert_int_equal(membership_evaluate(&r.m, a, woke + TIMEOUT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, b, woke + TIMEOUT), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, woke + TIMEOUT + 1), VERDICT_ASK);
     assert_int_equal(state_of(&r, down), MEMBER_DOWN); /* what was known before stays known */
     rig_release(&r);
 }
@@ -470,13 +471,13 @@ static void test_a_node_that_stood_still_takes_its_time_to_ask_about_who_is_hear
     struct rig r;
     rig_init(&r, 1);
     const uint32_t a = add_alive(&r, "a:1", 2, START);
-    assert_int_equal(membership_judge(&r.m, a, START + TIMEOUT + 1), VERDICT_ASK);
+    assert_int_equal(membership_evaluate(&r.m, a, START + TIMEOUT + 1), VERDICT_ASK);
     membership_vouch(&r.m, a);
-    assert_int_equal(membership_judge(&r.m, a, START + TIMEOUT + 1), VERDICT_INDIRECT);
+    assert_int_equal(membership_evaluate(&r.m, a, START + TIMEOUT + 1), VERDICT_INDIRECT);
     const uint64_t woke = START + 60000;
-    membership_forgive(&r.m, woke);
-    assert_int_equal(membership_judge(&r.m, a, woke + TIMEOUT - 1), VERDICT_NONE);
-    assert_int_equal(membership_judge(&r.m, a, woke + TIMEOUT), VERDICT_ASK);
+    membership_restart_timeouts(&r.m, woke);
+    assert_int_equal(membership_evaluate(&r.m, a, woke + TIMEOUT - 1), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, a, woke + TIMEOUT), VERDICT_ASK);
     rig_release(&r);
 }
 
@@ -490,13 +491,13 @@ static void test_too_many_members_and_contacts_are_refused(void **state)
     char name[32];
     for (uint32_t i = 0; i < CONTACTS_MAX - MEMBERS_MAX; i++) {
         snprintf(name, sizeof name, "s%u:1", i);
-        enum contact_kind kind = i < STRANGERS_MAX ? CONTACT_STRANGER : CONTACT_SEED;
+        enum contact_kind kind = i < CANDIDATES_MAX ? CONTACT_CANDIDATE : CONTACT_SEED;
         assert_ok(membership_contact(&r.m, bytes_of_text(name), kind, START));
-        if (i + 1 != STRANGERS_MAX) continue;
-        assert_err(membership_contact(&r.m, bytes_of_text("s:1"), CONTACT_STRANGER, START), ERR_TOO_LONG);
+        if (i + 1 != CANDIDATES_MAX) continue;
+        assert_err(membership_contact(&r.m, bytes_of_text("s:1"), CONTACT_CANDIDATE, START), ERR_TOO_LONG);
     }
     uint32_t member;
-    enum news news;
+    enum membership_change news;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         snprintf(name, sizeof name, "m%u:1", i);
         assert_int_equal(add(&r, name, START), i);
@@ -505,7 +506,7 @@ static void test_too_many_members_and_contacts_are_refused(void **state)
     assert_err(membership_contact(&r.m, bytes_of_text("x:1"), CONTACT_SEED, START), ERR_TOO_LONG);
     assert_ok(membership_admit(&r.m, bytes_of_text("m77:1"), START, &member, &news)); /* who is there is found */
     assert_int_equal(member, 77);
-    assert_int_equal(news, NEWS_NONE);
+    assert_int_equal(news, MEMBERSHIP_UNCHANGED);
     rig_release(&r);
 }
 
@@ -518,9 +519,9 @@ static enum err story_of_growth(void *context)
     char name[32];
     for (int i = 0; err == ERR_OK && i < 20; i++) {
         uint32_t member, before = r.m.members_count;
-        enum news news;
+        enum membership_change news;
         snprintf(name, sizeof name, "m%d:1", i);
-        err = membership_merge(&r.m, bytes_of_text(name), (struct standing){ 0 }, START, &member, &news);
+        err = membership_merge(&r.m, bytes_of_text(name), (struct membership_status){ 0 }, START, &member, &news);
         assert_int_equal(r.m.members_count, before + (err == ERR_OK));
     }
     rig_release(&r);
@@ -552,7 +553,7 @@ static void happen(struct rig *r, uint64_t dice, uint64_t now_ms)
         membership_goodbye(&r->m, member, now_ms);
         break;
     case 3:
-        membership_forgive(&r->m, now_ms);
+        membership_restart_timeouts(&r->m, now_ms);
         break;
     case 4:
     case 5:
@@ -573,11 +574,11 @@ static bool look(struct rig *r, uint64_t now_ms, struct trace *trace)
 {
     uint32_t before = trace->count;
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        enum verdict verdict = membership_judge(&r->m, i, now_ms);
+        enum verdict verdict = membership_evaluate(&r->m, i, now_ms);
         if (verdict == VERDICT_NONE) continue;
         assert_true(trace->count < 4096);
         trace->verdicts[trace->count++] = now_ms * 100 + i * 10 + verdict;
-        if (verdict == VERDICT_ASK && now_ms % 3 == 0) membership_nobody_asked(&r->m, i);
+        if (verdict == VERDICT_ASK && now_ms % 3 == 0) membership_skip_answers(&r->m, i);
     }
     return trace->count > before;
 }

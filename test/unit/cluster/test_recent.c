@@ -2,7 +2,7 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/random.h"
-#include "cluster/recent.h"
+#include "cluster/backlog.h"
 #include "keyspace/replica.h"
 
 #include <stdio.h>
@@ -11,22 +11,22 @@
 #define CAP 64u
 
 /* Gives the counter its next entry and notes where it is. */
-static void note(struct fixture *f, struct recent *r, const char *name, uint64_t seq)
+static void note(struct fixture *f, struct backlog *r, const char *name, uint64_t seq)
 {
     struct bytes bytes = bytes_of_text(name);
     struct entry entry = { .seq = seq, .net = (int128)seq * 10 };
     cell_ref cell;
     assert_ok(keyspace_merge(f->keyspace, THEIRS, hash_of(f, bytes), bytes, &entry, &cell));
-    recent_add(r, seq, cell);
+    backlog_add(r, seq, cell);
 }
 
 /* Writes a delta and returns its entries as "name@seq name@seq"; checks what every delta must be. */
-static const char *delta(struct fixture *f, const struct recent *r, uint64_t from, uint32_t goal, uint64_t *ret_to)
+static const char *delta(struct fixture *f, const struct backlog *r, uint64_t from, uint32_t goal, uint64_t *ret_to)
 {
     static char text[4096];
     struct buffer out = { 0 };
-    struct recent_request request = { f->keyspace, f->replicas, THEIRS, from, goal };
-    assert_ok(recent_write_delta(r, &request, &out, ret_to));
+    struct backlog_request request = { f->keyspace, f->replicas, THEIRS, from, goal };
+    assert_ok(backlog_write_delta(r, &request, &out, ret_to));
     assert_ok(block_check(buffer_view(&out)));
     struct block_reader reader;
     struct bytes name;
@@ -59,10 +59,10 @@ static void test_a_delta_holds_what_came_after_from(void **state)
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, CAP, 0);
+    backlog_init(&r, CAP, 0);
     note(&f, &r, "a", 1);
     note(&f, &r, "b", 2);
     note(&f, &r, "c", 5);
@@ -70,12 +70,12 @@ static void test_a_delta_holds_what_came_after_from(void **state)
     assert_int_equal(to, 5);
     assert_string_equal(delta(&f, &r, 2, 1000, &to), "c@5");
     assert_string_equal(delta(&f, &r, 3, 1000, &to), "c@5");
-    recent_raise(&r, 9); /* nothing lives between 5 and 9 */
+    backlog_raise(&r, 9); /* nothing lives between 5 and 9 */
     assert_string_equal(delta(&f, &r, 5, 1000, &to), "");
     assert_int_equal(to, 9);
-    recent_raise(&r, 7);
+    backlog_raise(&r, 7);
     assert_int_equal(r.top, 9);
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -83,10 +83,10 @@ static void test_only_the_newest_entry_of_a_counter_is_sent(void **state)
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, CAP, 0);
+    backlog_init(&r, CAP, 0);
     note(&f, &r, "a", 1);
     note(&f, &r, "b", 2);
     note(&f, &r, "a", 3);
@@ -97,7 +97,7 @@ static void test_only_the_newest_entry_of_a_counter_is_sent(void **state)
     join(&f, THEIRS, "a", 8, 80); /* by a sweep: it is known, its place is not; (5, 8] comes later */
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "b@5");
     assert_int_equal(to, 5);
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -105,21 +105,21 @@ static void test_a_cut_delta_goes_as_far_as_its_last_entry(void **state)
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, CAP, 0);
+    backlog_init(&r, CAP, 0);
     note(&f, &r, "a", 1);
     note(&f, &r, "b", 4);
     note(&f, &r, "c", 7);
-    recent_raise(&r, 9);
+    backlog_raise(&r, 9);
     assert_string_equal(delta(&f, &r, 0, 1, &to), "a@1");
     assert_int_equal(to, 1);
     assert_string_equal(delta(&f, &r, to, 1, &to), "b@4");
     assert_int_equal(to, 4);
     assert_string_equal(delta(&f, &r, to, 1, &to), "c@7");
     assert_int_equal(to, 9); /* the last one reaches the top, or nobody ever would */
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -133,10 +133,10 @@ static void test_a_delta_ends_where_another_boot_begins(void **state)
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, CAP, 0);
+    backlog_init(&r, CAP, 0);
     boot_begins(&f, 0, 70);
     note(&f, &r, "a", 1);
     note(&f, &r, "b", 3);
@@ -156,7 +156,7 @@ static void test_a_delta_ends_where_another_boot_begins(void **state)
     assert_int_equal(to, 5);
     assert_string_equal(delta(&f, &r, 5, 1000, &to), "d@6");
     assert_int_equal(to, 6);
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -164,11 +164,11 @@ static void test_the_oldest_places_are_forgotten_and_the_floor_tells(void **stat
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     char name[16];
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, CAP, 10);
+    backlog_init(&r, CAP, 10);
     for (uint64_t seq = 11; seq <= 10 + CAP; seq++) {
         snprintf(name, sizeof name, "%u", (unsigned)seq);
         note(&f, &r, name, seq);
@@ -181,7 +181,7 @@ static void test_the_oldest_places_are_forgotten_and_the_floor_tells(void **stat
     assert_int_equal(r.floor, 12);
     assert_memory_equal(delta(&f, &r, 12, 100000, &to), "13@13 14@14", 11);
     assert_string_equal(delta(&f, &r, 8 + CAP, 1000, &to), "73@73 74@74 x@100 y@101");
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -189,61 +189,61 @@ static void test_a_trim_keeps_what_is_wanted_and_the_latest(void **state)
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     char name[16];
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, 16 * CAP, 0);
+    backlog_init(&r, 16 * CAP, 0);
     for (uint64_t seq = 2; seq <= 3000; seq += 2) { /* the ring has wrapped */
         snprintf(name, sizeof name, "%u", (unsigned)seq);
         note(&f, &r, name, seq);
     }
-    recent_trim(&r, r.floor, 3);
+    backlog_trim(&r, r.floor, 3);
     assert_true(r.floor == 952 && r.count == 16 * CAP);
-    recent_trim(&r, 2001, 3);
+    backlog_trim(&r, 2001, 3);
     assert_true(r.floor == 2000 && r.cap == 16 * CAP);
     mem_fail_at(1);
-    recent_trim(&r, 2990, 3);
+    backlog_trim(&r, 2990, 3);
     mem_fail_at(0);
     assert_true(r.floor == 2990 && r.cap == 16 * CAP);
-    recent_trim(&r, 3000, 3);
+    backlog_trim(&r, 3000, 3);
     assert_true(r.floor == 2994 && r.cap == CAP);
     note(&f, &r, "next", 3001);
     assert_string_equal(delta(&f, &r, r.floor, 1000, &to), "2996@2996 2998@2998 3000@3000 next@3001");
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
 static void test_a_limit_stops_growth_and_may_be_raised_and_lowered(void **state)
 {
     (void)state;
-    struct recent r;
+    struct backlog r;
     uint64_t seq = 0;
-    recent_init(&r, CAP, 0);
-    recent_limit(&r, 8 * CAP - 1);
-    for (uint32_t i = 0; i < 16 * CAP; i++) recent_add(&r, ++seq, CELL_REF_NONE);
+    backlog_init(&r, CAP, 0);
+    backlog_limit(&r, 8 * CAP - 1);
+    for (uint32_t i = 0; i < 16 * CAP; i++) backlog_add(&r, ++seq, CELL_REF_NONE);
     assert_true(r.cap == 4 * CAP && r.floor == seq - 4 * (uint64_t)CAP);
-    recent_limit(&r, 0);
-    recent_add(&r, ++seq, CELL_REF_NONE);
+    backlog_limit(&r, 0);
+    backlog_add(&r, ++seq, CELL_REF_NONE);
     assert_true(r.cap == 4 * CAP && r.floor == seq - 4 * (uint64_t)CAP);
-    recent_trim(&r, seq, 3);
-    for (uint32_t i = 0; i < 16 * CAP; i++) recent_add(&r, ++seq, CELL_REF_NONE);
+    backlog_trim(&r, seq, 3);
+    for (uint32_t i = 0; i < 16 * CAP; i++) backlog_add(&r, ++seq, CELL_REF_NONE);
     assert_true(r.cap == CAP && r.floor == seq - CAP);
-    recent_release(&r);
+    backlog_release(&r);
 }
 
 static void test_without_memory_it_forgets_instead(void **state)
 {
     (void)state;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     uint64_t to;
     char name[16];
     assert_ok(fixture_new(2, &f));
-    recent_init(&r, 4 * CAP, 0);
+    backlog_init(&r, 4 * CAP, 0);
     join(&f, THEIRS, "a", 1, 10);
     mem_fail_at(1);
-    recent_add(&r, 1, 0);
+    backlog_add(&r, 1, 0);
     mem_fail_at(0);
     assert_true(r.floor == 1 && r.top == 1 && r.count == 0);
     for (uint64_t seq = 2; seq <= 1 + CAP; seq++) {
@@ -255,11 +255,11 @@ static void test_without_memory_it_forgets_instead(void **state)
     struct bytes b = bytes_of_text("b");
     assert_ok(keyspace_merge(f.keyspace, THEIRS, hash_of(&f, b), b, &entry, &cell));
     mem_fail_at(1);
-    recent_add(&r, 500, cell);
+    backlog_add(&r, 500, cell);
     mem_fail_at(0);
     assert_int_equal(r.floor, 2);
     assert_string_equal(delta(&f, &r, CAP, 1000, &to), "65@65 b@500");
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -272,12 +272,12 @@ struct receiver {
     uint64_t known;
 };
 
-static void receive(struct fixture *f, const struct recent *r, struct receiver *to, uint32_t goal)
+static void receive(struct fixture *f, const struct backlog *r, struct receiver *to, uint32_t goal)
 {
     struct buffer out = { 0 };
-    struct recent_request request = { f->keyspace, f->replicas, THEIRS, to->known, goal };
+    struct backlog_request request = { f->keyspace, f->replicas, THEIRS, to->known, goal };
     uint64_t reaches;
-    assert_ok(recent_write_delta(r, &request, &out, &reaches));
+    assert_ok(backlog_write_delta(r, &request, &out, &reaches));
     assert_true(reaches > to->known); /* it gets on */
     struct block_reader reader;
     struct bytes name;
@@ -304,14 +304,14 @@ static void check_receiver(const struct receiver *to, const uint64_t live[NAMES]
 static void wander(uint64_t seed)
 {
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     struct random random;
     uint64_t live[NAMES] = { 0 }, seq = 0;
     struct receiver receivers[3] = { 0 };
     char name[16];
     random_init(&random, seed);
     assert_ok(fixture_new(4, &f));
-    recent_init(&r, seed % 2 ? CAP : 4 * CAP, 0);
+    backlog_init(&r, seed % 2 ? CAP : 4 * CAP, 0);
     for (int step = 0; step < 600; step++) {
         uint64_t dice = random_below(&random, 10);
         struct receiver *to = &receivers[random_below(&random, 3)];
@@ -323,7 +323,7 @@ static void wander(uint64_t seed)
             live[number] = seq;
         } else if (dice == 6) {
             seq += random_below(&random, 4);
-            recent_raise(&r, seq);
+            backlog_raise(&r, seq);
             if (step % 4 == 0) boot_begins(&f, seq, 1 + (uint64_t)step);
         } else if (to->known >= r.floor && to->known < r.top) {
             receive(&f, &r, to, (uint32_t)random_below(&random, 300));
@@ -339,7 +339,7 @@ static void wander(uint64_t seed)
         while (receivers[i].known < r.top) receive(&f, &r, &receivers[i], 100);
         assert_memory_equal(receivers[i].seqs, live, sizeof live);
     }
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
 }
 
@@ -353,21 +353,21 @@ static enum err story_of_a_delta(void *context)
 {
     (void)context;
     struct fixture f;
-    struct recent r;
+    struct backlog r;
     enum err err = fixture_new(2, &f);
     if (err != ERR_OK) return err;
-    recent_init(&r, CAP, 0);
+    backlog_init(&r, CAP, 0);
     err = try_join(&f, THEIRS, "a", 1, 10, NULL);
     if (err == ERR_OK) {
         r.top = 1; /* its place is not the matter here */
         struct buffer out = { 0 };
-        struct recent_request request = { f.keyspace, f.replicas, THEIRS, 0, 100 };
+        struct backlog_request request = { f.keyspace, f.replicas, THEIRS, 0, 100 };
         uint64_t to = 99;
-        err = recent_write_delta(&r, &request, &out, &to);
+        err = backlog_write_delta(&r, &request, &out, &to);
         assert_int_equal(to, err == ERR_OK ? 1 : 99);
         buffer_release(&out);
     }
-    recent_release(&r);
+    backlog_release(&r);
     fixture_release(&f);
     return err;
 }
@@ -381,13 +381,13 @@ static void test_a_delta_without_memory_says_so(void **state)
 static void ask_below_the_floor(void *context)
 {
     struct fixture *f = context;
-    struct recent r;
-    recent_init(&r, CAP, 10);
-    recent_raise(&r, 20);
+    struct backlog r;
+    backlog_init(&r, CAP, 10);
+    backlog_raise(&r, 20);
     struct buffer out = { 0 };
     uint64_t to;
-    struct recent_request request = { f->keyspace, f->replicas, THEIRS, 9, 100 };
-    if (recent_write_delta(&r, &request, &out, &to) == ERR_OK) buffer_release(&out);
+    struct backlog_request request = { f->keyspace, f->replicas, THEIRS, 9, 100 };
+    if (backlog_write_delta(&r, &request, &out, &to) == ERR_OK) buffer_release(&out);
 }
 
 static void test_below_the_floor_there_is_no_delta(void **state)

@@ -29,28 +29,28 @@ static void rig_release(struct rig *r)
     membership_release(&r->m);
 }
 
-static enum news merge(struct rig *r, const char *name, uint32_t epoch, bool left)
+static enum membership_change merge(struct rig *r, const char *name, uint32_t epoch, bool left)
 {
     uint32_t member;
-    enum news news;
-    struct standing said = { epoch, left };
+    enum membership_change news;
+    struct membership_status said = { epoch, left };
     assert_ok(membership_merge(&r->m, bytes_of_text(name), said, START, &member, &news));
     return news;
 }
 
-static enum news admit(struct rig *r, const char *name)
+static enum membership_change admit(struct rig *r, const char *name)
 {
     uint32_t member;
-    enum news news;
+    enum membership_change news;
     assert_ok(membership_admit(&r->m, bytes_of_text(name), START, &member, &news));
     return news;
 }
 
-static struct standing standing_of(const struct rig *r, const char *name)
+static struct membership_status standing_of(const struct rig *r, const char *name)
 {
     uint32_t member = membership_find(&r->m, bytes_of_text(name));
-    assert_int_not_equal(member, MEMBER_NOBODY);
-    return member_standing(&r->m.members[member]);
+    assert_int_not_equal(member, MEMBER_NONE);
+    return membership_status_of(&r->m.members[member]);
 }
 
 static bool is_dialled(struct rig *r, const char *address, uint64_t now_ms)
@@ -58,7 +58,7 @@ static bool is_dialled(struct rig *r, const char *address, uint64_t now_ms)
     for (uint32_t i = 0; i < r->m.contacts_count; i++) {
         struct contact *c = &r->m.contacts[i];
         if (c->gone || strcmp(c->address, address) != 0) continue;
-        return c->next_ms <= now_ms && (c->member == MEMBER_NOBODY || r->m.members[c->member].link == 0);
+        return c->next_ms <= now_ms && (c->member == MEMBER_NONE || r->m.members[c->member].link == 0);
     }
     return false;
 }
@@ -69,28 +69,33 @@ static void test_of_two_standings_the_higher_epoch_holds_and_then_left(void **st
 {
     (void)state;
     static const struct {
-        struct standing known, said, then;
-        enum news news;
+        struct membership_status known, said, then;
+        enum membership_change news;
     } rows[] = {
-        { { 0, false }, { 0, false }, { 0, false }, NEWS_NONE }, { { 0, false }, { 0, true }, { 0, true }, NEWS_LEFT },
-        { { 0, false }, { 1, false }, { 1, false }, NEWS_NONE }, { { 0, false }, { 1, true }, { 1, true }, NEWS_LEFT },
-        { { 0, true }, { 0, false }, { 0, true }, NEWS_NONE },   { { 0, true }, { 0, true }, { 0, true }, NEWS_NONE },
-        { { 0, true }, { 1, false }, { 1, false }, NEWS_NEW },   { { 0, true }, { 1, true }, { 1, true }, NEWS_NONE },
-        { { 5, false }, { 4, true }, { 5, false }, NEWS_NONE },  { { 5, true }, { 4, false }, { 5, true }, NEWS_NONE },
-        { { 5, true }, { 9, false }, { 9, false }, NEWS_NEW },
+        { { 0, false }, { 0, false }, { 0, false }, MEMBERSHIP_UNCHANGED },
+        { { 0, false }, { 0, true }, { 0, true }, MEMBERSHIP_LEFT },
+        { { 0, false }, { 1, false }, { 1, false }, MEMBERSHIP_UNCHANGED },
+        { { 0, false }, { 1, true }, { 1, true }, MEMBERSHIP_LEFT },
+        { { 0, true }, { 0, false }, { 0, true }, MEMBERSHIP_UNCHANGED },
+        { { 0, true }, { 0, true }, { 0, true }, MEMBERSHIP_UNCHANGED },
+        { { 0, true }, { 1, false }, { 1, false }, MEMBERSHIP_JOINED },
+        { { 0, true }, { 1, true }, { 1, true }, MEMBERSHIP_UNCHANGED },
+        { { 5, false }, { 4, true }, { 5, false }, MEMBERSHIP_UNCHANGED },
+        { { 5, true }, { 4, false }, { 5, true }, MEMBERSHIP_UNCHANGED },
+        { { 5, true }, { 9, false }, { 9, false }, MEMBERSHIP_JOINED },
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct rig r;
         rig_init(&r, 1);
         assert_int_equal(merge(&r, "a:1", rows[i].known.epoch, rows[i].known.left),
-                         rows[i].known.left ? NEWS_NONE : NEWS_NEW);
-        uint64_t told_as = r.m.told_as;
+                         rows[i].known.left ? MEMBERSHIP_UNCHANGED : MEMBERSHIP_JOINED);
+        uint64_t told_as = r.m.gossip_seq;
         assert_int_equal(merge(&r, "a:1", rows[i].said.epoch, rows[i].said.left), rows[i].news);
-        struct standing now = standing_of(&r, "a:1");
+        struct membership_status now = standing_of(&r, "a:1");
         assert_int_equal(now.epoch, rows[i].then.epoch);
         assert_int_equal(now.left, rows[i].then.left);
-        bool changed = standing_beats(rows[i].said, rows[i].known);
-        assert_int_equal(r.m.told_as > told_as, changed); /* hearsay that changes nothing is not told on */
+        bool changed = membership_status_wins(rows[i].said, rows[i].known);
+        assert_int_equal(r.m.gossip_seq > told_as, changed); /* hearsay that changes nothing is not told on */
         rig_release(&r);
     }
 }
@@ -101,13 +106,13 @@ static void test_only_contact_brings_back_a_member_that_left(void **state)
     struct rig r;
     rig_init(&r, 1);
     merge(&r, "a:1", 0, false);
-    assert_int_equal(merge(&r, "a:1", 0, true), NEWS_LEFT);
-    for (int i = 0; i < 10; i++) assert_int_equal(merge(&r, "a:1", 0, false), NEWS_NONE);
-    assert_int_equal(admit(&r, "a:1"), NEWS_NEW);
+    assert_int_equal(merge(&r, "a:1", 0, true), MEMBERSHIP_LEFT);
+    for (int i = 0; i < 10; i++) assert_int_equal(merge(&r, "a:1", 0, false), MEMBERSHIP_UNCHANGED);
+    assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_JOINED);
     assert_int_equal(standing_of(&r, "a:1").epoch, 1);
-    assert_int_equal(admit(&r, "a:1"), NEWS_NONE); /* hello again is nothing new */
+    assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_UNCHANGED); /* hello again is nothing new */
     assert_int_equal(standing_of(&r, "a:1").epoch, 1);
-    assert_int_equal(merge(&r, "a:1", 0, true), NEWS_NONE); /* the old forgetting comes late */
+    assert_int_equal(merge(&r, "a:1", 0, true), MEMBERSHIP_UNCHANGED); /* the old forgetting comes late */
     assert_false(standing_of(&r, "a:1").left);
     rig_release(&r);
 }
@@ -118,12 +123,12 @@ static void test_a_name_without_a_next_epoch_stays_out(void **state)
     struct rig r;
     rig_init(&r, 1);
     uint32_t member;
-    enum news news;
+    enum membership_change news;
     merge(&r, "a:1", UINT32_MAX, true);
     assert_err(membership_admit(&r.m, bytes_of_text("a:1"), START, &member, &news), ERR_RANGE);
     assert_true(standing_of(&r, "a:1").left);
     merge(&r, "b:1", UINT32_MAX, false);
-    assert_int_equal(admit(&r, "b:1"), NEWS_NONE);
+    assert_int_equal(admit(&r, "b:1"), MEMBERSHIP_UNCHANGED);
     rig_release(&r);
 }
 
@@ -137,7 +142,7 @@ static void tell(struct rig *from, struct rig *to, bool all)
     if (count == 0) return;
     uint32_t only = (uint32_t)random_below(&from->random, count);
     for (uint32_t i = all ? 0 : only; i < (all ? count : only + 1); i++) {
-        struct standing said = member_standing(&from->m.members[i]);
+        struct membership_status said = membership_status_of(&from->m.members[i]);
         merge(to, from->m.members[i].name, said.epoch, said.left);
     }
 }
@@ -159,11 +164,11 @@ static void test_nodes_agree_in_whatever_order_they_hear_of_it(void **state)
             uint32_t known = membership_find(&a->m, bytes_of_text(text));
             switch (random_below(&dice, 8)) {
             case 0:
-                admitted[name] += known != MEMBER_NOBODY && !member_counts(&a->m.members[known]);
+                admitted[name] += known != MEMBER_NONE && !member_is_active(&a->m.members[known]);
                 admit(a, text);
                 break;
             case 1:
-                if (known != MEMBER_NOBODY) merge(a, text, a->m.members[known].epoch, true);
+                if (known != MEMBER_NONE) merge(a, text, a->m.members[known].epoch, true);
                 break;
             default:
                 tell(a, b, random_below(&dice, 4) == 0);
@@ -172,7 +177,7 @@ static void test_nodes_agree_in_whatever_order_they_hear_of_it(void **state)
         for (uint32_t i = 0; i < 2 * NODES; i++) tell(&nodes[i % NODES], &nodes[(i + 1) % NODES], true);
         for (uint32_t i = 0; i < nodes[0].m.members_count; i++) {
             const char *name = nodes[0].m.members[i].name;
-            struct standing first = standing_of(&nodes[0], name);
+            struct membership_status first = standing_of(&nodes[0], name);
             assert_true(first.epoch <= admitted[name[1] - '0']); /* only contact raises it */
             for (uint32_t k = 1; k < NODES; k++) {
                 assert_int_equal(standing_of(&nodes[k], name).epoch, first.epoch);
@@ -193,14 +198,14 @@ static void test_nobody_dials_judges_or_waits_for_one_that_left(void **state)
     merge(&r, "a:1", 0, false);
     assert_true(is_dialled(&r, "a:1", START));
     assert_false(membership_is_alone(&r.m));
-    assert_int_equal(membership_judge(&r.m, 0, START + 3001), VERDICT_ASK); /* a question is under way */
+    assert_int_equal(membership_evaluate(&r.m, 0, START + 3001), VERDICT_ASK); /* a question is under way */
     merge(&r, "a:1", 0, true);
     assert_false(is_dialled(&r, "a:1", START + 1000000));
     assert_null(membership_due(&r.m, START + 1000000));
-    assert_int_equal(membership_judge(&r.m, 0, START + 1000000), VERDICT_NONE);
+    assert_int_equal(membership_evaluate(&r.m, 0, START + 1000000), VERDICT_NONE);
     assert_true(membership_wake_at_ms(&r.m, START) == UINT64_MAX);
     assert_true(membership_is_alone(&r.m));
-    membership_forgive(&r.m, START + 1000000);
+    membership_restart_timeouts(&r.m, START + 1000000);
     assert_int_equal(r.m.members[0].state, MEMBER_LEFT);
     rig_release(&r);
 }
@@ -210,9 +215,9 @@ static void test_one_that_is_first_heard_of_as_gone_is_remembered_and_not_dialle
     (void)state;
     struct rig r;
     rig_init(&r, 1);
-    assert_int_equal(merge(&r, "a:1", 3, true), NEWS_NONE);
+    assert_int_equal(merge(&r, "a:1", 3, true), MEMBERSHIP_UNCHANGED);
     assert_int_equal(r.m.contacts_count, 0);
-    assert_int_equal(merge(&r, "a:1", 2, false), NEWS_NONE);
+    assert_int_equal(merge(&r, "a:1", 2, false), MEMBERSHIP_UNCHANGED);
     assert_null(membership_due(&r.m, START));
     rig_release(&r);
 }
@@ -223,7 +228,7 @@ static void test_a_seed_is_dialled_also_when_its_member_left(void **state)
     struct rig r;
     rig_init(&r, 1);
     assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_SEED, START));
-    assert_int_equal(admit(&r, "a:1"), NEWS_NEW); /* one contact serves both */
+    assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_JOINED); /* one contact serves both */
     assert_int_equal(r.m.contacts_count, 1);
     merge(&r, "a:1", 0, true);
     for (int i = 0; i < 20; i++) { /* for ever, not as a stranger who is given up */
@@ -232,7 +237,7 @@ static void test_a_seed_is_dialled_also_when_its_member_left(void **state)
         membership_dialled(&r.m, c, 1, START + 40000u * (unsigned)i);
         assert_true(membership_dial_ended(&r.m, c, 0, START + 40000u * (unsigned)i) > 0);
     }
-    assert_int_equal(admit(&r, "a:1"), NEWS_NEW);
+    assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_JOINED);
     assert_int_equal(r.m.contacts_count, 1);
     rig_release(&r);
 }
@@ -243,9 +248,9 @@ static void test_an_address_that_was_found_is_contacted_and_dropped_again(void *
     struct rig r;
     rig_init(&r, 1);
     merge(&r, "a:1", 0, true);
-    assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_STRANGER, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_CANDIDATE, START));
     uint64_t now = START;
-    for (uint32_t i = 0; i < STRANGER_ATTEMPTS_MAX; i++, now += 40000) {
+    for (uint32_t i = 0; i < CANDIDATE_ATTEMPTS_MAX; i++, now += 40000) {
         struct contact *c = membership_due(&r.m, now);
         assert_non_null(c);
         membership_dialled(&r.m, c, 1, now);
@@ -261,7 +266,7 @@ static void test_whatever_address_it_was_reached_by_is_given_up(void **state)
     (void)state;
     struct rig r;
     rig_init(&r, 1);
-    assert_ok(membership_contact(&r.m, bytes_of_text("alias:1"), CONTACT_STRANGER, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("alias:1"), CONTACT_CANDIDATE, START));
     struct contact *alias = membership_due(&r.m, START);
     admit(&r, "a:1");
     alias = &r.m.contacts[0];
@@ -280,14 +285,15 @@ static enum err story_of_coming_and_going(void *context)
     for (uint32_t i = 0; err == ERR_OK && i < 24; i++) {
         char name[16];
         uint32_t member, counted = 0, counts = 0, contacts = 0;
-        enum news news;
+        enum membership_change news;
         snprintf(name, sizeof name, "m%u:1", i % 12);
-        for (uint32_t k = 0; k < r.m.members_count; k++) counted += member_counts(&r.m.members[k]);
+        for (uint32_t k = 0; k < r.m.members_count; k++) counted += member_is_active(&r.m.members[k]);
         if (i < 12)
-            err = membership_merge(&r.m, bytes_of_text(name), (struct standing){ 0, true }, START, &member, &news);
+            err = membership_merge(&r.m, bytes_of_text(name), (struct membership_status){ 0, true }, START, &member,
+                                   &news);
         else
             err = membership_admit(&r.m, bytes_of_text(name), START, &member, &news);
-        for (uint32_t k = 0; k < r.m.members_count; k++) counts += member_counts(&r.m.members[k]);
+        for (uint32_t k = 0; k < r.m.members_count; k++) counts += member_is_active(&r.m.members[k]);
         for (uint32_t k = 0; k < r.m.contacts_count; k++) contacts += !r.m.contacts[k].gone;
         assert_int_equal(counts, counted + (err == ERR_OK && i >= 12));
         assert_int_equal(contacts, counts); /* whoever counts has an address to dial, and nobody else */

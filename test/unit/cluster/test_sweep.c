@@ -4,7 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "cluster/sweep.h"
+#include "cluster/full_scan.h"
 #include "keyspace/replica.h"
 
 #include <stdio.h>
@@ -16,7 +16,7 @@
 /* The two ends of a link. The receiver numbers replicas as the server does. */
 struct transfer {
     struct fixture server, receiver;
-    struct sweep *sweep;
+    struct full_scan *sweep;
     struct block_header last[REPLICAS + 1]; /* the newest block of each replica; `to` is what the receiver knows */
     uint32_t blocks;
     int64_t shown[NAMES]; /* last seen at the receiver */
@@ -36,7 +36,7 @@ static void transfer_init(struct transfer *t)
 
 static void transfer_release(struct transfer *t)
 {
-    sweep_free(t->sweep);
+    full_scan_free(t->sweep);
     fixture_release(&t->server);
     fixture_release(&t->receiver);
 }
@@ -78,16 +78,16 @@ static void check_never_less(struct transfer *t)
     }
 }
 
-static void serve(struct transfer *t, const struct sweep_want *wants, uint32_t count)
+static void serve(struct transfer *t, const struct full_scan_range *wants, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) t->last[wants[i].replica].to = wants[i].from;
-    assert_ok(sweep_new(t->server.keyspace, t->server.replicas, wants, count, &t->sweep));
+    assert_ok(full_scan_new(t->server.keyspace, t->server.replicas, wants, count, &t->sweep));
 }
 
 static bool walk(struct transfer *t, uint32_t cells)
 {
     bool walked = false;
-    assert_ok(sweep_walk(t->sweep, cells, &walked));
+    assert_ok(full_scan_walk(t->sweep, cells, &walked));
     return walked;
 }
 
@@ -96,7 +96,7 @@ static bool send_one(struct transfer *t, uint32_t goal)
 {
     struct buffer out = { 0 };
     bool done = false;
-    assert_ok(sweep_write_delta(t->sweep, goal, &out, &done));
+    assert_ok(full_scan_write_delta(t->sweep, goal, &out, &done));
     take_block(t, buffer_view(&out));
     buffer_release(&out);
     return done;
@@ -126,12 +126,13 @@ static void test_each_replica_goes_out_in_order_up_to_what_is_wanted(void **stat
     fill(&t, OTHERS, 100);
     boot_begins(&t, THEIRS, 0, 70 + THEIRS);
     boot_begins(&t, OTHERS, 0, 70 + OTHERS);
-    struct sweep_want wants[] = { { .replica = THEIRS, .from = 50, .to = NAMES }, { .replica = OTHERS, .to = 90 } };
+    struct full_scan_range wants[] = { { .replica = THEIRS, .from = 50, .to = NAMES },
+                                       { .replica = OTHERS, .to = 90 } };
     serve(&t, wants, 2);
     while (!walk(&t, 16)) continue;
-    assert_true(sweep_is_pending(t.sweep, THEIRS) && sweep_is_pending(t.sweep, OTHERS));
-    assert_false(sweep_is_pending(t.sweep, OWN));
-    assert_false(sweep_is_pending(t.sweep, REPLICAS_MAX));
+    assert_true(full_scan_is_pending(t.sweep, THEIRS) && full_scan_is_pending(t.sweep, OTHERS));
+    assert_false(full_scan_is_pending(t.sweep, OWN));
+    assert_false(full_scan_is_pending(t.sweep, REPLICAS_MAX));
     bool theirs_first = true;
     for (bool done = false; !done;) {
         done = send_one(&t, 200);
@@ -139,7 +140,7 @@ static void test_each_replica_goes_out_in_order_up_to_what_is_wanted(void **stat
     }
     assert_true(theirs_first);
     assert_true(t.blocks > 10);
-    assert_false(sweep_is_pending(t.sweep, THEIRS) || sweep_is_pending(t.sweep, OTHERS));
+    assert_false(full_scan_is_pending(t.sweep, THEIRS) || full_scan_is_pending(t.sweep, OTHERS));
     for (uint32_t i = 0; i < 2; i++) {
         assert_int_equal(t.last[wants[i].replica].to, wants[i].to);
         assert_int_equal(t.last[wants[i].replica].incarnation_id, 70 + wants[i].replica);
@@ -162,7 +163,7 @@ static void test_there_is_a_block_for_each_boot(void **state)
     for (uint32_t i = 0; i < 5; i++) boot_begins(&t, THEIRS, starts[i], 70 + i);
     incarnations_set_finalized(replicas_history(t.server.replicas, THEIRS), 41);
     join(&t.server, THEIRS, "c7", 107, 8);
-    serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = 20, .to = 107 }, 1);
+    serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 20, .to = 107 }, 1);
     while (!walk(&t, 16)) continue;
     const uint64_t ends[] = { 40, 100, 105, 107 };
     for (uint32_t i = 0; i < 4; i++) {
@@ -200,7 +201,7 @@ static void test_what_may_come_back_is_sent_below_the_floor(void **state)
     join_bare(&t, "c7", 12, &(struct entry){ .seq = 8, .net = 8 }, 1);
     join_bare(&t, "since", 13, NULL, 0);
     replicas_raise_gc_horizon(t.server.replicas, THEIRS, 13);
-    serve(&t, &(struct sweep_want){ .replica = THEIRS, .to = 13, .has_floor = true }, 1);
+    serve(&t, &(struct full_scan_range){ .replica = THEIRS, .to = 13, .has_horizon = true }, 1);
     while (!walk(&t, 16)) continue;
     assert_false(send_one(&t, 1 << 20));
     assert_int_equal(t.last[THEIRS].count, 10);
@@ -219,7 +220,7 @@ static void test_two_counters_of_one_seq_are_no_reason_to_fail(void **state)
         fill(&t, THEIRS, 9);
         join(&t.server, THEIRS, "c100", 5, 1);
         join(&t.server, THEIRS, "c101", 9, 1);
-        serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = 0, .to = 9 }, 1);
+        serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 0, .to = 9 }, 1);
         while (!walk(&t, 16)) continue;
         while (!send_one(&t, goal)) continue;
         assert_int_equal(t.last[THEIRS].to, 9);
@@ -233,7 +234,7 @@ static void test_nothing_to_send_is_still_a_claim(void **state)
     (void)state;
     struct transfer t;
     transfer_init(&t);
-    serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = 3, .to = 9 }, 1);
+    serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 3, .to = 9 }, 1);
     while (!walk(&t, 100)) continue;
     assert_true(send_one(&t, 1000));
     assert_int_equal(t.blocks, 1);
@@ -285,7 +286,7 @@ static void test_what_moves_on_is_above_the_claim_and_every_block_holds_by_itsel
         for (uint32_t i = 0; i < NAMES; i++) o.live[i] = i + 1;
         join(&t.receiver, THEIRS, "c0", 1, 1); /* an older state that the receiver has */
         check_never_less(&t);
-        serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = 1, .to = NAMES }, 1);
+        serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 1, .to = NAMES }, 1);
         while (!walk(&t, 1 + (uint32_t)random_below(&o.random, 100))) owner_writes(&t, &o, 15);
         for (bool done = false; !done;) {
             owner_writes(&t, &o, 5);
@@ -313,12 +314,12 @@ static void test_what_was_broken_off_goes_on_where_it_stopped(void **state)
     uint64_t reached = 0;
     uint32_t sweeps = 0;
     for (bool done = false; !done; sweeps++) {
-        serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = reached, .to = NAMES }, 1);
+        serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = reached, .to = NAMES }, 1);
         while (!walk(&t, 100)) continue;
         for (int i = 0; i < 3 && !done; i++) done = send_one(&t, 500);
         assert_true(t.last[THEIRS].to > reached);
         reached = t.last[THEIRS].to;
-        sweep_free(t.sweep); /* the link breaks */
+        full_scan_free(t.sweep); /* the link breaks */
         t.sweep = NULL;
     }
     assert_true(sweeps > 2);
@@ -349,7 +350,7 @@ static void test_many_runs_are_merged(void **state)
         name_of(i, name);
         join(&t.server, THEIRS, name, seqs[i], 1);
     }
-    serve(&t, &(struct sweep_want){ .replica = THEIRS, .from = 0, .to = 20000 }, 1);
+    serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 0, .to = 20000 }, 1);
     while (!walk(&t, 1000)) continue;
     uint32_t entries = 0;
     for (bool done = false; !done; entries += t.last[THEIRS].count) done = send_one(&t, 5000);
@@ -363,11 +364,12 @@ static void test_every_replica_may_be_wanted_at_once(void **state)
     (void)state;
     struct transfer t;
     transfer_init(&t);
-    struct sweep_want *wants = calloc(REPLICAS_MAX, sizeof *wants);
+    struct full_scan_range *wants = calloc(REPLICAS_MAX, sizeof *wants);
     assert_non_null(wants);
-    for (uint32_t i = 0; i < REPLICAS_MAX; i++) wants[i] = (struct sweep_want){ .replica = i + 1, .from = 0, .to = 1 };
-    assert_ok(sweep_new(t.server.keyspace, t.server.replicas, wants, REPLICAS_MAX, &t.sweep));
-    assert_true(sweep_is_pending(t.sweep, 1) && sweep_is_pending(t.sweep, REPLICAS_MAX));
+    for (uint32_t i = 0; i < REPLICAS_MAX; i++)
+        wants[i] = (struct full_scan_range){ .replica = i + 1, .from = 0, .to = 1 };
+    assert_ok(full_scan_new(t.server.keyspace, t.server.replicas, wants, REPLICAS_MAX, &t.sweep));
+    assert_true(full_scan_is_pending(t.sweep, 1) && full_scan_is_pending(t.sweep, REPLICAS_MAX));
     while (!walk(&t, 1000)) continue;
     free(wants);
     transfer_release(&t);
@@ -376,16 +378,16 @@ static void test_every_replica_may_be_wanted_at_once(void **state)
 static enum err story_of_a_sweep(void *context)
 {
     struct transfer *t = context;
-    struct sweep *s = NULL;
-    struct sweep_want want = { .replica = THEIRS, .from = 0, .to = NAMES };
-    enum err err = sweep_new(t->server.keyspace, t->server.replicas, &want, 1, &s);
-    for (bool walked = false; err == ERR_OK && !walked;) err = sweep_walk(s, 100, &walked);
+    struct full_scan *s = NULL;
+    struct full_scan_range want = { .replica = THEIRS, .from = 0, .to = NAMES };
+    enum err err = full_scan_new(t->server.keyspace, t->server.replicas, &want, 1, &s);
+    for (bool walked = false; err == ERR_OK && !walked;) err = full_scan_walk(s, 100, &walked);
     for (bool done = false; err == ERR_OK && !done;) {
         struct buffer out = { 0 };
-        err = sweep_write_delta(s, 2000, &out, &done);
+        err = full_scan_write_delta(s, 2000, &out, &done);
         buffer_release(&out);
     }
-    sweep_free(s);
+    full_scan_free(s);
     return err;
 }
 

@@ -264,8 +264,8 @@ static void test_tombstones_go_once_they_are_everywhere_and_settled(void **state
     assert_true(gc_may_drop_counter(view_of(c), A, &marks));
     marks.stable = entry_of(c, A)->seq - 1;
     assert_false(gc_may_drop_counter(view_of(c), A, &marks));
-    assert_true(gc_may_drop_share(view_of(c), SHARES - 1, B, &marks));
-    assert_false(gc_may_drop_share(view_of(c), SHARES - 1, B, &(struct watermarks){ 0 }));
+    assert_true(gc_may_drop_entry(view_of(c), SHARES - 1, B, &marks));
+    assert_false(gc_may_drop_entry(view_of(c), SHARES - 1, B, &(struct watermarks){ 0 }));
 }
 
 int main(void)

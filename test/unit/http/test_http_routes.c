@@ -417,19 +417,19 @@ static void test_admin_request_reports_its_result(void **state)
 {
     (void)state;
     static const struct {
-        enum order_result result;
+        enum admin_result result;
         const char *status;
     } rows[] = {
-        { ORDER_RESULT_UNKNOWN, "404 " }, { ORDER_RESULT_SELF, "409 " },     { ORDER_RESULT_HEARD, "409 " },
-        { ORDER_RESULT_UNSAFE, "409 " },  { ORDER_RESULT_STOPPING, "503 " }, { ORDER_RESULT_FULL, "507 " },
+        { ADMIN_RESULT_UNKNOWN, "404 " }, { ADMIN_RESULT_SELF, "409 " },     { ADMIN_RESULT_HEARD, "409 " },
+        { ADMIN_RESULT_UNSAFE, "409 " },  { ADMIN_RESULT_STOPPING, "503 " }, { ADMIN_RESULT_FULL, "507 " },
     };
     struct world w;
     world_init(&w);
     ask(&w, "DELETE /v1/cluster/members/localhost%3A8002", NULL, "204\n");
-    assert_int_equal(w.stub.kind, ORDER_FORGET);
+    assert_int_equal(w.stub.kind, ADMIN_FORGET);
     assert_string_equal(w.stub.name, "localhost:8002");
     ask(&w, "POST /v1/cluster/leave", NULL, "204\n");
-    assert_int_equal(w.stub.kind, ORDER_LEAVE);
+    assert_int_equal(w.stub.kind, ADMIN_LEAVE);
     assert_string_equal(w.stub.name, "");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         w.stub.result = rows[i].result;
@@ -438,7 +438,7 @@ static void test_admin_request_reports_its_result(void **state)
         struct bytes out = buffer_view(&w.out);
         assert_non_null(find_text(bytes_of(out.ptr + 9, 4), rows[i].status));
         assert_non_null(find_text(out, "\r\nContent-Type: application/problem+json\r\n"));
-        assert_non_null(find_text(out, order_result_text(rows[i].result)));
+        assert_non_null(find_text(out, admin_result_text(rows[i].result)));
     }
     world_release(&w);
     assert_int_equal(w.stub.cancelled, 0);
@@ -453,7 +453,7 @@ static void test_admin_request_is_awaited_and_cancelled_with_its_session(void **
     world_send_text(&w, "DELETE /v1/cluster/members/a:1 HTTP/1.1\r\n" HOST "\r\nGET /ping HTTP/1.1\r\n" HOST "\r\n");
     assert_true(w.waits);
     world_expect(&w, "");
-    w.stub.done(w.stub.context, ORDER_RESULT_DONE);
+    w.stub.done(w.stub.context, ADMIN_RESULT_DONE);
     assert_int_equal(w.woken, 1);
     world_send_text(&w, "");
     world_expect(&w, "204\n200\n");

@@ -159,7 +159,7 @@ void cluster_start_all(struct cluster *c, uint32_t count)
         struct node *n = &c->nodes[i];
         cluster_start(n, i, 0);
         keyspace_receipts(n->keyspace)->own_writer = *replicas_id(n->replicas, i + 1);
-        keyspace_receipts(n->keyspace)->own_nonce = i + 1;
+        keyspace_receipts(n->keyspace)->own_incarnation_id = i + 1;
         keyspace_limit_ids(n->keyspace, ID_WINDOW_MS_DEFAULT, ID_MEMORY_DEFAULT);
     }
     c->empty_bytes = keyspace_bytes(c->nodes[0].keyspace);

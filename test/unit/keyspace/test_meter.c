@@ -19,7 +19,7 @@ static enum err begin(struct fixture *f)
     const enum err err = fixture_new(4, f);
     if (err != ERR_OK) return err;
     keyspace_receipts(f->keyspace)->own_writer = fixture_id(OWN);
-    keyspace_receipts(f->keyspace)->own_nonce = 5;
+    keyspace_receipts(f->keyspace)->own_incarnation_id = 5;
     keyspace_set_clock(f->keyspace, NOW_MS * 1000);
     return ERR_OK;
 }

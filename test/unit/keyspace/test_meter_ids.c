@@ -21,9 +21,9 @@ static enum err begin(struct fixture *f)
     if (err != ERR_OK) return err;
     struct receipts *r = keyspace_receipts(f->keyspace);
     r->own_writer = fixture_id(OWN);
-    r->own_nonce = 5;
+    r->own_incarnation_id = 5;
     keyspace_set_clock(f->keyspace, NOW_MS * 1000);
-    err = receipts_log(r, &r->own_writer, r->own_nonce, &r->own);
+    err = receipts_log(r, &r->own_writer, r->own_incarnation_id, &r->own);
     if (err == ERR_OK)
         r->own->replica = OWN;
     else

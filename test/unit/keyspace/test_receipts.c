@@ -16,7 +16,7 @@ static enum err begin(struct fixture *f, uint64_t nonce, uint64_t bytes_max)
     if (err != ERR_OK) return err;
     struct receipts *r = keyspace_receipts(f->keyspace);
     r->own_writer = fixture_id(OWN);
-    r->own_nonce = nonce;
+    r->own_incarnation_id = nonce;
     keyspace_limit_ids(f->keyspace, WINDOW_MS, bytes_max);
     keyspace_set_clock(f->keyspace, 1000000);
     return ERR_OK;

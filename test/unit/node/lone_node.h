@@ -85,10 +85,10 @@ static inline void lone_carry_out(struct lone *w, const struct action *a)
     } else if (a->kind == ACTION_CLOSE) {
         REQUIRE(l && !l->closing);
         l->closing = true;
-    } else if (a->kind == ACTION_ORDERED) {
+    } else if (a->kind == ACTION_ADMIN_REPLY) {
         w->ordered++;
         w->order = *a;
-        const struct shared *answers = a->as.ordered.answers;
+        const struct shared *answers = a->as.admin_reply.answers;
         w->answers_len = answers ? answers->len : 0;
         REQUIRE(w->answers_len <= sizeof w->answers);
         if (answers) memcpy(w->answers, answers->ptr, answers->len);

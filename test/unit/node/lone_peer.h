@@ -29,11 +29,11 @@ static inline struct node_options lone_options(struct lone *w, const char *name,
                                   .backoff_ms_min = 500,
                                   .backoff_ms_max = 30000,
                                   .durability_sync = true,
-                                  .tidies = true,
+                                  .gc_enabled = true,
                                   .shards = 2,
                                   .hash_seed = number,
                                   .random_seed = number,
-                                  .nonce = 0x1000u + number,
+                                  .incarnation_id = 0x1000u + number,
                                   .replica = peer_id(number),
                                   .stats = &w->stats };
 }
@@ -116,7 +116,7 @@ static inline struct hello peer_hello(const char *name, uint8_t number)
                            .cluster = bytes_of_text(LONE_CLUSTER),
                            .node = bytes_of_text(name),
                            .replica = peer_id(number),
-                           .nonce = 0x2000u + number,
+                           .incarnation_id = 0x2000u + number,
                            .reads_scoped = true };
 }
 

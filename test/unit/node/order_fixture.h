@@ -9,8 +9,8 @@
 
 struct played_orders {
     char name[64]; /* in the last one */
-    enum order_kind kind;
-    enum order_result result; /* what comes of it, at once, or */
+    enum admin_request_kind kind;
+    enum admin_result result; /* what comes of it, at once, or */
     bool waits;               /* ... when the test calls this: */
     admin_request_done *done;
     struct ack_wanted wanted; /* the last wait for peers */
@@ -25,8 +25,8 @@ struct played_orders {
     uint32_t alone; /* times that a session kept others out; odd: it does */
 };
 
-static inline void *played_order(void *worker, enum order_kind kind, struct bytes name, admin_request_done *done,
-                                 void *context)
+static inline void *played_order(void *worker, enum admin_request_kind kind, struct bytes name,
+                                 admin_request_done *done, void *context)
 {
     struct played_orders *o = worker;
     size_t len = name.len < sizeof o->name ? name.len : sizeof o->name - 1;

@@ -197,7 +197,7 @@ static enum err pair_carry_out(struct pair *p, uint32_t which, const struct acti
         n->notices[a->as.notice.kind]++;
         n->last[a->as.notice.kind] = a->as.notice;
         return ERR_OK;
-    case ACTION_ORDERED:
+    case ACTION_ADMIN_REPLY:
     case ACTION_ACKED:
     case ACTION_STOPPED:
         return ERR_OK;
@@ -269,12 +269,12 @@ enum err pair_start(struct pair *p, uint32_t which)
                                     .backoff_ms_min = 100,
                                     .backoff_ms_max = 500,
                                     .durability_sync = true,
-                                    .tidies = true,
+                                    .gc_enabled = true,
                                     .shards = p->shards,
                                     .snapshot_bytes = p->snapshot_bytes,
                                     .hash_seed = random_u64(&p->random),
                                     .random_seed = random_u64(&p->random),
-                                    .nonce = random_u64(&p->random) | 1,
+                                    .incarnation_id = random_u64(&p->random) | 1,
                                     .replica = ids[0],
                                     .stats = &n->stats };
     assert_null(n->node);
@@ -376,7 +376,8 @@ bool pair_agrees(struct pair *p)
 
 enum err pair_leave(struct pair *p, uint32_t which)
 {
-    pair_post(p, which, (struct event){ .kind = EVENT_ORDER, .as.order = { .kind = ORDER_LEAVE, .ticket = 1 } });
+    pair_post(p, which,
+              (struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { .kind = ADMIN_LEAVE, .ticket = 1 } });
     return pair_run(p);
 }
 

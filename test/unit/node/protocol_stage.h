@@ -79,7 +79,7 @@ static inline void check_serves(struct stage *s)
     assert_true(s->good->id != 0 && !s->good->closing);
     uint64_t seq = w->node->own_seq;
     assert_int_equal(replicas_version(w->node->replicas, w->node->own)->durable, seq);
-    assert_ok(lone_run_ms(w, 2 * PACE_MS));
+    assert_ok(lone_run_ms(w, 2 * BURST_INTERVAL_MS));
     bool came = false;
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
         assert_ok(block_open(&reader, frame.body));
@@ -109,7 +109,7 @@ static inline enum err say_block(struct stage *s, struct lone_link *l, uint8_t n
 
 static inline void digest_item(struct buffer *body, struct id128 id, uint64_t known, uint64_t durable)
 {
-    struct digest_item item = { .replica = id, .known = known, .durable = durable, .nonce = 9 };
+    struct digest_item item = { .replica = id, .known = known, .durable = durable, .incarnation_id = 9 };
     digest_put(body, &item);
 }
 

@@ -4,7 +4,7 @@
 #include "test/unit/testing.h"
 
 #include "node/context.h"
-#include "node/peers/orders.h"
+#include "node/peers/admin_requests.h"
 #include "sim/sim.h"
 #include "sim/world/disk.h"
 
@@ -38,7 +38,7 @@ static const struct member *member_at(struct sim *s, uint32_t at, uint32_t about
 {
     const struct membership *m = &sim_node(s, at)->members;
     uint32_t index = membership_find(m, bytes_of_text(name_of(about)));
-    return index == MEMBER_NOBODY ? NULL : &m->members[index];
+    return index == MEMBER_NONE ? NULL : &m->members[index];
 }
 
 static bool is_state(struct sim *s, uint32_t at, uint32_t about, enum member_state state)
@@ -79,9 +79,9 @@ static void mesh(struct sim *s)
     assert_true(sim_run_until(s, is_meshed, 60000));
 }
 
-static enum order_result result_of(struct sim *s, uint32_t node)
+static enum admin_result result_of(struct sim *s, uint32_t node)
 {
-    enum order_result result;
+    enum admin_result result;
     for (int i = 0; i < 200 && !sim_admin_result(s, node, &result); i++) sim_run_ms(s, 100);
     assert_true(sim_admin_result(s, node, &result));
     return result;
@@ -90,7 +90,7 @@ static enum order_result result_of(struct sim *s, uint32_t node)
 static void forget(struct sim *s, uint32_t at, uint32_t about)
 {
     sim_forget(s, at, name_of(about));
-    assert_int_equal(result_of(s, at), ORDER_RESULT_DONE);
+    assert_int_equal(result_of(s, at), ADMIN_RESULT_DONE);
     assert_true(has_left(s, at, about));
 }
 
@@ -174,17 +174,17 @@ static void test_whoever_is_heard_is_not_forgotten(void **state)
     mesh(s);
     sim_partition(s, 0, 3);
     sim_forget(s, 1, "n3:1");
-    assert_int_equal(result_of(s, 1), ORDER_RESULT_HEARD);
+    assert_int_equal(result_of(s, 1), ADMIN_RESULT_HEARD);
     sim_run_ms(s, 6000);
     assert_true(is_state(s, 0, 3, MEMBER_INDIRECT));
     sim_forget(s, 0, "n3:1"); /* not heard here, but others say that it is there */
-    assert_int_equal(result_of(s, 0), ORDER_RESULT_HEARD);
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_HEARD);
     sim_forget(s, 0, "n0:1");
-    assert_int_equal(result_of(s, 0), ORDER_RESULT_SELF);
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_SELF);
     sim_forget(s, 0, "nobody:1");
-    assert_int_equal(result_of(s, 0), ORDER_RESULT_UNKNOWN);
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_UNKNOWN);
     sim_forget(s, 0, "");
-    assert_int_equal(result_of(s, 0), ORDER_RESULT_UNKNOWN);
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_UNKNOWN);
     for (uint32_t i = 0; i < 4; i++) assert_int_equal(sim_notices(s, i, NOTICE_PEER_LEFT), 0);
     sim_free(s);
 }
@@ -353,7 +353,7 @@ static void test_what_a_node_counted_survives_its_leaving_and_its_disk(void **st
         for (int i = 0; i < 100; i++) assert_ok(sim_add(s, 2, "hits", 1));
         sim_leave(s, 2);
         assert_err(sim_add(s, 2, "hits", 1), ERR_CLOSED);
-        assert_int_equal(result_of(s, 2), ORDER_RESULT_DONE);
+        assert_int_equal(result_of(s, 2), ADMIN_RESULT_DONE);
         sim_run_ms(s, 2000);
         assert_false(sim_is_up(s, 2));
         for (uint32_t i = 0; i < 2; i++) {
@@ -381,7 +381,7 @@ static void test_a_node_that_left_comes_in_as_new_on_its_old_directory(void **st
     assert_ok(sim_add(s, 1, "hits", 3));
     for (uint32_t epoch = 1; epoch <= 3; epoch++) {
         sim_leave(s, 1);
-        assert_int_equal(result_of(s, 1), ORDER_RESULT_DONE);
+        assert_int_equal(result_of(s, 1), ADMIN_RESULT_DONE);
         sim_run_ms(s, 5000);
         assert_true(has_left(s, 0, 1) && has_left(s, 2, 1));
         sim_start(s, 1);
@@ -404,12 +404,12 @@ static void test_a_node_that_no_peer_can_take_over_from_stays(void **state)
     assert_ok(sim_add(s, 2, "hits", 4));
     sim_leave(s, 2);
     sim_run_ms(s, LEAVE_WITHIN_MS - 200);
-    enum order_result result;
+    enum admin_result result;
     assert_false(sim_admin_result(s, 2, &result));
     assert_err(sim_add(s, 2, "hits", 1), ERR_CLOSED);
     sim_run_ms(s, 400);
     assert_true(sim_admin_result(s, 2, &result));
-    assert_int_equal(result, ORDER_RESULT_UNSAFE);
+    assert_int_equal(result, ADMIN_RESULT_UNSAFE);
     assert_int_equal(sim_notices(s, 2, NOTICE_LEAVE_FAILED), 1);
     assert_ok(sim_add(s, 2, "hits", 1)); /* as if nothing had been said */
     sim_heal_all(s);
@@ -417,7 +417,7 @@ static void test_a_node_that_no_peer_can_take_over_from_stays(void **state)
     settle(s, 5000);
     assert_int_equal(sim_value(s, 0, "hits"), 5);
     sim_leave(s, 2);
-    assert_int_equal(result_of(s, 2), ORDER_RESULT_DONE);
+    assert_int_equal(result_of(s, 2), ADMIN_RESULT_DONE);
     sim_free(s);
 }
 
@@ -434,7 +434,7 @@ static void test_what_only_the_leaving_node_has_of_a_dead_one_is_handed_over(voi
         sim_run_ms(s, 20);
         int64_t known = sim_value(s, 1, "hits");
         sim_leave(s, 1);
-        assert_int_equal(result_of(s, 1), ORDER_RESULT_DONE);
+        assert_int_equal(result_of(s, 1), ADMIN_RESULT_DONE);
         assert_true(sim_value(s, 2, "hits") >= known);
         sim_run_ms(s, 2000);
         assert_false(sim_is_up(s, 1));
@@ -455,7 +455,7 @@ static void test_whoever_was_away_hears_later_that_it_left(void **state)
     sim_run_ms(s, 2000);
     assert_true(hears(s, 0, 2));
     sim_leave(s, 2);
-    assert_int_equal(result_of(s, 2), ORDER_RESULT_DONE);
+    assert_int_equal(result_of(s, 2), ADMIN_RESULT_DONE);
     sim_run_ms(s, 6000);
     sim_heal_all(s);
     mesh(s);
@@ -473,12 +473,12 @@ static void test_all_but_one_can_leave_one_after_the_other(void **state)
     for (uint32_t i = 0; i < 5; i++) assert_ok(sim_add(s, i, "hits", 10));
     for (uint32_t i = 4; i > 0; i--) {
         sim_leave(s, i);
-        assert_int_equal(result_of(s, i), ORDER_RESULT_DONE);
+        assert_int_equal(result_of(s, i), ADMIN_RESULT_DONE);
         sim_run_ms(s, 1500);
     }
     assert_int_equal(sim_value(s, 0, "hits"), 50);
     sim_leave(s, 0);
-    assert_int_equal(result_of(s, 0), ORDER_RESULT_UNSAFE); /* nobody is left to leave it to */
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_UNSAFE); /* nobody is left to leave it to */
     assert_true(sim_is_up(s, 0));
     sim_free(s);
 }
@@ -517,7 +517,7 @@ static void test_a_stop_while_leaving_is_a_goodbye(void **state)
     sim_leave(s, 2);
     sim_run_ms(s, 500);
     sim_stop(s, 2);
-    assert_int_equal(result_of(s, 2), ORDER_RESULT_STOPPING);
+    assert_int_equal(result_of(s, 2), ADMIN_RESULT_STOPPING);
     sim_run_ms(s, 2000);
     assert_false(sim_is_up(s, 2));
     assert_true(is_state(s, 0, 2, MEMBER_DOWN) && is_state(s, 1, 2, MEMBER_DOWN));
@@ -533,7 +533,7 @@ static bool all_agree(struct sim *s, uint32_t nodes)
         for (uint32_t at = 0; at < nodes; at++) {
             const struct member *m = at == about ? NULL : member_at(s, at, about);
             if (!m) continue;
-            if (first && (m->epoch != first->epoch || member_counts(m) != member_counts(first))) return false;
+            if (first && (m->epoch != first->epoch || member_is_active(m) != member_is_active(first))) return false;
             first = m;
         }
     }

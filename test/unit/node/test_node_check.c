@@ -3,10 +3,10 @@
 #include "test/unit/node/protocol_stage.h"
 
 /* For their private state. */
-#include "node/commit.c"            /* NOLINT(bugprone-suspicious-include) */
-#include "node/replication/fresh.c" /* NOLINT(bugprone-suspicious-include) */
-#include "node/snapshots.c"         /* NOLINT(bugprone-suspicious-include) */
-#include "node/staging.c"           /* NOLINT(bugprone-suspicious-include) */
+#include "node/commit.c"                  /* NOLINT(bugprone-suspicious-include) */
+#include "node/replication/frame_cache.c" /* NOLINT(bugprone-suspicious-include) */
+#include "node/snapshots.c"               /* NOLINT(bugprone-suspicious-include) */
+#include "node/staging.c"                 /* NOLINT(bugprone-suspicious-include) */
 
 static void expect_violation(const struct node *n, const char *expected)
 {
@@ -72,7 +72,7 @@ static void test_corrupt_commits_are_caught(void **state)
     EXPECT_CAUGHT(n, pending->number, c->appended + 1, "without a gap");
     EXPECT_CAUGHT(n, pending->seq_from, 0, "follow the durable ones");
     EXPECT_CAUGHT(n, n->own_seq, 9, "durable or in a commit");
-    EXPECT_CAUGHT(n, pending->incoming.items[0].claims, true, "merged after it is written");
+    EXPECT_CAUGHT(n, pending->incoming.items[0].raised_known, true, "merged after it is written");
     EXPECT_CAUGHT(n, pending->incoming.items[0].replica, n->own, "never hold this node's");
     EXPECT_CAUGHT(n, n->staging->blocks.bytes, 1, "right size");
     n->snapshots->after = c->appended;
@@ -85,10 +85,10 @@ static void test_corrupt_replicas_are_caught(void **state)
     struct replica_sync *peer = &n->syncs[link_replica(n, n->links[0])];
     EXPECT_CAUGHT(n, n->own, REPLICA_NONE, "has a replica id");
     EXPECT_CAUGHT(n, peer->accepted, 0, "only accepted blocks");
-    EXPECT_CAUGHT(n, peer->recent.top, 2, "backlog");
-    EXPECT_CAUGHT(n, peer->split_due, true, "split");
+    EXPECT_CAUGHT(n, peer->backlog.top, 2, "backlog");
+    EXPECT_CAUGHT(n, peer->reassignment_due, true, "split");
     EXPECT_CAUGHT(n, peer->vote.append, 1, "vote");
-    replicas_raise_known(n->replicas, n->own, n->own_seq + 1, n->nonce);
+    replicas_raise_known(n->replicas, n->own, n->own_seq + 1, n->incarnation_id);
     expect_violation(n, "only synced entries of this node");
     replicas_set_unclaimed(n->replicas, n->own, 9);
     expect_violation(n, "no hole");
@@ -99,10 +99,10 @@ static void test_corrupt_frame_cache_is_caught(void **state)
     struct node *n = node_of(state);
     struct shared *frame = frame_new(FRAME_BLOCK, bytes_of_text("entries"));
     assert_non_null(frame);
-    struct fresh_frame *cached = fresh_add(n->fresh, frame, 0, n->own_seq, false);
+    struct cached_frame *cached = frame_cache_add(n->frame_cache, frame, 0, n->own_seq, false);
     EXPECT_CAUGHT(n, cached->to, n->own_seq + 1, "cached frames");
-    EXPECT_CAUGHT(n, n->fresh->count, FRESH_FRAMES_MAX + 1, "bounded");
-    EXPECT_CAUGHT(n, n->fresh->bytes, 0, "right size");
+    EXPECT_CAUGHT(n, n->frame_cache->count, FRAME_CACHE_FRAMES_MAX + 1, "bounded");
+    EXPECT_CAUGHT(n, n->frame_cache->bytes, 0, "right size");
 }
 
 static void test_corrupt_links_are_caught(void **state)
@@ -110,11 +110,11 @@ static void test_corrupt_links_are_caught(void **state)
     struct node *n = node_of(state);
     struct peer_link *l = n->links[0];
     EXPECT_CAUGHT(n, l->dialled, true, "odd ids");
-    EXPECT_CAUGHT(n, l->member, MEMBER_NOBODY, "has a member");
+    EXPECT_CAUGHT(n, l->member, MEMBER_NONE, "has a member");
     EXPECT_CAUGHT(n, n->members.members[l->member].link, 0, "one established link");
-    EXPECT_CAUGHT(n, l->lanes.sweep_own_to, n->own_seq + 1, "full sync");
+    EXPECT_CAUGHT(n, l->scheduler.scan_own_to, n->own_seq + 1, "full sync");
     l->stage = LINK_CLOSING;
-    EXPECT_CAUGHT(n, l->lanes.serving_count, 1, "only established links");
+    EXPECT_CAUGHT(n, l->scheduler.serving_count, 1, "only established links");
 }
 
 static void test_stale_client_state_is_caught(void **state)

@@ -25,7 +25,7 @@ static void test_options_that_make_no_sense_are_refused(void **state)
     bad[4].peer_timeout_ms = good.heartbeat_ms;
     bad[5].backoff_ms_min = 0;
     bad[6].backoff_ms_max = good.backoff_ms_min - 1;
-    bad[7].nonce = 0;
+    bad[7].incarnation_id = 0;
     bad[8].replica = (struct id128){ { 0 } };
     bad[9].stats = NULL;
     bad[10].seeds = &no_address;
@@ -44,7 +44,7 @@ static void test_options_that_make_no_sense_are_refused(void **state)
 static void answer_itself(struct lone *w, struct lone_link *l)
 {
     struct hello hello = peer_hello(LONE_NAME, 1);
-    hello.nonce = w->node->nonce;
+    hello.incarnation_id = w->node->incarnation_id;
     assert_ok(lone_event(w, (struct event){ .kind = EVENT_LINK_UP, .as.link.link = l->id }));
     assert_ok(lone_say_hello(w, l, &hello));
     assert_true(is_over(l));
@@ -304,16 +304,16 @@ static void test_who_knows_more_of_this_boot_than_its_disk_does_no_harm(void **s
     struct lone *w = &s->w;
     struct buffer body = { 0 };
     struct incarnation_history trail = { 0 };
-    struct trail_item item = { .replica = *replicas_id(w->node->replicas, w->node->own), .known = 99 };
+    struct history_item item = { .replica = *replicas_id(w->node->replicas, w->node->own), .known = 99 };
     assert_ok(count_one(w, "ours"));
     struct keyspace *k = node_keyspace(w->node);
     struct bytes name = bytes_of_text("ours");
     struct read_result seen;
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     unserved(w, (struct event){ .kind = EVENT_DIRTY });
-    assert_ok(incarnations_extend(&trail, 0, w->node->nonce));
-    trail_put(&body, &item, &trail);
-    struct shared *frame = frame_new(FRAME_TRAIL, buffer_view(&body));
+    assert_ok(incarnations_extend(&trail, 0, w->node->incarnation_id));
+    history_item_put(&body, &item, &trail);
+    struct shared *frame = frame_new(FRAME_HISTORY, buffer_view(&body));
     assert_non_null(frame);
     struct event event = { .kind = EVENT_LINK_BYTES, .as.link.link = s->good->id };
     event.as.link.bytes = bytes_of(frame->ptr, frame->len);
@@ -478,12 +478,12 @@ static void test_an_own_trail_that_is_ahead_is_damage(void **state)
         struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
         struct buffer body = { 0 };
         struct incarnation_history trail = { 0 };
-        const struct trail_item item = { .replica = peer_id(1) };
+        const struct history_item item = { .replica = peer_id(1) };
         successor_new(&before, &w);
         successor_identify(&before, &w);
         assert_ok(incarnations_extend(&trail, start, 5));
-        trail_put(&body, &item, &trail);
-        assert_ok(node_recover(w.node, RECORD_TRAILS, buffer_view(&body)));
+        history_item_put(&body, &item, &trail);
+        assert_ok(node_recover(w.node, RECORD_HISTORIES, buffer_view(&body)));
         assert_err(lone_begin(&w), start > 0 ? ERR_CORRUPT : ERR_OK);
         incarnations_release(&trail);
         buffer_release(&body);
@@ -543,7 +543,7 @@ static void test_no_seq_is_given_before_the_boot_is_on_disk(void **state)
     assert_ok(lone_start(&before, LONE_NAME, NULL, 1));
     records_identity(before.node, records, &count, false);
     struct node_options options = lone_options(&w, LONE_NAME, NULL, 9);
-    options.tidies = true;
+    options.gc_enabled = true;
     assert_ok(node_new(&options, &w.node));
     for (uint32_t k = 0; k < count; k++) {
         assert_ok(node_recover(w.node, records[k].kind, bytes_of(records[k].bytes->ptr, records[k].bytes->len)));
@@ -554,7 +554,7 @@ static void test_no_seq_is_given_before_the_boot_is_on_disk(void **state)
     recover_entry(w.node, RECORD_OWN, 1, &(struct entry){ .seq = 1, .extras = &expired, .net = 1, .generation = g });
     assert_ok(lone_begin(&w));
     assert_ok(lone_run_ms(&w, 1000));
-    assert_int_equal(w.append_of[RECORD_BOOT], 1);
+    assert_int_equal(w.append_of[RECORD_INCARNATION], 1);
     assert_int_equal(w.append_of[RECORD_OWN], 2);
     assert_int_equal(w.node->own_seq, 2);
     lone_end(&before);

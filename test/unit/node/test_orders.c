@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Forget and leave, and lists of members, with peers that say what the test wants them to say. */
-#include "node/peers/orders.h"
+#include "node/peers/admin_requests.h"
 #include "test/unit/node/protocol_stage.h"
 
 /* The peer answers the heartbeats that it has heard. */
@@ -16,26 +16,26 @@ static enum err lone_answer(struct lone *w, struct lone_link *l)
     return err;
 }
 
-static void order(struct stage *s, enum order_kind kind, const char *name, uint64_t ticket)
+static void order(struct stage *s, enum admin_request_kind kind, const char *name, uint64_t ticket)
 {
-    struct event event = { .kind = EVENT_ORDER };
-    event.as.order.kind = kind;
-    event.as.order.ticket = ticket;
-    event.as.order.name = bytes_of_text(name);
+    struct event event = { .kind = EVENT_ADMIN_REQUEST };
+    event.as.admin.kind = kind;
+    event.as.admin.ticket = ticket;
+    event.as.admin.name = bytes_of_text(name);
     assert_ok(lone_event(&s->w, event));
 }
 
-static void expect_result(struct stage *s, uint64_t ticket, enum order_result result)
+static void expect_result(struct stage *s, uint64_t ticket, enum admin_result result)
 {
-    assert_int_equal(s->w.order.as.ordered.ticket, ticket);
-    assert_string_equal(order_result_text(s->w.order.as.ordered.result), order_result_text(result));
+    assert_int_equal(s->w.order.as.admin_reply.ticket, ticket);
+    assert_string_equal(admin_result_text(s->w.order.as.admin_reply.result), admin_result_text(result));
 }
 
 static const struct member *member_of(struct stage *s, const char *name)
 {
     const struct membership *m = &s->w.node->members;
     uint32_t index = membership_find(m, bytes_of_text(name));
-    assert_int_not_equal(index, MEMBER_NOBODY);
+    assert_int_not_equal(index, MEMBER_NONE);
     return &m->members[index];
 }
 
@@ -83,19 +83,19 @@ static void test_an_order_answers_once_its_decision_is_on_disk(void **state)
     struct stage *s = stage_new();
     say_name(s, s->good, "x:1", 0, false);
     pass_ms(s, 10000);
-    struct event event = { .kind = EVENT_ORDER };
-    event.as.order.name = bytes_of_text("x:1");
-    for (event.as.order.ticket = 1; event.as.order.ticket <= 3; event.as.order.ticket++)
+    struct event event = { .kind = EVENT_ADMIN_REQUEST };
+    event.as.admin.name = bytes_of_text("x:1");
+    for (event.as.admin.ticket = 1; event.as.admin.ticket <= 3; event.as.admin.ticket++)
         assert_ok(lone_step(&s->w, event)); /* the disk has said nothing yet */
     assert_int_equal(s->w.ordered, 0);
     assert_int_equal(s->w.appended, s->w.done + 1);
     uint64_t records = s->w.records;
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
     assert_int_equal(s->w.ordered, 3);
-    expect_result(s, 3, ORDER_RESULT_DONE);
+    expect_result(s, 3, ADMIN_RESULT_DONE);
     assert_int_equal(s->w.records, records); /* one decision, one record */
-    order(s, ORDER_FORGET, "x:1", 9);        /* to say it again is no error, and writes nothing */
-    expect_result(s, 9, ORDER_RESULT_DONE);
+    order(s, ADMIN_FORGET, "x:1", 9);        /* to say it again is no error, and writes nothing */
+    expect_result(s, 9, ADMIN_RESULT_DONE);
     assert_int_equal(s->w.records, records);
     struct member_item item;
     pass_ms(s, 200);
@@ -110,12 +110,12 @@ static void test_what_cannot_be_kept_is_not_decided(void **state)
     say_name(s, s->good, "x:1", 0, false);
     pass_ms(s, 10000);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_JOURNAL, .as.journal.full = true }));
-    order(s, ORDER_FORGET, "x:1", 1);
-    expect_result(s, 1, ORDER_RESULT_FULL);
+    order(s, ADMIN_FORGET, "x:1", 1);
+    expect_result(s, 1, ADMIN_RESULT_FULL);
     assert_int_equal(member_of(s, "x:1")->state, MEMBER_DOWN);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_JOURNAL }));
-    order(s, ORDER_FORGET, "x:1", 2);
-    expect_result(s, 2, ORDER_RESULT_DONE);
+    order(s, ADMIN_FORGET, "x:1", 2);
+    expect_result(s, 2, ADMIN_RESULT_DONE);
     stage_free(s);
 }
 
@@ -125,18 +125,18 @@ static void test_a_node_that_stops_answers_whoever_waits(void **state)
     struct stage *s = stage_new();
     assert_ok(lone_say(&s->w, s->good, FRAME_DIGEST, bytes_of("\1", 1)));
     assert_ok(count_one(&s->w, "ours")); /* which the good peer never says to have */
-    order(s, ORDER_LEAVE, "", 1);
-    order(s, ORDER_LEAVE, "", 2);
+    order(s, ADMIN_LEAVE, "", 1);
+    order(s, ADMIN_LEAVE, "", 2);
     assert_int_equal(s->w.ordered, 0);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_STOP }));
     assert_int_equal(s->w.ordered, 2);
-    expect_result(s, 2, ORDER_RESULT_STOPPING);
+    expect_result(s, 2, ADMIN_RESULT_STOPPING);
     struct frame frame;
     assert_true(lone_hears(s->good, FRAME_GOODBYE, &frame));
-    order(s, ORDER_FORGET, "good:1", 3); /* too late */
-    expect_result(s, 3, ORDER_RESULT_STOPPING);
-    order(s, ORDER_LEAVE, "", 4);
-    expect_result(s, 4, ORDER_RESULT_STOPPING);
+    order(s, ADMIN_FORGET, "good:1", 3); /* too late */
+    expect_result(s, 3, ADMIN_RESULT_STOPPING);
+    order(s, ADMIN_LEAVE, "", 4);
+    expect_result(s, 4, ADMIN_RESULT_STOPPING);
     stage_free(s);
 }
 
@@ -146,7 +146,7 @@ static void test_a_node_that_stops_answers_whoever_waits(void **state)
 static void say_has(struct stage *s, struct lone_link *l, uint64_t known, uint64_t durable, uint64_t nonce)
 {
     struct buffer body = { 0 };
-    struct digest_item item = { .known = known, .durable = durable, .nonce = nonce };
+    struct digest_item item = { .known = known, .durable = durable, .incarnation_id = nonce };
     item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
     digest_begin(&body, true);
     digest_put(&body, &item);
@@ -159,16 +159,16 @@ static void test_a_node_leaves_as_soon_as_one_peer_has_all_on_its_disk(void **st
     struct stage *s = stage_new();
     say_name(s, s->good, LONE_NAME, 5, true); /* what others know of its name it says itself at the end */
     assert_ok(count_one(&s->w, "ours"));
-    order(s, ORDER_LEAVE, "", 1);
+    order(s, ADMIN_LEAVE, "", 1);
     struct keyspace *k = node_keyspace(s->w.node);
     assert_err(keyspace_writes_refused(k), ERR_CLOSED);
     assert_ok(lone_answer(&s->w, s->good));
-    say_has(s, s->good, 1, 0, s->w.node->nonce); /* it knows it, and may forget it again */
+    say_has(s, s->good, 1, 0, s->w.node->incarnation_id); /* it knows it, and may forget it again */
     pass_ms(s, 1000);
     assert_int_equal(s->w.ordered, 0);
-    say_has(s, s->good, 1, 1, s->w.node->nonce);
+    say_has(s, s->good, 1, 1, s->w.node->incarnation_id);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
-    expect_result(s, 1, ORDER_RESULT_DONE);
+    expect_result(s, 1, ADMIN_RESULT_DONE);
     struct frame frame;
     uint32_t epoch = 0;
     assert_true(lone_hears(s->good, FRAME_LEAVE, &frame));
@@ -185,14 +185,14 @@ static void test_a_node_does_not_leave_in_the_middle_of_a_transaction(void **sta
     struct stage *s = stage_new();
     struct keyspace *k = node_keyspace(s->w.node);
     keyspace_begin_work(k);
-    order(s, ORDER_LEAVE, "", 1);
+    order(s, ADMIN_LEAVE, "", 1);
     assert_ok(lone_answer(&s->w, s->good)); /* nothing was counted, so nothing has to be handed over */
     pass_ms(s, 1000);
     assert_int_equal(s->w.ordered, 0);
     keyspace_end_work(k);
     pass_ms(s, 1000);
     assert_int_equal(s->w.ordered, 1);
-    expect_result(s, 1, ORDER_RESULT_DONE);
+    expect_result(s, 1, ADMIN_RESULT_DONE);
     stage_free(s);
 }
 
@@ -207,7 +207,7 @@ static void say_assigned(struct stage *s, struct lone_link *l, const struct id12
     assert_ok(replicas_new(&theirs));
     assert_ok(replicas_intern(theirs, by, &x.assigned.timestamp.replica));
     x.assigned.timestamp.time = 5;
-    const uint64_t nonce = s->w.node->links[0]->nonce;
+    const uint64_t nonce = s->w.node->links[0]->incarnation_id;
     const struct block_header head = { .kind = BLOCK_DELTA,
                                        .replica = peer_id(2),
                                        .incarnation_id = nonce,
@@ -227,12 +227,12 @@ static void test_who_leaves_looks_at_no_replica_that_has_no_place_yet(void **sta
     struct stage *s = stage_new();
     const struct id128 owner = peer_id(2), stranger = peer_id(99);
     say_assigned(s, s->good, &owner, 0);
-    order(s, ORDER_LEAVE, "", 1);
+    order(s, ADMIN_LEAVE, "", 1);
     say_assigned(s, s->good, &stranger, 1);
     assert_true(replicas_count(s->w.node->replicas) > s->w.node->syncs_count);
     assert_ok(lone_answer(&s->w, s->good));
     assert_int_equal(s->w.ordered, 1);
-    expect_result(s, 1, ORDER_RESULT_DONE);
+    expect_result(s, 1, ADMIN_RESULT_DONE);
     stage_free(s);
 }
 
@@ -242,10 +242,10 @@ static void test_a_peer_that_has_another_history_of_the_node_is_no_heir(void **s
     (void)state;
     struct stage *s = stage_new();
     assert_ok(count_one(&s->w, "ours"));
-    say_has(s, s->good, 100, 100, s->w.node->nonce + 1);
-    order(s, ORDER_LEAVE, "", 1);
+    say_has(s, s->good, 100, 100, s->w.node->incarnation_id + 1);
+    order(s, ADMIN_LEAVE, "", 1);
     pass_ms(s, LEAVE_WITHIN_MS + 500);
-    expect_result(s, 1, ORDER_RESULT_UNSAFE);
+    expect_result(s, 1, ADMIN_RESULT_UNSAFE);
     stage_free(s);
 }
 
@@ -262,9 +262,9 @@ static void test_a_handshake_under_way_hears_of_the_leaving_too(void **state)
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_LINK_UP, .as.link = { .link = slow->id } }));
     struct frame frame;
     assert_true(lone_hears(slow, FRAME_HELLO, &frame));
-    order(s, ORDER_LEAVE, "", 1);
+    order(s, ADMIN_LEAVE, "", 1);
     assert_ok(lone_answer(&s->w, s->good));
-    expect_result(s, 1, ORDER_RESULT_DONE); /* nothing was counted, so nothing has to be handed over */
+    expect_result(s, 1, ADMIN_RESULT_DONE); /* nothing was counted, so nothing has to be handed over */
     assert_true(lone_hears(slow, FRAME_LEAVE, &frame));
     stage_free(s);
 }
@@ -385,8 +385,8 @@ static void test_who_told_a_part_is_told_the_rest(void **state)
     }
     say_name(s, l, "y:1", 0, false); /* is told to the good peer at once, so that what follows has to wait */
     (void)count_lists(s->good);
-    order(s, ORDER_FORGET, "x:1", 1);
-    expect_result(s, 1, ORDER_RESULT_DONE);
+    order(s, ADMIN_FORGET, "x:1", 1);
+    expect_result(s, 1, ADMIN_RESULT_DONE);
     say_member(s, s->good, &(struct member_item){ .node = bytes_of_text("x:1"), .replica = peer_id(77) });
     assert_false(was_told(s->good, "x:1", &item));
     pass_ms(s, 300);
@@ -477,15 +477,15 @@ static void test_a_node_leaves_while_its_peers_count(void **state)
     assert_ok(count_one(&s->w, "ours"));
     block_comes(s, seq++);
     pass_busy_ms(s, 1000, &seq);
-    struct event leave = { .kind = EVENT_ORDER };
-    leave.as.order.kind = ORDER_LEAVE;
-    leave.as.order.ticket = 1;
+    struct event leave = { .kind = EVENT_ADMIN_REQUEST };
+    leave.as.admin.kind = ADMIN_LEAVE;
+    leave.as.admin.ticket = 1;
     assert_ok(lone_step(&s->w, leave));
     struct frame frame, ping = { 0 };
     while (lone_hears(s->good, FRAME_PING, &frame)) ping = frame;
     struct shared *pong = frame_new(FRAME_PONG, ping.body);
     struct buffer body = { 0 };
-    struct digest_item item = { .known = 1, .durable = 1, .nonce = s->w.node->nonce };
+    struct digest_item item = { .known = 1, .durable = 1, .incarnation_id = s->w.node->incarnation_id };
     item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
     digest_begin(&body, true);
     digest_put(&body, &item);
@@ -501,7 +501,7 @@ static void test_a_node_leaves_while_its_peers_count(void **state)
     buffer_release(&body);
     pass_busy_ms(s, LEAVE_WITHIN_MS + 1000, &seq);
     assert_int_equal(s->w.ordered, 1);
-    expect_result(s, 1, ORDER_RESULT_DONE);
+    expect_result(s, 1, ADMIN_RESULT_DONE);
     assert_true(s->w.node->stopped);
     stage_free(s);
 }
@@ -512,7 +512,7 @@ static void test_a_node_stops_while_its_peers_count(void **state)
     struct stage *s = stage_new();
     uint64_t seq = 0;
     assert_ok(count_one(&s->w, "ours"));
-    say_has(s, s->good, 1, 1, s->w.node->nonce);
+    say_has(s, s->good, 1, 1, s->w.node->incarnation_id);
     block_comes(s, seq++);
     pass_busy_ms(s, 1000, &seq);
     assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_STOP }));
@@ -533,12 +533,12 @@ static enum err story_of_orders(void *context)
     if (err == ERR_OK) err = lone_meet(w, "b:1", 3, &other);
     if (err == ERR_OK) err = lone_say(w, other, FRAME_LEAVE, bytes_of("\0\0\0\0", 4));
     if (err == ERR_OK) err = lone_say(w, peer, FRAME_GOODBYE, bytes_of(NULL, 0));
-    struct event event = { .kind = EVENT_ORDER };
-    event.as.order.name = bytes_of_text("a:1");
+    struct event event = { .kind = EVENT_ADMIN_REQUEST };
+    event.as.admin.name = bytes_of_text("a:1");
     for (int i = 0; err == ERR_OK && i < 6; i++) err = lone_step(w, event);
     if (err == ERR_OK) err = lone_event(w, (struct event){ .kind = EVENT_TICK });
     if (err == ERR_OK) err = lone_meet(w, "a:1", 2, &peer);
-    event.as.order.kind = ORDER_LEAVE;
+    event.as.admin.kind = ADMIN_LEAVE;
     if (err == ERR_OK) err = lone_event(w, event);
     if (err == ERR_OK) err = lone_answer(w, peer);
     if (err == ERR_OK && w->ordered != 7) err = ERR_INVALID;

@@ -18,7 +18,7 @@ static void test_nothing_but_hello_is_understood_before_hello(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    for (int kind = FRAME_REFUSE; kind <= FRAME_SPREAD; kind++) {
+    for (int kind = FRAME_REFUSE; kind <= FRAME_REPLICATED; kind++) {
         struct lone_link *l;
         assert_ok(lone_accept(&s->w, &l));
         uint32_t broken = s->w.notices[NOTICE_LINK_BROKEN], refused = s->w.notices[NOTICE_LINK_REFUSED];
@@ -56,7 +56,7 @@ static void test_a_frame_that_is_damaged_inside_ends_its_link_alone(void **state
         { FRAME_DIGEST, bytes_of(zeroes, 1 + DIGEST_ITEM_BYTES) },
         { FRAME_BLOCK, bytes_of(NULL, 0) },
         { FRAME_BLOCK, bytes_of(zeroes, BLOCK_HEADER_BYTES) },
-        { FRAME_WANT, bytes_of(zeroes, WANT_BYTES - 1) },
+        { FRAME_RANGE_REQUEST, bytes_of(zeroes, RANGE_REQUEST_BYTES - 1) },
         { FRAME_MEMBERS, bytes_of(zeroes, 17) },
         { FRAME_MEMBERS, bytes_of("\3a:1", 4) },
         { FRAME_ASK, bytes_of(NULL, 0) },
@@ -66,12 +66,12 @@ static void test_a_frame_that_is_damaged_inside_ends_its_link_alone(void **state
         { FRAME_HEARD, bytes_of_text("\1nobody") },
         { FRAME_GOODBYE, bytes_of(zeroes, 1) },
         { FRAME_LEAVE, bytes_of(zeroes, 3) },
-        { FRAME_CUT, bytes_of(zeroes, 15) },
-        { FRAME_SPREAD, bytes_of(zeroes, 23) },
-        { FRAME_FLOORS, bytes_of(zeroes, 23) },
-        { FRAME_FLOORS, bytes_of(zeroes, 24) },
-        { FRAME_TRAIL, bytes_of(NULL, 0) },
-        { FRAME_TRAIL, bytes_of(zeroes, 42) },
+        { FRAME_STABLE, bytes_of(zeroes, 15) },
+        { FRAME_REPLICATED, bytes_of(zeroes, 23) },
+        { FRAME_HORIZONS, bytes_of(zeroes, 23) },
+        { FRAME_HORIZONS, bytes_of(zeroes, 24) },
+        { FRAME_HISTORY, bytes_of(NULL, 0) },
+        { FRAME_HISTORY, bytes_of(zeroes, 42) },
     };
     for (size_t i = 0; i < sizeof damaged / sizeof *damaged; i++) {
         struct stage *s = stage_new();
@@ -160,8 +160,8 @@ static void test_a_peer_that_cannot_read_format_4_is_refused(void **state)
     struct stage *s = stage_new();
     struct lone_link *l = enemy(s);
     struct buffer body = { 0 };
-    options_put(&body, OPTION_TIDY);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &body));
+    options_put(&body, OPTION_GC);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
     assert_true(is_over(l));
     assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].node, "bad:1");
     assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].detail, FORMAT_REFUSAL);
@@ -193,7 +193,7 @@ static void test_a_link_to_itself_is_answered_and_closed(void **state)
     struct stage *s = stage_new();
     struct lone_link *l;
     struct hello hello = peer_hello(LONE_NAME, 1);
-    hello.nonce = s->w.node->nonce;
+    hello.incarnation_id = s->w.node->incarnation_id;
     assert_ok(lone_accept(&s->w, &l));
     assert_ok(lone_say_hello(&s->w, l, &hello));
     assert_true(is_over(l));
@@ -237,16 +237,16 @@ static void test_a_peer_that_knows_more_of_us_than_we_do_is_asked_once_for_its_t
     }
     struct frame frame;
     struct reader items;
-    struct trail_item item;
+    struct history_item item;
     struct incarnation_history trail;
     assert_false(is_over(l));
-    assert_true(lone_hears(l, FRAME_TRAIL, &frame));
+    assert_true(lone_hears(l, FRAME_HISTORY, &frame));
     reader_init(&items, frame.body);
-    assert_ok(trail_next(&items, &item, &trail));
+    assert_ok(history_item_next(&items, &item, &trail));
     struct id128 own = peer_id(1);
     assert_true(id128_equal(&item.replica, &own) && item.asks && item.known == 0);
     incarnations_release(&trail);
-    assert_false(lone_hears(l, FRAME_TRAIL, &frame));
+    assert_false(lone_hears(l, FRAME_HISTORY, &frame));
     check_serves(s); /* a claim alone proves nothing */
     stage_free(s);
 }
@@ -273,18 +273,18 @@ static void test_a_gap_is_asked_for_and_what_is_old_is_ignored(void **state)
     struct lone_link *l = enemy(s);
     struct frame frame;
     struct reader items;
-    struct want want;
-    assert_true(lone_hears(l, FRAME_WANT, &frame)); /* its options */
+    struct range_request want;
+    assert_true(lone_hears(l, FRAME_RANGE_REQUEST, &frame)); /* its options */
     assert_ok(say_block(s, l, 3, 0, 10));
     assert_int_equal(known_of(s, 3), 10);
     assert_ok(say_block(s, l, 3, 15, 20));
     assert_int_equal(known_of(s, 3), 10);
-    assert_true(lone_hears(l, FRAME_WANT, &frame));
-    assert_ok(wants_read(frame.body, &items));
-    assert_true(want_next(&items, &want));
+    assert_true(lone_hears(l, FRAME_RANGE_REQUEST, &frame));
+    assert_ok(range_requests_read(frame.body, &items));
+    assert_true(range_request_next(&items, &want));
     assert_int_equal(want.from, 10);
     assert_ok(say_block(s, l, 3, 15, 20)); /* impatience is not answered */
-    assert_false(lone_hears(l, FRAME_WANT, &frame));
+    assert_false(lone_hears(l, FRAME_RANGE_REQUEST, &frame));
     assert_ok(say_block(s, l, 3, 10, 20));
     assert_int_equal(known_of(s, 3), 20);
     assert_int_equal(value(s, "theirs"), 20);
@@ -329,11 +329,11 @@ static uint32_t asks_in(struct stage *s, struct lone_link *l, struct id128 repli
         assert_ok(lone_say(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
         assert_ok(lone_run_ms(&s->w, 1000));
     }
-    while (lone_hears(l, FRAME_WANT, &frame)) {
+    while (lone_hears(l, FRAME_RANGE_REQUEST, &frame)) {
         struct reader wants;
-        struct want want;
-        assert_ok(wants_read(frame.body, &wants));
-        while (want_next(&wants, &want)) asked += id128_equal(&want.replica, &replica) && want.from == 0;
+        struct range_request want;
+        assert_ok(range_requests_read(frame.body, &wants));
+        while (range_request_next(&wants, &want)) asked += id128_equal(&want.replica, &replica) && want.from == 0;
     }
     return asked;
 }
@@ -347,7 +347,9 @@ static void test_what_is_on_its_way_to_mend_a_replica_is_not_asked_for_again(voi
     struct buffer body = { 0 };
     const uint8_t dead = 9;
     assert_ok(say_block(s, l, dead, 0, 4));
-    struct digest_item item = { .replica = peer_id(dead), .known = 4, .durable = 4, .nonce = 7, .print = 12345 };
+    struct digest_item item = {
+        .replica = peer_id(dead), .known = 4, .durable = 4, .incarnation_id = 7, .fingerprint = 12345
+    };
     digest_begin(&body, false);
     digest_put(&body, &item);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
@@ -424,7 +426,7 @@ static void test_no_snapshot_starts_between_a_reassignment_and_its_record(void *
         struct node *n = s->w.node;
         struct actions actions = { 0 };
         n->actions = &actions;
-        if (is_held) assert_ok(commit_hold_split(n, n->own, 0, 0));
+        if (is_held) assert_ok(commit_hold_reassignment(n, n->own, 0, 0));
         snapshots_journal_size(n, UINT64_MAX, 0);
         assert_int_equal(snapshots_is_running(n), !is_held);
         actions_release(&actions);

@@ -47,13 +47,14 @@ static void test_huge_wants_are_answered_once(void **state)
     for (int i = 0; i < 20; i++) check_serves(s);
     assert_ok(say_block(s, l, 3, 0, 10));
     struct buffer body = { 0 };
-    for (uint32_t i = 0; i < FRAME_BODY_BYTES_MAX / WANT_BYTES; i++) {
-        struct want want = { .replica = peer_id((uint8_t)(i % 4)), .from = i % 3 == 0 ? UINT64_MAX - i : i % 7 };
+    for (uint32_t i = 0; i < FRAME_BODY_BYTES_MAX / RANGE_REQUEST_BYTES; i++) {
+        struct range_request want = { .replica = peer_id((uint8_t)(i % 4)),
+                                      .from = i % 3 == 0 ? UINT64_MAX - i : i % 7 };
         if (i % 5 == 0) want.replica.bytes[9] = (uint8_t)i; /* nobody's */
-        want_put(&body, &want);
+        range_request_put(&body, &want);
     }
     size_t before = l->len;
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &body));
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
     assert_ok(lone_run_ms(&s->w, 1000));
     assert_in_range(l->len - before, 1, 10000);
     assert_false(is_over(l));
@@ -114,8 +115,8 @@ static void test_a_stranger_gets_no_memory_for_a_long_frame(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    static uint8_t bytes[FRAME_HEAD_BYTES + (3u << 20)];
-    frame_seal(bytes, FRAME_BLOCK, bytes_of(bytes + FRAME_HEAD_BYTES, sizeof bytes - FRAME_HEAD_BYTES));
+    static uint8_t bytes[FRAME_HEADER_BYTES + (3u << 20)];
+    frame_seal(bytes, FRAME_BLOCK, bytes_of(bytes + FRAME_HEADER_BYTES, sizeof bytes - FRAME_HEADER_BYTES));
     const size_t shown = 3 * HANDSHAKE_BYTES_MAX; /* of it, the front part */
     uint32_t over = 0;
     for (int i = 0; i < 100; i++) {

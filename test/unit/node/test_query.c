@@ -14,7 +14,7 @@ static struct lone_link *meet(const char *name, uint8_t number, uint64_t options
     struct buffer body = { 0 };
     assert_ok(lone_meet(&w, name, number, &l));
     options_put(&body, options);
-    assert_ok(lone_say_buffer(&w, l, FRAME_WANT, &body));
+    assert_ok(lone_say_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
 
@@ -40,7 +40,8 @@ static int tear_down(void **state)
 
 static void ask(void)
 {
-    assert_ok(lone_event(&w, (struct event){ .kind = EVENT_ORDER, .as.order = { ORDER_QUERY, 7, bytes_of("?", 1) } }));
+    assert_ok(lone_event(
+        &w, (struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_QUERY, 7, bytes_of("?", 1) } }));
 }
 
 static void say(struct lone_link *l, uint8_t message, uint64_t id, const char *payload)

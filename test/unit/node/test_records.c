@@ -7,7 +7,7 @@
 #include "crdt/replicas.h"
 #include "node/context.h"
 #include "node/records.h"
-#include "node/replication/fork.h"
+#include "node/replication/divergence.h"
 
 static struct stats stats;
 
@@ -27,7 +27,7 @@ static struct node *node_make(const char *cluster)
                                     .backoff_ms_min = 500,
                                     .backoff_ms_max = 30000,
                                     .shards = 1,
-                                    .nonce = 0x0102030405060708,
+                                    .incarnation_id = 0x0102030405060708,
                                     .replica = example_id(0xa0),
                                     .stats = &stats };
     struct node *n;
@@ -88,7 +88,7 @@ static enum err give_trails(struct node *n)
     uint8_t before[TRAILS_BEFORE_BYTES];
     memcpy(before, trails, sizeof before);
     before[TRAILS_AT_COUNT] = 1;
-    return give(n, RECORD_TRAILS, before, sizeof before);
+    return give(n, RECORD_HISTORIES, before, sizeof before);
 }
 
 /* A node that has recovered the example, as its journal would hand it out. */
@@ -96,7 +96,7 @@ static struct node *node_recovered(void)
 {
     struct node *n = node_make("quipu");
     assert_ok(give(n, RECORD_IDENTITY, identity, sizeof identity));
-    assert_ok(give(n, RECORD_BOOT, boot, sizeof boot));
+    assert_ok(give(n, RECORD_INCARNATION, boot, sizeof boot));
     assert_ok(give(n, RECORD_MEMBERS, members, sizeof members));
     assert_ok(give(n, RECORD_VECTOR, vector, sizeof vector));
     assert_ok(give_trails(n));
@@ -127,23 +127,23 @@ static void test_the_examples_of_the_formats_page(void **state)
     assert_int_equal(append->as.append.number, 1);
     assert_int_equal(append->as.append.count, 4);
     check_record(&append->as.append.records[0], RECORD_IDENTITY, identity, sizeof identity);
-    check_record(&append->as.append.records[1], RECORD_BOOT, boot, sizeof boot);
+    check_record(&append->as.append.records[1], RECORD_INCARNATION, boot, sizeof boot);
     check_record(&append->as.append.records[2], RECORD_MEMBERS, members, sizeof members);
-    check_record(&append->as.append.records[3], RECORD_TRAILS, trails, sizeof trails);
+    check_record(&append->as.append.records[3], RECORD_HISTORIES, trails, sizeof trails);
     actions_release(&actions);
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
     records_identity(n, records, &count, true); /* as at the head of a snapshot */
     assert_int_equal(count, 5);
     check_record(&records[3], RECORD_VECTOR, vector, sizeof vector);
-    check_record(&records[4], RECORD_TRAILS, trails, sizeof trails);
+    check_record(&records[4], RECORD_HISTORIES, trails, sizeof trails);
     for (uint32_t i = 0; i < count; i++) shared_drop(records[i].bytes);
-    struct record record = records_split(n, n->own, 40, n->nonce);
-    check_record(&record, RECORD_SPLIT, split, sizeof split);
+    struct record record = records_reassignment(n, n->own, 40, n->incarnation_id);
+    check_record(&record, RECORD_REASSIGNMENT, split, sizeof split);
     shared_drop(record.bytes);
     history_vote(n, n->own, 41, 40);
-    record = records_pledges(n, 2);
-    check_record(&record, RECORD_PLEDGES, pledges, sizeof pledges);
+    record = records_votes(n, 2);
+    check_record(&record, RECORD_VOTES, pledges, sizeof pledges);
     shared_drop(record.bytes);
     node_free(n);
 }
@@ -161,9 +161,9 @@ static void test_what_was_recovered_is_who_the_node_is(void **state)
     assert_int_equal(n->members.members_count, 2);
     assert_string_equal(n->members.members[0].name, "b:2");
     assert_true(id128_equal(&n->members.members[0].replica, &peer));
-    assert_true(member_counts(&n->members.members[0]));
+    assert_true(member_is_active(&n->members.members[0]));
     assert_int_equal(n->members.members[1].epoch, 1);
-    assert_false(member_counts(&n->members.members[1])); /* who has left stays so */
+    assert_false(member_is_active(&n->members.members[1])); /* who has left stays so */
     node_free(n);
 }
 
@@ -174,15 +174,15 @@ static void test_a_record_cut_anywhere_is_damage(void **state)
         uint8_t kind;
         const uint8_t *bytes;
         size_t len;
-    } records[] = { { RECORD_IDENTITY, identity, sizeof identity }, { RECORD_BOOT, boot, sizeof boot },
+    } records[] = { { RECORD_IDENTITY, identity, sizeof identity }, { RECORD_INCARNATION, boot, sizeof boot },
                     { RECORD_MEMBERS, members, sizeof members },    { RECORD_VECTOR, vector, sizeof vector },
-                    { RECORD_TRAILS, trails, sizeof trails },       { RECORD_SPLIT, split, sizeof split },
-                    { RECORD_PLEDGES, pledges, sizeof pledges } };
+                    { RECORD_HISTORIES, trails, sizeof trails },    { RECORD_REASSIGNMENT, split, sizeof split },
+                    { RECORD_VOTES, pledges, sizeof pledges } };
     for (size_t i = 0; i < sizeof records / sizeof *records; i++) {
         for (size_t len = 0; len < records[i].len; len++) {
             const uint8_t kind = records[i].kind;
             bool list =
-                kind == RECORD_MEMBERS || kind == RECORD_VECTOR || kind == RECORD_TRAILS || kind == RECORD_PLEDGES;
+                kind == RECORD_MEMBERS || kind == RECORD_VECTOR || kind == RECORD_HISTORIES || kind == RECORD_VOTES;
             bool between = list && (len == 0 || (records[i].kind == RECORD_MEMBERS && len == 25));
             struct node *n = node_make("quipu");
             assert_err(give(n, records[i].kind, records[i].bytes, len), between ? ERR_OK : ERR_CORRUPT);
@@ -208,7 +208,7 @@ static void test_records_that_this_version_could_not_have_written(void **state)
     (void)state;
     struct node *n = node_make("another");
     assert_err(give(n, RECORD_IDENTITY, identity, sizeof identity), ERR_INVALID); /* the journal of another cluster */
-    assert_err(give(n, RECORD_PLEDGES + 1, identity, sizeof identity), ERR_CORRUPT);
+    assert_err(give(n, RECORD_VOTES + 1, identity, sizeof identity), ERR_CORRUPT);
     assert_err(give(n, RECORD_OWN, identity, sizeof identity), ERR_CORRUPT);
     node_free(n);
     assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 5), ERR_NEWER);
@@ -216,8 +216,9 @@ static void test_records_that_this_version_could_not_have_written(void **state)
     assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 17, 4), ERR_CORRUPT); /* a byte too many */
     assert_err(give_changed(RECORD_MEMBERS, members, sizeof members, 3, 'x'), ERR_CORRUPT);   /* no port */
     assert_ok(give_changed(RECORD_MEMBERS, members, sizeof members, 3, '9'));
-    assert_err(give_changed(RECORD_TRAILS, trails, sizeof trails, 66, 0), ERR_CORRUPT); /* two boots in one place */
-    assert_err(give_changed(RECORD_TRAILS, trails, sizeof trails, TRAILS_AT_COUNT, 1), ERR_CORRUPT); /* one too many */
+    assert_err(give_changed(RECORD_HISTORIES, trails, sizeof trails, 66, 0), ERR_CORRUPT); /* two boots in one place */
+    assert_err(give_changed(RECORD_HISTORIES, trails, sizeof trails, TRAILS_AT_COUNT, 1),
+               ERR_CORRUPT);                                                               /* one too many */
     assert_err(give_changed(RECORD_MEMBERS, members, sizeof members, 49, 2), ERR_CORRUPT); /* neither left nor not */
 }
 
@@ -226,8 +227,10 @@ static void test_a_fingerprint_of_old_is_no_floor(void **state)
 {
     (void)state;
     struct node *n = node_recovered();
-    const struct digest_item item = { .replica = { { 9 } }, .known = 40, .nonce = 1, .print = 0xfedcba9876543210u };
-    const struct digest_item now = { .replica = { { 9 } }, .known = 41, .nonce = 1, .print = 30 };
+    const struct digest_item item = {
+        .replica = { { 9 } }, .known = 40, .incarnation_id = 1, .fingerprint = 0xfedcba9876543210u
+    };
+    const struct digest_item now = { .replica = { { 9 } }, .known = 41, .incarnation_id = 1, .fingerprint = 30 };
     struct buffer out = { 0 };
     digest_put(&out, &item);
     assert_ok(give(n, RECORD_VECTOR, out.ptr, out.len));
@@ -280,7 +283,7 @@ static void test_what_a_split_needs_outlives_the_snapshot_before_it(void **state
     head.incarnation_id = 8;
     give_block(n, RECORD_PEER, &head, (struct entry){ .seq = 4, .net = 9 }, 2);
     const uint32_t replica = replicas_find(n->replicas, &head.replica);
-    const struct record record = records_split(n, replica, 2, 0);
+    const struct record record = records_reassignment(n, replica, 2, 0);
     assert_ok(give(n, record.kind, record.bytes->ptr + record.skip, record.bytes->len - record.skip));
     shared_drop(record.bytes);
     struct walk walk = { 0 };
@@ -311,7 +314,7 @@ static void test_random_records_are_refused_or_taken_and_nothing_worse(void **st
         size_t len = (size_t)random_below(&random, sizeof bytes);
         for (size_t k = 0; k < len; k++) bytes[k] = (uint8_t)random_u64(&random);
         if (len > 0 && i % 2) bytes[0] = (uint8_t)random_below(&random, 4);
-        taken += give(n, (uint8_t)random_below(&random, RECORD_PLEDGES + 2), bytes, len) == ERR_OK;
+        taken += give(n, (uint8_t)random_below(&random, RECORD_VOTES + 2), bytes, len) == ERR_OK;
     }
     assert_true(taken > 0);
     node_free(n);

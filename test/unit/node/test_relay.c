@@ -17,7 +17,7 @@ static struct lone_link *meet(const char *name, uint8_t number, uint64_t options
     struct buffer body = { 0 };
     assert_ok(lone_meet(&w, name, number, &l));
     options_put(&body, OPTION_FORMAT_4 | options);
-    assert_ok(lone_say_buffer(&w, l, FRAME_WANT, &body));
+    assert_ok(lone_say_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
 

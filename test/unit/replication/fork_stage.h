@@ -15,7 +15,7 @@ struct boots {
     uint64_t firm, pledged;
 };
 
-static inline void say_trail(struct stage *s, struct lone_link *l, const struct trail_item *item, struct boots boots)
+static inline void say_trail(struct stage *s, struct lone_link *l, const struct history_item *item, struct boots boots)
 {
     struct incarnation_history trail = { 0 };
     struct buffer body = { 0 };
@@ -23,9 +23,9 @@ static inline void say_trail(struct stage *s, struct lone_link *l, const struct 
         assert_ok(incarnations_extend(&trail, boots.boots[i][0], boots.boots[i][1]));
     incarnations_set_finalized(&trail, boots.firm);
     incarnations_set_voted(&trail, boots.pledged);
-    trail_put(&body, item, &trail);
+    history_item_put(&body, item, &trail);
     incarnations_release(&trail);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_TRAIL, &body));
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_HISTORY, &body));
 }
 
 static inline void say_claim(struct stage *s, struct lone_link *l, struct digest_item item)
@@ -39,17 +39,18 @@ static inline void say_claim(struct stage *s, struct lone_link *l, struct digest
 /* The claim, with a fingerprint that is not the node's, until it asks for all of that replica. */
 static inline void say_other_entries(struct stage *s, struct lone_link *l, struct digest_item claim)
 {
-    struct want want = { .from = 1 };
+    struct range_request want = { .from = 1 };
     struct frame frame;
     struct reader wants;
-    claim.print = 0x1234;
+    claim.fingerprint = 0x1234;
     say_claim(s, l, claim);
     for (int i = 0; i < 10 && want.from != 0; i++) {
         assert_ok(lone_run_ms(&s->w, 1000));
         say_claim(s, l, claim);
-        if (!lone_hears(l, FRAME_WANT, &frame)) continue;
-        assert_ok(wants_read(frame.body, &wants));
-        assert_true(want_next(&wants, &want) && (want_is_options(&want) || id128_equal(&want.replica, &claim.replica)));
+        if (!lone_hears(l, FRAME_RANGE_REQUEST, &frame)) continue;
+        assert_ok(range_requests_read(frame.body, &wants));
+        assert_true(range_request_next(&wants, &want) &&
+                    (range_request_is_options(&want) || id128_equal(&want.replica, &claim.replica)));
     }
     assert_int_equal(want.from, 0);
 }
@@ -84,14 +85,14 @@ static inline void say_entry(struct stage *s, struct lone_link *l, struct said_b
 }
 
 /* The next trail that the node sent; false if there is none. */
-static inline bool hears_trail(struct lone_link *l, struct trail_item *ret_item, uint64_t *ret_first_nonce)
+static inline bool hears_trail(struct lone_link *l, struct history_item *ret_item, uint64_t *ret_first_nonce)
 {
     struct frame frame;
     struct reader items;
     struct incarnation_history trail;
-    if (!lone_hears(l, FRAME_TRAIL, &frame)) return false;
+    if (!lone_hears(l, FRAME_HISTORY, &frame)) return false;
     reader_init(&items, frame.body);
-    assert_ok(trail_next(&items, ret_item, &trail));
+    assert_ok(history_item_next(&items, ret_item, &trail));
     *ret_first_nonce = trail.count > 0 ? trail.incarnations[0].id : 0;
     incarnations_release(&trail);
     return true;
@@ -99,11 +100,11 @@ static inline bool hears_trail(struct lone_link *l, struct trail_item *ret_item,
 
 static inline void expect_trail(struct lone_link *l, struct id128 replica, uint64_t known, uint64_t gone, bool asks)
 {
-    struct trail_item item;
+    struct history_item item;
     uint64_t nonce;
     assert_true(hears_trail(l, &item, &nonce));
     assert_true(id128_equal(&item.replica, &replica));
-    assert_true(item.known == known && item.gone == gone && item.asks == asks);
+    assert_true(item.known == known && item.reassigned_id == gone && item.asks == asks);
 }
 
 static inline uint64_t known_of(struct stage *s, struct id128 id)

@@ -31,7 +31,7 @@ static void wait_for(struct stage *s, uint64_t ticket, const struct ack_wanted *
 static void confirm(struct stage *s, const struct lone_link *l, uint64_t known, uint64_t durable)
 {
     struct buffer body = { 0 };
-    struct digest_item item = { .replica = peer_id(1), .known = known, .durable = durable, .nonce = 0x1001 };
+    struct digest_item item = { .replica = peer_id(1), .known = known, .durable = durable, .incarnation_id = 0x1001 };
     digest_begin(&body, false);
     digest_put(&body, &item);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
@@ -386,10 +386,10 @@ static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
         step(s, EVENT_DIRTY);
         if (ms == 100) {
             struct buffer body = { 0 };
-            const struct want want = { .replica = peer_id(1) };
+            const struct range_request want = { .replica = peer_id(1) };
             s->good->read = s->good->len;
-            want_put(&body, &want);
-            assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &body));
+            range_request_put(&body, &want);
+            assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &body));
         }
         struct frame frame;
         size_t len;
@@ -421,7 +421,7 @@ static void test_who_waits_while_others_count_is_not_kept(void **state)
     struct stage *s = stage_new();
     struct frame frame;
     assert_ok(lone_run_ms(&s->w, 100));
-    s->w.now_ms += PACE_MS - s->w.now_ms % PACE_MS;
+    s->w.now_ms += BURST_INTERVAL_MS - s->w.now_ms % BURST_INTERVAL_MS;
     const uint64_t commit = write_one(s);
     step(s, EVENT_DIRTY);
     (void)write_one(s);
@@ -452,11 +452,11 @@ static void test_nor_does_it_after_the_node_has_another_id(void **state)
     (void)count_name(s, "ours");
     step(s, EVENT_DIRTY);
     const uint64_t seq = s->w.node->own_seq;
-    const struct trail_item item = { .replica = peer_id(1), .known = seq + 1 };
-    assert_ok(incarnations_extend(&trail, 0, s->w.node->nonce));
-    trail_put(&body, &item, &trail);
+    const struct history_item item = { .replica = peer_id(1), .known = seq + 1 };
+    assert_ok(incarnations_extend(&trail, 0, s->w.node->incarnation_id));
+    history_item_put(&body, &item, &trail);
     incarnations_release(&trail);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_TRAIL, &body));
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HISTORY, &body));
     assert_int_equal(s->w.notices[NOTICE_ROLLBACK], 1);
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
     wait_for(s, 1, &(struct ack_wanted){ .commit = commit, .peers = 1 });

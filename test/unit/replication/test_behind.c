@@ -15,22 +15,24 @@
 static enum err say_options(struct stage *s, const struct lone_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    return lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
 }
 
 static enum err say_floor(struct stage *s, const struct lone_link *l, uint64_t floor)
 {
     struct buffer floors = { 0 };
-    const struct floor_item item = { peer_id(DEAD), floor };
-    floor_put(&floors, &item);
-    return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
+    const struct horizon_item item = { peer_id(DEAD), floor };
+    horizon_item_put(&floors, &item);
+    return lone_say_buffer(&s->w, l, FRAME_HORIZONS, &floors);
 }
 
 static enum err say_known(struct stage *s, const struct lone_link *l, uint64_t known)
 {
     struct buffer digest = { 0 };
-    const struct digest_item item = { .replica = peer_id(DEAD), .known = known, .durable = known, .nonce = NONCE };
+    const struct digest_item item = {
+        .replica = peer_id(DEAD), .known = known, .durable = known, .incarnation_id = NONCE
+    };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
     return lone_say_buffer(&s->w, l, FRAME_DIGEST, &digest);
@@ -179,11 +181,11 @@ static enum err say_strangers(struct stage *s, const struct lone_link *l, uint32
 {
     struct buffer floors = { 0 };
     for (uint32_t i = 0; i < count; i++) {
-        struct floor_item item = { .replica = { { 0xdd } }, .floor = 1 };
+        struct horizon_item item = { .replica = { { 0xdd } }, .gc_horizon = 1 };
         memcpy(item.replica.bytes + 1, &i, sizeof i);
-        floor_put(&floors, &item);
+        horizon_item_put(&floors, &item);
     }
-    return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
+    return lone_say_buffer(&s->w, l, FRAME_HORIZONS, &floors);
 }
 
 /* It hears that it is behind, takes what is newer, and removes what the peer has collected. */
@@ -229,9 +231,9 @@ static void test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catche
 static enum err say_part_floor(struct stage *s, const struct lone_link *l, uint64_t floor)
 {
     struct buffer floors = { 0 };
-    floor_put(&floors, &(struct floor_item){ peer_id(DEAD), floor });
-    floor_put(&floors, &(struct floor_item){ peer_id(DEAD), 0 });
-    return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
+    horizon_item_put(&floors, &(struct horizon_item){ peer_id(DEAD), floor });
+    horizon_item_put(&floors, &(struct horizon_item){ peer_id(DEAD), 0 });
+    return lone_say_buffer(&s->w, l, FRAME_HORIZONS, &floors);
 }
 
 /* What the node says last of DEAD in its floors: whether it may lack some of what it claims. */
@@ -240,12 +242,12 @@ static bool says_part(struct lone_link *l)
     const struct id128 dead = peer_id(DEAD);
     struct frame frame;
     struct reader items;
-    struct floor_item item;
+    struct horizon_item item;
     bool is_part = false;
-    while (lone_hears(l, FRAME_FLOORS, &frame)) {
-        assert_ok(floors_read(frame.body, &items));
-        while (floor_next(&items, &item)) {
-            if (id128_equal(&item.replica, &dead)) is_part = item.floor == 0;
+    while (lone_hears(l, FRAME_HORIZONS, &frame)) {
+        assert_ok(horizon_items_read(frame.body, &items));
+        while (horizon_item_next(&items, &item)) {
+            if (id128_equal(&item.replica, &dead)) is_part = item.gc_horizon == 0;
         }
     }
     return is_part;
@@ -360,8 +362,8 @@ static void test_who_is_behind_by_a_hole_alone_takes_and_gives(void **state)
     struct buffer want = { 0 };
     struct frame frame;
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) continue;
-    want_put(&want, &(struct want){ .replica = peer_id(DEAD) });
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &want));
+    range_request_put(&want, &(struct range_request){ .replica = peer_id(DEAD) });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &want));
     assert_ok(live(s, NULL, 1));
     assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
     stage_free(s);
@@ -460,11 +462,11 @@ static void test_who_joins_says_little(void **state)
     assert_ok(say_options(s, s->good));
     assert_ok(say_options(s, other));
     for (uint32_t i = 0; i < MANY; i++) {
-        struct floor_item item = { .replica = { { 0xdd } }, .floor = 1 };
+        struct horizon_item item = { .replica = { { 0xdd } }, .gc_horizon = 1 };
         memcpy(item.replica.bytes + 1, &i, sizeof i);
-        floor_put(&floors, &item);
+        horizon_item_put(&floors, &item);
     }
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HORIZONS, &floors));
     const size_t before = other->len;
     for (uint32_t i = 0; i < MANY; i++) {
         struct said_block b = { { { 0xdd } }, 0, 2, 0, 7, 0, 1, "x" };
@@ -479,8 +481,8 @@ static struct lone_link *current_peer(struct stage *s)
 {
     struct lone_link *l = enemy(s);
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &options));
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options));
     return l;
 }
 

@@ -73,7 +73,7 @@ static void test_entries_whose_history_is_destroyed_are_kept_and_that_is_said(vo
     for (uint32_t i = 0, own = 0; i < places.count; i++) {
         const struct place_of_block *at = &places.items[i];
         const uint8_t kind = kind_at(p.nodes[0].disk, at);
-        if (kind == RECORD_TRAILS || (kind == RECORD_OWN && own++ == 10))
+        if (kind == RECORD_HISTORIES || (kind == RECORD_OWN && own++ == 10))
             disk_flip_bit(p.nodes[0].disk, at->file, at->from + 30, 3);
     }
     for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));

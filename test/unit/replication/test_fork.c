@@ -5,7 +5,7 @@
 
 static void expect_no_trail(struct lone_link *l)
 {
-    struct trail_item item;
+    struct history_item item;
     uint64_t nonce;
     assert_false(hears_trail(l, &item, &nonce));
 }
@@ -19,10 +19,10 @@ static void test_who_is_behind_its_own_claims_goes_on_under_a_new_id(void **stat
     struct hello hello;
     assert_ok(count_one(&s->w, "ours"));
     assert_ok(count_one(&s->w, "ours"));
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = 5, .durable = 5, .nonce = OTHER });
+    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = 5, .durable = 5, .incarnation_id = OTHER });
     expect_trail(l, peer_id(1), 2, 0, true);
     expect_own(s, peer_id(1));
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, OTHER } }, 1, 1 });
     expect_own(s, part_of(1, MINE));
     assert_int_equal(s->w.notices[NOTICE_ROLLBACK], 1);
@@ -31,8 +31,8 @@ static void test_who_is_behind_its_own_claims_goes_on_under_a_new_id(void **stat
     assert_int_equal(value(s, "ours"), 2);
     assert_int_equal(known_of(s, peer_id(1)), 0);
     assert_int_equal(known_of(s, part_of(1, MINE)), 2);
-    assert_int_equal(s->w.append_of[RECORD_SPLIT], s->w.append_of[RECORD_IDENTITY]);
-    assert_int_equal(s->w.node->syncs[s->w.node->own].recent.cap_max, RECENT_OWN_BASE);
+    assert_int_equal(s->w.append_of[RECORD_REASSIGNMENT], s->w.append_of[RECORD_IDENTITY]);
+    assert_int_equal(s->w.node->syncs[s->w.node->own].backlog.cap_max, BACKLOG_OWN_BASE);
 
     assert_ok(lone_meet(&s->w, "bad:1", THEIRS, &l)); /* links begin anew, under that id */
     assert_true(lone_hears(l, FRAME_HELLO, &frame));
@@ -67,9 +67,9 @@ static void test_a_split_waits_for_what_is_under_way_and_writes_wait_for_it(void
     assert_ok(lone_step(w, (struct event){ .kind = EVENT_DIRTY })); /* on its way to the disk */
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
     assert_ok(incarnations_extend(&trail, 0, OTHER));
-    trail_put(&body, &(struct trail_item){ .replica = peer_id(1), .known = 5 }, &trail);
+    history_item_put(&body, &(struct history_item){ .replica = peer_id(1), .known = 5 }, &trail);
     incarnations_release(&trail);
-    struct shared *frame = frame_new(FRAME_TRAIL, buffer_view(&body));
+    struct shared *frame = frame_new(FRAME_HISTORY, buffer_view(&body));
     assert_non_null(frame);
     struct event event = { .kind = EVENT_LINK_BYTES, .as.link = { .link = l->id } };
     event.as.link.bytes = bytes_of(frame->ptr, frame->len);
@@ -78,12 +78,12 @@ static void test_a_split_waits_for_what_is_under_way_and_writes_wait_for_it(void
     buffer_release(&body);
     assert_err(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen), ERR_FENCED);
     expect_own(s, peer_id(1));
-    assert_int_equal(w->append_of[RECORD_SPLIT], 0);
+    assert_int_equal(w->append_of[RECORD_REASSIGNMENT], 0);
     uint64_t writes = w->append_of[RECORD_OWN];
     assert_ok(lone_event(w, (struct event){ .kind = EVENT_TICK }));
     expect_own(s, part_of(1, MINE));
     assert_int_equal(w->append_of[RECORD_OWN], writes + 1); /* the second increment, still under the old id */
-    assert_true(w->append_of[RECORD_SPLIT] > writes + 1);
+    assert_true(w->append_of[RECORD_REASSIGNMENT] > writes + 1);
     assert_int_equal(value(s, "ours"), 2);
     assert_int_equal(known_of(s, part_of(1, MINE)), 2);
     assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
@@ -98,7 +98,7 @@ static struct stage *split_beside_work(void)
     struct lone_link *l = enemy(s);
     assert_ok(count_one(&s->w, "ours"));
     keyspace_begin_work(node_keyspace(s->w.node));
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, OTHER } }, 0, 0 });
     return s;
 }
@@ -157,9 +157,9 @@ static void test_a_copy_that_knows_what_is_on_its_way_here_proves_nothing(void *
     struct buffer body = { 0 };
     struct incarnation_history trail = { 0 };
     assert_ok(incarnations_extend(&trail, 0, MINE));
-    trail_put(&body, &(struct trail_item){ .replica = peer_id(1), .known = 1, .asks = true }, &trail);
+    history_item_put(&body, &(struct history_item){ .replica = peer_id(1), .known = 1, .asks = true }, &trail);
     incarnations_release(&trail);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_TRAIL, &body));
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_HISTORY, &body));
     expect_own(s, peer_id(1));
     assert_false(is_over(l));
     stage_free(s);
@@ -172,10 +172,10 @@ static void test_who_is_behind_in_the_middle_of_its_boot_begins_another(void **s
     struct lone_link *l = enemy(s);
     assert_ok(count_one(&s->w, "ours"));
     assert_ok(count_one(&s->w, "ours"));
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, MINE }, { 2, OTHER } }, 3, 3 });
-    assert_true(s->w.node->nonce != MINE);
-    expect_own(s, part_of(1, s->w.node->nonce));
+    assert_true(s->w.node->incarnation_id != MINE);
+    expect_own(s, part_of(1, s->w.node->incarnation_id));
     assert_int_equal(known_of(s, peer_id(1)), 2); /* both have that */
     assert_int_equal(s->w.node->own_seq, 0);
     assert_int_equal(value(s, "ours"), 2);
@@ -203,17 +203,17 @@ static void test_a_want_from_another_history_gets_a_trail_and_no_entries(void **
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 1);
-    struct want want = { .replica = peer_id(THEIRS), .from = 2, .nonce = OTHER };
+    struct range_request want = { .replica = peer_id(THEIRS), .from = 2, .incarnation_id = OTHER };
     struct buffer body = { 0 };
     struct frame frame;
-    want_put(&body, &want);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &body));
+    range_request_put(&body, &want);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &body));
     expect_trail(s->good, peer_id(THEIRS), 4, 0, true);
     assert_ok(lone_run_ms(&s->w, 50));
     assert_false(lone_hears(s->good, FRAME_BLOCK, &frame));
-    want.nonce = 7;
-    want_put(&body, &want);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &body));
+    want.incarnation_id = 7;
+    range_request_put(&body, &want);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &body));
     assert_ok(lone_run_ms(&s->w, 50));
     assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
     assert_false(is_over(l) || is_over(s->good));
@@ -226,7 +226,8 @@ static void test_a_block_of_another_history_is_refused_and_answered_with_a_trail
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 1);
     uint64_t appended = s->w.appended;
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(THEIRS), .known = 9, .durable = 9, .nonce = OTHER });
+    say_claim(s, l,
+              (struct digest_item){ .replica = peer_id(THEIRS), .known = 9, .durable = 9, .incarnation_id = OTHER });
     say_entry(s, l, (struct said_block){ peer_id(THEIRS), 4, 9, 0, OTHER, OTHER, 1, "theirs" });
     expect_trail(l, peer_id(THEIRS), 4, 0, true);
     say_entry(s, l, (struct said_block){ peer_id(THEIRS), 4, 9, 0, OTHER, OTHER, 1, "theirs" });
@@ -246,15 +247,15 @@ static void test_the_loose_boot_at_the_fork_is_split_off(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 1);
-    uint64_t record = s->w.append_of[RECORD_SPLIT];
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(THEIRS), .known = 6, .asks = true },
+    uint64_t record = s->w.append_of[RECORD_REASSIGNMENT];
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(THEIRS), .known = 6, .asks = true },
               (struct boots){ { { 0, 7 }, { 2, OTHER } }, 1, 1 });
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 1);
     assert_int_equal(s->w.last[NOTICE_SPLIT].number, 2);
     assert_int_equal(known_of(s, peer_id(THEIRS)), 2);
     assert_int_equal(known_of(s, part_of(THEIRS, 8)), 4);
     assert_int_equal(value(s, "theirs"), 4);
-    assert_true(s->w.append_of[RECORD_SPLIT] > record);
+    assert_true(s->w.append_of[RECORD_REASSIGNMENT] > record);
     assert_true(is_over(l));
     expect_own(s, peer_id(1));
     l = enemy(s);
@@ -269,7 +270,7 @@ static void test_a_boot_that_is_gone_is_taken_in_no_more_and_its_holders_are_tol
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 1);
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(THEIRS), .known = 2, .gone = 8 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(THEIRS), .known = 2, .reassigned_id = 8 },
               (struct boots){ { { 0, 7 } }, 1, 1 });
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 1);
     assert_int_equal(known_of(s, peer_id(THEIRS)), 2);
@@ -279,11 +280,11 @@ static void test_a_boot_that_is_gone_is_taken_in_no_more_and_its_holders_are_tol
     assert_int_equal(known_of(s, peer_id(THEIRS)), 2);
     assert_int_equal(value(s, "theirs"), 4);
     assert_ok(lone_run_ms(&s->w, 1000));
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(THEIRS), .known = 4, .durable = 4, .nonce = 8 });
+    say_claim(s, l, (struct digest_item){ .replica = peer_id(THEIRS), .known = 4, .durable = 4, .incarnation_id = 8 });
     expect_trail(l, peer_id(THEIRS), 2, 8, true);
     struct frame frame;
     assert_ok(lone_run_ms(&s->w, 5000));
-    assert_false(lone_hears(l, FRAME_WANT, &frame)); /* whoever claims that is no source of it */
+    assert_false(lone_hears(l, FRAME_RANGE_REQUEST, &frame)); /* whoever claims that is no source of it */
     stage_free(s);
 }
 
@@ -305,13 +306,14 @@ static void test_histories_of_firm_boots_raise_the_alarm_once_a_link_and_stay(vo
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 3);
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(THEIRS), .known = 6, .durable = 6, .nonce = OTHER });
+    say_claim(s, l,
+              (struct digest_item){ .replica = peer_id(THEIRS), .known = 6, .durable = 6, .incarnation_id = OTHER });
     for (int i = 0; i < 3; i++)
-        say_trail(s, l, &(struct trail_item){ .replica = peer_id(THEIRS), .known = 6 },
+        say_trail(s, l, &(struct history_item){ .replica = peer_id(THEIRS), .known = 6 },
                   (struct boots){ { { 0, 7 }, { 2, OTHER } }, 3, 3 });
     assert_int_equal(s->w.notices[NOTICE_HISTORIES], 1);
     assert_string_equal(s->w.last[NOTICE_HISTORIES].node, "bad:1");
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(THEIRS), .known = 2, .gone = 8 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(THEIRS), .known = 2, .reassigned_id = 8 },
               (struct boots){ { { 0, 7 } }, 3, 3 });
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 0);
     assert_int_equal(value(s, "theirs"), 4);
@@ -331,7 +333,7 @@ static void test_of_two_pledged_boots_the_larger_nonce_gives_way(void **state)
         struct id128 id = peer_id(THEIRS);
         assert_ok(replicas_intern(s->w.node->replicas, &id, &index));
         incarnations_set_voted(replicas_history(s->w.node->replicas, index), 3);
-        say_trail(s, l, &(struct trail_item){ .replica = id, .known = 6 },
+        say_trail(s, l, &(struct history_item){ .replica = id, .known = 6 },
                   (struct boots){ { { 0, 7 }, { 2, other } }, 1, 3 });
         assert_int_equal(s->w.notices[NOTICE_SPLIT], other < 8);
         if (other > 8) expect_trail(l, id, 4, other, false);
@@ -375,7 +377,8 @@ static void test_a_copy_that_wrote_nothing_gives_way_and_this_node_stays(void **
     check_serves(s);
     struct lone_link *l = copy_says_hello(s);
     expect_trail(l, peer_id(1), 1, 0, false);
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 1 }, (struct boots){ { { 0, MINE } }, 0, 0 });
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 1 },
+              (struct boots){ { { 0, MINE } }, 0, 0 });
     assert_true(is_over(l)); /* that is all there was to say */
     expect_own(s, peer_id(1));
     check_serves(s);
@@ -388,7 +391,7 @@ static void test_a_copy_of_an_older_state_that_wrote_on_makes_both_give_way(void
     struct stage *s = stage_new();
     check_serves(s);
     struct lone_link *l = copy_says_hello(s);
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 3 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 3 },
               (struct boots){ { { 0, OTHER } }, 0, 0 });
     expect_own(s, part_of(1, MINE));
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
@@ -413,7 +416,7 @@ static void live(struct stage *s, struct lone_link *other, uint64_t ms)
 static struct digest_item claim_of_own(struct stage *s, uint64_t known, uint64_t pledged)
 {
     return (struct digest_item){
-        .replica = own_id(s), .known = known, .durable = known, .nonce = MINE, .finalized = 0, .voted = pledged
+        .replica = own_id(s), .known = known, .durable = known, .incarnation_id = MINE, .finalized = 0, .voted = pledged
     };
 }
 
@@ -428,7 +431,7 @@ static void test_a_boot_is_firm_once_every_member_has_pledged(void **state)
     assert_int_equal(own_trail(s)->voted, 0); /* others may still turn up */
     live(s, l, 15000);
     assert_true(own_trail(s)->voted == 1 && own_trail(s)->finalized == 0); /* the node itself, on its disk */
-    assert_true(s->w.append_of[RECORD_PLEDGES] > 0);
+    assert_true(s->w.append_of[RECORD_VOTES] > 0);
     say_claim(s, s->good, claim_of_own(s, 1, 1));
     live(s, l, 5000);
     assert_int_equal(own_trail(s)->finalized, 0); /* bad:1 could still split it off */
@@ -483,7 +486,7 @@ static void test_what_a_peer_has_pledged_is_pledged_here_and_the_owner_told_once
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 1);
-    struct digest_item claim = { .replica = peer_id(THEIRS), .known = 4, .durable = 4, .nonce = 8 };
+    struct digest_item claim = { .replica = peer_id(THEIRS), .known = 4, .durable = 4, .incarnation_id = 8 };
     struct id128 id = peer_id(THEIRS);
     const struct incarnation_history *trail =
         replicas_history(s->w.node->replicas, replicas_find(s->w.node->replicas, &id));
@@ -504,7 +507,7 @@ static void test_what_a_peer_has_pledged_is_pledged_here_and_the_owner_told_once
     assert_int_equal(trail->voted, 1); /* not before it is on disk */
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
     assert_true(trail->voted == 3 && trail->finalized == 1);
-    assert_int_equal(s->w.append_of[RECORD_PLEDGES], s->w.appended);
+    assert_int_equal(s->w.append_of[RECORD_VOTES], s->w.appended);
     assert_ok(lone_run_ms(&s->w, CONFIRM_MS));
     bool whole, told = false;
     struct reader items;
@@ -514,7 +517,8 @@ static void test_what_a_peer_has_pledged_is_pledged_here_and_the_owner_told_once
         while (digest_next(&items, &item)) told |= id128_equal(&item.replica, &id) && item.voted == 3;
     }
     assert_true(told);
-    say_trail(s, l, &(struct trail_item){ .replica = id, .known = 6 }, (struct boots){ { { 0, 7 }, { 2, 9 } }, 1, 1 });
+    say_trail(s, l, &(struct history_item){ .replica = id, .known = 6 },
+              (struct boots){ { { 0, 7 }, { 2, 9 } }, 1, 1 });
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 0); /* it keeps its word */
     expect_trail(l, id, 4, 9, false);
     stage_free(s);
@@ -527,7 +531,7 @@ static void test_a_pledge_holds_for_entries_that_are_on_their_way_to_the_disk(vo
     (void)state;
     struct stage *s = stage_new();
     const struct id128 id = peer_id(2);
-    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .nonce = 7, .voted = 1 };
+    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .incarnation_id = 7, .voted = 1 };
     const struct block_header head = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
     const struct entry entry = { .seq = 1, .net = 1 };
     struct buffer block = { 0 }, digest = { 0 }, both = { 0 };
@@ -568,7 +572,7 @@ static void test_what_leaves_after_a_pledge_says_so(void **state)
     live(s, NULL, 40000);
     for (uint32_t i = 0; i < 200 && own_trail(s)->voted == 0; i++) {
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen)); /* goes along with a pledge that is due */
-        s->w.now_ms += 2 * PACE_MS;
+        s->w.now_ms += 2 * BURST_INTERVAL_MS;
         assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
     }
     assert_int_equal(own_trail(s)->voted, 1);
@@ -587,7 +591,7 @@ static void test_what_was_asked_for_since_the_entries_differ_is_taken_after_the_
     struct stage *s = stage_new();
     two_boots(s, 5);
     const struct id128 id = peer_id(THEIRS);
-    say_other_entries(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .nonce = 8 });
+    say_other_entries(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .incarnation_id = 8 });
     say_entry(s, s->good, (struct said_block){ id, 2, 4, 0, 8, 7, 5, "theirs" });
     say_entry(s, s->good, (struct said_block){ id, 0, 1, 0, 7, 0, 5, "missing" });
     assert_int_equal(value(s, "missing"), 1);
@@ -607,7 +611,7 @@ static void test_an_owner_goes_on_under_its_own_id_also_when_it_has_heard_of_the
     say_entry(s, s->good, (struct said_block){ part_of(1, OTHER), 0, 5, 0, OTHER, 0, 1, "ours" });
     struct lone_link *l = enemy(s);
     say_claim(s, l, (struct digest_item){ peer_id(1), 5, 5, OTHER, 1, 1, 0 });
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, OTHER } }, 1, 1 });
     assert_int_equal(s->w.notices[NOTICE_HISTORIES], 1);
     const struct id128 own = own_id(s);
@@ -639,7 +643,7 @@ static void test_a_pledge_that_was_written_with_the_boots_first_entries_outlives
     struct stage *s = stage_new();
     struct lone after = { .now_ms = 0 };
     const struct id128 id = peer_id(2);
-    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .nonce = 7, .voted = 1 };
+    const struct digest_item claim = { .replica = id, .known = 1, .durable = 1, .incarnation_id = 7, .voted = 1 };
     const struct block_header head = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
     const struct entry entry = { .seq = 1, .net = 1 };
     struct buffer block = { 0 }, digest = { 0 }, both = { 0 };
@@ -689,7 +693,7 @@ static void test_who_was_restored_goes_on_under_another_id_once(void **state)
     assert_non_null(s);
     assert_ok(lone_start(&lost.w, LONE_NAME, NULL, 1));
     assert_ok(count_one(&lost.w, "ours"));
-    const uint64_t nonce = heir_new(&lost, &s->w, true)->nonce;
+    const uint64_t nonce = heir_new(&lost, &s->w, true)->incarnation_id;
     node_was_restored(s->w.node, replicas_id(s->w.node->replicas, s->w.node->own), 1);
     assert_ok(lone_begin(&s->w));
     assert_ok(count_one(&s->w, "ours"));
@@ -697,7 +701,7 @@ static void test_who_was_restored_goes_on_under_another_id_once(void **state)
     const struct hello hello = peer_hello("twin:1", 1);
     assert_ok(lone_accept(&s->w, &twin));
     assert_ok(lone_say_hello(&s->w, twin, &hello));
-    say_trail(s, twin, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, twin, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, MINE }, { 1, OTHER } }, 0, 0 });
     expect_own(s, part_of(1, nonce));
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good)); /* the first member */
@@ -718,7 +722,7 @@ static void test_a_full_disk_keeps_nobody_from_another_id(void **state)
     event.as.journal.full = true;
     assert_ok(lone_event(&s->w, event));
     assert_err(count_one(&s->w, "ours"), ERR_FULL);
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, OTHER } }, 0, 0 });
     expect_own(s, part_of(1, MINE));
     assert_err(count_one(&s->w, "ours"), ERR_FULL);
@@ -749,8 +753,8 @@ static void test_what_is_passed_on_before_it_is_synced_says_that_its_boot_is_fir
     arrives(s, l, FRAME_BLOCK, &body);
     assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_WRITTEN, .as.done.append = s->w.appended }));
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) continue;
-    want_put(&body, &(struct want){ .replica = peer_id(THEIRS), .from = 2, .nonce = 7 });
-    arrives(s, s->good, FRAME_WANT, &body);
+    range_request_put(&body, &(struct range_request){ .replica = peer_id(THEIRS), .from = 2, .incarnation_id = 7 });
+    arrives(s, s->good, FRAME_RANGE_REQUEST, &body);
     assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
     assert_ok(block_open(&reader, frame.body));
     assert_int_equal(reader.header.to, 4);
@@ -794,7 +798,8 @@ static void test_what_a_late_sync_settles_says_nothing_of_the_next_boot(void **s
     body = block_of(s, (struct said_block){ id, 2, 4, 2, 9, 7, 2, "theirs" });
     arrives(s, l, FRAME_BLOCK, &body);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK })); /* now the disk is done */
-    say_trail(s, l, &(struct trail_item){ .replica = id, .known = 2, .gone = 9 }, (struct boots){ { { 0, 7 } }, 2, 2 });
+    say_trail(s, l, &(struct history_item){ .replica = id, .known = 2, .reassigned_id = 9 },
+              (struct boots){ { { 0, 7 } }, 2, 2 });
     l = enemy(s);
     say_entry(s, l, (struct said_block){ part_of(THEIRS, 9), 0, 5, 0, 9, 0, 1, "later" });
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 1);
@@ -810,16 +815,16 @@ static void test_nobody_asks_for_ever_for_the_part_of_a_boot_that_stays(void **s
     struct lone_link *l = two_boots(s, 3);
     const struct id128 part = part_of(THEIRS, 8);
     uint32_t asked[5] = { 0 };
-    say_claim(s, s->good, (struct digest_item){ .replica = part, .known = 4, .durable = 4, .nonce = 8 });
+    say_claim(s, s->good, (struct digest_item){ .replica = part, .known = 4, .durable = 4, .incarnation_id = 8 });
     for (uint32_t minute = 0; minute < 5; minute++) {
         for (uint32_t i = 0; i < 120; i++) {
             struct frame frame;
             struct reader wants;
-            struct want want;
+            struct range_request want;
             live(s, l, 500);
-            while (lone_hears(s->good, FRAME_WANT, &frame)) {
-                assert_ok(wants_read(frame.body, &wants));
-                while (want_next(&wants, &want)) {
+            while (lone_hears(s->good, FRAME_RANGE_REQUEST, &frame)) {
+                assert_ok(range_requests_read(frame.body, &wants));
+                while (range_request_next(&wants, &want)) {
                     if (!id128_equal(&want.replica, &part)) continue;
                     asked[minute]++;
                     say_entry(s, s->good, (struct said_block){ part, 0, 4, 0, 8, 0, 1, "theirs" });
@@ -874,8 +879,8 @@ static void test_a_boot_of_which_nothing_is_here_after_a_crash_is_not_in_the_tra
     say_entry(&t, m, (struct said_block){ id, 2, 6, 0, 7, 7, 1, "theirs" });
     const struct incarnation_history *trail = replicas_history(heir->replicas, replicas_find(heir->replicas, &id));
     const bool is_right = incarnations_writer_at(trail, 6) == 7;
-    say_claim(&t, m, (struct digest_item){ .replica = id, .known = 6, .durable = 6, .nonce = 7 });
-    say_trail(&t, m, &(struct trail_item){ .replica = id, .known = 6 }, (struct boots){ { { 0, 7 } }, 1, 1 });
+    say_claim(&t, m, (struct digest_item){ .replica = id, .known = 6, .durable = 6, .incarnation_id = 7 });
+    say_trail(&t, m, &(struct history_item){ .replica = id, .known = 6 }, (struct boots){ { { 0, 7 } }, 1, 1 });
     if (t.w.notices[NOTICE_SPLIT] > 0) {
         assert_ok(lone_meet(&t.w, "bad:1", THEIRS, &m));
         say_entry(&t, m, (struct said_block){ id, 4, 6, 0, 7, 7, 1, "theirs" });
@@ -899,9 +904,9 @@ static void test_a_boot_on_a_backup_from_long_ago_gives_way(void **state)
     assert_ok(count_one(&s->w, "ours"));
     for (uint64_t i = 0; i < INCARNATIONS_MAX + 2; i++) assert_ok(incarnations_extend(&trail, 3 * i, OTHER + i));
     incarnations_set_finalized(&trail, 199);
-    trail_put(&body, &(struct trail_item){ .replica = peer_id(1), .known = 200 }, &trail);
+    history_item_put(&body, &(struct history_item){ .replica = peer_id(1), .known = 200 }, &trail);
     incarnations_release(&trail);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_TRAIL, &body));
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_HISTORY, &body));
     expect_own(s, part_of(1, MINE));
     assert_int_equal(known_of(s, peer_id(1)), 0);
     assert_int_equal(value(s, "ours"), 2);
@@ -914,8 +919,8 @@ static void test_a_boot_on_a_backup_from_long_ago_gives_way(void **state)
 static void say_floor(struct stage *s, struct lone_link *l, struct id128 replica, uint64_t floor)
 {
     struct buffer body = { 0 };
-    floor_put(&body, &(struct floor_item){ replica, floor });
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_FLOORS, &body));
+    horizon_item_put(&body, &(struct horizon_item){ replica, floor });
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_HORIZONS, &body));
 }
 
 /* good:1 has not heard yet that boot 8 was split off, in which counters were dropped. */
@@ -925,13 +930,14 @@ static void test_what_was_dropped_in_a_boot_that_is_gone_says_nothing_of_the_oth
     struct stage *s = stage_new();
     struct lone_link *l = two_boots(s, 1);
     const struct id128 id = peer_id(THEIRS);
-    say_trail(s, l, &(struct trail_item){ .replica = id, .known = 2, .gone = 8 }, (struct boots){ { { 0, 7 } }, 1, 1 });
+    say_trail(s, l, &(struct history_item){ .replica = id, .known = 2, .reassigned_id = 8 },
+              (struct boots){ { { 0, 7 } }, 1, 1 });
     assert_int_equal(known_of(s, id), 2);
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
-    say_claim(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .nonce = 8 });
+    say_claim(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .incarnation_id = 8 });
     say_floor(s, s->good, id, 4);
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good)); /* now it has */
-    say_claim(s, s->good, (struct digest_item){ .replica = id, .known = 2, .durable = 2, .nonce = 7 });
+    say_claim(s, s->good, (struct digest_item){ .replica = id, .known = 2, .durable = 2, .incarnation_id = 7 });
     say_floor(s, s->good, id, 2);
     l = enemy(s);
     say_entry(s, l, (struct said_block){ id, 2, 3, 0, 7, 7, 1, "theirs" });
@@ -943,10 +949,10 @@ static void test_a_node_reports_a_peer_that_has_finalized_what_it_reassigned(voi
 {
     (void)state;
     struct stage *s = stage_new();
-    say_trail(s, two_boots(s, 1), &(struct trail_item){ .replica = peer_id(THEIRS), .known = 2, .gone = 8 },
+    say_trail(s, two_boots(s, 1), &(struct history_item){ .replica = peer_id(THEIRS), .known = 2, .reassigned_id = 8 },
               (struct boots){ { { 0, 7 } }, 1, 1 });
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 1);
-    say_trail(s, enemy(s), &(struct trail_item){ .replica = peer_id(THEIRS), .known = 4 },
+    say_trail(s, enemy(s), &(struct history_item){ .replica = peer_id(THEIRS), .known = 4 },
               (struct boots){ { { 0, 7 }, { 2, 8 } }, 3, 3 });
     assert_int_equal(s->w.notices[NOTICE_HISTORIES], 1);
     stage_free(s);

@@ -9,7 +9,7 @@ static uint64_t count_and_move(struct stage *s, struct lone_link **ret_link)
     assert_ok(count_one(&s->w, "ours"));
     assert_ok(count_one(&s->w, "ours"));
     const uint64_t commit = s->w.node->commits.synced;
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, MINE }, { 2, OTHER } }, 3, 3 });
     assert_ok(lone_meet(&s->w, "bad:1", THEIRS, ret_link));
     return commit;
@@ -18,16 +18,17 @@ static uint64_t count_and_move(struct stage *s, struct lone_link **ret_link)
 /* The peer has so much of what the node wrote under its new id. */
 static void claims_new(struct stage *s, struct lone_link *l, uint64_t known)
 {
-    const uint64_t nonce = s->w.node->nonce;
+    const uint64_t nonce = s->w.node->incarnation_id;
     say_claim(s, l,
-              (struct digest_item){ .replica = part_of(1, nonce), .known = known, .durable = known, .nonce = nonce });
+              (struct digest_item){
+                  .replica = part_of(1, nonce), .known = known, .durable = known, .incarnation_id = nonce });
 }
 
 /* The client is answered once the peer has what was written under the former id. */
 static void expect_waits_for_former(struct stage *s, struct lone_link *l)
 {
     assert_int_equal(s->w.acks, 0);
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = 2, .durable = 2, .nonce = MINE });
+    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = 2, .durable = 2, .incarnation_id = MINE });
     assert_int_equal(s->w.acks, 1);
     assert_int_equal(s->w.ack.as.acked.acked.peers, 1);
 }
@@ -71,7 +72,7 @@ static void test_another_history_under_the_former_id_is_no_copy_of_a_write(void 
     struct lone_link *l;
     struct event event = { .kind = EVENT_ACK };
     event.as.ack.wanted = (struct ack_wanted){ .commit = count_and_move(s, &l), .peers = 1, .timeout_ms = 50 };
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = 2, .durable = 2, .nonce = OTHER });
+    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = 2, .durable = 2, .incarnation_id = OTHER });
     assert_ok(lone_event(&s->w, event));
     assert_int_equal(s->w.acks, 0);
     assert_ok(lone_run_ms(&s->w, 100));
@@ -93,7 +94,7 @@ static void test_who_waits_is_answered_though_the_other_process_counts(void **st
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     const uint64_t seq = s->w.node->own_seq;
     const struct boots boots = { .boots = { { 0, MINE } } };
-    say_trail(s, s->good, &(struct trail_item){ .replica = peer_id(1), .known = seq + 1 }, boots);
+    say_trail(s, s->good, &(struct history_item){ .replica = peer_id(1), .known = seq + 1 }, boots);
     assert_int_equal(s->w.notices[NOTICE_ROLLBACK], 1);
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
     assert_ok(lone_meet(&s->w, "twin:1", 1, &twin));
@@ -105,9 +106,9 @@ static void test_who_waits_is_answered_though_the_other_process_counts(void **st
         say_entry(s, twin, (struct said_block){ peer_id(1), seq + i - 1, seq + i, 0, MINE, MINE, 0, "theirs" });
         assert_int_equal(known_of(s, peer_id(1)), seq + i);
         /* What the good peer had on its disk a moment ago. */
-        say_claim(
-            s, s->good,
-            (struct digest_item){ .replica = peer_id(1), .known = seq + i - 1, .durable = seq + i - 1, .nonce = MINE });
+        say_claim(s, s->good,
+                  (struct digest_item){
+                      .replica = peer_id(1), .known = seq + i - 1, .durable = seq + i - 1, .incarnation_id = MINE });
         assert_ok(lone_run_ms(&s->w, 10));
     }
     assert_int_equal(s->w.acks, 1);
@@ -146,7 +147,7 @@ static void test_who_has_only_read_does_not_wait_for_writes_to_come(void **state
     assert_ok(lone_event(&s->w, event));
     struct lone_link *l = enemy(s);
     assert_int_equal(s->w.acks, 0);
-    say_trail(s, l, &(struct trail_item){ .replica = peer_id(1), .known = 5 },
+    say_trail(s, l, &(struct history_item){ .replica = peer_id(1), .known = 5 },
               (struct boots){ { { 0, OTHER } }, 0, 0 });
     assert_int_equal(s->w.node->own_seq, 0);
     (void)enemy(s);

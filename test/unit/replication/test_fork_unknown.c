@@ -6,7 +6,7 @@
 /* good:1 knows who wrote what. */
 static void expect_one_history(struct stage *s, uint64_t known, struct boots boots)
 {
-    say_trail(s, s->good, &(struct trail_item){ .replica = peer_id(THEIRS), .known = known }, boots);
+    say_trail(s, s->good, &(struct history_item){ .replica = peer_id(THEIRS), .known = known }, boots);
     assert_int_equal(s->w.notices[NOTICE_HISTORIES], 0);
     assert_int_equal(s->w.notices[NOTICE_SPLIT], 0);
 }
@@ -17,7 +17,7 @@ static void test_who_wrote_an_old_block_has_not_written_all_the_rest(void **stat
     struct stage *s = stage_new();
     const struct id128 id = peer_id(THEIRS);
     say_entry(s, s->good, (struct said_block){ id, 0, 4, 0, 0, 0, 1, "theirs" });
-    say_other_entries(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .nonce = 8 });
+    say_other_entries(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .incarnation_id = 8 });
     say_entry(s, s->good, (struct said_block){ id, 0, 2, 0, 7, 0, 2, "missing" });
     assert_int_equal(value(s, "missing"), 2);
     expect_one_history(s, 4, (struct boots){ { { 0, 7 }, { 2, 8 } }, 3, 3 });

@@ -6,7 +6,7 @@
 #include "keyspace/feed.h"
 
 /* For its private state. */
-#include "node/replication/fresh.c" /* NOLINT(bugprone-suspicious-include) */
+#include "node/replication/frame_cache.c" /* NOLINT(bugprone-suspicious-include) */
 
 #define NAMES 300u /* of a commit that is worth its heads */
 
@@ -29,8 +29,8 @@ static struct stage *stage_busy(struct lone_link **ret_other)
     struct buffer body = { 0 };
     assert_ok(lone_meet(&s->w, "other:1", 3, ret_other));
     options_put(&body, OPTION_FORMAT_4);
-    assert_ok(lone_say_buffer(&s->w, *ret_other, FRAME_WANT, &body));
-    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_ok(lone_say_buffer(&s->w, *ret_other, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     assert_ok(count_one(&s->w, "first"));
     s->good->read = s->good->len;
     (*ret_other)->read = (*ret_other)->len;
@@ -52,14 +52,14 @@ static void test_commits_of_different_counters_go_to_all_as_they_are(void **stat
     struct stage *s = stage_busy(&other);
     struct frame one, two;
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, i * NAMES, NAMES);
-    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     for (uint32_t i = 0; i < 3; i++) {
         assert_true(lone_hears(s->good, FRAME_BLOCK, &one) && lone_hears(other, FRAME_BLOCK, &two));
         assert_int_equal(head_of(one.body).from, 1 + i * NAMES);
         assert_int_equal(head_of(one.body).count, NAMES);
         assert_true(bytes_equal(one.body, two.body));
     }
-    assert_int_equal(s->w.node->fresh->count, 0); /* nothing is kept that all have */
+    assert_int_equal(s->w.node->frame_cache->count, 0); /* nothing is kept that all have */
     stage_free(s);
 }
 
@@ -71,7 +71,7 @@ static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void 
     struct frame frame;
     const uint32_t counts[] = { NAMES, 1, NAMES, NAMES };
     for (uint32_t i = 0; i < 4; i++) commit_names(&s->w, i * NAMES, counts[i]);
-    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     for (uint32_t i = 0; i < 4; i++) {
         assert_true(lone_hears(other, FRAME_BLOCK, &frame));
         assert_int_equal(head_of(frame.body).count, counts[i]);
@@ -87,7 +87,7 @@ static void expect_merged(bool is_watched)
     struct frame first, compressed;
     struct buffer expanded = { 0 };
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, 0, NAMES);
-    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     assert_true(lone_hears(s->good, FRAME_LZ4, &first) && lone_hears(other, FRAME_LZ4, &compressed));
     assert_true(bytes_equal(first.body, compressed.body));
     assert_ok(frame_expand(compressed.body, &expanded));
@@ -115,9 +115,10 @@ static void test_who_asks_again_gets_what_is_there_now(void **state)
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
     commit_names(&s->w, 0, 1);
-    want_put(&body, &(struct want){ .replica = peer_id(1), .from = 1, .nonce = s->w.node->nonce });
-    assert_ok(lone_say_buffer(&s->w, other, FRAME_WANT, &body));
-    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    range_request_put(&body, &(struct range_request){
+                                 .replica = peer_id(1), .from = 1, .incarnation_id = s->w.node->incarnation_id });
+    assert_ok(lone_say_buffer(&s->w, other, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     assert_true(lone_hears(other, FRAME_BLOCK, &frame));
     assert_int_equal(head_of(frame.body).to, 2 + NAMES); /* and not the first commit as it was */
     stage_free(s);
@@ -126,7 +127,7 @@ static void test_who_asks_again_gets_what_is_there_now(void **state)
 static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing(void **state)
 {
     (void)state;
-    const uint32_t commits = 2 * FRESH_FRAMES_MAX;
+    const uint32_t commits = 2 * FRAME_CACHE_FRAMES_MAX;
     struct lone_link *other;
     struct stage *s = stage_busy(&other);
     struct frame frame;
@@ -134,10 +135,10 @@ static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_not
     for (uint32_t i = 0; i < commits; i++) {
         commit_names(&s->w, i * 2 * NAMES, 2 * NAMES);
         assert_ok(lone_run_ms(&s->w, 1));
-        assert_true(s->w.node->fresh->bytes <= FRESH_BYTES_MAX);
+        assert_true(s->w.node->frame_cache->bytes <= FRAME_CACHE_BYTES_MAX);
     }
     other->deaf = false;
-    assert_ok(lone_run_ms(&s->w, 10 * PACE_MS));
+    assert_ok(lone_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
     uint64_t known = 1, entries = 0;
     for (; lone_hears(other, FRAME_BLOCK, &frame); known = head_of(frame.body).to) {
         assert_int_equal(head_of(frame.body).from, known);
@@ -170,9 +171,9 @@ static void test_a_node_that_was_alone_has_kept_no_places_and_tells_all(void **s
     assert_non_null(s);
     assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
     commit_names(&s->w, 0, NAMES);
-    assert_null(sync_of(s->w.node, s->w.node->own)->recent.places);
+    assert_null(sync_of(s->w.node, s->w.node->own)->backlog.positions);
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
-    assert_ok(lone_run_ms(&s->w, 10 * PACE_MS));
+    assert_ok(lone_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
     while (lone_hears(s->good, FRAME_BLOCK, &frame)) entries += head_of(frame.body).count;
     assert_int_equal(entries, NAMES);
     check_serves(s);
@@ -204,7 +205,7 @@ static struct shared *compressed_block(void)
 
 static struct bytes body_of(const struct shared *frame)
 {
-    return bytes_of(frame->ptr + FRAME_HEAD_BYTES, frame->len - FRAME_HEAD_BYTES);
+    return bytes_of(frame->ptr + FRAME_HEADER_BYTES, frame->len - FRAME_HEADER_BYTES);
 }
 
 static void test_a_compressed_block_counts_and_a_cut_one_ends_its_link(void **state)
@@ -236,7 +237,7 @@ static void test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage(
     const uint64_t right = little_endian_load(body_of(frame).ptr, 4);
     const uint64_t wrong[] = { 0, right - 1, right + 1, FRAME_LZ4_BYTES_MAX + 1, UINT32_MAX };
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
-        little_endian_store(frame->ptr + FRAME_HEAD_BYTES, wrong[i], 4);
+        little_endian_store(frame->ptr + FRAME_HEADER_BYTES, wrong[i], 4);
         assert_err(frame_expand(body_of(frame), &out), ERR_CORRUPT);
     }
     assert_int_equal(out.len, 0);

@@ -205,10 +205,10 @@ static void test_what_a_client_waited_for_is_there_when_its_node_is_lost(void **
 
 static bool leaves(struct sim *s, uint32_t node)
 {
-    enum order_result result = ORDER_RESULT_COUNT;
+    enum admin_result result = ADMIN_RESULT_COUNT;
     sim_leave(s, node);
     for (uint32_t i = 0; i < 200 && !sim_admin_result(s, node, &result); i++) sim_run_ms(s, 100);
-    return result == ORDER_RESULT_DONE;
+    return result == ADMIN_RESULT_DONE;
 }
 
 /* Node 0 dies for good while it fills node 2. What it had counted for `hot` only node 1 has. */
@@ -253,13 +253,13 @@ static void test_what_was_handed_over_is_on_disk(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct sim *s = dies_while_it_fills(seed);
-        enum order_result result = ORDER_RESULT_COUNT;
+        enum admin_result result = ADMIN_RESULT_COUNT;
         s->options.sync_ms_max = 3000;
         s->options.link_bytes_per_ms = 4000;
-        while (result != ORDER_RESULT_DONE) {
+        while (result != ADMIN_RESULT_DONE) {
             sim_run_ms(s, 100);
             sim_leave(s, 1);
-            for (result = ORDER_RESULT_COUNT; !sim_admin_result(s, 1, &result);) sim_run_ms(s, 1);
+            for (result = ADMIN_RESULT_COUNT; !sim_admin_result(s, 1, &result);) sim_run_ms(s, 1);
         }
         sim_power_cut(s, 2);
         sim_start(s, 2);
@@ -294,7 +294,7 @@ static void test_who_leaves_hands_over_what_its_owner_has_lost(void **state)
 {
     (void)state;
     struct sim *s = cluster_of(2, 1);
-    enum order_result result = ORDER_RESULT_COUNT;
+    enum admin_result result = ADMIN_RESULT_COUNT;
     sim_keep_image(s, 1);
     for (uint32_t i = 0; i < 5; i++) assert_ok(sim_add(s, 1, "hot", 1));
     sim_run_ms(s, 2000);

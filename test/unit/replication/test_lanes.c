@@ -5,7 +5,7 @@
 #include "node/records.h"
 #include "test/unit/replication/fork_stage.h"
 
-#define COUNTERS_OF_20_MB 450000u /* about: they allow a node twice RECENT_OWN_BASE places */
+#define COUNTERS_OF_20_MB 450000u /* about: they allow a node twice BACKLOG_OWN_BASE places */
 #define OWNER 2u                  /* the replica of the peer that behaves */
 
 struct follower {
@@ -102,11 +102,11 @@ static void start_again(struct lone *w, uint32_t own_entries, uint32_t others)
     assert_ok(lone_begin(w));
 }
 
-static enum err say_want(struct lone *w, struct lone_link *l, const struct want *wants, uint32_t count)
+static enum err say_want(struct lone *w, struct lone_link *l, const struct range_request *wants, uint32_t count)
 {
     struct buffer body = { 0 };
-    for (uint32_t i = 0; i < count; i++) want_put(&body, &wants[i]);
-    return lone_say_buffer(w, l, FRAME_WANT, &body);
+    for (uint32_t i = 0; i < count; i++) range_request_put(&body, &wants[i]);
+    return lone_say_buffer(w, l, FRAME_RANGE_REQUEST, &body);
 }
 
 static struct stage *stage_again(uint32_t own_entries, uint32_t others)
@@ -143,7 +143,7 @@ static void test_a_sweep_waits_for_a_slow_reader(void **state)
     (void)state;
     const uint32_t before = 40000;
     struct stage *s = stage_again(before, 0);
-    struct want again = { .replica = peer_id(1) };
+    struct range_request again = { .replica = peer_id(1) };
     struct follower f;
     assert_ok(lone_accept(&s->w, &s->good));
     s->good->deaf = true;
@@ -172,12 +172,12 @@ static void test_one_request_may_name_many_replicas(void **state)
 {
     (void)state;
     struct stage *s = stage_again(1, 7);
-    struct want wants[8];
+    struct range_request wants[8];
     struct follower f[6];
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
-    for (uint8_t i = 0; i < 6; i++) wants[i] = (struct want){ .replica = peer_id((uint8_t)(3 + i)) };
-    wants[6] = (struct want){ .replica = peer_id(5), .from = 2 };
-    wants[7] = (struct want){ .replica = { { 0x99 } } }; /* nobody has heard of it */
+    for (uint8_t i = 0; i < 6; i++) wants[i] = (struct range_request){ .replica = peer_id((uint8_t)(3 + i)) };
+    wants[6] = (struct range_request){ .replica = peer_id(5), .from = 2 };
+    wants[7] = (struct range_request){ .replica = { { 0x99 } } }; /* nobody has heard of it */
     assert_ok(say_want(&s->w, s->good, wants, 8));
     assert_ok(lone_run_ms(&s->w, 50));
     for (uint8_t i = 0; i < 6; i++) {
@@ -217,19 +217,19 @@ static void test_who_reads_too_slowly_for_recent_places_is_swept(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *slow = enemy(s);
-    struct want want = { .replica = peer_id(OWNER) };
+    struct range_request want = { .replica = peer_id(OWNER) };
     struct follower f;
     owner_says(s, 1, 30000);
     slow->deaf = true;
     assert_ok(say_want(&s->w, slow, &want, 1));
     size_t sent = slow->len;
-    owner_says(s, 30001, 2 * RECENT_PEER_MAX);
+    owner_says(s, 30001, 2 * BACKLOG_PEER_MAX);
     assert_in_range(slow->len, sent, sent + 4096);
     slow->deaf = false;
-    follow(&f, slow, peer_id(OWNER), 30000 + 2 * RECENT_PEER_MAX);
+    follow(&f, slow, peer_id(OWNER), 30000 + 2 * BACKLOG_PEER_MAX);
     assert_ok(lone_run_ms(&s->w, 500));
     follower_reads(&f);
-    expect_all(&f, 1, 30000 + 2 * RECENT_PEER_MAX);
+    expect_all(&f, 1, 30000 + 2 * BACKLOG_PEER_MAX);
     follower_release(&f);
     check_serves(s);
     stage_free(s);
@@ -241,7 +241,7 @@ static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *slow = enemy(s);
-    struct want wants[2] = { { .replica = peer_id(OWNER) }, { .replica = peer_id(OWNER), .from = 29000 } };
+    struct range_request wants[2] = { { .replica = peer_id(OWNER) }, { .replica = peer_id(OWNER), .from = 29000 } };
     struct frame frame;
     struct block_reader r;
     owner_says(s, 1, 30000);
@@ -262,7 +262,7 @@ static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
 static void test_a_request_can_be_withdrawn_and_made_again(void **state)
 {
     (void)state;
-    const uint64_t sizes[] = { 30000, 2 * RECENT_PEER_MAX };
+    const uint64_t sizes[] = { 30000, 2 * BACKLOG_PEER_MAX };
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         struct stage *s = stage_new();
         struct lone_link *slow = enemy(s);
@@ -270,17 +270,18 @@ static void test_a_request_can_be_withdrawn_and_made_again(void **state)
         follow(&f, slow, peer_id(OWNER), sizes[i]);
         owner_says(s, 1, sizes[i]);
         slow->deaf = true;
-        assert_ok(say_want(&s->w, slow, &(struct want){ .replica = f.replica }, 1));
+        assert_ok(say_want(&s->w, slow, &(struct range_request){ .replica = f.replica }, 1));
         assert_ok(lone_run_ms(&s->w, 100));
         follower_reads(&f);
         const uint64_t known = f.known;
         assert_in_range(known, 1, sizes[i] - 1);
-        assert_ok(say_want(&s->w, slow, &(struct want){ .replica = f.replica, .from = WANT_NO_MORE }, 1));
+        assert_ok(
+            say_want(&s->w, slow, &(struct range_request){ .replica = f.replica, .from = RANGE_REQUEST_CANCEL }, 1));
         slow->deaf = false;
         assert_ok(lone_run_ms(&s->w, 100));
         follower_reads(&f);
         assert_int_equal(f.known, known);
-        assert_ok(say_want(&s->w, slow, &(struct want){ .replica = f.replica, .from = known }, 1));
+        assert_ok(say_want(&s->w, slow, &(struct range_request){ .replica = f.replica, .from = known }, 1));
         assert_ok(lone_run_ms(&s->w, 500));
         follower_reads(&f);
         expect_all(&f, 1, sizes[i]);
@@ -294,15 +295,15 @@ static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    const uint32_t each = RECENT_OWN_MAX / 8, rounds = 9;
+    const uint32_t each = BACKLOG_OWN_MAX / 8, rounds = 9;
     struct follower f;
     follow(&f, s->good, peer_id(1), (uint64_t)each * rounds + 1);
     count_names(&s->w, 0, 1); /* so that the peer's cursor stands somewhere */
     assert_ok(lone_run_ms(&s->w, 20));
     s->good->deaf = true;
     for (uint32_t i = 0; i < rounds; i++) count_names(&s->w, 1 + i * each, each);
-    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.cap, RECENT_OWN_MAX);
-    assert_true(link_find(s->w.node, s->good->id)->cursor < sync_of(s->w.node, s->w.node->own)->recent.floor);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.cap, BACKLOG_OWN_MAX);
+    assert_true(link_find(s->w.node, s->good->id)->cursor < sync_of(s->w.node, s->w.node->own)->backlog.floor);
     s->good->deaf = false;
     assert_ok(lone_run_ms(&s->w, 1500));
     follower_reads(&f);
@@ -318,14 +319,14 @@ static void test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters(vo
     (void)state;
     static const struct {
         uint32_t counters, places;
-    } cases[] = { { RECENT_OWN_BASE / 8, RECENT_OWN_BASE }, { COUNTERS_OF_20_MB, 2 * RECENT_OWN_BASE } };
+    } cases[] = { { BACKLOG_OWN_BASE / 8, BACKLOG_OWN_BASE }, { COUNTERS_OF_20_MB, 2 * BACKLOG_OWN_BASE } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct stage *s = stage_new();
-        const struct recent *recent = &sync_of(s->w.node, s->w.node->own)->recent;
+        const struct backlog *recent = &sync_of(s->w.node, s->w.node->own)->backlog;
         s->good->deaf = true;
-        for (uint32_t first = 0; first < cases[i].counters; first += RECENT_OWN_BASE / 8)
-            count_names(&s->w, first, RECENT_OWN_BASE / 8);
-        while (recent->top <= 2 * cases[i].places) count_names(&s->w, 0, RECENT_OWN_BASE / 8);
+        for (uint32_t first = 0; first < cases[i].counters; first += BACKLOG_OWN_BASE / 8)
+            count_names(&s->w, first, BACKLOG_OWN_BASE / 8);
+        while (recent->top <= 2 * cases[i].places) count_names(&s->w, 0, BACKLOG_OWN_BASE / 8);
         assert_int_equal(recent->cap, cases[i].places);
         assert_int_equal(recent->floor, recent->top - cases[i].places);
         stage_free(s);
@@ -337,11 +338,11 @@ static void test_who_wakes_while_counting_goes_on_gets_out_of_sweeps(void **stat
 {
     (void)state;
     struct stage *s = stage_new();
-    const uint32_t hot = RECENT_OWN_BASE / 32;
-    const struct recent *recent = &sync_of(s->w.node, s->w.node->own)->recent;
+    const uint32_t hot = BACKLOG_OWN_BASE / 32;
+    const struct backlog *recent = &sync_of(s->w.node, s->w.node->own)->backlog;
     const struct peer_link *link = link_find(s->w.node, s->good->id);
     struct follower f;
-    follow(&f, s->good, peer_id(1), 8 * (uint64_t)RECENT_OWN_BASE);
+    follow(&f, s->good, peer_id(1), 8 * (uint64_t)BACKLOG_OWN_BASE);
     s->good->deaf = true;
     while (link->cursor >= recent->floor) count_names(&s->w, 0, hot);
     s->good->deaf = false;
@@ -358,8 +359,9 @@ static void test_who_wakes_while_counting_goes_on_gets_out_of_sweeps(void **stat
 
 static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
 {
-    const uint64_t nonce = s->w.node->nonce;
-    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .nonce = nonce });
+    const uint64_t nonce = s->w.node->incarnation_id;
+    say_claim(s, l,
+              (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .incarnation_id = nonce });
 }
 
 static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept(void **state)
@@ -376,10 +378,10 @@ static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_s
     count_names(&s->w, 0, entries);
     confirm(s, s->good, entries);
     confirm(s, slow, 7);
-    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.floor, 7);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.floor, 7);
     confirm(s, slow, entries);
-    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.floor, entries - RECENT_OWN_KEPT);
-    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.cap, 2 * RECENT_OWN_KEPT);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.floor, entries - BACKLOG_OWN_KEPT);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.cap, 2 * BACKLOG_OWN_KEPT);
     assert_ok(lone_meet(&s->w, "late:1", 4, &late));
     follow(&f, late, peer_id(1), entries);
     assert_ok(lone_run_ms(&s->w, 1500));
@@ -400,7 +402,7 @@ static void test_who_was_linked_before_the_first_entry_hears_where_it_ends(void 
     bool whole, has_heard = false;
     assert_ok(lone_run_ms(&s->w, 100));
     assert_ok(count_one(&s->w, "ours"));
-    assert_ok(lone_run_ms(&s->w, 2 * PACE_MS));
+    assert_ok(lone_run_ms(&s->w, 2 * BURST_INTERVAL_MS));
     assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
     while (lone_hears(s->good, FRAME_DIGEST, &frame)) {
         assert_ok(digest_read(frame.body, &whole, &items));

@@ -37,7 +37,9 @@ static enum err say_items(struct stage *s, const struct lone_link *l, uint64_t f
 static enum err say_known(struct stage *s, const struct lone_link *l, uint64_t known)
 {
     struct buffer digest = { 0 };
-    const struct digest_item item = { .replica = peer_id(DEAD), .known = known, .durable = known, .nonce = NONCE };
+    const struct digest_item item = {
+        .replica = peer_id(DEAD), .known = known, .durable = known, .incarnation_id = NONCE
+    };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
     return lone_say_buffer(&s->w, l, FRAME_DIGEST, &digest);
@@ -46,9 +48,9 @@ static enum err say_known(struct stage *s, const struct lone_link *l, uint64_t k
 static enum err say_want(struct stage *s, struct lone_link *l, uint64_t from)
 {
     struct buffer body = { 0 };
-    const struct want want = { .replica = peer_id(DEAD), .from = from, .nonce = from ? NONCE : 0 };
-    want_put(&body, &want);
-    return lone_say_buffer(&s->w, l, FRAME_WANT, &body);
+    const struct range_request want = { .replica = peer_id(DEAD), .from = from, .incarnation_id = from ? NONCE : 0 };
+    range_request_put(&body, &want);
+    return lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body);
 }
 
 /* A node returns; others have dropped some counter meanwhile. `hot` was written anew while the peer sent the replica,
@@ -57,14 +59,14 @@ static struct stage *returns_while_hot_is_counted(void)
 {
     struct stage *s = stage_new();
     struct buffer options = { 0 }, floors = { 0 };
-    const struct floor_item floor = { peer_id(DEAD), 50 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
+    const struct horizon_item floor = { peer_id(DEAD), 50 };
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     const struct item had[] = { { "cold", 5, 5 }, { "gone", 6, 6 }, { "hot", 10, 1000 } };
     assert_ok(say_items(s, s->good, 0, 10, 0, had, 3));
     assert_int_equal(value(s, "hot"), 1000);
-    floor_put(&floors, &floor);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
+    horizon_item_put(&floors, &floor);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HORIZONS, &floors));
     assert_ok(say_items(s, s->good, 10, 60, 0, had, 0));
     assert_ok(say_known(s, s->good, 60));
     return s;
@@ -252,8 +254,8 @@ static void test_the_longest_entry_that_nodes_write_is_taken_in(void **state)
 static enum err say_options(struct stage *s, const struct lone_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    return lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
 }
 
 /* One counter of the owner's, or none (seq 0), and that this is all up to `to`. */
@@ -282,16 +284,16 @@ static void say_cut(struct stage *s, const struct lone_link *l, uint64_t to)
     const struct digest_item item = { .replica = peer_id(1),
                                       .known = known,
                                       .durable = known,
-                                      .nonce = s->w.node->nonce,
+                                      .incarnation_id = s->w.node->incarnation_id,
                                       .finalized = 1,
                                       .voted = known };
-    const struct cut cut = { .seen = known, .to = to };
+    const struct stable_mark cut = { .seen = known, .to = to };
     struct buffer digest = { 0 }, cuts = { 0 };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    cut_write(&cuts, &cut);
+    stable_mark_write(&cuts, &cut);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &digest));
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_CUT, &cuts));
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_STABLE, &cuts));
 }
 
 /* The owner has set a counter (seq 60), which this node has deleted later, without having heard of that. A third node

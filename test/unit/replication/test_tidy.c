@@ -368,16 +368,16 @@ static void say_all_is_there(struct stage *s, uint64_t firm)
     const struct digest_item item = { .replica = peer_id(1),
                                       .known = known,
                                       .durable = known,
-                                      .nonce = w->node->nonce,
+                                      .incarnation_id = w->node->incarnation_id,
                                       .finalized = firm,
                                       .voted = known };
-    const struct cut cut = { .seen = known };
+    const struct stable_mark cut = { .seen = known };
     struct buffer digest = { 0 }, cuts = { 0 };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    cut_write(&cuts, &cut);
+    stable_mark_write(&cuts, &cut);
     assert_ok(lone_say_buffer(w, s->good, FRAME_DIGEST, &digest));
-    assert_ok(lone_say_buffer(w, s->good, FRAME_CUT, &cuts));
+    assert_ok(lone_say_buffer(w, s->good, FRAME_STABLE, &cuts));
     assert_ok(lone_run_ms(w, 1000));
 }
 
@@ -389,8 +389,8 @@ static void test_nothing_goes_while_a_peer_keeps_versions_from_before(void **sta
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 };
     struct flush flush = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     assert_ok(count_one(&s->w, "ours"));
     while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
     for (uint32_t i = 0; i < 60; i++) say_all_is_there(s, 0); /* this node's boot is firm meanwhile, here */
@@ -413,7 +413,7 @@ static void say_theirs(struct stage *s)
         .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = nonce, .finalized = 1, .voted = 1
     };
     const struct digest_item item = {
-        .replica = peer_id(2), .known = 2, .durable = 2, .nonce = nonce, .finalized = 1, .voted = 1
+        .replica = peer_id(2), .known = 2, .durable = 2, .incarnation_id = nonce, .finalized = 1, .voted = 1
     };
     block_begin(&writer, &block, &head);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
@@ -435,20 +435,20 @@ static void test_an_entry_goes_when_its_owner_says_that_all_have_it(void **state
     struct keyspace *k = node_keyspace(s->w.node);
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 }, spread = { 0 }, other = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     say_theirs(s);
     for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
     assert_true(keyspace_bytes(k) > first); /* it may have been written anew before somebody was sent it */
-    const uint64_t members = s->w.node->nonce + s->w.node->links[0]->nonce;
-    const struct spread_to all = { .seen = 2, .to = 2, .members = members };
-    const struct spread_to before = { .seen = 2, .to = 2, .members = members - 1 };
-    spread_write(&other, &before);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_SPREAD, &other));
+    const uint64_t members = s->w.node->incarnation_id + s->w.node->links[0]->incarnation_id;
+    const struct replicated_mark all = { .seen = 2, .to = 2, .members = members };
+    const struct replicated_mark before = { .seen = 2, .to = 2, .members = members - 1 };
+    replicated_mark_write(&other, &before);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_REPLICATED, &other));
     for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
     assert_true(keyspace_bytes(k) > first); /* somebody has started again since */
-    spread_write(&spread, &all);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_SPREAD, &spread));
+    replicated_mark_write(&spread, &all);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_REPLICATED, &spread));
     for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
     assert_int_equal(keyspace_bytes(k), first);
     stage_free(s);
@@ -473,8 +473,8 @@ static void test_peers_hear_of_new_members_before_they_can_let_anything_go(void 
     struct stage *s = stage_new();
     struct lone *w = &s->w;
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
-    assert_ok(lone_say_buffer(w, s->good, FRAME_WANT, &options));
+    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    assert_ok(lone_say_buffer(w, s->good, FRAME_RANGE_REQUEST, &options));
     uint32_t cuts = 0;
     for (uint8_t i = 0; i < 60; i++) {
         char name[16];
@@ -491,7 +491,7 @@ static void test_peers_hear_of_new_members_before_they_can_let_anything_go(void 
              frame_read(bytes_of(s->good->sent + s->good->read, s->good->len - s->good->read), &frame, &len) == ERR_OK;
              s->good->read += len) {
             is_told |= frame.kind == FRAME_MEMBERS && names(frame.body, name);
-            if (frame.kind != FRAME_CUT) continue;
+            if (frame.kind != FRAME_STABLE) continue;
             assert_true(is_told);
             cuts++;
         }
@@ -539,7 +539,7 @@ static void test_nothing_is_collected_while_a_replica_is_refetched(void **state)
     advance(&p, 12000);
     struct node *n = p.nodes[0].node;
     assert_true(watermarks_find(n, &marks));
-    n->syncs[link_replica(n, n->links[0])].mending = n->links[0]->id;
+    n->syncs[link_replica(n, n->links[0])].repair_link = n->links[0]->id;
     assert_false(watermarks_find(n, &marks));
     pair_free(&p);
 }

@@ -233,18 +233,18 @@ static void test_pipeline_waits_for_an_admin_request(void **state)
     resp_session_set_wake(t->s, note_wake, NULL);
     assert_true(feed_rest(t, &input).wait);
     expect_out(t, ":1\r\n");
-    assert_int_equal(t->f.stubs.kind, ORDER_FORGET);
+    assert_int_equal(t->f.stubs.kind, ADMIN_FORGET);
     assert_string_equal(t->f.stubs.name, "x:1");
     struct session_result early = feed_rest(t, &input);
     assert_true(early.wait && early.consumed == 0 && !early.close);
-    t->f.stubs.done(t->f.stubs.context, ORDER_RESULT_HEARD);
+    t->f.stubs.done(t->f.stubs.context, ADMIN_RESULT_HEARD);
     assert_int_equal(woken, 1);
     assert_true(feed_rest(t, &input).wait); /* for QUIPU.LEAVE */
     expect_out(t, ":1\r\n-ERR this member is still reachable; stop it first, or use leave on it\r\n:2\r\n");
-    assert_int_equal(t->f.stubs.kind, ORDER_LEAVE);
+    assert_int_equal(t->f.stubs.kind, ADMIN_LEAVE);
     assert_int_equal(input.len, 0);
     buffer_clear(&t->o.out);
-    t->f.stubs.done(t->f.stubs.context, ORDER_RESULT_DONE);
+    t->f.stubs.done(t->f.stubs.context, ADMIN_RESULT_DONE);
     assert_false(feed_rest(t, &input).wait); /* only the reply is left */
     expect_out(t, "+OK\r\n");
     test_client_free(t);
@@ -258,7 +258,7 @@ static void test_disconnect_cancels_a_pending_admin_request(void **state)
         bytes_of_text("CLIENT REPLY OFF\r\nQUIPU.FORGET x:1\r\nCLIENT REPLY ON\r\nQUIPU.FORGET y:1\r\n");
     t->f.stubs.waits = true;
     assert_true(feed_rest(t, &input).wait);
-    t->f.stubs.done(t->f.stubs.context, ORDER_RESULT_UNKNOWN);
+    t->f.stubs.done(t->f.stubs.context, ADMIN_RESULT_UNKNOWN);
     assert_true(feed_rest(t, &input).wait);
     expect_out(t, "+OK\r\n"); /* from REPLY ON; the other reply was suppressed */
     uint32_t cancelled = t->f.stubs.cancelled;

@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order: what a person can tell a node about its cluster and wait for, and what comes of it. The same texts are the
- * answer over HTTP, RESP and on the command line. */
-#ifndef QUIPU_NODE_ORDER_H
-#define QUIPU_NODE_ORDER_H
+/* admin_request: the cluster operations that a client can request and wait for, and their results. HTTP, RESP and the
+ * command line use the same result texts. */
+#ifndef QUIPU_NODE_ADMIN_REQUEST_H
+#define QUIPU_NODE_ADMIN_REQUEST_H
 
 #include "base/bytes.h"
 
-enum order_kind {
-    ORDER_FORGET,        /* strike a member off; done when this node's journal has it on disk */
-    ORDER_LEAVE,         /* this node leaves; done when the peers have all of it and were told; the node stops then */
-    ORDER_SYNC_SCRIPTS,  /* exchange loaded scripts with the peers (scripts/sharing.h) */
-    ORDER_FLUSH_SCRIPTS, /* the peers empty their script caches */
-    ORDER_QUERY,         /* ask the peers a question (peers/query.h) */
-    ORDER_CONFIRM, /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
+enum admin_request_kind {
+    ADMIN_FORGET,        /* remove a member; done once that is durable on this node */
+    ADMIN_LEAVE,         /* done once the peers have all its data and were notified; then it stops */
+    ADMIN_SYNC_SCRIPTS,  /* exchange loaded scripts with the peers (scripts/sharing.h) */
+    ADMIN_FLUSH_SCRIPTS, /* the peers empty their script caches */
+    ADMIN_QUERY,         /* ask the peers a question (peers/query.h) */
+    ADMIN_CONFIRM, /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
 };
 
 #define QUERY_BYTES_MAX (64u << 10) /* of a question, and of one peer's answer */
 /* Writes this node's answer to a peer's question. False declines it. */
 typedef bool query_responder(void *context, struct bytes question, struct buffer *out);
 
-#define ORDER_RESULT_LIST(X)                                                                                           \
+#define ADMIN_RESULT_LIST(X)                                                                                           \
     X(DONE, "done")                                                                                                    \
     X(UNKNOWN, "no member has this node ID; see quipu status")                                                         \
     X(SELF, "a node cannot forget itself; use leave to remove it from the cluster")                                    \
@@ -33,10 +33,10 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(STOPPING, "the node is shutting down")                                                                           \
     X(FULL, "cannot record the change: no space left on the disk")
 
-#define X(name, text) ORDER_RESULT_##name,
-enum order_result { ORDER_RESULT_LIST(X) ORDER_RESULT_COUNT };
+#define X(name, text) ADMIN_RESULT_##name,
+enum admin_result { ADMIN_RESULT_LIST(X) ADMIN_RESULT_COUNT };
 #undef X
 /* One line, without a full stop. */
-const char *order_result_text(enum order_result result);
+const char *admin_result_text(enum admin_result result);
 
 #endif

@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admin_requests: executes `forget` and `leave`, and dispatches the other requests.
+ *
+ *  (1) `forget` removes the member locally at once, replies when that is durable, and is gossiped like any change.
+ *  (2) `leave` refuses writes until the peers have all of this node's data on disk, then sends LEAVE and stops. If that
+ *      takes over ten seconds, the node resumes normal operation. */
+#include "node/peers/admin_requests.h"
+
+#include "node/commit.h"
+#include "node/context.h"
+#include "node/meters/confirmation.h"
+#include "node/peers/heartbeat.h"
+#include "node/peers/query.h"
+#include "node/peers/roster.h"
+
+#define STOP_WITHIN_MS 1000u
+
+/* A request that waits for its reply. */
+struct admin_request {
+    enum admin_request_kind kind;
+    uint64_t ticket;
+    uint64_t append; /* FORGET: done when this one is synced */
+};
+
+struct admin_requests {
+    struct admin_request *items;
+    uint32_t count, cap;
+    uint64_t leave_by_ms, leave_us; /* its deadline, and when it was announced to the peers */
+    uint64_t stop_by_ms;
+};
+
+const char *admin_result_text(enum admin_result result)
+{
+#define X(name, text) [ADMIN_RESULT_##name] = text,
+    static const char *const texts[] = { ADMIN_RESULT_LIST(X) };
+#undef X
+    REQUIRE((unsigned)result < ADMIN_RESULT_COUNT);
+    return texts[result];
+}
+
+void admin_begin_stop(struct node *n)
+{
+    if (n->stopping) return;
+    if (n->leave == LEAVE_WANTED) n->leave = LEAVE_NONE;
+    n->stopping = true;
+    n->admin_requests->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
+    commit_update_write_refusal(n);
+    n->view_version++;
+}
+
+static void add_pending(struct node *n, const struct admin_request *request)
+{
+    struct admin_requests *o = n->admin_requests;
+    struct admin_request *items = node_grow(n, o->items, o->count, &o->cap, sizeof *items);
+    if (!items) return;
+    o->items = items;
+    o->items[o->count++] = *request;
+}
+
+/* Answers the requests of this kind whose append is at most `append`. */
+static void answer_all(struct node *n, enum admin_request_kind kind, uint64_t append, enum admin_result result)
+{
+    struct admin_requests *o = n->admin_requests;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < o->count; i++) {
+        const struct admin_request *request = &o->items[i];
+        if (request->kind == kind && request->append <= append)
+            node_admin_reply(n, request->ticket, result);
+        else
+            o->items[kept++] = *request;
+    }
+    o->count = kept;
+}
+
+/* --- forget --- */
+
+/* The port of the node ID if it has this host, else NULL. */
+static const char *port_on_host(const char *id, struct bytes host)
+{
+    const char *colon = strrchr(id, ':');
+    const struct bytes own = bytes_of(id, (size_t)(colon - id));
+    const bool is_unbracketed = id[0] == '[' && bytes_equal(host, bytes_of(id + 1, own.len - 2));
+    return is_unbracketed || bytes_equal(host, own) ? colon + 1 : NULL;
+}
+
+/* A host without a port means the member on its default port, or else the only member on that host. */
+static struct bytes complete_name(const struct node *n, struct bytes name)
+{
+    const char *found = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i <= n->members.members_count; i++) {
+        const char *id = i < n->members.members_count ? n->members.members[i].name : n->name;
+        const char *port = port_on_host(id, name);
+        if (!port) continue;
+        if (strcmp(port, LINK_PORT_DEFAULT) == 0) return bytes_of_text(id);
+        found = id;
+        count++;
+    }
+    return count == 1 ? bytes_of_text(found) : name;
+}
+
+static enum admin_result forget_objection(const struct node *n, struct bytes name)
+{
+    if (bytes_equal(name, bytes_of_text(n->name))) return ADMIN_RESULT_SELF;
+    uint32_t index = membership_find(&n->members, name);
+    if (index == MEMBER_NONE) return ADMIN_RESULT_UNKNOWN;
+    /* A member that others can reach would only reconnect and rejoin. */
+    enum member_state state = n->members.members[index].state;
+    if (state == MEMBER_ALIVE || state == MEMBER_INDIRECT) return ADMIN_RESULT_HEARD;
+    return n->journal_full ? ADMIN_RESULT_FULL : ADMIN_RESULT_DONE;
+}
+
+static void forget(struct node *n, struct admin_request *request, struct bytes name)
+{
+    enum admin_result objection = forget_objection(n, name);
+    if (objection != ADMIN_RESULT_DONE) {
+        node_admin_reply(n, request->ticket, objection);
+        return;
+    }
+    roster_forget(n, membership_find(&n->members, name), "a local command");
+    request->append = n->commits.appended + staging_is_requested(n, RECORD_MEMBERS);
+    add_pending(n, request);
+}
+
+/* --- leave --- */
+
+/* Tells all peers whether this node is leaving. The reply to the following heartbeat proves that a peer knows. */
+static void leave_announce(struct node *n)
+{
+    n->admin_requests->leave_us = n->now_us;
+    FOR_EACH_PEER (n, l) {
+        sync_send_options(n, l);
+        heartbeat_send(n, l);
+    }
+}
+
+/* Two nodes with the same version of a third replica can hold different entries (see the repair in pull.c). */
+static bool has_same_entries(const struct node *n, const struct peer_link *l, uint32_t replica)
+{
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    const struct digest_entry peer = digest_lookup(&l->digest, replica);
+    const uint64_t fingerprint =
+        l->digest.omits_tombstones ? version->fingerprint : version->fingerprint ^ version->tombstone_fingerprint;
+    return replica == n->own || (peer.known == version->known && peer.fingerprint == fingerprint);
+}
+
+/* The peer's running incarnation wrote the last entry. Otherwise its disk may have been rolled back unnoticed. */
+static bool is_current_owner(const struct node *n, const struct peer_link *l, uint32_t replica)
+{
+    const bool is_owner = id128_equal(&n->members.members[l->member].replica, replicas_id(n->replicas, replica));
+    return is_owner && replicas_version(n->replicas, replica)->incarnation_id == l->incarnation_id;
+}
+
+/* Whether a connected peer has the replica on disk up to seq, and stays: it knows that this node is leaving, and is not
+ * leaving itself. Otherwise two nodes that leave together would each rely on the other. A diskless peer suffices only
+ * for its own writes, or if this node is diskless too. */
+static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t seq)
+{
+    FOR_EACH_PEER (n, l) {
+        if (!l->digest.received_full) continue;
+        if (l->options & OPTION_LEAVING || l->answered_us < n->admin_requests->leave_us) continue;
+        struct digest_entry peer = digest_lookup(&l->digest, replica);
+        if (is_current_owner(n, l, replica)) return true;
+        if (l->options & OPTION_DISKLESS && !n->config.is_diskless) continue;
+        if (resync_peer_is_stale(n, l, replica)) continue;
+        if (digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica)) return true;
+    }
+    return false;
+}
+
+/* Entries of an ownerless replica that only this node has must survive too. Even a node that has never written needs a
+ * peer that stays. */
+static bool leave_is_safe(const struct node *n)
+{
+    if (keyspace_has_work(n->keyspace)) return false; /* first, since its writes would be pending below */
+    if (n->fenced || n->reassignments_due || keyspace_is_dirty(n->keyspace)) return false;
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (i >= n->syncs_count) continue; /* known only by name, without entries */
+        uint64_t seq = i == n->own ? n->own_seq : n->syncs[i].accepted;
+        if (replicas_version(n->replicas, i)->unclaimed > seq) return false; /* no peer can request those yet */
+        if ((i == n->own || seq > 0) && !is_held_elsewhere(n, i, seq)) return false;
+    }
+    return true;
+}
+
+static void leave_begin(struct node *n)
+{
+    if (n->leave != LEAVE_NONE) return;
+    n->leave = LEAVE_WANTED;
+    n->admin_requests->leave_by_ms = n->now_ms + LEAVE_WITHIN_MS;
+    commit_update_write_refusal(n);
+    leave_announce(n);
+    node_notice(n, NOTICE_LEAVING, n->name, 0, "");
+}
+
+static void leave_step(struct node *n)
+{
+    if (leave_is_safe(n)) {
+        n->leave = LEAVE_AGREED;
+        admin_begin_stop(n);
+    } else if (n->now_ms >= n->admin_requests->leave_by_ms) {
+        n->leave = LEAVE_NONE;
+        commit_update_write_refusal(n);
+        leave_announce(n);
+        node_notice(n, NOTICE_LEAVE_FAILED, n->name, 0, admin_result_text(ADMIN_RESULT_UNSAFE));
+        answer_all(n, ADMIN_LEAVE, UINT64_MAX, ADMIN_RESULT_UNSAFE);
+    }
+}
+
+/* --- all requests --- */
+
+void admin_requests_take(struct node *n, const struct event *event)
+{
+    struct admin_request request = { .kind = event->as.admin.kind, .ticket = event->as.admin.ticket };
+    if (n->stopping) {
+        node_admin_reply(n, request.ticket, ADMIN_RESULT_STOPPING);
+    } else if (request.kind == ADMIN_FORGET) {
+        forget(n, &request, complete_name(n, event->as.admin.name));
+    } else if (request.kind == ADMIN_QUERY) {
+        query_request(n, event);
+    } else if (request.kind == ADMIN_CONFIRM) {
+        confirmation_take(n, event);
+    } else if (request.kind != ADMIN_LEAVE) {
+        sharing_request(n, event);
+    } else {
+        leave_begin(n);
+        add_pending(n, &request);
+    }
+}
+
+bool admin_requests_are_pending(const struct node *n)
+{
+    return n->admin_requests->count > 0;
+}
+
+void admin_requests_step(struct node *n)
+{
+    if (!admin_requests_are_pending(n)) return;
+    answer_all(n, ADMIN_FORGET, n->commits.synced, ADMIN_RESULT_DONE);
+    if (n->leave == LEAVE_WANTED) leave_step(n);
+}
+
+/* --- stop --- */
+
+/* Answers the remaining requests when the node stops. */
+static void answer_remaining(struct node *n)
+{
+    enum admin_result left = n->leave == LEAVE_AGREED ? ADMIN_RESULT_DONE : ADMIN_RESULT_STOPPING;
+    answer_all(n, ADMIN_LEAVE, UINT64_MAX, left);
+    answer_all(n, ADMIN_FORGET, UINT64_MAX, ADMIN_RESULT_STOPPING);
+}
+
+/* The last frame tells a peer that has had this node's HELLO whether the node will return. */
+static void send_goodbye(struct node *n, struct peer_link *l)
+{
+    bool is_known = l->stage == LINK_ESTABLISHED || (l->stage == LINK_OPENING && l->dialled);
+    struct buffer body = { 0 };
+    if (n->leave == LEAVE_AGREED) leave_write(&body, n->epoch);
+    if (n->leave == LEAVE_AGREED && is_known)
+        node_send_body(n, l, FRAME_LEAVE, &body);
+    else if (l->stage == LINK_ESTABLISHED)
+        node_send_body(n, l, FRAME_GOODBYE, &body);
+    buffer_release(&body);
+    link_close(n, l, "this node is stopping");
+}
+
+/* Says goodbye once all writes are durable and have been sent, or the peers have had a second to take them. */
+void admin_finish_stop(struct node *n)
+{
+    if (!n->stopping || n->stopped) return;
+    bool durable = commits_settled(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
+    bool sent = true;
+    FOR_EACH_PEER (n, l) sent &= l->cursor >= n->own_seq && l->outstanding == 0;
+    if (!durable || (!sent && n->now_ms < n->admin_requests->stop_by_ms)) return;
+    n->stopped = true;
+    n->wake.acks = true;
+    acks_step(n);
+    FOR_EACH_LINK (n, l) {
+        if (link_is_tunnel(l)) send_goodbye(n, l);
+    }
+    tunnels_flush(n); /* while their carriers are open */
+    FOR_EACH_LINK (n, l) send_goodbye(n, l);
+    answer_remaining(n);
+    node_act(n, ACTION_STOPPED);
+}
+
+static void release(struct node *n)
+{
+    mem_free(n->admin_requests->items);
+}
+
+const struct node_part admin_requests_part = { .size = sizeof(struct admin_requests), .release = release };
