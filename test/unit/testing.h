@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* testing: what cmocka lacks for us. Include it first; it brings cmocka along. */
+/* Additions to cmocka. Include this header first; it includes cmocka. */
 #ifndef QUIPU_TEST_UNIT_TESTING_H
 #define QUIPU_TEST_UNIT_TESTING_H
 
@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-/* cmocka.h wants these before it. */
+/* cmocka.h requires these headers first. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,12 +20,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Says the error's text, where assert_int_equal would say a number. */
+/* On failure, prints the error's text instead of its number. */
 #define assert_err(actual, expected) assert_string_equal(err_text(actual), err_text(expected))
 #define assert_ok(actual) assert_err(actual, ERR_OK)
 
-/* A copy of some bytes whose end is the end of a page, with an unmapped page behind: reading one too many is a crash.
- */
+/* A copy of some bytes that ends at an inaccessible guard page, so that reading past the end crashes. */
 struct fenced {
     struct bytes bytes;
     uint8_t *map;
@@ -38,7 +37,7 @@ static inline struct fenced fenced_copy(struct bytes bytes)
     size_t used = (bytes.len / page + 1) * page;
     uint8_t *map = mmap(NULL, used + page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     assert_true(map != MAP_FAILED);
-    assert_int_equal(mprotect(map + used, page, PROT_NONE), 0); /* a hole could be filled */
+    assert_int_equal(mprotect(map + used, page, PROT_NONE), 0); /* munmap would let it be reused */
     uint8_t *start = map + used - bytes.len;
     if (bytes.len > 0) memcpy(start, bytes.ptr, bytes.len);
     return (struct fenced){ bytes_of(start, bytes.len), map, used + page };
@@ -50,14 +49,14 @@ static inline void fenced_release(struct fenced *f)
     *f = (struct fenced){ 0 };
 }
 
-/* Calls story again and again, with the first request for memory failing, then the second, and so on, until it runs
- * without asking for the failing one. Story must answer ERR_NOMEM when a request failed, unless that was forgiven, and
- * ERR_OK when none did, and leave nothing behind in either case. Returns how many requests there were. */
-static inline uint64_t each_allocation_fails(enum err (*story)(void *context), void *context)
+/* Calls scenario repeatedly, failing the first allocation, then the second, and so on, until a run does not reach the
+ * failing one. It must return ERR_NOMEM if an allocation failed, unless the failure was forgiven, and otherwise ERR_OK,
+ * and must never leak. Returns the number of allocations in a full run. */
+static inline uint64_t each_allocation_fails(enum err (*scenario)(void *context), void *context)
 {
     for (uint64_t nth = 1;; nth++) {
         mem_fail_at(nth);
-        enum err err = story(context);
+        enum err err = scenario(context);
         uint64_t requests = mem_requests();
         mem_fail_at(0);
         assert_err(err, requests >= nth && !mem_failure_was_tolerated() ? ERR_NOMEM : ERR_OK);
@@ -65,7 +64,7 @@ static inline uint64_t each_allocation_fails(enum err (*story)(void *context), v
     }
 }
 
-/* Runs call in a child process and expects it to end in abort, as a broken REQUIRE does. */
+/* Runs call in a child process and expects it to abort, as a failed REQUIRE does. */
 static inline void assert_aborts(void (*call)(void *context), void *context)
 {
     pid_t child = fork();

@@ -94,7 +94,7 @@ static void test_only_the_newest_entry_of_a_counter_is_sent(void **state)
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "b@2 a@4");
     note(&f, &r, "b", 5);
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "a@4 b@5");
-    join(&f, THEIRS, "a", 8, 80); /* by a sweep: it is known, its place is not; (5, 8] comes later */
+    merge(&f, THEIRS, "a", 8, 80); /* by a sweep: it is known, its place is not; (5, 8] comes later */
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "b@5");
     assert_int_equal(to, 5);
     backlog_release(&r);
@@ -241,7 +241,7 @@ static void test_without_memory_it_forgets_instead(void **state)
     char name[16];
     assert_ok(fixture_new(2, &f));
     backlog_init(&r, 4 * CAP, 0);
-    join(&f, THEIRS, "a", 1, 10);
+    merge(&f, THEIRS, "a", 1, 10);
     mem_fail_at(1);
     backlog_add(&r, 1, 0);
     mem_fail_at(0);
@@ -357,7 +357,7 @@ static enum err story_of_a_delta(void *context)
     enum err err = fixture_new(2, &f);
     if (err != ERR_OK) return err;
     backlog_init(&r, CAP, 0);
-    err = try_join(&f, THEIRS, "a", 1, 10, NULL);
+    err = try_merge(&f, THEIRS, "a", 1, 10, NULL);
     if (err == ERR_OK) {
         r.top = 1; /* its place is not the matter here */
         struct buffer out = { 0 };

@@ -108,7 +108,7 @@ static void fill(struct transfer *t, uint32_t replica, uint64_t seq_to)
     char name[16];
     for (uint64_t seq = 1; seq <= seq_to; seq++) {
         name_of((uint32_t)seq - 1, name);
-        join(&t->server, replica, name, seq, (int128)seq);
+        merge(&t->server, replica, name, seq, (int128)seq);
     }
 }
 
@@ -162,7 +162,7 @@ static void test_there_is_a_block_for_each_boot(void **state)
     const uint64_t starts[] = { 0, 40, 100, 105, 110 };
     for (uint32_t i = 0; i < 5; i++) boot_begins(&t, THEIRS, starts[i], 70 + i);
     incarnations_set_finalized(replicas_history(t.server.replicas, THEIRS), 41);
-    join(&t.server, THEIRS, "c7", 107, 8);
+    merge(&t.server, THEIRS, "c7", 107, 8);
     serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 20, .to = 107 }, 1);
     while (!walk(&t, 16)) continue;
     const uint64_t ends[] = { 40, 100, 105, 107 };
@@ -197,7 +197,7 @@ static void test_what_may_come_back_is_sent_below_the_floor(void **state)
     boot_begins(&t, THEIRS, 0, 70);
     fill(&t, THEIRS, 10);
     boot_begins(&t, THEIRS, 10, 71);
-    join(&t.server, THEIRS, "since", 11, 1);
+    merge(&t.server, THEIRS, "since", 11, 1);
     join_bare(&t, "c7", 12, &(struct entry){ .seq = 8, .net = 8 }, 1);
     join_bare(&t, "since", 13, NULL, 0);
     replicas_raise_gc_horizon(t.server.replicas, THEIRS, 13);
@@ -218,8 +218,8 @@ static void test_two_counters_of_one_seq_are_no_reason_to_fail(void **state)
         struct transfer t;
         transfer_init(&t);
         fill(&t, THEIRS, 9);
-        join(&t.server, THEIRS, "c100", 5, 1);
-        join(&t.server, THEIRS, "c101", 9, 1);
+        merge(&t.server, THEIRS, "c100", 5, 1);
+        merge(&t.server, THEIRS, "c101", 9, 1);
         serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 0, .to = 9 }, 1);
         while (!walk(&t, 16)) continue;
         while (!send_one(&t, goal)) continue;
@@ -266,7 +266,7 @@ static void owner_writes(struct transfer *t, struct owner *o, int times)
         uint32_t number = (uint32_t)random_below(&o->random, NAMES);
         name_of(number, name);
         o->seq++;
-        join(&t->server, THEIRS, name, o->seq, (int128)o->seq);
+        merge(&t->server, THEIRS, name, o->seq, (int128)o->seq);
         o->live[number] = o->seq;
     }
 }
@@ -284,7 +284,7 @@ static void test_what_moves_on_is_above_the_claim_and_every_block_holds_by_itsel
         transfer_init(&t);
         fill(&t, THEIRS, NAMES);
         for (uint32_t i = 0; i < NAMES; i++) o.live[i] = i + 1;
-        join(&t.receiver, THEIRS, "c0", 1, 1); /* an older state that the receiver has */
+        merge(&t.receiver, THEIRS, "c0", 1, 1); /* an older state that the receiver has */
         check_never_less(&t);
         serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 1, .to = NAMES }, 1);
         while (!walk(&t, 1 + (uint32_t)random_below(&o.random, 100))) owner_writes(&t, &o, 15);
@@ -348,7 +348,7 @@ static void test_many_runs_are_merged(void **state)
     char name[16];
     for (uint32_t i = 0; i < 20000; i++) {
         name_of(i, name);
-        join(&t.server, THEIRS, name, seqs[i], 1);
+        merge(&t.server, THEIRS, name, seqs[i], 1);
     }
     serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 0, .to = 20000 }, 1);
     while (!walk(&t, 1000)) continue;

@@ -85,7 +85,7 @@ static void test_nothing_is_recorded_before_the_first_listener(void **state)
     assert_ok(fixture_new(4, &f));
     add(&f, "a", 1);
     commit_all(&f);
-    join(&f, 2, "a", 1, 5);
+    merge(&f, 2, "a", 1, 5);
     assert_int_equal(feed_last(keyspace_feed(f.keyspace)), 0);
     fixture_release(&f);
 }
@@ -151,13 +151,13 @@ static void test_merges_are_recorded_only_if_they_change_the_key(void **state)
     (void)state;
     struct fixture f = fixture_with_feed();
     uint64_t after = 0;
-    join(&f, 2, "a", 5, 3);
+    merge(&f, 2, "a", 5, 3);
     assert_string_equal(recorded(&f, &after), "a new incrby");
-    join(&f, 3, "a", 1, 4);
+    merge(&f, 3, "a", 1, 4);
     assert_string_equal(recorded(&f, &after), "a incrby");
-    join(&f, 2, "a", 5, 3); /* a duplicate */
-    join(&f, 2, "a", 4, 2); /* a stale entry */
-    join(&f, 3, "a", 2, 4); /* the same value with a new seq */
+    merge(&f, 2, "a", 5, 3); /* a duplicate */
+    merge(&f, 2, "a", 4, 2); /* a stale entry */
+    merge(&f, 3, "a", 2, 4); /* the same value with a new seq */
     assert_string_equal(recorded(&f, &after), "");
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
@@ -167,7 +167,7 @@ static void test_merges_are_recorded_only_if_they_change_the_key(void **state)
     x->baselines.items[0] = (struct replica_baseline){ .replica = 3, .baseline = { 2, 4 } };
     x->baselines.count = 1;
     x->self_baseline = (struct baseline){ 6, 3 };
-    assert_ok(try_join(&f, 2, "a", 6, 3, x));
+    assert_ok(try_merge(&f, 2, "a", 6, 3, x));
     assert_false(get(&f, "a").exists);
     assert_string_equal(recorded(&f, &after), "a del");
     fixture_release(&f);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Blocks read and written again, for the tests of blocks. */
+/* Helpers that decode and re-encode blocks. */
 #ifndef QUIPU_TEST_UNIT_BLOCK_FIXTURE_H
 #define QUIPU_TEST_UNIT_BLOCK_FIXTURE_H
 
@@ -15,7 +15,7 @@ static inline struct id128 id_filled(uint8_t byte)
     return id;
 }
 
-static inline struct replicas *replicas_made(void)
+static inline struct replicas *new_replicas(void)
 {
     struct replicas *r = NULL;
     assert_ok(replicas_new(&r));
@@ -29,29 +29,29 @@ static inline uint32_t intern(struct replicas *r, struct id128 id)
     return index;
 }
 
-static inline struct block_header head_of(enum block_kind kind, uint64_t from, uint64_t to)
+static inline struct block_header header_of(enum block_kind kind, uint64_t from, uint64_t to)
 {
-    struct block_header head = { .kind = kind, .replica = id_filled(0xa0), .from = from, .to = to };
-    if (kind != BLOCK_DELTA) return head; /* it says nothing of boots */
-    head.incarnation_id = 7;
-    head.prev_incarnation_id = from > 0 ? 6 : 0;
-    head.finalized = 4;
-    head.voted = 5;
-    return head;
+    struct block_header header = { .kind = kind, .replica = id_filled(0xa0), .from = from, .to = to };
+    if (kind != BLOCK_DELTA) return header; /* only deltas have incarnation fields */
+    header.incarnation_id = 7;
+    header.prev_incarnation_id = from > 0 ? 6 : 0;
+    header.finalized = 4;
+    header.voted = 5;
+    return header;
 }
 
 static inline enum err recode_entry(const struct block_reader *r, struct block_writer *w, struct replicas *replicas,
                                     struct bytes name, const struct entry *entry)
 {
-    struct entry older[BEFORE_IMAGES_MAX];
+    struct entry images[BEFORE_IMAGES_MAX];
     uint32_t count = 0;
-    enum err err = block_before_images(r, replicas, older, &count);
-    if (err == ERR_OK) block_put_with_images(w, replicas, name, entry, older, count);
-    for (uint32_t i = 0; i < count; i++) extras_free(older[i].extras);
+    enum err err = block_before_images(r, replicas, images, &count);
+    if (err == ERR_OK) block_put_with_images(w, replicas, name, entry, images, count);
+    for (uint32_t i = 0; i < count; i++) extras_free(images[i].extras);
     return err;
 }
 
-/* Reads a block and writes it again; the same bytes must come out, whatever indices replicas gives out. */
+/* Decodes and re-encodes a block. The bytes must not change, whichever indices `replicas` assigns. */
 static inline enum err recode(struct bytes block, struct replicas *replicas, struct buffer *out)
 {
     struct block_reader r;
@@ -71,11 +71,11 @@ static inline enum err recode(struct bytes block, struct replicas *replicas, str
     return buffer_end(out);
 }
 
-/* Damaged bytes are found by both readers, and sound ones have one form only. */
+/* Both readers must reject a corrupt block, and a valid block must have only one encoding. */
 static inline enum err assert_corrupt_or_canonical(struct bytes bytes)
 {
     struct fenced block = fenced_copy(bytes);
-    struct replicas *replicas = replicas_made();
+    struct replicas *replicas = new_replicas();
     struct buffer again = { 0 };
     enum err err = recode(block.bytes, replicas, &again);
     if (err == ERR_OK) {

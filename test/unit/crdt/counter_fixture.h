@@ -8,11 +8,11 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
-enum { A = 1, B, C, SHARES = C };
+enum { A = 1, B, C, ENTRY_COUNT = C };
 
 struct counter {
     struct replicas *replicas;
-    struct replica_entry shares[SHARES];
+    struct replica_entry entries[ENTRY_COUNT];
 };
 
 static inline generation_id born_at(uint64_t ms)
@@ -30,8 +30,8 @@ static inline int counter_setup(void **state)
     struct counter *c = calloc(1, sizeof *c);
     assert_non_null(c);
     assert_ok(replicas_new(&c->replicas));
-    for (uint32_t i = 0; i < SHARES; i++)
-        assert_ok(replicas_intern(c->replicas, &(struct id128){ { (uint8_t)(1 + i) } }, &c->shares[i].replica));
+    for (uint32_t i = 0; i < ENTRY_COUNT; i++)
+        assert_ok(replicas_intern(c->replicas, &(struct id128){ { (uint8_t)(1 + i) } }, &c->entries[i].replica));
     *state = c;
     return 0;
 }
@@ -39,7 +39,7 @@ static inline int counter_setup(void **state)
 static inline int counter_teardown(void **state)
 {
     struct counter *c = *state;
-    for (uint32_t i = 0; i < SHARES; i++) extras_free(c->shares[i].entry.extras);
+    for (uint32_t i = 0; i < ENTRY_COUNT; i++) extras_free(c->entries[i].entry.extras);
     replicas_free(c->replicas);
     free(c);
     return 0;
@@ -49,15 +49,15 @@ static inline int counter_teardown(void **state)
 
 static inline struct counter_view view_of(struct counter *c)
 {
-    return (struct counter_view){ c->shares, SHARES };
+    return (struct counter_view){ c->entries, ENTRY_COUNT };
 }
 
-/* Moves the replica's share to the end, where writers expect their own. */
+/* Moves the replica's entry to the end, where the write functions expect the local one. */
 static inline struct entry *entry_of(struct counter *c, uint32_t replica)
 {
-    struct replica_entry *share = view_find(view_of(c), replica), *last = &c->shares[SHARES - 1];
-    const struct replica_entry own = *share;
-    *share = *last;
+    struct replica_entry *found = view_find(view_of(c), replica), *last = &c->entries[ENTRY_COUNT - 1];
+    const struct replica_entry own = *found;
+    *found = *last;
     *last = own;
     return &last->entry;
 }
@@ -123,7 +123,7 @@ enum sight { SEES_ALL, SEES_OWN };
 static inline void reset(struct counter *c, uint32_t replica, enum sight sight, struct assignment assigned)
 {
     struct entry *own = entry_of(c, replica);
-    assert_ok(entry_observe_reset(own, own->seq + 1, c->shares, sight == SEES_ALL ? SHARES - 1 : 0, &assigned));
+    assert_ok(entry_observe_reset(own, own->seq + 1, c->entries, sight == SEES_ALL ? ENTRY_COUNT - 1 : 0, &assigned));
 }
 
 static inline void del(struct counter *c, uint32_t replica, enum sight sight, uint64_t now_ms)
@@ -131,7 +131,7 @@ static inline void del(struct counter *c, uint32_t replica, enum sight sight, ui
     reset(c, replica, sight, (struct assignment){ .timestamp = { now_ms * 1000, replica } });
 }
 
-/* It starts the generation born_at(now_ms). */
+/* Starts the generation born_at(now_ms). */
 static inline void set(struct counter *c, uint32_t replica, enum sight sight, uint64_t now_ms, int64_t value)
 {
     reset(c, replica, sight,

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 unit_tests = {
-  'bases': { 'link': keyspace, 'threaded': false },
+  'baselines': { 'link': keyspace, 'threaded': false },
   'block': { 'link': keyspace, 'threaded': false },
-  'block_damage': { 'link': keyspace, 'threaded': false },
+  'block_corruption': { 'link': keyspace, 'threaded': false },
   'contents': { 'link': keyspace, 'threaded': false },
   'decimal': { 'link': keyspace, 'threaded': false },
   'entry': { 'link': keyspace, 'threaded': false },
@@ -10,5 +10,5 @@ unit_tests = {
   'legacy_ttl': { 'link': keyspace, 'threaded': false },
   'lifetime': { 'link': keyspace, 'threaded': false },
   'replicas': { 'link': keyspace, 'threaded': true },
-  'trail': { 'link': keyspace, 'threaded': false },
+  'incarnations': { 'link': keyspace, 'threaded': false },
 }

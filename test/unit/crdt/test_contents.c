@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a read shows of parts and values in several generations, and what resets and drains clear of them. */
+/* Reads, resets and drains of a counter with parts and values in several generations. */
 #include "test/unit/crdt/counter_fixture.h"
 
 /* A has 5 in a generation that expired at 10, and 2 in a persistent one. */
@@ -50,7 +50,7 @@ static void test_holdings_come_oldest_first_and_then_the_value(void **state)
     struct holding h;
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++) {
         assert_true(contents_next(&contents, &h));
-        assert_int_equal(c->shares[h.entry_index].replica, A);
+        assert_int_equal(c->entries[h.entry_index].replica, A);
         assert_true(h.kind == expected[i].kind && h.generation == expected[i].generation);
         assert_true(h.amount == expected[i].amount);
     }
@@ -75,7 +75,7 @@ static void test_a_reset_spares_the_unseen_end_of_a_closed_part(void **state)
     add(c, A, born_at(20), 200);
     assert_value(c, 21, 230);
     struct entry *own = entry_of(c, A);
-    assert_ok(entry_adopt_foreign_baseline(own, own->seq + 1, A, c->shares, SHARES - 1));
+    assert_ok(entry_adopt_foreign_baseline(own, own->seq + 1, A, c->entries, ENTRY_COUNT - 1));
     assert_value(c, 21, 230);
     expire(c, C, born_at(1), 3, 10);
     assert_value(c, 21, 200);

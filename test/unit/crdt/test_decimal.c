@@ -40,7 +40,7 @@ static void test_further_places_round_half_to_even(void **state)
     assert_reads_as("0.9999999999999", "1");
 }
 
-static void test_errors_tell_text_from_large_numbers(void **state)
+static void test_errors_distinguish_text_from_large_numbers(void **state)
 {
     (void)state;
     const char *const texts[] = { "", ".", "-", " 1", "1 ", "1e", "1e+", "+-1", "1.2.3", "nan", "inf", "1,5" };
@@ -68,7 +68,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_notation_has_one_canonical_form),
         cmocka_unit_test(test_further_places_round_half_to_even),
-        cmocka_unit_test(test_errors_tell_text_from_large_numbers),
+        cmocka_unit_test(test_errors_distinguish_text_from_large_numbers),
         cmocka_unit_test(test_only_canonical_numbers_are_not_text),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

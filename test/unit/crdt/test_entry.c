@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small stories about the algebra, then random histories of one counter against an oracle that knows nothing of bases:
- * it remembers each increment and what every reset had seen. */
+/* Small scenarios for the counter CRDT, then random histories of one counter checked against an oracle. The oracle has
+ * no baselines: it records each increment, and which increments each reset observed. */
 #include "test/unit/testing.h"
 
 #include "base/random.h"
@@ -12,11 +12,11 @@
 
 #define HISTORIES 60000
 
-/* --- Stories --- */
+/* --- Scenarios --- */
 
 struct pair {
     struct replicas *replicas;
-    uint32_t low, high; /* in the order of ids, not of indices */
+    uint32_t low, high; /* ordered by ID, not by index */
 };
 
 static struct pair pair_new(void)
@@ -36,30 +36,30 @@ static struct assignment assign(uint64_t time, uint32_t replica, bool has_value,
 /* No counter in this file has a TTL. */
 static const struct lifetime persistent;
 
-static struct evaluation evaluate(const struct replicas *replicas, struct replica_entry *shares, uint32_t count)
+static struct evaluation evaluate(const struct replicas *replicas, struct replica_entry *entries, uint32_t count)
 {
-    return counter_evaluate(replicas, (struct counter_view){ shares, count }, &persistent);
+    return counter_evaluate(replicas, (struct counter_view){ entries, count }, &persistent);
 }
 
-static int128 shares_value(const struct replicas *replicas, struct replica_entry *shares, uint32_t count)
+static int128 value_of(const struct replicas *replicas, struct replica_entry *entries, uint32_t count)
 {
-    return evaluate(replicas, shares, count).value;
+    return evaluate(replicas, entries, count).value;
 }
 
-static bool shares_exist(const struct replicas *replicas, struct replica_entry *shares, uint32_t count)
+static bool counter_exists(const struct replicas *replicas, struct replica_entry *entries, uint32_t count)
 {
-    const struct evaluation e = evaluate(replicas, shares, count);
+    const struct evaluation e = evaluate(replicas, entries, count);
     return survey_has_live(&e.survey);
 }
 
-static int128 shares_part(struct replica_entry *shares, uint32_t count, uint32_t which)
+static int128 contribution_of(struct replica_entry *entries, uint32_t count, uint32_t which)
 {
-    return entry_contribution((struct counter_view){ shares, count }, which, &persistent).amount;
+    return entry_contribution((struct counter_view){ entries, count }, which, &persistent).amount;
 }
 
 /* Returns whether the entry changed. */
-static bool takes_over(struct entry *own, uint64_t pending_seq, uint32_t replica, const struct replica_entry *others,
-                       uint32_t count)
+static bool adopts_baseline(struct entry *own, uint64_t pending_seq, uint32_t replica,
+                            const struct replica_entry *others, uint32_t count)
 {
     const struct baseline before = own->extras ? own->extras->self_baseline : (struct baseline){ 0 };
     const uint64_t seq = own->seq;
@@ -67,38 +67,38 @@ static bool takes_over(struct entry *own, uint64_t pending_seq, uint32_t replica
     return own->seq != seq || (own->extras && own->extras->self_baseline.seq != before.seq);
 }
 
-static void test_untouched_counter_is_nothing(void **state)
+static void test_untouched_counter_does_not_exist(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    assert_true(shares_value(p.replicas, NULL, 0) == 0);
-    assert_false(shares_exist(p.replicas, NULL, 0));
+    assert_true(value_of(p.replicas, NULL, 0) == 0);
+    assert_false(counter_exists(p.replicas, NULL, 0));
     assert_null(entries_latest_reset(p.replicas, NULL, 0));
     replicas_free(p.replicas);
 }
 
-static void test_value_is_the_sum_of_compact_shares(void **state)
+static void test_value_is_the_sum_of_the_entries(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct replica_entry shares[] = { { p.high, { .seq = 4, .net = 7 } }, { p.low, { .seq = 1, .net = -10 } } };
-    assert_true(shares_value(p.replicas, shares, 2) == -3);
-    shares[1].entry.net = -7;
-    assert_true(shares_value(p.replicas, shares, 2) == 0);
-    assert_true(shares_exist(p.replicas, shares, 2)); /* 0, but counted */
+    struct replica_entry entries[] = { { p.high, { .seq = 4, .net = 7 } }, { p.low, { .seq = 1, .net = -10 } } };
+    assert_true(value_of(p.replicas, entries, 2) == -3);
+    entries[1].entry.net = -7;
+    assert_true(value_of(p.replicas, entries, 2) == 0);
+    assert_true(counter_exists(p.replicas, entries, 2)); /* the sum is 0, but it exists */
     replicas_free(p.replicas);
 }
 
 /* low resets its own 5 and the 7 that it saw of high, before high adds 2 more. */
-static void test_reset_clears_what_it_saw_and_no_more(void **state)
+static void test_reset_clears_only_observed_increments(void **state)
 {
     (void)state;
     struct pair p = pair_new();
     struct replica_entry high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { .seq = 1, .net = 5 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none));
-    assert_true(shares_value(p.replicas, (struct replica_entry[]){ high, low }, 2) == 0);
-    assert_false(shares_exist(p.replicas, (struct replica_entry[]){ high, low }, 2));
+    assert_true(value_of(p.replicas, (struct replica_entry[]){ high, low }, 2) == 0);
+    assert_false(counter_exists(p.replicas, (struct replica_entry[]){ high, low }, 2));
 
     assert_ok(entry_add(&low.entry, 2, 3)); /* later in the same commit */
     entry_seal(&low.entry, 2, 40);
@@ -106,9 +106,9 @@ static void test_reset_clears_what_it_saw_and_no_more(void **state)
     assert_ok(entry_add(&high.entry, 5, 2));
     entry_seal(&high.entry, 5, 5);
     struct replica_entry both[] = { low, high };
-    assert_true(shares_value(p.replicas, both, 2) == 5);
-    assert_true(shares_part(both, 2, 0) == 3);
-    assert_true(shares_part(both, 2, 1) == 2);
+    assert_true(value_of(p.replicas, both, 2) == 5);
+    assert_true(contribution_of(both, 2, 0) == 3);
+    assert_true(contribution_of(both, 2, 1) == 2);
     bool is_foreign = true;
     assert_int_equal(entries_baseline(both, 2, 0, &is_foreign).seq, 40);
     assert_false(is_foreign);
@@ -118,23 +118,23 @@ static void test_reset_clears_what_it_saw_and_no_more(void **state)
     replicas_free(p.replicas);
 }
 
-/* The reset saw seq 4; this reader still has seq 3. */
-static void test_share_older_than_its_base_counts_nothing(void **state)
+/* The reset observed seq 4; this reader still has seq 3. */
+static void test_entry_older_than_its_baseline_contributes_nothing(void **state)
 {
     (void)state;
     struct pair p = pair_new();
     struct replica_entry newer = { p.high, { .seq = 4, .net = 9 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &newer, 1, &none));
-    struct replica_entry shares[] = { { p.high, { .seq = 3, .net = 4 } }, low };
-    assert_true(shares_value(p.replicas, shares, 2) == 0);
-    assert_false(shares_exist(p.replicas, shares, 2));
+    struct replica_entry entries[] = { { p.high, { .seq = 3, .net = 4 } }, low };
+    assert_true(value_of(p.replicas, entries, 2) == 0);
+    assert_false(counter_exists(p.replicas, entries, 2));
     extras_free(low.entry.extras);
     replicas_free(p.replicas);
 }
 
 /* high resets and adds 3 in one commit; low saw that commit and reset it. */
-static void test_foreign_base_wins_at_equal_seq(void **state)
+static void test_foreign_baseline_wins_at_equal_seq(void **state)
 {
     (void)state;
     struct pair p = pair_new();
@@ -143,76 +143,76 @@ static void test_foreign_base_wins_at_equal_seq(void **state)
     assert_ok(entry_observe_reset(&high.entry, 2, NULL, 0, &none));
     assert_ok(entry_add(&high.entry, 2, 3));
     entry_seal(&high.entry, 2, 2);
-    assert_true(shares_value(p.replicas, &high, 1) == 3);
+    assert_true(value_of(p.replicas, &high, 1) == 3);
     none = assign(2, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
     struct replica_entry both[] = { high, low };
-    assert_true(shares_value(p.replicas, both, 2) == 0);
-    assert_false(shares_exist(p.replicas, both, 2));
+    assert_true(value_of(p.replicas, both, 2) == 0);
+    assert_false(counter_exists(p.replicas, both, 2));
     extras_free(high.entry.extras);
     extras_free(low.entry.extras);
     replicas_free(p.replicas);
 }
 
-static void test_owner_takes_a_base_over_once(void **state)
+static void test_owner_adopts_a_baseline_once(void **state)
 {
     (void)state;
     struct pair p = pair_new();
     struct replica_entry high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
-    assert_true(takes_over(&high.entry, 5, p.high, &low, 1));
+    assert_true(adopts_baseline(&high.entry, 5, p.high, &low, 1));
     entry_seal(&high.entry, 5, 6);
     assert_int_equal(high.entry.extras->add_seq, 4);
-    assert_false(shares_exist(p.replicas, (struct replica_entry[]){ high, low }, 2));
-    assert_false(shares_exist(p.replicas, &high, 1)); /* now without low's copy */
-    assert_false(takes_over(&high.entry, 7, p.high, &low, 1));
+    assert_false(counter_exists(p.replicas, (struct replica_entry[]){ high, low }, 2));
+    assert_false(counter_exists(p.replicas, &high, 1)); /* now without low's copy */
+    assert_false(adopts_baseline(&high.entry, 7, p.high, &low, 1));
     assert_ok(entry_add(&high.entry, 7, 1));
     entry_seal(&high.entry, 7, 8);
-    assert_false(takes_over(&high.entry, 9, p.high, &low, 1));
+    assert_false(adopts_baseline(&high.entry, 9, p.high, &low, 1));
     assert_int_equal(high.entry.seq, 8);
-    assert_true(shares_value(p.replicas, &high, 1) == 1);
+    assert_true(value_of(p.replicas, &high, 1) == 1);
     extras_free(high.entry.extras);
     extras_free(low.entry.extras);
     replicas_free(p.replicas);
 }
 
-/* What came after the base is still there when the foreign copy has gone. */
-static void test_take_over_knows_what_came_after(void **state)
+/* Increments after the baseline survive once the foreign copy of the baseline is gone. */
+static void test_adopted_baseline_keeps_later_increments(void **state)
 {
     (void)state;
     struct pair p = pair_new();
-    struct replica_entry seen = { p.high, { .seq = 4, .net = 7 } }, high = { p.high, { .seq = 6, .net = 9 } };
+    struct replica_entry observed = { p.high, { .seq = 4, .net = 7 } }, high = { p.high, { .seq = 6, .net = 9 } };
     struct replica_entry low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
-    assert_ok(entry_observe_reset(&low.entry, 1, &seen, 1, &none));
-    assert_true(takes_over(&high.entry, 7, p.high, &low, 1));
+    assert_ok(entry_observe_reset(&low.entry, 1, &observed, 1, &none));
+    assert_true(adopts_baseline(&high.entry, 7, p.high, &low, 1));
     entry_seal(&high.entry, 7, 7);
-    assert_true(shares_value(p.replicas, &high, 1) == 2);
-    assert_true(shares_exist(p.replicas, &high, 1));
+    assert_true(value_of(p.replicas, &high, 1) == 2);
+    assert_true(counter_exists(p.replicas, &high, 1));
 
     none.timestamp.time++;
-    assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none)); /* and is gone when low resets again */
-    assert_true(takes_over(&high.entry, 8, p.high, &low, 1));
-    assert_true(shares_value(p.replicas, &high, 1) == 0);
-    assert_false(shares_exist(p.replicas, &high, 1));
+    assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none)); /* a second reset clears them */
+    assert_true(adopts_baseline(&high.entry, 8, p.high, &low, 1));
+    assert_true(value_of(p.replicas, &high, 1) == 0);
+    assert_false(counter_exists(p.replicas, &high, 1));
     extras_free(high.entry.extras);
     extras_free(low.entry.extras);
     replicas_free(p.replicas);
 }
 
-/* Only the self base speaks of the own share. */
-static void test_list_is_about_others_alone(void **state)
+/* Only the self baseline applies to the entry that carries it. */
+static void test_baseline_list_applies_only_to_other_replicas(void **state)
 {
     (void)state;
     struct replica_baseline own = { .replica = 2, .baseline = { 5, 5 } };
     struct extras extras = { .add_seq = 5, .baselines = { .items = &own, .count = 1 } };
-    struct replica_entry share = { 2, { .seq = 5, .net = 5, .extras = &extras } };
-    assert_int_equal(entries_foreign_baseline(&share, 1, &(struct replica_entry){ .replica = 2 }).seq, 0);
-    assert_true(shares_part(&share, 1, 0) == 5);
+    struct replica_entry re = { 2, { .seq = 5, .net = 5, .extras = &extras } };
+    assert_int_equal(entries_foreign_baseline(&re, 1, &(struct replica_entry){ .replica = 2 }).seq, 0);
+    assert_true(contribution_of(&re, 1, 0) == 5);
 }
 
-static void test_base_from_the_future_is_not_taken_over(void **state)
+static void test_baseline_ahead_of_the_entry_is_not_adopted(void **state)
 {
     (void)state;
     struct pair p = pair_new();
@@ -220,7 +220,7 @@ static void test_base_from_the_future_is_not_taken_over(void **state)
     struct extras extras = { .add_seq = 1, .baselines = { .items = &future, .count = 1 } };
     struct replica_entry low = { p.low, { .seq = 1, .net = 1, .extras = &extras } };
     struct entry high = { .seq = 4, .net = 7 };
-    assert_false(takes_over(&high, 5, p.high, &low, 1));
+    assert_false(adopts_baseline(&high, 5, p.high, &low, 1));
     assert_null(high.extras);
     replicas_free(p.replicas);
 }
@@ -230,28 +230,28 @@ static void test_later_assignment_wins_and_ties_go_by_id(void **state)
     (void)state;
     struct pair p = pair_new();
     struct extras a = { .assigned = assign(5, p.low, true, 10) }, b = { .assigned = assign(5, p.high, true, 20) };
-    struct replica_entry shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
-    struct replica_entry turned[] = { shares[1], shares[0] };
-    assert_true(shares_value(p.replicas, shares, 2) == 20);
-    assert_true(shares_value(p.replicas, turned, 2) == 20);
+    struct replica_entry entries[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
+    struct replica_entry reversed[] = { entries[1], entries[0] };
+    assert_true(value_of(p.replicas, entries, 2) == 20);
+    assert_true(value_of(p.replicas, reversed, 2) == 20);
     a.assigned.timestamp.time = 6;
-    assert_true(shares_value(p.replicas, shares, 2) == 10);
-    assert_true(shares_value(p.replicas, turned, 2) == 10);
+    assert_true(value_of(p.replicas, entries, 2) == 10);
+    assert_true(value_of(p.replicas, reversed, 2) == 10);
     a.assigned.has_value = false; /* a DEL */
-    assert_true(shares_value(p.replicas, shares, 2) == 0);
-    assert_false(shares_exist(p.replicas, shares, 2));
+    assert_true(value_of(p.replicas, entries, 2) == 0);
+    assert_false(counter_exists(p.replicas, entries, 2));
     replicas_free(p.replicas);
 }
 
-static void test_none_wins_at_the_same_stamp(void **state)
+static void test_deletion_wins_at_equal_timestamps(void **state)
 {
     (void)state;
     struct pair p = pair_new();
     struct extras a = { .assigned = assign(5, p.low, true, 10) }, b = { .assigned = assign(5, p.low, false, 0) };
-    struct replica_entry shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
-    struct replica_entry turned[] = { shares[1], shares[0] };
-    assert_null(evaluate(p.replicas, shares, 2).assigned);
-    assert_null(evaluate(p.replicas, turned, 2).assigned);
+    struct replica_entry entries[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
+    struct replica_entry reversed[] = { entries[1], entries[0] };
+    assert_null(evaluate(p.replicas, entries, 2).assigned);
+    assert_null(evaluate(p.replicas, reversed, 2).assigned);
     replicas_free(p.replicas);
 }
 
@@ -260,13 +260,13 @@ static void test_assigned_zero_exists(void **state)
     (void)state;
     struct pair p = pair_new();
     struct extras extras = { .assigned = assign(5, p.low, true, 0) };
-    struct replica_entry share = { p.low, { .seq = 1, .extras = &extras } };
-    assert_true(shares_exist(p.replicas, &share, 1));
-    assert_true(shares_value(p.replicas, &share, 1) == 0);
+    struct replica_entry re = { p.low, { .seq = 1, .extras = &extras } };
+    assert_true(counter_exists(p.replicas, &re, 1));
+    assert_true(value_of(p.replicas, &re, 1) == 0);
     replicas_free(p.replicas);
 }
 
-static void test_value_beyond_64_bits_is_shown_as_the_bound(void **state)
+static void test_value_beyond_64_bits_is_clamped(void **state)
 {
     (void)state;
     assert_true(value_clamped((int128)INT64_MAX + 1) == INT64_MAX);
@@ -274,7 +274,7 @@ static void test_value_beyond_64_bits_is_shown_as_the_bound(void **state)
     assert_true(value_clamped(-5) == -5);
 }
 
-/* The sum of the largest parts there can be stays inside 128 bits; UBSan would say. */
+/* The sum of the largest possible contributions fits in 128 bits. UBSan would report an overflow. */
 static void test_largest_nets_of_all_replicas_sum_up(void **state)
 {
     (void)state;
@@ -308,7 +308,7 @@ static struct extras *extras_with_everything(void)
     return x;
 }
 
-static void test_copy_of_extras_is_equal_and_its_own(void **state)
+static void test_copy_of_extras_is_equal_and_deep(void **state)
 {
     (void)state;
     struct extras *x = extras_with_everything(), *copy = NULL;
@@ -325,7 +325,7 @@ static void test_copy_of_extras_is_equal_and_its_own(void **state)
     extras_free(NULL);
 }
 
-#define ASSERT_TELLS(field, changed)                                                                                   \
+#define ASSERT_DIFFERS_IN(field, changed)                                                                              \
     do {                                                                                                               \
         struct extras *a = extras_with_everything(), *b = extras_with_everything();                                    \
         assert_true(extras_equal(a, b));                                                                               \
@@ -339,35 +339,35 @@ static void test_copy_of_extras_is_equal_and_its_own(void **state)
 static void test_extras_differ_in_any_field(void **state)
 {
     (void)state;
-    ASSERT_TELLS(add_seq, 4);
-    ASSERT_TELLS(after, false);
-    ASSERT_TELLS(self_baseline.seq, 1);
-    ASSERT_TELLS(self_baseline.net, 21);
-    ASSERT_TELLS(assigned.timestamp.time, 6);
-    ASSERT_TELLS(assigned.timestamp.replica, 2);
-    ASSERT_TELLS(assigned.has_value, false);
-    ASSERT_TELLS(assigned.value, 11);
-    ASSERT_TELLS(legacy.set.time, 7);
-    ASSERT_TELLS(legacy.set.replica, 1);
-    ASSERT_TELLS(legacy.at_ms, 1001);
-    ASSERT_TELLS(legacy.is_exempt, false);
-    ASSERT_TELLS(baselines.count, 1);
-    ASSERT_TELLS(baselines.items[0].replica, 2);
-    ASSERT_TELLS(baselines.items[0].baseline.seq, 1);
-    ASSERT_TELLS(legacy.observed.items[0].baseline.net, 1);
-    ASSERT_TELLS(assigned.generation, GENERATION_MAX);
-    ASSERT_TELLS(assigned.created, 0);
-    ASSERT_TELLS(parts.count, 0);
-    ASSERT_TELLS(parts.items[0].generation, GENERATION_DISCARDED);
-    ASSERT_TELLS(parts.items[0].seq, 2);
-    ASSERT_TELLS(parts.items[0].net, 26);
-    ASSERT_TELLS(ttls.current.since, GENERATION_FIRST);
-    ASSERT_TELLS(ttls.current.timestamp, 9);
-    ASSERT_TELLS(ttls.current.at_ms, 2001);
-    ASSERT_TELLS(ttls.ended.timestamp, 0);
+    ASSERT_DIFFERS_IN(add_seq, 4);
+    ASSERT_DIFFERS_IN(after, false);
+    ASSERT_DIFFERS_IN(self_baseline.seq, 1);
+    ASSERT_DIFFERS_IN(self_baseline.net, 21);
+    ASSERT_DIFFERS_IN(assigned.timestamp.time, 6);
+    ASSERT_DIFFERS_IN(assigned.timestamp.replica, 2);
+    ASSERT_DIFFERS_IN(assigned.has_value, false);
+    ASSERT_DIFFERS_IN(assigned.value, 11);
+    ASSERT_DIFFERS_IN(legacy.set.time, 7);
+    ASSERT_DIFFERS_IN(legacy.set.replica, 1);
+    ASSERT_DIFFERS_IN(legacy.at_ms, 1001);
+    ASSERT_DIFFERS_IN(legacy.is_exempt, false);
+    ASSERT_DIFFERS_IN(baselines.count, 1);
+    ASSERT_DIFFERS_IN(baselines.items[0].replica, 2);
+    ASSERT_DIFFERS_IN(baselines.items[0].baseline.seq, 1);
+    ASSERT_DIFFERS_IN(legacy.observed.items[0].baseline.net, 1);
+    ASSERT_DIFFERS_IN(assigned.generation, GENERATION_MAX);
+    ASSERT_DIFFERS_IN(assigned.created, 0);
+    ASSERT_DIFFERS_IN(parts.count, 0);
+    ASSERT_DIFFERS_IN(parts.items[0].generation, GENERATION_DISCARDED);
+    ASSERT_DIFFERS_IN(parts.items[0].seq, 2);
+    ASSERT_DIFFERS_IN(parts.items[0].net, 26);
+    ASSERT_DIFFERS_IN(ttls.current.since, GENERATION_FIRST);
+    ASSERT_DIFFERS_IN(ttls.current.timestamp, 9);
+    ASSERT_DIFFERS_IN(ttls.current.at_ms, 2001);
+    ASSERT_DIFFERS_IN(ttls.ended.timestamp, 0);
 }
 
-static void test_what_says_nothing_makes_no_difference(void **state)
+static void test_comparison_ignores_unused_fields(void **state)
 {
     (void)state;
     struct extras plain = { .add_seq = 3 };
@@ -386,14 +386,14 @@ static enum err copy_and_free(void *context)
     return err;
 }
 
-/* Makes a reset on an entry that has everything; on failure the entry must be as before. */
+/* Resets an entry that uses every field. On failure the entry must be unchanged. */
 static enum err reset_over(void *context)
 {
     const struct replica_entry others[] = {
         { 6, { .seq = 60, .net = 600 } },
         { 4, { .seq = 30, .net = 300 } },
-        { 1, { .seq = 6, .net = 60 } }, /* older than what the last reset saw */
-        { 5, { .seq = 0 } },            /* not there yet */
+        { 1, { .seq = 6, .net = 60 } }, /* older than the last reset's baseline */
+        { 5, { .seq = 0 } },            /* no write yet */
     };
     const struct assignment none = assign(9, 1, false, 0);
     struct entry own = { .seq = 3, .net = 30 };
@@ -417,7 +417,7 @@ static enum err reset_over(void *context)
     return err;
 }
 
-static enum err take_over(void *context)
+static enum err adopt_baseline(void *context)
 {
     struct replica_entry other = { 5, { .seq = 3, .extras = context } };
     struct entry own = { .seq = 9, .net = 90 };
@@ -428,13 +428,13 @@ static enum err take_over(void *context)
     return err;
 }
 
-static void test_without_memory_nothing_changes(void **state)
+static void test_failed_allocation_changes_nothing(void **state)
 {
     (void)state;
     struct extras *x = extras_with_everything();
     assert_int_equal(each_allocation_fails(copy_and_free, x), 4);
     assert_true(each_allocation_fails(reset_over, x) >= 6);
-    assert_int_equal(each_allocation_fails(take_over, x), 1);
+    assert_int_equal(each_allocation_fails(adopt_baseline, x), 1);
     extras_free(x);
 }
 
@@ -444,7 +444,7 @@ static void test_without_memory_nothing_changes(void **state)
 #define STEPS_MAX 60
 #define PUBLISHED_MAX (STEPS_MAX + 16)
 
-/* A version of an entry as it left its owner, with the increments inside its net. */
+/* A published version of an entry, with the set of increments in its net. */
 struct version {
     struct entry entry;
     uint64_t ids;
@@ -456,7 +456,7 @@ struct node {
     uint64_t ids, pending_seq;
     uint64_t clock;
     bool dirty;
-    const struct version *known[NODES_MAX]; /* of the others; NULL: nothing heard */
+    const struct version *received[NODES_MAX]; /* the others' entries; NULL: none received */
     struct version published[PUBLISHED_MAX];
     uint32_t published_count;
 };
@@ -466,7 +466,7 @@ struct history {
     struct replicas *replicas;
     struct node nodes[NODES_MAX];
     uint32_t count;
-    bool takes_over;
+    bool adopts_baseline;
     /* the oracle */
     int deltas[STEPS_MAX];
     uint32_t increments;
@@ -485,7 +485,7 @@ static void history_init(struct history *h, uint64_t seed)
     random_init(&h->random, seed);
     assert_ok(replicas_new(&h->replicas));
     h->count = 2 + draw(h, NODES_MAX - 1);
-    h->takes_over = draw(h, 2) == 0;
+    h->adopts_baseline = draw(h, 2) == 0;
     for (uint32_t i = 0; i < h->count; i++) {
         struct id128 id;
         for (size_t b = 0; b < sizeof id.bytes; b++) id.bytes[b] = (uint8_t)draw(h, 256);
@@ -504,12 +504,12 @@ static void history_release(struct history *h)
     replicas_free(h->replicas);
 }
 
-/* The shares of all others, as n knows them. */
-static uint32_t node_others(const struct history *h, const struct node *n, struct replica_entry *ret_shares)
+/* Copies n's versions of the other nodes' entries. Returns their number. */
+static uint32_t node_others(const struct history *h, const struct node *n, struct replica_entry *ret_entries)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < h->count; i++) {
-        if (n->known[i]) ret_shares[count++] = (struct replica_entry){ h->nodes[i].replica, n->known[i]->entry };
+        if (n->received[i]) ret_entries[count++] = (struct replica_entry){ h->nodes[i].replica, n->received[i]->entry };
     }
     return count;
 }
@@ -537,7 +537,7 @@ static void node_reset(struct history *h, struct node *n, bool has_value)
     assert_ok(entry_observe_reset(&n->own, n->pending_seq, others, count, &assigned));
     n->dirty = true;
     h->observed |= n->ids;
-    for (uint32_t i = 0; i < h->count; i++) h->observed |= n->known[i] ? n->known[i]->ids : 0;
+    for (uint32_t i = 0; i < h->count; i++) h->observed |= n->received[i] ? n->received[i]->ids : 0;
     const struct id128 *id = replicas_id(h->replicas, n->replica);
     bool is_later = assigned.timestamp.time > h->assigned.timestamp.time ||
                     (assigned.timestamp.time == h->assigned.timestamp.time &&
@@ -545,7 +545,7 @@ static void node_reset(struct history *h, struct node *n, bool has_value)
     if (is_later) h->assigned = assigned;
 }
 
-/* Other counters take seqs too, so the one that comes is not always the next. */
+/* Other counters use seqs too, so a commit may skip some. */
 static void node_commit(struct history *h, struct node *n)
 {
     if (!n->dirty) return;
@@ -559,17 +559,17 @@ static void node_commit(struct history *h, struct node *n)
     assert_ok(extras_copy(n->own.extras, &v->entry.extras));
 }
 
-static void node_hear(struct history *h, struct node *n, uint32_t owner, uint32_t which)
+static void node_receive(struct history *h, struct node *n, uint32_t owner, uint32_t which)
 {
     const struct version *v = &h->nodes[owner].published[which];
-    if (n->known[owner] && n->known[owner]->entry.seq >= v->entry.seq) return;
-    n->known[owner] = v;
+    if (n->received[owner] && n->received[owner]->entry.seq >= v->entry.seq) return;
+    n->received[owner] = v;
     uint64_t time = v->entry.extras ? v->entry.extras->assigned.timestamp.time : 0;
     if (time > n->clock) n->clock = time;
-    if (!h->takes_over) return;
+    if (!h->adopts_baseline) return;
     struct replica_entry others[NODES_MAX];
     uint32_t count = node_others(h, n, others);
-    n->dirty |= takes_over(&n->own, n->pending_seq, n->replica, others, count);
+    n->dirty |= adopts_baseline(&n->own, n->pending_seq, n->replica, others, count);
 }
 
 static void history_step(struct history *h)
@@ -583,7 +583,7 @@ static void history_step(struct history *h)
     } else if (dice < 75) {
         node_commit(h, n);
     } else if (&h->nodes[owner] != n && h->nodes[owner].published_count > 0) {
-        node_hear(h, n, owner, draw(h, h->nodes[owner].published_count));
+        node_receive(h, n, owner, draw(h, h->nodes[owner].published_count));
     }
 }
 
@@ -595,41 +595,41 @@ static void history_run(struct history *h)
         for (uint32_t owner = 0; owner < h->count; owner++) {
             uint32_t versions = h->nodes[owner].published_count;
             for (uint32_t i = 0; i < h->count && versions > 0; i++) {
-                if (i != owner) node_hear(h, &h->nodes[i], owner, versions - 1);
+                if (i != owner) node_receive(h, &h->nodes[i], owner, versions - 1);
             }
         }
     }
 }
 
-/* Two rules that are wrong, to show that the histories would tell. */
-enum rule { RULE_RIGHT, RULE_SELF_WINS_TIES, RULE_EXISTS_BY_SEQ };
+/* Two deliberately wrong rules show that the histories can detect errors. */
+enum rule { RULE_CORRECT, RULE_SELF_WINS_TIES, RULE_EXISTS_BY_SEQ };
 
-static int128 value_by_rule(const struct history *h, struct replica_entry *shares, uint32_t count, enum rule rule)
+static int128 value_by_rule(const struct history *h, struct replica_entry *entries, uint32_t count, enum rule rule)
 {
-    if (rule != RULE_SELF_WINS_TIES) return shares_value(h->replicas, shares, count);
-    const struct assignment *assigned = evaluate(h->replicas, shares, count).assigned;
+    if (rule != RULE_SELF_WINS_TIES) return value_of(h->replicas, entries, count);
+    const struct assignment *assigned = evaluate(h->replicas, entries, count).assigned;
     int128 value = assigned ? assigned->value : 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct entry *e = &shares[i].entry;
-        struct baseline base = entries_foreign_baseline(shares, count, &shares[i]);
-        if (e->extras && e->extras->self_baseline.seq >= base.seq) base = e->extras->self_baseline;
-        value += base.seq > e->seq ? 0 : e->net - base.net;
+        const struct entry *e = &entries[i].entry;
+        struct baseline baseline = entries_foreign_baseline(entries, count, &entries[i]);
+        if (e->extras && e->extras->self_baseline.seq >= baseline.seq) baseline = e->extras->self_baseline;
+        value += baseline.seq > e->seq ? 0 : e->net - baseline.net;
     }
     return value;
 }
 
-static bool exists_by_rule(const struct history *h, struct replica_entry *shares, uint32_t count, enum rule rule)
+static bool exists_by_rule(const struct history *h, struct replica_entry *entries, uint32_t count, enum rule rule)
 {
-    if (rule != RULE_EXISTS_BY_SEQ) return shares_exist(h->replicas, shares, count);
-    bool exists = evaluate(h->replicas, shares, count).assigned != NULL;
+    if (rule != RULE_EXISTS_BY_SEQ) return counter_exists(h->replicas, entries, count);
+    bool exists = evaluate(h->replicas, entries, count).assigned != NULL;
     for (uint32_t i = 0; i < count; i++) {
         bool is_foreign;
-        exists |= shares[i].entry.seq > entries_baseline(shares, count, i, &is_foreign).seq;
+        exists |= entries[i].entry.seq > entries_baseline(entries, count, i, &is_foreign).seq;
     }
     return exists;
 }
 
-static bool history_is_right(const struct history *h, enum rule rule)
+static bool history_matches(const struct history *h, enum rule rule)
 {
     int128 value = h->assigned.has_value ? h->assigned.value : 0;
     bool exists = h->assigned.has_value;
@@ -640,16 +640,16 @@ static bool history_is_right(const struct history *h, enum rule rule)
     }
     for (uint32_t i = 0; i < h->count; i++) {
         const struct node *n = &h->nodes[i];
-        struct replica_entry shares[NODES_MAX];
-        uint32_t count = node_others(h, n, shares);
-        if (n->own.seq > 0) shares[count++] = (struct replica_entry){ n->replica, n->own };
-        if (value_by_rule(h, shares, count, rule) != value) return false;
-        if (exists_by_rule(h, shares, count, rule) != exists) return false;
+        struct replica_entry entries[NODES_MAX];
+        uint32_t count = node_others(h, n, entries);
+        if (n->own.seq > 0) entries[count++] = (struct replica_entry){ n->replica, n->own };
+        if (value_by_rule(h, entries, count, rule) != value) return false;
+        if (exists_by_rule(h, entries, count, rule) != exists) return false;
     }
     return true;
 }
 
-/* How many of the histories a rule gets wrong; *ret_first is the first seed of them. */
+/* Counts the histories that a rule gets wrong. *ret_first is the first such seed. */
 static uint32_t count_wrong(uint32_t histories, enum rule rule, uint64_t *ret_first)
 {
     uint32_t wrong = 0;
@@ -658,7 +658,7 @@ static uint32_t count_wrong(uint32_t histories, enum rule rule, uint64_t *ret_fi
     for (uint64_t seed = 0; seed < histories; seed++) {
         history_init(h, seed);
         history_run(h);
-        if (!history_is_right(h, rule) && wrong++ == 0) *ret_first = seed;
+        if (!history_matches(h, rule) && wrong++ == 0) *ret_first = seed;
         history_release(h);
     }
     free(h);
@@ -669,12 +669,12 @@ static void test_random_histories_agree_with_the_oracle(void **state)
 {
     (void)state;
     uint64_t first = 0;
-    uint32_t wrong = count_wrong(HISTORIES, RULE_RIGHT, &first);
+    uint32_t wrong = count_wrong(HISTORIES, RULE_CORRECT, &first);
     if (wrong > 0) print_error("%u histories wrong, the first with seed %llu\n", wrong, (unsigned long long)first);
     assert_int_equal(wrong, 0);
 }
 
-static void test_histories_catch_a_self_base_that_wins_ties(void **state)
+static void test_histories_catch_a_self_baseline_that_wins_ties(void **state)
 {
     (void)state;
     uint64_t first = 0;
@@ -691,26 +691,26 @@ static void test_histories_catch_existence_by_seq_alone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_untouched_counter_is_nothing),
-        cmocka_unit_test(test_value_is_the_sum_of_compact_shares),
-        cmocka_unit_test(test_reset_clears_what_it_saw_and_no_more),
-        cmocka_unit_test(test_share_older_than_its_base_counts_nothing),
-        cmocka_unit_test(test_foreign_base_wins_at_equal_seq),
-        cmocka_unit_test(test_owner_takes_a_base_over_once),
-        cmocka_unit_test(test_take_over_knows_what_came_after),
-        cmocka_unit_test(test_list_is_about_others_alone),
-        cmocka_unit_test(test_base_from_the_future_is_not_taken_over),
+        cmocka_unit_test(test_untouched_counter_does_not_exist),
+        cmocka_unit_test(test_value_is_the_sum_of_the_entries),
+        cmocka_unit_test(test_reset_clears_only_observed_increments),
+        cmocka_unit_test(test_entry_older_than_its_baseline_contributes_nothing),
+        cmocka_unit_test(test_foreign_baseline_wins_at_equal_seq),
+        cmocka_unit_test(test_owner_adopts_a_baseline_once),
+        cmocka_unit_test(test_adopted_baseline_keeps_later_increments),
+        cmocka_unit_test(test_baseline_list_applies_only_to_other_replicas),
+        cmocka_unit_test(test_baseline_ahead_of_the_entry_is_not_adopted),
         cmocka_unit_test(test_later_assignment_wins_and_ties_go_by_id),
-        cmocka_unit_test(test_none_wins_at_the_same_stamp),
+        cmocka_unit_test(test_deletion_wins_at_equal_timestamps),
         cmocka_unit_test(test_assigned_zero_exists),
-        cmocka_unit_test(test_value_beyond_64_bits_is_shown_as_the_bound),
+        cmocka_unit_test(test_value_beyond_64_bits_is_clamped),
         cmocka_unit_test(test_largest_nets_of_all_replicas_sum_up),
-        cmocka_unit_test(test_copy_of_extras_is_equal_and_its_own),
+        cmocka_unit_test(test_copy_of_extras_is_equal_and_deep),
         cmocka_unit_test(test_extras_differ_in_any_field),
-        cmocka_unit_test(test_what_says_nothing_makes_no_difference),
-        cmocka_unit_test(test_without_memory_nothing_changes),
+        cmocka_unit_test(test_comparison_ignores_unused_fields),
+        cmocka_unit_test(test_failed_allocation_changes_nothing),
         cmocka_unit_test(test_random_histories_agree_with_the_oracle),
-        cmocka_unit_test(test_histories_catch_a_self_base_that_wins_ties),
+        cmocka_unit_test(test_histories_catch_a_self_baseline_that_wins_ties),
         cmocka_unit_test(test_histories_catch_existence_by_seq_alone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

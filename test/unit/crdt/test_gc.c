@@ -5,13 +5,13 @@
 #include "crdt/gc/receiver.h"
 #include "crdt/gc/rules.h"
 
-static const uint64_t all_stable[SHARES + 1] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX };
+static const uint64_t all_stable[ENTRY_COUNT + 1] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX };
 
 /* Every member has everything, and has reported all that it did before past_ms. */
 static struct watermarks delivered_to(uint64_t past_ms)
 {
     return (struct watermarks){
-        .replicated = all_stable, .count = SHARES + 1, .stable = UINT64_MAX, .delivered_ms = past_ms
+        .replicated = all_stable, .count = ENTRY_COUNT + 1, .stable = UINT64_MAX, .delivered_ms = past_ms
     };
 }
 
@@ -24,7 +24,7 @@ static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_ro
     const struct evaluation before = read_at(c, now_ms);
     const struct lifetime l = lifetime_at(c, now_ms);
     const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &marks, false, false };
-    const struct gc_plan plan = gc_plan(&subject, SHARES - 1);
+    const struct gc_plan plan = gc_plan(&subject, ENTRY_COUNT - 1);
     if (plan.verdict != GC_REWRITE) return plan;
     assert_ok(gc_rewrite(&subject, &plan, own->seq + 1));
     entry_seal(own, own->seq, own->seq);
@@ -42,15 +42,15 @@ static struct gc_plan collect(struct counter *c, uint32_t replica, uint64_t now_
 /* Until no owner has anything to do. */
 static void collect_all(struct counter *c, uint64_t now_ms, struct watermarks marks)
 {
-    for (uint32_t pass = 0, idle = 0; idle < SHARES; pass++) {
-        assert_true(pass < 10 * SHARES);
-        idle = collect(c, A + pass % SHARES, now_ms, marks).verdict == GC_REWRITE ? 0 : idle + 1;
+    for (uint32_t pass = 0, idle = 0; idle < ENTRY_COUNT; pass++) {
+        assert_true(pass < 10 * ENTRY_COUNT);
+        idle = collect(c, A + pass % ENTRY_COUNT, now_ms, marks).verdict == GC_REWRITE ? 0 : idle + 1;
     }
 }
 
 static bool is_collected(struct counter *c)
 {
-    return gc_has_only_tombstones(c->shares, SHARES);
+    return gc_has_only_tombstones(c->entries, ENTRY_COUNT);
 }
 
 /* A and B count in a generation that A makes expire at 100. */
@@ -140,8 +140,8 @@ static void test_a_baseline_stays_until_all_members_have_its_target_cleared(void
     struct counter *c = *state;
     add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 2);
-    const uint64_t stable[SHARES + 1] = { [A] = 1, [B] = 1 };
-    collect_all(c, 3, (struct watermarks){ .replicated = stable, .count = SHARES + 1 });
+    const uint64_t stable[ENTRY_COUNT + 1] = { [A] = 1, [B] = 1 };
+    collect_all(c, 3, (struct watermarks){ .replicated = stable, .count = ENTRY_COUNT + 1 });
     assert_true(entry_is_tombstone(entry_of(c, B)));
     assert_int_equal(entry_of(c, A)->extras->baselines.count, 1);
     collect_all(c, 3, delivered_to(3));
@@ -264,8 +264,8 @@ static void test_tombstones_go_once_they_are_everywhere_and_settled(void **state
     assert_true(gc_may_drop_counter(view_of(c), A, &marks));
     marks.stable = entry_of(c, A)->seq - 1;
     assert_false(gc_may_drop_counter(view_of(c), A, &marks));
-    assert_true(gc_may_drop_entry(view_of(c), SHARES - 1, B, &marks));
-    assert_false(gc_may_drop_entry(view_of(c), SHARES - 1, B, &(struct watermarks){ 0 }));
+    assert_true(gc_may_drop_entry(view_of(c), ENTRY_COUNT - 1, B, &marks));
+    assert_false(gc_may_drop_entry(view_of(c), ENTRY_COUNT - 1, B, &(struct watermarks){ 0 }));
 }
 
 int main(void)

@@ -25,8 +25,8 @@ static struct legacy_ttl *old_expire(struct counter *c, uint32_t replica, uint64
 /* The TTL's setter saw the replica's entry as it is now. */
 static void observe(struct counter *c, struct legacy_ttl *ttl, uint32_t replica)
 {
-    const struct entry *seen = entry_of(c, replica);
-    const struct replica_baseline item = { .replica = replica, .baseline = { seen->seq, seen->net } };
+    const struct entry *observed = entry_of(c, replica);
+    const struct replica_baseline item = { .replica = replica, .baseline = { observed->seq, observed->net } };
     assert_ok(baseline_list_add(&ttl->observed, &item, 1));
 }
 
@@ -34,7 +34,7 @@ static void test_increments_without_a_ttl_are_persistent(void **state)
 {
     struct counter *c = *state;
     old_add(c, A, 5);
-    assert_int_equal(entry_open_generation(view_of(c), SHARES - 1), GENERATION_LEGACY_PERSISTENT);
+    assert_int_equal(entry_open_generation(view_of(c), ENTRY_COUNT - 1), GENERATION_LEGACY_PERSISTENT);
     add(c, A, GENERATION_LEGACY_PERSISTENT, 1);
     assert_true(entry_is_plain(entry_of(c, A)));
     assert_value(c, 1000, 6);
@@ -127,7 +127,7 @@ static void test_a_new_increment_expires_with_the_legacy_key(void **state)
 static void test_the_ttl_of_a_hash_extends_fields_that_were_live_at_its_first_expire(void **state)
 {
     struct counter *c = *state;
-    struct lifetime l = { .holders = c->shares, .holders_count = SHARES };
+    struct lifetime l = { .holders = c->entries, .holders_count = ENTRY_COUNT };
     legacy_collection_ttls(c->replicas, &l);
     assert_int_equal(l.legacy_count, 0);
     old_set(c, A, 80, 50);
@@ -162,8 +162,8 @@ static void test_the_ttl_counter_of_a_hash_extends_its_fields_and_ends_none(void
     const struct timestamp set = { .time = 2000000, .replica = 1 };
     struct extras extras = { .assigned = { .timestamp = set, .has_value = true, .value = FIRST_EXPIRE_MS },
                              .legacy = { .set = set, .at_ms = AT_MS } };
-    const struct replica_entry head = { .replica = 1, .entry = { .seq = 1, .extras = &extras } };
-    struct lifetime l = { .holders = &head, .holders_count = 1 };
+    const struct replica_entry ttl_counter = { .replica = 1, .entry = { .seq = 1, .extras = &extras } };
+    struct lifetime l = { .holders = &ttl_counter, .holders_count = 1 };
     legacy_collection_ttls(NULL, &l);
     assert_int_equal(lifetime_end_ms(&l, FIRST_EXPIRE_MS), FIRST_EXPIRE_MS);
     assert_int_equal(lifetime_end_ms(&l, FIRST_EXPIRE_MS + 1), AT_MS);

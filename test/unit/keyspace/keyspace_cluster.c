@@ -16,7 +16,7 @@ void cluster_start(struct node *n, uint32_t index, int64_t skew_us)
     keyspace_set_own(n->keyspace, index + 1);
 }
 
-uint64_t cluster_wake(const struct cluster *c, const struct node *n)
+uint64_t cluster_advance_clock(const struct cluster *c, const struct node *n)
 {
     const uint64_t clock_us = c->now_us + (uint64_t)n->skew_us;
     keyspace_set_clock(n->keyspace, clock_us);
@@ -26,7 +26,7 @@ uint64_t cluster_wake(const struct cluster *c, const struct node *n)
 
 static uint64_t known_seq(const struct cluster *c, const struct node *n, uint32_t of)
 {
-    const uint32_t count = n->index == of ? n->published_count : n->heard[of];
+    const uint32_t count = n->index == of ? n->published_count : n->received[of];
     return count > 0 ? c->nodes[of].published[count - 1]->to : 0;
 }
 
@@ -46,7 +46,7 @@ void cluster_take(const struct cluster *c, struct node *n, uint32_t step)
 {
     struct block *block = calloc(1, sizeof *block);
     struct block_writer writer;
-    const struct block_header head = {
+    const struct block_header header = {
         .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->index + 1), .incarnation_id = 5, .from = n->seq
     };
     if (n->flying == FLIGHTS_MAX) cluster_publish(n);
@@ -54,11 +54,11 @@ void cluster_take(const struct cluster *c, struct node *n, uint32_t step)
     struct flight *f = &n->flights[n->flying++];
     *f = (struct flight){ .block = block };
     block->step = step;
-    block->at_ms = cluster_wake(c, n);
-    for (uint32_t i = 0; i < c->count; i++) block->seen[i] = known_seq(c, n, i);
-    block_begin(&writer, &block->bytes, &head);
+    block->at_ms = cluster_advance_clock(c, n);
+    for (uint32_t i = 0; i < c->count; i++) block->known[i] = known_seq(c, n, i);
+    block_begin(&writer, &block->bytes, &header);
     n->commit++;
-    mem_fail_at(n->fails);
+    mem_fail_at(n->fail_at);
     enum err err;
     while ((err = keyspace_take(n->keyspace, n->commit, n->seq + 1, &f->batch, &writer)) == ERR_NOMEM) continue;
     mem_fail_at(0);
@@ -87,7 +87,7 @@ void cluster_release(struct cluster *c)
     }
 }
 
-static void hear_block(struct node *n, uint32_t from, const struct block *block)
+static void receive_block(struct node *n, uint32_t from, const struct block *block)
 {
     struct block_reader r;
     struct bytes found;
@@ -96,12 +96,12 @@ static void hear_block(struct node *n, uint32_t from, const struct block *block)
     while (block_next(&r, n->replicas, &found, &entry) == ERR_OK) {
         cell_ref cell = CELL_REF_NONE;
         const uint64_t hash = keyspace_hash(n->keyspace, found);
-        struct entry older[BEFORE_IMAGES_MAX];
+        struct entry images[BEFORE_IMAGES_MAX];
         uint32_t count = 0;
-        assert_ok(block_before_images(&r, n->replicas, older, &count));
+        assert_ok(block_before_images(&r, n->replicas, images, &count));
         enum err err;
-        mem_fail_at(n->fails);
-        while ((err = keyspace_merge_with_images(n->keyspace, from + 1, hash, found, &entry, older, count, &cell)) ==
+        mem_fail_at(n->fail_at);
+        while ((err = keyspace_merge_with_images(n->keyspace, from + 1, hash, found, &entry, images, count, &cell)) ==
                ERR_NOMEM)
             continue;
         mem_fail_at(0);
@@ -109,20 +109,20 @@ static void hear_block(struct node *n, uint32_t from, const struct block *block)
     }
 }
 
-void cluster_hear(struct node *n, const struct node *from, uint32_t step)
+void cluster_receive(struct node *n, const struct node *from, uint32_t step)
 {
-    uint32_t *heard = &n->heard[from->index];
-    while (*heard < from->published_count && from->published[*heard]->step <= step)
-        hear_block(n, from->index, from->published[(*heard)++]);
+    uint32_t *received = &n->received[from->index];
+    while (*received < from->published_count && from->published[*received]->step <= step)
+        receive_block(n, from->index, from->published[(*received)++]);
 }
 
-void cluster_ask(const struct cluster *c, struct node *n, const struct node *other)
+void cluster_poll(const struct cluster *c, struct node *n, const struct node *other)
 {
-    n->told[other->index] = other->published_count;
-    for (uint32_t i = 0; i < c->count; i++) n->says[other->index][i] = known_seq(c, other, i);
+    n->polled_blocks[other->index] = other->published_count;
+    for (uint32_t i = 0; i < c->count; i++) n->polled_known[other->index][i] = known_seq(c, other, i);
 }
 
-void cluster_tidy(const struct cluster *c, struct node *n)
+void cluster_collect(const struct cluster *c, struct node *n)
 {
     uint64_t stable[NODES_MAX + 1] = { 0 };
     struct gc_pass t = { .marks = { .replicated = stable,
@@ -135,15 +135,16 @@ void cluster_tidy(const struct cluster *c, struct node *n)
     for (uint32_t other = 0; other < c->count; other++) {
         if (other == n->index) continue;
         for (uint32_t i = 0; i < c->count; i++) {
-            if (n->says[other][i] < stable[i + 1]) stable[i + 1] = n->says[other][i];
+            if (n->polled_known[other][i] < stable[i + 1]) stable[i + 1] = n->polled_known[other][i];
         }
-        const uint32_t count = n->told[other] < n->heard[other] ? n->told[other] : n->heard[other];
+        const uint32_t count =
+            n->polled_blocks[other] < n->received[other] ? n->polled_blocks[other] : n->received[other];
         const struct block nothing = { 0 }, *last = count > 0 ? c->nodes[other].published[count - 1] : &nothing;
-        if (last->seen[n->index] < t.marks.stable) t.marks.stable = last->seen[n->index];
+        if (last->known[n->index] < t.marks.stable) t.marks.stable = last->known[n->index];
         if (last->at_ms < t.marks.delivered_ms) t.marks.delivered_ms = last->at_ms;
     }
     enum err err;
-    mem_fail_at(n->fails);
+    mem_fail_at(n->fail_at);
     do {
         t.cells_max = 10;
         err = keyspace_collect(n->keyspace, &t);
@@ -171,13 +172,13 @@ void cluster_commit(struct cluster *c, struct node *n)
     cluster_publish_all(n);
 }
 
-static void hear_all_of(const struct cluster *c, struct node *n, const struct node *other)
+static void receive_all_from(const struct cluster *c, struct node *n, const struct node *other)
 {
     for (uint32_t i = 0; i < c->count; i++) {
-        const uint32_t count = i == other->index ? other->published_count : other->heard[i];
-        if (i != n->index && count > 0) cluster_hear(n, &c->nodes[i], c->nodes[i].published[count - 1]->step);
+        const uint32_t count = i == other->index ? other->published_count : other->received[i];
+        if (i != n->index && count > 0) cluster_receive(n, &c->nodes[i], c->nodes[i].published[count - 1]->step);
     }
-    cluster_ask(c, n, other);
+    cluster_poll(c, n, other);
     keyspace_set_catching_up(n->keyspace, false);
 }
 
@@ -185,15 +186,15 @@ void cluster_sync_pair(struct cluster *c, struct node *a, struct node *b)
 {
     cluster_commit(c, a);
     cluster_commit(c, b);
-    hear_all_of(c, a, b);
-    hear_all_of(c, b, a);
+    receive_all_from(c, a, b);
+    receive_all_from(c, b, a);
 }
 
 void cluster_sync(struct cluster *c)
 {
     for (uint32_t i = 0; i < c->count; i++) cluster_commit(c, &c->nodes[i]);
     for (uint32_t i = 0; i < c->count * c->count; i++) {
-        if (i % c->count != i / c->count) hear_all_of(c, &c->nodes[i % c->count], &c->nodes[i / c->count]);
+        if (i % c->count != i / c->count) receive_all_from(c, &c->nodes[i % c->count], &c->nodes[i / c->count]);
     }
 }
 
@@ -216,7 +217,7 @@ bool cluster_flush_frees_everything(struct cluster *c)
         cluster_sync(c);
         is_empty = true;
         for (uint32_t i = 0; i < c->count; i++) {
-            cluster_tidy(c, &c->nodes[i]);
+            cluster_collect(c, &c->nodes[i]);
             is_empty &= keyspace_bytes(c->nodes[i].keyspace) == c->empty_bytes;
         }
         cluster_check(c);
@@ -224,7 +225,7 @@ bool cluster_flush_frees_everything(struct cluster *c)
     return is_empty;
 }
 
-static void copy_shares(void *context, const struct visit *visit)
+static void copy_entries(void *context, const struct visit *visit)
 {
     struct keyspace *to = context;
     for (uint32_t i = 0; i < visit->count; i++) {
@@ -240,7 +241,7 @@ void cluster_restart(const struct cluster *c, const struct node *n, struct node 
 {
     struct walk walk = { 0 };
     cluster_start(ret_node, n->index, n->skew_us);
-    (void)cluster_wake(c, n);
-    (void)cluster_wake(c, ret_node);
-    while (keyspace_walk(n->keyspace, &walk, 100, copy_shares, ret_node->keyspace)) continue;
+    (void)cluster_advance_clock(c, n);
+    (void)cluster_advance_clock(c, ret_node);
+    while (keyspace_walk(n->keyspace, &walk, 100, copy_entries, ret_node->keyspace)) continue;
 }

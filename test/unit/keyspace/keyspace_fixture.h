@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A keyspace with this node's replica and some foreign ones, and a commit in single steps, for the keyspace's tests. */
+/* A keyspace with the local replica and some foreign ones, and helpers that run a commit step by step. */
 #ifndef QUIPU_TEST_UNIT_KEYSPACE_FIXTURE_H
 #define QUIPU_TEST_UNIT_KEYSPACE_FIXTURE_H
 
@@ -34,7 +34,7 @@ static inline struct id128 fixture_id(uint32_t replica)
 static inline enum err fixture_new(uint32_t shards, struct fixture *ret_fixture)
 {
     struct fixture f = { 0 };
-    *ret_fixture = f; /* for compilers that do not see that a test ends when this fails */
+    *ret_fixture = f; /* for compilers that do not know that a failure ends the test */
     enum err err = replicas_new(&f.replicas);
     for (uint32_t i = 1; i <= REPLICAS && err == ERR_OK; i++) {
         uint32_t index;
@@ -67,9 +67,9 @@ static inline uint64_t hash_of(const struct fixture *f, struct bytes name)
 static inline struct read_result get(struct fixture *f, const char *name)
 {
     struct bytes bytes = bytes_of_text(name);
-    struct read_result seen;
-    keyspace_get(f->keyspace, hash_of(f, bytes), bytes, &seen);
-    return seen;
+    struct read_result reading;
+    keyspace_get(f->keyspace, hash_of(f, bytes), bytes, &reading);
+    return reading;
 }
 
 static inline enum err try_add(struct fixture *f, const char *name, int64_t delta, struct read_result *ret_reading)
@@ -80,14 +80,14 @@ static inline enum err try_add(struct fixture *f, const char *name, int64_t delt
 
 static inline struct read_result add(struct fixture *f, const char *name, int64_t delta)
 {
-    struct read_result seen;
-    assert_ok(try_add(f, name, delta, &seen));
-    return seen;
+    struct read_result reading;
+    assert_ok(try_add(f, name, delta, &reading));
+    return reading;
 }
 
-/* Takes extras over, as keyspace_merge does. The increments belong to a generation born at time 0. */
-static inline enum err try_join(struct fixture *f, uint32_t replica, const char *name, uint64_t seq, int128 net,
-                                struct extras *extras)
+/* Takes ownership of extras, as keyspace_merge does. The increments belong to a generation born at time 0. */
+static inline enum err try_merge(struct fixture *f, uint32_t replica, const char *name, uint64_t seq, int128 net,
+                                 struct extras *extras)
 {
     struct bytes bytes = bytes_of_text(name);
     struct entry entry = { .seq = seq, .net = net, .extras = extras, .generation = GENERATION_FIRST };
@@ -97,9 +97,9 @@ static inline enum err try_join(struct fixture *f, uint32_t replica, const char 
     return err;
 }
 
-static inline void join(struct fixture *f, uint32_t replica, const char *name, uint64_t seq, int128 net)
+static inline void merge(struct fixture *f, uint32_t replica, const char *name, uint64_t seq, int128 net)
 {
-    assert_ok(try_join(f, replica, name, seq, net, NULL));
+    assert_ok(try_merge(f, replica, name, seq, net, NULL));
 }
 
 static inline enum err commit_take_again(struct fixture *f, struct commit *c)
@@ -112,13 +112,15 @@ static inline enum err commit_take_again(struct fixture *f, struct commit *c)
     return buffer_end(&c->out);
 }
 
-/* After an error commit_take_again may follow, and commit_release must. */
+/* After an error the caller may retry with commit_take_again, and must eventually call commit_release. */
 static inline enum err commit_take(struct fixture *f, struct commit *c)
 {
     *c = (struct commit){ .number = f->commit + 1, .seq_first = f->seq + 1 };
-    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .incarnation_id = 5, .from = f->seq };
-    block_begin(&c->block, &c->out, &head);
-    /* The test's own buffer may run out as well; then there is no block to take into. */
+    struct block_header header = {
+        .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .incarnation_id = 5, .from = f->seq
+    };
+    block_begin(&c->block, &c->out, &header);
+    /* Allocating the test's own buffer can fail too, which leaves no block to write to. */
     if (buffer_end(&c->out) != ERR_OK) return ERR_NOMEM;
     return commit_take_again(f, c);
 }

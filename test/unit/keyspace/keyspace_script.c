@@ -9,17 +9,17 @@
 
 #define NONE INT64_MIN
 
-struct player {
+struct script_runner {
     struct cluster cluster;
     enum key_type type;
-    bool collects, has_split;
-    uint64_t fork;
+    bool collects, has_reassigned;
+    uint64_t divergence;
     const char *script, *step; /* for messages */
 };
 
 struct step {
     char words[4][16];
-    const char *verb, *field;
+    const char *command, *field;
     int64_t number;
 };
 
@@ -28,7 +28,7 @@ static bool is(const char *word, const char *text)
     return strcmp(word, text) == 0;
 }
 
-static struct node *node_named(struct player *p, const char *name)
+static struct node *node_named(struct script_runner *p, const char *name)
 {
     assert_in_range(name[0], 'a', 'c');
     return &p->cluster.nodes[name[0] - 'a'];
@@ -39,7 +39,7 @@ static struct key_ref key_on(const struct node *n)
     return key_in_db(bytes_of_text("k"), keyspace_hash_key(n->keyspace, bytes_of_text("k")), 0);
 }
 
-static void expect(const struct player *p, const struct node *n, int64_t actual, int64_t expected)
+static void expect(const struct script_runner *p, const struct node *n, int64_t actual, int64_t expected)
 {
     if (actual == expected) return;
     fail_msg("%s%s, node %c: %lld at \"%.30s\" in \"%s\"", key_types[p->type].name, p->collects ? " with GC" : "",
@@ -57,17 +57,18 @@ static struct changed change(const struct node *n, struct change what)
     return changed;
 }
 
-static void write_value(const struct player *p, const struct node *n, const struct step *s, struct field_write write)
+static void write_value(const struct script_runner *p, const struct node *n, const struct step *s,
+                        struct field_write write)
 {
     const struct key_ref key = key_on(n);
     struct member_value field = { .name = bytes_of_text(s->field), .value = s->number };
-    struct read_result seen;
+    struct read_result reading;
     if (write.kind == CHANGE_ADD && p->type == KEY_HASH)
-        assert_ok(keyspace_field_add(n->keyspace, &key, field.name, s->number, &seen));
+        assert_ok(keyspace_field_add(n->keyspace, &key, field.name, s->number, &reading));
     else if (write.kind == CHANGE_ADD)
-        assert_ok(keyspace_add(n->keyspace, key.hash, key.name, s->number, &seen));
+        assert_ok(keyspace_add(n->keyspace, key.hash, key.name, s->number, &reading));
     else if (p->type == KEY_HASH)
-        assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &seen));
+        assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &reading));
     else
         (void)change(
             n, (struct change){ write.kind, s->number, .ttl = TTL_CHANGE_PERSIST, .conditions = write.conditions });
@@ -88,7 +89,7 @@ static bool is_replicated(const void *context, uint32_t replica, uint64_t seq)
     return true;
 }
 
-static void correct(struct player *p, const struct node *n, int64_t expected)
+static void correct(struct script_runner *p, const struct node *n, int64_t expected)
 {
     struct receipts *r = keyspace_receipts(n->keyspace);
     for (uint32_t i = 0; i < p->cluster.count; i++) {
@@ -110,28 +111,28 @@ static void correct(struct player *p, const struct node *n, int64_t expected)
 }
 
 /* False if the step is not a write. */
-static bool play_write(struct player *p, struct node *n, const struct step *s)
+static bool run_write(struct script_runner *p, struct node *n, const struct step *s)
 {
-    if (is(s->verb, "add"))
+    if (is(s->command, "add"))
         write_value(p, n, s, (struct field_write){ .kind = CHANGE_ADD });
-    else if (is(s->verb, "set") || is(s->verb, "nx"))
-        write_value(p, n, s, (struct field_write){ CHANGE_SET, .conditions = is(s->verb, "nx") ? IF_ABSENT : 0 });
-    else if (is(s->verb, "hdel"))
+    else if (is(s->command, "set") || is(s->command, "nx"))
+        write_value(p, n, s, (struct field_write){ CHANGE_SET, .conditions = is(s->command, "nx") ? IF_ABSENT : 0 });
+    else if (is(s->command, "hdel"))
         write_value(p, n, &(struct step){ .field = s->words[2] }, (struct field_write){ .kind = CHANGE_DELETE });
-    else if (is(s->verb, "setex"))
+    else if (is(s->command, "setex"))
         (void)change(n, (struct change){ CHANGE_SET, s->number, .ttl = TTL_CHANGE_AFTER,
                                          .at_ms = 1000 * strtoull(s->field, NULL, 10) });
-    else if (is(s->verb, "del"))
+    else if (is(s->command, "del"))
         (void)change(n, (struct change){ .kind = CHANGE_DELETE });
-    else if (is(s->verb, "expire"))
+    else if (is(s->command, "expire"))
         (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000 * (uint64_t)s->number });
-    else if (is(s->verb, "persist"))
+    else if (is(s->command, "persist"))
         (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST });
-    else if (is(s->verb, "drain"))
+    else if (is(s->command, "drain"))
         expect(p, n, change(n, (struct change){ .kind = CHANGE_DRAIN }).applied, s->number);
-    else if (is(s->verb, "once"))
+    else if (is(s->command, "once"))
         add_once(n, s->number);
-    else if (is(s->verb, "correct"))
+    else if (is(s->command, "correct"))
         correct(p, n, s->number);
     else
         return false;
@@ -140,64 +141,65 @@ static bool play_write(struct player *p, struct node *n, const struct step *s)
 
 /* Reads */
 
-static int64_t read_number(const struct player *p, const struct node *n, const struct step *s)
+static int64_t read_number(const struct script_runner *p, const struct node *n, const struct step *s)
 {
     const struct key_ref key = key_on(n);
     struct member_value field = { .name = bytes_of_text(s->field) };
-    struct read_result seen;
+    struct read_result reading;
     uint64_t volatile_keys;
-    keyspace_get(n->keyspace, key.hash, key.name, &seen);
-    expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0, &volatile_keys), seen.exists);
-    expect(p, n, (int64_t)volatile_keys, seen.expires_ms > 0);
-    if (is(s->verb, "ttl"))
-        return seen.expires_ms > 0 ? (int64_t)(seen.expires_ms - keyspace_clock_ms(n->keyspace) + 500) / 1000 : NONE;
-    assert_true(is(s->verb, "get") || is(s->verb, "len"));
-    if (is(s->verb, "len") || p->type == KEY_COUNTER) return seen.exists ? seen.value : NONE;
-    assert_ok(keyspace_fields_get(n->keyspace, &key, &field, 1, &seen));
+    keyspace_get(n->keyspace, key.hash, key.name, &reading);
+    expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0, &volatile_keys), reading.exists);
+    expect(p, n, (int64_t)volatile_keys, reading.expires_ms > 0);
+    if (is(s->command, "ttl"))
+        return reading.expires_ms > 0 ? (int64_t)(reading.expires_ms - keyspace_clock_ms(n->keyspace) + 500) / 1000
+                                      : NONE;
+    assert_true(is(s->command, "get") || is(s->command, "len"));
+    if (is(s->command, "len") || p->type == KEY_COUNTER) return reading.exists ? reading.value : NONE;
+    assert_ok(keyspace_fields_get(n->keyspace, &key, &field, 1, &reading));
     return field.exists ? field.value : NONE;
 }
 
 /* Replication */
 
-static void backup(struct player *p, const struct node *n)
+static void backup(struct script_runner *p, const struct node *n)
 {
-    p->fork = n->seq;
+    p->divergence = n->seq;
     for (uint32_t i = 0; i < p->cluster.count; i++) {
         struct incarnation_history *history = replicas_history(p->cluster.nodes[i].replicas, n->index + 1);
         assert_ok(incarnations_extend(history, 0, 4));
-        assert_ok(incarnations_extend(history, p->fork, 5));
+        assert_ok(incarnations_extend(history, p->divergence, 5));
     }
 }
 
-static void split(struct player *p, const struct node *n)
+static void reassign(struct script_runner *p, const struct node *n)
 {
     cluster_sync(&p->cluster);
     for (uint32_t i = 0; i < p->cluster.count; i++)
-        assert_ok(keyspace_reassign(p->cluster.nodes[i].keyspace, n->index + 1, p->fork, NODES_MAX));
+        assert_ok(keyspace_reassign(p->cluster.nodes[i].keyspace, n->index + 1, p->divergence, NODES_MAX));
     keyspace_set_own(n->keyspace, NODES_MAX);
-    p->has_split = true;
+    p->has_reassigned = true;
 }
 
-static void play_on_node(struct player *p, struct node *n, const struct step *s)
+static void run_on_node(struct script_runner *p, struct node *n, const struct step *s)
 {
-    if (is(s->verb, "skew")) n->skew_us = s->number * 1000000;
-    (void)cluster_wake(&p->cluster, n);
-    if (is(s->verb, "hears")) {
+    if (is(s->command, "skew")) n->skew_us = s->number * 1000000;
+    (void)cluster_advance_clock(&p->cluster, n);
+    if (is(s->command, "pulls")) {
         const struct node *from = node_named(p, s->words[2]);
-        cluster_hear(n, from, from->published[n->heard[from->index]]->step);
+        cluster_receive(n, from, from->published[n->received[from->index]]->step);
         keyspace_set_catching_up(n->keyspace, true);
-    } else if (is(s->verb, "backup")) {
+    } else if (is(s->command, "backup")) {
         backup(p, n);
-    } else if (is(s->verb, "split")) {
-        split(p, n);
-    } else if (play_write(p, n, s)) {
+    } else if (is(s->command, "reassign")) {
+        reassign(p, n);
+    } else if (run_write(p, n, s)) {
         cluster_commit(&p->cluster, n);
-    } else if (!is(s->verb, "skew")) {
+    } else if (!is(s->command, "skew")) {
         expect(p, n, read_number(p, n, s), s->number);
     }
 }
 
-static void play_step(struct player *p, const struct step *s)
+static void run_step(struct script_runner *p, const struct step *s)
 {
     struct cluster *c = &p->cluster;
     c->now_us += 10;
@@ -208,18 +210,18 @@ static void play_step(struct player *p, const struct step *s)
     } else if (is(s->words[0], "sync")) {
         cluster_sync(c);
     } else if (is(s->words[0], "all")) {
-        for (uint32_t i = 0; i < c->count; i++) play_on_node(p, &c->nodes[i], s);
+        for (uint32_t i = 0; i < c->count; i++) run_on_node(p, &c->nodes[i], s);
     } else {
-        play_on_node(p, node_named(p, s->words[0]), s);
+        run_on_node(p, node_named(p, s->words[0]), s);
     }
-    for (uint32_t i = 0; i < c->count && p->collects && !p->has_split; i++) {
-        (void)cluster_wake(c, &c->nodes[i]);
-        cluster_tidy(c, &c->nodes[i]);
+    for (uint32_t i = 0; i < c->count && p->collects && !p->has_reassigned; i++) {
+        (void)cluster_advance_clock(c, &c->nodes[i]);
+        cluster_collect(c, &c->nodes[i]);
     }
     cluster_check(c);
 }
 
-static void play(struct player *p)
+static void run_script(struct script_runner *p)
 {
     cluster_start_all(&p->cluster, 3);
     for (p->step = p->script; *p->step;) {
@@ -227,19 +229,19 @@ static void play(struct player *p)
         const size_t len = strcspn(p->step, ";");
         assert_true(sscanf(p->step, " %15[^; ] %15[^; ] %15[^; ] %15[^; ]", s.words[0], s.words[1], s.words[2],
                            s.words[3]) > 0);
-        s.verb = s.words[1];
+        s.command = s.words[1];
         s.number = is(s.words[2], "-") ? NONE : strtoll(s.words[2], NULL, 10);
         s.field = s.words[3][0] ? s.words[3] : "f";
-        play_step(p, &s);
+        run_step(p, &s);
         p->step += len + (p->step[len] == ';');
     }
-    if (!p->has_split && !cluster_flush_frees_everything(&p->cluster))
+    if (!p->has_reassigned && !cluster_flush_frees_everything(&p->cluster))
         fail_msg("%s: memory remains after \"%s\"", key_types[p->type].name, p->script);
     cluster_release(&p->cluster);
 }
 
-void script_play(enum key_type type, const char *script)
+void script_check(enum key_type type, const char *script)
 {
-    play(&(struct player){ .type = type, .script = script });
-    play(&(struct player){ .type = type, .script = script, .collects = true });
+    run_script(&(struct script_runner){ .type = type, .script = script });
+    run_script(&(struct script_runner){ .type = type, .script = script, .collects = true });
 }

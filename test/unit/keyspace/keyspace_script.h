@@ -3,15 +3,16 @@
  * separated by semicolons, and times are in seconds.
  *
  *   wait S                  time passes
- *   sync [X Y]              all nodes, or these two, exchange what they know
+ *   sync [X Y]              all nodes, or these two, exchange their writes
  *   X add|set|nx N [F]      INCRBY, SET, SET NX; for a hash HINCRBY, HSET, HSETNX of the field F, by default "f"
  *   X setex N S, X hdel F   SET EX, HDEL
  *   X del, X persist, X expire S
  *   X once N                an increment with a fixed id
  *   X correct N             the node receives all receipts, and has then corrected N duplicates in all
  *   X skew S                its clock is that much ahead
- *   X hears Y               it receives Y's next write, and is catching up until its next sync
- *   X backup, X split       a history begins that may diverge; all nodes move that to a new replica, which ends writes
+ *   X pulls Y               it receives Y's next write, and is catching up until its next sync
+ *   X backup                an incarnation begins that may diverge
+ *   X reassign              all nodes move that incarnation to a new replica ID; no writes may follow
  *
  * These assert a result. X may be "all", and N may be "-" for none.
  *
@@ -21,8 +22,8 @@
 
 #include "test/unit/keyspace/keyspace_cluster.h"
 
-/* Plays it twice: without garbage collection, and with it after every step. Then deletes the key, and asserts that all
- * memory is collected. */
-void script_play(enum key_type type, const char *script);
+/* Runs the script twice: without garbage collection, and with it after every step. Then deletes the key, and asserts
+ * that all memory is collected. */
+void script_check(enum key_type type, const char *script);
 
 #endif

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The promises and the accepted anomalies of expiry (docs/internals/EXPIRY.md), including the scripts of the model. */
+/* The guarantees and the accepted anomalies of expiry (docs/internals/EXPIRY.md), including the scripts of the
+ * model. */
 #include "test/unit/keyspace/keyspace_script.h"
 
 #include <stdio.h>
 
-/* On a counter, and on a field of a hash. */
-static void play(const char *script)
+/* Runs the script on a counter, and on a field of a hash. */
+static void run(const char *script)
 {
-    script_play(KEY_COUNTER, script);
-    script_play(KEY_HASH, script);
+    script_check(KEY_COUNTER, script);
+    script_check(KEY_HASH, script);
 }
 
 /* Extensions */
@@ -16,35 +17,35 @@ static void play(const char *script)
 static void test_a_node_that_missed_extensions_clears_nothing(void **state)
 {
     (void)state;
-    play("a add 1; sync; c expire 9; wait 5; a expire 9; wait 8; a expire 9; c get -; sync; all get 1; "
-         "all ttl 9");
-    play("c set 1; c add 2; c expire 9; sync; wait 8; a expire 9; wait 2; c add 4; c get 4; c expire 9; "
-         "sync; all get 7");
+    run("a add 1; sync; c expire 9; wait 5; a expire 9; wait 8; a expire 9; c get -; sync; all get 1; "
+        "all ttl 9");
+    run("c set 1; c add 2; c expire 9; sync; wait 8; a expire 9; wait 2; c add 4; c get 4; c expire 9; "
+        "sync; all get 7");
 }
 
 static void test_the_next_expire_after_a_partition_counts_all_writes(void **state)
 {
     (void)state;
-    play("a add 1; c add 2; sync; a expire 10; sync; wait 8; a expire 10; wait 4; c add 4; c expire 10; "
-         "wait 4; a expire 10; sync; all get 7; all ttl 10; wait 10; all get -");
-    play("a add 1; a expire 9; sync; wait 8; a expire 30; wait 2; c add 2; c expire 3; wait 4; c add 4; "
-         "c expire 3; "
-         "a expire 30; sync; wait 29; all get 7");
+    run("a add 1; c add 2; sync; a expire 10; sync; wait 8; a expire 10; wait 4; c add 4; c expire 10; "
+        "wait 4; a expire 10; sync; all get 7; all ttl 10; wait 10; all get -");
+    run("a add 1; a expire 9; sync; wait 8; a expire 30; wait 2; c add 2; c expire 3; wait 4; c add 4; "
+        "c expire 3; "
+        "a expire 30; sync; wait 29; all get 7");
 }
 
 static void test_a_persist_that_arrives_late_loses_nothing(void **state)
 {
     (void)state;
-    play("a add 1; a expire 2; sync; b persist; wait 3; a add 2; a get 2; sync; all get 3; wait 99; "
-         "all get 3; all ttl -");
+    run("a add 1; a expire 2; sync; b persist; wait 3; a add 2; a get 2; sync; all get 3; wait 99; "
+        "all get 3; all ttl -");
 }
 
 static void test_a_shortened_ttl_holds(void **state)
 {
     (void)state;
-    play("a add 1; a expire 90; sync; b expire 1; sync; wait 2; a add 2; a expire 9; sync; all get 2");
-    play("a add 1; a expire 2; wait 3; a add 2; a expire 90; sync; all get 2; b expire 900; sync; "
-         "all get 2");
+    run("a add 1; a expire 90; sync; b expire 1; sync; wait 2; a add 2; a expire 9; sync; all get 2");
+    run("a add 1; a expire 2; wait 3; a add 2; a expire 90; sync; all get 2; b expire 900; sync; "
+        "all get 2");
 }
 
 /* Node c leaves in one of the first windows and keeps that alive, and with it all later ones. */
@@ -60,7 +61,7 @@ static void test_an_absent_node_can_extend_one_of_many_windows(void **state)
         }
         snprintf(script + len, sizeof script - (size_t)len, "a get -; c expire 9; sync; all get %d; wait 9; all get -",
                  (1 << 20) - (1 << left_at));
-        play(script);
+        run(script);
     }
 }
 
@@ -69,32 +70,32 @@ static void test_an_absent_node_can_extend_one_of_many_windows(void **state)
 static void test_a_concurrent_increment_follows_the_ttl(void **state)
 {
     (void)state;
-    play("a set 1; a expire 9; wait 1; b add 2; wait 20; sync; all get -");
-    play("b add 1; wait 1; a set 2; a expire 9; wait 20; c add 4; c expire 9; sync; all get 4");
-    play("c add 1; wait 1; a add 2; a expire 9; sync a b; wait 1; b expire 90; wait 20; sync; "
-         "all get 3");
+    run("a set 1; a expire 9; wait 1; b add 2; wait 20; sync; all get -");
+    run("b add 1; wait 1; a set 2; a expire 9; wait 20; c add 4; c expire 9; sync; all get 4");
+    run("c add 1; wait 1; a add 2; a expire 9; sync a b; wait 1; b expire 90; wait 20; sync; "
+        "all get 3");
 }
 
-static void test_a_write_joins_the_generation_that_lasts_longest(void **state)
+static void test_a_write_uses_the_generation_that_lasts_longest(void **state)
 {
     (void)state;
-    play("a add 1; a expire 90; wait 1; b add 2; b expire 9; sync; all ttl 89; b add 4; wait 20; sync; "
-         "all get 5");
+    run("a add 1; a expire 90; wait 1; b add 2; b expire 9; sync; all ttl 89; b add 4; wait 20; sync; "
+        "all get 5");
 }
 
 /* B holds only A's increment, without its TTL, and reports the TTL that it has set itself. */
 static void test_a_write_lasts_until_the_reported_expiry_of_a_deleted_generation(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; wait 4; b add 2; b expire 9; b del; b hears a; b get 1; b ttl 9; b add 8; "
-         "wait 6; sync; all get 8; wait 3; all get -");
+    run("a add 1; a expire 9; wait 4; b add 2; b expire 9; b del; b pulls a; b get 1; b ttl 9; b add 8; "
+        "wait 6; sync; all get 8; wait 3; all get -");
 }
 
 static void test_a_key_created_after_an_expiry_or_a_del_is_persistent(void **state)
 {
     (void)state;
-    play("a add 1; a expire 2; sync; wait 3; b add 2; sync; wait 99; all get 2; all ttl -");
-    play("a add 1; a expire 9; sync; b del; b add 2; sync; wait 99; all get 2; all ttl -");
+    run("a add 1; a expire 2; sync; wait 3; b add 2; sync; wait 99; all get 2; all ttl -");
+    run("a add 1; a expire 9; sync; b del; b add 2; sync; wait 99; all get 2; all ttl -");
 }
 
 /* Resets */
@@ -102,58 +103,58 @@ static void test_a_key_created_after_an_expiry_or_a_del_is_persistent(void **sta
 static void test_a_del_leaves_concurrent_increments_their_ttl(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; sync; b add 2; a del; sync; all get 2; all ttl 9; wait 9; all get -");
-    play("a add 1; wait 1; b add 2; b expire 9; a del; sync; all get 2; all ttl 9");
-    play("a add 1; a expire 9; sync; b persist; b add 2; a del; sync; wait 99; all get 2");
+    run("a add 1; a expire 9; sync; b add 2; a del; sync; all get 2; all ttl 9; wait 9; all get -");
+    run("a add 1; wait 1; b add 2; b expire 9; a del; sync; all get 2; all ttl 9");
+    run("a add 1; a expire 9; sync; b persist; b add 2; a del; sync; wait 99; all get 2");
 }
 
 static void test_a_plain_set_leaves_concurrent_increments_their_ttl(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER,
-                "a add 1; a expire 9; sync; b add 2; a set 4; sync; all get 6; all ttl -; wait 9; all get 4");
+    script_check(KEY_COUNTER,
+                 "a add 1; a expire 9; sync; b add 2; a set 4; sync; all get 6; all ttl -; wait 9; all get 4");
 }
 
 static void test_deleted_and_overwritten_values_never_return(void **state)
 {
     (void)state;
-    play("a set 1; a expire 90; sync; b set 2; b expire 1; wait 2; sync; all get -; sync; sync; "
-         "all get -");
-    play("a add 1; a expire 9; sync; b del; wait 1; a expire 90; sync; all get -; c add 2; sync; "
-         "all get 2");
-    play("a set 1; a expire 9; sync; wait 8; a expire 9; wait 2; b set 2; b expire 9; sync; all get 2");
+    run("a set 1; a expire 90; sync; b set 2; b expire 1; wait 2; sync; all get -; sync; sync; "
+        "all get -");
+    run("a add 1; a expire 9; sync; b del; wait 1; a expire 90; sync; all get -; c add 2; sync; "
+        "all get 2");
+    run("a set 1; a expire 9; sync; wait 8; a expire 9; wait 2; b set 2; b expire 9; sync; all get 2");
 }
 
 static void test_an_expired_set_hides_an_older_persistent_value(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER, "a set 1; wait 1; b setex 2 1; wait 2; sync; all get -; sync; sync; sync; all get -");
+    script_check(KEY_COUNTER, "a set 1; wait 1; b setex 2 1; wait 2; sync; all get -; sync; sync; sync; all get -");
 }
 
 static void test_set_nx_overrides_no_value_that_it_did_not_see(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; sync; wait 8; a expire 9; wait 2; b nx 2; wait 1; a expire 9; sync; "
-         "all get 3");
-    play("a set 1; a expire 90; wait 1; b nx 2; b add 4; b expire 2; wait 1; sync; wait 5; all get 1");
-    play("a nx 1; a add 2; a expire 90; wait 1; b nx 4; b expire 90; sync; all get 3");
-    play("a set 1; a expire 2; wait 5; b nx 2; b expire 90; sync; all get 2");
+    run("a add 1; a expire 9; sync; wait 8; a expire 9; wait 2; b nx 2; wait 1; a expire 9; sync; "
+        "all get 3");
+    run("a set 1; a expire 90; wait 1; b nx 2; b add 4; b expire 2; wait 1; sync; wait 5; all get 1");
+    run("a nx 1; a add 2; a expire 90; wait 1; b nx 4; b expire 90; sync; all get 3");
+    run("a set 1; a expire 2; wait 5; b nx 2; b expire 90; sync; all get 2");
 }
 
 /* Key time */
 
-static void test_a_birth_ends_what_its_creator_saw_end(void **state)
+static void test_a_birth_ends_the_generations_that_its_creator_saw_expire(void **state)
 {
     (void)state;
-    play("a skew 3; b add 1; b expire 9; sync; wait 7; a add 2; a expire 9; sync; all get 2");
-    play("a add 1; a expire 9; sync; wait 7; a skew 3; a add 2; sync; b expire 9; wait 4; sync; "
-         "all get 2");
+    run("a skew 3; b add 1; b expire 9; sync; wait 7; a add 2; a expire 9; sync; all get 2");
+    run("a add 1; a expire 9; sync; wait 7; a skew 3; a add 2; sync; b expire 9; wait 4; sync; "
+        "all get 2");
 }
 
 static void test_a_birth_far_in_the_future_ends_nothing(void **state)
 {
     (void)state;
-    play("c skew 3000; a add 1; a expire 9; sync; c add 2; sync; a get 3; b get 3");
+    run("c skew 3000; a add 1; a expire 9; sync; c add 2; sync; a get 3; b get 3");
 }
 
 /* Catching up */
@@ -161,8 +162,8 @@ static void test_a_birth_far_in_the_future_ends_nothing(void **state)
 static void test_a_ttl_set_while_catching_up_revives_nothing(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; wait 20; b add 2; b expire 9; b hears a; b add 4; b expire 9; sync; "
-         "all get 6");
+    run("a add 1; a expire 9; wait 20; b add 2; b expire 9; b pulls a; b add 4; b expire 9; sync; "
+        "all get 6");
 }
 
 /* Drains */
@@ -170,51 +171,51 @@ static void test_a_ttl_set_while_catching_up_revives_nothing(void **state)
 static void test_a_drain_spares_parts_that_only_seem_to_have_ended(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER,
-                "c add 1; c expire 9; sync; wait 8; a expire 9; wait 2; c add 2; c drain 2; sync; all get 1; "
-                "c drain 1; sync; all get -");
+    script_check(KEY_COUNTER,
+                 "c add 1; c expire 9; sync; wait 8; a expire 9; wait 2; c add 2; c drain 2; sync; all get 1; "
+                 "c drain 1; sync; all get -");
 }
 
 static void test_a_drain_takes_all_live_parts(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER,
-                "c add 1; c expire 9; sync; wait 8; a expire 9; wait 2; c add 2; a add 4; sync; c drain 3; "
-                "c drain 0; sync; all get 4; all ttl 7");
+    script_check(KEY_COUNTER,
+                 "c add 1; c expire 9; sync; wait 8; a expire 9; wait 2; c add 2; a add 4; sync; c drain 3; "
+                 "c drain 0; sync; all get 4; all ttl 7");
 }
 
 static void test_a_drain_leaves_other_nodes_their_ttl(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER,
-                "a add 1; a expire 9; sync; b add 2; a drain 1; a add 4; a ttl -; sync; all get 6; wait 9; "
-                "all get 4");
+    script_check(KEY_COUNTER,
+                 "a add 1; a expire 9; sync; b add 2; a drain 1; a add 4; a ttl -; sync; all get 6; wait 9; "
+                 "all get 4");
 }
 
-/* Splits */
+/* Reassignment */
 
-static void test_a_split_keeps_ended_parts_apart(void **state)
+static void test_a_reassignment_keeps_ended_parts_apart(void **state)
 {
     (void)state;
-    play("c backup; c add 1; c expire 9; wait 20; c add 2; c expire 9; c split; all get 2; all ttl 9; "
-         "wait 9; all get -");
-    play("c add 1; c expire 9; c backup; c add 2; wait 10; c add 4; c expire 9; wait 10; c add 8; "
-         "c expire 9; c split; all get 8");
-    play("c add 1; c expire 9; wait 10; c add 2; c backup; c add 4; c expire 9; c split; all get 6; "
-         "wait 9; all get -");
+    run("c backup; c add 1; c expire 9; wait 20; c add 2; c expire 9; c reassign; all get 2; all ttl 9; "
+        "wait 9; all get -");
+    run("c add 1; c expire 9; c backup; c add 2; wait 10; c add 4; c expire 9; wait 10; c add 8; "
+        "c expire 9; c reassign; all get 8");
+    run("c add 1; c expire 9; wait 10; c add 2; c backup; c add 4; c expire 9; c reassign; all get 6; "
+        "wait 9; all get -");
 }
 
-static void test_a_split_keeps_closed_parts_that_count(void **state)
+static void test_a_reassignment_keeps_closed_parts_that_count(void **state)
 {
     (void)state;
-    play("c add 1; c expire 9; sync; c backup; c add 2; wait 8; a expire 30; wait 2; c add 4; "
-         "c expire 5; c split; all get 7; wait 5; all get 3");
+    run("c add 1; c expire 9; sync; c backup; c add 2; wait 8; a expire 30; wait 2; c add 4; "
+        "c expire 5; c reassign; all get 7; wait 5; all get 3");
 }
 
-static void test_a_split_keeps_an_extension(void **state)
+static void test_a_reassignment_keeps_an_extension(void **state)
 {
     (void)state;
-    play("c add 1; c expire 9; c backup; c expire 90; wait 10; c split; all get 1; all ttl 80");
+    run("c add 1; c expire 9; c backup; c expire 90; wait 10; c reassign; all get 1; all ttl 80");
 }
 
 /* Duplicates */
@@ -222,24 +223,25 @@ static void test_a_split_keeps_an_extension(void **state)
 static void test_a_duplicate_that_only_seems_to_have_ended_is_corrected(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER,
-                "a once 1; a expire 9; sync; wait 1; c once 1; wait 7; a expire 9; wait 2; c correct 0; c get -; "
-                "sync; c correct 1; sync; all get 1");
+    script_check(KEY_COUNTER,
+                 "a once 1; a expire 9; sync; wait 1; c once 1; wait 7; a expire 9; wait 2; c correct 0; c get -; "
+                 "sync; c correct 1; sync; all get 1");
 }
 
 /* Node b may have collected the duplicate and the TTL, which would leave a correction without an expiry. */
 static void test_an_expired_duplicate_is_not_corrected(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER,
-                "a once 1; wait 1; b once 1; sync; b expire 9; sync; wait 10; a correct 0; sync; all get -");
+    script_check(KEY_COUNTER,
+                 "a once 1; wait 1; b once 1; sync; b expire 9; sync; wait 10; a correct 0; sync; all get -");
 }
 
 static void test_a_correction_ends_with_its_duplicate(void **state)
 {
     (void)state;
-    script_play(KEY_COUNTER, "a add 2; wait 1; b once 1; wait 1; a once 1; b expire 9; sync b c; sync a b; b expire 9; "
-                             "b correct 1; b get 3; wait 1; c expire 90; wait 20; sync; all get 1");
+    script_check(KEY_COUNTER,
+                 "a add 2; wait 1; b once 1; wait 1; a once 1; b expire 9; sync b c; sync a b; b expire 9; "
+                 "b correct 1; b get 3; wait 1; c expire 90; wait 20; sync; all get 1");
 }
 
 /* The accepted anomalies */
@@ -247,45 +249,45 @@ static void test_a_correction_ends_with_its_duplicate(void **state)
 static void test_increments_on_top_of_a_missed_ttl_vanish(void **state)
 {
     (void)state;
-    play("a add 1; sync; a expire 9; wait 20; b add 2; b get 3; sync; all get -");
+    run("a add 1; sync; a expire 9; wait 20; b add 2; b get 3; sync; all get -");
 }
 
 static void test_extending_a_missed_ttl_revives_its_generation(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; wait 20; b hears a; b add 2; b expire 9; sync; all get 3");
+    run("a add 1; a expire 9; wait 20; b pulls a; b add 2; b expire 9; sync; all get 3");
 }
 
 static void test_a_late_ttl_ends_a_concurrently_created_key(void **state)
 {
     (void)state;
-    play("b add 1; a add 2; a expire 9; wait 20; b add 4; b get 5; sync; all get -");
+    run("b add 1; a add 2; a expire 9; wait 20; b add 4; b get 5; sync; all get -");
 }
 
 static void test_concurrent_generations_end_separately(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; wait 3; b add -1; b expire 9; sync; all get 0; wait 7; all get -1");
+    run("a add 1; a expire 9; wait 3; b add -1; b expire 9; sync; all get 0; wait 7; all get -1");
 }
 
 static void test_a_partitioned_node_sees_a_key_expire_and_return(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; sync; wait 8; a expire 9; wait 2; c get -; sync; c get 1");
+    run("a add 1; a expire 9; sync; wait 8; a expire 9; wait 2; c get -; sync; c get 1");
 }
 
 static void test_del_clears_parts_that_only_seemed_expired(void **state)
 {
     (void)state;
-    play("a add 1; a expire 9; sync; wait 8; a expire 9; wait 2; c add 2; c del; sync; all get -");
+    run("a add 1; a expire 9; sync; wait 8; a expire 9; wait 2; c add 2; c del; sync; all get -");
 }
 
 static void test_a_clock_that_is_wrong_by_over_a_ttl_ends_a_key_early(void **state)
 {
     (void)state;
-    play("c skew -15; a add 1; a expire 9; wait 8; a expire 9; sync; c expire 6; c skew 0; sync; "
-         "all get -");
-    play("c skew 30; a add 1; a expire 9; sync; c add 2; c expire 9; sync; all get 2");
+    run("c skew -15; a add 1; a expire 9; wait 8; a expire 9; sync; c expire 6; c skew 0; sync; "
+        "all get -");
+    run("c skew 30; a add 1; a expire 9; sync; c add 2; c expire 9; sync; all get 2");
 }
 
 int main(void)
@@ -297,7 +299,7 @@ int main(void)
         cmocka_unit_test(test_a_shortened_ttl_holds),
         cmocka_unit_test(test_an_absent_node_can_extend_one_of_many_windows),
         cmocka_unit_test(test_a_concurrent_increment_follows_the_ttl),
-        cmocka_unit_test(test_a_write_joins_the_generation_that_lasts_longest),
+        cmocka_unit_test(test_a_write_uses_the_generation_that_lasts_longest),
         cmocka_unit_test(test_a_write_lasts_until_the_reported_expiry_of_a_deleted_generation),
         cmocka_unit_test(test_a_key_created_after_an_expiry_or_a_del_is_persistent),
         cmocka_unit_test(test_a_del_leaves_concurrent_increments_their_ttl),
@@ -305,15 +307,15 @@ int main(void)
         cmocka_unit_test(test_deleted_and_overwritten_values_never_return),
         cmocka_unit_test(test_an_expired_set_hides_an_older_persistent_value),
         cmocka_unit_test(test_set_nx_overrides_no_value_that_it_did_not_see),
-        cmocka_unit_test(test_a_birth_ends_what_its_creator_saw_end),
+        cmocka_unit_test(test_a_birth_ends_the_generations_that_its_creator_saw_expire),
         cmocka_unit_test(test_a_birth_far_in_the_future_ends_nothing),
         cmocka_unit_test(test_a_ttl_set_while_catching_up_revives_nothing),
         cmocka_unit_test(test_a_drain_spares_parts_that_only_seem_to_have_ended),
         cmocka_unit_test(test_a_drain_takes_all_live_parts),
         cmocka_unit_test(test_a_drain_leaves_other_nodes_their_ttl),
-        cmocka_unit_test(test_a_split_keeps_ended_parts_apart),
-        cmocka_unit_test(test_a_split_keeps_closed_parts_that_count),
-        cmocka_unit_test(test_a_split_keeps_an_extension),
+        cmocka_unit_test(test_a_reassignment_keeps_ended_parts_apart),
+        cmocka_unit_test(test_a_reassignment_keeps_closed_parts_that_count),
+        cmocka_unit_test(test_a_reassignment_keeps_an_extension),
         cmocka_unit_test(test_a_duplicate_that_only_seems_to_have_ended_is_corrected),
         cmocka_unit_test(test_an_expired_duplicate_is_not_corrected),
         cmocka_unit_test(test_a_correction_ends_with_its_duplicate),

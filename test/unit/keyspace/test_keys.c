@@ -29,17 +29,17 @@ static void set_time(struct fixture *f, uint64_t ms)
 static struct read_result hincrby(struct fixture *f, const char *name, uint32_t field, int64_t delta)
 {
     const struct key_ref key = key_of(f, name);
-    struct read_result seen;
-    assert_ok(keyspace_field_add(f->keyspace, &key, bytes_of(&field, sizeof field), delta, &seen));
-    return seen;
+    struct read_result reading;
+    assert_ok(keyspace_field_add(f->keyspace, &key, bytes_of(&field, sizeof field), delta, &reading));
+    return reading;
 }
 
 static int64_t hget(struct fixture *f, const char *name, uint32_t field)
 {
     const struct key_ref key = key_of(f, name);
     struct member_value member = { .name = bytes_of(&field, sizeof field) };
-    struct read_result seen;
-    assert_ok(keyspace_fields_get(f->keyspace, &key, &member, 1, &seen));
+    struct read_result reading;
+    assert_ok(keyspace_fields_get(f->keyspace, &key, &member, 1, &reading));
     return member.value;
 }
 
@@ -47,8 +47,8 @@ static enum err write_field(struct fixture *f, const char *name, uint32_t field,
 {
     const struct key_ref key = key_of(f, name);
     struct member_value member = { bytes_of(&field, sizeof field), .value = 1 };
-    struct read_result seen;
-    return keyspace_fields_write(f->keyspace, &key, &write, &member, 1, &seen);
+    struct read_result reading;
+    return keyspace_fields_write(f->keyspace, &key, &write, &member, 1, &reading);
 }
 
 static enum err try_change(struct fixture *f, const char *name, struct change what, struct changed *ret_changed)
@@ -133,42 +133,42 @@ static void test_a_cell_set_matches_a_bitmap(void **state)
 static void test_length_and_database_size_follow_expiry_and_return(void **state)
 {
     (void)state;
-    script_play(KEY_HASH,
-                "a add 1 f; a add 2 g; a expire 9; sync; all len 2; wait 8; a expire 9; wait 2; c len -;"
-                "c add 4 h; c expire 9; c len 1; sync; all len 3; all get 2 g; wait 7; all len 1; all get - g");
+    script_check(KEY_HASH,
+                 "a add 1 f; a add 2 g; a expire 9; sync; all len 2; wait 8; a expire 9; wait 2; c len -;"
+                 "c add 4 h; c expire 9; c len 1; sync; all len 3; all get 2 g; wait 7; all len 1; all get - g");
 }
 
 static void test_fields_of_concurrent_generations_end_separately(void **state)
 {
     (void)state;
-    script_play(KEY_HASH, "a add 1 f; a add 1 g; a expire 9; wait 1; b add 2 g; b add 2 h; b expire 20; sync;"
-                          "all len 3; all get 3 g; c add 4 f; sync; all get 5 f; wait 8; all len 3; all get 4 f;"
-                          "all get 2 g; a hdel f; sync; all len 2; wait 12; all len -");
+    script_check(KEY_HASH, "a add 1 f; a add 1 g; a expire 9; wait 1; b add 2 g; b add 2 h; b expire 20; sync;"
+                           "all len 3; all get 3 g; c add 4 f; sync; all get 5 f; wait 8; all len 3; all get 4 f;"
+                           "all get 2 g; a hdel f; sync; all len 2; wait 12; all len -");
 }
 
 /* Only one of the windows of the field returns, and it is neither among the oldest nor among the youngest. */
 static void test_any_of_many_generations_can_return(void **state)
 {
     (void)state;
-    script_play(KEY_HASH, "a add 1; a expire 1; wait 2; a add 2; a expire 1; wait 2; a add 4; a expire 1; wait 2;"
-                          "a add 8; a expire 1; wait 2; a add 16; a expire 1; sync a c; c expire 90; wait 2;"
-                          "a add 32; a expire 1; wait 2; b add 64; b expire 1; wait 2; b add 128; b expire 1; wait 2;"
-                          "b add 256; b expire 1; wait 2; b add 512; b expire 1; wait 2; sync a b; a len -;"
-                          "sync; all len 1; all get 16");
+    script_check(KEY_HASH, "a add 1; a expire 1; wait 2; a add 2; a expire 1; wait 2; a add 4; a expire 1; wait 2;"
+                           "a add 8; a expire 1; wait 2; a add 16; a expire 1; sync a c; c expire 90; wait 2;"
+                           "a add 32; a expire 1; wait 2; b add 64; b expire 1; wait 2; b add 128; b expire 1; wait 2;"
+                           "b add 256; b expire 1; wait 2; b add 512; b expire 1; wait 2; sync a b; a len -;"
+                           "sync; all len 1; all get 16");
 }
 
 static void test_deleting_the_last_field_removes_the_ttl(void **state)
 {
     (void)state;
-    script_play(KEY_HASH,
-                "a add 1; a expire 9; sync; b hdel f; b len -; b add 2 g; sync; all ttl -; wait 10; all len 1");
+    script_check(KEY_HASH,
+                 "a add 1; a expire 9; sync; b hdel f; b len -; b add 2 g; sync; all ttl -; wait 10; all len 1");
 }
 
 static void test_a_counter_hides_a_concurrent_hash_while_it_lives(void **state)
 {
     (void)state;
-    script_play(KEY_HASH,
-                "a add 1 f; a add 1 g; b setex 7 9; sync; all len 7; all ttl 9; wait 9; all len 2; all ttl -");
+    script_check(KEY_HASH,
+                 "a add 1 f; a add 1 g; b setex 7 9; sync; all len 7; all ttl 9; wait 9; all len 2; all ttl -");
 }
 
 /* Costs */
@@ -251,18 +251,18 @@ static void test_field_names_of_any_length_replicate(void **state)
     static uint8_t text[NAME_BYTES_MAX];
     struct cluster c;
     struct member_page page = { 0 };
-    struct read_result seen;
+    struct read_result reading;
     uint32_t found = 0;
     cluster_start_all(&c, 2);
     const struct bytes name = bytes_of(memset(text, NAME_SUFFIX, sizeof text), sizeof text);
     const struct key_ref key = key_in_db(name, keyspace_hash_key(c.nodes[0].keyspace, name), DATABASES - 1);
     for (uint32_t i = 0; i < 2 * (sizeof lengths / sizeof *lengths); i++) {
         const size_t len = lengths[i / 2];
-        assert_ok(keyspace_field_add(c.nodes[i % 2].keyspace, &key, bytes_of(text, len), (int64_t)len, &seen));
+        assert_ok(keyspace_field_add(c.nodes[i % 2].keyspace, &key, bytes_of(text, len), (int64_t)len, &reading));
     }
     cluster_sync(&c);
     do {
-        assert_ok(keyspace_scan_members(c.nodes[1].keyspace, &key, KEY_HASH, 2, &page, &seen));
+        assert_ok(keyspace_scan_members(c.nodes[1].keyspace, &key, KEY_HASH, 2, &page, &reading));
         for (struct member_value field; member_page_next(&page, &field); found++)
             assert_true(bytes_equal(field.name, bytes_of(text, (size_t)field.value / 2)));
     } while (page.cursor > 0);
@@ -346,26 +346,27 @@ static void test_a_hash_that_returns_is_reported_as_new(void **state)
     assert_ok(feed_start(keyspace_feed(c.nodes[1].keyspace)));
     (void)change(&f, "h", expiry(9000));
     c.now_us += 2000000;
-    (void)cluster_wake(&c, &c.nodes[1]);
+    (void)cluster_advance_clock(&c, &c.nodes[1]);
     assert_int_equal(events_of(c.nodes[1].keyspace, &position, "h"), FEED_EXPIRED);
     cluster_sync(&c);
     assert_int_equal(events_of(c.nodes[1].keyspace, &position, "h"), FEED_NEW | FEED_EXPIRE);
     cluster_release(&c);
 }
 
-static void test_replies_wait_for_the_commit_of_what_they_show(void **state)
+static void test_replies_wait_for_the_commit_of_the_data_they_return(void **state)
 {
     (void)state;
     struct fixture f = with_hash("h", 1, 1000);
     const struct key_ref key = key_of(&f, "h");
     struct member_page page = { 0 };
-    struct read_result seen;
+    struct read_result reading;
     assert_int_equal(hincrby(&f, "h", 0, 1).commit, f.commit + 1);
-    assert_ok(keyspace_scan_members(f.keyspace, &key, KEY_HASH, 1, &page, &seen));
-    assert_int_equal(seen.commit, f.commit + 1);
+    assert_ok(keyspace_scan_members(f.keyspace, &key, KEY_HASH, 1, &page, &reading));
+    assert_int_equal(reading.commit, f.commit + 1);
     commit_all(&f);
-    assert_ok(keyspace_copy(f.keyspace, &(struct key_copy){ key, key_of(&f, "g"), .moves = true }, &seen.commit, NULL));
-    assert_int_equal(seen.commit, f.commit + 1);
+    assert_ok(
+        keyspace_copy(f.keyspace, &(struct key_copy){ key, key_of(&f, "g"), .moves = true }, &reading.commit, NULL));
+    assert_int_equal(reading.commit, f.commit + 1);
     assert_int_equal(get(&f, "h").commit, f.commit + 1);
     assert_int_equal(get(&f, "g").commit, f.commit + 1);
     buffer_release(&page.bytes);
@@ -471,7 +472,7 @@ static void test_a_large_rename_inherits_no_ttl_from_a_target_that_is_written(vo
     check_and_release(&f);
 }
 
-/* EXPIRE finds what is left of the source, and so takes effect after the rename. */
+/* EXPIRE finds the rest of the source, and so takes effect after the rename. */
 static void test_a_target_that_expires_during_a_rename_stays_expired(void **state)
 {
     (void)state;
@@ -512,9 +513,9 @@ static void *add_to_every_field(void *context)
     const struct key_ref key = key_of(w->f, "h");
     for (uint32_t i = 0; i < 4 * LARGE; i++) {
         const uint32_t field = i * 997 % LARGE;
-        struct read_result seen;
-        REQUIRE(keyspace_field_add(w->f->keyspace, &key, bytes_of(&field, sizeof field), 1, &seen) == ERR_OK);
-        if (i % 5000 == 0) keyspace_fingerprint(w->f->keyspace, &key, &seen);
+        struct read_result reading;
+        REQUIRE(keyspace_field_add(w->f->keyspace, &key, bytes_of(&field, sizeof field), 1, &reading) == ERR_OK);
+        if (i % 5000 == 0) keyspace_fingerprint(w->f->keyspace, &key, &reading);
     }
     atomic_store(&w->is_done, true);
     return NULL;
@@ -537,9 +538,9 @@ static void test_a_large_rename_loses_no_increment_of_another_thread(void **stat
     check_and_release(&f);
 }
 
-/* Failing allocations. Each story starts with five fields that expire at 1000 ms. */
+/* Failing allocations. Each scenario starts with five fields that expire at 1000 ms. */
 
-static enum err story_rename(struct fixture *f)
+static enum err scenario_rename(struct fixture *f)
 {
     static const char *const to = "a name that does not fit in a cell";
     uint64_t commit;
@@ -550,14 +551,14 @@ static enum err story_rename(struct fixture *f)
     return err;
 }
 
-static enum err story_set_with_ttl(struct fixture *f)
+static enum err scenario_set_with_ttl(struct fixture *f)
 {
     const enum err err = write_field(f, "g", 0, (struct field_write){ .kind = CHANGE_SET, .ttl_ms = 500 });
     if (err == ERR_OK) assert_int_equal(get(f, "g").expires_ms, START_MS + 500);
     return err;
 }
 
-static enum err story_add_after_expiry(struct fixture *f)
+static enum err scenario_add_after_expiry(struct fixture *f)
 {
     set_time(f, 1000);
     const enum err err = write_field(f, "h", 0, (struct field_write){ .kind = CHANGE_ADD, .ttl_ms = 500 });
@@ -568,7 +569,7 @@ static enum err story_add_after_expiry(struct fixture *f)
     return ERR_OK;
 }
 
-static enum err story_expire(struct fixture *f)
+static enum err scenario_expire(struct fixture *f)
 {
     struct changed changed;
     const enum err err = try_change(f, "h", expiry(5000), &changed);
@@ -576,7 +577,7 @@ static enum err story_expire(struct fixture *f)
     return err;
 }
 
-static enum err story_delete(struct fixture *f)
+static enum err scenario_delete(struct fixture *f)
 {
     struct changed changed;
     const enum err err = try_change(f, "h", (struct change){ .kind = CHANGE_DELETE }, &changed);
@@ -587,13 +588,14 @@ static enum err story_delete(struct fixture *f)
 static void test_every_allocation_may_fail(void **state)
 {
     (void)state;
-    static enum err (*const stories[])(struct fixture *) = { story_rename, story_set_with_ttl, story_add_after_expiry,
-                                                             story_expire, story_delete };
-    for (size_t i = 0; i < sizeof stories / sizeof *stories; i++) {
+    static enum err (*const scenarios[])(struct fixture *) = { scenario_rename, scenario_set_with_ttl,
+                                                               scenario_add_after_expiry, scenario_expire,
+                                                               scenario_delete };
+    for (size_t i = 0; i < sizeof scenarios / sizeof *scenarios; i++) {
         for (uint64_t nth = 1, requests = 1; requests >= nth - 1; nth++) {
             struct fixture f = with_hash("h", 5, 1000);
             mem_fail_at(nth);
-            const enum err err = stories[i](&f);
+            const enum err err = scenarios[i](&f);
             requests = mem_requests();
             mem_fail_at(0);
             assert_err(err, requests >= nth && !mem_failure_was_tolerated() ? ERR_NOMEM : ERR_OK);
@@ -618,7 +620,7 @@ int main(void)
         cmocka_unit_test(test_field_names_of_any_length_replicate),
         cmocka_unit_test(test_the_writer_and_its_peer_report_events_of_the_key),
         cmocka_unit_test(test_a_hash_that_returns_is_reported_as_new),
-        cmocka_unit_test(test_replies_wait_for_the_commit_of_what_they_show),
+        cmocka_unit_test(test_replies_wait_for_the_commit_of_the_data_they_return),
         cmocka_unit_test(test_a_job_waits_until_a_commit_has_reached_its_shard),
         cmocka_unit_test(test_a_large_hash_is_deleted_in_slices_with_bounded_memory),
         cmocka_unit_test(test_set_hides_a_large_hash_at_once),

@@ -20,8 +20,8 @@ static int fixture_teardown(void **state)
     return 0;
 }
 
-/* A macro, so that a failure names the line of the story. */
-#define assert_seen(actual, value_, exists_, commit_)                                                                  \
+/* A macro, so that a failure reports the caller's line. */
+#define assert_reading(actual, value_, exists_, commit_)                                                               \
     do {                                                                                                               \
         const struct read_result got = (actual);                                                                       \
         assert_int_equal(got.value, value_);                                                                           \
@@ -29,7 +29,7 @@ static int fixture_teardown(void **state)
         assert_int_equal(got.commit, commit_);                                                                         \
     } while (0)
 
-/* The next entry of a commit's block. */
+/* Checks the next entry of a commit's block. */
 static void assert_entry(struct block_reader *r, const char *name, uint64_t seq, int64_t net)
 {
     struct bytes got;
@@ -41,16 +41,16 @@ static void assert_entry(struct block_reader *r, const char *name, uint64_t seq,
     assert_null(entry.extras);
 }
 
-static void test_increment_is_seen_at_once_and_waits_for_its_commit(void **state)
+static void test_increment_is_visible_at_once_and_waits_for_its_commit(void **state)
 {
     struct fixture *f = *state;
-    assert_seen(get(f, "a"), 0, false, 0);
-    assert_seen(add(f, "a", 5), 5, true, 1);
-    assert_seen(add(f, "a", -7), -2, true, 1);
-    assert_seen(get(f, "a"), -2, true, 1);
+    assert_reading(get(f, "a"), 0, false, 0);
+    assert_reading(add(f, "a", 5), 5, true, 1);
+    assert_reading(add(f, "a", -7), -2, true, 1);
+    assert_reading(get(f, "a"), -2, true, 1);
     commit_all(f);
-    assert_seen(get(f, "a"), -2, true, 0);
-    assert_seen(add(f, "a", 1), -1, true, 2);
+    assert_reading(get(f, "a"), -2, true, 0);
+    assert_reading(add(f, "a", 1), -1, true, 2);
 }
 
 static void test_a_thousand_changes_are_one_entry_of_the_block(void **state)
@@ -68,40 +68,40 @@ static void test_a_thousand_changes_are_one_entry_of_the_block(void **state)
     commit_publish(f, &c);
 }
 
-static void test_nothing_dirty_leaves_the_commit_empty_but_raises_its_number(void **state)
+static void test_an_empty_commit_still_advances_the_commit_number(void **state)
 {
     struct fixture *f = *state;
     assert_false(keyspace_is_dirty(f->keyspace));
     commit_all(f);
     assert_int_equal(f->seq, 0);
-    assert_seen(add(f, "a", 1), 1, true, 2);
+    assert_reading(add(f, "a", 1), 1, true, 2);
     assert_true(keyspace_is_dirty(f->keyspace));
     commit_all(f);
     assert_false(keyspace_is_dirty(f->keyspace));
 }
 
-static void test_a_read_waits_for_the_last_of_several_commits_under_way(void **state)
+static void test_a_read_waits_for_the_last_commit_in_flight(void **state)
 {
     struct fixture *f = *state;
     struct commit first, second;
     add(f, "a", 1);
     add(f, "b", 1);
     assert_ok(commit_take(f, &first));
-    assert_seen(get(f, "a"), 1, true, 1);
-    assert_seen(add(f, "a", 1), 2, true, 2);
+    assert_reading(get(f, "a"), 1, true, 1);
+    assert_reading(add(f, "a", 1), 2, true, 2);
     assert_ok(commit_take(f, &second));
     assert_int_equal(second.batch.count, 1);
     commit_publish(f, &first);
-    assert_seen(get(f, "b"), 1, true, 0);
-    assert_seen(get(f, "a"), 2, true, 2);
-    assert_seen(add(f, "b", 1), 2, true, 3);
+    assert_reading(get(f, "b"), 1, true, 0);
+    assert_reading(get(f, "a"), 2, true, 2);
+    assert_reading(add(f, "b", 1), 2, true, 3);
     commit_publish(f, &second);
-    assert_seen(get(f, "a"), 2, true, 0);
-    assert_seen(get(f, "b"), 2, true, 3);
+    assert_reading(get(f, "a"), 2, true, 0);
+    assert_reading(get(f, "b"), 2, true, 3);
 }
 
 struct walked {
-    uint32_t visits, shares;
+    uint32_t visits, entries;
     uint64_t seq;
     int128 net;
     int64_t value;
@@ -111,7 +111,7 @@ static void walk_one(void *context, const struct visit *visit)
 {
     struct walked *w = context;
     w->visits++;
-    w->shares += visit->count;
+    w->entries += visit->count;
     w->value = visit->value;
     for (uint32_t i = 0; i < visit->count; i++) {
         w->seq = visit->entries[i].entry.seq;
@@ -134,20 +134,20 @@ static void test_a_walk_shows_the_value_but_only_durable_entries(void **state)
     add(f, "a", 5);
     struct walked w = walk_all(f, 1);
     assert_int_equal(w.visits, 1);
-    assert_int_equal(w.shares, 0);
+    assert_int_equal(w.entries, 0);
     assert_int_equal(w.value, 5);
     assert_ok(commit_take(f, &c));
     add(f, "a", 6);
-    assert_int_equal(walk_all(f, 1).shares, 0);
+    assert_int_equal(walk_all(f, 1).entries, 0);
     commit_publish(f, &c);
     w = walk_all(f, 100);
-    assert_int_equal(w.shares, 1);
+    assert_int_equal(w.entries, 1);
     assert_int_equal(w.seq, 1);
     assert_true(w.net == 5);
     assert_int_equal(w.value, 11);
-    join(f, 2, "a", 9, 100);
+    merge(f, 2, "a", 9, 100);
     w = walk_all(f, 1);
-    assert_int_equal(w.shares, 2);
+    assert_int_equal(w.entries, 2);
     assert_true(w.net == 105);
     assert_int_equal(w.value, 111);
 }
@@ -155,55 +155,55 @@ static void test_a_walk_shows_the_value_but_only_durable_entries(void **state)
 static void test_foreign_entries_add_up_and_old_ones_change_nothing(void **state)
 {
     struct fixture *f = *state;
-    join(f, 2, "a", 10, 7);
-    assert_seen(get(f, "a"), 7, true, 0);
-    join(f, 2, "a", 10, 8);
-    join(f, 2, "a", 9, 8);
-    assert_seen(get(f, "a"), 7, true, 0);
-    join(f, 2, "a", 11, 8);
-    join(f, 3, "a", 1, 100);
-    assert_seen(add(f, "a", 1000), 1108, true, 1);
-    join(f, 3, "a", 2, 200);
-    join(f, 4, "a", 5, 50000);
-    assert_seen(get(f, "a"), 51208, true, 1);
+    merge(f, 2, "a", 10, 7);
+    assert_reading(get(f, "a"), 7, true, 0);
+    merge(f, 2, "a", 10, 8);
+    merge(f, 2, "a", 9, 8);
+    assert_reading(get(f, "a"), 7, true, 0);
+    merge(f, 2, "a", 11, 8);
+    merge(f, 3, "a", 1, 100);
+    assert_reading(add(f, "a", 1000), 1108, true, 1);
+    merge(f, 3, "a", 2, 200);
+    merge(f, 4, "a", 5, 50000);
+    assert_reading(get(f, "a"), 51208, true, 1);
     commit_all(f);
-    assert_seen(get(f, "a"), 51208, true, 0);
+    assert_reading(get(f, "a"), 51208, true, 0);
     assert_int_equal(keyspace_count(f->keyspace), 1);
 }
 
-static void test_a_foreign_entry_joins_while_own_commits_are_under_way(void **state)
+static void test_a_foreign_entry_merges_while_own_commits_are_in_flight(void **state)
 {
     struct fixture *f = *state;
     struct commit first, second;
     add(f, "a", 1);
     assert_ok(commit_take(f, &first));
     add(f, "a", 2);
-    join(f, 2, "a", 3, 40);
-    assert_seen(get(f, "a"), 43, true, 2);
-    assert_int_equal(walk_all(f, 1).shares, 1);
+    merge(f, 2, "a", 3, 40);
+    assert_reading(get(f, "a"), 43, true, 2);
+    assert_int_equal(walk_all(f, 1).entries, 1);
     assert_ok(commit_take(f, &second));
     commit_publish(f, &first);
     struct walked w = walk_all(f, 1);
-    assert_int_equal(w.shares, 2);
+    assert_int_equal(w.entries, 2);
     assert_true(w.net == 41);
     commit_publish(f, &second);
     assert_true(walk_all(f, 1).net == 43);
-    assert_seen(get(f, "a"), 43, true, 0);
+    assert_reading(get(f, "a"), 43, true, 0);
 }
 
-/* While peers bring the value back into the range. */
-static void test_what_is_pending_may_be_more_than_64_bits_hold(void **state)
+/* This happens when peers' increments keep the total within range. */
+static void test_pending_increments_may_exceed_64_bits(void **state)
 {
     struct fixture *f = *state;
     struct commit c;
-    join(f, 2, "a", 1, INT64_MAX);
+    merge(f, 2, "a", 1, INT64_MAX);
     add(f, "a", -INT64_MAX);
-    join(f, 3, "a", 1, INT64_MAX);
+    merge(f, 3, "a", 1, INT64_MAX);
     add(f, "a", -INT64_MAX);
-    join(f, 4, "a", 1, 5);
-    assert_seen(get(f, "a"), 5, true, 1);
+    merge(f, 4, "a", 1, 5);
+    assert_reading(get(f, "a"), 5, true, 1);
     assert_ok(commit_take(f, &c));
-    assert_seen(get(f, "a"), 5, true, 1);
+    assert_reading(get(f, "a"), 5, true, 1);
     struct block_reader r;
     struct bytes name;
     struct entry entry;
@@ -211,11 +211,11 @@ static void test_what_is_pending_may_be_more_than_64_bits_hold(void **state)
     assert_ok(block_next(&r, NULL, &name, &entry));
     assert_true(entry.net == -2 * (int128)INT64_MAX);
     commit_publish(f, &c);
-    assert_seen(add(f, "a", 1), 6, true, 2);
+    assert_reading(add(f, "a", 1), 6, true, 2);
 }
 
-/* Open records hold the low half of a seq. */
-static void test_a_counter_changes_its_form_far_beyond_the_seq_that_it_was_written_at(void **state)
+/* A pending-write record stores only the low 32 bits of a seq. */
+static void test_encoding_changes_long_after_the_last_write(void **state)
 {
     struct fixture *f = *state;
     struct commit c;
@@ -227,45 +227,45 @@ static void test_a_counter_changes_its_form_far_beyond_the_seq_that_it_was_writt
     add(f, "old", 1);
     add(f, "new", 1);
     assert_ok(commit_take(f, &c));
-    join(f, 2, "old", 1, 5); /* what is under way has no place in a packed cell: they are full from now on */
-    join(f, 2, "new", 2, 5);
+    merge(f, 2, "old", 1, 5); /* a second entry moves both out of the inline encoding */
+    merge(f, 2, "new", 2, 5);
     commit_publish(f, &c);
-    assert_seen(get(f, "old"), 7, true, 0);
-    assert_seen(get(f, "new"), 6, true, 0);
+    assert_reading(get(f, "old"), 7, true, 0);
+    assert_reading(get(f, "new"), 6, true, 0);
 }
 
-static void test_the_range_ends_where_64_bits_end(void **state)
+static void test_increments_beyond_64_bits_are_refused(void **state)
 {
     struct fixture *f = *state;
-    struct read_result seen;
+    struct read_result reading;
     add(f, "a", INT64_MAX - 1);
-    assert_seen(add(f, "a", 1), INT64_MAX, true, 1);
-    assert_err(try_add(f, "a", 1, &seen), ERR_RANGE);
-    assert_seen(seen, INT64_MAX, true, 1);
-    join(f, 2, "a", 1, 10);
-    assert_seen(get(f, "a"), INT64_MAX, true, 1); /* exactly kept, shown as the nearest bound */
-    assert_err(try_add(f, "a", 1, &seen), ERR_RANGE);
-    assert_seen(add(f, "a", -11), INT64_MAX - 1, true, 1);
-    assert_seen(add(f, "b", INT64_MIN), INT64_MIN, true, 1);
-    assert_err(try_add(f, "b", -1, &seen), ERR_RANGE);
+    assert_reading(add(f, "a", 1), INT64_MAX, true, 1);
+    assert_err(try_add(f, "a", 1, &reading), ERR_RANGE);
+    assert_reading(reading, INT64_MAX, true, 1);
+    merge(f, 2, "a", 1, 10);
+    assert_reading(get(f, "a"), INT64_MAX, true, 1); /* stored exactly, but clamped for reading */
+    assert_err(try_add(f, "a", 1, &reading), ERR_RANGE);
+    assert_reading(add(f, "a", -11), INT64_MAX - 1, true, 1);
+    assert_reading(add(f, "b", INT64_MIN), INT64_MIN, true, 1);
+    assert_err(try_add(f, "b", -1, &reading), ERR_RANGE);
 }
 
 static void test_a_net_beyond_64_bits_is_kept_exactly(void **state)
 {
     struct fixture *f = *state;
     const int128 wide = (int128)1 << 80;
-    join(f, 2, "a", 1, wide);
-    join(f, 3, "a", 1, 5 - wide);
-    assert_seen(get(f, "a"), 5, true, 0);
-    join(f, OWN, "b", 7, wide); /* recovery */
-    join(f, 2, "b", 1, -wide);
-    assert_seen(add(f, "b", 3), 3, true, 1);
+    merge(f, 2, "a", 1, wide);
+    merge(f, 3, "a", 1, 5 - wide);
+    assert_reading(get(f, "a"), 5, true, 0);
+    merge(f, OWN, "b", 7, wide); /* recovery */
+    merge(f, 2, "b", 1, -wide);
+    assert_reading(add(f, "b", 3), 3, true, 1);
     f->seq = 7;
     struct commit c;
     assert_ok(commit_take(f, &c));
     assert_true(c.batch.items[0].entry.net == wide + 3);
     commit_publish(f, &c);
-    assert_seen(get(f, "b"), 3, true, 0);
+    assert_reading(get(f, "b"), 3, true, 0);
 }
 
 static struct extras *extras_reset(uint64_t add_seq, uint32_t replica, uint64_t seq, int128 net)
@@ -280,7 +280,7 @@ static struct extras *extras_reset(uint64_t add_seq, uint32_t replica, uint64_t 
     return extras;
 }
 
-static void test_a_foreign_reset_clears_what_it_saw_and_the_counter_is_gone_until_the_next_increment(void **state)
+static void test_a_foreign_reset_deletes_the_counter_until_the_next_increment(void **state)
 {
     struct fixture *f = *state;
     add(f, "b", 1);
@@ -289,25 +289,25 @@ static void test_a_foreign_reset_clears_what_it_saw_and_the_counter_is_gone_unti
     commit_all(f);
     assert_int_equal(keyspace_count(f->keyspace), 2);
     struct extras *reset = extras_reset(0, OWN, 2, 5);
-    assert_ok(try_join(f, 2, "a", 1, 0, reset));
-    assert_seen(get(f, "a"), 0, false, 0);
+    assert_ok(try_merge(f, 2, "a", 1, 0, reset));
+    assert_reading(get(f, "a"), 0, false, 0);
     assert_int_equal(keyspace_count(f->keyspace), 1);
-    assert_seen(add(f, "a", 3), 3, true, 3);
+    assert_reading(add(f, "a", 3), 3, true, 3);
     assert_int_equal(keyspace_count(f->keyspace), 2);
     commit_all(f);
-    assert_seen(get(f, "a"), 3, true, 0);
+    assert_reading(get(f, "a"), 3, true, 0);
     assert_int_equal(keyspace_count(f->keyspace), 2);
 }
 
-static void test_an_increment_after_an_own_reset_says_so_in_its_entry(void **state)
+static void test_an_increment_after_an_own_reset_sets_the_after_flag(void **state)
 {
     struct fixture *f = *state;
     struct extras *reset = extras_reset(3, 2, 5, 50);
     reset->self_baseline = (struct baseline){ 4, 10 };
-    assert_ok(try_join(f, OWN, "a", 4, 10, reset)); /* recovery of a DEL */
+    assert_ok(try_merge(f, OWN, "a", 4, 10, reset)); /* recovery of a DEL */
     f->seq = 4;
-    assert_seen(get(f, "a"), 0, false, 0);
-    assert_seen(add(f, "a", 2), 2, true, 1);
+    assert_reading(get(f, "a"), 0, false, 0);
+    assert_reading(add(f, "a", 2), 2, true, 1);
     struct commit c;
     assert_ok(commit_take(f, &c));
     struct block_reader r;
@@ -322,20 +322,21 @@ static void test_an_increment_after_an_own_reset_says_so_in_its_entry(void **sta
     assert_int_equal(entry.extras->baselines.count, 1);
     extras_free(entry.extras);
     commit_publish(f, &c);
-    assert_seen(get(f, "a"), 2, true, 0);
-    join(f, 2, "a", 5, 50); /* what the reset had seen */
-    assert_seen(get(f, "a"), 2, true, 0);
+    assert_reading(get(f, "a"), 2, true, 0);
+    merge(f, 2, "a", 5, 50); /* the version that the reset observed */
+    assert_reading(get(f, "a"), 2, true, 0);
 }
 
-/* The own disk went back in time: somebody has observed more of the own share than there is. Until that is found out
- * and this boot's entries are split off, they count under none of its seqs, committed or not. */
-static void test_what_was_observed_of_a_lost_share_clears_what_comes_under_a_lower_seq(void **state)
+/* The local disk was rolled back, so a peer has observed a higher seq of the own entry than exists. Until the
+ * divergence is detected and this incarnation is reassigned, increments at lower seqs do not count, committed or
+ * not. */
+static void test_a_baseline_ahead_of_the_own_entry_hides_its_increments(void **state)
 {
     struct fixture *f = *state;
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_reset(0, OWN, 1000, 50)));
-    assert_seen(add(f, "a", 3), 0, false, 1);
+    assert_ok(try_merge(f, 2, "a", 1, 0, extras_reset(0, OWN, 1000, 50)));
+    assert_reading(add(f, "a", 3), 0, false, 1);
     commit_all(f);
-    assert_seen(get(f, "a"), 0, false, 0);
+    assert_reading(get(f, "a"), 0, false, 0);
     assert_int_equal(keyspace_count(f->keyspace), 0);
 }
 
@@ -348,8 +349,8 @@ static void test_an_entry_is_put_only_at_the_seq_that_is_durable(void **state)
     assert_ok(keyspace_merge(f->keyspace, 2, hash_of(f, name), name, &entry, &cell));
     struct buffer out = { 0 };
     struct block_writer w;
-    struct block_header head = { .kind = BLOCK_SNAPSHOT, .replica = fixture_id(2) };
-    block_begin(&w, &out, &head);
+    struct block_header header = { .kind = BLOCK_SNAPSHOT, .replica = fixture_id(2) };
+    block_begin(&w, &out, &header);
     assert_false(keyspace_put_entry(f->keyspace, cell, 2, 3, &w));
     assert_false(keyspace_put_entry(f->keyspace, cell, 3, 4, &w));
     assert_true(keyspace_put_entry(f->keyspace, cell, 2, 4, &w));
@@ -365,11 +366,11 @@ static void test_an_entry_is_put_only_at_the_seq_that_is_durable(void **state)
 
     commit_all(f);
     buffer_clear(&out);
-    head.replica = fixture_id(OWN);
-    block_begin(&w, &out, &head);
+    header.replica = fixture_id(OWN);
+    block_begin(&w, &out, &header);
     assert_true(keyspace_put_entry(f->keyspace, cell, OWN, 1, &w));
     add(f, "a counter with a long name", 1);
-    assert_true(keyspace_put_entry(f->keyspace, cell, OWN, 1, &w)); /* without what is pending */
+    assert_true(keyspace_put_entry(f->keyspace, cell, OWN, 1, &w)); /* excludes the pending increment */
     block_end(&w, 1);
     assert_ok(block_open(&r, buffer_view(&out)));
     assert_entry(&r, "a counter with a long name", 1, 1);
@@ -377,44 +378,44 @@ static void test_an_entry_is_put_only_at_the_seq_that_is_durable(void **state)
     buffer_release(&out);
 }
 
-static void test_writes_are_refused_and_taken_again(void **state)
+static void test_writes_can_be_refused_and_accepted_again(void **state)
 {
     struct fixture *f = *state;
-    struct read_result seen;
+    struct read_result reading;
     add(f, "a", 1);
     keyspace_refuse_writes(f->keyspace, ERR_FULL);
-    assert_err(try_add(f, "a", 1, &seen), ERR_FULL);
-    join(f, 2, "a", 1, 1);
+    assert_err(try_add(f, "a", 1, &reading), ERR_FULL);
+    merge(f, 2, "a", 1, 1);
     keyspace_refuse_writes(f->keyspace, ERR_CLOSED);
     assert_err(keyspace_writes_refused(f->keyspace), ERR_CLOSED);
-    assert_err(try_add(f, "new", 1, &seen), ERR_CLOSED);
+    assert_err(try_add(f, "new", 1, &reading), ERR_CLOSED);
     keyspace_refuse_writes(f->keyspace, ERR_OK);
-    assert_seen(add(f, "a", 1), 3, true, 1);
-    assert_seen(get(f, "new"), 0, false, 0);
+    assert_reading(add(f, "a", 1), 3, true, 1);
+    assert_reading(get(f, "new"), 0, false, 0);
 }
 
-static void test_names_of_every_length_are_told_apart(void **state)
+static void test_names_of_every_length_are_distinct(void **state)
 {
     struct fixture *f = *state;
     char name[NAME_BYTES_MAX + 2];
-    struct read_result seen;
+    struct read_result reading;
     memset(name, 'x', sizeof name);
     for (uint32_t len = 1; len <= NAME_BYTES_MAX; len++) {
         struct bytes bytes = bytes_of(name, len);
-        assert_ok(keyspace_add(f->keyspace, hash_of(f, bytes), bytes, len, &seen));
-        assert_int_equal(seen.value, len);
+        assert_ok(keyspace_add(f->keyspace, hash_of(f, bytes), bytes, len, &reading));
+        assert_int_equal(reading.value, len);
     }
     for (uint32_t len = 1; len <= NAME_BYTES_MAX; len++) {
         struct bytes bytes = bytes_of(name, len);
-        keyspace_get(f->keyspace, hash_of(f, bytes), bytes, &seen);
-        assert_int_equal(seen.value, len);
+        keyspace_get(f->keyspace, hash_of(f, bytes), bytes, &reading);
+        assert_int_equal(reading.value, len);
     }
-    assert_err(keyspace_add(f->keyspace, 0, bytes_of(name, 0), 1, &seen), ERR_INVALID);
-    assert_err(keyspace_add(f->keyspace, 0, bytes_of(name, NAME_BYTES_MAX + 1), 1, &seen), ERR_INVALID);
+    assert_err(keyspace_add(f->keyspace, 0, bytes_of(name, 0), 1, &reading), ERR_INVALID);
+    assert_err(keyspace_add(f->keyspace, 0, bytes_of(name, NAME_BYTES_MAX + 1), 1, &reading), ERR_INVALID);
     assert_int_equal(keyspace_count(f->keyspace), NAME_BYTES_MAX);
 }
 
-/* Names that all want the last 64th of the table: one long run that goes over the end, through every growth. */
+/* All names hash to the last 64th of the table, so one long probe run wraps around the end at every table size. */
 static void test_names_that_crowd_the_end_of_the_table_are_all_found(void **state)
 {
     (void)state;
@@ -430,8 +431,8 @@ static void test_names_that_crowd_the_end_of_the_table_are_all_found(void **stat
         added++;
         for (int back = 0; back <= i; back += 1 + i / 40) {
             bytes = bytes_of(name, (size_t)snprintf(name, sizeof name, "%d", back));
-            bool is_there = (uint32_t)hash_of(&f, bytes) >= UINT32_MAX / 64 * 63;
-            assert_int_equal(get(&f, name).value, is_there ? back + 1 : 0);
+            bool was_added = (uint32_t)hash_of(&f, bytes) >= UINT32_MAX / 64 * 63;
+            assert_int_equal(get(&f, name).value, was_added ? back + 1 : 0);
         }
     }
     fixture_release(&f);
@@ -443,8 +444,8 @@ static void count_visit(void *context, const struct visit *visit)
     visits[visit->value % 20000]++;
 }
 
-/* Numbers are their own values, so the visitor knows whom it visits. */
-static void test_a_walk_during_growth_visits_each_counter_that_was_there_once(void **state)
+/* Each counter's value is its number, which lets the visitor identify it. */
+static void test_a_walk_during_growth_visits_each_existing_counter_once(void **state)
 {
     struct fixture *f = *state;
     static uint8_t visits[20000];
@@ -482,10 +483,10 @@ static void test_a_counter_with_a_short_name_costs_at_most_56_bytes(void **state
     assert_in_range(keyspace_bytes(f->keyspace) - empty, 48 * 40000, 56 * 40000);
 }
 
-#define story(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+#define fixture_test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
-/* However small its bound, a commit takes everything; its blocks are sound, follow each other, and are bounded. */
-static void check_commit_is_cut_into_blocks(uint32_t shards)
+/* A commit takes every dirty counter, however small the block limit. Its blocks are valid, contiguous and bounded. */
+static void check_commit_is_split_into_blocks(uint32_t shards)
 {
     struct fixture fixture, *f = &fixture;
     assert_ok(fixture_new(shards, f));
@@ -496,8 +497,8 @@ static void check_commit_is_cut_into_blocks(uint32_t shards)
         assert_int_equal(add(f, name, i).commit, 1);
     }
     struct commit c = { .number = 1, .seq_first = 1, .batch = { .block_bytes_max = 20000 } };
-    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
-    block_begin(&c.block, &c.out, &head);
+    struct block_header header = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
+    block_begin(&c.block, &c.out, &header);
     assert_ok(commit_take_again(f, &c));
     assert_int_equal(c.batch.count, 300);
     assert_in_range(c.batch.blocks_count, 4, 8);
@@ -524,36 +525,36 @@ static void check_commit_is_cut_into_blocks(uint32_t shards)
     fixture_release(f);
 }
 
-static void test_a_commit_is_cut_into_blocks(void **state)
+static void test_a_commit_is_split_into_blocks(void **state)
 {
     (void)state;
-    check_commit_is_cut_into_blocks(16);
-    check_commit_is_cut_into_blocks(1); /* all fields of a hash are in one shard */
+    check_commit_is_split_into_blocks(16);
+    check_commit_is_split_into_blocks(1); /* all fields of a hash are in one shard */
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_commit_is_cut_into_blocks),
-        story(test_increment_is_seen_at_once_and_waits_for_its_commit),
-        story(test_a_thousand_changes_are_one_entry_of_the_block),
-        story(test_nothing_dirty_leaves_the_commit_empty_but_raises_its_number),
-        story(test_a_read_waits_for_the_last_of_several_commits_under_way),
-        story(test_a_walk_shows_the_value_but_only_durable_entries),
-        story(test_foreign_entries_add_up_and_old_ones_change_nothing),
-        story(test_a_foreign_entry_joins_while_own_commits_are_under_way),
-        story(test_what_is_pending_may_be_more_than_64_bits_hold),
-        story(test_a_counter_changes_its_form_far_beyond_the_seq_that_it_was_written_at),
-        story(test_the_range_ends_where_64_bits_end),
-        story(test_a_net_beyond_64_bits_is_kept_exactly),
-        story(test_a_foreign_reset_clears_what_it_saw_and_the_counter_is_gone_until_the_next_increment),
-        story(test_an_increment_after_an_own_reset_says_so_in_its_entry),
-        story(test_what_was_observed_of_a_lost_share_clears_what_comes_under_a_lower_seq),
-        story(test_an_entry_is_put_only_at_the_seq_that_is_durable),
-        story(test_writes_are_refused_and_taken_again),
-        story(test_names_of_every_length_are_told_apart),
-        story(test_a_walk_during_growth_visits_each_counter_that_was_there_once),
-        story(test_a_counter_with_a_short_name_costs_at_most_56_bytes),
+        cmocka_unit_test(test_a_commit_is_split_into_blocks),
+        fixture_test(test_increment_is_visible_at_once_and_waits_for_its_commit),
+        fixture_test(test_a_thousand_changes_are_one_entry_of_the_block),
+        fixture_test(test_an_empty_commit_still_advances_the_commit_number),
+        fixture_test(test_a_read_waits_for_the_last_commit_in_flight),
+        fixture_test(test_a_walk_shows_the_value_but_only_durable_entries),
+        fixture_test(test_foreign_entries_add_up_and_old_ones_change_nothing),
+        fixture_test(test_a_foreign_entry_merges_while_own_commits_are_in_flight),
+        fixture_test(test_pending_increments_may_exceed_64_bits),
+        fixture_test(test_encoding_changes_long_after_the_last_write),
+        fixture_test(test_increments_beyond_64_bits_are_refused),
+        fixture_test(test_a_net_beyond_64_bits_is_kept_exactly),
+        fixture_test(test_a_foreign_reset_deletes_the_counter_until_the_next_increment),
+        fixture_test(test_an_increment_after_an_own_reset_sets_the_after_flag),
+        fixture_test(test_a_baseline_ahead_of_the_own_entry_hides_its_increments),
+        fixture_test(test_an_entry_is_put_only_at_the_seq_that_is_durable),
+        fixture_test(test_writes_can_be_refused_and_accepted_again),
+        fixture_test(test_names_of_every_length_are_distinct),
+        fixture_test(test_a_walk_during_growth_visits_each_existing_counter_once),
+        fixture_test(test_a_counter_with_a_short_name_costs_at_most_56_bytes),
         cmocka_unit_test(test_names_that_crowd_the_end_of_the_table_are_all_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,9 +31,9 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     const struct change set = { .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000 };
     assert_ok(fixture_new(1, &f));
     struct keyspace *k = f.keyspace;
-    join(&f, 2, "shared", 1, 10);
-    join(&f, 3, "shared", 1, 20);
-    join(&f, 2, "expiring", 2, 1);
+    merge(&f, 2, "shared", 1, 10);
+    merge(&f, 3, "shared", 1, 20);
+    merge(&f, 2, "expiring", 2, 1);
     assert_ok(keyspace_change(k, hash_of(&f, name), name, &set, &changed));
     commit_all(&f);
     (void)add(&f, "pending", 1);

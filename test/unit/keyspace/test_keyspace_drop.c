@@ -22,12 +22,12 @@ static void test_entries_that_do_not_stay_are_taken_out(void **state)
     (void)state;
     struct fixture fixture, *f = &fixture;
     assert_ok(fixture_new(2, f));
-    join(f, FORMER, "mine", 9, 50);
-    join(f, FORMER, "both", 8, 7);
-    join(f, OTHER, "claimed", 3, 4);
+    merge(f, FORMER, "mine", 9, 50);
+    merge(f, FORMER, "both", 8, 7);
+    merge(f, OTHER, "claimed", 3, 4);
     const uint64_t print = replicas_version(f->replicas, OTHER)->fingerprint;
-    join(f, OTHER, "theirs", 9, 100);
-    join(f, OTHER, "both", 6, 1);
+    merge(f, OTHER, "theirs", 9, 100);
+    merge(f, OTHER, "both", 6, 1);
     assert_ok(keyspace_drop(f->keyspace, all_but_others_above_5, NULL));
     assert_false(get(f, "theirs").exists);
     assert_int_equal(get(f, "theirs").value, 0);
@@ -37,7 +37,7 @@ static void test_entries_that_do_not_stay_are_taken_out(void **state)
     assert_int_equal(keyspace_count(f->keyspace), 3);
     assert_int_equal(replicas_version(f->replicas, OTHER)->fingerprint, print);
     assert_false(keyspace_is_dirty(f->keyspace));
-    join(f, OTHER, "theirs", 9, 100); /* fetched again, by and by */
+    merge(f, OTHER, "theirs", 9, 100); /* fetched again, by and by */
     assert_int_equal(get(f, "theirs").value, 100);
     assert_int_equal(keyspace_count(f->keyspace), 4);
     fixture_release(f);
@@ -58,8 +58,8 @@ static void test_what_stays_ends_with_its_window(void **state)
     struct fixture f;
     const struct ttl ttl = { GENERATION_FIRST, 1000000, 2000 };
     assert_ok(fixture_new(1, &f));
-    assert_ok(try_join(&f, FORMER, "a", 5, 7, with_ttl(ttl, 5)));
-    assert_ok(try_join(&f, OTHER, "a", 7, 10, with_ttl(ttl, 1)));
+    assert_ok(try_merge(&f, FORMER, "a", 5, 7, with_ttl(ttl, 5)));
+    assert_ok(try_merge(&f, OTHER, "a", 7, 10, with_ttl(ttl, 1)));
     assert_ok(keyspace_drop(f.keyspace, all_but_others_above_5, NULL));
     assert_int_equal(get(&f, "a").value, 7);
     keyspace_set_clock(f.keyspace, 2000000);
@@ -78,7 +78,7 @@ static void test_discarding_the_last_entry_does_not_grow_a_counter(void **state)
     assert_ok(fixture_new(1, &f));
     for (uint32_t i = 1; i <= COUNTERS; i++) {
         snprintf(name, sizeof name, "%u", i);
-        join(&f, OTHER, name, i, 10);
+        merge(&f, OTHER, name, i, 10);
     }
     const uint64_t before = keyspace_bytes(f.keyspace);
     for (uint32_t i = 1; i <= COUNTERS; i++) {
@@ -90,7 +90,7 @@ static void test_discarding_the_last_entry_does_not_grow_a_counter(void **state)
     assert_in_range(keyspace_bytes(f.keyspace), 0, before + before / 2);
     assert_int_equal(keyspace_count(f.keyspace), 0);
     assert_int_equal(add(&f, "1", 3).value, 3);
-    join(&f, OTHER, "2", COUNTERS + 1, 4);
+    merge(&f, OTHER, "2", COUNTERS + 1, 4);
     assert_int_equal(get(&f, "2").value, 4);
     fixture_release(&f);
 }
@@ -105,12 +105,12 @@ static void test_a_discarded_reset_still_clears_the_entry_that_stays(void **stat
                                 &(struct replica_baseline){ .replica = FORMER, .baseline = { 3, 10 } }, 1));
     assert_ok(fixture_new(1, &f));
     keyspace_end_recovery(f.keyspace);
-    join(&f, FORMER, "a", 3, 10);
-    assert_ok(try_join(&f, OTHER, "a", 7, 0, reset));
+    merge(&f, FORMER, "a", 3, 10);
+    assert_ok(try_merge(&f, OTHER, "a", 7, 0, reset));
     assert_ok(keyspace_discard(f.keyspace, &(struct counter_versions){ bytes_of_text("a"), 1, { { OTHER, 7 } } }));
     assert_false(get(&f, "a").exists);
     assert_true(keyspace_is_dirty(f.keyspace));
-    join(&f, FORMER, "a", 4, 12);
+    merge(&f, FORMER, "a", 4, 12);
     assert_int_equal(get(&f, "a").value, 2);
     fixture_release(&f);
 }
@@ -124,8 +124,8 @@ static enum err story_without_memory(void *context)
     char name[32];
     for (uint32_t i = 0; i < 12 && err == ERR_OK; i++) {
         snprintf(name, sizeof name, "%s%u", i % 2 ? "a name too long for a cell " : "", i);
-        err = try_join(f, OTHER, name, 1 + i, 10, NULL);
-        if (err == ERR_OK && i % 3 == 0) err = try_join(f, FORMER, name, 1 + i, 10, NULL);
+        err = try_merge(f, OTHER, name, 1 + i, 10, NULL);
+        if (err == ERR_OK && i % 3 == 0) err = try_merge(f, FORMER, name, 1 + i, 10, NULL);
     }
     if (err == ERR_OK) err = keyspace_drop(f->keyspace, all_but_others_above_5, NULL);
     fixture_release(f);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Random calls on a keyspace and on a slow obvious model of it: plain arrays, and the algebra over all shares worked
- * out anew at every look. They must agree in every answer, every entry of every block, and every walk. */
+/* Random calls on a keyspace and on a slow, simple model: plain arrays, with all entries re-evaluated on every read.
+ * They must agree on every result, every entry of every block, and every walk. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/random.h"
@@ -17,11 +17,11 @@
 struct model_counter {
     char name[48];
     struct entry entries[REPLICAS + 1]; /* durable, by replica; extras are the model's own copies */
-    struct entry own;                   /* with everything pending; like the durable one if nothing is */
+    struct entry own;                   /* with pending writes, if there are any */
     bool dirty;
-    uint64_t commit; /* the last that took it */
+    uint64_t commit; /* the last commit that included it */
     uint32_t in_flight;
-    bool known; /* there is a cell */
+    bool has_cell; /* the keyspace has a cell for it */
 };
 
 struct model {
@@ -32,18 +32,18 @@ struct model {
     uint32_t flights_first, flights_count;
 };
 
-/* What a reader sees with this own entry. */
-static struct read_result model_see(struct model *m, const struct model_counter *c, const struct entry *own,
-                                    int128 *ret_exact)
+/* Evaluates the counter with `own` as the local entry. */
+static struct read_result model_read(struct model *m, const struct model_counter *c, const struct entry *own,
+                                     int128 *ret_exact)
 {
-    struct replica_entry shares[REPLICAS];
+    struct replica_entry entries[REPLICAS];
     uint32_t count = 0;
     for (uint32_t i = 1; i <= REPLICAS; i++) {
         const struct entry *entry = i == OWN ? own : &c->entries[i];
-        if (entry->seq > 0) shares[count++] = (struct replica_entry){ i, *entry };
+        if (entry->seq > 0) entries[count++] = (struct replica_entry){ i, *entry };
     }
     const struct evaluation e =
-        counter_evaluate(m->f.replicas, (struct counter_view){ shares, count }, &(struct lifetime){ 0 });
+        counter_evaluate(m->f.replicas, (struct counter_view){ entries, count }, &(struct lifetime){ 0 });
     *ret_exact = e.value;
     uint64_t commit = c->dirty ? m->f.commit + 1 : c->in_flight > 0 ? c->commit : 0;
     return (struct read_result){ .value = value_clamped(*ret_exact),
@@ -54,7 +54,7 @@ static struct read_result model_see(struct model *m, const struct model_counter 
 static struct read_result model_get(struct model *m, const struct model_counter *c)
 {
     int128 exact;
-    return model_see(m, c, &c->own, &exact);
+    return model_read(m, c, &c->own, &exact);
 }
 
 static struct entry entry_copy(const struct entry *entry)
@@ -64,18 +64,18 @@ static struct entry entry_copy(const struct entry *entry)
     return copy;
 }
 
-/* Takes the new one over. */
+/* Takes ownership of the new entry. */
 static void entry_replace(struct entry *entry, struct entry by)
 {
     extras_free(entry->extras);
     *entry = by;
 }
 
-static void assert_same(struct read_result got, struct read_result want)
+static void assert_same(struct read_result got, struct read_result expected)
 {
-    assert_int_equal(got.value, want.value);
-    assert_int_equal(got.exists, want.exists);
-    assert_int_equal(got.commit, want.commit);
+    assert_int_equal(got.value, expected.value);
+    assert_int_equal(got.exists, expected.exists);
+    assert_int_equal(got.commit, expected.commit);
 }
 
 static void check_counter(struct model *m, const struct model_counter *c)
@@ -108,18 +108,18 @@ static void step_add(struct model *m, struct model_counter *c)
     int128 exact;
     struct entry own = entry_copy(&c->own);
     assert_ok(entry_add(&own, own.seq + !c->dirty, delta));
-    model_see(m, c, &own, &exact);
-    struct read_result seen;
-    enum err err = try_add(&m->f, c->name, delta, &seen);
+    model_read(m, c, &own, &exact);
+    struct read_result reading;
+    enum err err = try_add(&m->f, c->name, delta, &reading);
     bool leaves_range = (exact > INT64_MAX && delta > 0) || (exact < INT64_MIN && delta < 0);
     assert_err(err, leaves_range ? ERR_RANGE : ERR_OK);
     if (leaves_range) {
         extras_free(own.extras);
     } else {
         entry_replace(&c->own, own);
-        c->dirty = c->known = true;
+        c->dirty = c->has_cell = true;
     }
-    assert_same(seen, model_get(m, c));
+    assert_same(reading, model_get(m, c));
 }
 
 static struct model_counter *model_find(struct model *m, struct bytes name)
@@ -127,7 +127,7 @@ static struct model_counter *model_find(struct model *m, struct bytes name)
     for (uint32_t i = 0; i < NAMES; i++) {
         if (bytes_equal(name, bytes_of_text(m->counters[i].name))) return &m->counters[i];
     }
-    fail_msg("a name that nobody gave");
+    fail_msg("unknown counter name");
     return NULL;
 }
 
@@ -148,7 +148,7 @@ static void step_take(struct model *m)
         assert_int_equal(entry.seq, c->seq_first + i);
         assert_int_equal(c->batch.items[i].entry.seq, entry.seq);
         assert_true(entry.net == counter->own.net && c->batch.items[i].entry.net == entry.net);
-        /* It may say more than its owner's open one did, which changes nothing for the reader. */
+        /* The encoded entry may carry more metadata than the pending one, which must not change a read. */
         const struct read_result before = model_get(m, counter);
         entry_replace(&counter->own, entry);
         assert_int_equal(model_get(m, counter).value, before.value);
@@ -187,13 +187,13 @@ static int128 random_net(struct random *random)
     return random_below(random, 8) ? net / 1000 : net * ((int128)1 << random_below(random, 30));
 }
 
-/* An entry never changes without a new seq, so whoever saw the same seq must have seen the same net. */
-static int128 net_seen_at(uint32_t replica, uint64_t seq)
+/* An entry never changes without a new seq, so the observed net must be a function of the seq. */
+static int128 observed_net_at(uint32_t replica, uint64_t seq)
 {
     return ((int128)seq * 7919 - 100000) * (int128)(1 + replica);
 }
 
-/* A reset that saw some of what this counter's shares had: never more of the own one than is durable. */
+/* A reset that observed some of the counter's entries, and of the own entry only the durable version. */
 static struct extras *random_extras(struct model *m, const struct model_counter *c, uint32_t replica, uint64_t seq)
 {
     struct random *random = &m->random;
@@ -212,17 +212,17 @@ static struct extras *random_extras(struct model *m, const struct model_counter 
     extras->baselines.items = calloc(REPLICAS, sizeof *extras->baselines.items);
     assert_non_null(extras->baselines.items);
     for (uint32_t i = 1; i <= REPLICAS; i++) {
-        uint64_t seen = c->entries[i].seq;
-        if (i == replica || seen == 0 || random_below(random, 2)) continue;
-        if (i != OWN && random_below(random, 2)) seen = 1 + random_below(random, seen);
-        struct baseline base = { seen, i == OWN ? c->entries[OWN].net : net_seen_at(i, seen) };
+        uint64_t observed = c->entries[i].seq;
+        if (i == replica || observed == 0 || random_below(random, 2)) continue;
+        if (i != OWN && random_below(random, 2)) observed = 1 + random_below(random, observed);
+        struct baseline baseline = { observed, i == OWN ? c->entries[OWN].net : observed_net_at(i, observed) };
         extras->baselines.items[extras->baselines.count++] =
-            (struct replica_baseline){ .replica = i, .baseline = base };
+            (struct replica_baseline){ .replica = i, .baseline = baseline };
     }
     return extras;
 }
 
-/* The own entry gets further increments, so its net must agree with the increments that it says it has. */
+/* The own entry receives further increments, so its net must be consistent with its extras. */
 static void make_consistent(struct entry *entry)
 {
     struct extras *x = entry->extras;
@@ -230,7 +230,7 @@ static void make_consistent(struct entry *entry)
     if (!entry_has_open_part(entry)) entry->net = x->self_baseline.net;
 }
 
-static void step_join(struct model *m, struct model_counter *c, uint32_t replica, uint64_t seq)
+static void step_merge(struct model *m, struct model_counter *c, uint32_t replica, uint64_t seq)
 {
     struct extras *extras = random_below(&m->random, 4) ? NULL : random_extras(m, c, replica, seq), *copy;
     struct entry entry = { .seq = seq, .net = random_net(&m->random), .extras = extras };
@@ -240,8 +240,8 @@ static void step_join(struct model *m, struct model_counter *c, uint32_t replica
         replicas_raise_known(m->f.replicas, OWN, seq, 1);
         replicas_raise_durable(m->f.replicas, OWN, seq);
     }
-    assert_ok(try_join(&m->f, replica, c->name, seq, entry.net, extras));
-    c->known = true;
+    assert_ok(try_merge(&m->f, replica, c->name, seq, entry.net, extras));
+    c->has_cell = true;
     if (seq > c->entries[replica].seq) {
         entry_replace(&c->entries[replica], (struct entry){ .seq = seq, .net = entry.net, .extras = copy });
         if (replica == OWN) entry_replace(&c->own, entry_copy(&c->entries[OWN]));
@@ -255,10 +255,10 @@ static void visit_one(void *context, const struct visit *visit)
 {
     struct model *m = context;
     struct model_counter *c = model_find(m, visit->name);
-    assert_true(c->known);
-    struct read_result want = model_get(m, c);
-    assert_int_equal(visit->value, want.value);
-    assert_int_equal(visit->exists, want.exists);
+    assert_true(c->has_cell);
+    struct read_result expected = model_get(m, c);
+    assert_int_equal(visit->value, expected.value);
+    assert_int_equal(visit->exists, expected.exists);
     uint32_t durable = 0;
     for (uint32_t i = 1; i <= REPLICAS; i++) durable += c->entries[i].seq > 0;
     assert_int_equal(visit->count, durable);
@@ -289,7 +289,7 @@ static void step(struct model *m)
         step_publish(m);
     } else if (dice < 94) {
         uint32_t replica = 2 + (uint32_t)random_below(random, REPLICAS - 1);
-        step_join(m, c, replica, 1 + random_below(random, 30));
+        step_merge(m, c, replica, 1 + random_below(random, 30));
     } else if (dice < 98) {
         check_counter(m, c);
     } else {
@@ -303,16 +303,16 @@ static void model_init(struct model *m, uint64_t seed)
     random_init(&m->random, seed);
     assert_ok(fixture_new(1u << random_below(&m->random, 4), &m->f));
     for (uint32_t i = 0; i < NAMES; i++) {
-        /* 2 to 40 bytes, inline and not, and alike. */
+        /* 2 to 40 bytes: similar names, both inline and not. */
         snprintf(m->counters[i].name, sizeof m->counters[i].name, "%02u%.*s", i, (int)(i * 38 / (NAMES - 1)),
                  "--------------------------------------");
     }
-    /* Recovery: some own entries, before any increment; they may turn out to be its own only afterwards. */
+    /* Recovery merges some own entries before any increment, sometimes before the own replica is known. */
     if (seed % 2) keyspace_set_own(m->f.keyspace, REPLICAS);
     for (uint32_t i = 0; i < NAMES; i += 2) {
         m->f.seq += 2;
-        step_join(m, &m->counters[i], OWN, m->f.seq);
-        if (random_below(&m->random, 2)) step_join(m, &m->counters[i], OWN, m->f.seq - 1);
+        step_merge(m, &m->counters[i], OWN, m->f.seq);
+        if (random_below(&m->random, 2)) step_merge(m, &m->counters[i], OWN, m->f.seq - 1);
     }
     keyspace_set_own(m->f.keyspace, OWN);
 }

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keyspace when memory runs out, at every point where that can be. */
+/* Fails each allocation of the keyspace in turn. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
 
 #include <stdio.h>
 
-static uint32_t stories_broken;
+static uint32_t failed_runs;
 
-/* Every kind of change, with an own commit in flight across a foreign join; some fail, and must have changed nothing.
- */
-static enum err story_of_everything(void *context)
+/* Increments, commits, and foreign merges while a commit is in flight. A call that fails must change nothing. */
+static enum err add_commit_and_merge(void *context)
 {
     (void)context;
     struct fixture f;
@@ -21,43 +20,43 @@ static enum err story_of_everything(void *context)
     bool failed = false;
     for (int round = 0; round < 3; round++) {
         for (size_t i = 0; i < 3; i++) {
-            struct read_result before = get(&f, names[i]), seen;
-            err = try_add(&f, names[i], 5, &seen);
+            struct read_result before = get(&f, names[i]), reading;
+            err = try_add(&f, names[i], 5, &reading);
             failed = failed || err != ERR_OK;
             assert_true(err == ERR_OK || err == ERR_NOMEM);
             assert_int_equal(get(&f, names[i]).value, before.value + (err == ERR_OK ? 5 : 0));
         }
         err = commit_take(&f, &c);
         failed = failed || err != ERR_OK;
-        if (err != ERR_OK && c.out.failed) break; /* the fixture's own begin */
+        if (err != ERR_OK && c.out.failed) break; /* the fixture's block_begin failed */
         if (err != ERR_OK) assert_ok(commit_take_again(&f, &c));
         if (c.batch.count > 0) assert_ok(block_check(buffer_view(&c.out)));
         for (uint32_t replica = 2; replica <= 4; replica++) {
             struct read_result before = get(&f, "a");
             int128 net = replica == 3 && round == 0 ? (int128)1 << 70 : 1 + round;
-            err = try_join(&f, replica, replica == 3 ? "other" : "a", (uint64_t)round + 1, net, NULL);
+            err = try_merge(&f, replica, replica == 3 ? "other" : "a", (uint64_t)round + 1, net, NULL);
             failed = failed || err != ERR_OK;
             if (err != ERR_OK) assert_int_equal(get(&f, "a").value, before.value);
         }
         commit_publish(&f, &c);
         c = (struct commit){ 0 };
     }
-    stories_broken += failed;
+    failed_runs += failed;
     commit_release(&c);
     fixture_release(&f);
     return failed ? ERR_NOMEM : ERR_OK;
 }
 
-static void test_whichever_allocation_fails_nothing_is_half_done(void **state)
+static void test_a_failed_allocation_leaves_no_partial_change(void **state)
 {
     (void)state;
-    uint64_t requests = each_allocation_fails(story_of_everything, NULL);
+    uint64_t requests = each_allocation_fails(add_commit_and_merge, NULL);
     assert_true(requests > 20);
-    assert_true(stories_broken > 15);
+    assert_true(failed_runs > 15);
 }
 
-/* MSETNX of names that are new, were deleted, and are there twice. */
-static enum err story_of_several(void *context)
+/* MSETNX with new, deleted and repeated names. */
+static enum err set_several(void *context)
 {
     (void)context;
     struct fixture f;
@@ -68,11 +67,11 @@ static enum err story_of_several(void *context)
                                           { .name = bytes_of_text("b"), .amount = 3 },
                                           { .name = bytes_of_text("deleted"), .amount = 4 } };
     const struct change delete = { .kind = CHANGE_DELETE };
-    struct read_result seen;
+    struct read_result reading;
     struct changed changed;
     bool done = false;
     uint64_t commit = 0;
-    err = try_add(&f, "deleted", 1, &seen);
+    err = try_add(&f, "deleted", 1, &reading);
     if (err == ERR_OK) err = keyspace_change(f.keyspace, hash_of(&f, items[1].name), items[1].name, &delete, &changed);
     const bool is_ready = err == ERR_OK;
     if (is_ready) err = keyspace_set_all(f.keyspace, items, 4, true, &done, &commit);
@@ -81,21 +80,21 @@ static enum err story_of_several(void *context)
         assert_int_equal(keyspace_count(f.keyspace), done ? 3 : 0);
         assert_int_equal(get(&f, "deleted").value, done ? 4 : 0);
         assert_int_equal(get(&f, "b").value, done ? 3 : 0);
-        stories_broken += !done;
+        failed_runs += !done;
     }
     fixture_release(&f);
     return err;
 }
 
-static void test_several_are_set_together_whichever_allocation_fails(void **state)
+static void test_msetnx_is_atomic_whichever_allocation_fails(void **state)
 {
     (void)state;
-    stories_broken = 0;
-    assert_true(each_allocation_fails(story_of_several, NULL) > 20);
-    assert_true(stories_broken > 5);
+    failed_runs = 0;
+    assert_true(each_allocation_fails(set_several, NULL) > 20);
+    assert_true(failed_runs > 5);
 }
 
-static void test_a_commit_without_memory_is_finished_by_a_second_call(void **state)
+static void test_a_commit_resumes_after_a_failed_allocation(void **state)
 {
     (void)state;
     struct fixture fixture, *f = &fixture;
@@ -105,19 +104,19 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
         snprintf(name, sizeof name, "%d", i);
         add(f, name, 1);
         const struct bytes bytes = bytes_of_text(name);
-        const struct change set = { .kind = CHANGE_SET }; /* to encode that takes memory, in the middle of a list */
+        const struct change set = { .kind = CHANGE_SET }; /* encoding this allocates in the middle of a dirty list */
         struct changed changed;
         if (i % 50 == 1) assert_ok(keyspace_change(f->keyspace, hash_of(f, bytes), bytes, &set, &changed));
     }
     struct commit c = { .number = 1, .seq_first = 1 };
-    struct block_header head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
-    block_begin(&c.block, &c.out, &head);
-    uint32_t calls = 0, rose = 0, last = 0;
+    struct block_header header = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
+    block_begin(&c.block, &c.out, &header);
+    uint32_t calls = 0, advances = 0, last = 0;
     for (enum err err = ERR_NOMEM; err != ERR_OK; calls++) {
         mem_fail_at(calls % 3 + 1);
         err = commit_take_again(f, &c);
         mem_fail_at(0);
-        rose += c.batch.count > last;
+        advances += c.batch.count > last;
         last = c.batch.count;
         if (err == ERR_OK) break;
         assert_true(keyspace_is_dirty(f->keyspace));
@@ -130,13 +129,13 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
         assert_true(calls < 100);
     }
     assert_true(calls > 2);
-    assert_true(rose > 1); /* entries were kept from one call to the next */
+    assert_true(advances > 1); /* entries were kept from one call to the next */
     assert_int_equal(c.batch.count, 300);
     assert_ok(block_check(buffer_view(&c.out)));
     for (uint32_t i = 0; i < 300; i++) assert_int_equal(c.batch.items[i].entry.seq, i + 1);
     commit_publish(f, &c);
     assert_ok(commit_take(f, &c));
-    assert_in_range(c.batch.count, 1, 43); /* what came to drained shards in between */
+    assert_in_range(c.batch.count, 1, 43); /* counters written between the calls */
     commit_publish(f, &c);
     assert_int_equal(get(f, "7").value, 1 + calls);
     assert_int_equal(get(f, "7").commit, 0);
@@ -146,9 +145,9 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_whichever_allocation_fails_nothing_is_half_done),
-        cmocka_unit_test(test_several_are_set_together_whichever_allocation_fails),
-        cmocka_unit_test(test_a_commit_without_memory_is_finished_by_a_second_call),
+        cmocka_unit_test(test_a_failed_allocation_leaves_no_partial_change),
+        cmocka_unit_test(test_msetnx_is_atomic_whichever_allocation_fails),
+        cmocka_unit_test(test_a_commit_resumes_after_a_failed_allocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

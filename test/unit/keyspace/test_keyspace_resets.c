@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Several nodes' keyspaces change the same few counters and exchange their blocks in any order, with commits under way
- * all the time. The oracle knows nothing of seqs and bases: it remembers each increment, which increments each version
- * of an entry holds, and which ones a reset had seen. After every step the node that made it must show what the oracle
- * says it can know, and at rest all must show the same.
+/* Several keyspaces change the same few counters and exchange blocks in any order, with commits always in flight. The
+ * oracle has no seqs or baselines: it records each increment, the increments in each version of an entry, and those
+ * that each reset observed. After every step, the node must show the value that the oracle derives from the versions it
+ * has received. At quiescence all nodes must agree.
  *
- * In half of the histories nodes tidy up as well. Then blocks come in order, as the node layer sees to it, and clocks
- * agree. At rest nothing may be left of a counter that does not exist. */
+ * Half of the histories also collect garbage. In those, blocks arrive in order, as the node layer guarantees, and
+ * clocks agree. At quiescence a deleted counter must have left nothing behind. */
 #include "test/unit/testing.h"
 
 #include "base/random.h"
@@ -27,7 +27,7 @@
 
 typedef unsigned __int128 id_set; /* of the increments of one counter */
 
-/* Who assigned last, by stamp and then by node; time 0: nobody. */
+/* The last assignment, ordered by timestamp and then by node. Time 0 means none. */
 struct assigned {
     uint64_t time;
     uint32_t node;
@@ -35,7 +35,7 @@ struct assigned {
     int64_t value;
 };
 
-/* What an entry says: its increments, those that resets are known to have seen, and an assignment. */
+/* An entry's contents: its increments, the increments that resets are known to have observed, and an assignment. */
 struct version {
     uint64_t seq;
     id_set ids, observed;
@@ -43,7 +43,7 @@ struct version {
 };
 
 struct counter {
-    struct version own;                     /* with everything pending */
+    struct version own;                     /* including pending writes */
     const struct version *known[NODES_MAX]; /* of the others */
 };
 
@@ -51,8 +51,8 @@ struct block {
     struct buffer bytes;
     struct version versions[NAMES];
     bool has[NAMES];
-    uint64_t to;              /* the last seq of its commit, */
-    uint64_t seen[NODES_MAX]; /* ... and how far its writer knew the others when that began */
+    uint64_t to;               /* the last seq of its commit */
+    uint64_t known[NODES_MAX]; /* the writer's version vector when the commit began */
 };
 
 struct flight {
@@ -72,10 +72,10 @@ struct node {
     uint32_t flights_count;
     struct block *published[VERSIONS_MAX];
     uint32_t published_count;
-    /* Of histories with tidying: */
-    uint32_t heard[NODES_MAX];           /* blocks of each node */
-    uint32_t told[NODES_MAX];            /* blocks that each node had published when it was asked last, */
-    uint64_t says[NODES_MAX][NODES_MAX]; /* ... and how far it knew each other */
+    /* Used only in histories with GC. */
+    uint32_t received[NODES_MAX];                /* blocks received from each node */
+    uint32_t polled_blocks[NODES_MAX];           /* blocks that each node had published when last polled */
+    uint64_t polled_known[NODES_MAX][NODES_MAX]; /* each node's version vector when last polled */
     uint64_t rounds, bytes_first;
 };
 
@@ -85,9 +85,9 @@ struct world {
     uint32_t count;
     int64_t amounts[NAMES][128];
     uint32_t increments[NAMES];
-    bool fails_once; /* the test chose one request for memory, and no other fails */
-    bool rests;      /* nothing is changed any more */
-    bool tidies;
+    bool fails_once;   /* only one chosen allocation fails */
+    bool is_quiescent; /* no more client writes happen */
+    bool collects;
     uint64_t clock;
 };
 
@@ -98,7 +98,7 @@ static uint32_t draw(struct world *w, uint32_t below)
     return (uint32_t)random_below(&w->random, below);
 }
 
-/* --- What a node can know --- */
+/* --- The oracle --- */
 
 static bool is_later(struct assigned a, struct assigned b)
 {
@@ -151,18 +151,18 @@ static struct bytes name_of(uint32_t name)
     return bytes_of_text(names[name]);
 }
 
-static struct read_result look(const struct node *n, uint32_t name)
+static struct read_result read_counter(const struct node *n, uint32_t name)
 {
-    struct read_result seen;
-    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name_of(name)), name_of(name), &seen);
-    return seen;
+    struct read_result reading;
+    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name_of(name)), name_of(name), &reading);
+    return reading;
 }
 
 static void check(const struct world *w, const struct node *n, uint32_t name)
 {
-    const struct read_result got = look(n, name), want = expected(w, n, name);
-    assert_int_equal(got.value, want.value);
-    assert_int_equal(got.exists, want.exists);
+    const struct read_result got = read_counter(n, name), wanted = expected(w, n, name);
+    assert_int_equal(got.value, wanted.value);
+    assert_int_equal(got.exists, wanted.exists);
 }
 
 static void check_node(const struct world *w, const struct node *n)
@@ -177,8 +177,8 @@ static void check_node(const struct world *w, const struct node *n)
 
 /* --- Changes --- */
 
-/* True if the call was made; false if it had no memory, and then nothing may have changed. */
-static bool went(enum err err)
+/* Returns false if the call ran out of memory, in which case it must have changed nothing. */
+static bool had_memory(enum err err)
 {
     if (err == ERR_OK) return true;
     assert_err(err, ERR_NOMEM);
@@ -189,7 +189,7 @@ static bool call(struct world *w, struct node *n, uint32_t name, const struct ch
 {
     const struct read_result before = expected(w, n, name);
     const uint64_t hash = keyspace_hash(n->keyspace, name_of(name));
-    if (!went(keyspace_change(n->keyspace, hash, name_of(name), change, changed))) return false;
+    if (!had_memory(keyspace_change(n->keyspace, hash, name_of(name), change, changed))) return false;
     assert_int_equal(changed->before.value, before.value);
     assert_int_equal(changed->before.exists, before.exists);
     return true;
@@ -201,9 +201,9 @@ static void step_add(struct world *w, struct node *n, uint32_t name)
     if (w->increments[name] == 128) return;
     const int64_t amount = amounts[draw(w, 8)];
     if (draw(w, 4)) {
-        struct read_result seen;
+        struct read_result reading;
         const uint64_t hash = keyspace_hash(n->keyspace, name_of(name));
-        if (!went(keyspace_add(n->keyspace, hash, name_of(name), amount, &seen))) return;
+        if (!had_memory(keyspace_add(n->keyspace, hash, name_of(name), amount, &reading))) return;
     } else {
         struct change add = { .kind = CHANGE_ADD, .amount = amount, .lower = INT64_MIN, .upper = INT64_MAX };
         struct changed changed;
@@ -265,7 +265,7 @@ static void find_name(void *context, const struct visit *visit)
     }
 }
 
-/* An entry leaves with all that its owner knows of the own share. */
+/* An encoded entry includes every reset of its own increments that its owner knows of. */
 static void note_encoded(struct node *n, const struct batch_item *item, struct block *block)
 {
     struct finder finder = { item->cell, NAMES };
@@ -281,8 +281,8 @@ static void note_encoded(struct node *n, const struct batch_item *item, struct b
 
 static void step_change(struct world *w, struct node *n)
 {
-    const uint32_t name = w->tidies && !w->fails_once ? 0 : draw(w, NAMES), dice = draw(w, 20);
-    if (w->tidies && draw(w, 2)) {
+    const uint32_t name = w->collects && !w->fails_once ? 0 : draw(w, NAMES), dice = draw(w, 20);
+    if (w->collects && draw(w, 2)) {
         step_reset(w, n, name, false);
     } else if (dice < 13) {
         step_add(w, n, name);
@@ -297,27 +297,27 @@ static void step_change(struct world *w, struct node *n)
 static uint64_t known_seq(const struct world *w, const struct node *n, uint32_t of)
 {
     const struct node *other = &w->nodes[of];
-    const uint32_t count = other == n ? n->published_count : n->heard[of];
+    const uint32_t count = other == n ? n->published_count : n->received[of];
     return count > 0 ? other->published[count - 1]->to : 0;
 }
 
-/* Sometimes memory runs out on the way, and others go on before the commit is tried again. */
+/* Sometimes an allocation fails, and clients write before the commit is retried. */
 static void step_take(struct world *w, struct node *n)
 {
     if (n->flights_count == FLIGHTS_MAX || n->published_count + n->flights_count >= VERSIONS_MAX) return;
     struct flight *flight = &n->flights[n->flights_count++];
     *flight = (struct flight){ .number = ++n->commit, .block = calloc(1, sizeof *flight->block) };
     assert_non_null(flight->block);
-    for (uint32_t i = 0; i < w->count; i++) flight->block->seen[i] = known_seq(w, n, i);
+    for (uint32_t i = 0; i < w->count; i++) flight->block->known[i] = known_seq(w, n, i);
     struct block_writer writer;
-    const struct block_header head = { .kind = BLOCK_DELTA,
-                                       .replica = *replicas_id(n->replicas, n->replica_of[n->index]),
-                                       .incarnation_id = 5,
-                                       .from = n->seq };
-    const bool fails = !w->fails_once && !w->rests && draw(w, 3) == 0;
+    const struct block_header header = { .kind = BLOCK_DELTA,
+                                         .replica = *replicas_id(n->replicas, n->replica_of[n->index]),
+                                         .incarnation_id = 5,
+                                         .from = n->seq };
+    const bool fails = !w->fails_once && !w->is_quiescent && draw(w, 3) == 0;
     do {
         buffer_release(&flight->block->bytes);
-        block_begin(&writer, &flight->block->bytes, &head);
+        block_begin(&writer, &flight->block->bytes, &header);
     } while (buffer_end(&flight->block->bytes) != ERR_OK);
     uint32_t encoded = 0;
     for (uint32_t tries = 0;; tries++) {
@@ -325,8 +325,8 @@ static void step_take(struct world *w, struct node *n)
         enum err err = keyspace_take(n->keyspace, flight->number, n->seq + 1, &flight->batch, &writer);
         if (fails) mem_fail_at(0);
         while (encoded < flight->batch.count) note_encoded(n, &flight->batch.items[encoded++], flight->block);
-        if (went(err)) break;
-        for (uint32_t i = w->rests ? 0 : draw(w, 3); i > 0; i--) step_change(w, n);
+        if (had_memory(err)) break;
+        for (uint32_t i = w->is_quiescent ? 0 : draw(w, 3); i > 0; i--) step_change(w, n);
     }
     n->seq += flight->batch.count;
     flight->block->to = n->seq;
@@ -349,24 +349,24 @@ static void step_publish(struct world *w, struct node *n)
     check_node(w, n);
 }
 
-static bool join_next(struct world *w, struct node *n, uint32_t replica, struct block_reader *r, enum err *ret_end)
+static bool merge_next(struct world *w, struct node *n, uint32_t replica, struct block_reader *r, enum err *ret_end)
 {
     struct bytes name;
     struct entry entry;
     while ((*ret_end = block_next(r, n->replicas, &name, &entry)) == ERR_NOMEM) continue;
     if (*ret_end != ERR_OK) return false;
     cell_ref cell;
-    while (!went(keyspace_merge(n->keyspace, replica, keyspace_hash(n->keyspace, name), name, &entry, &cell)))
+    while (!had_memory(keyspace_merge(n->keyspace, replica, keyspace_hash(n->keyspace, name), name, &entry, &cell)))
         check_node(w, n);
     return true;
 }
 
-static void hear(struct world *w, struct node *n, const struct node *from, const struct block *block)
+static void receive(struct world *w, struct node *n, const struct node *from, const struct block *block)
 {
     struct block_reader r;
     assert_ok(block_open(&r, buffer_view(&block->bytes)));
     enum err end;
-    for (uint32_t i = 0; join_next(w, n, n->replica_of[from->index], &r, &end); i++) {
+    for (uint32_t i = 0; merge_next(w, n, n->replica_of[from->index], &r, &end); i++) {
         for (uint32_t name = 0; name < NAMES; name++) {
             if (!block->has[name] || block->versions[name].seq != r.seq_last) continue;
             const struct version **known = &n->counters[name].known[from->index];
@@ -377,20 +377,21 @@ static void hear(struct world *w, struct node *n, const struct node *from, const
     check_node(w, n);
 }
 
-/* --- Tidying --- */
+/* --- Garbage collection --- */
 
-static void hear_next(struct world *w, struct node *n, const struct node *from)
+static void receive_next(struct world *w, struct node *n, const struct node *from)
 {
-    if (n->heard[from->index] < from->published_count) hear(w, n, from, from->published[n->heard[from->index]++]);
+    if (n->received[from->index] < from->published_count)
+        receive(w, n, from, from->published[n->received[from->index]++]);
 }
 
-static void ask(const struct world *w, struct node *n, const struct node *other)
+static void poll_peer(const struct world *w, struct node *n, const struct node *other)
 {
-    n->told[other->index] = other->published_count;
-    for (uint32_t i = 0; i < w->count; i++) n->says[other->index][i] = known_seq(w, other, i);
+    n->polled_blocks[other->index] = other->published_count;
+    for (uint32_t i = 0; i < w->count; i++) n->polled_known[other->index][i] = known_seq(w, other, i);
 }
 
-static void step_tidy(struct world *w, struct node *n)
+static void step_collect(struct world *w, struct node *n)
 {
     uint64_t stable[NODES_MAX + 1] = { 0 };
     struct gc_pass t = { .marks = { .replicated = stable, .count = NODES_MAX + 1, .stable = n->seq },
@@ -401,31 +402,32 @@ static void step_tidy(struct world *w, struct node *n)
         if (other == n->index) continue;
         for (uint32_t i = 0; i < w->count; i++) {
             uint64_t *least = &stable[n->replica_of[i]];
-            if (n->says[other][i] < *least) *least = n->says[other][i];
+            if (n->polled_known[other][i] < *least) *least = n->polled_known[other][i];
         }
-        const uint32_t count = n->told[other] < n->heard[other] ? n->told[other] : n->heard[other];
-        const uint64_t settled = count > 0 ? w->nodes[other].published[count - 1]->seen[n->index] : 0;
-        if (settled < t.marks.stable) t.marks.stable = settled;
+        const uint32_t count =
+            n->polled_blocks[other] < n->received[other] ? n->polled_blocks[other] : n->received[other];
+        const uint64_t stable_seq = count > 0 ? w->nodes[other].published[count - 1]->known[n->index] : 0;
+        if (stable_seq < t.marks.stable) t.marks.stable = stable_seq;
     }
-    if (w->rests) t.may_drop = true;
+    if (w->is_quiescent) t.may_drop = true;
     do {
-        t.cells_max = w->rests ? 100 : draw(w, 2 * NAMES);
-    } while (!went(keyspace_collect(n->keyspace, &t)));
+        t.cells_max = w->is_quiescent ? 100 : draw(w, 2 * NAMES);
+    } while (!had_memory(keyspace_collect(n->keyspace, &t)));
     check_node(w, n);
 }
 
-static void step_tidily(struct world *w, struct node *n, const struct node *from)
+static void step_with_gc(struct world *w, struct node *n, const struct node *from)
 {
     const uint32_t dice = draw(w, 12);
     if (dice >= 10) {
         step_take(w, n);
         while (n->flights_count > 0) step_publish(w, n);
     } else if (dice < 3) {
-        step_tidy(w, n);
+        step_collect(w, n);
     } else if (from != n && dice < 6) {
-        ask(w, n, from);
+        poll_peer(w, n, from);
     } else if (from != n) {
-        hear_next(w, n, from);
+        receive_next(w, n, from);
     }
 }
 
@@ -434,20 +436,20 @@ static void step(struct world *w)
     struct node *n = &w->nodes[draw(w, w->count)];
     const struct node *from = &w->nodes[draw(w, w->count)];
     const uint32_t dice = draw(w, 100);
-    n->clock = w->tidies ? ++w->clock : n->clock + (draw(w, 3) ? 0 : draw(w, 20));
+    n->clock = w->collects ? ++w->clock : n->clock + (draw(w, 3) ? 0 : draw(w, 20));
     keyspace_set_clock(n->keyspace, n->clock);
-    if (w->tidies && draw(w, 4)) {
-        step_tidily(w, n, from);
+    if (w->collects && draw(w, 4)) {
+        step_with_gc(w, n, from);
     } else if (dice < 55) {
         step_change(w, n);
     } else if (dice < 67) {
         step_take(w, n);
     } else if (dice < 79) {
         step_publish(w, n);
-    } else if (w->tidies && from != n) {
-        hear_next(w, n, from);
+    } else if (w->collects && from != n) {
+        receive_next(w, n, from);
     } else if (from != n && from->published_count > 0) {
-        hear(w, n, from, from->published[draw(w, from->published_count)]);
+        receive(w, n, from, from->published[draw(w, from->published_count)]);
     }
 }
 
@@ -458,7 +460,7 @@ static void node_init(struct world *w, struct node *n, uint32_t index)
     n->index = index;
     assert_ok(replicas_new(&n->replicas));
     for (uint32_t i = 0; i < w->count; i++) {
-        const uint32_t other = (index + i) % w->count; /* each numbers the replicas in its own way */
+        const uint32_t other = (index + i) % w->count; /* each node uses different indices */
         const struct id128 id = { { (uint8_t)(other + 1) } };
         assert_ok(replicas_intern(n->replicas, &id, &n->replica_of[other]));
     }
@@ -478,9 +480,9 @@ static void node_release(struct node *n)
     replicas_free(n->replicas);
 }
 
-static void rest_tidily(struct world *w)
+static void quiesce_with_gc(struct world *w)
 {
-    w->rests = true;
+    w->is_quiescent = true;
     for (int round = 0; round < 12; round++) {
         for (uint32_t i = 0; i < w->count; i++) {
             while (w->nodes[i].flights_count > 0) step_publish(w, &w->nodes[i]);
@@ -489,16 +491,16 @@ static void rest_tidily(struct world *w)
         }
         for (uint32_t i = 0; i < w->count * w->count; i++) {
             struct node *n = &w->nodes[i % w->count], *from = &w->nodes[i / w->count];
-            while (n != from && n->heard[from->index] < from->published_count) hear_next(w, n, from);
+            while (n != from && n->received[from->index] < from->published_count) receive_next(w, n, from);
         }
         for (uint32_t i = 0; i < w->count * w->count; i++) {
-            if (i % w->count != i / w->count) ask(w, &w->nodes[i % w->count], &w->nodes[i / w->count]);
+            if (i % w->count != i / w->count) poll_peer(w, &w->nodes[i % w->count], &w->nodes[i / w->count]);
         }
-        for (uint32_t i = 0; i < w->count && round < 11; i++) step_tidy(w, &w->nodes[i]);
+        for (uint32_t i = 0; i < w->count && round < 11; i++) step_collect(w, &w->nodes[i]);
     }
 }
 
-/* Of a counter that is there nobody keeps another's bare entry. */
+/* Only existing counters remain, and they have no tombstones of other replicas. */
 static void expect_existing(void *context, const struct visit *visit)
 {
     const uint32_t *own = context;
@@ -507,14 +509,14 @@ static void expect_existing(void *context, const struct visit *visit)
         assert_true(visit->entries[i].replica == *own || !entry_is_tombstone(&visit->entries[i].entry));
 }
 
-static void check_tidy(const struct world *w)
+static void check_collected(const struct world *w)
 {
     for (uint32_t i = 0; i < w->count; i++) {
         const struct node *n = &w->nodes[i];
         struct walk walk = { 0 };
         uint32_t own = n->replica_of[i];
         while (keyspace_walk(n->keyspace, &walk, 100, expect_existing, &own)) continue;
-        /* Where memory was short there may be a table for no counter at all. */
+        /* After a failed allocation an empty table may remain. */
         if (keyspace_count(n->keyspace) == 0 && !w->fails_once)
             assert_int_equal(keyspace_bytes(n->keyspace), n->bytes_first);
         for (uint32_t of = 0; of < w->count; of++) {
@@ -525,9 +527,9 @@ static void check_tidy(const struct world *w)
     }
 }
 
-static void rest(struct world *w)
+static void quiesce(struct world *w)
 {
-    w->rests = true;
+    w->is_quiescent = true;
     for (int round = 0; round < 3; round++) {
         for (uint32_t i = 0; i < w->count; i++) {
             while (w->nodes[i].flights_count > 0) step_publish(w, &w->nodes[i]);
@@ -536,17 +538,17 @@ static void rest(struct world *w)
         }
         for (uint32_t i = 0; i < w->count * w->count; i++) {
             struct node *n = &w->nodes[i % w->count], *from = &w->nodes[i / w->count];
-            for (uint32_t b = 0; n != from && b < from->published_count; b++) hear(w, n, from, from->published[b]);
+            for (uint32_t b = 0; n != from && b < from->published_count; b++) receive(w, n, from, from->published[b]);
         }
     }
 }
 
-/* With everything heard the oracle's knowledge is the same everywhere, so what is checked is that it is. */
-static void check_rest(const struct world *w)
+/* After a full exchange the oracle expects the same on every node, so this only checks that the nodes agree. */
+static void check_converged(const struct world *w)
 {
     for (uint32_t name = 0; name < NAMES; name++) {
         for (uint32_t i = 0; i < w->count; i++) {
-            const struct read_result one = look(&w->nodes[0], name), other = look(&w->nodes[i], name);
+            const struct read_result one = read_counter(&w->nodes[0], name), other = read_counter(&w->nodes[i], name);
             assert_int_equal(one.value, other.value);
             assert_int_equal(one.exists, other.exists);
             assert_int_equal(other.commit, 0);
@@ -554,24 +556,24 @@ static void check_rest(const struct world *w)
     }
 }
 
-/* With the given request for memory failing; 0: many. Returns how many requests there were. */
+/* Fails allocation number fail_at, or random ones if it is 0. Returns the number of allocations. */
 static uint64_t history_run(uint64_t seed, uint32_t steps, uint64_t fail_at)
 {
     struct world *w = calloc(1, sizeof *w);
     assert_non_null(w);
     random_init(&w->random, seed);
     w->count = 2 + draw(w, NODES_MAX - 1);
-    w->tidies = seed % 2;
+    w->collects = seed % 2;
     for (uint32_t i = 0; i < w->count; i++) node_init(w, &w->nodes[i], i);
     w->fails_once = fail_at > 0;
     mem_fail_at(fail_at);
     for (uint32_t i = 0; i < steps; i++) step(w);
-    if (w->tidies)
-        rest_tidily(w);
+    if (w->collects)
+        quiesce_with_gc(w);
     else
-        rest(w);
-    check_rest(w);
-    if (w->tidies) check_tidy(w);
+        quiesce(w);
+    check_converged(w);
+    if (w->collects) check_collected(w);
     const uint64_t requests = mem_requests();
     mem_fail_at(0);
     for (uint32_t i = 0; i < w->count; i++) node_release(&w->nodes[i]);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Workers add while a replica thread commits, joins and walks. Afterwards every total is exact, and every commit number
- * that an increment was told to wait for has taken that increment, or the one before it has. Run it under
- * ThreadSanitizer too. */
+/* Workers increment while a node thread commits, merges and walks. Afterwards every total must be exact, and each
+ * increment must be in the commit whose number it was given or in the previous one. Run it under ThreadSanitizer
+ * too. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/random.h"
@@ -16,9 +16,9 @@
 #include <time.h>
 
 #define WORKERS 4
-#define SHARED 60 /* names that all workers add to; with one of each worker's own they fill 64 bits */
+#define SHARED 60 /* names that all workers share; with one per worker they fill a 64-bit mask */
 #define ADDS 60000
-#define NEW_EACH 4 /* every so many adds a worker makes a new counter, so that tables grow all the time */
+#define NEW_EACH 4 /* adds per new counter, so that the tables keep growing */
 #define COMMITS_MAX 100000
 #define FLIGHTS 3
 #define WINDOWS 20000
@@ -27,20 +27,20 @@
 struct world {
     struct fixture f;
     atomic_uint workers_done;
-    /* By commit: the names it took, and the net of each worker's own name. */
+    /* Indexed by commit: the names that it included, and the net of each worker's own name. */
     uint64_t *taken;
     int64_t (*nets)[WORKERS];
-    uint64_t foreign_seq; /* of the last entry joined of the foreign replica */
+    uint64_t foreign_seq; /* seq of the last foreign entry merged */
 };
 
 struct worker {
     struct world *world;
     uint32_t index;
-    /* By commit: the names whose increments were told to wait for it, and how far the own name had come. */
+    /* Indexed by commit: the names whose increments wait for it, and the value of the worker's own name. */
     uint64_t *waits;
     int64_t *own_waits;
     int64_t shared[SHARED];
-    uint32_t made, wrong;
+    uint32_t created, wrong;
 };
 
 static struct bytes name_text(char *text, size_t size, const char *kind, uint32_t a, uint32_t b)
@@ -54,27 +54,27 @@ static struct bytes name_of(uint32_t number, char *text, size_t size)
     return name_text(text, size, number % 2 ? "a shared counter" : "s", number, 0);
 }
 
-static void worker_note(struct worker *w, uint32_t number, const struct read_result *seen)
+static void worker_note(struct worker *w, uint32_t number, const struct read_result *reading)
 {
-    if (seen->commit == 0 || seen->commit >= COMMITS_MAX) {
+    if (reading->commit == 0 || reading->commit >= COMMITS_MAX) {
         w->wrong++;
         return;
     }
-    w->waits[seen->commit] |= (uint64_t)1 << number;
+    w->waits[reading->commit] |= (uint64_t)1 << number;
 }
 
-static void worker_make(struct worker *w)
+static void worker_create(struct worker *w)
 {
     char text[48];
-    struct bytes name = name_text(text, sizeof text, "new", w->index, w->made);
+    struct bytes name = name_text(text, sizeof text, "new", w->index, w->created);
     struct keyspace *k = w->world->f.keyspace;
     uint64_t hash = keyspace_hash(k, name);
-    struct read_result seen;
-    w->wrong += keyspace_add(k, hash, name, 1 + w->made, &seen) != ERR_OK || seen.value != 1 + w->made;
-    w->made++;
-    name = name_text(text, sizeof text, "new", w->index, w->made / 2);
-    keyspace_get(k, keyspace_hash(k, name), name, &seen);
-    w->wrong += w->made / 2 < w->made && seen.value != 1 + w->made / 2;
+    struct read_result reading;
+    w->wrong += keyspace_add(k, hash, name, 1 + w->created, &reading) != ERR_OK || reading.value != 1 + w->created;
+    w->created++;
+    name = name_text(text, sizeof text, "new", w->index, w->created / 2);
+    keyspace_get(k, keyspace_hash(k, name), name, &reading);
+    w->wrong += w->created / 2 < w->created && reading.value != 1 + w->created / 2;
 }
 
 static void *worker_run(void *context)
@@ -84,32 +84,32 @@ static void *worker_run(void *context)
     struct random random;
     random_init(&random, w->index);
     char text[48];
-    struct read_result seen;
+    struct read_result reading;
     for (int i = 1; i <= ADDS; i++) {
         uint32_t number = (uint32_t)random_below(&random, SHARED);
         int64_t delta = 1 + (int64_t)random_below(&random, 9);
         struct bytes name = name_of(number, text, sizeof text);
         uint64_t hash = keyspace_hash(k, name);
         keyspace_prefetch(k, &hash, 1, NULL);
-        w->wrong += keyspace_add(k, hash, name, delta, &seen) != ERR_OK;
+        w->wrong += keyspace_add(k, hash, name, delta, &reading) != ERR_OK;
         w->shared[number] += delta;
-        worker_note(w, number, &seen);
+        worker_note(w, number, &reading);
 
         name = name_of(SHARED + w->index, text, sizeof text);
         hash = keyspace_hash(k, name);
-        w->wrong += keyspace_add(k, hash, name, 1, &seen) != ERR_OK || seen.value != i;
-        worker_note(w, SHARED + w->index, &seen);
-        w->own_waits[seen.commit % COMMITS_MAX] = i;
-        uint64_t waits_for = seen.commit;
-        keyspace_get(k, hash, name, &seen); /* a commit that was under way may have taken it along */
-        w->wrong += seen.value != i || seen.commit > waits_for;
-        if (i % NEW_EACH == 0) worker_make(w);
+        w->wrong += keyspace_add(k, hash, name, 1, &reading) != ERR_OK || reading.value != i;
+        worker_note(w, SHARED + w->index, &reading);
+        w->own_waits[reading.commit % COMMITS_MAX] = i;
+        uint64_t waits_for = reading.commit;
+        keyspace_get(k, hash, name, &reading); /* a commit in progress may have included it */
+        w->wrong += reading.value != i || reading.commit > waits_for;
+        if (i % NEW_EACH == 0) worker_create(w);
     }
     atomic_fetch_add(&w->world->workers_done, 1);
     return NULL;
 }
 
-/* The replica thread's part, on the test's own thread */
+/* The node thread's role, run on the test's thread */
 
 static void world_take(struct world *w, struct commit *c)
 {
@@ -131,8 +131,8 @@ static void world_take(struct world *w, struct commit *c)
     }
 }
 
-/* The foreign share of a shared name is always FOREIGN_NET, under ever higher seqs. */
-static void world_join(struct world *w, struct random *random)
+/* A foreign entry of a shared name always has the net FOREIGN_NET, with increasing seqs. */
+static void world_merge(struct world *w, struct random *random)
 {
     char text[48];
     struct bytes name = name_of((uint32_t)random_below(random, SHARED / 2), text, sizeof text);
@@ -160,7 +160,7 @@ static void world_run(struct world *w)
         last = atomic_load(&w->workers_done) == WORKERS;
         if (w->f.commit + 2 < COMMITS_MAX && (last || keyspace_is_dirty(w->f.keyspace))) {
             world_take(w, &flights[next++ % FLIGHTS]);
-            world_join(w, &random);
+            world_merge(w, &random);
         }
         if (next - first == FLIGHTS) commit_publish(&w->f, &flights[first++ % FLIGHTS]);
         if (!keyspace_walk(w->f.keyspace, &at, 100, visit_one, &visits)) at = (struct walk){ 0 };
@@ -175,9 +175,9 @@ static void check_waits(const struct world *w, const struct worker *workers)
 {
     for (uint32_t i = 0; i < WORKERS; i++) {
         assert_int_equal(workers[i].wrong, 0);
-        int64_t net = 0; /* as the journal has it with this commit */
+        int64_t net = 0; /* the journaled net as of this commit */
         for (uint32_t commit = 1; commit < COMMITS_MAX; commit++) {
-            const uint64_t taken = w->taken[commit - 1] | w->taken[commit]; /* the one before may take it along */
+            const uint64_t taken = w->taken[commit - 1] | w->taken[commit]; /* the previous commit may include it */
             if (w->nets[commit][i] > net) net = w->nets[commit][i];
             assert_true((workers[i].waits[commit] & ~taken) == 0);
             assert_true(workers[i].own_waits[commit] <= net);
@@ -193,36 +193,36 @@ static void count_foreign(void *context, const struct visit *visit)
     }
     int128 value = 0;
     for (uint32_t i = 0; i < visit->count; i++) value += visit->entries[i].entry.net;
-    assert_true(value == visit->value); /* at rest everything is durable */
+    assert_true(value == visit->value); /* everything is durable by now */
 }
 
 static void check_totals(struct world *w, const struct worker *workers)
 {
-    int128 want = 0, got = 0, foreign = 0;
+    int128 expected = 0, got = 0, foreign = 0;
     struct walk at = { 0 };
     while (keyspace_walk(w->f.keyspace, &at, 1000, count_foreign, &foreign)) continue;
-    uint64_t made = 0;
+    uint64_t created = 0;
     char text[48];
     for (uint32_t i = 0; i < WORKERS; i++) {
-        for (uint32_t n = 0; n < SHARED; n++) want += workers[i].shared[n];
-        made += workers[i].made;
-        for (uint32_t n = 0; n < workers[i].made; n++) {
+        for (uint32_t n = 0; n < SHARED; n++) expected += workers[i].shared[n];
+        created += workers[i].created;
+        for (uint32_t n = 0; n < workers[i].created; n++) {
             name_text(text, sizeof text, "new", i, n);
             assert_int_equal(get(&w->f, text).value, 1 + n);
         }
     }
     for (uint32_t n = 0; n < SHARED; n++) {
         name_of(n, text, sizeof text);
-        struct read_result seen = get(&w->f, text);
-        assert_int_equal(seen.commit, 0);
-        got += seen.value;
+        struct read_result reading = get(&w->f, text);
+        assert_int_equal(reading.commit, 0);
+        got += reading.value;
     }
-    assert_true(got == want + foreign);
+    assert_true(got == expected + foreign);
     assert_true(foreign > 0);
-    assert_int_equal(keyspace_count(w->f.keyspace), SHARED + WORKERS + made);
+    assert_int_equal(keyspace_count(w->f.keyspace), SHARED + WORKERS + created);
 }
 
-static void test_workers_add_while_the_replica_thread_commits(void **state)
+static void test_workers_add_while_the_node_thread_commits(void **state)
 {
     (void)state;
     struct world w = { 0 };
@@ -252,7 +252,7 @@ static void test_workers_add_while_the_replica_thread_commits(void **state)
     fixture_release(&w.f);
 }
 
-/* Another thread's clock, a millisecond with each look. */
+/* Another thread advances the clock by a millisecond per iteration. */
 struct ticking {
     struct keyspace *k;
     atomic_bool has_ended;
@@ -265,8 +265,8 @@ static void *clock_run(void *context)
     return NULL;
 }
 
-/* Or a hit on a window that ends just then would be counted by what was there, and added to nothing. */
-static void test_time_stands_still_for_a_change(void **state)
+/* Otherwise a hit on a window that is just expiring would be checked against the old value but added to 0. */
+static void test_a_change_reads_the_clock_once(void **state)
 {
     (void)state;
     struct fixture f;
@@ -308,9 +308,9 @@ static void *refuse_run(void *context)
     return NULL;
 }
 
-/* Who leaves the cluster looks then whether the peers have all: an increment that was about to be written is to be
- * seen. */
-static void test_who_refuses_writes_waits_for_the_one_under_way(void **state)
+/* A node that leaves the cluster next checks that its peers have all its writes, so that must include an increment in
+ * progress. */
+static void test_refusing_writes_waits_for_a_write_in_progress(void **state)
 {
     (void)state;
     struct fixture f;
@@ -318,7 +318,7 @@ static void test_who_refuses_writes_waits_for_the_one_under_way(void **state)
     assert_ok(fixture_new(2, &f));
     struct refusing r = { .keyspace = f.keyspace };
     struct shard *s = keyspace_shard(f.keyspace, 0);
-    spinlock_take(&s->lock); /* a worker that has asked whether writes are taken, and is slow */
+    spinlock_take(&s->lock); /* a slow worker that has passed the refusal check */
     assert_int_equal(pthread_create(&thread, NULL, refuse_run, &r), 0);
     while (keyspace_writes_refused(f.keyspace) == ERR_OK) sched_yield();
     for (uint32_t i = 0; i < 10000; i++) sched_yield();
@@ -332,9 +332,9 @@ static void test_who_refuses_writes_waits_for_the_one_under_way(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_workers_add_while_the_replica_thread_commits),
-        cmocka_unit_test(test_time_stands_still_for_a_change),
-        cmocka_unit_test(test_who_refuses_writes_waits_for_the_one_under_way),
+        cmocka_unit_test(test_workers_add_while_the_node_thread_commits),
+        cmocka_unit_test(test_a_change_reads_the_clock_once),
+        cmocka_unit_test(test_refusing_writes_waits_for_a_write_in_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

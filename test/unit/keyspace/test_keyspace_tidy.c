@@ -61,7 +61,7 @@ static void test_deleted_counter_goes_when_all_know(void **state)
     assert_ok(fixture_new(1, &f));
     const uint64_t first = keyspace_bytes(f.keyspace);
     add(&f, "a", 5);
-    join(&f, FOREIGN, "a", 7, 10);
+    merge(&f, FOREIGN, "a", 7, 10);
     commit_all(&f);
     remove_counter(&f, "a");
     commit_all(&f);
@@ -70,7 +70,7 @@ static void test_deleted_counter_goes_when_all_know(void **state)
     assert_non_null(bare);
     bare->add_seq = 7;
     bare->self_baseline.seq = 9;
-    assert_ok(try_join(&f, FOREIGN, "a", 9, 0, bare));
+    assert_ok(try_merge(&f, FOREIGN, "a", 9, 0, bare));
     assert_int_equal(tidy(&f, f.seq, 8, f.seq), 0);
     commit_all(&f);
     assert_int_equal(tidy(&f, f.seq, 9, f.seq), 0); /* writes the own entry without the base for the foreign one, */
@@ -80,7 +80,7 @@ static void test_deleted_counter_goes_when_all_know(void **state)
     assert_int_equal(keyspace_bytes(f.keyspace), first);
     assert_int_equal(add(&f, "a", 3).value, 3);
     commit_all(&f);
-    join(&f, FOREIGN, "a", 12, 1);
+    merge(&f, FOREIGN, "a", 12, 1);
     assert_int_equal(get(&f, "a").value, 4);
     fixture_release(&f);
 }
@@ -153,7 +153,7 @@ static void join_ttl(struct fixture *f, uint64_t seq, uint64_t at_ms)
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
     x->ttls.current = (struct ttl){ GENERATION_FIRST, 1000000 + seq, at_ms };
-    assert_ok(try_join(f, FOREIGN, "a", seq, 0, x));
+    assert_ok(try_merge(f, FOREIGN, "a", seq, 0, x));
 }
 
 static void test_expired_increments_stay_while_an_extension_can_arrive(void **state)
@@ -192,7 +192,7 @@ static void test_a_deadline_stays_until_all_know_what_took_its_place(void **stat
     struct extras *none = mem_alloc_zero(1, sizeof *none);
     assert_non_null(none);
     none->assigned.timestamp = (struct timestamp){ .time = 1500000, .replica = FOREIGN };
-    assert_ok(try_join(&f, FOREIGN, "a", 9, 0, none));
+    assert_ok(try_merge(&f, FOREIGN, "a", 9, 0, none));
     const uint64_t seq = f.seq;
     (void)tidy(&f, f.seq, 8, f.seq);
     commit_all(&f);
@@ -279,7 +279,7 @@ static void test_what_is_pending_is_later_than_a_reset_of_what_was_dropped(void 
     assert_non_null(reset->baselines.items);
     reset->baselines.items[reset->baselines.count++] =
         (struct replica_baseline){ .replica = OWN, .baseline = { .seq = f.seq } };
-    assert_ok(try_join(&f, FOREIGN, "a", 1, 0, reset));
+    assert_ok(try_merge(&f, FOREIGN, "a", 1, 0, reset));
     assert_int_equal(get(&f, "a").value, 3);
     commit_all(&f);
     assert_int_equal(get(&f, "a").value, 3);
@@ -321,7 +321,7 @@ static void reset_elsewhere(struct fixture *f, const char *name, uint64_t seen)
     reset->assigned.timestamp = (struct timestamp){ .time = 1, .replica = FOREIGN };
     reset->baselines.items[reset->baselines.count++] =
         (struct replica_baseline){ .replica = OWN, .baseline = { .seq = seen, .net = 5 } };
-    assert_ok(try_join(f, FOREIGN, name, 4, 3, reset));
+    assert_ok(try_merge(f, FOREIGN, name, 4, 3, reset));
 }
 
 static void test_a_write_during_the_commit_of_gc_causes_one_event(void **state)
@@ -412,7 +412,7 @@ static void test_those_that_wait_for_good_keep_no_others_from_going(void **state
     assert_ok(fixture_new(1, &f));
     for (uint32_t i = 0; i < 300; i++) {
         snprintf(name, sizeof name, "%u", i);
-        join(&f, FOREIGN, name, i + 1, 10);
+        merge(&f, FOREIGN, name, i + 1, 10);
         remove_counter(&f, name);
     }
     (void)tidy_alone(&f);
@@ -446,7 +446,7 @@ static void test_a_waiting_counter_is_visited_when_it_expires_in_an_idle_cluster
                             .cells_max = 100 };
     assert_ok(fixture_new(1, &f));
     keyspace_set_clock(f.keyspace, 1000000);
-    join(&f, FOREIGN, "a", 1, 3);
+    merge(&f, FOREIGN, "a", 1, 3);
     change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AT, .at_ms = 2000 });
     for (int i = 0; i < 3; i++) { /* until only its baseline waits */
         commit_all(&f);

@@ -92,17 +92,17 @@ static void command_incrby(const struct command *c)
 {
     const struct key_ref key = key_on(c->k, c->index);
     struct name_buffer room;
-    struct read_result seen;
+    struct read_result reading;
     const enum err err = c->ttl_ms > 0
                              ? run(c, (struct change){ CHANGE_ADD, c->amount, .lower = INT64_MIN, .upper = INT64_MAX })
-                             : keyspace_add(c->k, key.hash, key_stored_name(&key, &room), c->amount, &seen);
+                             : keyspace_add(c->k, key.hash, key_stored_name(&key, &room), c->amount, &reading);
     if (is_wrong_type(c, KEY_COUNTER, err)) return;
     c->model->has[0] = true;
     c->model->values[0] += c->amount;
     if (c->ttl_ms > 0)
         c->model->expires_ms = c->at_ms;
     else
-        expect(c->h, seen.value, c->model->values[0]);
+        expect(c->h, reading.value, c->model->values[0]);
 }
 
 static void command_set(const struct command *c)
@@ -130,11 +130,11 @@ static void command_hincrby(const struct command *c)
 {
     const struct key_ref key = key_on(c->k, c->index);
     const uint32_t i = draw(c->h, FIELDS);
-    struct read_result seen;
-    if (is_wrong_type(c, KEY_HASH, keyspace_field_add(c->k, &key, bytes_of_text(field_names[i]), c->amount, &seen)))
+    struct read_result reading;
+    if (is_wrong_type(c, KEY_HASH, keyspace_field_add(c->k, &key, bytes_of_text(field_names[i]), c->amount, &reading)))
         return;
     c->model->has[i] = true;
-    expect(c->h, seen.value, c->model->values[i] += c->amount);
+    expect(c->h, reading.value, c->model->values[i] += c->amount);
 }
 
 /* HSET, HSETNX, HSETEX and HDEL. */
@@ -146,10 +146,10 @@ static void command_write_fields(const struct command *c)
     const struct field_write write = { sets ? CHANGE_SET : CHANGE_DELETE, if_absent ? IF_ABSENT : 0,
                                        sets ? c->ttl_ms : 0, false };
     struct member_value fields[FIELDS];
-    struct read_result seen;
+    struct read_result reading;
     for (uint32_t i = 0; i < FIELDS; i++)
         fields[i] = (struct member_value){ bytes_of_text(field_names[i]), .value = c->amount };
-    if (is_wrong_type(c, KEY_HASH, keyspace_fields_write(c->k, &key, &write, fields + first, count, &seen))) return;
+    if (is_wrong_type(c, KEY_HASH, keyspace_fields_write(c->k, &key, &write, fields + first, count, &reading))) return;
     for (uint32_t i = first; i < first + count; i++) {
         expect(c->h, fields[i].exists, c->model->has[i]);
         if (if_absent && c->model->has[i]) continue;
@@ -181,14 +181,14 @@ static void compare_fields(const struct history *h, struct keyspace *k, uint32_t
     const struct key_ref key = key_on(k, index);
     const struct redis_key *model = &h->keys[index];
     struct member_page page = { 0 };
-    struct read_result seen;
+    struct read_result reading;
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = bytes_of_text(field_names[i]) };
-        assert_ok(keyspace_fields_get(k, &key, &field, 1, &seen));
+        assert_ok(keyspace_fields_get(k, &key, &field, 1, &reading));
         expect(h, field.exists, model->has[i]);
         expect(h, field.value, model->values[i]);
     }
-    assert_ok(keyspace_scan_members(k, &key, KEY_HASH, FIELDS, &page, &seen));
+    assert_ok(keyspace_scan_members(k, &key, KEY_HASH, FIELDS, &page, &reading));
     expect(h, page.count, length(model));
     buffer_release(&page.bytes);
 }
@@ -200,15 +200,15 @@ static void compare(const struct history *h, struct keyspace *k)
         const struct redis_key *model = &h->keys[i];
         const struct key_ref key = key_on(k, i);
         struct name_buffer room;
-        struct read_result seen;
-        keyspace_get(k, key.hash, key_stored_name(&key, &room), &seen);
-        expect(h, seen.exists, length(model) > 0);
-        expect(h, seen.expires_ms, model->expires_ms);
-        if (seen.exists) expect(h, seen.type, model->type);
-        expect(h, seen.value, model->type == KEY_HASH ? length(model) : model->values[0]);
-        if (!seen.exists || model->type == KEY_HASH) compare_fields(h, k, i);
-        keys += seen.exists;
-        volatile_keys += seen.expires_ms > 0;
+        struct read_result reading;
+        keyspace_get(k, key.hash, key_stored_name(&key, &room), &reading);
+        expect(h, reading.exists, length(model) > 0);
+        expect(h, reading.expires_ms, model->expires_ms);
+        if (reading.exists) expect(h, reading.type, model->type);
+        expect(h, reading.value, model->type == KEY_HASH ? length(model) : model->values[0]);
+        if (!reading.exists || model->type == KEY_HASH) compare_fields(h, k, i);
+        keys += reading.exists;
+        volatile_keys += reading.expires_ms > 0;
     }
     expect(h, keyspace_count_keys(k, 0, &in_0) + keyspace_count_keys(k, 7, &in_7), keys);
     expect(h, in_0 + in_7, volatile_keys);
@@ -225,7 +225,7 @@ static void model_expire(struct history *h)
     }
 }
 
-static void play_command(struct history *h, struct node *n)
+static void run_random_command(struct history *h, struct node *n)
 {
     static void (*const commands[])(const struct command *) = {
         command_incrby,       command_incrby,       command_set, command_hincrby,           command_hincrby,
@@ -233,7 +233,7 @@ static void play_command(struct history *h, struct node *n)
         command_copy,
     };
     struct command c = { .h = h, .k = n->keyspace, .index = h->seed % 2 ? draw(h, KEYS) : 0 };
-    const uint64_t now_ms = cluster_wake(&h->cluster, n);
+    const uint64_t now_ms = cluster_advance_clock(&h->cluster, n);
     c.model = &h->keys[c.index];
     c.amount = (int64_t)draw(h, 20) - 5;
     c.ttl_ms = draw(h, 3) ? 1 + draw(h, draw(h, 2) ? 10 : 200) : 0;
@@ -244,7 +244,7 @@ static void play_command(struct history *h, struct node *n)
     compare(h, n->keyspace);
 }
 
-static void play_history(struct history *h)
+static void run_history(struct history *h)
 {
     struct cluster *c = &h->cluster;
     random_init(&h->random, h->seed);
@@ -254,18 +254,18 @@ static void play_history(struct history *h)
         struct node *n = &c->nodes[draw(h, c->count)];
         do {
             c->now_us += 20 + (draw(h, 3) ? 0 : draw(h, 12000));
-            play_command(h, n);
+            run_random_command(h, n);
             if (draw(h, 4) == 0) cluster_take(c, n, ++c->commits);
         } while (draw(h, 3) == 0);
-        for (uint32_t i = 0; i < c->count; i++) c->nodes[i].fails = h->seed % 4 == 0 ? draw(h, 6) : 0;
+        for (uint32_t i = 0; i < c->count; i++) c->nodes[i].fail_at = h->seed % 4 == 0 ? draw(h, 6) : 0;
         cluster_sync(c);
         for (uint32_t i = 0; i < c->count; i++) {
-            if (draw(h, collects_in) == 0) cluster_tidy(c, &c->nodes[i]);
+            if (draw(h, collects_in) == 0) cluster_collect(c, &c->nodes[i]);
             compare(h, c->nodes[i].keyspace);
         }
         cluster_check(c);
     }
-    for (uint32_t i = 0; i < c->count; i++) c->nodes[i].fails = 0;
+    for (uint32_t i = 0; i < c->count; i++) c->nodes[i].fail_at = 0;
     expect(h, cluster_flush_frees_everything(c), true);
     cluster_release(c);
 }
@@ -273,7 +273,7 @@ static void play_history(struct history *h)
 static void test_connected_nodes_behave_like_one_redis(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1; seed <= HISTORIES; seed++) play_history(&(struct history){ .seed = seed });
+    for (uint64_t seed = 1; seed <= HISTORIES; seed++) run_history(&(struct history){ .seed = seed });
 }
 
 int main(void)

@@ -111,7 +111,7 @@ static void unequal_hour_is_repaired_after_a_poll_and_then_freed(void **state)
     assert_ok(meter_add(&o, bucket_at(RESOLUTION_HOUR, TODAY_MS + HOUR_MS), (decimal)DECIMAL_ONE << 55, &commit));
     key_unlock(&o);
     for (uint32_t pass = 0; pass < 4; pass++) {
-        sweep(&f, pass == 2 ? (struct meter_times){ 0 } : limits, pass == 2); /* only the difference calls for that */
+        sweep(&f, pass == 2 ? (struct meter_times){ 0 } : limits, pass == 2); /* only the mismatch triggers this pass */
         assert_int_equal(floors_of(&f, "m").ms[RESOLUTION_MINUTE], TODAY_MS + (pass < 3 ? 1 : 2) * HOUR_MS);
         assert_true(total(&f) == 7);
     }
@@ -299,7 +299,7 @@ static void large_query_takes_slices_and_survives_a_sweep_between_them(void **st
     fixture_release(&f);
 }
 
-/* The hours share their places in a period_set, and the late one lacks its minute. */
+/* The hours map to the same bits of a period_set, and the late one lacks its minute. */
 static void sparse_years_are_repaired_and_freed(void **state)
 {
     (void)state;

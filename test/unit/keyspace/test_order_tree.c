@@ -12,13 +12,13 @@ struct model {
     struct order_tree tree;
     uint8_t names[IDS][2];
     double scores[IDS];
-    bool is_held[IDS];
+    bool is_present[IDS];
 };
 
 static struct bytes name_of(const void *context, uint32_t id)
 {
     const struct model *m = context;
-    assert_true(m->is_held[id]);
+    assert_true(m->is_present[id]);
     return bytes_of(m->names[id], 2);
 }
 
@@ -29,13 +29,13 @@ static struct order_key key_of(const struct model *m, enum order_by by, uint32_t
 
 static void toggle(struct model *m, uint32_t id, double score)
 {
-    if (!m->is_held[id]) m->scores[id] = score;
+    if (!m->is_present[id]) m->scores[id] = score;
     const struct order_key key = key_of(m, ORDER_BY_SCORE_AND_NAME, id);
-    if (m->is_held[id]) {
+    if (m->is_present[id]) {
         order_tree_remove(&m->tree, &key);
-        m->is_held[id] = false;
+        m->is_present[id] = false;
     } else {
-        m->is_held[id] = order_tree_insert(&m->tree, &key) == ERR_OK;
+        m->is_present[id] = order_tree_insert(&m->tree, &key) == ERR_OK;
     }
 }
 
@@ -44,7 +44,7 @@ static void assert_agrees(const struct model *m, uint32_t id)
     const struct order_key key = key_of(m, ORDER_BY_SCORE_AND_NAME, id), by_score = key_of(m, ORDER_BY_SCORE, id);
     uint32_t count = 0, lower = 0, equal = 0, rank = 0, run;
     for (uint32_t i = 0; i < IDS; i++) {
-        if (!m->is_held[i]) continue;
+        if (!m->is_present[i]) continue;
         count++;
         lower += m->scores[i] < m->scores[id];
         equal += m->scores[i] == m->scores[id];
@@ -55,8 +55,8 @@ static void assert_agrees(const struct model *m, uint32_t id)
     assert_int_equal(order_tree_rank(&m->tree, &by_score, false), lower);
     assert_int_equal(order_tree_rank(&m->tree, &by_score, true), lower + equal);
     assert_int_equal(order_tree_rank(&m->tree, &key, false), rank);
-    assert_int_equal(order_tree_find(&m->tree, &key) != NULL, m->is_held[id]);
-    if (m->is_held[id]) assert_int_equal(order_tree_at(&m->tree, rank, &run)->id, id);
+    assert_int_equal(order_tree_find(&m->tree, &key) != NULL, m->is_present[id]);
+    if (m->is_present[id]) assert_int_equal(order_tree_at(&m->tree, rank, &run)->id, id);
 }
 
 static void test_a_tree_grows_and_shrinks_while_allocations_fail(void **state)
@@ -75,7 +75,7 @@ static void test_a_tree_grows_and_shrinks_while_allocations_fail(void **state)
     assert_int_equal(m.tree.height, 2);
     for (uint32_t step = 0; step < IDS; step++) {
         const uint32_t id = step * 7919 % IDS;
-        if (m.is_held[id]) toggle(&m, id, 0);
+        if (m.is_present[id]) toggle(&m, id, 0);
         if (step % 3000 != 2900) continue;
         assert_agrees(&m, (uint32_t)random_below(&random, IDS));
         assert_true(m.tree.bytes < 24 * m.tree.count);

@@ -36,38 +36,38 @@ static void write_randomly(struct random *random, const struct node *n)
     }
     struct field_write write = writes[random_below(random, sizeof writes / sizeof *writes)];
     struct member_value field = { bytes_of("fff", random_below(random, FIELDS)), .value = 1 + (int64_t)ttl_ms };
-    struct read_result seen;
+    struct read_result reading;
     write.ttl_ms = random_below(random, 2) ? ttl_ms : 0;
-    const enum err err = keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &seen);
-    assert_err(err, seen.exists && seen.type == KEY_COUNTER ? ERR_WRONG_TYPE : ERR_OK);
+    const enum err err = keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &reading);
+    assert_err(err, reading.exists && reading.type == KEY_COUNTER ? ERR_WRONG_TYPE : ERR_OK);
 }
 
-struct reading {
+struct key_state {
     int64_t exists, value, expires_ms, fields[FIELDS];
 };
 
-static struct reading read_key(const struct cluster *c, const struct node *n)
+static struct key_state read_key(const struct cluster *c, const struct node *n)
 {
     const struct key_ref key = key_on(n);
     struct member_value fields[FIELDS];
-    struct read_result seen;
+    struct read_result reading;
     int64_t length = 0;
-    (void)cluster_wake(c, n);
+    (void)cluster_advance_clock(c, n);
     for (uint32_t i = 0; i < FIELDS; i++) fields[i] = (struct member_value){ .name = bytes_of("fff", i) };
-    const enum err err = keyspace_fields_get(n->keyspace, &key, fields, FIELDS, &seen);
-    struct reading r = { seen.exists, seen.value, (int64_t)seen.expires_ms, { 0 } };
+    const enum err err = keyspace_fields_get(n->keyspace, &key, fields, FIELDS, &reading);
+    struct key_state r = { reading.exists, reading.value, (int64_t)reading.expires_ms, { 0 } };
     if (err == ERR_WRONG_TYPE) return r;
     for (uint32_t i = 0; i < FIELDS; i++) {
         r.fields[i] = fields[i].value;
         length += fields[i].exists;
     }
-    assert_int_equal(seen.value, length);
+    assert_int_equal(reading.value, length);
     return r;
 }
 
 static void assert_same(const struct cluster *c, const struct node *a, const struct node *b, uint64_t seed)
 {
-    const struct reading one = read_key(c, a), other = read_key(c, b);
+    const struct key_state one = read_key(c, a), other = read_key(c, b);
     if (memcmp(&one, &other, sizeof one) != 0)
         fail_msg("seed %d: nodes %u and %u differ", (int)seed, a->index, b->index);
 }
@@ -81,7 +81,7 @@ static void check_restart(const struct cluster *c, const struct node *n, uint64_
     replicas_free(again.replicas);
 }
 
-static void play_history(uint64_t seed)
+static void run_history(uint64_t seed)
 {
     struct cluster c;
     struct random random;
@@ -92,17 +92,17 @@ static void play_history(uint64_t seed)
     for (uint32_t step = 0; step < 10 + seed % 120; step++) {
         struct node *n = &c.nodes[random_below(&random, c.count)], *peer = &c.nodes[(n->index + 1) % c.count];
         c.now_us += 10 + random_below(&random, 8000);
-        (void)cluster_wake(&c, n);
+        (void)cluster_advance_clock(&c, n);
         write_randomly(&random, n);
-        n->fails = seed % 3 == 0 ? random_below(&random, 8) : 0;
+        n->fail_at = seed % 3 == 0 ? random_below(&random, 8) : 0;
         if (random_below(&random, syncs_in) == 0) cluster_sync_pair(&c, n, peer);
         cluster_commit(&c, n);
-        cluster_tidy(&c, n);
+        cluster_collect(&c, n);
         cluster_commit(&c, n);
         cluster_check(&c);
         check_restart(&c, n, seed);
     }
-    for (uint32_t i = 0; i < c.count; i++) c.nodes[i].skew_us = 10000, c.nodes[i].fails = 0;
+    for (uint32_t i = 0; i < c.count; i++) c.nodes[i].skew_us = 10000, c.nodes[i].fail_at = 0;
     cluster_sync(&c);
     for (uint32_t i = 1; i < c.count; i++) assert_same(&c, &c.nodes[0], &c.nodes[i], seed);
     if (!cluster_flush_frees_everything(&c)) fail_msg("seed %d: memory remains", (int)seed);
@@ -112,17 +112,17 @@ static void play_history(uint64_t seed)
 static void test_a_hash_converges_and_survives_restarts(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1; seed <= HISTORIES; seed++) play_history(seed);
+    for (uint64_t seed = 1; seed <= HISTORIES; seed++) run_history(seed);
 }
 
 static void add(struct cluster *c, uint32_t node, enum key_type type, int64_t amount)
 {
     const struct node *n = &c->nodes[node];
     const struct key_ref key = key_on(n);
-    struct read_result seen;
-    (void)cluster_wake(c, n);
-    assert_ok(type == KEY_HASH ? keyspace_field_add(n->keyspace, &key, bytes_of_text("f"), amount, &seen)
-                               : keyspace_add(n->keyspace, key.hash, key.name, amount, &seen));
+    struct read_result reading;
+    (void)cluster_advance_clock(c, n);
+    assert_ok(type == KEY_HASH ? keyspace_field_add(n->keyspace, &key, bytes_of_text("f"), amount, &reading)
+                               : keyspace_add(n->keyspace, key.hash, key.name, amount, &reading));
 }
 
 static void expire(const struct node *n, uint64_t ttl_ms)
@@ -150,7 +150,7 @@ static void test_an_increment_lasts_until_the_expiry_that_its_node_reported(void
         cluster_sync_pair(&c, &c.nodes[1], &c.nodes[2]);
         add(&c, 1, type, 8);
         cluster_sync(&c);
-        const struct reading r = read_key(&c, &c.nodes[1]);
+        const struct key_state r = read_key(&c, &c.nodes[1]);
         assert_int_equal(type == KEY_HASH ? r.fields[1] : r.value, 12);
         cluster_release(&c);
     }

@@ -10,19 +10,19 @@
 #define WINDOW_MS 1000u
 #define THREAD_IDS 5000u
 
-static enum err begin(struct fixture *f, uint64_t nonce, uint64_t bytes_max)
+static enum err begin(struct fixture *f, uint64_t incarnation_id, uint64_t bytes_max)
 {
     const enum err err = fixture_new(4, f);
     if (err != ERR_OK) return err;
     struct receipts *r = keyspace_receipts(f->keyspace);
     r->own_writer = fixture_id(OWN);
-    r->own_incarnation_id = nonce;
+    r->own_incarnation_id = incarnation_id;
     keyspace_limit_ids(f->keyspace, WINDOW_MS, bytes_max);
     keyspace_set_clock(f->keyspace, 1000000);
     return ERR_OK;
 }
 
-/* Adds 1 to one of the counters a to h. ERR_EXISTS stands for a replay. */
+/* Adds 1 to one of the counters a to h. Returns ERR_EXISTS for a replay. */
 static enum err add_once(struct fixture *f, uint64_t id)
 {
     static const struct change change = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX };

@@ -16,7 +16,7 @@ static bool coin(void)
     return random_below(&generator, 2);
 }
 
-/* Of any length and sign, and often 0. */
+/* A random number of any length and sign, often 0. */
 static uint64_t number(void)
 {
     if (coin()) return 0;
@@ -137,7 +137,7 @@ static void test_every_field_survives(void **state)
     for (uint32_t run = 0; run < 3000; run++) assert_ok(round_trip(random_counter(1 + run % 8)));
 }
 
-static struct expanded *counter_with_bases(uint32_t count)
+static struct expanded *counter_with_baselines(uint32_t count)
 {
     struct expanded *f = expanded_new(1);
     f->entries[f->count++] =
@@ -147,28 +147,28 @@ static struct expanded *counter_with_bases(uint32_t count)
     return f;
 }
 
-static void test_what_does_not_fit_is_refused(void **state)
+static void test_oversized_counters_are_refused(void **state)
 {
     (void)state;
     assert_int_equal(round_trip(random_counter(SERIALIZED_ENTRIES_MAX + 1)), ERR_TOO_LONG);
-    assert_ok(round_trip(counter_with_bases(SERIALIZED_BASELINES_MAX)));
-    assert_int_equal(round_trip(counter_with_bases(SERIALIZED_BASELINES_MAX + 1)), ERR_TOO_LONG);
+    assert_ok(round_trip(counter_with_baselines(SERIALIZED_BASELINES_MAX)));
+    assert_int_equal(round_trip(counter_with_baselines(SERIALIZED_BASELINES_MAX + 1)), ERR_TOO_LONG);
     for (uint32_t count = SERIALIZED_PARTS_MAX; count <= SERIALIZED_PARTS_MAX + 1; count++) {
-        struct expanded *f = counter_with_bases(2);
+        struct expanded *f = counter_with_baselines(2);
         f->entries[0].entry.extras->parts = random_parts(count);
         assert_err(round_trip(f), count > SERIALIZED_PARTS_MAX ? ERR_TOO_LONG : ERR_OK);
     }
     for (uint32_t i = 0; i < 6; i++) {
-        struct expanded *f = counter_with_bases(2);
+        struct expanded *f = counter_with_baselines(2);
         struct extras *x = f->entries[0].entry.extras;
         x->parts = random_parts(1);
         int128 *nets[] = { &f->value, &f->entries[0].entry.net, &x->parts.items->net };
-        struct baseline *bases[] = { &x->self_baseline, &x->baselines.items->baseline,
-                                     &x->legacy.observed.items->baseline };
+        struct baseline *baselines[] = { &x->self_baseline, &x->baselines.items->baseline,
+                                         &x->legacy.observed.items->baseline };
         if (i < 3)
             *nets[i] = (int128)INT64_MAX + 1;
         else
-            bases[i - 3]->net = (int128)INT64_MAX + 1;
+            baselines[i - 3]->net = (int128)INT64_MAX + 1;
         assert_int_equal(round_trip(f), ERR_TOO_LONG);
     }
 }
@@ -216,14 +216,14 @@ static void test_increments_and_merges_need_no_working_copy(void **state)
         char name[32];
         assert_true(snprintf(name, sizeof name, "hits %d", (int)(run / 4)) > 0);
         if (run % 4 == 0) own = 0;
-        join(&f, 2, name, 3 * run, other);
+        merge(&f, 2, name, 3 * run, other);
         for (uint32_t i = 0; i < 2; i++) {
             const int64_t next = (int64_t)number() / 64;
             (void)add(&f, name, next - own);
             own = next;
             assert_ok(commit_take(&f, &commits[i]));
             other = (int64_t)number() / 64;
-            join(&f, 2, name, 3 * run + 1 + i, other);
+            merge(&f, 2, name, 3 * run + 1 + i, other);
         }
         assert_true(cell_is_serialized(shard_cell(f.keyspace->shards, f.keyspace->shards->cells.used)));
         for (uint32_t i = 0; i < 2; i++) commit_publish(&f, &commits[i]);
@@ -238,7 +238,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_field_survives),
         cmocka_unit_test(test_increments_and_merges_need_no_working_copy),
-        cmocka_unit_test(test_what_does_not_fit_is_refused),
+        cmocka_unit_test(test_oversized_counters_are_refused),
         cmocka_unit_test(test_a_counter_with_a_ttl_is_small_and_expires_without_memory),
     };
     random_init(&generator, 1);

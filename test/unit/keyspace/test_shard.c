@@ -39,7 +39,7 @@ static void test_compaction_keeps_pending_increments_and_survives_failed_allocat
         for (uint32_t i = 0; i < CELLS; i++) {
             add(&f, name_of(i), 1);
             mem_fail_at(round % 2 == 0 && i % 20 > 0 ? 1 + i % 3 : 0);
-            while (try_join(&f, 2, name_of(i), round * CELLS + i + 1, net, NULL) == ERR_NOMEM) continue;
+            while (try_merge(&f, 2, name_of(i), round * CELLS + i + 1, net, NULL) == ERR_NOMEM) continue;
             mem_fail_at(0);
         }
         commit_publish(&f, &in_flight);
@@ -49,9 +49,9 @@ static void test_compaction_keeps_pending_increments_and_survives_failed_allocat
     }
     const struct shard *s = f.keyspace->shards;
     assert_int_equal(s->cells.wide, 3);
-    for (uint32_t round = 0; round < 4; round++) { /* the entries outgrow the tails, but for a few */
+    for (uint32_t round = 0; round < 4; round++) { /* nearly all entries outgrow the cells' tails */
         for (uint32_t i = 0; i < CELLS; i++) {
-            if (i % 10) join(&f, 3, name_of(i), round * CELLS + i + 1, INT64_C(1) << 7 * (5 + round));
+            if (i % 10) merge(&f, 3, name_of(i), round * CELLS + i + 1, INT64_C(1) << 7 * (5 + round));
         }
     }
     assert_int_equal(s->cells.wide, 0);
@@ -97,8 +97,8 @@ static void test_a_wrong_guess_of_a_cell_does_no_harm(void **state)
     const uint64_t hash = hash_of(&f, name);
     keyspace_prefetch(f.keyspace, &hash, 1, &right);
     assert_int_equal(right, CELL_REF_NONE);
-    join(&f, 2, "a", 1, 5);
-    join(&f, 2, "b", 2, 5);
+    merge(&f, 2, "a", 1, 5);
+    merge(&f, 2, "b", 2, 5);
     keyspace_prefetch(f.keyspace, &hash, 1, &right);
     const cell_ref guesses[] = { CELL_REF_NONE, right - 1, right, right + 1, UINT64_MAX };
     for (uint32_t i = 0; i < sizeof guesses / sizeof *guesses; i++) {

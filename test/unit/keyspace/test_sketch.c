@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HyperLogLogs and sets: their encodings, and what nodes show that write them concurrently. */
+/* HyperLogLogs and sets: their encodings, and concurrent writes on several nodes. */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
 #include "base/alloc.h"
@@ -34,7 +34,7 @@ static int free_everything(void **state)
 static struct key_ref key_on(struct node *n, const char *name)
 {
     cluster.now_us += 1000;
-    (void)cluster_wake(&cluster, n);
+    (void)cluster_advance_clock(&cluster, n);
     return key_in_db(bytes_of_text(name), keyspace_hash_key(n->keyspace, bytes_of_text(name)), 0);
 }
 
@@ -66,8 +66,8 @@ static bool pfadd(struct node *n, uint32_t from, uint32_t to, uint32_t step, str
             hll_add(expected, elements[write.count]);
         }
         bool is_changed;
-        struct read_result seen;
-        assert_ok(keyspace_hll_write(n->keyspace, &key, &write, &is_changed, &seen));
+        struct read_result reading;
+        assert_ok(keyspace_hll_write(n->keyspace, &key, &write, &is_changed, &reading));
         has_changed |= is_changed;
     }
     return has_changed;
@@ -77,12 +77,12 @@ static void assert_sketch(struct node *n, const char *name, const struct hll *ex
 {
     const struct key_ref key = key_on(n, name);
     struct hll read = { 0 };
-    struct read_result seen;
-    assert_ok(keyspace_hll_read(n->keyspace, &key, &read, &seen));
+    struct read_result reading;
+    assert_ok(keyspace_hll_read(n->keyspace, &key, &read, &reading));
     assert_memory_equal(&read, expected, sizeof read);
     for (int cached = 0; cached < 2; cached++) {
-        assert_ok(keyspace_hll_count(n->keyspace, &key, &seen));
-        assert_int_equal(seen.value, hll_estimate(expected));
+        assert_ok(keyspace_hll_count(n->keyspace, &key, &reading));
+        assert_int_equal(reading.value, hll_estimate(expected));
     }
 }
 
@@ -99,14 +99,14 @@ static uint64_t collect_garbage(void)
     const uint64_t before = a->seq + b->seq + c->seq;
     for (uint32_t round = 0; round < 12; round++) {
         for (struct node *n = a; n <= c; n++) {
-            cluster_tidy(&cluster, n);
+            cluster_collect(&cluster, n);
         }
         cluster_sync(&cluster);
     }
     return a->seq + b->seq + c->seq - before;
 }
 
-static void test_a_chunk_holds_the_maximum_of_what_was_written(void **state)
+static void test_a_chunk_holds_the_maximum_of_the_written_ranks(void **state)
 {
     (void)state;
     struct random random;
@@ -116,9 +116,9 @@ static void test_a_chunk_holds_the_maximum_of_what_was_written(void **state)
         struct hll expected = { 0 };
         uint8_t chunk[CHUNK_BYTES_MAX], next[CHUNK_BYTES_MAX];
         size_t len = 0;
-        uint32_t written = 0, forms = 0;
+        uint32_t written = 0, encodings = 0;
         for (; written < 1000; written++) {
-            const uint32_t rank_max = written < 400 ? 16 : HLL_RANK_MAX; /* a leaf passes through all its forms */
+            const uint32_t rank_max = written < 400 ? 16 : HLL_RANK_MAX; /* a leaf uses each of its encodings */
             struct hll_register r = { (uint16_t)(span.first + random_below(&random, span.count)),
                                       (uint8_t)(1 + random_below(&random, rank_max)) };
             struct register_list list = { &r, 1 };
@@ -127,13 +127,13 @@ static void test_a_chunk_holds_the_maximum_of_what_was_written(void **state)
             assert_int_equal(list.count, r.rank > expected.ranks[r.index]);
             if (next_len == 0) break;
             memcpy(chunk, next, len = next_len);
-            forms |= 1u << chunk[0];
+            encodings |= 1u << chunk[0];
             hll_raise(&expected.ranks[r.index], r.rank);
             struct hll read = { 0 };
             chunk_read(bytes_of(chunk, len), span, &read);
             assert_true(memcmp(&read, &expected, sizeof read) == 0);
         }
-        assert_int_equal(forms, level == CHUNK_LEAF ? 7 : 1);
+        assert_int_equal(encodings, level == CHUNK_LEAF ? 7 : 1);
         assert_in_range(written, level == CHUNK_LEAF ? 1000 : 170, level == CHUNK_LEAF ? 1000 : 220);
     }
 }
@@ -173,9 +173,9 @@ static void test_partitioned_nodes_converge_to_the_union(void **state)
 static int64_t digest(struct node *n)
 {
     const struct key_ref key = key_on(n, "k");
-    struct read_result seen;
-    keyspace_fingerprint(n->keyspace, &key, &seen);
-    return seen.value;
+    struct read_result reading;
+    keyspace_fingerprint(n->keyspace, &key, &reading);
+    return reading.value;
 }
 
 static void test_the_digest_covers_the_values_of_all_replicas(void **state)
@@ -191,22 +191,22 @@ static void test_the_digest_covers_the_values_of_all_replicas(void **state)
     assert_int_not_equal(digest(a), before);
 }
 
-static void test_a_late_extension_revives_what_a_node_saw_expire(void **state)
+static void test_a_late_extension_revives_an_expired_sketch(void **state)
 {
     (void)state;
-    struct hll all = { 0 }, anew = { 0 };
+    struct hll all = { 0 }, recreated = { 0 };
     (void)pfadd(c, 0, 50, 1, &all);
     expire(c, 10);
     assert_everywhere(&all);
     cluster.now_us += 8 * SECOND_US;
     expire(a, 10);
     cluster.now_us += 4 * SECOND_US;
-    assert_sketch(c, "k", &anew);
-    assert_true(pfadd(c, 40, 60, 1, &anew));
+    assert_sketch(c, "k", &recreated);
+    assert_true(pfadd(c, 40, 60, 1, &recreated));
     expire(c, 2);
-    assert_sketch(c, "k", &anew);
+    assert_sketch(c, "k", &recreated);
     struct hll extended = all;
-    for (uint32_t i = 0; i < HLL_REGISTERS; i++) hll_raise(&all.ranks[i], anew.ranks[i]);
+    for (uint32_t i = 0; i < HLL_REGISTERS; i++) hll_raise(&all.ranks[i], recreated.ranks[i]);
     assert_everywhere(&all);
     assert_false(pfadd(b, 55, 56, 1, &extended)); /* but it now lasts as long as the key */
     cluster.now_us += 3 * SECOND_US;
@@ -234,7 +234,7 @@ static void test_an_add_after_an_unseen_deletion_brings_nothing_back(void **stat
     assert_everywhere(&later);
 }
 
-/* B's write has chunks in members that the DEL has not seen. With its clock where it was, A restarts the generation. */
+/* B writes chunks that the DEL has not observed. With its clock set back, A recreates the same generation. */
 static void test_a_concurrent_write_is_deleted_whole_and_a_later_one_stays(void **state)
 {
     (void)state;
@@ -266,7 +266,7 @@ static void test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generat
     (void)pfadd(b, 1, 2, 1, &(struct hll){ 0 });
     expire(b, 9);
     change(b, (struct change){ .kind = CHANGE_DELETE });
-    cluster_hear(b, a, step);
+    cluster_receive(b, a, step);
     assert_sketch(b, "k", &earlier);
     assert_true(pfadd(b, 2, 3, 1, &added));
     cluster.now_us += 6 * SECOND_US;
@@ -304,12 +304,12 @@ static void test_a_failed_allocation_loses_no_register(void **state)
     enum err err = ERR_NOMEM;
     for (uint64_t nth = 1; err == ERR_NOMEM; nth++) {
         struct hll read = { 0 };
-        struct read_result seen;
+        struct read_result reading;
         bool has_changed;
         mem_fail_at(nth);
-        err = keyspace_hll_write(a->keyspace, &key, &(struct hll_write){ .sketch = &all }, &has_changed, &seen);
+        err = keyspace_hll_write(a->keyspace, &key, &(struct hll_write){ .sketch = &all }, &has_changed, &reading);
         mem_fail_at(0);
-        assert_ok(keyspace_hll_read(a->keyspace, &key, &read, &seen));
+        assert_ok(keyspace_hll_read(a->keyspace, &key, &read, &reading));
         for (uint32_t i = 0; i < HLL_REGISTERS; i++) assert_in_range(read.ranks[i], old.ranks[i], all.ranks[i]);
     }
     assert_ok(err);
@@ -321,8 +321,8 @@ static bool write_member(struct node *n, const char *name, struct set_write writ
 {
     const struct key_ref key = key_on(n, "k");
     struct member_value member = { .name = bytes_of_text(name) };
-    struct read_result seen;
-    assert_ok(keyspace_set_write(n->keyspace, &key, &write, &member, 1, &seen));
+    struct read_result reading;
+    assert_ok(keyspace_set_write(n->keyspace, &key, &write, &member, 1, &reading));
     return member.exists;
 }
 
@@ -343,11 +343,11 @@ int main(void)
 {
 #define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, start_cluster, free_everything)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_chunk_holds_the_maximum_of_what_was_written),
+        cmocka_unit_test(test_a_chunk_holds_the_maximum_of_the_written_ranks),
         cmocka_unit_test(test_saturated_registers_have_an_estimate),
         WITH_CLUSTER(test_partitioned_nodes_converge_to_the_union),
         WITH_CLUSTER(test_the_digest_covers_the_values_of_all_replicas),
-        WITH_CLUSTER(test_a_late_extension_revives_what_a_node_saw_expire),
+        WITH_CLUSTER(test_a_late_extension_revives_an_expired_sketch),
         WITH_CLUSTER(test_an_add_after_an_unseen_deletion_brings_nothing_back),
         WITH_CLUSTER(test_a_concurrent_write_is_deleted_whole_and_a_later_one_stays),
         WITH_CLUSTER(test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation),

@@ -30,7 +30,7 @@ static int finish(void **state)
 
 static struct key_ref key_on(const struct node *n, const char *name)
 {
-    (void)cluster_wake(&c, n);
+    (void)cluster_advance_clock(&c, n);
     return key_in_db(bytes_of_text(name), keyspace_hash_key(n->keyspace, bytes_of_text(name)), 0);
 }
 
@@ -102,8 +102,8 @@ static void collect_garbage(void)
     for (uint32_t round = 0; round < 5; round++) {
         cluster_sync(&c);
         for (struct node *n = c.nodes; n < c.nodes + c.count; n++) {
-            for (uint32_t other = 0; other < c.count; other++) cluster_ask(&c, n, &c.nodes[other]);
-            cluster_tidy(&c, n);
+            for (uint32_t other = 0; other < c.count; other++) cluster_poll(&c, n, &c.nodes[other]);
+            cluster_collect(&c, n);
         }
     }
 }
@@ -194,8 +194,8 @@ static void test_a_range_waits_for_the_commit_of_an_increment(void **state)
     assert_true(after.commit > before.commit);
 }
 
-/* As if the third node were excused. Returns how many counters `n` has looked at. */
-static uint32_t tidy_in_outage(struct node *n, uint64_t contact_ms)
+/* Collects as if the third node were excused. Returns the number of counters that `n` examined. */
+static uint32_t collect_in_outage(struct node *n, uint64_t contact_ms)
 {
     const uint64_t stable[] = { 0, a->seq, b->seq, c.nodes[2].seq };
     struct gc_pass t = { { stable, 4, n->seq, .delivered_ms = UINT64_MAX, .contact_ms = contact_ms },
@@ -216,7 +216,7 @@ static uint32_t stored_members(const struct node *n)
     return count;
 }
 
-static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_looking_at_them(void **state)
+static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_scanning_them(void **state)
 {
     (void)state;
     for (uint32_t member = 0; member < 30; member++) change(&c.nodes[2], CHANGE_SET, member, 1);
@@ -224,13 +224,13 @@ static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_lookin
     const uint64_t contact_ms = c.now_us / 1000 + 2000;
     c.now_us += 5000000;
     for (uint32_t member = 30; member < 90; member++) change(member % 2 > 0 ? a : b, CHANGE_SET, member, 1);
-    (void)tidy_in_outage(a, contact_ms);
+    (void)collect_in_outage(a, contact_ms);
     for (uint32_t member = 0; member < 90; member++) change(a, CHANGE_DELETE, member, 0);
-    for (uint32_t round = 0; round < 20; round++) (void)tidy_in_outage(round % 2 > 0 ? a : b, contact_ms);
+    for (uint32_t round = 0; round < 20; round++) (void)collect_in_outage(round % 2 > 0 ? a : b, contact_ms);
     assert_int_equal(stored_members(a), 30);
-    assert_int_equal(tidy_in_outage(a, contact_ms), 0);
+    assert_int_equal(collect_in_outage(a, contact_ms), 0);
     assert_true(keyspace_has_garbage(a->keyspace));
-    assert_true(tidy_in_outage(a, 0) >= 30);
+    assert_true(collect_in_outage(a, 0) >= 30);
 }
 
 static void test_an_outage_keeps_the_removals_that_the_absent_node_may_have(void **state)
@@ -243,14 +243,14 @@ static void test_an_outage_keeps_the_removals_that_the_absent_node_may_have(void
     const uint64_t contact_ms = c.now_us / 1000 + 2000;
     c.now_us += 5000000;
     for (uint32_t member = 10; member < 30; member++) change(b, CHANGE_SET, member, 1);
-    (void)tidy_in_outage(a, contact_ms);
+    (void)collect_in_outage(a, contact_ms);
     for (uint32_t member = 10; member < 30; member++) change(a, CHANGE_DELETE, member, 0);
     for (uint32_t round = 0; round < 10; round++) {
-        (void)tidy_in_outage(b, contact_ms);
-        (void)tidy_in_outage(a, contact_ms);
+        (void)collect_in_outage(b, contact_ms);
+        (void)collect_in_outage(a, contact_ms);
     }
     assert_int_equal(stored_members(a), 10);
-    assert_int_equal(tidy_in_outage(a, contact_ms), 0);
+    assert_int_equal(collect_in_outage(a, contact_ms), 0);
 }
 
 static enum err random_write(struct node *n, struct random *random, uint32_t members)
@@ -320,7 +320,7 @@ int main(void)
         ON_A_CLUSTER(test_a_large_read_ignores_later_moves_and_skips_reused_cells),
         ON_A_CLUSTER(test_a_large_removal_spares_a_member_that_has_moved),
         ON_A_CLUSTER(test_a_range_waits_for_the_commit_of_an_increment),
-        ON_A_CLUSTER(test_an_outage_keeps_only_the_absent_node_s_members_and_stops_looking_at_them),
+        ON_A_CLUSTER(test_an_outage_keeps_only_the_absent_node_s_members_and_stops_scanning_them),
         ON_A_CLUSTER(test_an_outage_keeps_the_removals_that_the_absent_node_may_have),
         cmocka_unit_test(test_the_order_follows_random_writes_merges_and_expiry),
     };

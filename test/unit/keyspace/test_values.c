@@ -30,7 +30,7 @@ static struct key_member open_member(struct cluster *c, uint32_t node, struct op
     const struct bytes name = bytes_of_text("key");
     const struct key_ref key = key_in_db(name, keyspace_hash_key(k, name), 0);
     c->now_us += 1000;
-    (void)cluster_wake(c, &c->nodes[node]);
+    (void)cluster_advance_clock(c, &c->nodes[node]);
     *ret_key = key_lock(k, &key);
     return key_member_find(ret_key, KEY_SORTED_SET, bytes_of_text("member"));
 }
@@ -38,10 +38,10 @@ static struct key_member open_member(struct cluster *c, uint32_t node, struct op
 static enum err add(struct cluster *c, uint32_t node, decimal amount, bool is_decimal)
 {
     struct open_key o;
-    struct read_result seen;
+    struct read_result reading;
     struct key_member m = open_member(c, node, &o);
-    const enum err err = is_decimal ? key_member_add_decimal(&o, &m, amount, &seen)
-                                    : key_member_add(&o, &m, decimal_whole(amount), &seen);
+    const enum err err = is_decimal ? key_member_add_decimal(&o, &m, amount, &reading)
+                                    : key_member_add(&o, &m, decimal_whole(amount), &reading);
     key_unlock(&o);
     return err;
 }
@@ -60,12 +60,12 @@ static void set(struct cluster *c, uint32_t node, const char *text)
 static bool reads(struct cluster *c, uint32_t node, struct bytes expected)
 {
     struct open_key o;
-    struct read_result seen;
+    struct read_result reading;
     struct decimal_text room;
     const struct key_member m = open_member(c, node, &o);
-    key_member_read(&o, &m, &seen);
-    const struct value value = key_member_value(&o, &m, &seen);
-    const bool is_equal = bytes_equal(seen.exists ? value_bytes(&value, &room) : bytes_of_text("absent"), expected);
+    key_member_read(&o, &m, &reading);
+    const struct value value = key_member_value(&o, &m, &reading);
+    const bool is_equal = bytes_equal(reading.exists ? value_bytes(&value, &room) : bytes_of_text("absent"), expected);
     key_unlock(&o);
     return is_equal;
 }
@@ -76,7 +76,7 @@ static void assert_converges_on(struct cluster *c, const char *expected)
     for (uint32_t i = 0; i < c->count; i++) assert_true(reads(c, i, bytes_of_text(expected)));
 }
 
-static void test_a_removal_clears_what_it_saw_in_either_unit(void **state)
+static void test_a_removal_clears_observed_increments_in_either_unit(void **state)
 {
     struct cluster *c = *state;
     assert_ok(add(c, 0, decimal_make(3, 0), false));
@@ -109,7 +109,7 @@ static void test_decimals_add_up_exactly_in_any_order(void **state)
     for (uint32_t i = 0; i < c->count; i++) assert_true(reads(c, i, decimal_format(sum, &room)));
 }
 
-/* The sum wanders across the largest value that a cell adds to in place, with commits under way. */
+/* The sum moves back and forth across the limit of in-place addition, with commits in flight. */
 static void test_decimals_are_added_in_place_between_commits(void **state)
 {
     struct cluster *c = *state;
@@ -126,7 +126,7 @@ static void test_decimals_are_added_in_place_between_commits(void **state)
         sum += amount;
         if (is_peer) {
             cluster_commit(c, &c->nodes[1]);
-            cluster_hear(n, &c->nodes[1], UINT32_MAX);
+            cluster_receive(n, &c->nodes[1], UINT32_MAX);
         }
         if (n->flying < FLIGHTS_MAX && random_below(&random, 3) > 0) cluster_take(c, n, 0);
         while (n->flying > 0 && random_below(&random, 3) > 0) cluster_publish(n);
@@ -192,7 +192,7 @@ static void test_an_assignment_survives_a_later_concurrent_removal(void **state)
     assert_converges_on(c, "absent");
 }
 
-/* The leak checker judges it. */
+/* The leak checker provides the assertion. */
 static void test_retirement_frees_the_text_that_it_drops(void **state)
 {
     static const uint64_t stable[] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX }, ownerless_since_ms[] = { 0, 0, 1, 0 };
@@ -211,7 +211,7 @@ static void test_retirement_frees_the_text_that_it_drops(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_removal_clears_what_it_saw_in_either_unit, start, finish),
+        cmocka_unit_test_setup_teardown(test_a_removal_clears_observed_increments_in_either_unit, start, finish),
         cmocka_unit_test_setup_teardown(test_decimals_add_up_exactly_in_any_order, start, finish),
         cmocka_unit_test_setup_teardown(test_decimals_are_added_in_place_between_commits, start, finish),
         cmocka_unit_test_setup_teardown(test_an_integer_increment_needs_a_whole_value, start, finish),

@@ -25,18 +25,18 @@ static void add_to_all(struct fixture *f, uint32_t names)
     for (uint32_t i = 0; i < names; i++) add(f, name_of(i, text), 1 + i);
 }
 
-/* Its lists are drained, and nothing is encoded. */
+/* Stalls a commit after it has drained the dirty lists and before it has encoded anything. */
 static void commit_stall(struct fixture *f, struct commit *c)
 {
-    mem_fail_at(2); /* the first is for the block's head */
+    mem_fail_at(2); /* the first is for the block's header */
     assert_err(commit_take(f, c), ERR_NOMEM);
     mem_fail_at(0);
     assert_int_equal(c->batch.count, 0);
     assert_true(keyspace_is_dirty(f->keyspace));
 }
 
-/* Seqs are given out by how many counters are dirty, which is not how many are on the list. */
-static void test_a_counter_that_came_along_with_one_commit_takes_no_seq_of_the_next(void **state)
+/* A commit reserves a seq per dirty counter, and its list may also hold counters that are no longer dirty. */
+static void test_a_write_included_in_an_earlier_commit_takes_no_seq_of_the_next(void **state)
 {
     (void)state;
     struct fixture f;
@@ -49,7 +49,7 @@ static void test_a_counter_that_came_along_with_one_commit_takes_no_seq_of_the_n
     assert_int_equal(first.batch.items[0].entry.net, 2);
     add(&f, "b", 1);
     commit_stall(&f, &second);
-    assert_int_equal(add(&f, "a", 1).commit, 3); /* too late for the second, on whose list it is */
+    assert_int_equal(add(&f, "a", 1).commit, 3); /* on the second's list, but too late for it */
     assert_ok(commit_take_again(&f, &second));
     assert_int_equal(second.batch.count, 1);
     assert_ok(commit_take(&f, &third));
@@ -63,7 +63,7 @@ static void test_a_counter_that_came_along_with_one_commit_takes_no_seq_of_the_n
     fixture_release(&f);
 }
 
-/* --- Side by side --- */
+/* --- Concurrent writers --- */
 
 #define WORKERS 3u
 #define COMMITS 40u
@@ -75,24 +75,24 @@ struct worker {
     int64_t added[NAMES];
 };
 
-static atomic_bool is_over;
+static atomic_bool should_stop;
 
 static void *worker_run(void *context)
 {
     struct worker *w = context;
     struct random random;
-    struct read_result seen;
+    struct read_result reading;
     char text[NAME_BYTES];
     random_init(&random, w->index);
-    while (!atomic_load(&is_over)) {
+    while (!atomic_load(&should_stop)) {
         const uint32_t number = (uint32_t)random_below(&random, NAMES);
         const struct bytes name = bytes_of_text(name_of(number, text));
-        w->added[number] += keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, 1, &seen) == ERR_OK;
+        w->added[number] += keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, 1, &reading) == ERR_OK;
     }
     return NULL;
 }
 
-/* As a peer would: each counter's last entry is its net. */
+/* Commits, and reads the block as a peer would: a counter's last entry has its net. */
 static void commit_and_read(struct fixture *f, int64_t nets[NAMES])
 {
     struct commit c;
@@ -130,7 +130,7 @@ static void test_workers_add_while_commits_are_taken(void **state)
         add_to_all(&f, NAMES);
         commit_and_read(&f, nets);
     }
-    atomic_store(&is_over, true);
+    atomic_store(&should_stop, true);
     for (uint32_t i = 0; i < WORKERS; i++) assert_int_equal(pthread_join(workers[i].thread, NULL), 0);
     commit_and_read(&f, nets);
     for (uint32_t number = 0; number < NAMES; number++) {
@@ -145,7 +145,7 @@ static void test_workers_add_while_commits_are_taken(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_counter_that_came_along_with_one_commit_takes_no_seq_of_the_next),
+        cmocka_unit_test(test_a_write_included_in_an_earlier_commit_takes_no_seq_of_the_next),
         cmocka_unit_test(test_workers_add_while_commits_are_taken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

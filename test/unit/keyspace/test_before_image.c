@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of older versions against a plain list of them. */
+/* The table of before-images, checked against a plain list. */
 #include "test/unit/testing.h"
 
 #include "base/random.h"
@@ -13,12 +13,12 @@ struct model_row {
     uint32_t cell, replica;
     uint64_t seq;
     int128 net;
-    bool wide, lives;
+    bool wide, is_live;
 };
 
 struct model {
     struct random random;
-    struct before_images older;
+    struct before_images table;
     struct model_row rows[ROWS];
 };
 
@@ -47,18 +47,18 @@ static uint64_t entry_seq(const void *seq, uint32_t cell, uint32_t replica)
     return *(const uint64_t *)seq;
 }
 
-/* Under entries of that seq. */
+/* Prunes as if every durable entry had this seq. */
 static void prune(struct before_images *o, uint32_t replica, const struct incarnation_history *history, uint64_t seq)
 {
-    uint32_t part = 0;
-    while (before_images_prune(o, &part, replica, history, entry_seq, &seq)) continue;
+    uint32_t bucket = 0;
+    while (before_images_prune(o, &bucket, replica, history, entry_seq, &seq)) continue;
 }
 
 static const struct model_row *model_find(const struct model *m, uint32_t cell, uint32_t replica, uint64_t seq)
 {
     for (uint32_t i = 0; i < ROWS; i++) {
         const struct model_row *row = &m->rows[i];
-        if (row->lives && row->cell == cell && row->replica == replica && row->seq == seq) return row;
+        if (row->is_live && row->cell == cell && row->replica == replica && row->seq == seq) return row;
     }
     return NULL;
 }
@@ -68,7 +68,7 @@ static uint32_t model_count(const struct model *m, uint32_t cell, uint32_t repli
     uint32_t count = 0;
     for (uint32_t i = 0; i < ROWS; i++) {
         const struct model_row *row = &m->rows[i];
-        count += row->lives && row->cell == cell && row->replica == replica && row->seq < below;
+        count += row->is_live && row->cell == cell && row->replica == replica && row->seq < below;
     }
     return count;
 }
@@ -76,7 +76,7 @@ static uint32_t model_count(const struct model *m, uint32_t cell, uint32_t repli
 static void check_cell(const struct model *m, uint32_t cell, uint32_t replica, uint64_t below)
 {
     struct entry found[BEFORE_IMAGES_MAX];
-    uint32_t count = before_images_find(&m->older, cell, replica, below, found);
+    uint32_t count = before_images_find(&m->table, cell, replica, below, found);
     assert_int_equal(count, model_count(m, cell, replica, below));
     for (uint32_t i = 0; i < count; i++) {
         const struct model_row *row = model_find(m, cell, replica, found[i].seq);
@@ -94,10 +94,10 @@ static void step_add(struct model *m)
     if (model_find(m, cell, replica, seq) || model_count(m, cell, replica, UINT64_MAX) == BEFORE_IMAGES_MAX) return;
     for (uint32_t i = 0; i < ROWS; i++) {
         struct model_row *row = &m->rows[i];
-        if (row->lives) continue;
+        if (row->is_live) continue;
         int128 net = random_below(&m->random, 4) == 0 ? (int128)random_u64(&m->random) << 30 : -(int128)seq;
         *row = (struct model_row){ cell, replica, seq, net, random_below(&m->random, 4) == 0, true };
-        add(&m->older, cell, replica, version_of(seq, net, row->wide));
+        add(&m->table, cell, replica, version_of(seq, net, row->wide));
         return;
     }
 }
@@ -109,22 +109,22 @@ static void step_retain(struct model *m)
     uint32_t count = 0;
     for (uint32_t i = 0; i < ROWS; i++) {
         struct model_row *row = &m->rows[i];
-        if (!row->lives || row->cell != cell || row->replica != replica) continue;
-        row->lives = random_below(&m->random, 2) == 0;
-        if (row->lives) kept[count++] = (struct entry){ .seq = row->seq };
+        if (!row->is_live || row->cell != cell || row->replica != replica) continue;
+        row->is_live = random_below(&m->random, 2) == 0;
+        if (row->is_live) kept[count++] = (struct entry){ .seq = row->seq };
     }
-    before_images_retain(&m->older, cell, replica, kept, count);
+    before_images_retain(&m->table, cell, replica, kept, count);
 }
 
-/* A loose boot began while it stood, under an entry of that seq. */
-static bool model_is_of_use(const struct model *m, const struct model_row *row,
+/* A before-image is needed if a provisional incarnation began while it was current. `seq` is that of the entry. */
+static bool model_is_needed(const struct model *m, const struct model_row *row,
                             const struct incarnation_history *history, uint64_t seq)
 {
     uint64_t newer = seq;
     for (uint32_t i = 0; i < ROWS; i++) {
         const struct model_row *other = &m->rows[i];
         const bool is_newer = other->cell == row->cell && other->replica == row->replica && other->seq > row->seq;
-        if (other->lives && is_newer && other->seq < newer) newer = other->seq;
+        if (other->is_live && is_newer && other->seq < newer) newer = other->seq;
     }
     return incarnations_have_provisional(history, row->seq, newer);
 }
@@ -134,19 +134,19 @@ static void step_prune(struct model *m)
     uint32_t replica = 1 + (uint32_t)random_below(&m->random, 3);
     struct incarnation_history history = { 0 };
     uint64_t last = random_below(&m->random, 70), seq = 62 + random_below(&m->random, 10);
-    bool stay[ROWS];
+    bool is_kept[ROWS];
     assert_ok(incarnations_extend(&history, last / 2, 1));
     assert_ok(incarnations_extend(&history, last + 1, 2));
-    incarnations_set_finalized(&history,
-                               random_below(&m->random, 3) * (last / 2 + 1)); /* none is firm, the first, or all */
+    /* finalizes none, the first, or all */
+    incarnations_set_finalized(&history, random_below(&m->random, 3) * (last / 2 + 1));
     for (uint32_t i = 0; i < ROWS; i++)
-        stay[i] = m->rows[i].replica != replica || model_is_of_use(m, &m->rows[i], &history, seq);
-    for (uint32_t i = 0; i < ROWS; i++) m->rows[i].lives &= stay[i];
-    prune(&m->older, replica, &history, seq);
+        is_kept[i] = m->rows[i].replica != replica || model_is_needed(m, &m->rows[i], &history, seq);
+    for (uint32_t i = 0; i < ROWS; i++) m->rows[i].is_live &= is_kept[i];
+    prune(&m->table, replica, &history, seq);
     incarnations_release(&history);
 }
 
-static void test_rows_are_those_of_a_plain_list(void **state)
+static void test_rows_match_a_plain_list(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 60; seed++) {
@@ -164,16 +164,16 @@ static void test_rows_are_those_of_a_plain_list(void **state)
             check_cell(&m, 1 + (uint32_t)random_below(&m.random, 20), 1 + (uint32_t)random_below(&m.random, 3),
                        random_below(&m.random, 70));
         }
-        uint32_t lives = 0;
-        for (uint32_t i = 0; i < ROWS; i++) lives += m.rows[i].lives;
-        assert_int_equal(m.older.live, lives);
-        assert_true(m.older.live <= m.older.cap);
-        before_images_release(&m.older);
-        assert_int_equal(before_images_bytes(&m.older), 0);
+        uint32_t live_count = 0;
+        for (uint32_t i = 0; i < ROWS; i++) live_count += m.rows[i].is_live;
+        assert_int_equal(m.table.live, live_count);
+        assert_true(m.table.live <= m.table.cap);
+        before_images_release(&m.table);
+        assert_int_equal(before_images_bytes(&m.table), 0);
     }
 }
 
-static void test_nothing_kept_costs_nothing(void **state)
+static void test_an_empty_table_uses_no_memory(void **state)
 {
     (void)state;
     struct before_images o = { 0 };
@@ -186,13 +186,13 @@ static void test_nothing_kept_costs_nothing(void **state)
     add(&o, 1, 1, version_of(5, 7, true));
     assert_true(before_images_bytes(&o) > sizeof(struct before_image));
     prune(&o, 2, &history, 9);
-    assert_int_equal(o.live, 1); /* another's */
+    assert_int_equal(o.live, 1); /* it belongs to another replica */
     prune(&o, 1, &history, 9);
     assert_int_equal(before_images_bytes(&o), 0);
 }
 
-/* The durable entry is among the versions until the commit that supersedes it is published. */
-static void test_what_a_commit_on_its_way_supersedes_is_kept(void **state)
+/* The durable entry is also kept as a before-image until the commit that supersedes it is published. */
+static void test_image_superseded_by_a_commit_in_flight_is_kept(void **state)
 {
     (void)state;
     struct before_images o = { 0 };
@@ -210,11 +210,11 @@ static void test_what_a_commit_on_its_way_supersedes_is_kept(void **state)
     incarnations_release(&history);
 }
 
-/* A table that grows stops the clients of its shard. */
-static void test_it_grows_in_small_steps_and_all_are_found_meanwhile(void **state)
+/* Growing the table blocks the shard's clients, so each step must be small. */
+static void test_table_grows_in_small_steps_and_stays_searchable(void **state)
 {
     (void)state;
-    enum { CELLS = 50000, STEP = 7919 }; /* which comes to each cell once */
+    enum { CELLS = 50000, STEP = 7919 }; /* coprime, so each cell is visited once */
     struct before_images o = { 0 };
     struct entry found[BEFORE_IMAGES_MAX];
     for (uint32_t i = 0, cell = 0; i < CELLS; i++, cell = (cell + STEP) % CELLS) {
@@ -223,8 +223,8 @@ static void test_it_grows_in_small_steps_and_all_are_found_meanwhile(void **stat
         assert_true(before_images_bytes(&o) - before < 16384);
         for (uint32_t k = 0; k < 20 && k <= i; k++) {
             const uint32_t earlier = k < 10 ? i - k : (uint32_t)((uint64_t)k * 104729 * i % (i + 1));
-            const uint32_t its = (uint32_t)((uint64_t)earlier * STEP % CELLS);
-            assert_int_equal(before_images_find(&o, 1 + its, 1 + earlier % 3, UINT64_MAX, found), 1);
+            const uint32_t earlier_cell = (uint32_t)((uint64_t)earlier * STEP % CELLS);
+            assert_int_equal(before_images_find(&o, 1 + earlier_cell, 1 + earlier % 3, UINT64_MAX, found), 1);
             assert_int_equal(found[0].seq, 1 + earlier);
         }
     }
@@ -232,7 +232,7 @@ static void test_it_grows_in_small_steps_and_all_are_found_meanwhile(void **stat
     before_images_release(&o);
 }
 
-/* The versions 30, 20, 15 and 5 under an entry of seq 40. */
+/* Selects among the before-images 30, 20, 15 and 5 of an entry with seq 40. */
 static const char *selected(const struct incarnation_history *history)
 {
     struct entry versions[] = { { .seq = 30 }, { .seq = 20 }, { .seq = 15 }, { .seq = 5 } };
@@ -245,13 +245,13 @@ static const char *selected(const struct incarnation_history *history)
     return text;
 }
 
-static void test_versions_that_stood_when_a_loose_boot_began_are_kept(void **state)
+static void test_versions_current_at_a_provisional_start_are_kept(void **state)
 {
     (void)state;
     struct incarnation_history t = { 0 };
     assert_string_equal(selected(&t), "");
     assert_ok(incarnations_extend(&t, 0, 1));
-    assert_string_equal(selected(&t), ""); /* nothing stood then */
+    assert_string_equal(selected(&t), ""); /* no version existed yet */
     assert_ok(incarnations_extend(&t, 17, 2));
     assert_string_equal(selected(&t), "15");
     assert_ok(incarnations_extend(&t, 20, 3));
@@ -266,7 +266,7 @@ static void test_versions_that_stood_when_a_loose_boot_began_are_kept(void **sta
     incarnations_release(&t);
 }
 
-static void test_room_in_a_block_counts_what_is_wide(void **state)
+static void test_block_size_estimate_includes_wide_images(void **state)
 {
     (void)state;
     struct before_images o = { 0 };
@@ -281,7 +281,7 @@ static void test_room_in_a_block_counts_what_is_wide(void **state)
     before_images_release(&o);
 }
 
-static enum err story_of_rows(void *context)
+static enum err add_rows(void *context)
 {
     (void)context;
     struct before_images o = { 0 };
@@ -303,18 +303,18 @@ static enum err story_of_rows(void *context)
 static void test_any_allocation_may_fail(void **state)
 {
     (void)state;
-    assert_true(each_allocation_fails(story_of_rows, NULL) > 10);
+    assert_true(each_allocation_fails(add_rows, NULL) > 10);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rows_are_those_of_a_plain_list),
-        cmocka_unit_test(test_nothing_kept_costs_nothing),
-        cmocka_unit_test(test_what_a_commit_on_its_way_supersedes_is_kept),
-        cmocka_unit_test(test_it_grows_in_small_steps_and_all_are_found_meanwhile),
-        cmocka_unit_test(test_versions_that_stood_when_a_loose_boot_began_are_kept),
-        cmocka_unit_test(test_room_in_a_block_counts_what_is_wide),
+        cmocka_unit_test(test_rows_match_a_plain_list),
+        cmocka_unit_test(test_an_empty_table_uses_no_memory),
+        cmocka_unit_test(test_image_superseded_by_a_commit_in_flight_is_kept),
+        cmocka_unit_test(test_table_grows_in_small_steps_and_stays_searchable),
+        cmocka_unit_test(test_versions_current_at_a_provisional_start_are_kept),
+        cmocka_unit_test(test_block_size_estimate_includes_wide_images),
         cmocka_unit_test(test_any_allocation_may_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

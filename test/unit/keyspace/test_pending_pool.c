@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Open records by number: none is given out twice, none is lost, and neighbours come one after the other. */
+/* The pool of pending-write records: none is handed out twice or lost, and adjacent ones are handed out in order. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/alloc.h"
@@ -15,7 +15,7 @@ struct holder {
     uint32_t numbers[RECORDS], count;
 };
 
-/* All of the record is written, as its user does. */
+/* Overwrites the whole record, as real callers do. */
 static uint32_t take(struct holder *h)
 {
     assert_int_equal(pending_pool_reserve(&h->pool, &h->stock), ERR_OK);
@@ -35,7 +35,7 @@ static void give_any(struct holder *h, struct random *random)
     *number = h->numbers[--h->count];
 }
 
-static void test_it_grows_only_when_every_record_is_out(void **state)
+static void test_pool_grows_only_when_every_record_is_in_use(void **state)
 {
     (void)state;
     struct holder h = { 0 };
@@ -52,7 +52,7 @@ static void test_it_grows_only_when_every_record_is_out(void **state)
     pending_pool_release(&h.pool, &h.stock);
 }
 
-static void test_records_that_came_back_in_any_order_go_out_as_they_lie(void **state)
+static void test_records_freed_in_any_order_are_reused_in_address_order(void **state)
 {
     (void)state;
     struct holder h = { 0 };
@@ -87,8 +87,8 @@ static void test_growth_that_fails_changes_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_it_grows_only_when_every_record_is_out),
-        cmocka_unit_test(test_records_that_came_back_in_any_order_go_out_as_they_lie),
+        cmocka_unit_test(test_pool_grows_only_when_every_record_is_in_use),
+        cmocka_unit_test(test_records_freed_in_any_order_are_reused_in_address_order),
         cmocka_unit_test(test_growth_that_fails_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,18 +18,18 @@ struct world {
     uint32_t indices[REPLICAS];
 };
 
-/* What came out: for each name and replica how often, checked against what went in. */
-struct seen_entries {
+/* Counts how often the blocks contain each name and replica. */
+struct sink_state {
     struct world *world;
     uint32_t times[NAMES][REPLICAS];
     uint32_t entries, blocks;
     size_t block_bytes_max;
-    uint32_t refuse_at; /* the nth block; 0: none */
+    uint32_t refuse_at; /* the sink rejects this block; 0: none */
 };
 
 static uint64_t seq_of(uint32_t name, uint32_t replica)
 {
-    return 1 + (name * 7 + replica) % NAMES; /* 7 and NAMES share no factor: each once for a replica */
+    return 1 + (name * 7 + replica) % NAMES; /* 7 and NAMES are coprime, so a replica's seqs are unique */
 }
 
 static int64_t net_of(uint32_t name, uint32_t replica)
@@ -42,7 +42,7 @@ static struct bytes name_of_number(uint32_t name, char into[32])
     return bytes_of(into, (size_t)snprintf(into, 32, "counter %u", name));
 }
 
-static enum err world_join(struct world *w, uint32_t number, uint32_t replica, struct entry *entry)
+static enum err world_merge(struct world *w, uint32_t number, uint32_t replica, struct entry *entry)
 {
     char text[32];
     struct bytes name = name_of_number(number, text);
@@ -64,7 +64,7 @@ static enum err world_init(struct world *w, uint32_t names)
     for (uint32_t name = 0; err == ERR_OK && name < names; name++) {
         for (uint32_t replica = 0; err == ERR_OK && replica < REPLICAS; replica++) {
             struct entry entry = { .seq = seq_of(name, replica), .net = net_of(name, replica) };
-            err = world_join(w, name, replica, &entry);
+            err = world_merge(w, name, replica, &entry);
         }
     }
     return err;
@@ -76,7 +76,7 @@ static void world_release(struct world *w)
     replicas_free(w->replicas);
 }
 
-static void check_entry(struct seen_entries *s, uint32_t replica, struct bytes name, const struct entry *entry)
+static void check_entry(struct sink_state *s, uint32_t replica, struct bytes name, const struct entry *entry)
 {
     uint32_t number = 0;
     char text[32];
@@ -92,7 +92,7 @@ static void check_entry(struct seen_entries *s, uint32_t replica, struct bytes n
 
 static enum err take_block(void *context, uint32_t replica, struct bytes block)
 {
-    struct seen_entries *s = context;
+    struct sink_state *s = context;
     s->blocks++;
     if (s->blocks == s->refuse_at) return ERR_FULL;
     if (block.len > s->block_bytes_max) s->block_bytes_max = block.len;
@@ -111,69 +111,69 @@ static enum err take_block(void *context, uint32_t replica, struct bytes block)
     return err == ERR_STALE ? ERR_OK : err;
 }
 
-static enum err collect(struct world *w, uint32_t cells, struct seen_entries *ret_seen)
+static enum err snapshot(struct world *w, uint32_t cells, struct sink_state *ret_sink)
 {
     struct snapshot_blocks *c = NULL;
     enum err err = snapshot_blocks_new(w->keyspace, w->replicas, BLOCK_BYTES, &c);
     bool done = false;
-    ret_seen->world = w;
-    while (err == ERR_OK && !done) err = snapshot_blocks_step(c, cells, take_block, ret_seen, &done);
+    ret_sink->world = w;
+    while (err == ERR_OK && !done) err = snapshot_blocks_step(c, cells, take_block, ret_sink, &done);
     snapshot_blocks_free(c);
     return err;
 }
 
-static void test_everything_is_collected_once_in_blocks_of_one_replica(void **state)
+static void test_every_entry_appears_once_in_a_block_of_its_replica(void **state)
 {
     (void)state;
     static const uint32_t cells[] = { 1, 7, 100, 100000 };
     struct world w;
     assert_ok(world_init(&w, NAMES));
     for (size_t i = 0; i < sizeof cells / sizeof *cells; i++) {
-        struct seen_entries seen = { 0 };
-        assert_ok(collect(&w, cells[i], &seen));
-        assert_int_equal(seen.entries, NAMES * REPLICAS);
+        struct sink_state sink = { 0 };
+        assert_ok(snapshot(&w, cells[i], &sink));
+        assert_int_equal(sink.entries, NAMES * REPLICAS);
         for (uint32_t name = 0; name < NAMES; name++) {
-            for (uint32_t replica = 0; replica < REPLICAS; replica++) assert_int_equal(seen.times[name][replica], 1);
+            for (uint32_t replica = 0; replica < REPLICAS; replica++) assert_int_equal(sink.times[name][replica], 1);
         }
-        assert_true(seen.blocks > 20);
-        assert_in_range(seen.block_bytes_max, BLOCK_BYTES, BLOCK_BYTES + 40); /* one entry more at most */
+        assert_true(sink.blocks > 20);
+        assert_in_range(sink.block_bytes_max, BLOCK_BYTES, BLOCK_BYTES + 40); /* one entry more at most */
     }
     world_release(&w);
 }
 
-static void test_what_is_not_durable_is_not_collected(void **state)
+static void test_pending_writes_are_left_out(void **state)
 {
     (void)state;
     struct world w;
     assert_ok(world_init(&w, 0));
     struct bytes name = bytes_of_text("pending");
-    struct read_result at_once;
-    assert_ok(keyspace_add(w.keyspace, keyspace_hash(w.keyspace, name), name, 5, &at_once));
-    struct seen_entries seen = { 0 };
-    assert_ok(collect(&w, 10, &seen));
-    assert_int_equal(seen.blocks, 0);
+    struct read_result result;
+    assert_ok(keyspace_add(w.keyspace, keyspace_hash(w.keyspace, name), name, 5, &result));
+    struct sink_state sink = { 0 };
+    assert_ok(snapshot(&w, 10, &sink));
+    assert_int_equal(sink.blocks, 0);
     world_release(&w);
 }
 
-static void test_error_of_the_sink_ends_the_collection(void **state)
+static void test_sink_error_ends_the_snapshot(void **state)
 {
     (void)state;
     struct world w;
     assert_ok(world_init(&w, NAMES));
-    struct seen_entries seen = { .refuse_at = 5 };
-    assert_err(collect(&w, 100000, &seen), ERR_FULL);
-    assert_int_equal(seen.blocks, 5);
+    struct sink_state sink = { .refuse_at = 5 };
+    assert_err(snapshot(&w, 100000, &sink), ERR_FULL);
+    assert_int_equal(sink.blocks, 5);
     world_release(&w);
 }
 
-static enum err fill_and_collect(void *context)
+static enum err fill_and_snapshot(void *context)
 {
     (void)context;
     struct world w;
-    struct seen_entries seen = { 0 };
+    struct sink_state sink = { 0 };
     enum err err = world_init(&w, 40);
-    if (err == ERR_OK) err = collect(&w, 16, &seen);
-    if (err == ERR_OK) assert_int_equal(seen.entries, 40 * REPLICAS);
+    if (err == ERR_OK) err = snapshot(&w, 16, &sink);
+    if (err == ERR_OK) assert_int_equal(sink.entries, 40 * REPLICAS);
     world_release(&w);
     return err;
 }
@@ -181,15 +181,15 @@ static enum err fill_and_collect(void *context)
 static void test_any_allocation_may_fail(void **state)
 {
     (void)state;
-    assert_true(each_allocation_fails(fill_and_collect, NULL) > 10);
+    assert_true(each_allocation_fails(fill_and_snapshot, NULL) > 10);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_everything_is_collected_once_in_blocks_of_one_replica),
-        cmocka_unit_test(test_what_is_not_durable_is_not_collected),
-        cmocka_unit_test(test_error_of_the_sink_ends_the_collection),
+        cmocka_unit_test(test_every_entry_appears_once_in_a_block_of_its_replica),
+        cmocka_unit_test(test_pending_writes_are_left_out),
+        cmocka_unit_test(test_sink_error_ends_the_snapshot),
         cmocka_unit_test(test_any_allocation_may_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

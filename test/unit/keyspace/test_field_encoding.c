@@ -30,25 +30,25 @@ static struct key_ref key_on(const struct node *n)
 static int64_t add(const struct node *n, const char *field)
 {
     const struct key_ref key = key_on(n);
-    struct read_result seen;
-    assert_ok(keyspace_field_add(n->keyspace, &key, bytes_of_text(field), 3, &seen));
-    return seen.value;
+    struct read_result reading;
+    assert_ok(keyspace_field_add(n->keyspace, &key, bytes_of_text(field), 3, &reading));
+    return reading.value;
 }
 
 static int64_t write_field(const struct node *n, const char *field, struct field_write write)
 {
     const struct key_ref key = key_on(n);
     struct member_value one = { .name = bytes_of_text(field), .value = 7 };
-    struct read_result seen;
-    assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &one, 1, &seen));
+    struct read_result reading;
+    assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &one, 1, &reading));
     return one.value;
 }
 
-/* What a node has of each field. */
+/* A node's view of each field. */
 struct state {
     uint32_t positions[FIELDS];
     int64_t values[FIELDS];
-    uint32_t compact;
+    uint32_t inline_count;
 };
 
 static struct state state_of(const struct node *n)
@@ -58,13 +58,13 @@ static struct state state_of(const struct node *n)
     const struct reader_view by = keyspace_view(n->keyspace, s);
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const struct cell *c = shard_cell(s, number);
-        struct read_result seen;
-        shard_read(n->keyspace, s, number, by, &seen);
-        for (uint32_t i = 0; i < FIELDS && seen.exists && cell_is_field(c); i++) {
+        struct read_result reading;
+        shard_read(n->keyspace, s, number, by, &reading);
+        for (uint32_t i = 0; i < FIELDS && reading.exists && cell_is_field(c); i++) {
             if (!bytes_equal(cell_stored_bytes(c), bytes_of_text(fields[i]))) continue;
             state.positions[i] = position_of_field(s, c, by);
-            state.values[i] = seen.value;
-            state.compact += cell_is_inline(c);
+            state.values[i] = reading.value;
+            state.inline_count += cell_is_inline(c);
         }
     }
     return state;
@@ -88,7 +88,7 @@ static void test_incremented_fields_stay_in_their_cells(void **state)
         for (uint32_t node = 0; node < c.count; node++) {
             const struct state found = state_of(&c.nodes[node]);
             for (uint32_t i = 0; i < FIELDS; i++) assert_int_equal(found.positions[i], i);
-            assert_int_equal(found.compact, FIELDS - 1);
+            assert_int_equal(found.inline_count, FIELDS - 1);
         }
     }
     cluster_release(&c);
@@ -99,13 +99,13 @@ struct step {
 };
 
 /* Returns the reply. */
-static int64_t play(struct cluster *c, const struct step *s, bool collects)
+static int64_t run_step(struct cluster *c, const struct step *s, bool collects)
 {
     struct node *n = &c->nodes[s->node], *other = &c->nodes[s->other];
     const char *field = fields[s->field];
     const uint64_t ttl_ms = c->count == 1 ? 20 : 60000;
     c->now_us += 1000;
-    (void)cluster_wake(c, n);
+    (void)cluster_advance_clock(c, n);
     if (s->dice < 30) return add(n, field);
     if (s->dice < 32) return write_field(n, field, (struct field_write){ .kind = CHANGE_ADD, .ttl_ms = ttl_ms });
     if (s->dice < 34) return write_field(n, field, (struct field_write){ .kind = CHANGE_SET });
@@ -115,11 +115,11 @@ static int64_t play(struct cluster *c, const struct step *s, bool collects)
     else if (s->dice < 68)
         cluster_publish(n);
     else if (s->dice < 85 && n != other)
-        cluster_hear(n, other, s->number);
+        cluster_receive(n, other, s->number);
     else if (s->dice < 92 && n != other)
-        cluster_ask(c, n, other);
+        cluster_poll(c, n, other);
     else if (collects)
-        cluster_tidy(c, n);
+        cluster_collect(c, n);
     return 0;
 }
 
@@ -152,8 +152,8 @@ static void assert_survives_restart(struct cluster *c, struct node *n)
     replicas_free(again.replicas);
 }
 
-/* Garbage collection may rewrite entries in another order, so with it only what clients see is compared.
- * Several nodes share one generation: of concurrent ones, the paths may join different ones. */
+/* Garbage collection may rewrite entries in another order, so with it only client-visible state is compared. Clusters
+ * of several nodes share one generation, because the two paths may choose differently among concurrent ones. */
 static void run_history(uint32_t seed)
 {
     static struct cluster twins[2];
@@ -164,7 +164,7 @@ static void run_history(uint32_t seed)
     for (uint32_t i = 0; i < 2; i++) {
         takes_general_path = i == 1;
         cluster_start_all(&twins[i], nodes);
-        (void)cluster_wake(&twins[i], &twins[i].nodes[0]);
+        (void)cluster_advance_clock(&twins[i], &twins[i].nodes[0]);
         if (nodes > 1) (void)add(&twins[i].nodes[0], "first");
         if (seed % 7 == 0) use_up_positions(&twins[i].nodes[0]);
         cluster_sync(&twins[i]);
@@ -177,7 +177,7 @@ static void run_history(uint32_t seed)
         int64_t replies[2];
         for (uint32_t i = 0; i < 2; i++) {
             takes_general_path = i == 1;
-            replies[i] = play(&twins[i], &s, collects);
+            replies[i] = run_step(&twins[i], &s, collects);
         }
         assert_int_equal(replies[0], replies[1]);
         assert_same_state(&twins[0].nodes[s.node], &twins[1].nodes[s.node]);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a change does and answers on one node. */
+/* The effects and results of keyspace_change on one node. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
@@ -76,26 +76,26 @@ static void test_set_get_delete_and_the_name_is_usable_at_once(void **state)
     assert_int_equal(get(f, "a").commit, 0);
 }
 
-static void test_a_reset_clears_what_was_seen_and_leaves_what_comes_later(void **state)
+static void test_a_reset_clears_observed_increments_and_keeps_later_ones(void **state)
 {
     struct fixture *f = *state;
-    join(f, 2, "a", 4, 40);
+    merge(f, 2, "a", 4, 40);
     add(f, "a", 1);
     assert_change(change(f, "a", SET(100)), true, 41, 100, true);
-    join(f, 2, "a", 5, 43);
+    merge(f, 2, "a", 5, 43);
     assert_int_equal(get(f, "a").value, 103);
-    join(f, 3, "a", 1, 7);
+    merge(f, 3, "a", 1, 7);
     assert_int_equal(get(f, "a").value, 110);
     commit_all(f);
     assert_change(change(f, "a", DELETE), true, 110, 0, false);
-    join(f, 3, "a", 2, 8);
+    merge(f, 3, "a", 2, 8);
     assert_int_equal(get(f, "a").value, 1);
 }
 
 static void test_a_drain_takes_the_own_increments_alone(void **state)
 {
     struct fixture *f = *state;
-    join(f, 2, "a", 4, 40);
+    merge(f, 2, "a", 4, 40);
     add(f, "a", 2);
     struct changed changed = change(f, "a", DRAIN);
     assert_change(changed, true, 42, 40, true);
@@ -113,10 +113,10 @@ static void test_a_drain_takes_the_own_increments_alone(void **state)
 static void test_a_drain_that_finds_nothing_writes_nothing(void **state)
 {
     struct fixture *f = *state;
-    join(f, 2, "theirs", 4, 40);
+    merge(f, 2, "theirs", 4, 40);
     add(f, "ours", 2);
     change(f, "ours", DRAIN);
-    join(f, 2, "ours", 4, 40);
+    merge(f, 2, "ours", 4, 40);
     commit_all(f);
     const uint64_t bytes = keyspace_bytes(f->keyspace);
     assert_change(change(f, "theirs", DRAIN), false, 40, 40, true);
@@ -153,7 +153,7 @@ static void test_bounds_refuse_or_saturate(void **state)
     assert_int_equal(get(f, "low").value, INT64_MIN);
 }
 
-static void test_conditions_are_judged_before_anything_changes(void **state)
+static void test_conditions_are_evaluated_before_any_change(void **state)
 {
     struct fixture *f = *state;
     struct change only_new = SET(1), only_old = SET(2);
@@ -166,7 +166,7 @@ static void test_conditions_are_judged_before_anything_changes(void **state)
     assert_change(change(f, "a", (struct change){ .kind = CHANGE_NOTHING }), true, 2, 2, true);
 }
 
-static void test_refused_writes_change_nothing_and_reads_go_on(void **state)
+static void test_refused_writes_change_nothing_and_reads_continue(void **state)
 {
     struct fixture *f = *state;
     add(f, "a", 1);
@@ -183,7 +183,7 @@ static struct change set_until(int64_t amount, uint64_t at_ms)
     return (struct change){ .kind = CHANGE_SET, .amount = amount, .ttl = TTL_CHANGE_AT, .at_ms = at_ms };
 }
 
-static void test_a_counter_ends_and_is_not_counted_though_nobody_reads_it(void **state)
+static void test_a_counter_expires_without_being_read(void **state)
 {
     struct fixture *f = *state;
     keyspace_set_clock(f->keyspace, 1000000);
@@ -205,8 +205,8 @@ static void test_a_counter_ends_and_is_not_counted_though_nobody_reads_it(void *
     assert_change(change(f, "b", set_until(7, 1000)), true, 6, 0, false);
 }
 
-/* As in Redis: a key that is gone has no time to live that the next one could inherit. */
-static void test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadline(void **state)
+/* As in Redis, a new key does not inherit the TTL of a removed one. */
+static void test_increments_after_a_drain_do_not_inherit_the_ttl(void **state)
 {
     struct fixture *f = *state;
     keyspace_set_clock(f->keyspace, 1000000);
@@ -218,9 +218,9 @@ static void test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadlin
     assert_int_equal(get(f, "a").value, 10);
 }
 
-/* While the hybrid clock is ahead of the wall's it only counts on, so two histories of one replica come to the
- * same stamp. One of them is replica 3 by now. It must not matter which is heard of first. */
-static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(void **state)
+/* While the HLC is ahead of the wall clock it only increments, so divergent histories of one replica can produce the
+ * same timestamp. One of them has been reassigned to replica 3. The order of arrival must not matter. */
+static void test_assignments_with_equal_timestamps_merge_in_any_order(void **state)
 {
     struct fixture *f = *state;
     static const char *const names[] = { "a", "b" };
@@ -231,7 +231,7 @@ static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(
         const struct extras theirs = { .self_baseline = { 1, 0 },
                                        .assigned = { timestamp, true, .value = 10 * replica, GENERATION_FIRST, 0 },
                                        .ttls.current = { GENERATION_FIRST, timestamp.time, 3000 * replica } };
-        assert_ok(try_join(f, replica, names[name], 1 + name, 0, extras_new(theirs)));
+        assert_ok(try_merge(f, replica, names[name], 1 + name, 0, extras_new(theirs)));
     }
     for (uint32_t i = 0; i < 2; i++) {
         assert_int_equal(get(f, names[i]).value, 30);
@@ -239,8 +239,8 @@ static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(
     }
 }
 
-/* A clock is set back: the counter has a time to come again, for which there must be room. */
-static void test_a_window_that_begins_again_finds_room_among_any_number_of_others(void **state)
+/* After the clock is set back, the counter needs a slot in the expiry index again. */
+static void test_a_write_after_a_clock_rollback_fits_in_the_expiry_index(void **state)
 {
     struct fixture *f = *state;
     char name[16];
@@ -256,8 +256,8 @@ static void test_a_window_that_begins_again_finds_room_among_any_number_of_other
     }
 }
 
-/* A clock is set back: what had ended is there again, and is read before anybody changes it. */
-static void test_windows_that_begin_again_all_find_room_when_they_are_read(void **state)
+/* After the clock is set back, expired counters are live again, and are read before any write. */
+static void test_reads_after_a_clock_rollback_fit_in_the_expiry_index(void **state)
 {
     struct fixture *f = *state;
     char name[16];
@@ -279,8 +279,8 @@ static void test_windows_that_begin_again_all_find_room_when_they_are_read(void 
     }
 }
 
-/* What a read had found to be over was there again for the increment, which went over the bound. */
-static void test_a_change_after_the_clock_was_set_back_is_judged_by_one_time(void **state)
+/* The bound check and the increment must agree on whether the counter has expired, or the bound is exceeded. */
+static void test_a_change_after_a_clock_rollback_uses_one_time(void **state)
 {
     struct fixture *f = *state;
     struct change hit = ADD(3);
@@ -293,7 +293,7 @@ static void test_a_change_after_the_clock_was_set_back_is_judged_by_one_time(voi
     assert_change(change(f, "a", hit), false, 5, 5, true);
 }
 
-static void test_a_thread_that_tells_the_time_late_brings_nothing_back(void **state)
+static void test_a_stale_clock_update_revives_nothing(void **state)
 {
     struct fixture *f = *state;
     keyspace_set_clock(f->keyspace, 1000000);
@@ -304,28 +304,28 @@ static void test_a_thread_that_tells_the_time_late_brings_nothing_back(void **st
     assert_int_equal(add(f, "a", 1).value, 1);
 }
 
-static void test_conditions_on_deadlines_are_those_of_redis(void **state)
+static void test_ttl_conditions_match_redis(void **state)
 {
     struct fixture *f = *state;
-    struct change life = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 100 };
-    assert_false(change(f, "a", life).done);
+    struct change ttl_write = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 100 };
+    assert_false(change(f, "a", ttl_write).done);
     add(f, "a", 1);
-    life.conditions = IF_EXPIRES_LATER; /* than never */
-    assert_false(change(f, "a", life).done);
-    life.conditions = IF_EXPIRES_SOONER;
-    assert_true(change(f, "a", life).done);
-    life.conditions = IF_NO_TTL;
-    assert_false(change(f, "a", life).done);
-    life.conditions = IF_HAS_TTL;
-    life.at_ms = 200;
-    assert_int_equal(change(f, "a", life).after.expires_ms, 200);
+    ttl_write.conditions = IF_EXPIRES_LATER; /* no TTL counts as the latest expiry */
+    assert_false(change(f, "a", ttl_write).done);
+    ttl_write.conditions = IF_EXPIRES_SOONER;
+    assert_true(change(f, "a", ttl_write).done);
+    ttl_write.conditions = IF_NO_TTL;
+    assert_false(change(f, "a", ttl_write).done);
+    ttl_write.conditions = IF_HAS_TTL;
+    ttl_write.at_ms = 200;
+    assert_int_equal(change(f, "a", ttl_write).after.expires_ms, 200);
     const struct change persist = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST };
     assert_true(change(f, "a", persist).done);
     assert_false(change(f, "a", persist).done);
     keyspace_refuse_ttls(f->keyspace, true);
     struct changed changed;
-    life.conditions = 0;
-    assert_err(try_change(f, "a", &life, &changed), ERR_SKEWED);
+    ttl_write.conditions = 0;
+    assert_err(try_change(f, "a", &ttl_write, &changed), ERR_SKEWED);
     assert_int_equal(get(f, "a").expires_ms, 0);
 }
 
@@ -350,7 +350,7 @@ static void test_a_limit_ends_with_its_window_and_not_later(void **state)
     assert_int_equal(get(f, "a").expires_ms, 2001);
 }
 
-static void test_several_are_set_together_or_not_at_all(void **state)
+static void test_msetnx_sets_all_or_nothing(void **state)
 {
     struct fixture *f = *state;
     const struct named_amount items[] = { { .name = bytes_of_text("a"), .amount = 1 },
@@ -368,8 +368,8 @@ static void test_several_are_set_together_or_not_at_all(void **state)
     assert_true(done && get(f, "a").value == 3 && get(f, "b").value == 2);
 }
 
-/* With half of the names made there would be no room for anybody's, though nothing was set. */
-static void test_several_that_are_too_many_for_the_limit_take_no_memory(void **state)
+/* Creating only some of the names would use up the memory limit without setting anything. */
+static void test_an_mset_over_the_memory_limit_allocates_nothing(void **state)
 {
     enum { COUNT = 10000 };
     static char names[COUNT][32];
@@ -393,7 +393,7 @@ static void test_several_that_are_too_many_for_the_limit_take_no_memory(void **s
     assert_int_equal(keyspace_count(f->keyspace), COUNT / 10);
 }
 
-static void test_flush_deletes_all_that_was_there(void **state)
+static void test_flush_deletes_every_counter(void **state)
 {
     struct fixture *f = *state;
     char name[2] = "a";
@@ -428,13 +428,13 @@ static void test_a_flush_waits_until_a_commit_has_reached_its_shard(void **state
     assert_int_equal(keyspace_count(f->keyspace), 0);
 }
 
-static void test_at_the_limit_of_memory_no_counter_begins_to_exist(void **state)
+static void test_no_counter_is_created_at_the_memory_limit(void **state)
 {
     struct fixture *f = *state;
     const struct named_amount items[] = { { .name = bytes_of_text("new"), .amount = 1 } };
     const struct change bounded = { .kind = CHANGE_ADD, .amount = 1, .upper = 9, .lower = -9 };
     const struct change set = { .kind = CHANGE_SET, .amount = 1 };
-    struct read_result seen;
+    struct read_result reading;
     struct changed changed;
     bool done = false;
     uint64_t commit = 0;
@@ -442,52 +442,53 @@ static void test_at_the_limit_of_memory_no_counter_begins_to_exist(void **state)
     add(f, "gone", 1);
     change(f, "gone", DELETE);
     keyspace_limit_bytes(f->keyspace, keyspace_bytes(f->keyspace));
-    const char *const names[] = { "new", "gone" }; /* also one whose name is still known */
+    const char *const names[] = { "new", "gone" }; /* also a tombstone */
     for (int i = 0; i < 2; i++) {
-        assert_err(try_add(f, names[i], 1, &seen), ERR_NOMEM);
+        assert_err(try_add(f, names[i], 1, &reading), ERR_NOMEM);
         assert_err(try_change(f, names[i], &bounded, &changed), ERR_NOMEM);
         assert_err(try_change(f, names[i], &set, &changed), ERR_NOMEM);
         assert_false(changed.done || get(f, names[i]).exists);
     }
     assert_err(keyspace_set_all(f->keyspace, items, 1, true, &done, &commit), ERR_NOMEM);
     assert_int_equal(keyspace_count(f->keyspace), 1);
-    assert_int_equal(add(f, "old", 1).value, 2); /* what exists goes on, whatever that takes */
+    assert_int_equal(add(f, "old", 1).value, 2); /* existing counters stay writable */
     assert_true(change(f, "old", set).done);
     assert_true(change(f, "old", (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AT, .at_ms = 1 << 30 }).done);
-    join(f, 2, "theirs", 1, 5);
+    merge(f, 2, "theirs", 1, 5);
     assert_int_equal(add(f, "theirs", 1).value, 6);
     assert_true(change(f, "old", DELETE).done);
     keyspace_limit_bytes(f->keyspace, 0);
     assert_int_equal(add(f, "new", 1).value, 1);
 }
 
-static void test_the_limit_of_memory_is_met_closely(void **state)
+static void test_memory_limit_is_exceeded_only_slightly(void **state)
 {
     struct fixture *f = *state;
     char name[64];
-    struct read_result seen;
+    struct read_result reading;
     const uint64_t limit = keyspace_bytes(f->keyspace) + (1u << 20);
     keyspace_limit_bytes(f->keyspace, limit);
-    uint32_t made = 0;
+    uint32_t created = 0;
     enum err err = ERR_OK;
-    for (; err == ERR_OK && made < 1u << 20; made++) {
-        snprintf(name, sizeof name, "a name that takes memory of its own, number %u", made);
-        err = try_add(f, name, 1, &seen);
+    for (; err == ERR_OK && created < 1u << 20; created++) {
+        snprintf(name, sizeof name, "a name that takes memory of its own, number %u", created);
+        err = try_add(f, name, 1, &reading);
     }
     assert_err(err, ERR_NOMEM);
-    assert_in_range(keyspace_bytes(f->keyspace), limit, limit + (64u << 10)); /* what grew last, and open records */
+    /* the last growth, and pending-write records */
+    assert_in_range(keyspace_bytes(f->keyspace), limit, limit + (64u << 10));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-/* Two peers' shares together. */
+/* The entries of two peers add up to more than 64 bits. */
 static void test_a_bound_holds_for_a_value_that_is_beyond_64_bits(void **state)
 {
     (void)state;
     struct fixture f;
     assert_ok(fixture_new(1, &f));
-    join(&f, 2, "a", 1, INT64_MAX);
-    join(&f, 3, "a", 1, 10);
+    merge(&f, 2, "a", 1, INT64_MAX);
+    merge(&f, 3, "a", 1, 10);
     const struct change change = {
         .kind = CHANGE_ADD, .amount = -1, .lower = INT64_MIN, .upper = 100, .saturate = true
     };
@@ -498,14 +499,14 @@ static void test_a_bound_holds_for_a_value_that_is_beyond_64_bits(void **state)
     fixture_release(&f);
 }
 
-/* An increment that is to stop at the end of 64 bits takes nothing out of what is counted beyond it. */
-static void test_who_saturates_at_64_bits_takes_nothing_away(void **state)
+/* An increment that saturates at the 64-bit limit must not reduce a total that is already beyond it. */
+static void test_saturating_at_64_bits_subtracts_nothing(void **state)
 {
     (void)state;
     struct fixture f;
     assert_ok(fixture_new(1, &f));
-    join(&f, 2, "a", 1, INT64_MAX);
-    join(&f, 3, "a", 1, 10);
+    merge(&f, 2, "a", 1, INT64_MAX);
+    merge(&f, 3, "a", 1, 10);
     const struct change change = {
         .kind = CHANGE_ADD, .amount = 5, .lower = INT64_MIN, .upper = INT64_MAX, .saturate = true
     };
@@ -521,29 +522,29 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_bound_holds_for_a_value_that_is_beyond_64_bits),
-        cmocka_unit_test(test_who_saturates_at_64_bits_takes_nothing_away),
+        cmocka_unit_test(test_saturating_at_64_bits_subtracts_nothing),
         TEST(test_set_get_delete_and_the_name_is_usable_at_once),
-        TEST(test_a_reset_clears_what_was_seen_and_leaves_what_comes_later),
+        TEST(test_a_reset_clears_observed_increments_and_keeps_later_ones),
         TEST(test_a_drain_takes_the_own_increments_alone),
         TEST(test_a_drain_that_finds_nothing_writes_nothing),
         TEST(test_bounds_refuse_or_saturate),
-        TEST(test_conditions_are_judged_before_anything_changes),
-        TEST(test_refused_writes_change_nothing_and_reads_go_on),
-        TEST(test_a_counter_ends_and_is_not_counted_though_nobody_reads_it),
-        TEST(test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadline),
-        TEST(test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order),
-        TEST(test_a_window_that_begins_again_finds_room_among_any_number_of_others),
-        TEST(test_windows_that_begin_again_all_find_room_when_they_are_read),
-        TEST(test_a_change_after_the_clock_was_set_back_is_judged_by_one_time),
-        TEST(test_a_thread_that_tells_the_time_late_brings_nothing_back),
-        TEST(test_conditions_on_deadlines_are_those_of_redis),
+        TEST(test_conditions_are_evaluated_before_any_change),
+        TEST(test_refused_writes_change_nothing_and_reads_continue),
+        TEST(test_a_counter_expires_without_being_read),
+        TEST(test_increments_after_a_drain_do_not_inherit_the_ttl),
+        TEST(test_assignments_with_equal_timestamps_merge_in_any_order),
+        TEST(test_a_write_after_a_clock_rollback_fits_in_the_expiry_index),
+        TEST(test_reads_after_a_clock_rollback_fit_in_the_expiry_index),
+        TEST(test_a_change_after_a_clock_rollback_uses_one_time),
+        TEST(test_a_stale_clock_update_revives_nothing),
+        TEST(test_ttl_conditions_match_redis),
         TEST(test_a_limit_ends_with_its_window_and_not_later),
-        TEST(test_several_are_set_together_or_not_at_all),
-        TEST(test_several_that_are_too_many_for_the_limit_take_no_memory),
-        TEST(test_flush_deletes_all_that_was_there),
+        TEST(test_msetnx_sets_all_or_nothing),
+        TEST(test_an_mset_over_the_memory_limit_allocates_nothing),
+        TEST(test_flush_deletes_every_counter),
         TEST(test_a_flush_waits_until_a_commit_has_reached_its_shard),
-        TEST(test_at_the_limit_of_memory_no_counter_begins_to_exist),
-        TEST(test_the_limit_of_memory_is_met_closely),
+        TEST(test_no_counter_is_created_at_the_memory_limit),
+        TEST(test_memory_limit_is_exceeded_only_slightly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

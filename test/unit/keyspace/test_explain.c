@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a value is made of. */
+/* The breakdown of a counter's value by replica. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
@@ -31,10 +31,10 @@ static void test_parts_and_assignment_sum_up_to_the_value(void **state)
     assert_int_equal(e.parts[0].seq, 1);
     assert_true(e.parts[0].net.whole == 5 && e.parts[0].cleared == 0 && e.parts[0].counts.whole == 5);
     explanation_release(&e);
-    join(&f, 2, "a", 4, 30);
+    merge(&f, 2, "a", 4, 30);
     change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 100 });
     add(&f, "a", 1);
-    join(&f, 2, "a", 6, 32);
+    merge(&f, 2, "a", 6, 32);
     assert_ok(keyspace_explain(f.keyspace, &key, &e));
     assert_true(e.is_assigned);
     int128 sum = e.assigned.whole;

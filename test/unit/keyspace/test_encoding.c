@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A counter is compact, serialized or full (cell.h), which nobody may notice. Two clusters live the same
- * history, and in one of them each counter becomes full as soon as it can and stays it: all that they answer, show and
- * publish is alike. Memory runs out, and what a node would show after a restart is looked at as well. */
+/* A counter's encoding, inline, serialized or expanded (cell.h), must not be observable. Two clusters run the same
+ * history, and one of them expands each counter as early as possible and keeps it so. Their replies, reads and blocks
+ * must be equal. Allocations fail at random, and the state after a restart is checked too. */
 #define QUIPU_FORCE
 #include "test/unit/keyspace/keyspace_cluster.h"
 
@@ -13,31 +13,31 @@
 #define NAMES 3u
 
 static const char *const names[NAMES] = { "a", "bb", "a name that is long enough for memory of its own" };
-static bool is_full_one; /* it is the turn of the cluster whose counters are full */
+static bool forces_expansion; /* the cluster with expanded counters is running */
 
 static bool decide(enum force force)
 {
-    return is_full_one && force == FORCE_SPILL;
+    return forces_expansion && force == FORCE_SPILL;
 }
 
-static struct read_result look(const struct node *n, uint32_t name)
+static struct read_result read_counter(const struct node *n, uint32_t name)
 {
     const struct bytes bytes = bytes_of_text(names[name]);
-    struct read_result seen;
-    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, bytes), bytes, &seen);
-    return seen;
+    struct read_result reading;
+    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, bytes), bytes, &reading);
+    return reading;
 }
 
-static void assert_alike(struct read_result one, struct read_result other)
+static void assert_same_reading(struct read_result one, struct read_result other)
 {
     assert_int_equal(one.exists, other.exists);
     assert_int_equal(one.value, other.value);
     assert_int_equal(one.expires_ms, other.expires_ms);
 }
 
-/* --- What a keyspace keeps worked out is so --- */
+/* --- Cached values match a recomputation --- */
 
-static void check_full(struct expanded *f, struct reader_view by)
+static void check_expanded(struct expanded *f, struct reader_view by)
 {
     if (!expanded_is_current(f, by)) return;
     const struct expanded kept = *f;
@@ -51,43 +51,44 @@ static void check_sums(const struct keyspace *k)
 {
     const struct shard *s = &k->shards[0];
     uint64_t heap = 0, existing = 0;
-    uint32_t vacant = 0, opens = 0;
+    uint32_t vacant = 0, records = 0;
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const struct cell *c = shard_cell(s, number);
         vacant += cell_is_free(c);
         if (cell_is_free(c)) continue;
         heap += cell_heap_bytes(c);
         existing += cell_exists(c);
-        opens += c->pending > 0;
-        if (cell_is_expanded(c)) check_full(c->expanded, keyspace_view(k, s));
+        records += c->pending > 0;
+        if (cell_is_expanded(c)) check_expanded(c->expanded, keyspace_view(k, s));
         if (!cell_is_serialized(c)) continue;
         struct shard scratch = *s;
         struct cell copy = *c;
         assert_ok(shard_force_expand(&scratch, &copy));
-        check_full(copy.expanded, keyspace_view(k, s));
+        check_expanded(copy.expanded, keyspace_view(k, s));
         expanded_free(copy.expanded);
     }
-    opens += (uint32_t)__builtin_popcountll(s->pending_stock.available);
+    records += (uint32_t)__builtin_popcountll(s->pending_stock.available);
     for (uint32_t chunk = s->pending_stock.list; chunk > 0; chunk = s->pending_pool.chunks[chunk - 1]->header.next)
-        opens += (uint32_t)__builtin_popcountll(s->pending_pool.chunks[chunk - 1]->header.free);
+        records += (uint32_t)__builtin_popcountll(s->pending_pool.chunks[chunk - 1]->header.free);
     assert_int_equal(heap, s->heap_bytes);
     assert_int_equal(existing, s->existing);
-    assert_int_equal(opens, s->pending_pool.chunk_count * (POOL_CHUNK_SLOTS - 1));
+    assert_int_equal(records, s->pending_pool.chunk_count * (POOL_CHUNK_SLOTS - 1));
     assert_int_equal(vacant, k->gc_queues[0].free_count);
 }
 
 /* --- A restart --- */
 
-/* With all published that was taken; what was not is lost, so then there is nothing to compare. */
+/* Publishes the commits in flight first. A restart loses uncommitted writes, so the check is skipped if there are
+ * any. */
 static void check_restart(const struct cluster *c, struct node *n)
 {
     struct node again;
     cluster_publish_all(n);
     for (uint32_t i = 0; i < NAMES; i++) {
-        if (look(n, i).commit > n->commit) return;
+        if (read_counter(n, i).commit > n->commit) return;
     }
     cluster_restart(c, n, &again);
-    for (uint32_t i = 0; i < NAMES; i++) assert_alike(look(n, i), look(&again, i));
+    for (uint32_t i = 0; i < NAMES; i++) assert_same_reading(read_counter(n, i), read_counter(&again, i));
     assert_int_equal(keyspace_count(n->keyspace), keyspace_count(again.keyspace));
     keyspace_free(again.keyspace);
     replicas_free(again.replicas);
@@ -95,11 +96,11 @@ static void check_restart(const struct cluster *c, struct node *n)
 
 /* --- Histories --- */
 
-/* What happens in one step, to both. */
+/* One step, which is applied to both clusters. */
 struct step {
     uint32_t number, node, other, dice, name;
-    uint32_t heard; /* up to that step */
-    uint64_t fails;
+    uint32_t received_step; /* receive blocks up to this step */
+    uint64_t fail_at;
     struct change change;
     bool is_plain; /* an increment */
 };
@@ -107,11 +108,11 @@ struct step {
 struct history {
     struct random random;
     struct cluster clusters[2];
-    bool tidies, fails, has_edges, has_deadlines;
-    uint64_t pace_us;
+    bool collects, fails_allocations, has_edges, has_ttls;
+    uint64_t interval_us;
 };
 
-struct answer {
+struct reply {
     enum err err;
     struct changed changed;
 };
@@ -130,13 +131,13 @@ static struct change draw_change(struct history *h)
           .lower = INT64_MIN,
           .upper = INT64_MAX,
           .ttl = TTL_CHANGE_AFTER,
-          .ttl_conditions = IF_NO_TTL }, /* from here on with deadlines */
+          .ttl_conditions = IF_NO_TTL }, /* the remaining changes involve TTLs */
         { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AFTER },
         { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER },
         { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST },
     };
     static const int64_t edges[] = { INT64_MAX, INT64_MIN, INT64_MAX - 40, INT64_MIN + 40, 0, -1 };
-    const size_t count = sizeof changes / sizeof *changes - (h->has_deadlines ? 0 : 4);
+    const size_t count = sizeof changes / sizeof *changes - (h->has_ttls ? 0 : 4);
     struct change change = changes[random_below(&h->random, count)];
     change.amount = 1 + (int64_t)random_below(&h->random, 99);
     if (h->has_edges && random_below(&h->random, 3) == 0)
@@ -147,39 +148,39 @@ static struct change draw_change(struct history *h)
 
 static struct step draw_step(struct history *h, uint32_t number)
 {
-    struct step s = { .number = number, .heard = number };
+    struct step s = { .number = number, .received_step = number };
     s.node = (uint32_t)random_below(&h->random, h->clusters[0].count);
     s.other = (uint32_t)random_below(&h->random, h->clusters[0].count);
     s.dice = (uint32_t)random_below(&h->random, 100);
     s.name = (uint32_t)random_below(&h->random, NAMES);
     s.is_plain = random_below(&h->random, 2);
-    s.fails = h->fails ? random_below(&h->random, 6) : 0;
+    s.fail_at = h->fails_allocations ? random_below(&h->random, 6) : 0;
     s.change = draw_change(h);
-    if (random_below(&h->random, 3) == 0) s.heard -= (uint32_t)random_below(&h->random, number);
+    if (random_below(&h->random, 3) == 0) s.received_step -= (uint32_t)random_below(&h->random, number);
     return s;
 }
 
-/* Without memory nothing has changed, and it is tried again. */
-static struct answer change(const struct node *n, const struct step *s)
+/* A failed allocation must change nothing. The call is then retried. */
+static struct reply change(const struct node *n, const struct step *s)
 {
     const struct bytes name = bytes_of_text(names[s->name]);
     const uint64_t hash = keyspace_hash(n->keyspace, name);
-    const struct read_result before = look(n, s->name);
-    struct answer a = { .err = ERR_NOMEM };
-    mem_fail_at(n->fails);
+    const struct read_result before = read_counter(n, s->name);
+    struct reply a = { .err = ERR_NOMEM };
+    mem_fail_at(n->fail_at);
     while (a.err == ERR_NOMEM) {
         a.err = s->is_plain ? keyspace_add(n->keyspace, hash, name, s->change.amount, &a.changed.after)
                             : keyspace_change(n->keyspace, hash, name, &s->change, &a.changed);
         mem_fail_at(0);
-        if (a.err == ERR_NOMEM) assert_alike(before, look(n, s->name));
+        if (a.err == ERR_NOMEM) assert_same_reading(before, read_counter(n, s->name));
     }
     return a;
 }
 
-static struct answer play(struct cluster *c, const struct step *s, bool tidies)
+static struct reply run_step(struct cluster *c, const struct step *s, bool collects)
 {
     struct node *n = &c->nodes[s->node], *other = &c->nodes[s->other];
-    struct answer a = { .err = ERR_OK };
+    struct reply a = { .err = ERR_OK };
     if (s->dice < 35)
         a = change(n, s);
     else if (s->dice < 47)
@@ -187,11 +188,11 @@ static struct answer play(struct cluster *c, const struct step *s, bool tidies)
     else if (s->dice < 59)
         cluster_publish(n);
     else if (s->dice < 80 && n != other)
-        cluster_hear(n, other, s->heard);
+        cluster_receive(n, other, s->received_step);
     else if (s->dice < 88 && n != other)
-        cluster_ask(c, n, other);
-    else if (s->dice >= 88 && s->dice < 97 && tidies)
-        cluster_tidy(c, n);
+        cluster_poll(c, n, other);
+    else if (s->dice >= 88 && s->dice < 97 && collects)
+        cluster_collect(c, n);
     else if (s->dice >= 97)
         check_restart(c, n);
     return a;
@@ -202,7 +203,7 @@ struct durable {
     int128 nets[NAMES][NODES_MAX + 1];
 };
 
-static void note_shares(void *context, const struct visit *visit)
+static void note_entries(void *context, const struct visit *visit)
 {
     struct durable *d = context;
     uint32_t name = 0;
@@ -213,33 +214,33 @@ static void note_shares(void *context, const struct visit *visit)
     }
 }
 
-/* What a snapshot would have of it. */
+/* The entries that a snapshot of the node would contain. */
 static struct durable durable_of(const struct node *n)
 {
     struct durable d = { 0 };
     struct walk walk = { 0 };
-    while (keyspace_walk(n->keyspace, &walk, 100, note_shares, &d)) continue;
+    while (keyspace_walk(n->keyspace, &walk, 100, note_entries, &d)) continue;
     return d;
 }
 
-/* Who tidies up may write an entry again, and only a full counter says that one is due. */
-static void compare(const struct history *h, const struct step *s, const struct answer answers[2])
+/* GC may rewrite an entry at different times in the two clusters, so with GC only client-visible state is compared. */
+static void compare(const struct history *h, const struct step *s, const struct reply replies[2])
 {
     const struct node *one = &h->clusters[0].nodes[s->node], *other = &h->clusters[1].nodes[s->node];
-    assert_int_equal(answers[0].err, answers[1].err);
-    assert_int_equal(answers[0].changed.done, answers[1].changed.done);
-    assert_int_equal(answers[0].changed.applied, answers[1].changed.applied);
-    if (answers[0].err == ERR_OK) assert_alike(answers[0].changed.after, answers[1].changed.after);
+    assert_int_equal(replies[0].err, replies[1].err);
+    assert_int_equal(replies[0].changed.done, replies[1].changed.done);
+    assert_int_equal(replies[0].changed.applied, replies[1].changed.applied);
+    if (replies[0].err == ERR_OK) assert_same_reading(replies[0].changed.after, replies[1].changed.after);
     for (uint32_t i = 0; i < NAMES; i++) {
-        assert_alike(look(one, i), look(other, i));
-        if (!h->tidies) assert_int_equal(look(one, i).commit, look(other, i).commit);
+        assert_same_reading(read_counter(one, i), read_counter(other, i));
+        if (!h->collects) assert_int_equal(read_counter(one, i).commit, read_counter(other, i).commit);
     }
     check_sums(one->keyspace);
     check_sums(other->keyspace);
-    if (h->tidies) return;
-    const struct durable its = durable_of(one), others = durable_of(other);
-    assert_memory_equal(its.seqs, others.seqs, sizeof its.seqs);
-    assert_memory_equal(its.nets, others.nets, sizeof its.nets);
+    if (h->collects) return;
+    const struct durable first = durable_of(one), second = durable_of(other);
+    assert_memory_equal(first.seqs, second.seqs, sizeof first.seqs);
+    assert_memory_equal(first.nets, second.nets, sizeof first.nets);
     if (one->published_count == 0) return;
     const struct bytes block = buffer_view(&one->published[one->published_count - 1]->bytes);
     assert_true(bytes_equal(block, buffer_view(&other->published[other->published_count - 1]->bytes)));
@@ -249,11 +250,11 @@ static void history_init(struct history *h, uint64_t seed)
 {
     memset(h, 0, sizeof *h);
     random_init(&h->random, seed);
-    h->tidies = seed % 5 > 0;
+    h->collects = seed % 5 > 0;
     h->has_edges = seed % 3 == 0;
-    h->fails = seed % 4 == 0;
-    h->has_deadlines = random_below(&h->random, 2);
-    h->pace_us = 1000 * (1 + random_below(&h->random, 20));
+    h->fails_allocations = seed % 4 == 0;
+    h->has_ttls = random_below(&h->random, 2);
+    h->interval_us = 1000 * (1 + random_below(&h->random, 20));
     const uint32_t count = 1 + (uint32_t)random_below(&h->random, 3);
     const uint64_t skew_us = seed % 2 ? 30000 : 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -270,23 +271,23 @@ static void history_run(uint64_t seed)
     const uint32_t steps = 5 + (uint32_t)(seed % 200);
     history_init(&h, seed);
     for (uint32_t number = 1; number <= steps; number++) {
-        const uint64_t later_us = random_below(&h.random, 4) ? random_below(&h.random, h.pace_us) : 0;
+        const uint64_t later_us = random_below(&h.random, 4) ? random_below(&h.random, h.interval_us) : 0;
         const struct step s = draw_step(&h, number);
-        struct answer answers[2];
+        struct reply replies[2];
         for (uint32_t twin = 0; twin < 2; twin++) {
             struct cluster *c = &h.clusters[twin];
-            is_full_one = twin == 1;
+            forces_expansion = twin == 1;
             c->now_us += later_us;
-            c->nodes[s.node].fails = is_full_one ? 0 : s.fails;
-            (void)cluster_wake(c, &c->nodes[s.node]);
-            answers[twin] = play(c, &s, h.tidies);
+            c->nodes[s.node].fail_at = forces_expansion ? 0 : s.fail_at;
+            (void)cluster_advance_clock(c, &c->nodes[s.node]);
+            replies[twin] = run_step(c, &s, h.collects);
         }
-        compare(&h, &s, answers);
+        compare(&h, &s, replies);
     }
     for (uint32_t twin = 0; twin < 2; twin++) cluster_release(&h.clusters[twin]);
 }
 
-static void test_nobody_notices_which_form_a_counter_has(void **state)
+static void test_encoding_is_not_observable(void **state)
 {
     (void)state;
     force_decide_by(decide);
@@ -297,7 +298,7 @@ static void test_nobody_notices_which_form_a_counter_has(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nobody_notices_which_form_a_counter_has),
+        cmocka_unit_test(test_encoding_is_not_observable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two clusters live through the same history of one counter, deadlines among it. The nodes of one tidy up, which nobody
- * may notice: at rest both show the same, and of a counter that is not there the tidy ones have nothing left.
+/* Two clusters run the same history of one counter, including TTLs. Only one collects garbage, which must not be
+ * observable: at quiescence both show the same value, and the collecting one retains nothing of a deleted counter.
  *
- * On the way they may differ, since an owner that tidies says itself what a reset has cleared: others may hear it from
- * the owner before they hear of the reset. Nothing is changed on a node while they do. */
+ * They may differ in between, because a collecting owner records a reset in its own entry, which peers may receive
+ * before the reset itself. A node gets no writes while the clusters differ on it. */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
 #define HISTORIES 6000
@@ -18,10 +18,10 @@ static void commit(const struct cluster *c, struct node *n, uint32_t step)
     cluster_publish(n);
 }
 
-/* What happens in one step, to both. */
+/* One step, which is applied to both clusters. */
 struct step {
     uint32_t number, node, other, dice;
-    uint32_t heard; /* up to that step */
+    uint32_t received_step; /* receive blocks up to this step */
     struct change change;
 };
 
@@ -43,20 +43,21 @@ static struct change draw_change(struct random *random)
     return change;
 }
 
-static struct read_result look(const struct node *n)
+static struct read_result read_counter(const struct node *n)
 {
-    struct read_result seen;
-    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &seen);
-    return seen;
+    struct read_result reading;
+    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &reading);
+    return reading;
 }
 
-static bool is_alike(const struct cluster clusters[2], uint32_t node)
+static bool reads_match(const struct cluster clusters[2], uint32_t node)
 {
-    const struct read_result one = look(&clusters[0].nodes[node]), other = look(&clusters[1].nodes[node]);
+    const struct read_result one = read_counter(&clusters[0].nodes[node]),
+                             other = read_counter(&clusters[1].nodes[node]);
     return one.value == other.value && one.exists == other.exists;
 }
 
-static void play(struct cluster *c, const struct step *s, bool tidies)
+static void run_step(struct cluster *c, const struct step *s, bool collects)
 {
     struct node *n = &c->nodes[s->node], *other = &c->nodes[s->other];
     struct changed changed;
@@ -65,24 +66,24 @@ static void play(struct cluster *c, const struct step *s, bool tidies)
     else if (s->dice < 45)
         commit(c, n, s->number);
     else if (s->dice < 75 && n != other)
-        cluster_hear(n, other, s->heard);
+        cluster_receive(n, other, s->received_step);
     else if (s->dice < 88 && n != other)
-        cluster_ask(c, n, other);
-    else if (s->dice >= 88 && tidies)
-        cluster_tidy(c, n);
+        cluster_poll(c, n, other);
+    else if (s->dice >= 88 && collects)
+        cluster_collect(c, n);
 }
 
-static void rest(struct cluster *c, uint32_t step, bool tidies)
+static void quiesce(struct cluster *c, uint32_t step, bool collects)
 {
     c->now_us += 300000;
     for (uint32_t i = 0; i < c->count; i++) commit(c, &c->nodes[i], step);
     for (uint32_t i = 0; i < c->count * c->count; i++) {
-        if (i % c->count != i / c->count) cluster_hear(&c->nodes[i % c->count], &c->nodes[i / c->count], step);
+        if (i % c->count != i / c->count) cluster_receive(&c->nodes[i % c->count], &c->nodes[i / c->count], step);
     }
     for (uint32_t i = 0; i < c->count * c->count; i++) {
-        if (i % c->count != i / c->count) cluster_ask(c, &c->nodes[i % c->count], &c->nodes[i / c->count]);
+        if (i % c->count != i / c->count) cluster_poll(c, &c->nodes[i % c->count], &c->nodes[i / c->count]);
     }
-    for (uint32_t i = 0; i < c->count && tidies; i++) cluster_tidy(c, &c->nodes[i]);
+    for (uint32_t i = 0; i < c->count && collects; i++) cluster_collect(c, &c->nodes[i]);
 }
 
 static void count_cell(void *context, const struct visit *visit)
@@ -97,9 +98,9 @@ static void compare(const struct cluster clusters[2])
         const struct node *n = &clusters[0].nodes[i];
         struct walk walk = { 0 };
         uint32_t cells = 0;
-        assert_true(is_alike(clusters, i));
+        assert_true(reads_match(clusters, i));
         while (keyspace_walk(n->keyspace, &walk, 100, count_cell, &cells)) continue;
-        assert_int_equal(cells, look(n).exists);
+        assert_int_equal(cells, read_counter(n).exists);
     }
 }
 
@@ -109,7 +110,7 @@ static void history_run(uint64_t seed)
     struct cluster clusters[2] = { 0 };
     random_init(&random, seed);
     const uint32_t count = 2 + (uint32_t)random_below(&random, NODES_MAX - 1), steps = 5 + (uint32_t)(seed % 120);
-    const uint64_t pace_us = 1000 * (1 + random_below(&random, 20)), skew_us = seed % 2 ? 30000 : 0;
+    const uint64_t interval_us = 1000 * (1 + random_below(&random, 20)), skew_us = seed % 2 ? 30000 : 0;
     for (uint32_t i = 0; i < count; i++) {
         const int64_t skew = (int64_t)random_below(&random, 2 * skew_us + 1) - (int64_t)skew_us;
         for (uint32_t twin = 0; twin < 2; twin++) cluster_start(&clusters[twin].nodes[i], i, skew);
@@ -117,28 +118,28 @@ static void history_run(uint64_t seed)
     clusters[0].count = clusters[1].count = count;
     clusters[0].now_us = clusters[1].now_us = 1000000;
     for (uint32_t number = 1; number <= steps; number++) {
-        const uint64_t later_us = random_below(&random, 4) ? random_below(&random, pace_us) : 0;
-        struct step s = { .number = number, .heard = number };
+        const uint64_t later_us = random_below(&random, 4) ? random_below(&random, interval_us) : 0;
+        struct step s = { .number = number, .received_step = number };
         s.node = (uint32_t)random_below(&random, count);
         s.other = (uint32_t)random_below(&random, count);
         s.dice = (uint32_t)random_below(&random, 100);
         s.change = draw_change(&random);
-        if (random_below(&random, 3) == 0) s.heard -= (uint32_t)random_below(&random, number);
+        if (random_below(&random, 3) == 0) s.received_step -= (uint32_t)random_below(&random, number);
         for (uint32_t twin = 0; twin < 2; twin++) {
             clusters[twin].now_us += later_us;
-            (void)cluster_wake(&clusters[twin], &clusters[twin].nodes[s.node]);
+            (void)cluster_advance_clock(&clusters[twin], &clusters[twin].nodes[s.node]);
         }
-        if (s.dice < CHANGES && !is_alike(clusters, s.node)) continue;
-        for (uint32_t twin = 0; twin < 2; twin++) play(&clusters[twin], &s, twin == 0);
+        if (s.dice < CHANGES && !reads_match(clusters, s.node)) continue;
+        for (uint32_t twin = 0; twin < 2; twin++) run_step(&clusters[twin], &s, twin == 0);
     }
     for (uint32_t round = 0; round < ROUNDS; round++) {
-        for (uint32_t twin = 0; twin < 2; twin++) rest(&clusters[twin], steps + 1, twin == 0);
+        for (uint32_t twin = 0; twin < 2; twin++) quiesce(&clusters[twin], steps + 1, twin == 0);
     }
     compare(clusters);
     for (uint32_t twin = 0; twin < 2; twin++) cluster_release(&clusters[twin]);
 }
 
-static void test_nobody_notices_who_tidies_up(void **state)
+static void test_garbage_collection_is_not_observable(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= HISTORIES; seed++) history_run(seed);
@@ -147,7 +148,7 @@ static void test_nobody_notices_who_tidies_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nobody_notices_who_tidies_up),
+        cmocka_unit_test(test_garbage_collection_is_not_observable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
