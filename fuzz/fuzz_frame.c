@@ -85,8 +85,8 @@ static struct lone_link *meet_friend(struct lone *w)
     struct lone_link *l;
     struct hello hello = peer_hello("friend:1", 2);
     REQUIRE(lone_accept(w, &l) == ERR_OK);
-    REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
-    REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    REQUIRE(lone_send_hello(w, l, &hello) == ERR_OK);
+    REQUIRE(lone_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     return l;
 }
 
@@ -105,18 +105,18 @@ static void offer_relay(struct lone *w, struct lone_link *l)
 {
     struct buffer body = { 0 };
     options_put(&body, OPTION_FORMAT_4 | OPTION_RELAY);
-    REQUIRE(lone_say_buffer(w, l, FRAME_RANGE_REQUEST, &body) == ERR_OK);
+    REQUIRE(lone_send_buffer(w, l, FRAME_RANGE_REQUEST, &body) == ERR_OK);
     member_put(&body, &(struct member_item){ .node = bytes_of_text("p2:1") });
-    REQUIRE(lone_say_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);
+    REQUIRE(lone_send_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);
 }
 
 static void check_served(struct lone *w, struct lone_link *l)
 {
-    REQUIRE(lone_say(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
+    REQUIRE(lone_send(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
     REQUIRE(lone_run_ms(w, 20) == ERR_OK);
     struct frame frame;
     bool served = false;
-    while (lone_hears(l, FRAME_BLOCK, &frame)) served |= block_check(frame.body) == ERR_OK;
+    while (lone_receive(l, FRAME_BLOCK, &frame)) served |= block_check(frame.body) == ERR_OK;
     REQUIRE(served && l->id != 0);
 }
 
@@ -134,8 +134,8 @@ static bool run_stream(struct lone *w, unsigned how, const uint8_t *cut, struct 
     good = meet_friend(w);
     struct hello hello = peer_hello("bad:1", 3);
     REQUIRE(lone_accept(w, &l) == ERR_OK);
-    if (how & HOW_HELLO) REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
-    if (how & HOW_DIGEST) REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    if (how & HOW_HELLO) REQUIRE(lone_send_hello(w, l, &hello) == ERR_OK);
+    if (how & HOW_DIGEST) REQUIRE(lone_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     if (how & HOW_RELAY) offer_relay(w, l);
     struct cuts cuts;
     cuts_init(&cuts, cut ? *cut : 0, stream.len);

@@ -34,8 +34,8 @@ static void feed(struct world *w, struct bytes input, size_t len, struct outcome
         outcome->close = result.close;
         if (result.wait_commit > outcome->watermark) outcome->watermark = result.wait_commit;
         has_yielded = result.wait;
-        REQUIRE(has_yielded == (w->stub.turns > 0)); /* any other wait ends at once */
-        if (has_yielded) w->stub.turn(w->stub.turn_context);
+        REQUIRE(has_yielded == (w->stub.tasks > 0)); /* any other wait ends at once */
+        if (has_yielded) w->stub.task(w->stub.task_context);
     } while (has_yielded || (consumed > 0 && !outcome->close && outcome->consumed < len));
 }
 

@@ -28,9 +28,9 @@ static struct lone_link *meet_peer(struct lone *w)
     struct buffer options = { 0 };
     struct hello hello = peer_hello("peer:1", 2);
     options_put(&options, OPTION_FORMAT_4);
-    REQUIRE(lone_accept(w, &l) == ERR_OK && lone_say_hello(w, l, &hello) == ERR_OK);
-    REQUIRE(lone_say_buffer(w, l, FRAME_RANGE_REQUEST, &options) == ERR_OK);
-    REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    REQUIRE(lone_accept(w, &l) == ERR_OK && lone_send_hello(w, l, &hello) == ERR_OK);
+    REQUIRE(lone_send_buffer(w, l, FRAME_RANGE_REQUEST, &options) == ERR_OK);
+    REQUIRE(lone_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     return l;
 }
 
@@ -62,7 +62,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const size_t len = reader_u8(&in);
         const struct bytes body = reader_bytes(&in, len < reader_left(&in) ? len : reader_left(&in));
         check_header(body);
-        REQUIRE(lone_say(&w, l, FRAME_RECEIPTS, body) == ERR_OK);
+        REQUIRE(lone_send(&w, l, FRAME_RECEIPTS, body) == ERR_OK);
     }
     check_snapshot(&w);
     REQUIRE(lone_run_ms(&w, 1500) == ERR_OK);

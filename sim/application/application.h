@@ -2,8 +2,8 @@
 /* application: a random run that checks what applications expect of keys with TTLs (client_history.h, sequential.h).
  * Nodes crash, restart, freeze, are partitioned and excused, with garbage collection on. No disk is lost. Clients give
  * up on a frozen node (timeouts.h). */
-#ifndef QUIPU_SIM_APPLICATION_H
-#define QUIPU_SIM_APPLICATION_H
+#ifndef QUIPU_SIM_APPLICATION_APPLICATION_H
+#define QUIPU_SIM_APPLICATION_APPLICATION_H
 
 #include "sim/report.h"
 

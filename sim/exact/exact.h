@@ -2,8 +2,8 @@
 /* exact: a random run in which clients on all nodes use the region lock, checked by linearizability.h. It injects one
  * fault at a time: a reset connection, a bad link, a partition, a stall, a crash, a shutdown, a stuck disk or a change
  * of replica ID. */
-#ifndef QUIPU_SIM_EXACT_H
-#define QUIPU_SIM_EXACT_H
+#ifndef QUIPU_SIM_EXACT_EXACT_H
+#define QUIPU_SIM_EXACT_EXACT_H
 
 #include "sim/report.h"
 

@@ -8,8 +8,8 @@
  *
  * A node may miss what another did before that node's fault, or while the two had neither a link nor a common peer,
  * until RECONNECT_MS after the fault. Its own fault excuses nothing, nor does a bad link. */
-#ifndef QUIPU_SIM_LINEARIZABILITY_H
-#define QUIPU_SIM_LINEARIZABILITY_H
+#ifndef QUIPU_SIM_EXACT_LINEARIZABILITY_H
+#define QUIPU_SIM_EXACT_LINEARIZABILITY_H
 
 #include "sim/sim.h"
 

@@ -5,8 +5,8 @@
  *  (1) In a complete answer, no event counts twice, and each that was acknowledged before the request counts.
  *  (2) An event stays in its day from one complete answer to the next, unless a client has sent it again.
  *  (3) On one node at one moment, hours and minutes add up to the days. */
-#ifndef QUIPU_SIM_BILLING_H
-#define QUIPU_SIM_BILLING_H
+#ifndef QUIPU_SIM_METERS_BILLING_H
+#define QUIPU_SIM_METERS_BILLING_H
 
 #include "keyspace/meter/meter.h"
 #include "sim/sim.h"

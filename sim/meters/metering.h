@@ -3,8 +3,8 @@
  * for complete answers, judged by billing.h. Nodes differ in retention. They crash, stall, are partitioned, leave, lose
  * their disks and get wrong clocks, and some events reach only part of their buckets. Half of the
  * events are replayed at any later time, up to the retention of ids. */
-#ifndef QUIPU_SIM_METERING_H
-#define QUIPU_SIM_METERING_H
+#ifndef QUIPU_SIM_METERS_METERING_H
+#define QUIPU_SIM_METERS_METERING_H
 
 #include "sim/report.h"
 

@@ -2,8 +2,8 @@
 /* rebuilding: a random run in which clients delete meters on any node and at any moment, also during a handover of ids,
  * through crashes, stalls and partitions. Once the nodes agree, they send all events again, and each must then count
  * once. They also rebuild meters under another name, and rename them back. The amounts are those of billing.h. */
-#ifndef QUIPU_SIM_REBUILDING_H
-#define QUIPU_SIM_REBUILDING_H
+#ifndef QUIPU_SIM_METERS_REBUILDING_H
+#define QUIPU_SIM_METERS_REBUILDING_H
 
 #include "sim/report.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* recording: a random cluster, and clients that record the events of billing.h and retry them on other nodes and at
  * other times. */
-#ifndef QUIPU_SIM_RECORDING_H
-#define QUIPU_SIM_RECORDING_H
+#ifndef QUIPU_SIM_METERS_RECORDING_H
+#define QUIPU_SIM_METERS_RECORDING_H
 
 #include "sim/meters/billing.h"
 #include "sim/world/faults.h"

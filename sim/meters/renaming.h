@@ -3,8 +3,8 @@
  * node renames and copies the meters. In the end each event counts once in its meter and the renamed ones together, and
  * at most once in a copy. Meters do not remember these events, whose ids therefore stay with the old name. The
  * amounts are those of billing.h. */
-#ifndef QUIPU_SIM_RENAMING_H
-#define QUIPU_SIM_RENAMING_H
+#ifndef QUIPU_SIM_METERS_RENAMING_H
+#define QUIPU_SIM_METERS_RENAMING_H
 
 #include "sim/report.h"
 

@@ -4,8 +4,8 @@
  * ledger holds the expected state of one node.
  *
  * Each step is checked for what it changed, an audit checks a whole node, and at quiescence all nodes are compared. */
-#ifndef QUIPU_SIM_ORACLE_H
-#define QUIPU_SIM_ORACLE_H
+#ifndef QUIPU_SIM_ORACLE_ORACLE_H
+#define QUIPU_SIM_ORACLE_ORACLE_H
 
 #include "base/bytes.h"
 #include "cluster/link.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_barrier: a read barrier ends in time, and after a complete one the node holds the writes that its members had
  * acknowledged when it was requested. */
-#ifndef QUIPU_SIM_ORACLE_BARRIER_H
-#define QUIPU_SIM_ORACLE_BARRIER_H
+#ifndef QUIPU_SIM_ORACLE_ORACLE_BARRIER_H
+#define QUIPU_SIM_ORACLE_ORACLE_BARRIER_H
 
 #include <stdint.h>
 

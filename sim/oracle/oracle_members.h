@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_members: checks membership, failure detection and dial backoff. */
-#ifndef QUIPU_SIM_ORACLE_MEMBERS_H
-#define QUIPU_SIM_ORACLE_MEMBERS_H
+#ifndef QUIPU_SIM_ORACLE_ORACLE_MEMBERS_H
+#define QUIPU_SIM_ORACLE_ORACLE_MEMBERS_H
 
 #include "base/bytes.h"
 

@@ -5,8 +5,8 @@
  *  (2) Each answer is from a peer that was connected at the start, and is what that peer replied to this question. No
  *      peer appears twice.
  *  (3) It ends early only with the answers of all peers that were asked, have not declined and are still connected. */
-#ifndef QUIPU_SIM_ORACLE_QUERY_H
-#define QUIPU_SIM_ORACLE_QUERY_H
+#ifndef QUIPU_SIM_ORACLE_ORACLE_QUERY_H
+#define QUIPU_SIM_ORACLE_ORACLE_QUERY_H
 
 #include "node/node.h"
 

@@ -5,8 +5,8 @@
  *
  * This is exact at all times until a counter may expire (counter_record.may_expire). sim/application checks such
  * keys. */
-#ifndef QUIPU_SIM_ORACLE_RESET_H
-#define QUIPU_SIM_ORACLE_RESET_H
+#ifndef QUIPU_SIM_ORACLE_ORACLE_RESET_H
+#define QUIPU_SIM_ORACLE_ORACLE_RESET_H
 
 #include "base/bytes.h"
 

@@ -4,8 +4,8 @@
  * The oracle compares a counter before and after each merge, discard and visit by GC, whether or not a client reads it.
  * It fails if increments that a baseline cleared, a value that a later reset hid, or a generation whose TTL record has
  * just been removed count afterwards. */
-#ifndef QUIPU_SIM_ORACLE_REVIVAL_H
-#define QUIPU_SIM_ORACLE_REVIVAL_H
+#ifndef QUIPU_SIM_ORACLE_ORACLE_REVIVAL_H
+#define QUIPU_SIM_ORACLE_ORACLE_REVIVAL_H
 
 #include <stdint.h>
 

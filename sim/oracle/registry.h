@@ -2,8 +2,8 @@
 /* registry: the ground truth of a run, kept outside the cores: every counter by name, and for each replica id (an
  * "origin") every entry that its owner journaled. Everything that a node returns, sends or stores is compared with
  * it. */
-#ifndef QUIPU_SIM_REGISTRY_H
-#define QUIPU_SIM_REGISTRY_H
+#ifndef QUIPU_SIM_ORACLE_REGISTRY_H
+#define QUIPU_SIM_ORACLE_REGISTRY_H
 
 #include "base/bytes.h"
 #include "crdt/name.h"

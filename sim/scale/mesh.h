@@ -3,8 +3,8 @@
  * halves. Links take 1 ms each way, disks write instantly and sync in 1 ms, and time advances in whole milliseconds.
  * Only the CPU time of node_step is counted. Some nodes may be stubs (stub.h), which speak the protocol without a
  * core. */
-#ifndef QUIPU_SIM_MESH_H
-#define QUIPU_SIM_MESH_H
+#ifndef QUIPU_SIM_SCALE_MESH_H
+#define QUIPU_SIM_SCALE_MESH_H
 
 #include "base/random.h"
 #include "node/node.h"

@@ -2,8 +2,8 @@
 /* probe: measures how long an increment takes to become visible on other nodes. Every 20 ms one node increments its own
  * counter, and up to eight others are read each millisecond until they show it. With stubs, it instead times a stub's
  * next increment until the real node has it. */
-#ifndef QUIPU_SIM_PROBE_H
-#define QUIPU_SIM_PROBE_H
+#ifndef QUIPU_SIM_SCALE_PROBE_H
+#define QUIPU_SIM_SCALE_PROBE_H
 
 #include "sim/scale/mesh.h"
 

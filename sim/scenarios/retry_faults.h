@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* retry_faults: the crashes, stalls and partitions of the random scenarios in which clients retry with ids. */
-#ifndef QUIPU_SIM_RETRY_FAULTS_H
-#define QUIPU_SIM_RETRY_FAULTS_H
+#ifndef QUIPU_SIM_SCENARIOS_RETRY_FAULTS_H
+#define QUIPU_SIM_SCENARIOS_RETRY_FAULTS_H
 
 #include "sim/sim.h"
 

@@ -270,7 +270,7 @@ static void lone_leave(struct lone *l, uint32_t node, uint32_t other)
     sim_forget(s, other, sim_machine(s, node)->name);
 }
 
-static void lone_meet(struct lone *l, uint32_t one, uint32_t other)
+static void lone_connect_peer(struct lone *l, uint32_t one, uint32_t other)
 {
     struct sim *s = l->sim;
     const uint32_t from = l->group[other], to = l->group[one];
@@ -304,7 +304,7 @@ static void lone_join(struct lone *l, uint32_t other)
     l->group[node] = l->groups++;
     lone_partition(l, node);
     sim_start(l->sim, node);
-    lone_meet(l, node, other);
+    lone_connect_peer(l, node, other);
 }
 
 static void lone_roll_back(struct lone *l, uint32_t node, bool restores)
@@ -356,7 +356,7 @@ static void lone_inject(struct lone *l)
         if (s->options.nodes < NODES_MAX) lone_join(l, node);
         break;
     default:
-        if (l->group[node] != l->group[other]) lone_meet(l, node, other);
+        if (l->group[node] != l->group[other]) lone_connect_peer(l, node, other);
     }
 }
 
@@ -428,7 +428,7 @@ static void lone_end(struct lone *l)
     for (uint32_t i = first; i < s->options.nodes; i++) {
         if (l->group[i] == NO_GROUP) continue;
         lone_wake(l, i);
-        if (l->group[i] != l->group[first]) lone_meet(l, first, i);
+        if (l->group[i] != l->group[first]) lone_connect_peer(l, first, i);
     }
     (void)sim_run_until(s, scenario_all_met, RUN_CONVERGE_MS);
     scenario_converge(s, 2 * RUN_CONVERGE_MS);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* scenarios: the table of named scenarios. One that waits for a feature has no `run`, and its text names the
  * feature. */
-#ifndef QUIPU_SIM_SCENARIOS_H
-#define QUIPU_SIM_SCENARIOS_H
+#ifndef QUIPU_SIM_SCENARIOS_SCENARIOS_H
+#define QUIPU_SIM_SCENARIOS_SCENARIOS_H
 
 #include "sim/report.h"
 

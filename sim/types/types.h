@@ -2,8 +2,8 @@
 /* types: a random run of conflicting writes to decimals, strings, hashes, sorted sets, sets and HyperLogLogs, checked
  * against what applications expect (expectations.h). To the faults of an application run it adds copied, rolled-back,
  * lost and corrupt disks, and changes of membership. In the end everything is deleted, and nothing may remain. */
-#ifndef QUIPU_SIM_TYPES_H
-#define QUIPU_SIM_TYPES_H
+#ifndef QUIPU_SIM_TYPES_TYPES_H
+#define QUIPU_SIM_TYPES_TYPES_H
 
 #include "sim/report.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bad_link: a fault of the single link between two nodes. With a third node, no client may notice it. */
-#ifndef QUIPU_SIM_BAD_LINK_H
-#define QUIPU_SIM_BAD_LINK_H
+#ifndef QUIPU_SIM_WORLD_BAD_LINK_H
+#define QUIPU_SIM_WORLD_BAD_LINK_H
 
 #include "sim/sim.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bulk: long random names for scenarios that need a busy link. They do not compress. */
-#ifndef QUIPU_SIM_BULK_H
-#define QUIPU_SIM_BULK_H
+#ifndef QUIPU_SIM_WORLD_BULK_H
+#define QUIPU_SIM_WORLD_BULK_H
 
 #include "base/random.h"
 

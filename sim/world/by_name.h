@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* by_name: writes to a counter or hash field by its stored name, which is how the oracles identify it. */
-#ifndef QUIPU_SIM_BY_NAME_H
-#define QUIPU_SIM_BY_NAME_H
+#ifndef QUIPU_SIM_WORLD_BY_NAME_H
+#define QUIPU_SIM_WORLD_BY_NAME_H
 
 #include "node/counters.h"
 

@@ -8,8 +8,8 @@
  *  (3) A failed sync discards its writes: the cache still shows them, but no later sync persists them.
  * Tests request all other faults explicitly; naming a missing file in such a request is a test bug. Handles opened
  * before a power cut, kill or restore return ERR_IO for everything but close. */
-#ifndef QUIPU_SIM_DISK_H
-#define QUIPU_SIM_DISK_H
+#ifndef QUIPU_SIM_WORLD_DISK_H
+#define QUIPU_SIM_WORLD_DISK_H
 
 #include "journal/storage.h"
 

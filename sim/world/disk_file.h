@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* disk_file: one file of the simulated disk, in two versions: the page cache and the durable contents. Private to
  * disk.c. */
-#ifndef QUIPU_SIM_DISK_FILE_H
-#define QUIPU_SIM_DISK_FILE_H
+#ifndef QUIPU_SIM_WORLD_DISK_FILE_H
+#define QUIPU_SIM_WORLD_DISK_FILE_H
 
 #include "base/random.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* faults: selects and injects the faults of a run. This is swarm testing: each run enables a random subset of the
  * faults, each at its own rate, so that no fault always masks another. */
-#ifndef QUIPU_SIM_FAULTS_H
-#define QUIPU_SIM_FAULTS_H
+#ifndef QUIPU_SIM_WORLD_FAULTS_H
+#define QUIPU_SIM_WORLD_FAULTS_H
 
 #include "sim/run.h"
 

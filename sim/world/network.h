@@ -2,8 +2,8 @@
 /* network: simulated TCP connections ("wires"). Each direction is an ordered queue of pieces, which can be delayed but
  * not lost individually. A partition holds a queue back until it heals or the connection closes. frames.c adds faults
  * that TCP excludes and that the core must still survive. */
-#ifndef QUIPU_SIM_NETWORK_H
-#define QUIPU_SIM_NETWORK_H
+#ifndef QUIPU_SIM_WORLD_NETWORK_H
+#define QUIPU_SIM_WORLD_NETWORK_H
 
 #include "cluster/link.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* restored: the marker that `quipu restore` leaves next to the journal. It is copied and lost with the disk. */
-#ifndef QUIPU_SIM_RESTORED_H
-#define QUIPU_SIM_RESTORED_H
+#ifndef QUIPU_SIM_WORLD_RESTORED_H
+#define QUIPU_SIM_WORLD_RESTORED_H
 
 #include "base/bytes.h"
 

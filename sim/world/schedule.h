@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* schedule: a timer wheel. Tasks run in time order, and in FIFO order within a millisecond. Most are due soon, so each
  * millisecond of the current span has its own list. Later tasks wait in an overflow list until their span begins. */
-#ifndef QUIPU_SIM_SCHEDULE_H
-#define QUIPU_SIM_SCHEDULE_H
+#ifndef QUIPU_SIM_WORLD_SCHEDULE_H
+#define QUIPU_SIM_WORLD_SCHEDULE_H
 
 #include <stdbool.h>
 #include <stdint.h>

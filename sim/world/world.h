@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* world: the simulator's internal state, shared by the files of sim/. */
-#ifndef QUIPU_SIM_WORLD_H
-#define QUIPU_SIM_WORLD_H
+#ifndef QUIPU_SIM_WORLD_WORLD_H
+#define QUIPU_SIM_WORLD_WORLD_H
 
 #include "base/alloc.h"
 #include "base/random.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* glob: Redis's patterns: * ? [a-z] [^a-z], and \ to escape a character. A match takes at most pattern length times
  * text length steps. */
-#ifndef QUIPU_RESP_GLOB_H
-#define QUIPU_RESP_GLOB_H
+#ifndef QUIPU_COMMAND_GLOB_H
+#define QUIPU_COMMAND_GLOB_H
 
 #include "base/bytes.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* service: the interface between a client session and the server process. resp and http are written against it; server
  * implements it, and so can a test without sockets. */
-#ifndef QUIPU_NODE_SERVICE_H
-#define QUIPU_NODE_SERVICE_H
+#ifndef QUIPU_COMMAND_SERVICE_H
+#define QUIPU_COMMAND_SERVICE_H
 
 #include "base/bytes.h"
 #include "base/consistency.h"

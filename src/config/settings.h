@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* settings: the configuration of `quipu serve`, from flags, variables and a config file, validated as a whole before
  * anything is opened. One table (settings_rows.c) drives both the parser and the help text. */
-#ifndef QUIPU_SERVER_SETTINGS_H
-#define QUIPU_SERVER_SETTINGS_H
+#ifndef QUIPU_CONFIG_SETTINGS_H
+#define QUIPU_CONFIG_SETTINGS_H
 
 #include "base/bytes.h"
 #include "base/consistency.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* settings_rows: the table of settings, private to this folder. */
-#ifndef QUIPU_SERVER_SETTINGS_ROWS_H
-#define QUIPU_SERVER_SETTINGS_ROWS_H
+#ifndef QUIPU_CONFIG_SETTINGS_ROWS_H
+#define QUIPU_CONFIG_SETTINGS_ROWS_H
 
 #include "base/bytes.h"
 #include "base/err.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* users_file: reads the files that --users-file and --peer-secret-file name. */
-#ifndef QUIPU_SERVER_USERS_FILE_H
-#define QUIPU_SERVER_USERS_FILE_H
+#ifndef QUIPU_CONFIG_USERS_FILE_H
+#define QUIPU_CONFIG_USERS_FILE_H
 
 #include "access/peer_auth.h"
 #include "access/users.h"

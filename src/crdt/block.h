@@ -18,8 +18,8 @@
  *
  * FORMATS.md has the extras and a worked example. Unknown flags count as corruption, so a new flag needs a link feature
  * bit and a new journal version. */
-#ifndef QUIPU_COUNT_BLOCK_H
-#define QUIPU_COUNT_BLOCK_H
+#ifndef QUIPU_CRDT_BLOCK_H
+#define QUIPU_CRDT_BLOCK_H
 
 #include "base/bytes.h"
 #include "base/err.h"

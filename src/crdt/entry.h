@@ -11,8 +11,8 @@
  * Almost every entry is plain: a seq, a net, a generation and a position. The rest is in extras. contents.h defines the
  * value of a counter's entries, and reset.h how an owner changes its own. In memory a replica is an index into the
  * replica table; on disk and on the wire it is a 128-bit ID. */
-#ifndef QUIPU_COUNT_ENTRY_H
-#define QUIPU_COUNT_ENTRY_H
+#ifndef QUIPU_CRDT_ENTRY_H
+#define QUIPU_CRDT_ENTRY_H
 
 #include "base/bytes.h"
 #include "base/err.h"

@@ -13,8 +13,8 @@
  *  (6) unclaimed: entries up to this seq were recovered from beyond a corrupt range of the journal, and the history
  *      covers them. Some may be missing, so it is not announced to peers (node/replication/salvage.h). It has no
  *      meaning once `known` reaches it. */
-#ifndef QUIPU_COUNT_REPLICAS_H
-#define QUIPU_COUNT_REPLICAS_H
+#ifndef QUIPU_CRDT_REPLICAS_H
+#define QUIPU_CRDT_REPLICAS_H
 
 #include "base/bytes.h"
 #include "base/err.h"

@@ -6,8 +6,8 @@
  * same for all changes up to entry_seal. Local readers see this pending entry; it never leaves the node.
  *
  * ERR_NOMEM changes nothing. In a view, the own entry is the last. */
-#ifndef QUIPU_COUNT_RESET_H
-#define QUIPU_COUNT_RESET_H
+#ifndef QUIPU_CRDT_RESET_H
+#define QUIPU_CRDT_RESET_H
 
 #include "crdt/contents.h"
 

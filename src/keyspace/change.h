@@ -4,8 +4,8 @@
  *
  * A reset (SET, DELETE) clears only the increments that this node has observed. After a SET the value is therefore the
  * assigned one, until concurrent increments arrive from other nodes and are added to it. */
-#ifndef QUIPU_COUNT_KEYSPACE_CHANGE_H
-#define QUIPU_COUNT_KEYSPACE_CHANGE_H
+#ifndef QUIPU_KEYSPACE_CHANGE_H
+#define QUIPU_KEYSPACE_CHANGE_H
 
 #include "keyspace/keyspace.h"
 #include "keyspace/slice.h"

@@ -12,8 +12,8 @@
  *  (5) Several commits may be in flight; they are published in order.
  * A counter keeps its cell, so a cell reference is valid while the counter is stored. Any thread may call these
  * functions; those for the node thread are in replica.h. */
-#ifndef QUIPU_COUNT_KEYSPACE_H
-#define QUIPU_COUNT_KEYSPACE_H
+#ifndef QUIPU_KEYSPACE_KEYSPACE_H
+#define QUIPU_KEYSPACE_KEYSPACE_H
 
 #include "base/bytes.h"
 #include "base/err.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica: the node thread's interface to the keyspace: commits, merges and reassignment. Only the holder of the node
  * lock may call it. keyspace.h has the invariants. */
-#ifndef QUIPU_COUNT_KEYSPACE_REPLICA_H
-#define QUIPU_COUNT_KEYSPACE_REPLICA_H
+#ifndef QUIPU_KEYSPACE_REPLICA_H
+#define QUIPU_KEYSPACE_REPLICA_H
 
 #include "crdt/block.h"
 #include "keyspace/keyspace.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* beacon: the datagram by which a node announces itself; docs/internals/FORMATS.md, "Discovery datagram". */
-#ifndef QUIPU_SERVER_BEACON_H
-#define QUIPU_SERVER_BEACON_H
+#ifndef QUIPU_NET_BEACON_H
+#define QUIPU_NET_BEACON_H
 
 #include "base/bytes.h"
 #include "base/err.h"

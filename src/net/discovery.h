@@ -3,8 +3,8 @@
  * 127.255.255.255, which never leave the loopback interface, or multicasts to 239.77.45.1, which routers do not
  * forward. An announcement is only a hint of an address to contact. Everything runs on the loop given to
  * discovery_start. */
-#ifndef QUIPU_SERVER_DISCOVERY_H
-#define QUIPU_SERVER_DISCOVERY_H
+#ifndef QUIPU_NET_DISCOVERY_H
+#define QUIPU_NET_DISCOVERY_H
 
 #include "access/peer_auth.h"
 #include "base/err.h"

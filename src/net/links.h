@@ -4,8 +4,8 @@
  * Results are reported later from the loop through `event`, so that all actions of a step are applied together. Each
  * link ends with exactly one EVENT_LINK_DOWN, after which its ID is unknown here. A call for an unknown ID does
  * nothing, since the core may use a link before it learns that the link is down. */
-#ifndef QUIPU_SERVER_LINKS_H
-#define QUIPU_SERVER_LINKS_H
+#ifndef QUIPU_NET_LINKS_H
+#define QUIPU_NET_LINKS_H
 
 #include "access/peer_auth.h"
 #include "net/tls_context.h"

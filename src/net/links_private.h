@@ -8,8 +8,8 @@
  * is UP.
  * Any state can move to ENDED, in which the handles close. The link is then reported down, and freed once no DNS lookup
  * is running (a running lookup cannot be cancelled; the report does not wait for it). */
-#ifndef QUIPU_SERVER_LINKS_PRIVATE_H
-#define QUIPU_SERVER_LINKS_PRIVATE_H
+#ifndef QUIPU_NET_LINKS_PRIVATE_H
+#define QUIPU_NET_LINKS_PRIVATE_H
 
 #include "base/random.h"
 #include "net/links.h"

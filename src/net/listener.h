@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* listener: the listening sockets of the node's port, on the main thread's loop. A host name binds all its addresses;
  * [::] binds 0.0.0.0 as well. */
-#ifndef QUIPU_SERVER_LISTENER_H
-#define QUIPU_SERVER_LISTENER_H
+#ifndef QUIPU_NET_LISTENER_H
+#define QUIPU_NET_LISTENER_H
 
 #include "base/err.h"
 #include "os/endpoint.h"

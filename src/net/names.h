@@ -3,8 +3,8 @@
  * dialing it reaches only one, so two nodes could find each other and never meet the rest. If a name has several
  * addresses, each is therefore reported as if discovery had found it. This node's own may be among them: it detects
  * that when it reaches itself, and does not dial it again. */
-#ifndef QUIPU_SERVER_NAMES_H
-#define QUIPU_SERVER_NAMES_H
+#ifndef QUIPU_NET_NAMES_H
+#define QUIPU_NET_NAMES_H
 
 #include <stdbool.h>
 #include <stdint.h>

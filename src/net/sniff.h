@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sniff: detects a connection's protocol from its first bytes. */
-#ifndef QUIPU_SERVER_SNIFF_H
-#define QUIPU_SERVER_SNIFF_H
+#ifndef QUIPU_NET_SNIFF_H
+#define QUIPU_NET_SNIFF_H
 
 #include "base/bytes.h"
 

@@ -9,8 +9,8 @@
  *  (3) Any error ends the session. The caller should still send tls_output, which may hold an alert.
  *
  * A session belongs to one thread at a time. Renegotiation is refused, and sessions are not resumed. */
-#ifndef QUIPU_SERVER_TLS_H
-#define QUIPU_SERVER_TLS_H
+#ifndef QUIPU_NET_TLS_H
+#define QUIPU_NET_TLS_H
 
 #include "base/bytes.h"
 #include "base/err.h"

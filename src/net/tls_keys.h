@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tls_keys: this process's certificate and key, and the CAs that it trusts. Immutable once read, so any thread may use
  * it. Reference-counted. */
-#ifndef QUIPU_SERVER_TLS_KEYS_H
-#define QUIPU_SERVER_TLS_KEYS_H
+#ifndef QUIPU_NET_TLS_KEYS_H
+#define QUIPU_NET_TLS_KEYS_H
 
 #include "base/err.h"
 

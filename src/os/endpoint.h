@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* endpoint: parses a host and port such as "localhost:8000", "10.0.0.1:8000" or "[::1]:8000", without resolving it. */
-#ifndef QUIPU_SERVER_ENDPOINT_H
-#define QUIPU_SERVER_ENDPOINT_H
+#ifndef QUIPU_OS_ENDPOINT_H
+#define QUIPU_OS_ENDPOINT_H
 
 #include "base/bytes.h"
 #include "base/err.h"

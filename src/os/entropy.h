@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* entropy: system randomness for the seeds and IDs that the core needs. */
-#ifndef QUIPU_SERVER_ENTROPY_H
-#define QUIPU_SERVER_ENTROPY_H
+#ifndef QUIPU_OS_ENTROPY_H
+#define QUIPU_OS_ENTROPY_H
 
 #include "base/bytes.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* histogram: durations in logarithmic buckets, four per power of two. One thread adds, any thread reads. */
-#ifndef QUIPU_SERVER_HISTOGRAM_H
-#define QUIPU_SERVER_HISTOGRAM_H
+#ifndef QUIPU_OS_HISTOGRAM_H
+#define QUIPU_OS_HISTOGRAM_H
 
 #include <stdatomic.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
  * Untrusted input can neither flood the log nor forge a line. Each call site is rate-limited (a burst of LOG_BURST
  * lines, then LOG_LINES_PER_S a second), suppressed lines are counted and reported, and unprintable bytes are escaped.
  * Lines are also suppressed if the log's reader is too slow, so that it cannot block the caller. */
-#ifndef QUIPU_SERVER_LOG_H
-#define QUIPU_SERVER_LOG_H
+#ifndef QUIPU_OS_LOG_H
+#define QUIPU_OS_LOG_H
 
 #include "base/bytes.h"
 #include "base/lock.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tar: the framing of a POSIX ustar archive: a one-block header before each file, zero padding to a whole block, and
  * two zero blocks at the end. It supports only regular files with short names. */
-#ifndef QUIPU_SERVER_TAR_H
-#define QUIPU_SERVER_TAR_H
+#ifndef QUIPU_OS_TAR_H
+#define QUIPU_OS_TAR_H
 
 #include "base/err.h"
 

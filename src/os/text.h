@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* text: escapes untrusted bytes for display, and suggests corrections for misspelled words. */
-#ifndef QUIPU_SERVER_TEXT_H
-#define QUIPU_SERVER_TEXT_H
+#ifndef QUIPU_OS_TEXT_H
+#define QUIPU_OS_TEXT_H
 
 #include "base/bytes.h"
 #include "base/err.h"

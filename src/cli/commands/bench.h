@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bench: the subcommand's options, for its help. */
-#ifndef QUIPU_CLI_BENCH_H
-#define QUIPU_CLI_BENCH_H
+#ifndef QUIPU_CLI_COMMANDS_BENCH_H
+#define QUIPU_CLI_COMMANDS_BENCH_H
 
 #define BENCH_OPTIONS                                                                                                  \
     "  --connections N   concurrent connections (default: 50)\n"                                                       \

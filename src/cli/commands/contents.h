@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* contents: the report of check and restore on a data directory. Implemented in check.c. */
-#ifndef QUIPU_CLI_CONTENTS_H
-#define QUIPU_CLI_CONTENTS_H
+#ifndef QUIPU_CLI_COMMANDS_CONTENTS_H
+#define QUIPU_CLI_COMMANDS_CONTENTS_H
 
 #include "cli/output.h"
 #include "server/disk/inspect.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load: a closed-loop load generator for one node, on a single event loop. Latency is the time from sending a batch of
  * commands to each of their replies. */
-#ifndef QUIPU_CLI_LOAD_H
-#define QUIPU_CLI_LOAD_H
+#ifndef QUIPU_CLI_COMMANDS_LOAD_H
+#define QUIPU_CLI_COMMANDS_LOAD_H
 
 #include "base/err.h"
 #include "cli/client.h"

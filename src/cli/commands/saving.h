@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* saving: the progress display of long operations, deferred interruption, and atomic file replacement. */
-#ifndef QUIPU_CLI_SAVING_H
-#define QUIPU_CLI_SAVING_H
+#ifndef QUIPU_CLI_COMMANDS_SAVING_H
+#define QUIPU_CLI_COMMANDS_SAVING_H
 
 #include "cli/output.h"
 

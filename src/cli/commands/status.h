@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* status: the warnings about a node's /v1/cluster that `status` and `verify` share. */
-#ifndef QUIPU_CLI_STATUS_H
-#define QUIPU_CLI_STATUS_H
+#ifndef QUIPU_CLI_COMMANDS_STATUS_H
+#define QUIPU_CLI_COMMANDS_STATUS_H
 
 #include "cli/output.h"
 

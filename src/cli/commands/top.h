@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* top: shared by all sort orders. Each redraws its table every period on a terminal, and prints it once elsewhere. */
-#ifndef QUIPU_CLI_TOP_H
-#define QUIPU_CLI_TOP_H
+#ifndef QUIPU_CLI_COMMANDS_TOP_H
+#define QUIPU_CLI_COMMANDS_TOP_H
 
 #include "cli/options.h"
 #include "cli/output.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calendar: dates and RFC 3339 times. Times are ms since 1970, without leap seconds. */
-#ifndef QUIPU_COMMAND_CALENDAR_H
-#define QUIPU_COMMAND_CALENDAR_H
+#ifndef QUIPU_COMMAND_METER_CALENDAR_H
+#define QUIPU_COMMAND_METER_CALENDAR_H
 
 #include "base/bytes.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* meters: recording and querying meters for a client, under the rules of context.h. Each operation fails with the
  * errors of command_check_key and of the keyspace function that it wraps, or with ERR_STALE and a detail. */
-#ifndef QUIPU_COMMAND_METERS_H
-#define QUIPU_COMMAND_METERS_H
+#ifndef QUIPU_COMMAND_METER_METERS_H
+#define QUIPU_COMMAND_METER_METERS_H
 
 #include "command/counter.h"
 #include "command/meter/usage_range.h"

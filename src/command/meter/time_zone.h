@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* time_zone: offsets from UTC by the rules of a TZif file (RFC 8536). libc has one zone for the whole process, but each
  * request may name its own. */
-#ifndef QUIPU_COMMAND_TIME_ZONE_H
-#define QUIPU_COMMAND_TIME_ZONE_H
+#ifndef QUIPU_COMMAND_METER_TIME_ZONE_H
+#define QUIPU_COMMAND_METER_TIME_ZONE_H
 
 #include "base/bytes.h"
 

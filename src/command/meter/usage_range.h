@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* usage_range: parses a client's meter query into a list of periods. */
-#ifndef QUIPU_COMMAND_USAGE_RANGE_H
-#define QUIPU_COMMAND_USAGE_RANGE_H
+#ifndef QUIPU_COMMAND_METER_USAGE_RANGE_H
+#define QUIPU_COMMAND_METER_USAGE_RANGE_H
 
 #include "command/meter/time_zone.h"
 #include "node/meters.h"

@@ -7,8 +7,8 @@
  *
  *  (1) Nothing is converted or written, so nodes that upgrade at different times agree on every value.
  *  (2) Other entries depend on a legacy TTL, so its owner keeps it until the counter holds nothing (gc/rules.h). */
-#ifndef QUIPU_CRDT_LEGACY_TTL_H
-#define QUIPU_CRDT_LEGACY_TTL_H
+#ifndef QUIPU_CRDT_LEGACY_LEGACY_TTL_H
+#define QUIPU_CRDT_LEGACY_LEGACY_TTL_H
 
 #include "crdt/lifetime.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* backup: GET /v1/backup. The body is too large to buffer, so the session streams it at the client's pace. */
-#ifndef QUIPU_HTTP_BACKUP_H
-#define QUIPU_HTTP_BACKUP_H
+#ifndef QUIPU_HTTP_ROUTES_BACKUP_H
+#define QUIPU_HTTP_ROUTES_BACKUP_H
 
 #include "http/exchange.h"
 

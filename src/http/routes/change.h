@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* change: parses the body of a counter write. One table defines all members, and each route names those it allows. */
-#ifndef QUIPU_HTTP_CHANGE_H
-#define QUIPU_HTTP_CHANGE_H
+#ifndef QUIPU_HTTP_ROUTES_CHANGE_H
+#define QUIPU_HTTP_ROUTES_CHANGE_H
 
 #include "http/exchange.h"
 

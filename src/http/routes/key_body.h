@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* key_body: the body of a write under /v1/keys. A number may be quoted or not, and keeps all its digits either way.
  * Functions that return false have answered the exchange. */
-#ifndef QUIPU_HTTP_KEY_BODY_H
-#define QUIPU_HTTP_KEY_BODY_H
+#ifndef QUIPU_HTTP_ROUTES_KEY_BODY_H
+#define QUIPU_HTTP_ROUTES_KEY_BODY_H
 
 #include "command/data_type.h"
 #include "http/routes/change.h"

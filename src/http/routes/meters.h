@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* meters: the routes under /v1/meters, and /v1/records. */
-#ifndef QUIPU_HTTP_METERS_H
-#define QUIPU_HTTP_METERS_H
+#ifndef QUIPU_HTTP_ROUTES_METERS_H
+#define QUIPU_HTTP_ROUTES_METERS_H
 
 #include "http/exchange.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pages: static files, which src/meson.build embeds in the program. */
-#ifndef QUIPU_HTTP_PAGES_H
-#define QUIPU_HTTP_PAGES_H
+#ifndef QUIPU_HTTP_ROUTES_PAGES_H
+#define QUIPU_HTTP_ROUTES_PAGES_H
 
 #include "base/bytes.h"
 

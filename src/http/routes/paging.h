@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* paging: ?limit= and ?cursor=. A cursor is a position, and the node keeps no state for it. Positions differ between
  * processes, so a cursor names the process that it is from. */
-#ifndef QUIPU_HTTP_PAGING_H
-#define QUIPU_HTTP_PAGING_H
+#ifndef QUIPU_HTTP_ROUTES_PAGING_H
+#define QUIPU_HTTP_ROUTES_PAGING_H
 
 #include "http/exchange.h"
 

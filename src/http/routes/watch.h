@@ -2,8 +2,8 @@
 /* watch: GET /v1/watch, a stream of changed values as server-sent events. It starts with the current value of each
  * watched name, and then reports changes to those names and to keys under the watched prefixes. Prefixes get no initial
  * values, so a client that needs all of them starts watching and then lists the keys. */
-#ifndef QUIPU_HTTP_WATCH_H
-#define QUIPU_HTTP_WATCH_H
+#ifndef QUIPU_HTTP_ROUTES_WATCH_H
+#define QUIPU_HTTP_ROUTES_WATCH_H
 
 #include "http/exchange.h"
 

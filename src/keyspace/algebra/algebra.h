@@ -8,8 +8,8 @@
  *  (3) The result is complete before the target is touched, so the target may be one of the sources.
  *
  * Calls fail with ERR_WRONG_TYPE if any source has a type that is not accepted, and with ERR_NOMEM. */
-#ifndef QUIPU_KEYSPACE_ALGEBRA_H
-#define QUIPU_KEYSPACE_ALGEBRA_H
+#ifndef QUIPU_KEYSPACE_ALGEBRA_ALGEBRA_H
+#define QUIPU_KEYSPACE_ALGEBRA_ALGEBRA_H
 
 #include "keyspace/sorted_set/sorted_set.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replacement: makes a key of any type a set or sorted set with exactly the members of a table, and without a TTL.
  * Members that stay are written again, so that they survive a concurrent removal. Private to this folder. */
-#ifndef QUIPU_KEYSPACE_REPLACEMENT_H
-#define QUIPU_KEYSPACE_REPLACEMENT_H
+#ifndef QUIPU_KEYSPACE_ALGEBRA_REPLACEMENT_H
+#define QUIPU_KEYSPACE_ALGEBRA_REPLACEMENT_H
 
 #include "keyspace/algebra/member_table.h"
 #include "keyspace/keys/admission.h"

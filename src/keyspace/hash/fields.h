@@ -4,8 +4,8 @@
  *
  * Keys have 1 to NAME_BYTES_MAX bytes and fields at most as many. Calls fail with ERR_WRONG_TYPE if the key has another
  * type. Writes also fail like keyspace_change; only a failed allocation can leave one partly applied. */
-#ifndef QUIPU_KEYSPACE_FIELDS_H
-#define QUIPU_KEYSPACE_FIELDS_H
+#ifndef QUIPU_KEYSPACE_HASH_FIELDS_H
+#define QUIPU_KEYSPACE_HASH_FIELDS_H
 
 #include "keyspace/change.h"
 #include "keyspace/keys/members.h"

@@ -11,8 +11,8 @@
  *   narrow   2, then 4 bits for each register of a leaf, low half first; then, as in a sparse one, those above 15
  *
  * Readers take any bytes, and ignore what lies outside the span. */
-#ifndef QUIPU_KEYSPACE_CHUNK_H
-#define QUIPU_KEYSPACE_CHUNK_H
+#ifndef QUIPU_KEYSPACE_HYPERLOGLOG_CHUNK_H
+#define QUIPU_KEYSPACE_HYPERLOGLOG_CHUNK_H
 
 #include "keyspace/hyperloglog/registers.h"
 

@@ -4,8 +4,8 @@
  * As in Redis, a string in the format of redis_format.h is a HyperLogLog too. A write converts it and keeps its TTL.
  * Other strings fail like hll_parse, and other types with ERR_WRONG_TYPE. In every call, *ret_key describes the key
  * afterwards, and its commit covers the whole result, also an error. */
-#ifndef QUIPU_KEYSPACE_HYPERLOGLOG_H
-#define QUIPU_KEYSPACE_HYPERLOGLOG_H
+#ifndef QUIPU_KEYSPACE_HYPERLOGLOG_HYPERLOGLOG_H
+#define QUIPU_KEYSPACE_HYPERLOGLOG_HYPERLOGLOG_H
 
 #include "keyspace/hyperloglog/redis_format.h"
 #include "keyspace/keyspace.h"

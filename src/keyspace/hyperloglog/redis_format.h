@@ -6,8 +6,8 @@
  *   sparse   runs that cover all registers:  00nnnnnn           n + 1 zeroes
  *                                            01nnnnnn nnnnnnnn  n + 1 zeroes
  *                                            1rrrrrnn           n + 1 registers of rank r + 1 */
-#ifndef QUIPU_KEYSPACE_REDIS_FORMAT_H
-#define QUIPU_KEYSPACE_REDIS_FORMAT_H
+#ifndef QUIPU_KEYSPACE_HYPERLOGLOG_REDIS_FORMAT_H
+#define QUIPU_KEYSPACE_HYPERLOGLOG_REDIS_FORMAT_H
 
 #include "keyspace/hyperloglog/registers.h"
 

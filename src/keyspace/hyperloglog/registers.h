@@ -2,8 +2,8 @@
 /* registers: the HyperLogLog sketch itself. It has the parameters of Redis, so the same elements give the same
  * registers and the same estimate: MurmurHash64A, 2^14 registers of 6 bits, and the improved estimator of Otmar Ertl,
  * "New cardinality estimation algorithms for HyperLogLog sketches" (2017). The standard error is 0.81 %. */
-#ifndef QUIPU_KEYSPACE_REGISTERS_H
-#define QUIPU_KEYSPACE_REGISTERS_H
+#ifndef QUIPU_KEYSPACE_HYPERLOGLOG_REGISTERS_H
+#define QUIPU_KEYSPACE_HYPERLOGLOG_REGISTERS_H
 
 #include "base/bytes.h"
 

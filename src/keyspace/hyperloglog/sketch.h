@@ -14,8 +14,8 @@
  *      generation, or the DEL itself, deletes the rest with the same timestamp. The repair is an ordinary write, so
  *      older releases, which do not know this rule, get the same result.
  *  (7) GC keeps a DEL while an excused member may know the generation. */
-#ifndef QUIPU_KEYSPACE_SKETCH_H
-#define QUIPU_KEYSPACE_SKETCH_H
+#ifndef QUIPU_KEYSPACE_HYPERLOGLOG_SKETCH_H
+#define QUIPU_KEYSPACE_HYPERLOGLOG_SKETCH_H
 
 #include "keyspace/hyperloglog/chunk.h"
 #include "keyspace/keys/open_key.h"

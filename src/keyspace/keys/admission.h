@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* admission: refusing a write to a collection for lack of memory, before its first change (keyspace/write_cost.h).
  * Private to the keyspace; call under the shard's lock. */
-#ifndef QUIPU_KEYSPACE_ADMISSION_H
-#define QUIPU_KEYSPACE_ADMISSION_H
+#ifndef QUIPU_KEYSPACE_KEYS_ADMISSION_H
+#define QUIPU_KEYSPACE_KEYS_ADMISSION_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/write_cost.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* field_order: listing a small hash by the positions of its fields (store/position.h). Private to the keyspace. */
-#ifndef QUIPU_KEYSPACE_ORDER_H
-#define QUIPU_KEYSPACE_ORDER_H
+#ifndef QUIPU_KEYSPACE_KEYS_FIELD_ORDER_H
+#define QUIPU_KEYSPACE_KEYS_FIELD_ORDER_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/position.h"

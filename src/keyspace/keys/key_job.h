@@ -4,8 +4,8 @@
  * Both are atomic on this node, except for a collection that exceeds a slice (slice.h). That one is handled by a job,
  * so that it stalls no other client. Each member is then deleted or moved atomically, and a concurrent write
  * takes effect either before or after that. Sessions hide the steps from other clients (command/key_claims.h). */
-#ifndef QUIPU_KEYSPACE_KEY_JOB_H
-#define QUIPU_KEYSPACE_KEY_JOB_H
+#ifndef QUIPU_KEYSPACE_KEYS_KEY_JOB_H
+#define QUIPU_KEYSPACE_KEYS_KEY_JOB_H
 
 #include "keyspace/keyspace.h"
 #include "keyspace/slice.h"

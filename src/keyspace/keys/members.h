@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* members: scanning and digesting a key of any type. Any thread. Both are atomic on this node, except for a collection
  * that exceeds a slice (slice.h); each member is then read at a moment of its own. */
-#ifndef QUIPU_KEYSPACE_MEMBERS_H
-#define QUIPU_KEYSPACE_MEMBERS_H
+#ifndef QUIPU_KEYSPACE_KEYS_MEMBERS_H
+#define QUIPU_KEYSPACE_KEYS_MEMBERS_H
 
 #include "keyspace/keyspace.h"
 #include "keyspace/slice.h"

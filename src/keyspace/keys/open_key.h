@@ -3,8 +3,8 @@
  *
  * The caller admits a write first (keyspace_may_write, admission.h); nothing here refuses one. Only a failed
  * allocation can leave a write to several members applied to some of them. */
-#ifndef QUIPU_KEYSPACE_OPEN_KEY_H
-#define QUIPU_KEYSPACE_OPEN_KEY_H
+#ifndef QUIPU_KEYSPACE_KEYS_OPEN_KEY_H
+#define QUIPU_KEYSPACE_KEYS_OPEN_KEY_H
 
 #include "keyspace/slice.h"
 #include "keyspace/store/key_index.h"

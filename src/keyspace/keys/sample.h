@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sample: choosing different members of a collection at random, one slice at a time. Any thread. */
-#ifndef QUIPU_KEYSPACE_SAMPLE_H
-#define QUIPU_KEYSPACE_SAMPLE_H
+#ifndef QUIPU_KEYSPACE_KEYS_SAMPLE_H
+#define QUIPU_KEYSPACE_KEYS_SAMPLE_H
 
 #include "base/random.h"
 #include "keyspace/keys/members.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lost_resets: applies the receiver's rule of crdt/gc/receiver.h to a stored counter, under the shard's lock. */
-#ifndef QUIPU_KEYSPACE_LOST_RESETS_H
-#define QUIPU_KEYSPACE_LOST_RESETS_H
+#ifndef QUIPU_KEYSPACE_MERGE_LOST_RESETS_H
+#define QUIPU_KEYSPACE_MERGE_LOST_RESETS_H
 
 #include "keyspace/store/counter.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* provenance: records and resolves the provenance of a counter's baselines (baselines.h). Private to the node thread's
  * side of the keyspace; call under the shard's lock. */
-#ifndef QUIPU_COUNT_KEYSPACE_STEPS_H
-#define QUIPU_COUNT_KEYSPACE_STEPS_H
+#ifndef QUIPU_KEYSPACE_MERGE_PROVENANCE_H
+#define QUIPU_KEYSPACE_MERGE_PROVENANCE_H
 
 #include "keyspace/store/counter.h"
 

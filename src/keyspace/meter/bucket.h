@@ -3,8 +3,8 @@
  *
  *   a bucket   resolution u8, number u32 (big-endian)
  *   a floor    resolution u8 */
-#ifndef QUIPU_METER_BUCKET_H
-#define QUIPU_METER_BUCKET_H
+#ifndef QUIPU_KEYSPACE_METER_BUCKET_H
+#define QUIPU_KEYSPACE_METER_BUCKET_H
 
 #include "crdt/name.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* copy_check: whether COPY or RENAME may take a meter now. Private to the keyspace. */
-#ifndef QUIPU_METER_COPY_CHECK_H
-#define QUIPU_METER_COPY_CHECK_H
+#ifndef QUIPU_KEYSPACE_METER_COPY_CHECK_H
+#define QUIPU_KEYSPACE_METER_COPY_CHECK_H
 
 #include "keyspace/keys/open_key.h"
 

@@ -6,8 +6,8 @@
  *      So a deletion that this node has not received clears both.
  *  (2) It creates the anchor for a later pass if there is none.
  *  (3) Repeating it, on any node and from any point, changes nothing. */
-#ifndef QUIPU_METER_HANDOVER_H
-#define QUIPU_METER_HANDOVER_H
+#ifndef QUIPU_KEYSPACE_METER_HANDOVER_H
+#define QUIPU_KEYSPACE_METER_HANDOVER_H
 
 #include "keyspace/meter/recent_ids.h"
 

@@ -7,8 +7,8 @@
  *  (3) A copy names an epoch, and is valid while the meter's anchor holds that value. A deletion writes only the
  *      members that its node has, but by clearing the anchor it also voids the blocks that a concurrent handover
  *      writes. A copy that a client's command has written, with NO_EPOCH, needs no anchor. */
-#ifndef QUIPU_METER_ID_BLOCKS_H
-#define QUIPU_METER_ID_BLOCKS_H
+#ifndef QUIPU_KEYSPACE_METER_ID_BLOCKS_H
+#define QUIPU_KEYSPACE_METER_ID_BLOCKS_H
 
 #include "keyspace/meter/periods.h"
 

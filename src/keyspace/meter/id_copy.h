@@ -5,8 +5,8 @@
  *      for the buckets that are still to come, so each event takes its id along.
  *  (2) The anchor is deleted last. The blocks that remain to be moved stay valid, and no handover during a large
  *      deletion leaves ids behind. */
-#ifndef QUIPU_METER_ID_COPY_H
-#define QUIPU_METER_ID_COPY_H
+#ifndef QUIPU_KEYSPACE_METER_ID_COPY_H
+#define QUIPU_KEYSPACE_METER_ID_COPY_H
 
 #include "keyspace/key_type.h"
 

@@ -3,8 +3,8 @@
  *
  * The recent ids come first, from the newest, so that those of later events are left out like their amounts. The
  * blocks follow, and hold whatever has left the receipts meanwhile. */
-#ifndef QUIPU_METER_ID_EXPORT_H
-#define QUIPU_METER_ID_EXPORT_H
+#ifndef QUIPU_KEYSPACE_METER_ID_EXPORT_H
+#define QUIPU_KEYSPACE_METER_ID_EXPORT_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter/meter.h"

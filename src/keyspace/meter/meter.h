@@ -8,8 +8,8 @@
  *
  * Each call, or slice, is atomic on this node, and fails with ERR_WRONG_TYPE if the key has another type. `retention`
  * is this node's setting. The commit in a result is always set, and covers an error too. */
-#ifndef QUIPU_METER_METER_H
-#define QUIPU_METER_METER_H
+#ifndef QUIPU_KEYSPACE_METER_METER_H
+#define QUIPU_KEYSPACE_METER_METER_H
 
 #include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/ids.h"

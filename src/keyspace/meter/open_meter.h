@@ -7,8 +7,8 @@
  * A deletion of the meter leaves the events that it has not seen, and must leave the floors that those depend on. It
  * would hide an earlier SET NX, but not an increment. So a write that depends on a floor also holds it: an increment
  * brings its replica's net to the floor, and that net applies as long as the increment counts. */
-#ifndef QUIPU_METER_OPEN_METER_H
-#define QUIPU_METER_OPEN_METER_H
+#ifndef QUIPU_KEYSPACE_METER_OPEN_METER_H
+#define QUIPU_KEYSPACE_METER_OPEN_METER_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter/bucket.h"

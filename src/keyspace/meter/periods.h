@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* periods: a meter's hours beside their minutes, or its days beside their hours. Private to the keyspace. */
-#ifndef QUIPU_METER_PERIODS_H
-#define QUIPU_METER_PERIODS_H
+#ifndef QUIPU_KEYSPACE_METER_PERIODS_H
+#define QUIPU_KEYSPACE_METER_PERIODS_H
 
 #include "keyspace/meter/open_meter.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* recent_ids: the ids of an open meter that are still in the receipt logs (receipts/trailers.h), and their transfer to
  * blocks in slices. Private to the keyspace. These functions take the lock of the receipts. */
-#ifndef QUIPU_METER_RECENT_IDS_H
-#define QUIPU_METER_RECENT_IDS_H
+#ifndef QUIPU_KEYSPACE_METER_RECENT_IDS_H
+#define QUIPU_KEYSPACE_METER_RECENT_IDS_H
 
 #include "keyspace/meter/id_blocks.h"
 #include "keyspace/receipts/trailers.h"

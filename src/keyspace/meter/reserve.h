@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* reserve: admitting an event against the memory limit and the meters' reserve. Private to the keyspace. */
-#ifndef QUIPU_METER_RESERVE_H
-#define QUIPU_METER_RESERVE_H
+#ifndef QUIPU_KEYSPACE_METER_ADMIT_H
+#define QUIPU_KEYSPACE_METER_ADMIT_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter_reserve.h"

@@ -12,8 +12,8 @@
  *      does the hour of such a minute: a correction would revive it with the wrong amount, which counts if a reset has
  *      removed the floor.
  *  (6) A block of ids is deleted when nothing has been added to it for the retention, or with the last bucket. */
-#ifndef QUIPU_METER_SWEEP_H
-#define QUIPU_METER_SWEEP_H
+#ifndef QUIPU_KEYSPACE_METER_SWEEP_H
+#define QUIPU_KEYSPACE_METER_SWEEP_H
 
 #include "keyspace/meter/periods.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* explain: an atomic breakdown of a counter's value by replica, including pending changes. The value is the assigned
  * value plus each part's `counts`. Any thread. */
-#ifndef QUIPU_COUNT_KEYSPACE_EXPLAIN_H
-#define QUIPU_COUNT_KEYSPACE_EXPLAIN_H
+#ifndef QUIPU_KEYSPACE_OPS_EXPLAIN_H
+#define QUIPU_KEYSPACE_OPS_EXPLAIN_H
 
 #include "keyspace/keyspace.h"
 

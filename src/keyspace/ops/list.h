@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* list: a copy of one key, for scans and notifications that use it after the shard's lock is released. */
-#ifndef QUIPU_COUNT_KEYSPACE_LIST_H
-#define QUIPU_COUNT_KEYSPACE_LIST_H
+#ifndef QUIPU_KEYSPACE_OPS_LIST_H
+#define QUIPU_KEYSPACE_OPS_LIST_H
 
 #include "keyspace/keyspace.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* snapshot_blocks: walks the keyspace and groups its entries into BLOCK_SNAPSHOT blocks, each of one replica and in the
  * order of the walk. */
-#ifndef QUIPU_COUNT_COLLECTOR_H
-#define QUIPU_COUNT_COLLECTOR_H
+#ifndef QUIPU_KEYSPACE_OPS_SNAPSHOT_BLOCKS_H
+#define QUIPU_KEYSPACE_OPS_SNAPSHOT_BLOCKS_H
 
 #include "base/bytes.h"
 #include "base/err.h"

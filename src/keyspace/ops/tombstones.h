@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tombstones: how much awaits garbage collection, for monitoring. Any thread. */
-#ifndef QUIPU_KEYSPACE_TOMBSTONES_H
-#define QUIPU_KEYSPACE_TOMBSTONES_H
+#ifndef QUIPU_KEYSPACE_OPS_TOMBSTONES_H
+#define QUIPU_KEYSPACE_OPS_TOMBSTONES_H
 
 #include "keyspace/keyspace.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch: consecutive receipts of one log as bytes, the same in the journal, in snapshots and on links
  * (docs/internals/FORMATS.md). Every batch starts with its writer's horizon. These functions take the store's lock. */
-#ifndef QUIPU_RECEIPTS_BATCH_H
-#define QUIPU_RECEIPTS_BATCH_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_BATCH_H
+#define QUIPU_KEYSPACE_RECEIPTS_BATCH_H
 
 #include "keyspace/receipts/receipts.h"
 

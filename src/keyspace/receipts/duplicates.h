@@ -10,8 +10,8 @@
  *
  * An event with a trailer (trailers.h) is different: its id leaves the meter with it. Such an event is a duplicate only
  * of an earlier copy that still counts, so a client can delete a meter and send its events again. */
-#ifndef QUIPU_RECEIPTS_DUPLICATES_H
-#define QUIPU_RECEIPTS_DUPLICATES_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_DUPLICATES_H
+#define QUIPU_KEYSPACE_RECEIPTS_DUPLICATES_H
 
 #include "keyspace/receipts/receipts.h"
 

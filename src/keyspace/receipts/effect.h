@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* effect: how a receipt relates to its counter's entries. Everything here needs the lock of the counter's shard. */
-#ifndef QUIPU_RECEIPTS_EFFECT_H
-#define QUIPU_RECEIPTS_EFFECT_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_EFFECT_H
+#define QUIPU_KEYSPACE_RECEIPTS_EFFECT_H
 
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/replica.h"

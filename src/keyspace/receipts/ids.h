@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ids: increments that are safe to retry, as workers see them (docs/internals/IDS.md). Any thread may call these. */
-#ifndef QUIPU_RECEIPTS_IDS_H
-#define QUIPU_RECEIPTS_IDS_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_IDS_H
+#define QUIPU_KEYSPACE_RECEIPTS_IDS_H
 
 #include "keyspace/change.h"
 #include "keyspace/receipts/request_id.h"

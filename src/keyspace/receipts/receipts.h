@@ -13,8 +13,8 @@
  *      and count against the memory limit of the keys. So do receipts with a trailer (trailers.h), from the start.
  *
  * One lock guards the store. It may be taken while a shard is locked, but not the reverse. */
-#ifndef QUIPU_RECEIPTS_RECEIPTS_H
-#define QUIPU_RECEIPTS_RECEIPTS_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_RECEIPTS_H
+#define QUIPU_KEYSPACE_RECEIPTS_RECEIPTS_H
 
 #include "base/lock.h"
 #include "crdt/decimal.h"

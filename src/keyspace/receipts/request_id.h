@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* request_id: the hash under which a client's id is stored. */
-#ifndef QUIPU_RECEIPTS_REQUEST_ID_H
-#define QUIPU_RECEIPTS_REQUEST_ID_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_REQUEST_ID_H
+#define QUIPU_KEYSPACE_RECEIPTS_REQUEST_ID_H
 
 #include "base/bytes.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tables: two containers that refer to items by 32-bit numbers, which take half the memory of pointers. 0 is no item.
  * Both are empty when zeroed, and free their memory with their last item. */
-#ifndef QUIPU_RECEIPTS_TABLES_H
-#define QUIPU_RECEIPTS_TABLES_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_TABLES_H
+#define QUIPU_KEYSPACE_RECEIPTS_TABLES_H
 
 #include "base/bytes.h"
 

@@ -9,8 +9,8 @@
  *  (2) It is not indexed by id. Instead, each meter lists its trailers in the order of their arrival.
  *
  * Everything here needs the store's lock. */
-#ifndef QUIPU_RECEIPTS_TRAILERS_H
-#define QUIPU_RECEIPTS_TRAILERS_H
+#ifndef QUIPU_KEYSPACE_RECEIPTS_TRAILERS_H
+#define QUIPU_KEYSPACE_RECEIPTS_TRAILERS_H
 
 #include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/receipts.h"

@@ -7,8 +7,8 @@
  * Calls use the `name` of each member, and set `exists` to whether it was in the set before. They fail with
  * ERR_WRONG_TYPE if the key has another type. *ret_set describes the set afterwards, and its commit covers the whole
  * result, also an error. */
-#ifndef QUIPU_KEYSPACE_SET_H
-#define QUIPU_KEYSPACE_SET_H
+#ifndef QUIPU_KEYSPACE_SET_SET_H
+#define QUIPU_KEYSPACE_SET_SET_H
 
 #include "base/random.h"
 #include "keyspace/keys/key_job.h"

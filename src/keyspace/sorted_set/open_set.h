@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* open_set: what the operations on an open sorted set share. Private to the keyspace. */
-#ifndef QUIPU_KEYSPACE_OPEN_SET_H
-#define QUIPU_KEYSPACE_OPEN_SET_H
+#ifndef QUIPU_KEYSPACE_SORTED_SET_OPEN_SET_H
+#define QUIPU_KEYSPACE_SORTED_SET_OPEN_SET_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/sorted_set/score_index.h"

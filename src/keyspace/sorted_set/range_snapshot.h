@@ -2,8 +2,8 @@
 /* range_snapshot: the scores and cells of a range at one moment, so that it can be worked through in slices while its
  * members move. It copies no names. Instead the shard reports the cells that it frees, and those are skipped.
  * Private to the keyspace; call under the shard's lock. */
-#ifndef QUIPU_KEYSPACE_RANGE_SNAPSHOT_H
-#define QUIPU_KEYSPACE_RANGE_SNAPSHOT_H
+#ifndef QUIPU_KEYSPACE_SORTED_SET_RANGE_SNAPSHOT_H
+#define QUIPU_KEYSPACE_SORTED_SET_RANGE_SNAPSHOT_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/sorted_set/order_tree.h"

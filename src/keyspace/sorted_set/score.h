@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* score: converts between the doubles that clients see and the stored values of a sorted set's members. */
-#ifndef QUIPU_KEYSPACE_SCORE_H
-#define QUIPU_KEYSPACE_SCORE_H
+#ifndef QUIPU_KEYSPACE_SORTED_SET_SCORE_H
+#define QUIPU_KEYSPACE_SORTED_SET_SCORE_H
 
 #include "crdt/value.h"
 

@@ -5,8 +5,8 @@
  *  (1) It holds exactly the members that exist, with their scores, unless the collection is marked `is_unranked`.
  *  (2) The mark is set when a generation ends or returns, or an allocation fails. score_index_repair clears it.
  *  (3) Even then, it holds no cell that holds nothing, so all its names can be read. */
-#ifndef QUIPU_KEYSPACE_SCORE_INDEX_H
-#define QUIPU_KEYSPACE_SCORE_INDEX_H
+#ifndef QUIPU_KEYSPACE_SORTED_SET_SCORE_INDEX_H
+#define QUIPU_KEYSPACE_SORTED_SET_SCORE_INDEX_H
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/sorted_set/order_tree.h"

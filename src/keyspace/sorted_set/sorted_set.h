@@ -5,8 +5,8 @@
  * Keys have 1 to NAME_BYTES_MAX bytes and members at most as many. Scores are never NaN. Calls fail with ERR_WRONG_TYPE
  * if the key has another type. Writes also fail like keyspace_change; only a failed allocation can leave one partly
  * applied. *ret_set describes the set afterwards: its value is the length, and its commit covers the whole result. */
-#ifndef QUIPU_KEYSPACE_SORTED_SET_H
-#define QUIPU_KEYSPACE_SORTED_SET_H
+#ifndef QUIPU_KEYSPACE_SORTED_SET_SORTED_SET_H
+#define QUIPU_KEYSPACE_SORTED_SET_SORTED_SET_H
 
 #include "keyspace/change.h"
 #include "keyspace/keys/key_job.h"

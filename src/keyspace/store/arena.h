@@ -6,8 +6,8 @@
  * eighth of the live bytes, the group is compacted: its cells' strings are copied to new pages.
  *  (1) A string moves only in arena_compact.
  *  (2) Short strings share pages of one size, so compaction does not fragment the heap. */
-#ifndef QUIPU_KEYSPACE_ARENA_H
-#define QUIPU_KEYSPACE_ARENA_H
+#ifndef QUIPU_KEYSPACE_STORE_ARENA_H
+#define QUIPU_KEYSPACE_STORE_ARENA_H
 
 #include "base/err.h"
 

@@ -6,8 +6,8 @@
  *  (2) So a replica without a provisional incarnation has none, and the table is usually empty.
  * They are sorted within buckets of consecutive cells, because growing one array for the whole shard would stall its
  * clients. Each takes 32 bytes, plus up to 50% of spare capacity. */
-#ifndef QUIPU_COUNT_KEYSPACE_OLDER_H
-#define QUIPU_COUNT_KEYSPACE_OLDER_H
+#ifndef QUIPU_KEYSPACE_STORE_BEFORE_IMAGE_H
+#define QUIPU_KEYSPACE_STORE_BEFORE_IMAGE_H
 
 #include "crdt/block.h"
 #include "crdt/incarnations.h"

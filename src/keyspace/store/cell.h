@@ -11,8 +11,8 @@
  * changes, including those made after the list was detached. The counter is then on the next list but not dirty, and
  * the next commit skips it unless it changes again. Writing the same state under a new seq would be wrong: a reset in
  * between has observed all increments, but the new seq would look like a further one. */
-#ifndef QUIPU_COUNT_KEYSPACE_CELL_H
-#define QUIPU_COUNT_KEYSPACE_CELL_H
+#ifndef QUIPU_KEYSPACE_STORE_CELL_H
+#define QUIPU_KEYSPACE_STORE_CELL_H
 
 #include "base/bytes.h"
 #include "base/little_endian.h"

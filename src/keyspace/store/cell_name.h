@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cell_name: the stored name of a cell. A member's cell has only its own part of it; the key is in its collection. */
-#ifndef QUIPU_KEYSPACE_CELL_NAME_H
-#define QUIPU_KEYSPACE_CELL_NAME_H
+#ifndef QUIPU_KEYSPACE_STORE_CELL_NAME_H
+#define QUIPU_KEYSPACE_STORE_CELL_NAME_H
 
 #include "keyspace/store/collection.h"
 

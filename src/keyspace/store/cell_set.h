@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cell_set: an ordered set of cell numbers, at about 4 bytes each. It is a sorted array, cut into runs so that an
  * insertion or removal moves little memory. */
-#ifndef QUIPU_KEYSPACE_CELL_SET_H
-#define QUIPU_KEYSPACE_CELL_SET_H
+#ifndef QUIPU_KEYSPACE_STORE_CELL_SET_H
+#define QUIPU_KEYSPACE_STORE_CELL_SET_H
 
 #include "base/err.h"
 

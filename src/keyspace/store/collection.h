@@ -10,8 +10,8 @@
  *  (2) The groups' states, `type`, `length` and `end_ms` hold from since_ms until the clock reaches until_ms.
  *  (3) It exists for clients if a member does and no counter of the same name does.
  *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection. */
-#ifndef QUIPU_KEYSPACE_COLLECTION_H
-#define QUIPU_KEYSPACE_COLLECTION_H
+#ifndef QUIPU_KEYSPACE_STORE_COLLECTION_H
+#define QUIPU_KEYSPACE_STORE_COLLECTION_H
 
 #include "keyspace/store/cell_set.h"
 #include "keyspace/store/groups.h"

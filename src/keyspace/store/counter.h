@@ -3,8 +3,8 @@
  *
  * Only this folder knows the encodings; tools/lint.py checks that. Callers work on decoded entries (crdt/entry.h) and
  * notify the store when they have changed them. Every function needs the shard's lock. */
-#ifndef QUIPU_KEYSPACE_COUNTER_H
-#define QUIPU_KEYSPACE_COUNTER_H
+#ifndef QUIPU_KEYSPACE_STORE_COUNTER_H
+#define QUIPU_KEYSPACE_STORE_COUNTER_H
 
 #include "crdt/gc/rules.h"
 #include "keyspace/store/shard.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* encoding: the encodings of a counter (cell.h), and the conversions between them, which readers cannot observe.
  * Private to the store; call under the shard's lock. */
-#ifndef QUIPU_COUNT_KEYSPACE_FORM_H
-#define QUIPU_COUNT_KEYSPACE_FORM_H
+#ifndef QUIPU_KEYSPACE_STORE_ENCODING_H
+#define QUIPU_KEYSPACE_STORE_ENCODING_H
 
 #include "keyspace/store/counter.h"
 

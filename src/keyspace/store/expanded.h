@@ -10,8 +10,8 @@
  *  (3) value, exists and expires_ms cache the result of a read from since_ms until the clock reaches until_ms. The
  *      caller runs expanded_refresh after changing entries. A member caches its result as if nothing had expired
  *      (collection.h). */
-#ifndef QUIPU_COUNT_KEYSPACE_FULL_H
-#define QUIPU_COUNT_KEYSPACE_FULL_H
+#ifndef QUIPU_KEYSPACE_STORE_EXPANDED_H
+#define QUIPU_KEYSPACE_STORE_EXPANDED_H
 
 #include "crdt/contents.h"
 

@@ -5,8 +5,8 @@
  *  (1) A bucket's time is a lower bound for until_ms of its counters. So extending or removing a TTL costs nothing
  *      here; when the old time comes, the caller scans the bucket and corrects it.
  *  (2) An inner node is the minimum of its children. */
-#ifndef QUIPU_COUNT_KEYSPACE_ENDS_H
-#define QUIPU_COUNT_KEYSPACE_ENDS_H
+#ifndef QUIPU_KEYSPACE_STORE_EXPIRY_INDEX_H
+#define QUIPU_KEYSPACE_STORE_EXPIRY_INDEX_H
 
 #include "base/err.h"
 

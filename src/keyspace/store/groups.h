@@ -4,8 +4,8 @@
  *
  *  (1) There is one group for each generation and type that some member holds.
  *  (2) An overlap lists the groups of one member. Only the end or return of a generation visits all overlaps. */
-#ifndef QUIPU_KEYSPACE_GROUPS_H
-#define QUIPU_KEYSPACE_GROUPS_H
+#ifndef QUIPU_KEYSPACE_STORE_GROUPS_H
+#define QUIPU_KEYSPACE_STORE_GROUPS_H
 
 #include "keyspace/key_type.h"
 #include "keyspace/store/counter.h"

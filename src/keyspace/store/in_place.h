@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* in_place: increments of inline and serialized counters without a working copy. Private to the store; under the
  * shard's lock. ERR_TOO_LONG means that the counter must be expanded. That and ERR_NOMEM change no entry. */
-#ifndef QUIPU_KEYSPACE_IN_PLACE_H
-#define QUIPU_KEYSPACE_IN_PLACE_H
+#ifndef QUIPU_KEYSPACE_STORE_IN_PLACE_H
+#define QUIPU_KEYSPACE_STORE_IN_PLACE_H
 
 #include "keyspace/store/encoding.h"
 

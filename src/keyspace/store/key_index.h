@@ -4,8 +4,8 @@
  *
  *  (1) All stored counters of one key are in one shard (keyspace_hash).
  *  (2) A collection is in the index, under one number, for as long as it has a cell. */
-#ifndef QUIPU_KEYSPACE_KEY_INDEX_H
-#define QUIPU_KEYSPACE_KEY_INDEX_H
+#ifndef QUIPU_KEYSPACE_STORE_KEY_INDEX_H
+#define QUIPU_KEYSPACE_STORE_KEY_INDEX_H
 
 #include "keyspace/store/collection.h"
 

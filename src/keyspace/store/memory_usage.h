@@ -2,8 +2,8 @@
 /* memory_usage: a running total of the counters' memory, and the limit for new ones. Private to the keyspace. A new
  * counter updates the total at once. Changes to existing ones (TTLs, peers' entries, pending-write records) are
  * included when their shard next creates a counter, or in the next pass over all shards. */
-#ifndef QUIPU_COUNT_KEYSPACE_HELD_H
-#define QUIPU_COUNT_KEYSPACE_HELD_H
+#ifndef QUIPU_KEYSPACE_STORE_MEMORY_USAGE_H
+#define QUIPU_KEYSPACE_STORE_MEMORY_USAGE_H
 
 #include "keyspace/store/counter.h"
 #include "keyspace/write_cost.h"

@@ -4,8 +4,8 @@
  *
  * Each chunk has a bitmap instead of a free list, so its records are taken in address order. Most were last written by
  * another core, and only adjacent ones share a cache line and can be prefetched. */
-#ifndef QUIPU_COUNT_KEYSPACE_POOL_H
-#define QUIPU_COUNT_KEYSPACE_POOL_H
+#ifndef QUIPU_KEYSPACE_STORE_PENDING_POOL_H
+#define QUIPU_KEYSPACE_STORE_PENDING_POOL_H
 
 #include "base/err.h"
 #include "keyspace/store/cell.h"

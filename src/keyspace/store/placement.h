@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement: keeps a cell's serialized bytes in the arena or in its tail. Private to the store; under the shard's lock.
  */
-#ifndef QUIPU_KEYSPACE_PLACEMENT_H
-#define QUIPU_KEYSPACE_PLACEMENT_H
+#ifndef QUIPU_KEYSPACE_STORE_PLACEMENT_H
+#define QUIPU_KEYSPACE_STORE_PLACEMENT_H
 
 #include "keyspace/store/encoding.h"
 

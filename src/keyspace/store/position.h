@@ -5,8 +5,8 @@
  *  (2) A new field goes after all that its node knows. The first of a hash has position 0, which is not stored, and so
  *      has one that is added to a hash of ORDERED_FIELDS_MAX or more.
  *  (3) An assignment hides the other entries, so it repeats the position. An increment need not. */
-#ifndef QUIPU_KEYSPACE_POSITION_H
-#define QUIPU_KEYSPACE_POSITION_H
+#ifndef QUIPU_KEYSPACE_STORE_POSITION_H
+#define QUIPU_KEYSPACE_STORE_POSITION_H
 
 #include "keyspace/store/collection.h"
 

@@ -3,8 +3,8 @@
  * TTL takes about 12 bytes, and three writers without one take 15. The bytes never leave the process.
  *
  * The encoding is lossless. Readers decode onto the stack, which cannot fail; text stays in the bytes. */
-#ifndef QUIPU_KEYSPACE_SERIALIZED_H
-#define QUIPU_KEYSPACE_SERIALIZED_H
+#ifndef QUIPU_KEYSPACE_STORE_SERIALIZED_H
+#define QUIPU_KEYSPACE_STORE_SERIALIZED_H
 
 #include "keyspace/store/expanded.h"
 

@@ -7,8 +7,8 @@
  * An increment of a dirty counter touches the shard's first cache line, the slot's line and the cell (which includes 16
  * bytes of name; half of the cells span two lines). The first change after a commit also touches a pending-write
  * record. Both read the shard's third line. Neither allocates once the pool of records has reached its peak size. */
-#ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
-#define QUIPU_COUNT_KEYSPACE_SHARD_H
+#ifndef QUIPU_KEYSPACE_STORE_SHARD_H
+#define QUIPU_KEYSPACE_STORE_SHARD_H
 
 #include "base/lock.h"
 #include "keyspace/feed.h"

@@ -3,8 +3,8 @@
  *
  * In a wide chunk each cell fills a cache line, and keeps short serialized entries in its tail, which saves a cache
  * miss. A cell moves only in slab_set_wide. */
-#ifndef QUIPU_COUNT_KEYSPACE_SLAB_H
-#define QUIPU_COUNT_KEYSPACE_SLAB_H
+#ifndef QUIPU_KEYSPACE_STORE_SLAB_H
+#define QUIPU_KEYSPACE_STORE_SLAB_H
 
 #include "base/err.h"
 #include "keyspace/store/cell.h"

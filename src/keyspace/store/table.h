@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* table: finds a cell's number by its name. Private to the keyspace; see table.c for how it grows. */
-#ifndef QUIPU_COUNT_KEYSPACE_TABLE_H
-#define QUIPU_COUNT_KEYSPACE_TABLE_H
+#ifndef QUIPU_KEYSPACE_STORE_TABLE_H
+#define QUIPU_KEYSPACE_STORE_TABLE_H
 
 #include "base/short.h"
 #include "keyspace/store/shard.h"

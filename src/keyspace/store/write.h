@@ -7,8 +7,8 @@
  *  (2) A SET without a TTL always starts one, which leaves concurrent increments with their TTL.
  *  (3) A TTL covers all live generations. While the node catches up, it leaves out those that no TTL covers yet,
  *      except the longest: they may have ended by a TTL that is still in transit. */
-#ifndef QUIPU_KEYSPACE_WRITE_H
-#define QUIPU_KEYSPACE_WRITE_H
+#ifndef QUIPU_KEYSPACE_STORE_WRITE_H
+#define QUIPU_KEYSPACE_STORE_WRITE_H
 
 #include "keyspace/store/counter.h"
 

@@ -8,8 +8,8 @@
  *      An owner's is its last sequence number. The only other way to raise it is a delta that omits nothing.
  *  (2) A receiver with another fingerprint may hold entries that the sender has collected, and reconciles.
  *  (3) Corruption resets `complete`. The journal may lag behind it, which is safe. */
-#ifndef QUIPU_NODE_CHECKPOINT_H
-#define QUIPU_NODE_CHECKPOINT_H
+#ifndef QUIPU_NODE_GC_CHECKPOINT_H
+#define QUIPU_NODE_GC_CHECKPOINT_H
 
 #include "cluster/digest.h"
 #include "node/part.h"

@@ -5,8 +5,8 @@
  *  (1) A version names the incarnation that wrote it, so it never matches an entry of a divergent history.
  *  (2) A counter's versions are removed together: one of them may hold the baseline that clears another.
  *  (3) A node never removes an entry of its current replica. */
-#ifndef QUIPU_NODE_DISCARDS_H
-#define QUIPU_NODE_DISCARDS_H
+#ifndef QUIPU_NODE_GC_DISCARDS_H
+#define QUIPU_NODE_GC_DISCARDS_H
 
 #include "keyspace/gc/discard.h"
 #include "node/part.h"

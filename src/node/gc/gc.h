@@ -5,8 +5,8 @@
  *   watermarks.c  what all members have               checkpoint.c  detects a stale copy of a replica
  *   outage.c      which members are not waited for    horizon.c     refuses collected entries
  *   retire.c      entries without an owner            reconcile.c   removes them, as lists of discards.c */
-#ifndef QUIPU_NODE_GC_H
-#define QUIPU_NODE_GC_H
+#ifndef QUIPU_NODE_GC_GC_H
+#define QUIPU_NODE_GC_GC_H
 
 #include "node/part.h"
 

@@ -4,8 +4,8 @@
  *  (1) Horizons are sent before entries. A node that takes entries from a peer inherits its horizon, journals it first,
  *      and passes it on.
  *  (2) A node refuses entries that both its horizon and its `complete` cover: it has them, or they were collected. */
-#ifndef QUIPU_NODE_HORIZON_H
-#define QUIPU_NODE_HORIZON_H
+#ifndef QUIPU_NODE_GC_HORIZON_H
+#define QUIPU_NODE_GC_HORIZON_H
 
 #include "node/part.h"
 

@@ -17,8 +17,8 @@
  *      entries are accepted. A read barrier ends the probation, as does a peer that awaits the member.
  *  (6) A member that reports ready has only the shortest probation, during which its clients wait (catch_up.h). It is
  *      told of a probation (OPTION_PROBATION), and does not become ready by timeout meanwhile. */
-#ifndef QUIPU_NODE_OUTAGE_H
-#define QUIPU_NODE_OUTAGE_H
+#ifndef QUIPU_NODE_GC_OUTAGE_H
+#define QUIPU_NODE_GC_OUTAGE_H
 
 #include "node/part.h"
 

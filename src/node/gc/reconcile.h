@@ -7,8 +7,8 @@
  *
  * Each answer stands alone. An interrupted run needs no cleanup: the fingerprints still differ, which starts another.
  */
-#ifndef QUIPU_NODE_RECONCILE_H
-#define QUIPU_NODE_RECONCILE_H
+#ifndef QUIPU_NODE_GC_RECONCILE_H
+#define QUIPU_NODE_GC_RECONCILE_H
 
 #include "node/part.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* resync: which nodes are stale, that is, may hold entries that others have collected. checkpoint.c finds that out,
  * and reconcile.c repairs it. Private to src/node. */
-#ifndef QUIPU_NODE_RESYNC_H
-#define QUIPU_NODE_RESYNC_H
+#ifndef QUIPU_NODE_GC_RESYNC_H
+#define QUIPU_NODE_GC_RESYNC_H
 
 #include "node/part.h"
 

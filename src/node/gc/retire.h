@@ -4,8 +4,8 @@
  * While all members are connected and such a replica has entries, each node scans its keyspace periodically. It
  * journals what it removes and sends the list to its peers; a peer that misses it reconciles. Until all have removed
  * the same entries their fingerprints differ, which keeps GC from dropping the baselines that cleared them. */
-#ifndef QUIPU_NODE_RETIRE_H
-#define QUIPU_NODE_RETIRE_H
+#ifndef QUIPU_NODE_GC_RETIRE_H
+#define QUIPU_NODE_GC_RETIRE_H
 
 #include "node/part.h"
 

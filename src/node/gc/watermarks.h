@@ -6,8 +6,8 @@
  *   CUT     the sender had the receiver's entries up to `seen`, and its clock showed `at_ms`, before it wrote any
  *           entry above `to`
  * The watermarks are unknown while a member is absent and not excused, lacks that option, or is stale (resync.h). */
-#ifndef QUIPU_NODE_WATERMARKS_H
-#define QUIPU_NODE_WATERMARKS_H
+#ifndef QUIPU_NODE_GC_WATERMARKS_H
+#define QUIPU_NODE_GC_WATERMARKS_H
 
 #include "cluster/message.h"
 #include "node/part.h"

@@ -5,8 +5,8 @@
  *  (2) It polls all members first (barrier.h), so it holds every correction that a predecessor has made.
  *  (3) The horizon stays a window behind the clocks that the members reported before that poll. So receipts outlast
  *      any outage, memory permitting. It also waits for the handover of ids to their meters. */
-#ifndef QUIPU_NODE_CORRECTOR_H
-#define QUIPU_NODE_CORRECTOR_H
+#ifndef QUIPU_NODE_IDS_CORRECTOR_H
+#define QUIPU_NODE_IDS_CORRECTOR_H
 
 #include "node/part.h"
 

@@ -4,8 +4,8 @@
  *
  *  (1) A pass follows one of the corrector's polls. Three passes in a window let one write store many ids.
  *  (2) The horizon passes a trailer only when every member has its id on disk. */
-#ifndef QUIPU_NODE_HANDOVER_ROUND_H
-#define QUIPU_NODE_HANDOVER_ROUND_H
+#ifndef QUIPU_NODE_IDS_HANDOVER_ROUND_H
+#define QUIPU_NODE_IDS_HANDOVER_ROUND_H
 
 #include "node/replication/barrier.h"
 

@@ -5,8 +5,8 @@
  *  (2) A node pushes its own log to every peer. It relays another log to the peers that have no link to its writer.
  *  (3) A report says how much of each log its sender has. It is sent before a link's first digest, and then
  *      periodically while either side holds receipts. */
-#ifndef QUIPU_NODE_RECEIPT_SYNC_H
-#define QUIPU_NODE_RECEIPT_SYNC_H
+#ifndef QUIPU_NODE_IDS_RECEIPT_SYNC_H
+#define QUIPU_NODE_IDS_RECEIPT_SYNC_H
 
 #include "node/part.h"
 

@@ -3,8 +3,8 @@
  *
  * It succeeds if the time that it names has passed on every member, and a full poll that began after the request has
  * ended. Requests that arrive during one poll share the next. */
-#ifndef QUIPU_NODE_CONFIRMATION_H
-#define QUIPU_NODE_CONFIRMATION_H
+#ifndef QUIPU_NODE_METERS_CONFIRMATION_H
+#define QUIPU_NODE_METERS_CONFIRMATION_H
 
 #include "node/part.h"
 

@@ -6,8 +6,8 @@
  *  (2) All members hold the same entries of each replica that has no owner. Equal version vectors do not prove that,
  *      since a transfer omits the entries that were superseded beyond its end.
  *  (3) The node is not reassigning entries to another replica ID. */
-#ifndef QUIPU_NODE_FULL_POLL_H
-#define QUIPU_NODE_FULL_POLL_H
+#ifndef QUIPU_NODE_METERS_FULL_POLL_H
+#define QUIPU_NODE_METERS_FULL_POLL_H
 
 #include "node/admin_request.h"
 #include "node/replication/barrier.h"

@@ -8,8 +8,8 @@
  *      members, and a meter loses one an hour at most. Ids need the same as hours.
  *  (4) A pass starts only when the connected peers have the previous one on disk. So a floor is replicated before its
  *      deletions, and a repair before its floor. */
-#ifndef QUIPU_NODE_SWEEPER_H
-#define QUIPU_NODE_SWEEPER_H
+#ifndef QUIPU_NODE_METERS_SWEEPER_H
+#define QUIPU_NODE_METERS_SWEEPER_H
 
 #include "node/part.h"
 

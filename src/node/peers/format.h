@@ -3,8 +3,8 @@
  *
  * A node reads all versions and writes FORMAT_LATEST. Its first append starts with an identity record that says so, and
  * therefore older releases refuse the directory before they meet an entry that they cannot read. */
-#ifndef QUIPU_NODE_FORMAT_H
-#define QUIPU_NODE_FORMAT_H
+#ifndef QUIPU_NODE_PEERS_FORMAT_H
+#define QUIPU_NODE_PEERS_FORMAT_H
 
 #define FORMAT_REFUSAL "releases before 0.4.0 cannot join this cluster; upgrade the older node"
 

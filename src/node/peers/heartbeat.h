@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* heartbeat: PING and PONG. Besides liveness they give the round-trip time and the peer's wall clock, and a PING asks
  * for a prompt confirmation of the sender's entries. Private to src/node. */
-#ifndef QUIPU_NODE_HEARTBEAT_H
-#define QUIPU_NODE_HEARTBEAT_H
+#ifndef QUIPU_NODE_PEERS_HEARTBEAT_H
+#define QUIPU_NODE_PEERS_HEARTBEAT_H
 
 #include "node/part.h"
 

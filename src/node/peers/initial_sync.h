@@ -11,8 +11,8 @@
  *  (6) Where machines are replaced automatically, an empty node is not ready before it has a peer's digest. Otherwise a
  *      rollout with a wrong peer name would replace every node by an empty one. The node that its own list of peers
  *      names first is exempt, so that a cluster can be founded one node at a time. */
-#ifndef QUIPU_NODE_INITIAL_SYNC_H
-#define QUIPU_NODE_INITIAL_SYNC_H
+#ifndef QUIPU_NODE_PEERS_INITIAL_SYNC_H
+#define QUIPU_NODE_PEERS_INITIAL_SYNC_H
 
 #include "cluster/message.h"
 #include "node/part.h"

@@ -13,8 +13,8 @@
  *  (4) A closed port shows that a member has stopped only if no relay reaches it, since a firewall gives the same
  *      answer.
  *  (5) A member whose link has just ended counts as reachable for one barrier timeout, unless it has stopped. */
-#ifndef QUIPU_NODE_LINK_MONITOR_H
-#define QUIPU_NODE_LINK_MONITOR_H
+#ifndef QUIPU_NODE_PEERS_LINK_MONITOR_H
+#define QUIPU_NODE_PEERS_LINK_MONITOR_H
 
 #include "cluster/relay_message.h"
 #include "node/part.h"

@@ -4,8 +4,8 @@
  * A node is established if it holds data and has another member. When it dials a configured address, its HELLO carries
  * a cluster sample: hashes of member names and replica IDs. An established receiver that recognizes none of them
  * refuses the link before either side records the other. `join`, discovery and releases up to 0.2.0 send no sample. */
-#ifndef QUIPU_NODE_MERGE_GUARD_H
-#define QUIPU_NODE_MERGE_GUARD_H
+#ifndef QUIPU_NODE_PEERS_MERGE_GUARD_H
+#define QUIPU_NODE_PEERS_MERGE_GUARD_H
 
 #include "cluster/contact.h"
 #include "cluster/message.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* peer_link: the node's state for one link. Private to src/node. */
-#ifndef QUIPU_NODE_PEER_LINK_H
-#define QUIPU_NODE_PEER_LINK_H
+#ifndef QUIPU_NODE_PEERS_PEER_LINK_H
+#define QUIPU_NODE_PEERS_PEER_LINK_H
 
 #include "cluster/digest.h"
 #include "node/gc/outage.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* peering: the handshake, and the dispatch of incoming frames. Private to src/node. */
-#ifndef QUIPU_NODE_PEERING_H
-#define QUIPU_NODE_PEERING_H
+#ifndef QUIPU_NODE_PEERS_PEERING_H
+#define QUIPU_NODE_PEERS_PEERING_H
 
 #include "node/part.h"
 

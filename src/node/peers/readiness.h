@@ -8,8 +8,8 @@
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
  *      other members reach that peer, so that one broken link does not divide the clients. */
-#ifndef QUIPU_NODE_READINESS_H
-#define QUIPU_NODE_READINESS_H
+#ifndef QUIPU_NODE_PEERS_READINESS_H
+#define QUIPU_NODE_PEERS_READINESS_H
 
 #include "cluster/membership.h"
 #include "node/part.h"

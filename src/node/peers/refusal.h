@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* refusal: for the transport, which rejects some peers before their link reaches the node. */
-#ifndef QUIPU_NODE_REFUSAL_H
-#define QUIPU_NODE_REFUSAL_H
+#ifndef QUIPU_NODE_PEERS_REFUSAL_H
+#define QUIPU_NODE_PEERS_REFUSAL_H
 
 #include "cluster/link.h"
 

@@ -2,8 +2,8 @@
 /* region: which members a node's clients wait for, and how it reaches them quickly. Private to src/node.
  *
  * A member counts as part of this node's region until it has reported another. */
-#ifndef QUIPU_NODE_REGION_H
-#define QUIPU_NODE_REGION_H
+#ifndef QUIPU_NODE_PEERS_REGION_H
+#define QUIPU_NODE_PEERS_REGION_H
 
 #include "cluster/membership.h"
 #include "node/part.h"

@@ -7,8 +7,8 @@
  *  (2) The relay keeps no state. If it has no link to the destination, or RELAY_QUEUE_BYTES_MAX are unsent there, it
  *      drops the message and tells the origin.
  *  (3) A node takes messages only from members whose direct link it would accept. */
-#ifndef QUIPU_NODE_RELAY_H
-#define QUIPU_NODE_RELAY_H
+#ifndef QUIPU_NODE_PEERS_RELAY_H
+#define QUIPU_NODE_PEERS_RELAY_H
 
 #include "cluster/relay_message.h"
 #include "node/part.h"

@@ -5,8 +5,8 @@
  *      either ends, so a node that returns from a partition forgets nobody.
  *  (2) When it expires, the node asks all its peers. If none hears the member, and those that have answered make a
  *      majority, the node forgets it as an operator would. */
-#ifndef QUIPU_NODE_REMOVAL_H
-#define QUIPU_NODE_REMOVAL_H
+#ifndef QUIPU_NODE_PEERS_REMOVAL_H
+#define QUIPU_NODE_PEERS_REMOVAL_H
 
 #include "node/part.h"
 

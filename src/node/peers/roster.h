@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* roster: connects the member list (cluster/membership.h) to the links. Private to src/node. */
-#ifndef QUIPU_NODE_ROSTER_H
-#define QUIPU_NODE_ROSTER_H
+#ifndef QUIPU_NODE_PEERS_ROSTER_H
+#define QUIPU_NODE_PEERS_ROSTER_H
 
 #include "cluster/message.h"
 #include "node/peers/peer_link.h"

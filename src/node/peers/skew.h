@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* skew: compares the wall clock with the peers' clocks, and chooses the time by which keys expire. Private to
  * src/node. */
-#ifndef QUIPU_NODE_SKEW_H
-#define QUIPU_NODE_SKEW_H
+#ifndef QUIPU_NODE_PEERS_SKEW_H
+#define QUIPU_NODE_PEERS_SKEW_H
 
 #include "node/part.h"
 

@@ -7,8 +7,8 @@
  *  (2) At most TUNNEL_WINDOW_BYTES are unacknowledged in each direction, which bounds the relay's memory. The rest
  *      waits at the sender and counts as the link's `outstanding`.
  *  (3) A node keeps at most one unfinished handshake with a member in each direction. */
-#ifndef QUIPU_NODE_TUNNEL_H
-#define QUIPU_NODE_TUNNEL_H
+#ifndef QUIPU_NODE_PEERS_TUNNEL_H
+#define QUIPU_NODE_PEERS_TUNNEL_H
 
 #include "cluster/relay_message.h"
 #include "node/part.h"

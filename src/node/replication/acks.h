@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* acks: clients that wait until their writes are on the disks of enough peers. Private to src/node. */
-#ifndef QUIPU_NODE_ACKS_H
-#define QUIPU_NODE_ACKS_H
+#ifndef QUIPU_NODE_REPLICATION_ACKS_H
+#define QUIPU_NODE_REPLICATION_ACKS_H
 
 #include "node/part.h"
 

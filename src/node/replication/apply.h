@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* apply: merges journaled blocks into the keyspace and the replica table, at run time and in recovery. Private to
  * src/node. */
-#ifndef QUIPU_NODE_APPLY_H
-#define QUIPU_NODE_APPLY_H
+#ifndef QUIPU_NODE_REPLICATION_APPLY_H
+#define QUIPU_NODE_REPLICATION_APPLY_H
 
 #include "node/part.h"
 #include "node/staging.h"

@@ -16,8 +16,8 @@
  *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. For a
  *      lock request it does the same, but does not wait for the received blocks.
  *  (6) No round starts while clients wait for the node to catch up (catch_up.h). */
-#ifndef QUIPU_NODE_BARRIER_H
-#define QUIPU_NODE_BARRIER_H
+#ifndef QUIPU_NODE_REPLICATION_BARRIER_H
+#define QUIPU_NODE_REPLICATION_BARRIER_H
 
 #include "node/barrier_rounds.h"
 #include "node/part.h"

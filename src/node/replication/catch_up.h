@@ -10,8 +10,8 @@
  *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
  *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same rounds, with the same bound.
  */
-#ifndef QUIPU_NODE_CATCH_UP_H
-#define QUIPU_NODE_CATCH_UP_H
+#ifndef QUIPU_NODE_REPLICATION_CATCH_UP_H
+#define QUIPU_NODE_REPLICATION_CATCH_UP_H
 
 #include "node/admission.h"
 #include "node/part.h"

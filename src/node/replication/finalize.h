@@ -6,8 +6,8 @@
  *
  * With a grace period (gc/outage.h), the owner does not wait for absent members that are verified, and a node
  * without members votes alone. docs/internals/GC.md gives the reasons and what this gives up. */
-#ifndef QUIPU_NODE_FINALIZE_H
-#define QUIPU_NODE_FINALIZE_H
+#ifndef QUIPU_NODE_REPLICATION_FINALIZE_H
+#define QUIPU_NODE_REPLICATION_FINALIZE_H
 
 #include "node/part.h"
 

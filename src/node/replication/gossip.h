@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* gossip: incoming digests, requests and blocks. Private to src/node. */
-#ifndef QUIPU_NODE_GOSSIP_H
-#define QUIPU_NODE_GOSSIP_H
+#ifndef QUIPU_NODE_REPLICATION_GOSSIP_H
+#define QUIPU_NODE_REPLICATION_GOSSIP_H
 
 #include "node/peers/peer_link.h"
 

@@ -2,8 +2,8 @@
 /* history: keeps each replica's incarnation history (crdt/incarnations.h) up to date: which incarnation wrote which
  * entries, and the votes that finalize them (finalize.h). A vote takes effect once it is on disk. Private to src/node.
  */
-#ifndef QUIPU_NODE_HISTORY_H
-#define QUIPU_NODE_HISTORY_H
+#ifndef QUIPU_NODE_REPLICATION_HISTORY_H
+#define QUIPU_NODE_REPLICATION_HISTORY_H
 
 #include "crdt/incarnations.h"
 #include "node/staging.h"

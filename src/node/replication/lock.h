@@ -17,8 +17,8 @@
  *  (7) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
  *  (8) A node that catches up, or whose disk is stuck, does not compete for the lock. If that lasts for
  *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it. */
-#ifndef QUIPU_NODE_LOCK_H
-#define QUIPU_NODE_LOCK_H
+#ifndef QUIPU_NODE_REPLICATION_LOCK_H
+#define QUIPU_NODE_REPLICATION_LOCK_H
 
 #include "node/admission.h"
 #include "node/part.h"

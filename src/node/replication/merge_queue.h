@@ -9,8 +9,8 @@
  *  (3) The queue is bounded: while it is full, the node drops new blocks and asks for them again later. It keeps
  *      reading its links, which also carry heartbeats and lock requests.
  *  (4) A backlog is merged over several steps. The gate stays closed for what was written when the first began. */
-#ifndef QUIPU_NODE_MERGE_QUEUE_H
-#define QUIPU_NODE_MERGE_QUEUE_H
+#ifndef QUIPU_NODE_REPLICATION_MERGE_QUEUE_H
+#define QUIPU_NODE_REPLICATION_MERGE_QUEUE_H
 
 #include "node/staging.h"
 

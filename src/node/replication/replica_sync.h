@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica_sync: the replication state of each replica besides its version (crdt/replicas.h): blocks in flight, open
  * requests and pending votes. Private to src/node. */
-#ifndef QUIPU_NODE_REPLICA_SYNC_H
-#define QUIPU_NODE_REPLICA_SYNC_H
+#ifndef QUIPU_NODE_REPLICATION_REPLICA_SYNC_H
+#define QUIPU_NODE_REPLICATION_REPLICA_SYNC_H
 
 #include "cluster/backlog.h"
 #include "node/gc/checkpoint.h"

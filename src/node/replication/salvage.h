@@ -18,8 +18,8 @@
  *      correct unless there is a divergent history, and the node logs NOTICE_GUESSED.
  *
  * Each start finds the corrupt range again, with the same result, until a snapshot replaces it. */
-#ifndef QUIPU_NODE_SALVAGE_H
-#define QUIPU_NODE_SALVAGE_H
+#ifndef QUIPU_NODE_REPLICATION_SALVAGE_H
+#define QUIPU_NODE_REPLICATION_SALVAGE_H
 
 #include "node/part.h"
 #include "node/staging.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* algebra: the commands that combine sets or sorted sets. Private to resp. */
-#ifndef QUIPU_RESP_ALGEBRA_H
-#define QUIPU_RESP_ALGEBRA_H
+#ifndef QUIPU_RESP_COMMANDS_ALGEBRA_H
+#define QUIPU_RESP_COMMANDS_ALGEBRA_H
 
 #include "resp/handler.h"
 

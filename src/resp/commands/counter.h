@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* counter: helpers shared by the commands on keys. Private to resp. */
-#ifndef QUIPU_RESP_COUNTER_H
-#define QUIPU_RESP_COUNTER_H
+#ifndef QUIPU_RESP_COMMANDS_COUNTER_H
+#define QUIPU_RESP_COMMANDS_COUNTER_H
 
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* expiry: the TTL options of SET, GETEX and INCREX. Private to resp. */
-#ifndef QUIPU_RESP_EXPIRY_H
-#define QUIPU_RESP_EXPIRY_H
+#ifndef QUIPU_RESP_COMMANDS_EXPIRY_H
+#define QUIPU_RESP_COMMANDS_EXPIRY_H
 
 #include "resp/handler.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* hyperloglog: the commands on HyperLogLogs. Private to resp. */
-#ifndef QUIPU_RESP_HYPERLOGLOG_H
-#define QUIPU_RESP_HYPERLOGLOG_H
+#ifndef QUIPU_RESP_COMMANDS_HYPERLOGLOG_H
+#define QUIPU_RESP_COMMANDS_HYPERLOGLOG_H
 
 #include "resp/handler.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* login: authentication and authorization of a session. Private to resp. */
-#ifndef QUIPU_RESP_LOGIN_H
-#define QUIPU_RESP_LOGIN_H
+#ifndef QUIPU_RESP_COMMANDS_LOGIN_H
+#define QUIPU_RESP_COMMANDS_LOGIN_H
 
 #include "resp/handler.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* meters: the commands on meters. Private to resp. */
-#ifndef QUIPU_RESP_METERS_H
-#define QUIPU_RESP_METERS_H
+#ifndef QUIPU_RESP_COMMANDS_METERS_H
+#define QUIPU_RESP_COMMANDS_METERS_H
 
 #include "resp/table.h"
 

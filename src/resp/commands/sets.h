@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sets: the commands on sets. Private to resp. */
-#ifndef QUIPU_RESP_SETS_H
-#define QUIPU_RESP_SETS_H
+#ifndef QUIPU_RESP_COMMANDS_SETS_H
+#define QUIPU_RESP_COMMANDS_SETS_H
 
 #include "resp/handler.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sorted_sets: the commands on sorted sets. Private to resp. */
-#ifndef QUIPU_RESP_SORTED_SETS_H
-#define QUIPU_RESP_SORTED_SETS_H
+#ifndef QUIPU_RESP_COMMANDS_SORTED_SETS_H
+#define QUIPU_RESP_COMMANDS_SORTED_SETS_H
 
 #include "command/sorted_sets.h"
 #include "resp/commands/counter.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* values: replying with values of any form, and reading decimal arguments. Private to resp. */
-#ifndef QUIPU_RESP_VALUES_H
-#define QUIPU_RESP_VALUES_H
+#ifndef QUIPU_RESP_COMMANDS_VALUES_H
+#define QUIPU_RESP_COMMANDS_VALUES_H
 
 #include "resp/commands/counter.h"
 

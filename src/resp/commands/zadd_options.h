@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* zadd_options: the words between ZADD's key and its first score, which dispatch needs too. Private to resp. */
-#ifndef QUIPU_RESP_ZADD_OPTIONS_H
-#define QUIPU_RESP_ZADD_OPTIONS_H
+#ifndef QUIPU_RESP_COMMANDS_ZADD_OPTIONS_H
+#define QUIPU_RESP_COMMANDS_ZADD_OPTIONS_H
 
 #include "resp/handler.h"
 

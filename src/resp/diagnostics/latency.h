@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* latency: recent latency spikes by cause, for LATENCY. Any thread. */
-#ifndef QUIPU_RESP_LATENCY_H
-#define QUIPU_RESP_LATENCY_H
+#ifndef QUIPU_RESP_DIAGNOSTICS_LATENCY_H
+#define QUIPU_RESP_DIAGNOSTICS_LATENCY_H
 
 #include "base/lock.h"
 

@@ -4,8 +4,8 @@
  *
  *  (1) Without a monitor, the cost is one load per read from a client.
  *  (2) Clients never wait for a monitor. One that falls behind is disconnected, so it cannot miss lines unnoticed. */
-#ifndef QUIPU_RESP_MONITOR_H
-#define QUIPU_RESP_MONITOR_H
+#ifndef QUIPU_RESP_DIAGNOSTICS_MONITOR_H
+#define QUIPU_RESP_DIAGNOSTICS_MONITOR_H
 
 #include "base/bytes.h"
 #include "base/lock.h"

@@ -3,8 +3,8 @@
  *
  * Reading the clock costs as much as an increment. So a single-key command, which takes microseconds, is timed only if
  * the threshold is 0. An incremental command is timed without the pauses between its slices. */
-#ifndef QUIPU_RESP_SLOWLOG_H
-#define QUIPU_RESP_SLOWLOG_H
+#ifndef QUIPU_RESP_DIAGNOSTICS_SLOWLOG_H
+#define QUIPU_RESP_DIAGNOSTICS_SLOWLOG_H
 
 #include "base/bytes.h"
 #include "base/lock.h"

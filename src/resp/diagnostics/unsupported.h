@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* unsupported: logs and counts requests that need more than a counter store offers. Many libraries swallow the error
  * reply, so the operator would not learn of it otherwise. Values are never logged. */
-#ifndef QUIPU_RESP_UNSUPPORTED_H
-#define QUIPU_RESP_UNSUPPORTED_H
+#ifndef QUIPU_RESP_DIAGNOSTICS_UNSUPPORTED_H
+#define QUIPU_RESP_DIAGNOSTICS_UNSUPPORTED_H
 
 #include "resp/handler.h"
 

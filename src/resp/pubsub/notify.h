@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* notify: the notify-keyspace-events setting, and the names of the events that it enables. */
-#ifndef QUIPU_RESP_NOTIFY_H
-#define QUIPU_RESP_NOTIFY_H
+#ifndef QUIPU_RESP_PUBSUB_NOTIFY_H
+#define QUIPU_RESP_PUBSUB_NOTIFY_H
 
 #include "base/bytes.h"
 #include "base/err.h"

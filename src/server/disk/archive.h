@@ -4,8 +4,8 @@
  *
  * The last segment is read only as far as it was written at that time, and padded with zeros to its full size. One
  * thread at a time; calls may block on the disk. */
-#ifndef QUIPU_SERVER_ARCHIVE_H
-#define QUIPU_SERVER_ARCHIVE_H
+#ifndef QUIPU_SERVER_DISK_ARCHIVE_H
+#define QUIPU_SERVER_DISK_ARCHIVE_H
 
 #include "base/err.h"
 #include "server/disk/files.h"

@@ -4,8 +4,8 @@
  * Space is reserved with posix_fallocate and every directory change is followed by an fsync, so the guarantees of
  * storage.h hold on any conforming Linux file system. ENOSPC, EDQUOT and the file size limit yield ERR_FULL if nothing
  * was written, but never from a sync. The process must ignore SIGXFSZ. */
-#ifndef QUIPU_SERVER_FILES_H
-#define QUIPU_SERVER_FILES_H
+#ifndef QUIPU_SERVER_DISK_FILES_H
+#define QUIPU_SERVER_DISK_FILES_H
 
 #include "journal/storage.h"
 

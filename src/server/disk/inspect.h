@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* inspect: reads a data directory as a starting node would, without changing it. */
-#ifndef QUIPU_SERVER_INSPECT_H
-#define QUIPU_SERVER_INSPECT_H
+#ifndef QUIPU_SERVER_DISK_INSPECT_H
+#define QUIPU_SERVER_DISK_INSPECT_H
 
 #include "config/settings.h"
 #include "node/journal.h"

@@ -3,8 +3,8 @@
  *
  * Each start replaces the file `origin` with one that holds its own creation time, or its inode number where the file
  * system records no such time. Copying preserves neither. A snapshot of the whole volume is not detected. */
-#ifndef QUIPU_SERVER_ORIGIN_H
-#define QUIPU_SERVER_ORIGIN_H
+#ifndef QUIPU_SERVER_DISK_ORIGIN_H
+#define QUIPU_SERVER_DISK_ORIGIN_H
 
 #include "base/bytes.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* snapshotter: the two slow stages of a snapshot, paced by throttle.h. Neither needs the journal lock. */
-#ifndef QUIPU_SERVER_SNAPSHOTTER_H
-#define QUIPU_SERVER_SNAPSHOTTER_H
+#ifndef QUIPU_SERVER_DISK_SNAPSHOTTER_H
+#define QUIPU_SERVER_DISK_SNAPSHOTTER_H
 
 #include "node/flush.h"
 

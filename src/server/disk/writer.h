@@ -4,8 +4,8 @@
  *
  *  (1) The commit watermark advances before the node is notified, so replies never wait for the node lock.
  *  (2) A failed write or sync ends the process at once. */
-#ifndef QUIPU_SERVER_WRITER_H
-#define QUIPU_SERVER_WRITER_H
+#ifndef QUIPU_SERVER_DISK_WRITER_H
+#define QUIPU_SERVER_DISK_WRITER_H
 
 #include "node/flush.h"
 #include "server/disk/commit_watermark.h"

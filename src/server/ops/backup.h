@@ -4,8 +4,8 @@
  * costs the memory of one part.
  *
  *     begin -> [pool: open] -> callback(length) -> next -> [pool: read] -> callback(part) ... end -> [pool: close] */
-#ifndef QUIPU_SERVER_BACKUP_H
-#define QUIPU_SERVER_BACKUP_H
+#ifndef QUIPU_SERVER_OPS_BACKUP_H
+#define QUIPU_SERVER_OPS_BACKUP_H
 
 #include "command/service.h"
 

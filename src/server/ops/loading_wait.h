@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* loading_wait: a client's wait for the end of the initial sync, or for a primary. It polls, because both are rare. */
-#ifndef QUIPU_SERVER_LOADING_WAIT_H
-#define QUIPU_SERVER_LOADING_WAIT_H
+#ifndef QUIPU_SERVER_OPS_LOADING_WAIT_H
+#define QUIPU_SERVER_OPS_LOADING_WAIT_H
 
 #include <stdatomic.h>
 #include <uv.h>

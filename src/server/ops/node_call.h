@@ -2,8 +2,8 @@
 /* node_call: an asynchronous call from a worker to the node thread: an admin request, a query or a wait for
  * acknowledgements (see service_ops). Each call keeps its worker's loop alive until the node has replied, which it does
  * at the latest when it stops. */
-#ifndef QUIPU_SERVER_NODE_CALL_H
-#define QUIPU_SERVER_NODE_CALL_H
+#ifndef QUIPU_SERVER_OPS_NODE_CALL_H
+#define QUIPU_SERVER_OPS_NODE_CALL_H
 
 #include "command/service.h"
 

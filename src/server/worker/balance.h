@@ -5,8 +5,8 @@
  *  (1) The number doubles after one period in which the active workers were busy for over BALANCE_GROW_PERCENT.
  *  (2) It halves after BALANCE_CALM_PERIODS in which half of them would have been below BALANCE_SHRINK_PERCENT.
  *  (3) Commits are not counted as work: they grow to fill any spare time, and only one runs at a time. */
-#ifndef QUIPU_SERVER_BALANCE_H
-#define QUIPU_SERVER_BALANCE_H
+#ifndef QUIPU_SERVER_WORKER_BALANCE_H
+#define QUIPU_SERVER_WORKER_BALANCE_H
 
 #include <stdatomic.h>
 #include <stdint.h>

@@ -10,8 +10,8 @@
  *      Beyond that, any client above class 0 that grows is evicted.
  *  (4) When a cap on address space leaves no room, the limit drops to just below what clients hold, until there is room
  *      again. Far enough beyond that, any client that grows is evicted. */
-#ifndef QUIPU_SERVER_CLIENT_MEMORY_H
-#define QUIPU_SERVER_CLIENT_MEMORY_H
+#ifndef QUIPU_SERVER_WORKER_CLIENT_MEMORY_H
+#define QUIPU_SERVER_WORKER_CLIENT_MEMORY_H
 
 #include <stdatomic.h>
 #include <stdbool.h>

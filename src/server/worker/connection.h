@@ -6,8 +6,8 @@
  * incomplete command is copied to the connection. Replies collect in the outbox and are sent with one write per batch.
  * In steady state a request allocates nothing: connections and buffers come from free lists. (GnuTLS allocates for each
  * record.) */
-#ifndef QUIPU_SERVER_CONNECTION_H
-#define QUIPU_SERVER_CONNECTION_H
+#ifndef QUIPU_SERVER_WORKER_CONNECTION_H
+#define QUIPU_SERVER_WORKER_CONNECTION_H
 
 #include "base/bytes.h"
 #include "base/err.h"

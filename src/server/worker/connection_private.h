@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shared by connections.c (the set, and timeouts), connection.c (input), connection_output.c (output) and
  * connection_tls.c (the TLS filter). */
-#ifndef QUIPU_SERVER_CONNECTION_PRIVATE_H
-#define QUIPU_SERVER_CONNECTION_PRIVATE_H
+#ifndef QUIPU_SERVER_WORKER_CONNECTION_PRIVATE_H
+#define QUIPU_SERVER_WORKER_CONNECTION_PRIVATE_H
 
 #include "os/log.h"
 #include "server/worker/connection.h"

@@ -10,8 +10,8 @@
  * password-guessing flood. One thread is always reserved for uncached logins, since rejected clients can retry at once
  * and would otherwise starve them. An uncached login that would wait longer than LOGINS_WAIT_MS_MAX fails
  * immediately. */
-#ifndef QUIPU_SERVER_LOGINS_H
-#define QUIPU_SERVER_LOGINS_H
+#ifndef QUIPU_SERVER_WORKER_LOGINS_H
+#define QUIPU_SERVER_WORKER_LOGINS_H
 
 #include "access/access.h"
 

@@ -9,8 +9,8 @@
  *  (2) Marks increase in both end and commit; the last one ends at bytes.len.
  *  (3) If more commits are pending than there are marks, the last mark absorbs the new replies. That delays some, but
  *      releases none early. */
-#ifndef QUIPU_SERVER_OUTBOX_H
-#define QUIPU_SERVER_OUTBOX_H
+#ifndef QUIPU_SERVER_WORKER_OUTBOX_H
+#define QUIPU_SERVER_WORKER_OUTBOX_H
 
 #include "base/bytes.h"
 

@@ -5,8 +5,8 @@
  *  (1) Reading the clock for every request would cost several percent. In each period, a worker times the first
  *      SAMPLER_EXACT requests and then ever fewer. A sample counts for the requests skipped before it.
  *  (2) A request is chosen when it arrives, so slow and fast ones are equally likely to be timed. */
-#ifndef QUIPU_SERVER_REQUEST_TIMER_H
-#define QUIPU_SERVER_REQUEST_TIMER_H
+#ifndef QUIPU_SERVER_WORKER_REQUEST_TIMER_H
+#define QUIPU_SERVER_WORKER_REQUEST_TIMER_H
 
 #include "base/random.h"
 #include "command/metric.h"

@@ -11,8 +11,8 @@
  * does not grow with the number of clients:
  *
  *     request ---> [waiting] ---> scan begins ---> [served] ---> done */
-#ifndef QUIPU_SERVER_VERIFIER_H
-#define QUIPU_SERVER_VERIFIER_H
+#ifndef QUIPU_SERVER_WORKER_VERIFIER_H
+#define QUIPU_SERVER_WORKER_VERIFIER_H
 
 #include "base/err.h"
 #include "command/service.h"

@@ -5,8 +5,8 @@
  *
  * Lifecycle: worker_new, worker_start, worker_take ..., worker_finish, worker_quit, worker_free. It must outlive the
  * writer thread, which wakes it. */
-#ifndef QUIPU_SERVER_WORKER_H
-#define QUIPU_SERVER_WORKER_H
+#ifndef QUIPU_SERVER_WORKER_WORKER_H
+#define QUIPU_SERVER_WORKER_WORKER_H
 
 #include "base/err.h"
 #include "http/response_counts.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Test users, and a stub for the server's password verification. The hashes use the cheapest parameters. */
-#ifndef QUIPU_TEST_UNIT_ACCESS_FIXTURE_H
-#define QUIPU_TEST_UNIT_ACCESS_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_ACCESS_ACCESS_FIXTURE_H
+#define QUIPU_TEST_UNIT_ACCESS_ACCESS_FIXTURE_H
 
 #include "access/access.h"
 

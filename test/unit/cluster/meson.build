@@ -4,7 +4,7 @@ unit_tests = {
   'digest': { 'link': cluster, 'threaded': false },
   'frame': { 'link': cluster, 'threaded': false },
   'membership': { 'link': cluster, 'threaded': false },
-  'recent': { 'link': cluster, 'threaded': false },
-  'standing': { 'link': cluster, 'threaded': false },
-  'sweep': { 'link': cluster, 'threaded': false },
+  'backlog': { 'link': cluster, 'threaded': false },
+  'membership_status': { 'link': cluster, 'threaded': false },
+  'full_scan': { 'link': cluster, 'threaded': false },
 }

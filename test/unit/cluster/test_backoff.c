@@ -3,7 +3,7 @@
 
 #include "cluster/backoff.h"
 
-static void test_waits_double_from_the_shortest_to_the_longest_and_stay_there(void **state)
+static void test_delay_doubles_up_to_the_maximum(void **state)
 {
     (void)state;
     for (uint64_t seed = 0; seed < 200; seed++) {
@@ -19,7 +19,7 @@ static void test_waits_double_from_the_shortest_to_the_longest_and_stay_there(vo
     }
 }
 
-static void test_a_reset_begins_the_row_again(void **state)
+static void test_reset_restarts_at_the_minimum(void **state)
 {
     (void)state;
     struct random random;
@@ -32,7 +32,7 @@ static void test_a_reset_begins_the_row_again(void **state)
     assert_in_range(backoff_fail(&b, &random), 160, 240);
 }
 
-/* Nodes that lost the same peer at the same time must not come back in step. */
+/* Nodes that lose the same peer at the same time must not reconnect in lockstep. */
 static void test_different_nodes_wait_differently(void **state)
 {
     (void)state;
@@ -66,8 +66,8 @@ static void test_it_never_gives_up_and_never_overflows(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_waits_double_from_the_shortest_to_the_longest_and_stay_there),
-        cmocka_unit_test(test_a_reset_begins_the_row_again),
+        cmocka_unit_test(test_delay_doubles_up_to_the_maximum),
+        cmocka_unit_test(test_reset_restarts_at_the_minimum),
         cmocka_unit_test(test_different_nodes_wait_differently),
         cmocka_unit_test(test_it_never_gives_up_and_never_overflows),
     };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Frames and the bodies of the small ones, byte by byte; docs/internals/FORMATS.md has the example. */
+/* Byte-level tests of frames and small message bodies. The example is from docs/internals/FORMATS.md. */
 #include "test/unit/testing.h"
 
 #include "cluster/frame.h"
@@ -44,7 +44,7 @@ static void test_the_example_of_the_formats_page(void **state)
     buffer_release(&body);
 }
 
-static void test_a_frame_goes_there_and_back(void **state)
+static void test_frame_round_trip(void **state)
 {
     (void)state;
     static uint8_t body[FRAME_BODY_BYTES_GOAL];
@@ -66,7 +66,7 @@ static void test_a_frame_goes_there_and_back(void **state)
     }
 }
 
-static void test_a_frame_cut_anywhere_needs_more_and_reads_no_further(void **state)
+static void test_truncated_frame_is_partial_and_not_overread(void **state)
 {
     (void)state;
     struct shared *s = frame_new(FRAME_PING, bytes_of("12345678", 8));
@@ -82,7 +82,7 @@ static void test_a_frame_cut_anywhere_needs_more_and_reads_no_further(void **sta
     shared_drop(s);
 }
 
-static void test_each_flipped_bit_is_found(void **state)
+static void test_each_flipped_bit_is_detected(void **state)
 {
     (void)state;
     struct shared *s = frame_new(FRAME_ASK, bytes_of_text("somewhere:1234"));
@@ -93,30 +93,30 @@ static void test_each_flipped_bit_is_found(void **state)
         s->ptr[bit / 8] ^= (uint8_t)(1u << bit % 8);
         struct fenced f = fenced_copy(bytes_of(s->ptr, s->len));
         enum err err = frame_read(f.bytes, &frame, &len);
-        assert_err(err, ERR_CORRUPT); /* a longer length too, without waiting for what it promises */
+        assert_err(err, ERR_CORRUPT); /* even a larger length, without waiting for the body */
         fenced_release(&f);
         s->ptr[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     shared_drop(s);
 }
 
-static enum err read_head(uint32_t len, uint8_t kind)
+static enum err read_header(uint32_t len, uint8_t kind)
 {
-    struct buffer head = { 0 };
+    struct buffer header = { 0 };
     struct frame frame;
     size_t taken;
-    buffer_u32(&head, len);
-    buffer_u8(&head, kind);
-    uint64_t check = XXH3_64bits(head.ptr, 5);
-    for (unsigned i = 0; i < 3; i++) buffer_u8(&head, (uint8_t)(check >> (8 * i)));
-    buffer_u64(&head, 0);
-    assert_ok(buffer_end(&head));
-    enum err err = frame_read(buffer_view(&head), &frame, &taken);
-    buffer_release(&head);
+    buffer_u32(&header, len);
+    buffer_u8(&header, kind);
+    uint64_t check = XXH3_64bits(header.ptr, 5);
+    for (unsigned i = 0; i < 3; i++) buffer_u8(&header, (uint8_t)(check >> (8 * i)));
+    buffer_u64(&header, 0);
+    assert_ok(buffer_end(&header));
+    enum err err = frame_read(buffer_view(&header), &frame, &taken);
+    buffer_release(&header);
     return err;
 }
 
-static void test_a_head_that_cannot_be_is_refused_before_its_body_comes(void **state)
+static void test_invalid_header_is_rejected_before_the_body_arrives(void **state)
 {
     (void)state;
     for (unsigned kind = 0; kind < 256; kind++) {
@@ -124,14 +124,14 @@ static void test_a_head_that_cannot_be_is_refused_before_its_body_comes(void **s
 #define X(name, number) known |= kind == (number);
         FRAME_KIND_LIST(X)
 #undef X
-        assert_err(read_head(1, (uint8_t)kind), known ? ERR_PARTIAL : ERR_CORRUPT);
+        assert_err(read_header(1, (uint8_t)kind), known ? ERR_PARTIAL : ERR_CORRUPT);
     }
-    assert_err(read_head(FRAME_BODY_BYTES_MAX, FRAME_BLOCK), ERR_PARTIAL);
-    assert_err(read_head(FRAME_BODY_BYTES_MAX + 1, FRAME_BLOCK), ERR_CORRUPT);
-    assert_err(read_head(UINT32_MAX, FRAME_BLOCK), ERR_CORRUPT);
+    assert_err(read_header(FRAME_BODY_BYTES_MAX, FRAME_BLOCK), ERR_PARTIAL);
+    assert_err(read_header(FRAME_BODY_BYTES_MAX + 1, FRAME_BLOCK), ERR_CORRUPT);
+    assert_err(read_header(UINT32_MAX, FRAME_BLOCK), ERR_CORRUPT);
 }
 
-static void test_the_checksum_knows_the_kind(void **state)
+static void test_checksum_covers_the_kind(void **state)
 {
     (void)state;
     struct shared *s = frame_new(FRAME_PING, bytes_of("12345678", 8));
@@ -158,17 +158,17 @@ static enum err read_hello(struct bytes body)
     return err;
 }
 
-static enum err reread(const struct hello *hello, const char *behind)
+static enum err reread(const struct hello *hello, const char *suffix)
 {
     struct buffer body = { 0 };
     hello_write(&body, hello);
-    buffer_text(&body, behind);
+    buffer_text(&body, suffix);
     enum err err = read_hello(buffer_view(&body));
     buffer_release(&body);
     return err;
 }
 
-static void test_a_hello_goes_there_and_back(void **state)
+static void test_hello_round_trip(void **state)
 {
     (void)state;
     struct hello hello = example_hello(), back;
@@ -185,7 +185,7 @@ static void test_a_hello_goes_there_and_back(void **state)
     buffer_release(&body);
 }
 
-static void test_a_hello_that_cannot_be_is_damage(void **state)
+static void test_invalid_hello_is_rejected(void **state)
 {
     (void)state;
     static const char filler[300] = { 0 };
@@ -193,7 +193,7 @@ static void test_a_hello_that_cannot_be_is_damage(void **state)
     assert_ok(reread(&hello, ""));
     assert_err(reread(&hello, "x"), ERR_CORRUPT);
     hello.version = 2;
-    assert_ok(reread(&hello, "what version 2 says besides"));
+    assert_ok(reread(&hello, "extra fields of version 2"));
     hello = example_hello();
     hello.incarnation_id = 0;
     assert_err(reread(&hello, ""), ERR_CORRUPT);
@@ -213,156 +213,156 @@ static void test_a_hello_that_cannot_be_is_damage(void **state)
     assert_err(reread(&hello, ""), ERR_CORRUPT);
 }
 
-static void test_digests_and_wants_come_in_whole_items(void **state)
+static void test_digests_and_range_requests_reject_partial_items(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
     struct digest_item item = { { { 1 } }, 9, 8, 7, 5, 6, 4 }, back;
     struct reader items;
-    bool whole;
+    bool is_full;
     digest_begin(&body, true);
     digest_put(&body, &item);
     digest_put(&body, &item);
     for (size_t len = 0; len <= body.len; len++) {
         struct fenced f = fenced_copy(bytes_of(body.ptr, len));
-        bool sound = len % DIGEST_ITEM_BYTES == 1;
-        assert_err(digest_read(f.bytes, &whole, &items), sound ? ERR_OK : ERR_CORRUPT);
+        bool valid = len % DIGEST_ITEM_BYTES == 1;
+        assert_err(digest_read(f.bytes, &is_full, &items), valid ? ERR_OK : ERR_CORRUPT);
         uint32_t count = 0;
-        while (sound && digest_next(&items, &back)) {
+        while (valid && digest_next(&items, &back)) {
             assert_true(id128_equal(&back.replica, &item.replica) && back.known == 9 && back.durable == 8);
             assert_true(back.incarnation_id == 7 && back.finalized == 5 && back.voted == 6 && back.fingerprint == 4);
             count++;
         }
-        assert_int_equal(count, sound ? len / DIGEST_ITEM_BYTES : 0);
+        assert_int_equal(count, valid ? len / DIGEST_ITEM_BYTES : 0);
         fenced_release(&f);
     }
-    assert_true(whole);
+    assert_true(is_full);
     body.ptr[0] = 2;
-    assert_err(digest_read(buffer_view(&body), &whole, &items), ERR_CORRUPT);
+    assert_err(digest_read(buffer_view(&body), &is_full, &items), ERR_CORRUPT);
     buffer_clear(&body);
-    struct range_request want = { { { 5 } }, 0x1234, 0x5678 }, want_back;
-    range_request_put(&body, &want);
+    struct range_request request = { { { 5 } }, 0x1234, 0x5678 }, request_back;
+    range_request_put(&body, &request);
     for (size_t len = 0; len <= body.len; len++)
         assert_err(range_requests_read(bytes_of(body.ptr, len), &items),
                    len % RANGE_REQUEST_BYTES == 0 ? ERR_OK : ERR_CORRUPT);
-    assert_true(range_request_next(&items, &want_back));
-    assert_true(id128_equal(&want_back.replica, &want.replica) && want_back.from == want.from);
-    assert_true(want_back.incarnation_id == want.incarnation_id);
-    assert_false(range_request_next(&items, &want_back));
+    assert_true(range_request_next(&items, &request_back));
+    assert_true(id128_equal(&request_back.replica, &request.replica) && request_back.from == request.from);
+    assert_true(request_back.incarnation_id == request.incarnation_id);
+    assert_false(range_request_next(&items, &request_back));
     buffer_release(&body);
 }
 
-static const uint8_t trail_bytes[] = {
+static const uint8_t history_bytes[] = {
     0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7,                                                 /* replica */
     0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf,                                                 /* */
-    0x2b, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* known 43 */
+    0x2b, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* version 43 */
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* gone: none */
     0x01,                                                                                           /* asks */
-    0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* firm 40 */
-    0x29, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* pledged 41 */
-    0x02,                                                                                           /* two boots */
+    0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* finalized 40 */
+    0x29, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,                                                 /* voted 41 */
+    0x02,                                                                                           /* 2 incarnations */
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x08, 0x07, 0x06, 0x05, 0x04, 0x03, 0x02, 0x01, /* from 0 on */
     0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11, /* from 40 on */
 };
 
-static enum err read_trail(struct bytes body, struct history_item *ret_item, struct incarnation_history *ret_trail)
+static enum err read_history(struct bytes body, struct history_item *ret_item, struct incarnation_history *ret_history)
 {
     struct fenced f = fenced_copy(body);
     struct reader items;
     reader_init(&items, f.bytes);
-    enum err err = history_item_next(&items, ret_item, ret_trail);
+    enum err err = history_item_next(&items, ret_item, ret_history);
     if (err == ERR_OK) assert_int_equal(reader_left(&items), 0);
     fenced_release(&f);
     return err;
 }
 
-static void test_the_example_of_a_trail(void **state)
+static void test_incarnation_history_example(void **state)
 {
     (void)state;
-    struct incarnation_history trail = { 0 }, back = { 0 };
+    struct incarnation_history history = { 0 }, back = { 0 };
     struct history_item item = { .replica = example_hello().replica, .known = 43, .asks = true }, item_back;
     struct buffer body = { 0 };
-    assert_ok(incarnations_extend(&trail, 0, 0x0102030405060708));
-    assert_ok(incarnations_extend(&trail, 40, 0x1122334455667788));
-    incarnations_set_finalized(&trail, 40);
-    incarnations_set_voted(&trail, 41);
-    history_item_put(&body, &item, &trail);
-    assert_int_equal(body.len, sizeof trail_bytes);
-    assert_memory_equal(body.ptr, trail_bytes, sizeof trail_bytes);
-    assert_ok(read_trail(buffer_view(&body), &item_back, &back));
+    assert_ok(incarnations_extend(&history, 0, 0x0102030405060708));
+    assert_ok(incarnations_extend(&history, 40, 0x1122334455667788));
+    incarnations_set_finalized(&history, 40);
+    incarnations_set_voted(&history, 41);
+    history_item_put(&body, &item, &history);
+    assert_int_equal(body.len, sizeof history_bytes);
+    assert_memory_equal(body.ptr, history_bytes, sizeof history_bytes);
+    assert_ok(read_history(buffer_view(&body), &item_back, &back));
     assert_true(id128_equal(&item_back.replica, &item.replica) && item_back.asks);
     assert_true(item_back.known == 43 && item_back.reassigned_id == 0 && back.finalized == 40 && back.voted == 41 &&
                 back.count == 2);
-    assert_memory_equal(back.incarnations, trail.incarnations, 2 * sizeof *back.incarnations);
+    assert_memory_equal(back.incarnations, history.incarnations, 2 * sizeof *back.incarnations);
     incarnations_release(&back);
     for (size_t len = 0; len < body.len; len++)
-        assert_err(read_trail(bytes_of(body.ptr, len), &item_back, &back), ERR_CORRUPT);
-    incarnations_release(&trail);
+        assert_err(read_history(bytes_of(body.ptr, len), &item_back, &back), ERR_CORRUPT);
+    incarnations_release(&history);
     buffer_release(&body);
 }
 
 /* The example with one byte changed. */
-static enum err read_spoilt_trail(size_t at, uint8_t value)
+static enum err read_mutated_history(size_t at, uint8_t value)
 {
-    uint8_t spoilt[sizeof trail_bytes];
+    uint8_t mutated[sizeof history_bytes];
     struct history_item item;
-    struct incarnation_history trail = { 0 };
-    memcpy(spoilt, trail_bytes, sizeof spoilt);
-    spoilt[at] = value;
-    enum err err = read_trail(bytes_of(spoilt, sizeof spoilt), &item, &trail);
-    incarnations_release(&trail);
+    struct incarnation_history history = { 0 };
+    memcpy(mutated, history_bytes, sizeof mutated);
+    mutated[at] = value;
+    enum err err = read_history(bytes_of(mutated, sizeof mutated), &item, &history);
+    incarnations_release(&history);
     return err;
 }
 
-static void test_a_trail_that_cannot_be_is_damage(void **state)
+static void test_invalid_incarnation_history_is_rejected(void **state)
 {
     (void)state;
-    assert_err(read_spoilt_trail(32, 2), ERR_CORRUPT); /* asks: neither yes nor no */
-    assert_err(read_spoilt_trail(49, 3), ERR_CORRUPT); /* a boot is missing */
-    assert_err(read_spoilt_trail(66, 0), ERR_CORRUPT); /* the second begins where the first does */
-    assert_ok(read_spoilt_trail(66, 1));
-    assert_ok(read_spoilt_trail(50, 0x27));
-    assert_err(read_spoilt_trail(50, 0x28), ERR_CORRUPT);
-    assert_err(read_spoilt_trail(50, 0x29), ERR_CORRUPT);
+    assert_err(read_mutated_history(32, 2), ERR_CORRUPT); /* asks is not a boolean */
+    assert_err(read_mutated_history(49, 3), ERR_CORRUPT); /* an incarnation is missing */
+    assert_err(read_mutated_history(66, 0), ERR_CORRUPT); /* two incarnations with the same start */
+    assert_ok(read_mutated_history(66, 1));
+    assert_ok(read_mutated_history(50, 0x27));
+    assert_err(read_mutated_history(50, 0x28), ERR_CORRUPT);
+    assert_err(read_mutated_history(50, 0x29), ERR_CORRUPT);
     struct buffer body = { 0 };
     struct incarnation_history longest = { 0 }, back = { 0 };
     struct history_item item = { .replica = { { 1 } } };
     for (uint64_t i = 0; i < INCARNATIONS_MAX; i++) assert_ok(incarnations_extend(&longest, 5 * i, i + 1));
     history_item_put(&body, &item, &longest);
-    assert_ok(read_trail(buffer_view(&body), &item, &back));
+    assert_ok(read_history(buffer_view(&body), &item, &back));
     assert_int_equal(back.count, INCARNATIONS_MAX);
     incarnations_release(&back);
     body.ptr[49] = INCARNATIONS_MAX + 1;
     buffer_u64(&body, 5 * INCARNATIONS_MAX);
     buffer_u64(&body, 1);
-    assert_err(read_trail(buffer_view(&body), &item, &back), ERR_CORRUPT);
+    assert_err(read_history(buffer_view(&body), &item, &back), ERR_CORRUPT);
     buffer_clear(&body);
     item.replica = (struct id128){ 0 };
     history_item_put(&body, &item, &longest);
-    assert_err(read_trail(buffer_view(&body), &item, &back), ERR_CORRUPT);
+    assert_err(read_history(buffer_view(&body), &item, &back), ERR_CORRUPT);
     incarnations_release(&longest);
     buffer_release(&body);
 }
 
-static enum err trail_in_memory(void *context)
+static enum err decode_history(void *context)
 {
     struct history_item item;
-    struct incarnation_history trail = { 0 };
+    struct incarnation_history history = { 0 };
     struct reader items;
     reader_init(&items, *(const struct bytes *)context);
-    enum err err = history_item_next(&items, &item, &trail);
-    incarnations_release(&trail);
+    enum err err = history_item_next(&items, &item, &history);
+    incarnations_release(&history);
     return err;
 }
 
-static void test_a_trail_without_memory_says_so(void **state)
+static void test_incarnation_history_reports_allocation_failure(void **state)
 {
     (void)state;
-    struct bytes body = bytes_of(trail_bytes, sizeof trail_bytes);
-    assert_true(each_allocation_fails(trail_in_memory, &body) > 0);
+    struct bytes body = bytes_of(history_bytes, sizeof history_bytes);
+    assert_true(each_allocation_fails(decode_history, &body) > 0);
 }
 
-static void test_members_before_the_damage_are_sound(void **state)
+static void test_members_before_a_truncation_are_decoded(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
@@ -385,13 +385,13 @@ static void test_members_before_the_damage_are_sound(void **state)
         }
         assert_int_equal(count, len == body.len ? 2 : len >= first ? 1 : 0);
         assert_err(err, len == 0 || len == first || len == body.len ? ERR_STALE : ERR_CORRUPT);
-        assert_err(member_next(&items, &back), err); /* the end stays the end, damage stays damage */
+        assert_err(member_next(&items, &back), err); /* end of input and errors are sticky */
         fenced_release(&f);
     }
     buffer_release(&body);
 }
 
-static void test_a_farewell_is_an_epoch_and_nothing_else(void **state)
+static void test_leave_body_is_exactly_an_epoch(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
@@ -408,26 +408,26 @@ static void test_a_farewell_is_an_epoch_and_nothing_else(void **state)
     buffer_release(&body);
 }
 
-static void test_an_answer_names_whom_it_is_about(void **state)
+static void test_probe_reply_names_its_subject(void **state)
 {
     (void)state;
     struct buffer body = { 0 };
     struct bytes node;
-    bool heard = false;
+    bool reachable = false;
     heard_write(&body, bytes_of_text("a:1"), true);
-    assert_ok(heard_read(buffer_view(&body), &node, &heard));
-    assert_true(heard && bytes_equal(node, bytes_of_text("a:1")));
+    assert_ok(heard_read(buffer_view(&body), &node, &reachable));
+    assert_true(reachable && bytes_equal(node, bytes_of_text("a:1")));
     for (size_t len = 0; len < body.len; len++) {
         struct fenced f = fenced_copy(bytes_of(body.ptr, len));
-        assert_err(heard_read(f.bytes, &node, &heard), ERR_CORRUPT);
+        assert_err(heard_read(f.bytes, &node, &reachable), ERR_CORRUPT);
         fenced_release(&f);
     }
     body.ptr[0] = 2;
-    assert_err(heard_read(buffer_view(&body), &node, &heard), ERR_CORRUPT);
+    assert_err(heard_read(buffer_view(&body), &node, &reachable), ERR_CORRUPT);
     buffer_release(&body);
 }
 
-static void test_what_an_address_is(void **state)
+static void test_address_validation(void **state)
 {
     (void)state;
     const char *good[] = { "a:1", "localhost:65535", "10.0.0.1:8000", "[::1]:80", "[fe80::1%eth0]:7000", "x_y-z.:9" };
@@ -457,21 +457,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_example_of_the_formats_page),
-        cmocka_unit_test(test_a_frame_goes_there_and_back),
-        cmocka_unit_test(test_a_frame_cut_anywhere_needs_more_and_reads_no_further),
-        cmocka_unit_test(test_each_flipped_bit_is_found),
-        cmocka_unit_test(test_a_head_that_cannot_be_is_refused_before_its_body_comes),
-        cmocka_unit_test(test_the_checksum_knows_the_kind),
-        cmocka_unit_test(test_a_hello_goes_there_and_back),
-        cmocka_unit_test(test_a_hello_that_cannot_be_is_damage),
-        cmocka_unit_test(test_digests_and_wants_come_in_whole_items),
-        cmocka_unit_test(test_the_example_of_a_trail),
-        cmocka_unit_test(test_a_trail_that_cannot_be_is_damage),
-        cmocka_unit_test(test_a_trail_without_memory_says_so),
-        cmocka_unit_test(test_members_before_the_damage_are_sound),
-        cmocka_unit_test(test_a_farewell_is_an_epoch_and_nothing_else),
-        cmocka_unit_test(test_an_answer_names_whom_it_is_about),
-        cmocka_unit_test(test_what_an_address_is),
+        cmocka_unit_test(test_frame_round_trip),
+        cmocka_unit_test(test_truncated_frame_is_partial_and_not_overread),
+        cmocka_unit_test(test_each_flipped_bit_is_detected),
+        cmocka_unit_test(test_invalid_header_is_rejected_before_the_body_arrives),
+        cmocka_unit_test(test_checksum_covers_the_kind),
+        cmocka_unit_test(test_hello_round_trip),
+        cmocka_unit_test(test_invalid_hello_is_rejected),
+        cmocka_unit_test(test_digests_and_range_requests_reject_partial_items),
+        cmocka_unit_test(test_incarnation_history_example),
+        cmocka_unit_test(test_invalid_incarnation_history_is_rejected),
+        cmocka_unit_test(test_incarnation_history_reports_allocation_failure),
+        cmocka_unit_test(test_members_before_a_truncation_are_decoded),
+        cmocka_unit_test(test_leave_body_is_exactly_an_epoch),
+        cmocka_unit_test(test_probe_reply_names_its_subject),
+        cmocka_unit_test(test_address_validation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rules (1) to (4) of membership.h, without any link: the test says what happened and when. */
+/* Rules (1) to (4) of membership.h, without links: each test supplies the events and their times. */
 #include "test/unit/testing.h"
 
 #include "cluster/membership.h"
@@ -33,13 +33,13 @@ static void rig_release(struct rig *r)
 static uint32_t add(struct rig *r, const char *name, uint64_t now_ms)
 {
     uint32_t member;
-    enum membership_change news;
-    assert_ok(membership_merge(&r->m, bytes_of_text(name), (struct membership_status){ 0 }, now_ms, &member, &news));
-    assert_int_equal(news, MEMBERSHIP_JOINED);
+    enum membership_change outcome;
+    assert_ok(membership_merge(&r->m, bytes_of_text(name), (struct membership_status){ 0 }, now_ms, &member, &outcome));
+    assert_int_equal(outcome, MEMBERSHIP_JOINED);
     return member;
 }
 
-/* A member that is linked and was heard at that time. */
+/* Adds a member that is connected and was last heard from at now_ms. */
 static uint32_t add_alive(struct rig *r, const char *name, link_id link, uint64_t now_ms)
 {
     uint32_t member = add(r, name, now_ms);
@@ -62,7 +62,7 @@ static void dial_fails(struct rig *r, struct contact *c, uint64_t now_ms)
 
 /* --- rule 1 --- */
 
-static void test_a_member_is_alive_up_to_the_timeout_and_asked_about_after_it(void **state)
+static void test_member_is_alive_until_the_timeout_and_then_probed(void **state)
 {
     (void)state;
     struct rig r;
@@ -71,11 +71,11 @@ static void test_a_member_is_alive_up_to_the_timeout_and_asked_about_after_it(vo
     membership_heard(&r.m, a, START + 100);
     assert_int_equal(membership_evaluate(&r.m, a, START + 100 + TIMEOUT), VERDICT_NONE);
     assert_int_equal(membership_evaluate(&r.m, a, START + 101 + TIMEOUT), VERDICT_ASK);
-    assert_int_equal(state_of(&r, a), MEMBER_ALIVE); /* asking is no verdict */
+    assert_int_equal(state_of(&r, a), MEMBER_ALIVE); /* a probe does not change the state */
     rig_release(&r);
 }
 
-static void test_silence_with_nobody_vouching_is_down(void **state)
+static void test_silent_member_without_a_witness_is_down(void **state)
 {
     (void)state;
     struct rig r;
@@ -87,21 +87,21 @@ static void test_silence_with_nobody_vouching_is_down(void **state)
     assert_int_equal(membership_evaluate(&r.m, a, now + ASK_WAIT), VERDICT_DOWN);
     assert_int_equal(state_of(&r, a), MEMBER_DOWN);
     assert_true(r.m.version > version);
-    /* It is asked about now and then, and said again only when it changes. */
+    /* It is probed periodically, and only state changes are reported. */
     assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS - 1), VERDICT_NONE);
     assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
     assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS + TIMEOUT), VERDICT_NONE);
     rig_release(&r);
 }
 
-static void test_one_who_hears_it_makes_it_indirect_until_nobody_does(void **state)
+static void test_member_is_indirect_while_a_witness_reaches_it(void **state)
 {
     (void)state;
     struct rig r;
     rig_init(&r, 1);
     uint32_t a = add_alive(&r, "a:1", 2, START);
     uint64_t now = START + TIMEOUT + 1;
-    membership_vouch(&r.m, a); /* nobody was asked: it means nothing */
+    membership_vouch(&r.m, a); /* ignored: no probe is pending */
     assert_int_equal(membership_evaluate(&r.m, a, now), VERDICT_ASK);
     assert_int_equal(membership_evaluate(&r.m, a, now + 1), VERDICT_NONE);
     membership_vouch(&r.m, a);
@@ -110,7 +110,7 @@ static void test_one_who_hears_it_makes_it_indirect_until_nobody_does(void **sta
     assert_int_equal(state_of(&r, a), MEMBER_INDIRECT);
     assert_int_equal(membership_evaluate(&r.m, a, now + TIMEOUT), VERDICT_ASK);
     membership_vouch(&r.m, a);
-    assert_int_equal(membership_evaluate(&r.m, a, now + TIMEOUT + 1), VERDICT_NONE); /* as before */
+    assert_int_equal(membership_evaluate(&r.m, a, now + TIMEOUT + 1), VERDICT_NONE); /* still indirect */
     assert_int_equal(membership_evaluate(&r.m, a, now + 2 * TIMEOUT), VERDICT_ASK);
     assert_int_equal(membership_evaluate(&r.m, a, now + 3 * TIMEOUT), VERDICT_DOWN);
     assert_int_equal(membership_evaluate(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
@@ -119,8 +119,8 @@ static void test_one_who_hears_it_makes_it_indirect_until_nobody_does(void **sta
     rig_release(&r);
 }
 
-/* The way to the others and back takes longer than a verdict may wait. */
-static void test_witnesses_that_are_far_away_are_heard_the_next_time(void **state)
+/* The round trip to the witnesses takes longer than the probe timeout. */
+static void test_slow_witnesses_count_in_the_next_round(void **state)
 {
     (void)state;
     struct rig r;
@@ -143,7 +143,7 @@ static void test_witnesses_that_are_far_away_are_heard_the_next_time(void **stat
     rig_release(&r);
 }
 
-static void test_a_long_timeout_makes_nobody_ask_more_often_or_less(void **state)
+static void test_probe_interval_for_down_members_ignores_the_timeout(void **state)
 {
     (void)state;
     struct rig r;
@@ -156,12 +156,12 @@ static void test_a_long_timeout_makes_nobody_ask_more_often_or_less(void **state
     membership_skip_answers(&r.m, a);
     for (uint32_t i = 0; i < 3; i++) assert_int_equal(membership_evaluate(&r.m, a, now + i), VERDICT_NONE);
     assert_int_equal(membership_evaluate(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
-    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_NONE); /* nobody hears it */
+    assert_int_equal(membership_evaluate(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_NONE); /* no reply */
     assert_int_equal(membership_evaluate(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_ASK);
     rig_release(&r);
 }
 
-static void test_with_nobody_to_ask_the_verdict_comes_at_once(void **state)
+static void test_verdict_is_immediate_without_witnesses(void **state)
 {
     (void)state;
     struct rig r;
@@ -174,7 +174,7 @@ static void test_with_nobody_to_ask_the_verdict_comes_at_once(void **state)
     rig_release(&r);
 }
 
-static void test_a_word_while_others_are_asked_ends_the_matter(void **state)
+static void test_message_from_the_member_cancels_the_probe(void **state)
 {
     (void)state;
     struct rig r;
@@ -189,8 +189,8 @@ static void test_a_word_while_others_are_asked_ends_the_matter(void **state)
     rig_release(&r);
 }
 
-/* Later it may be back where only others reach it. */
-static void test_a_goodbye_is_down_at_once_and_nobody_is_asked_for_a_while(void **state)
+/* It may later return at a place that only other members can reach. */
+static void test_goodbye_marks_down_at_once_and_delays_probes(void **state)
 {
     (void)state;
     struct rig r;
@@ -209,7 +209,7 @@ static void test_a_goodbye_is_down_at_once_and_nobody_is_asked_for_a_while(void 
     rig_release(&r);
 }
 
-static void test_one_that_was_never_heard_is_joining_then_down(void **state)
+static void test_unreached_member_is_joining_then_down(void **state)
 {
     (void)state;
     struct rig r;
@@ -223,7 +223,7 @@ static void test_one_that_was_never_heard_is_joining_then_down(void **state)
     rig_release(&r);
 }
 
-static void test_being_linked_again_is_a_rise_only_if_it_was_not_alive(void **state)
+static void test_relinking_an_alive_member_changes_no_state(void **state)
 {
     (void)state;
     struct rig r;
@@ -234,13 +234,13 @@ static void test_being_linked_again_is_a_rise_only_if_it_was_not_alive(void **st
     assert_int_equal(r.m.version, version);
     assert_int_equal(r.m.members[a].link, 4);
     membership_unlinked(&r.m, a, START + 2);
-    assert_int_equal(state_of(&r, a), MEMBER_ALIVE); /* a broken link is no death */
+    assert_int_equal(state_of(&r, a), MEMBER_ALIVE); /* a broken link alone is not a failure */
     rig_release(&r);
 }
 
 /* --- rule 2 --- */
 
-static void test_a_member_is_dialled_for_ever_with_growing_waits(void **state)
+static void test_member_is_redialled_forever_with_backoff(void **state)
 {
     (void)state;
     struct rig r;
@@ -259,7 +259,7 @@ static void test_a_member_is_dialled_for_ever_with_growing_waits(void **state)
     rig_release(&r);
 }
 
-static void test_each_contact_has_its_own_row_of_waits(void **state)
+static void test_each_contact_has_its_own_backoff(void **state)
 {
     (void)state;
     struct rig r;
@@ -274,7 +274,7 @@ static void test_each_contact_has_its_own_row_of_waits(void **state)
     rig_release(&r);
 }
 
-static void test_ten_seconds_of_health_begin_the_waits_anew(void **state)
+static void test_healthy_link_resets_the_backoff(void **state)
 {
     (void)state;
     const struct {
@@ -298,7 +298,7 @@ static void test_ten_seconds_of_health_begin_the_waits_anew(void **state)
     }
 }
 
-static void test_a_member_whose_link_came_in_is_dialled_when_that_ends(void **state)
+static void test_member_is_dialled_when_its_inbound_link_closes(void **state)
 {
     (void)state;
     struct rig r;
@@ -311,34 +311,34 @@ static void test_a_member_whose_link_came_in_is_dialled_when_that_ends(void **st
     struct contact *c = membership_due(&r.m, START + 50000 + delay);
     assert_non_null(c);
     membership_dialled(&r.m, c, 3, START + 50000 + delay);
-    assert_int_equal(membership_unlinked(&r.m, a, START + 60000), 0); /* an attempt is under way */
+    assert_int_equal(membership_unlinked(&r.m, a, START + 60000), 0); /* a dial is in progress */
     rig_release(&r);
 }
 
-static void test_a_stranger_that_never_answers_is_dropped_and_a_seed_is_not(void **state)
+static void test_unverified_address_is_dropped_but_a_seed_is_not(void **state)
 {
     (void)state;
     struct rig r;
     rig_init(&r, 1);
     assert_ok(membership_contact(&r.m, bytes_of_text("stranger:1"), CONTACT_CANDIDATE, START));
     assert_ok(membership_contact(&r.m, bytes_of_text("seed:1"), CONTACT_SEED, START));
-    uint32_t strange = 0, seeded = 0;
+    uint32_t unverified = 0, seeded = 0;
     uint64_t now = START;
     for (int i = 0; i < 60; i++, now += 40000) {
         for (struct contact *c; (c = membership_due(&r.m, now)) != NULL;) {
-            *(strcmp(c->address, "seed:1") == 0 ? &seeded : &strange) += 1;
+            *(strcmp(c->address, "seed:1") == 0 ? &seeded : &unverified) += 1;
             dial_fails(&r, c, now);
         }
     }
-    assert_int_equal(strange, CANDIDATE_ATTEMPTS_MAX);
+    assert_int_equal(unverified, CANDIDATE_ATTEMPTS_MAX);
     assert_int_equal(seeded, 60);
-    /* Its place serves the next one. */
+    /* Its slot is reused. */
     assert_ok(membership_contact(&r.m, bytes_of_text("another:1"), CONTACT_CANDIDATE, now));
     assert_int_equal(r.m.contacts_count, 2);
     rig_release(&r);
 }
 
-static void test_a_stranger_that_answered_or_became_a_member_is_kept(void **state)
+static void test_unverified_address_is_kept_once_it_belongs_to_a_member(void **state)
 {
     (void)state;
     struct rig r;
@@ -346,7 +346,7 @@ static void test_a_stranger_that_answered_or_became_a_member_is_kept(void **stat
     assert_ok(membership_contact(&r.m, bytes_of_text("alias:1"), CONTACT_CANDIDATE, START));
     struct contact *alias = membership_due(&r.m, START);
     membership_dialled(&r.m, alias, 1, START);
-    uint32_t a = add(&r, "a:1", START); /* its name is not the address that was dialled */
+    uint32_t a = add(&r, "a:1", START); /* its name differs from the dialled address */
     alias = membership_contact_of(&r.m, 1);
     alias->member = a;
     membership_linked(&r.m, a, 1, START);
@@ -361,7 +361,7 @@ static void test_a_stranger_that_answered_or_became_a_member_is_kept(void **stat
     assert_ok(membership_contact(&r.m, bytes_of_text("b:1"), CONTACT_CANDIDATE, START));
     uint32_t contacts = r.m.contacts_count;
     add(&r, "b:1", START);
-    assert_int_equal(r.m.contacts_count, contacts); /* it was there */
+    assert_int_equal(r.m.contacts_count, contacts); /* the contact is reused */
     assert_int_equal(r.m.contacts[contacts - 1].kind, CONTACT_MEMBER);
     rig_release(&r);
 }
@@ -381,7 +381,7 @@ static void test_an_address_that_is_this_node_is_not_dialled_again(void **state)
     rig_release(&r);
 }
 
-static void test_who_is_said_to_be_there_is_dialled_at_once(void **state)
+static void test_gossiped_address_is_dialled_at_once(void **state)
 {
     (void)state;
     struct rig r;
@@ -392,7 +392,7 @@ static void test_who_is_said_to_be_there_is_dialled_at_once(void **state)
     assert_null(membership_due(&r.m, START + 1));
     assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_CANDIDATE, START + 1));
     assert_ptr_equal(membership_due(&r.m, START + 1), c);
-    assert_int_equal(c->kind, CONTACT_MEMBER); /* hearsay does not make a member a stranger */
+    assert_int_equal(c->kind, CONTACT_MEMBER); /* gossip does not demote a member's contact */
     rig_release(&r);
 }
 
@@ -401,7 +401,7 @@ static void test_no_more_than_twenty_dials_begin_in_a_second(void **state)
     (void)state;
     struct rig r;
     rig_init(&r, 1);
-    r.m.peer_timeout_ms = 1000000; /* nobody is judged in here */
+    r.m.peer_timeout_ms = 1000000; /* no member times out in this test */
     char name[32];
     for (int i = 0; i < 201; i++) {
         snprintf(name, sizeof name, "m%d:1", i);
@@ -420,11 +420,11 @@ static void test_no_more_than_twenty_dials_begin_in_a_second(void **state)
     struct contact *last = membership_due(&r.m, START + 10000);
     assert_non_null(last);
     membership_dialled(&r.m, last, 1001, START + 10000);
-    assert_null(membership_due(&r.m, START + 10000)); /* all are under way */
+    assert_null(membership_due(&r.m, START + 10000)); /* all dials are in progress */
     rig_release(&r);
 }
 
-static void test_strangers_are_dialled_when_no_member_or_seed_is_due(void **state)
+static void test_members_and_seeds_are_dialled_first(void **state)
 {
     (void)state;
     struct rig r;
@@ -446,7 +446,7 @@ static void test_strangers_are_dialled_when_no_member_or_seed_is_due(void **stat
 
 /* --- rule 3 --- */
 
-static void test_a_node_that_stood_still_blames_nobody_for_a_whole_timeout(void **state)
+static void test_paused_node_suspects_no_member_for_a_full_timeout(void **state)
 {
     (void)state;
     struct rig r;
@@ -454,18 +454,18 @@ static void test_a_node_that_stood_still_blames_nobody_for_a_whole_timeout(void 
     uint32_t a = add_alive(&r, "a:1", 2, START), b = add_alive(&r, "b:1", 4, START), down = add(&r, "c:1", START);
     assert_int_equal(membership_evaluate(&r.m, down, START + TIMEOUT + 1), VERDICT_ASK);
     assert_int_equal(membership_evaluate(&r.m, down, START + TIMEOUT + 1 + ASK_WAIT), VERDICT_DOWN);
-    assert_int_equal(membership_evaluate(&r.m, b, START + TIMEOUT + 1), VERDICT_ASK); /* the pause falls in here */
+    assert_int_equal(membership_evaluate(&r.m, b, START + TIMEOUT + 1), VERDICT_ASK); /* the pause starts here */
     uint64_t woke = START + 60000;
     membership_restart_timeouts(&r.m, woke);
     assert_int_equal(membership_evaluate(&r.m, a, woke + TIMEOUT), VERDICT_NONE);
     assert_int_equal(membership_evaluate(&r.m, b, woke + TIMEOUT), VERDICT_NONE);
     assert_int_equal(membership_evaluate(&r.m, a, woke + TIMEOUT + 1), VERDICT_ASK);
-    assert_int_equal(state_of(&r, down), MEMBER_DOWN); /* what was known before stays known */
+    assert_int_equal(state_of(&r, down), MEMBER_DOWN); /* earlier verdicts stand */
     rig_release(&r);
 }
 
-/* Links to whoever hears it may have ended meanwhile, of which the node has not heard: a question would go nowhere. */
-static void test_a_node_that_stood_still_takes_its_time_to_ask_about_who_is_heard_by_others(void **state)
+/* Links to the witnesses may have closed unnoticed during the pause, so a probe would be lost. */
+static void test_paused_node_delays_probing_indirect_members(void **state)
 {
     (void)state;
     struct rig r;
@@ -497,20 +497,20 @@ static void test_too_many_members_and_contacts_are_refused(void **state)
         assert_err(membership_contact(&r.m, bytes_of_text("s:1"), CONTACT_CANDIDATE, START), ERR_TOO_LONG);
     }
     uint32_t member;
-    enum membership_change news;
+    enum membership_change outcome;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         snprintf(name, sizeof name, "m%u:1", i);
         assert_int_equal(add(&r, name, START), i);
     }
-    assert_err(membership_admit(&r.m, bytes_of_text("x:1"), START, &member, &news), ERR_TOO_LONG);
+    assert_err(membership_admit(&r.m, bytes_of_text("x:1"), START, &member, &outcome), ERR_TOO_LONG);
     assert_err(membership_contact(&r.m, bytes_of_text("x:1"), CONTACT_SEED, START), ERR_TOO_LONG);
-    assert_ok(membership_admit(&r.m, bytes_of_text("m77:1"), START, &member, &news)); /* who is there is found */
+    assert_ok(membership_admit(&r.m, bytes_of_text("m77:1"), START, &member, &outcome)); /* a known member */
     assert_int_equal(member, 77);
-    assert_int_equal(news, MEMBERSHIP_UNCHANGED);
+    assert_int_equal(outcome, MEMBERSHIP_UNCHANGED);
     rig_release(&r);
 }
 
-static enum err story_of_growth(void *context)
+static enum err add_members(void *context)
 {
     (void)context;
     struct rig r;
@@ -519,27 +519,27 @@ static enum err story_of_growth(void *context)
     char name[32];
     for (int i = 0; err == ERR_OK && i < 20; i++) {
         uint32_t member, before = r.m.members_count;
-        enum membership_change news;
+        enum membership_change outcome;
         snprintf(name, sizeof name, "m%d:1", i);
-        err = membership_merge(&r.m, bytes_of_text(name), (struct membership_status){ 0 }, START, &member, &news);
+        err = membership_merge(&r.m, bytes_of_text(name), (struct membership_status){ 0 }, START, &member, &outcome);
         assert_int_equal(r.m.members_count, before + (err == ERR_OK));
     }
     rig_release(&r);
     return err;
 }
 
-static void test_without_memory_nobody_is_half_a_member(void **state)
+static void test_adding_a_member_is_atomic_under_allocation_failure(void **state)
 {
     (void)state;
-    assert_in_range(each_allocation_fails(story_of_growth, NULL), 4, 20);
+    assert_in_range(each_allocation_fails(add_members, NULL), 4, 20);
 }
 
 /* --- wake_at --- */
 
 #define MEMBERS 6u
 
-/* Something by chance, the same for both. */
-static void happen(struct rig *r, uint64_t dice, uint64_t now_ms)
+/* Applies the random event that `dice` selects. */
+static void apply_random_event(struct rig *r, uint64_t dice, uint64_t now_ms)
 {
     uint32_t member = (uint32_t)(dice / 100 % MEMBERS);
     switch (dice % 100) {
@@ -566,11 +566,11 @@ static void happen(struct rig *r, uint64_t dice, uint64_t now_ms)
 }
 
 struct trace {
-    uint64_t verdicts[4096]; /* time, member, verdict in one number */
+    uint64_t verdicts[4096]; /* time, member and verdict, packed */
     uint32_t count;
 };
 
-static bool look(struct rig *r, uint64_t now_ms, struct trace *trace)
+static bool evaluate_members(struct rig *r, uint64_t now_ms, struct trace *trace)
 {
     uint32_t before = trace->count;
     for (uint32_t i = 0; i < MEMBERS; i++) {
@@ -593,7 +593,7 @@ static bool dial(struct rig *r, uint64_t now_ms)
     return any;
 }
 
-/* One node looks in every millisecond, the other only when it asked to be woken or when something has happened. */
+/* One node polls every millisecond, the other only at its wake-up time or after an event. */
 static void compare(uint64_t seed)
 {
     static struct trace always, woken;
@@ -614,17 +614,17 @@ static void compare(uint64_t seed)
         bool event = random_below(&random, 200) == 0;
         uint64_t dice = random_below(&random, 100 * MEMBERS);
         if (event) {
-            happen(&a, dice, now);
-            happen(&b, dice, now);
+            apply_random_event(&a, dice, now);
+            apply_random_event(&b, dice, now);
             wake_a = membership_wake_at_ms(&a.m, now);
             wake_b = membership_wake_at_ms(&b.m, now);
         }
-        bool said = look(&a, now, &always);
-        said |= dial(&a, now);
-        assert_true(!said || wake_a <= now); /* it was to be woken for this, or earlier */
+        bool acted = evaluate_members(&a, now, &always);
+        acted |= dial(&a, now);
+        assert_true(!acted || wake_a <= now); /* the wake-up time was not too late */
         wake_a = membership_wake_at_ms(&a.m, now + 1);
         if (wake_b > now) continue;
-        look(&b, now, &woken);
+        evaluate_members(&b, now, &woken);
         dial(&b, now);
         wake_b = membership_wake_at_ms(&b.m, now + 1);
     }
@@ -635,7 +635,7 @@ static void compare(uint64_t seed)
     rig_release(&b);
 }
 
-static void test_whoever_sleeps_until_wake_at_misses_nothing(void **state)
+static void test_sleeping_until_wake_at_misses_no_verdict(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) compare(seed);
@@ -644,31 +644,31 @@ static void test_whoever_sleeps_until_wake_at_misses_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_member_is_alive_up_to_the_timeout_and_asked_about_after_it),
-        cmocka_unit_test(test_silence_with_nobody_vouching_is_down),
-        cmocka_unit_test(test_one_who_hears_it_makes_it_indirect_until_nobody_does),
-        cmocka_unit_test(test_a_long_timeout_makes_nobody_ask_more_often_or_less),
-        cmocka_unit_test(test_witnesses_that_are_far_away_are_heard_the_next_time),
-        cmocka_unit_test(test_with_nobody_to_ask_the_verdict_comes_at_once),
-        cmocka_unit_test(test_a_word_while_others_are_asked_ends_the_matter),
-        cmocka_unit_test(test_a_goodbye_is_down_at_once_and_nobody_is_asked_for_a_while),
-        cmocka_unit_test(test_one_that_was_never_heard_is_joining_then_down),
-        cmocka_unit_test(test_being_linked_again_is_a_rise_only_if_it_was_not_alive),
-        cmocka_unit_test(test_a_member_is_dialled_for_ever_with_growing_waits),
-        cmocka_unit_test(test_each_contact_has_its_own_row_of_waits),
-        cmocka_unit_test(test_ten_seconds_of_health_begin_the_waits_anew),
-        cmocka_unit_test(test_a_member_whose_link_came_in_is_dialled_when_that_ends),
-        cmocka_unit_test(test_a_stranger_that_never_answers_is_dropped_and_a_seed_is_not),
-        cmocka_unit_test(test_a_stranger_that_answered_or_became_a_member_is_kept),
+        cmocka_unit_test(test_member_is_alive_until_the_timeout_and_then_probed),
+        cmocka_unit_test(test_silent_member_without_a_witness_is_down),
+        cmocka_unit_test(test_member_is_indirect_while_a_witness_reaches_it),
+        cmocka_unit_test(test_probe_interval_for_down_members_ignores_the_timeout),
+        cmocka_unit_test(test_slow_witnesses_count_in_the_next_round),
+        cmocka_unit_test(test_verdict_is_immediate_without_witnesses),
+        cmocka_unit_test(test_message_from_the_member_cancels_the_probe),
+        cmocka_unit_test(test_goodbye_marks_down_at_once_and_delays_probes),
+        cmocka_unit_test(test_unreached_member_is_joining_then_down),
+        cmocka_unit_test(test_relinking_an_alive_member_changes_no_state),
+        cmocka_unit_test(test_member_is_redialled_forever_with_backoff),
+        cmocka_unit_test(test_each_contact_has_its_own_backoff),
+        cmocka_unit_test(test_healthy_link_resets_the_backoff),
+        cmocka_unit_test(test_member_is_dialled_when_its_inbound_link_closes),
+        cmocka_unit_test(test_unverified_address_is_dropped_but_a_seed_is_not),
+        cmocka_unit_test(test_unverified_address_is_kept_once_it_belongs_to_a_member),
         cmocka_unit_test(test_an_address_that_is_this_node_is_not_dialled_again),
-        cmocka_unit_test(test_who_is_said_to_be_there_is_dialled_at_once),
+        cmocka_unit_test(test_gossiped_address_is_dialled_at_once),
         cmocka_unit_test(test_no_more_than_twenty_dials_begin_in_a_second),
-        cmocka_unit_test(test_strangers_are_dialled_when_no_member_or_seed_is_due),
-        cmocka_unit_test(test_a_node_that_stood_still_blames_nobody_for_a_whole_timeout),
-        cmocka_unit_test(test_a_node_that_stood_still_takes_its_time_to_ask_about_who_is_heard_by_others),
+        cmocka_unit_test(test_members_and_seeds_are_dialled_first),
+        cmocka_unit_test(test_paused_node_suspects_no_member_for_a_full_timeout),
+        cmocka_unit_test(test_paused_node_delays_probing_indirect_members),
         cmocka_unit_test(test_too_many_members_and_contacts_are_refused),
-        cmocka_unit_test(test_without_memory_nobody_is_half_a_member),
-        cmocka_unit_test(test_whoever_sleeps_until_wake_at_misses_nothing),
+        cmocka_unit_test(test_adding_a_member_is_atomic_under_allocation_failure),
+        cmocka_unit_test(test_sleeping_until_wake_at_misses_no_verdict),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Helpers that decode and re-encode blocks. */
-#ifndef QUIPU_TEST_UNIT_BLOCK_FIXTURE_H
-#define QUIPU_TEST_UNIT_BLOCK_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_CRDT_BLOCK_FIXTURE_H
+#define QUIPU_TEST_UNIT_CRDT_BLOCK_FIXTURE_H
 
 #include "test/unit/testing.h"
 

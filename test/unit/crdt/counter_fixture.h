@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One counter with the entries of replicas A, B and C. Each write is a commit of its own. Times are in milliseconds. */
-#ifndef QUIPU_TEST_UNIT_COUNTER_FIXTURE_H
-#define QUIPU_TEST_UNIT_COUNTER_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_CRDT_COUNTER_FIXTURE_H
+#define QUIPU_TEST_UNIT_CRDT_COUNTER_FIXTURE_H
 
 #include "test/unit/testing.h"
 

@@ -93,9 +93,9 @@ static void test_the_ttl_record_goes_after_all_parts(void **state)
     assert_false(collect(c, A, 100, delivered_to(100)).removals & GC_TTL_RECORD);
     assert_true(extras_have_ttl(entry_of(c, A)->extras));
     assert_true(collect(c, B, 100, delivered_to(100)).removals & GC_ALL_INCREMENTS);
-    struct watermarks unsettled = delivered_to(100);
-    unsettled.stable = 0;
-    assert_false(collect(c, A, 100, unsettled).verdict == GC_REWRITE);
+    struct watermarks unstable = delivered_to(100);
+    unstable.stable = 0;
+    assert_false(collect(c, A, 100, unstable).verdict == GC_REWRITE);
     assert_true(collect(c, A, 100, delivered_to(100)).removals & GC_TTL_RECORD);
     assert_true(is_collected(c));
 }
@@ -154,12 +154,12 @@ static void test_a_baseline_for_a_reassigned_incarnation_is_collected(void **sta
     add(c, C, born_at(1), 7);
     del(c, A, SEES_ALL, 2);
     /* When A saw the increment, it was B's. */
-    struct baseline_list *bases = &entry_of(c, A)->extras->baselines;
-    bases->items[0].replica = B;
-    assert_ok(baseline_list_add(bases,
+    struct baseline_list *baselines = &entry_of(c, A)->extras->baselines;
+    baselines->items[0].replica = B;
+    assert_ok(baseline_list_add(baselines,
                                 &(struct replica_baseline){ .replica = B, .incarnation_id = 9, .baseline.seq = 1 }, 1));
-    bases->items[1].resolved = C;
-    bases->has_divergent = true;
+    baselines->items[1].resolved = C;
+    baselines->has_divergent = true;
     collect_all(c, 3, delivered_to(3));
     assert_true(is_collected(c));
 }
@@ -254,7 +254,7 @@ static void test_a_head_keeps_its_record_while_the_collection_has_members(void *
     assert_true(is_collected(c));
 }
 
-static void test_tombstones_go_once_they_are_everywhere_and_settled(void **state)
+static void test_tombstones_are_dropped_once_replicated_and_stable(void **state)
 {
     struct counter *c = *state;
     struct watermarks marks = delivered_to(100);
@@ -285,7 +285,7 @@ int main(void)
         counter_test(test_a_copied_reset_hides_an_old_value_and_spares_a_later_one),
         counter_test(test_a_lost_reset_still_hides_the_own_value),
         counter_test(test_a_head_keeps_its_record_while_the_collection_has_members),
-        counter_test(test_tombstones_go_once_they_are_everywhere_and_settled),
+        counter_test(test_tombstones_are_dropped_once_replicated_and_stable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

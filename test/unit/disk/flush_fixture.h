@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A journal on null storage that a test can make full. */
-#ifndef QUIPU_TEST_FLUSH_FIXTURE_H
-#define QUIPU_TEST_FLUSH_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_DISK_FLUSH_FIXTURE_H
+#define QUIPU_TEST_UNIT_DISK_FLUSH_FIXTURE_H
 
 #include "test/unit/testing.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An HTTP session with a real keyspace and no socket. Tests control the view, the clock and verify. Also for
  * fuzzing. */
-#ifndef QUIPU_TEST_UNIT_HTTP_FIXTURE_H
-#define QUIPU_TEST_UNIT_HTTP_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_HTTP_HTTP_FIXTURE_H
+#define QUIPU_TEST_UNIT_HTTP_HTTP_FIXTURE_H
 
 #include "command/dispatcher.h"
 #include "http/site.h"
@@ -29,7 +29,7 @@ static inline void world_init(struct world *w)
                                             .backup_end = world_backup_end,
                                             .query = world_query,
                                             .wall_us = world_wall_us,
-                                            PLAYED_ORDERS };
+                                            ADMIN_STUB_OPS };
     static const struct peer_info peer = { .id = 1, .address = "127.0.0.1:5000", .local = "127.0.0.1:8000" };
     static const struct site site = { .is_shared = true }; /* accepts host names without a dot */
     *w = (struct world){ 0 };

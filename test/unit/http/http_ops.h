@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stubs of the service operations, for http_fixture.h. */
-#ifndef QUIPU_TEST_UNIT_HTTP_OPS_H
-#define QUIPU_TEST_UNIT_HTTP_OPS_H
+#ifndef QUIPU_TEST_UNIT_HTTP_HTTP_OPS_H
+#define QUIPU_TEST_UNIT_HTTP_HTTP_OPS_H
 
 #include "base/random.h"
 #include "command/sample.h"
 #include "crdt/replicas.h"
 #include "http/session.h"
 #include "keyspace/replica.h"
-#include "test/unit/node/order_fixture.h"
+#include "test/unit/node/admin_stub.h"
 
 struct world {
-    struct played_orders stub;
+    struct admin_stub stub;
     struct service service;
     struct stats stats;
     struct sample sample;

@@ -222,7 +222,7 @@ static void test_page_is_bounded_work_and_bounded_bytes(void **state)
     buffer_text(&w.pending, "GET /v1/counters?prefix=no HTTP/1.1\r\n" HOST "\r\nGET /count HTTP/1.1\r\n" HOST "\r\n");
     buffer_clear(&w.out);
     (void)world_feed(&w);
-    assert_true(w.waits && w.out.len == 0 && w.stub.turns == 1);
+    assert_true(w.waits && w.out.len == 0 && w.stub.tasks == 1);
     world_send_text(&w, "");
     assert_int_equal(times_in(buffer_view(&w.out), "HTTP/1.1 200 OK"), 2);
     fill(&w, "%01024d", 1000);

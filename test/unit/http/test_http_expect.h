@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Asserts that an input gives a trace, however the input is split. */
-#ifndef QUIPU_TEST_UNIT_TEST_HTTP_EXPECT_H
-#define QUIPU_TEST_UNIT_TEST_HTTP_EXPECT_H
+#ifndef QUIPU_TEST_UNIT_HTTP_TEST_HTTP_EXPECT_H
+#define QUIPU_TEST_UNIT_HTTP_TEST_HTTP_EXPECT_H
 
 #include "test/unit/http/test_http_world.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Feeds a session as the server would, and turns its responses into a trace of one line each: status, then body. */
-#ifndef QUIPU_TEST_UNIT_TEST_HTTP_WORLD_H
-#define QUIPU_TEST_UNIT_TEST_HTTP_WORLD_H
+#ifndef QUIPU_TEST_UNIT_HTTP_TEST_HTTP_WORLD_H
+#define QUIPU_TEST_UNIT_HTTP_TEST_HTTP_WORLD_H
 
 #include "test/unit/testing.h"
 
@@ -42,9 +42,9 @@ static inline void world_send(struct world *w, struct bytes bytes)
     if (w->closed) return;
     buffer_bytes(&w->pending, bytes);
     do {
-        if (w->stub.turns > 0) w->stub.turn(w->stub.turn_context);
+        if (w->stub.tasks > 0) w->stub.task(w->stub.task_context);
         while (world_feed(w) > 0 && !w->closed && !w->waits && w->pending.len > 0) continue;
-    } while (w->stub.turns > 0);
+    } while (w->stub.tasks > 0);
 }
 
 static inline void world_send_text(struct world *w, const char *text)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* journal_world: a journal on a simulated disk, with records that encode their own number. Recovery must deliver
  * records 0, 1, 2 ... without gaps, except after a reported corrupt range, so a count describes the result. */
-#ifndef QUIPU_TEST_UNIT_JOURNAL_WORLD_H
-#define QUIPU_TEST_UNIT_JOURNAL_WORLD_H
+#ifndef QUIPU_TEST_UNIT_JOURNAL_JOURNAL_WORLD_H
+#define QUIPU_TEST_UNIT_JOURNAL_JOURNAL_WORLD_H
 
 #include "test/unit/testing.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A cluster whose nodes are only a keyspace each. They commit, receive each other's blocks when the test decides, and
  * collect garbage based on the version vectors that they have polled. */
-#ifndef QUIPU_TEST_UNIT_KEYSPACE_CLUSTER_H
-#define QUIPU_TEST_UNIT_KEYSPACE_CLUSTER_H
+#ifndef QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_CLUSTER_H
+#define QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_CLUSTER_H
 
 #include "test/unit/testing.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A keyspace with the local replica and some foreign ones, and helpers that run a commit step by step. */
-#ifndef QUIPU_TEST_UNIT_KEYSPACE_FIXTURE_H
-#define QUIPU_TEST_UNIT_KEYSPACE_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_FIXTURE_H
+#define QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_FIXTURE_H
 
 #include "test/unit/testing.h"
 

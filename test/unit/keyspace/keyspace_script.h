@@ -17,8 +17,8 @@
  * These assert a result. X may be "all", and N may be "-" for none.
  *
  *   X get N [F], X ttl S, X len N, X drain N */
-#ifndef QUIPU_TEST_UNIT_KEYSPACE_SCRIPT_H
-#define QUIPU_TEST_UNIT_KEYSPACE_SCRIPT_H
+#ifndef QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_SCRIPT_H
+#define QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_SCRIPT_H
 
 #include "test/unit/keyspace/keyspace_cluster.h"
 

@@ -30,7 +30,7 @@ unit_tests = {
   'keyspace_resets': { 'link': keyspace, 'threaded': false },
   'reassign': { 'link': keyspace, 'threaded': false },
   'keyspace_threads': { 'link': keyspace, 'threaded': true },
-  'keyspace_tidy': { 'link': keyspace, 'threaded': false },
+  'keyspace_gc': { 'link': keyspace, 'threaded': false },
   'gc_equivalence': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'before_image': { 'link': keyspace, 'threaded': false },
   'serialized': { 'link': keyspace, 'threaded': false },

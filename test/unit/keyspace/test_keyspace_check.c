@@ -45,8 +45,8 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     assert_true(cell_is_serialized(timed));
     EXPECT_CAUGHT(k, k->expiry_indexes->times[0], 1 << 20, "expiry index");
     assert_ok(shard_expand(s, table_find(s, hash_of(&f, name), name)));
-    struct expanded *expiring = timed->expanded;
-    const uint32_t to_same_replica = expiring->entries[0].replica ^ expiring->entries[1].replica;
+    struct expanded *expanded = timed->expanded;
+    const uint32_t to_same_replica = expanded->entries[0].replica ^ expanded->entries[1].replica;
     EXPECT_CAUGHT(k, shared->name[0], 1, "by its name");
     EXPECT_CAUGHT(k, shared->net, 1, "cached value");
     EXPECT_CAUGHT(k, shared->kind, CELL_DIRTY_ODD, "on no dirty list");
@@ -55,11 +55,11 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     EXPECT_CAUGHT(k, pending->kind, CELL_DIRTY_EVEN | CELL_LISTED_EVEN, "leaked");
     EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->cell, 1, "another counter");
     EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->next[0], pending->pending, "dirty list is broken");
-    EXPECT_CAUGHT(k, expiring->value, 1, "cached value");
-    EXPECT_CAUGHT(k, expiring->entries[0].replica, to_same_replica, "two shares");
-    EXPECT_CAUGHT(k, expiring->is_pending, true, "pending writes");
+    EXPECT_CAUGHT(k, expanded->value, 1, "cached value");
+    EXPECT_CAUGHT(k, expanded->entries[0].replica, to_same_replica, "two shares");
+    EXPECT_CAUGHT(k, expanded->is_pending, true, "pending writes");
     EXPECT_CAUGHT(k, k->expiry_indexes->count, 1, "number of expiring");
-    EXPECT_CAUGHT(k, expiring->until_ms, 8, "expiry index");
+    EXPECT_CAUGHT(k, expanded->until_ms, 8, "expiry index");
     EXPECT_CAUGHT(k, timed->queue_next, 2, "GC queue");
     EXPECT_CAUGHT(k, s->existing, 1, "number of counters");
     EXPECT_CAUGHT(k, s->heap_bytes, 8, "memory accounting");

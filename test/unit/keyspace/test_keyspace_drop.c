@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Entries that may not stay after a hole in the journal. */
+/* Discarding entries, as after a corrupt range in the journal. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
@@ -11,13 +11,13 @@
 #define FORMER 2u
 #define OTHER 3u
 
-static bool all_but_others_above_5(void *context, uint32_t replica, uint64_t seq)
+static bool keep_unless_other_above_5(void *context, uint32_t replica, uint64_t seq)
 {
     (void)context;
     return replica != OTHER || seq <= 5;
 }
 
-static void test_entries_that_do_not_stay_are_taken_out(void **state)
+static void test_rejected_entries_are_removed(void **state)
 {
     (void)state;
     struct fixture fixture, *f = &fixture;
@@ -25,19 +25,19 @@ static void test_entries_that_do_not_stay_are_taken_out(void **state)
     merge(f, FORMER, "mine", 9, 50);
     merge(f, FORMER, "both", 8, 7);
     merge(f, OTHER, "claimed", 3, 4);
-    const uint64_t print = replicas_version(f->replicas, OTHER)->fingerprint;
+    const uint64_t fingerprint = replicas_version(f->replicas, OTHER)->fingerprint;
     merge(f, OTHER, "theirs", 9, 100);
     merge(f, OTHER, "both", 6, 1);
-    assert_ok(keyspace_drop(f->keyspace, all_but_others_above_5, NULL));
+    assert_ok(keyspace_drop(f->keyspace, keep_unless_other_above_5, NULL));
     assert_false(get(f, "theirs").exists);
     assert_int_equal(get(f, "theirs").value, 0);
     assert_int_equal(get(f, "mine").value, 50);
     assert_int_equal(get(f, "both").value, 7);
     assert_int_equal(get(f, "claimed").value, 4);
     assert_int_equal(keyspace_count(f->keyspace), 3);
-    assert_int_equal(replicas_version(f->replicas, OTHER)->fingerprint, print);
+    assert_int_equal(replicas_version(f->replicas, OTHER)->fingerprint, fingerprint);
     assert_false(keyspace_is_dirty(f->keyspace));
-    merge(f, OTHER, "theirs", 9, 100); /* fetched again, by and by */
+    merge(f, OTHER, "theirs", 9, 100); /* fetched again later */
     assert_int_equal(get(f, "theirs").value, 100);
     assert_int_equal(keyspace_count(f->keyspace), 4);
     fixture_release(f);
@@ -52,7 +52,7 @@ static struct extras *with_ttl(struct ttl ttl, uint64_t add_seq)
 }
 
 /* Two nodes have counted and set the TTL, and the entry of one is removed. */
-static void test_what_stays_ends_with_its_window(void **state)
+static void test_remaining_entry_still_expires(void **state)
 {
     (void)state;
     struct fixture f;
@@ -60,7 +60,7 @@ static void test_what_stays_ends_with_its_window(void **state)
     assert_ok(fixture_new(1, &f));
     assert_ok(try_merge(&f, FORMER, "a", 5, 7, with_ttl(ttl, 5)));
     assert_ok(try_merge(&f, OTHER, "a", 7, 10, with_ttl(ttl, 1)));
-    assert_ok(keyspace_drop(f.keyspace, all_but_others_above_5, NULL));
+    assert_ok(keyspace_drop(f.keyspace, keep_unless_other_above_5, NULL));
     assert_int_equal(get(&f, "a").value, 7);
     keyspace_set_clock(f.keyspace, 2000000);
     assert_false(get(&f, "a").exists);
@@ -115,7 +115,7 @@ static void test_a_discarded_reset_still_clears_the_entry_that_stays(void **stat
     fixture_release(&f);
 }
 
-static enum err story_without_memory(void *context)
+static enum err merge_and_drop(void *context)
 {
     (void)context;
     struct fixture fixture, *f = &fixture;
@@ -127,7 +127,7 @@ static enum err story_without_memory(void *context)
         err = try_merge(f, OTHER, name, 1 + i, 10, NULL);
         if (err == ERR_OK && i % 3 == 0) err = try_merge(f, FORMER, name, 1 + i, 10, NULL);
     }
-    if (err == ERR_OK) err = keyspace_drop(f->keyspace, all_but_others_above_5, NULL);
+    if (err == ERR_OK) err = keyspace_drop(f->keyspace, keep_unless_other_above_5, NULL);
     fixture_release(f);
     return err;
 }
@@ -135,14 +135,14 @@ static enum err story_without_memory(void *context)
 static void test_any_allocation_may_fail(void **state)
 {
     (void)state;
-    assert_true(each_allocation_fails(story_without_memory, NULL) > 15);
+    assert_true(each_allocation_fails(merge_and_drop, NULL) > 15);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_entries_that_do_not_stay_are_taken_out),
-        cmocka_unit_test(test_what_stays_ends_with_its_window),
+        cmocka_unit_test(test_rejected_entries_are_removed),
+        cmocka_unit_test(test_remaining_entry_still_expires),
         cmocka_unit_test(test_discarding_the_last_entry_does_not_grow_a_counter),
         cmocka_unit_test(test_a_discarded_reset_still_clears_the_entry_that_stays),
         cmocka_unit_test(test_any_allocation_may_fail),

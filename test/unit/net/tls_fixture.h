@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Test certificates: a CA and the certificates that it issues, as files in a temporary directory. */
-#ifndef QUIPU_TEST_TLS_FIXTURE_H
-#define QUIPU_TEST_TLS_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_NET_TLS_FIXTURE_H
+#define QUIPU_TEST_UNIT_NET_TLS_FIXTURE_H
 
 #include "test/unit/testing.h"
 

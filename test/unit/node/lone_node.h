@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lone_node: one real node whose whole world is the test: links are scripts, the disk says at once that it is done.
- * Needs no cmocka, for fuzz targets; its own memory is malloc's, so that a test may let the node's requests fail. */
-#ifndef QUIPU_TEST_UNIT_LONE_NODE_H
-#define QUIPU_TEST_UNIT_LONE_NODE_H
+/* One real node in a mock environment: the test scripts the links, and disk writes complete at once. It does not need
+ * cmocka, so fuzz targets can use it. It allocates with malloc, so injected failures hit only the node. */
+#ifndef QUIPU_TEST_UNIT_NODE_LONE_NODE_H
+#define QUIPU_TEST_UNIT_NODE_LONE_NODE_H
 
 #include "cluster/frame.h"
 #include "cluster/message.h"
@@ -13,24 +13,24 @@
 #define LONE_LINKS_MAX 300u
 
 struct lone_link {
-    link_id id;         /* 0: its down event was given */
-    bool closing, deaf; /* deaf: the other end does not read */
+    link_id id;            /* 0 once EVENT_LINK_DOWN was delivered */
+    bool closing, stalled; /* stalled: the other end does not read */
     uint8_t *sent;
     struct buffer expanded;        /* the last compressed block that the test has read */
-    size_t len, cap, read, unread; /* of sent; what the test has looked at; what was not reported as gone */
+    size_t len, cap, read, unread; /* of `sent`; read: parsed by the test; unread: not yet reported as sent */
 };
 
 struct lone {
     struct node *node;
     struct stats stats;
-    uint64_t now_ms, appended, done, records, append_of[256]; /* by kind of record, the last append that has one */
+    uint64_t now_ms, appended, done, records, append_of[256]; /* per record kind, the last append that contained one */
     link_id link_last;
     struct lone_link links[LONE_LINKS_MAX];
-    bool keeps_closed; /* else a new link takes the place of one that is down */
-    uint32_t links_count, dials, ordered, acks, notices[NOTICE_COUNT];
+    bool keeps_closed; /* otherwise new links reuse the slots of closed ones */
+    uint32_t links_count, dials, requests_done, acks, notices[NOTICE_COUNT];
     struct notice last[NOTICE_COUNT];
-    struct action order, ack; /* the last that were answered */
-    uint8_t answers[64];      /* of that order */
+    struct action request, ack; /* the last ones completed */
+    uint8_t answers[64];        /* the replies to that admin request */
     size_t answers_len;
     char dialled[ADDRESS_BYTES_MAX];
 };
@@ -54,7 +54,7 @@ static inline struct lone_link *lone_link_new(struct lone *w, link_id id)
     return l;
 }
 
-static inline void lone_keep(struct lone_link *l, const struct shared *bytes)
+static inline void lone_record_sent(struct lone_link *l, const struct shared *bytes)
 {
     if (l->len + bytes->len > l->cap) {
         l->cap = 2 * (l->len + bytes->len);
@@ -66,7 +66,7 @@ static inline void lone_keep(struct lone_link *l, const struct shared *bytes)
     l->unread += bytes->len;
 }
 
-static inline void lone_carry_out(struct lone *w, const struct action *a)
+static inline void lone_execute(struct lone *w, const struct action *a)
 {
     struct lone_link *l = a->kind == ACTION_SEND || a->kind == ACTION_CLOSE ? lone_link(w, a->as.link.link) : NULL;
     if (a->kind == ACTION_ACKED && ++w->acks > 0) w->ack = *a;
@@ -81,13 +81,13 @@ static inline void lone_carry_out(struct lone *w, const struct action *a)
         memcpy(w->dialled, a->as.link.address, sizeof w->dialled);
     } else if (a->kind == ACTION_SEND) {
         REQUIRE(l && !l->closing);
-        lone_keep(l, a->as.link.bytes);
+        lone_record_sent(l, a->as.link.bytes);
     } else if (a->kind == ACTION_CLOSE) {
         REQUIRE(l && !l->closing);
         l->closing = true;
     } else if (a->kind == ACTION_ADMIN_REPLY) {
-        w->ordered++;
-        w->order = *a;
+        w->requests_done++;
+        w->request = *a;
         const struct shared *answers = a->as.admin_reply.answers;
         w->answers_len = answers ? answers->len : 0;
         REQUIRE(w->answers_len <= sizeof w->answers);
@@ -98,9 +98,9 @@ static inline void lone_carry_out(struct lone *w, const struct action *a)
     }
 }
 
-static inline enum err lone_done(struct lone *w, struct actions *actions, enum err err)
+static inline enum err lone_execute_all(struct lone *w, struct actions *actions, enum err err)
 {
-    for (uint32_t i = 0; err == ERR_OK && i < actions->count; i++) lone_carry_out(w, &actions->items[i]);
+    for (uint32_t i = 0; err == ERR_OK && i < actions->count; i++) lone_execute(w, &actions->items[i]);
     actions_release(actions);
     return err;
 }
@@ -112,10 +112,10 @@ static inline enum err lone_step(struct lone *w, struct event event)
     event.now_us = w->now_ms * 1000;
     event.wall_ms = 1700000000000u + w->now_ms;
     enum err err = node_step(w->node, &event, &actions);
-    return lone_done(w, &actions, err);
+    return lone_execute_all(w, &actions, err);
 }
 
-/* What the world has to say about a link by itself; false if nothing. */
+/* Returns the link's next automatic event, or false if it has none. */
 static inline bool lone_link_event(struct lone_link *l, struct event *ret_event)
 {
     *ret_event = (struct event){ .as.link.link = l->id };
@@ -127,12 +127,12 @@ static inline bool lone_link_event(struct lone_link *l, struct event *ret_event)
     }
     ret_event->kind = EVENT_LINK_SENT;
     ret_event->as.link.sent = l->unread;
-    if (l->deaf || l->unread == 0) return false;
+    if (l->stalled || l->unread == 0) return false;
     l->unread = 0;
     return true;
 }
 
-/* The event, and all that follows from it: appends are on disk, what was sent is gone, closed links are down. */
+/* Delivers the event and all its consequences: appends are synced, sends complete, and closed links go down. */
 static inline enum err lone_event(struct lone *w, struct event event)
 {
     enum err err = lone_step(w, event);

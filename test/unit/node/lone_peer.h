@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lone_peer: scripted peers of a lone node: they say what the test makes them say, whether it is right or not. */
-#ifndef QUIPU_TEST_UNIT_LONE_PEER_H
-#define QUIPU_TEST_UNIT_LONE_PEER_H
+/* Scripted peers for a lone node. They send whatever the test asks for, valid or not. */
+#ifndef QUIPU_TEST_UNIT_NODE_LONE_PEER_H
+#define QUIPU_TEST_UNIT_NODE_LONE_PEER_H
 
 #include "crdt/block.h"
 #include "test/unit/node/lone_node.h"
@@ -16,7 +16,7 @@ static inline struct id128 peer_id(uint8_t number)
     return (struct id128){ { 0xee, number } };
 }
 
-/* seed: kept where it is until the node was made; NULL is none. */
+/* seed may be NULL, and must stay valid until the node is created. */
 static inline struct node_options lone_options(struct lone *w, const char *name, const char *const *seed,
                                                uint8_t number)
 {
@@ -38,17 +38,17 @@ static inline struct node_options lone_options(struct lone *w, const char *name,
                                   .stats = &w->stats };
 }
 
-/* The node was made, and perhaps recovered: starts it. */
+/* Starts a node that has been created and possibly recovered. */
 static inline enum err lone_begin(struct lone *w)
 {
     w->now_ms = 5000;
     struct actions actions = { 0 };
     enum err err = node_start(w->node, w->now_ms, 1700000000000u, &actions);
-    err = lone_done(w, &actions, err);
+    err = lone_execute_all(w, &actions, err);
     return err == ERR_OK ? lone_event(w, (struct event){ .kind = EVENT_TICK }) : err;
 }
 
-/* Starts a node of that name; no seed: NULL. */
+/* Creates and starts a node. seed may be NULL. */
 static inline enum err lone_start(struct lone *w, const char *name, const char *seed, uint8_t number)
 {
     struct node_options options = lone_options(w, name, seed ? &seed : NULL, number);
@@ -78,7 +78,7 @@ static inline enum err lone_run_ms(struct lone *w, uint64_t ms)
     return err;
 }
 
-/* A link comes in. */
+/* Opens an inbound link. */
 static inline enum err lone_accept(struct lone *w, struct lone_link **ret_link)
 {
     *ret_link = lone_link_new(w, w->link_last += 2);
@@ -91,8 +91,8 @@ static inline enum err lone_bytes(struct lone *w, const struct lone_link *l, str
     return lone_event(w, (struct event){ .kind = EVENT_LINK_BYTES, .as.link = { .link = l->id, .bytes = bytes } });
 }
 
-/* A whole, sound frame around this body, whatever that is. */
-static inline enum err lone_say(struct lone *w, const struct lone_link *l, enum frame_kind kind, struct bytes body)
+/* Sends any body in a valid frame. */
+static inline enum err lone_send(struct lone *w, const struct lone_link *l, enum frame_kind kind, struct bytes body)
 {
     struct shared *frame = frame_new(kind, body);
     if (!frame) return ERR_NOMEM;
@@ -101,11 +101,11 @@ static inline enum err lone_say(struct lone *w, const struct lone_link *l, enum 
     return err;
 }
 
-static inline enum err lone_say_buffer(struct lone *w, const struct lone_link *l, enum frame_kind kind,
-                                       struct buffer *body)
+static inline enum err lone_send_buffer(struct lone *w, const struct lone_link *l, enum frame_kind kind,
+                                        struct buffer *body)
 {
     enum err err = buffer_end(body);
-    if (err == ERR_OK) err = lone_say(w, l, kind, buffer_view(body));
+    if (err == ERR_OK) err = lone_send(w, l, kind, buffer_view(body));
     buffer_release(body);
     return err;
 }
@@ -120,20 +120,20 @@ static inline struct hello peer_hello(const char *name, uint8_t number)
                            .reads_scoped = true };
 }
 
-static inline enum err lone_say_hello(struct lone *w, const struct lone_link *l, const struct hello *hello)
+static inline enum err lone_send_hello(struct lone *w, const struct lone_link *l, const struct hello *hello)
 {
     struct buffer body = { 0 };
     hello_write(&body, hello);
-    return lone_say_buffer(w, l, FRAME_HELLO, &body);
+    return lone_send_buffer(w, l, FRAME_HELLO, &body);
 }
 
-/* A peer that has said who it is and that it knows nothing. */
-static inline enum err lone_meet(struct lone *w, const char *name, uint8_t number, struct lone_link **ret_link)
+/* Connects a peer that sends its hello and an empty digest. */
+static inline enum err lone_connect_peer(struct lone *w, const char *name, uint8_t number, struct lone_link **ret_link)
 {
     struct hello hello = peer_hello(name, number);
     enum err err = lone_accept(w, ret_link);
-    if (err == ERR_OK) err = lone_say_hello(w, *ret_link, &hello);
-    return err == ERR_OK ? lone_say(w, *ret_link, FRAME_DIGEST, bytes_of("\1", 1)) : err;
+    if (err == ERR_OK) err = lone_send_hello(w, *ret_link, &hello);
+    return err == ERR_OK ? lone_send(w, *ret_link, FRAME_DIGEST, bytes_of("\1", 1)) : err;
 }
 
 /* Turns a compressed block into a plain one, which is valid until the next call for the link. */
@@ -145,8 +145,8 @@ static inline void lone_expand(struct lone_link *l, struct frame *frame)
         *frame = (struct frame){ FRAME_BLOCK, buffer_view(&l->expanded) };
 }
 
-/* The next frame of this kind that the node sent; those before it are passed over. False if there is none. */
-static inline bool lone_hears(struct lone_link *l, enum frame_kind kind, struct frame *ret_frame)
+/* Skips to the next frame of this kind that the node sent. Returns false if there is none. */
+static inline bool lone_receive(struct lone_link *l, enum frame_kind kind, struct frame *ret_frame)
 {
     size_t len;
     while (frame_read(bytes_of(l->sent + l->read, l->len - l->read), ret_frame, &len) == ERR_OK) {

@@ -6,12 +6,12 @@
 #include <stdio.h>
 
 struct pair_wire {
-    link_id ids[2]; /* by node; 0: this end has heard of the end of the link */
+    link_id ids[2]; /* per node; 0 once that end has seen the link close */
 };
 
 struct pair_event {
     uint32_t to;
-    uint64_t life;
+    uint64_t incarnation;
     struct event event;
     uint8_t *bytes;
     struct pair_event *next;
@@ -32,7 +32,7 @@ static void pair_post(struct pair *p, uint32_t to, struct event event)
     if (!p->nodes[to].node) return;
     struct pair_event *e = calloc(1, sizeof *e);
     assert_non_null(e);
-    *e = (struct pair_event){ .to = to, .life = p->nodes[to].life, .event = event };
+    *e = (struct pair_event){ .to = to, .incarnation = p->nodes[to].incarnation, .event = event };
     if (event.kind == EVENT_LINK_BYTES) {
         e->bytes = malloc(event.as.link.bytes.len + 1);
         assert_non_null(e->bytes);
@@ -61,7 +61,7 @@ static struct pair_wire *pair_wire(struct pair *p, uint32_t node, link_id id)
     return NULL;
 }
 
-void pair_end(struct pair *p, uint32_t which)
+void pair_kill(struct pair *p, uint32_t which)
 {
     struct pair_node *n = &p->nodes[which];
     for (uint32_t i = 0; i < p->wires_count; i++) {
@@ -76,10 +76,10 @@ void pair_end(struct pair *p, uint32_t which)
     n->journal = NULL;
     n->node = NULL;
     n->keyspace = NULL;
-    n->life++;
+    n->incarnation++;
 }
 
-/* What the journal thread does */
+/* --- The writer thread --- */
 
 static enum err pair_append(struct pair *p, uint32_t which, const struct action *a)
 {
@@ -128,16 +128,16 @@ static enum err pair_snapshot(struct pair *p, uint32_t which, const struct actio
     if (err == ERR_OK) err = journal_sync(n->journal);
     if (err == ERR_OK) err = snapshot_finish(s);
     snapshot_free(s);
-    /* It replaces nothing before it is finished, so an error ends only the snapshot. */
+    /* A snapshot replaces nothing until it is finished, so an error aborts only the snapshot. */
     pair_post(p, which, (struct event){ .kind = EVENT_SNAPSHOT, .as.snapshot.result = err });
     return ERR_OK;
 }
 
-/* The network */
+/* --- The network --- */
 
 static void pair_connect(struct pair *p, uint32_t which, link_id id)
 {
-    if (p->is_cut || !p->nodes[1 - which].node) {
+    if (p->is_partitioned || !p->nodes[1 - which].node) {
         pair_post_link(p, which, EVENT_LINK_DOWN, id);
         return;
     }
@@ -174,7 +174,7 @@ static void pair_close(struct pair *p, uint32_t which, link_id id)
     *w = (struct pair_wire){ { 0 } };
 }
 
-static enum err pair_carry_out(struct pair *p, uint32_t which, const struct action *a)
+static enum err pair_execute(struct pair *p, uint32_t which, const struct action *a)
 {
     struct pair_node *n = &p->nodes[which];
     switch (a->kind) {
@@ -205,13 +205,13 @@ static enum err pair_carry_out(struct pair *p, uint32_t which, const struct acti
     return ERR_OK;
 }
 
-/* With an error the node is gone. */
-static enum err pair_carry_out_all(struct pair *p, uint32_t which, enum err err)
+/* An error terminates the node. */
+static enum err pair_execute_all(struct pair *p, uint32_t which, enum err err)
 {
     struct actions *actions = &p->nodes[which].actions;
-    for (uint32_t i = 0; i < actions->count && err == ERR_OK; i++) err = pair_carry_out(p, which, &actions->items[i]);
+    for (uint32_t i = 0; i < actions->count && err == ERR_OK; i++) err = pair_execute(p, which, &actions->items[i]);
     actions_clear(actions);
-    if (err != ERR_OK) pair_end(p, which);
+    if (err != ERR_OK) pair_kill(p, which);
     return err;
 }
 
@@ -228,12 +228,12 @@ static enum err pair_run(struct pair *p)
         p->first = e->next;
         if (!p->first) p->last = NULL;
         struct pair_node *n = &p->nodes[e->to];
-        if (n->node && n->life == e->life) {
+        if (n->node && n->incarnation == e->incarnation) {
             e->event.now_ms = p->now_ms;
             e->event.now_us = p->now_ms * 1000;
             e->event.wall_ms = pair_wall_ms(p);
             enum err err = node_step(n->node, &e->event, &n->actions);
-            err = pair_carry_out_all(p, e->to, err);
+            err = pair_execute_all(p, e->to, err);
             if (err != ERR_OK) worst = err;
         }
         free(e->bytes);
@@ -290,21 +290,21 @@ enum err pair_start(struct pair *p, uint32_t which)
         node_was_restored(n->node, replicas_id(n->node->replicas, n->node->own), n->restored_to);
     n->is_restored = false;
     if (err == ERR_OK) err = node_start(n->node, p->now_ms, pair_wall_ms(p), &n->actions);
-    err = pair_carry_out_all(p, which, err);
+    err = pair_execute_all(p, which, err);
     enum err later = pair_run(p);
     return err == ERR_OK ? later : err;
 }
 
-/* Clients */
+/* --- Clients --- */
 
-/* A worker has changed something: all that follows, and whether the client got its answer. */
-static enum err pair_follow(struct pair *p, uint32_t which, uint64_t commit, bool *ret_answered)
+/* Runs everything that follows a worker's write, and reports whether the write was acknowledged. */
+static enum err pair_commit(struct pair *p, uint32_t which, uint64_t commit, bool *ret_acked)
 {
     const struct pair_node *n = &p->nodes[which];
-    const uint64_t life = n->life;
+    const uint64_t incarnation = n->incarnation;
     pair_post(p, which, (struct event){ .kind = EVENT_DIRTY });
     enum err err = pair_run(p);
-    *ret_answered = n->life == life && n->synced >= commit;
+    *ret_acked = n->incarnation == incarnation && n->synced >= commit;
     return err;
 }
 
@@ -313,14 +313,14 @@ enum err pair_add(struct pair *p, uint32_t which, uint32_t counter, int64_t delt
     struct pair_node *n = &p->nodes[which];
     char text[40];
     struct bytes name = pair_name(counter, text);
-    struct read_result seen;
+    struct read_result reading;
     assert_true(counter < PAIR_COUNTERS);
     if (!n->node) return ERR_CLOSED;
-    enum err err = keyspace_add(n->keyspace, keyspace_hash(n->keyspace, name), name, delta, &seen);
+    enum err err = keyspace_add(n->keyspace, keyspace_hash(n->keyspace, name), name, delta, &reading);
     if (err != ERR_OK) return err;
-    bool is_answered;
-    err = pair_follow(p, which, seen.commit, &is_answered);
-    *(is_answered ? &p->answered[counter] : &p->maybe[counter]) += delta;
+    bool is_acked;
+    err = pair_commit(p, which, reading.commit, &is_acked);
+    *(is_acked ? &p->acked[counter] : &p->maybe[counter]) += delta;
     return err;
 }
 
@@ -331,32 +331,31 @@ enum err pair_change(struct pair *p, uint32_t which, uint32_t counter, const str
     char text[40];
     struct bytes name = pair_name(counter, text);
     struct changed changed;
-    bool is_answered;
+    bool is_acked;
     *ret_outcome = PAIR_REFUSED;
     if (!k) return ERR_CLOSED;
     enum err err = keyspace_change(k, keyspace_hash(k, name), name, change, &changed);
     if (err != ERR_OK) return err;
-    err = pair_follow(p, which, changed.after.commit, &is_answered);
-    *ret_outcome = is_answered ? PAIR_ANSWERED : PAIR_UNANSWERED;
+    err = pair_commit(p, which, changed.after.commit, &is_acked);
+    *ret_outcome = is_acked ? PAIR_ACKED : PAIR_UNACKED;
     return err;
 }
 
-struct read_result pair_seen(struct pair *p, uint32_t which, uint32_t counter)
+struct read_result pair_read(struct pair *p, uint32_t which, uint32_t counter)
 {
     char text[40];
     struct bytes name = pair_name(counter, text);
     struct keyspace *k = p->nodes[which].keyspace;
-    struct read_result seen;
-    keyspace_get(k, keyspace_hash(k, name), name, &seen);
-    return seen;
+    struct read_result reading;
+    keyspace_get(k, keyspace_hash(k, name), name, &reading);
+    return reading;
 }
 
 int64_t pair_value(struct pair *p, uint32_t which, uint32_t counter)
 {
-    return pair_seen(p, which, counter).value;
+    return pair_read(p, which, counter).value;
 }
 
-/* Both run, agree, and know equally much. */
 bool pair_agrees(struct pair *p)
 {
     if (!p->nodes[0].node || !p->nodes[1].node) return false;
@@ -391,10 +390,10 @@ void pair_expect_exact(struct pair *p, uint32_t which)
 {
     for (uint32_t i = 0; i < PAIR_COUNTERS; i++) {
         int64_t value = pair_value(p, which, i);
-        if (value < p->answered[i] || value > p->answered[i] + p->maybe[i])
-            print_error("counter %u is %" PRId64 ", answered were %" PRId64 ", maybe %" PRId64 "\n", i, value,
-                        p->answered[i], p->maybe[i]);
-        assert_true(value >= p->answered[i] && value <= p->answered[i] + p->maybe[i]);
+        if (value < p->acked[i] || value > p->acked[i] + p->maybe[i])
+            print_error("counter %u is %" PRId64 ", acknowledged %" PRId64 ", maybe %" PRId64 "\n", i, value,
+                        p->acked[i], p->maybe[i]);
+        assert_true(value >= p->acked[i] && value <= p->acked[i] + p->maybe[i]);
     }
 }
 
@@ -408,7 +407,7 @@ void pair_new(uint64_t seed, struct pair *ret_pair)
 void pair_free(struct pair *p)
 {
     for (uint32_t i = 0; i < 2; i++) {
-        if (p->nodes[i].node) pair_end(p, i);
+        if (p->nodes[i].node) pair_kill(p, i);
         disk_free(p->nodes[i].disk);
     }
     assert_ok(pair_run(p));

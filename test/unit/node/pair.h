@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pair: two real nodes, each with a journal on a simulated disk, and the links between them, carried out at once.
- * Unlike the simulator's machines these may fail at any call: a node whose step, journal or start ends with an error is
- * gone, as the process would be, and can be started again from its disk. Its own memory is malloc's, so that a test
- * which lets the nodes' requests fail does not meet it. Increments are positive; the oracle knows which were answered.
- */
-#ifndef QUIPU_TEST_UNIT_PAIR_H
-#define QUIPU_TEST_UNIT_PAIR_H
+/* Two real nodes with journals on simulated disks, connected by zero-latency links. Unlike in the simulator, any call
+ * may fail: a node whose step, journal or start returns an error terminates, as the process would, and can be restarted
+ * from its disk. The fixture allocates with malloc, so injected failures hit only the nodes. Increments are positive,
+ * and the fixture tracks which were acknowledged. */
+#ifndef QUIPU_TEST_UNIT_NODE_PAIR_H
+#define QUIPU_TEST_UNIT_NODE_PAIR_H
 
 #include "test/unit/testing.h"
 
@@ -20,16 +19,16 @@
 
 struct pair_node {
     struct disk *disk;
-    struct node *node; /* NULL: it is off */
+    struct node *node; /* NULL while stopped */
     struct journal *journal;
     struct journal_report report;
     struct stats stats;
     struct keyspace *keyspace;
-    struct actions actions; /* kept from step to step, as the server does */
-    uint64_t synced, life;
+    struct actions actions; /* reused between steps, as in the server */
+    uint64_t synced, incarnation;
     uint32_t notices[NOTICE_COUNT];
     struct notice last[NOTICE_COUNT];
-    bool is_restored; /* at the next start, as by `quipu restore`, up to this seq */
+    bool is_restored; /* the next start acts as after `quipu restore` to restored_to */
     uint64_t restored_to;
 };
 
@@ -38,46 +37,45 @@ struct pair_event;
 
 struct pair {
     struct pair_node nodes[2];
-    bool is_cut; /* nobody can connect */
+    bool is_partitioned; /* all dials fail */
     bool snapshots_fail;
     uint64_t now_ms, link_last, snapshot_bytes;
-    uint32_t shards; /* of the nodes that start from now on */
+    uint32_t shards; /* for nodes started from now on */
     struct random random;
     struct pair_wire *wires;
     uint32_t wires_count;
     struct pair_event *first, *last;
-    int64_t answered[PAIR_COUNTERS], maybe[PAIR_COUNTERS]; /* maybe: without an answer */
+    int64_t acked[PAIR_COUNTERS], maybe[PAIR_COUNTERS]; /* maybe: unacknowledged */
 };
 
-/* The name of a counter. */
 struct bytes pair_name(uint32_t counter, char into[40]);
-/* The process is gone; what the machine does with its disk is for the test to say. */
-void pair_end(struct pair *p, uint32_t which);
-/* The last error that a node ended with. */
+/* Kills the process. The test decides what happens to its disk. */
+void pair_kill(struct pair *p, uint32_t which);
+/* Returns the last error that terminated a node. */
 MUST_USE enum err pair_advance(struct pair *p, uint64_t ms);
-/* From its disk, as it is. With an error it is off. */
+/* Starts the node from its disk. On error it stays stopped. */
 MUST_USE enum err pair_start(struct pair *p, uint32_t which);
-/* A client's increment, and all that follows from it. An error: the node is off, was off, or ended meanwhile. */
+/* Runs a client's increment to completion. Fails if the node was stopped or terminates meanwhile. */
 MUST_USE enum err pair_add(struct pair *p, uint32_t which, uint32_t counter, int64_t delta);
-/* Any other change. The oracle does not know of it: the test says what is to come of it. */
+/* The outcome of any other change. The fixture does not track these, so the test checks the result. */
 enum pair_outcome {
-    PAIR_REFUSED,    /* the client was told that nothing has changed */
-    PAIR_UNANSWERED, /* it may be there or not */
-    PAIR_ANSWERED,
+    PAIR_REFUSED, /* the client got an error, and nothing changed */
+    PAIR_UNACKED, /* may or may not have been applied */
+    PAIR_ACKED,
 };
 MUST_USE enum err pair_change(struct pair *p, uint32_t which, uint32_t counter, const struct change *change,
                               enum pair_outcome *ret_outcome);
-struct read_result pair_seen(struct pair *p, uint32_t which, uint32_t counter);
+struct read_result pair_read(struct pair *p, uint32_t which, uint32_t counter);
 int64_t pair_value(struct pair *p, uint32_t which, uint32_t counter);
-/* Both run, show the same values, and know equally much. */
+/* Both nodes run, and have the same values and version vectors. */
 bool pair_agrees(struct pair *p);
 /* Lets time pass until they agree. */
 void pair_settle(struct pair *p);
-/* All that was answered is there, and nothing else but what may be. */
+/* Every acknowledged increment is present, and nothing else except unacknowledged ones. */
 void pair_expect_exact(struct pair *p, uint32_t which);
-MUST_USE enum err pair_leave(struct pair *p, uint32_t which); /* it is told to */
+MUST_USE enum err pair_leave(struct pair *p, uint32_t which); /* sends a leave request */
 
-/* Two empty disks, and nothing started. */
+/* Creates two empty disks and starts no node. */
 void pair_new(uint64_t seed, struct pair *ret_pair);
 void pair_free(struct pair *p);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* protocol_stage: a node, a peer that behaves, and room for others that do not. */
-#ifndef QUIPU_TEST_UNIT_PROTOCOL_STAGE_H
-#define QUIPU_TEST_UNIT_PROTOCOL_STAGE_H
+/* A node with one well-behaved peer, and helpers for adding misbehaving ones. */
+#ifndef QUIPU_TEST_UNIT_NODE_PROTOCOL_STAGE_H
+#define QUIPU_TEST_UNIT_NODE_PROTOCOL_STAGE_H
 
 #include "test/unit/testing.h"
 
@@ -10,7 +10,7 @@
 
 struct stage {
     struct lone w;
-    struct lone_link *good; /* a peer that behaves */
+    struct lone_link *good; /* the well-behaved peer */
     int64_t counted;
 };
 
@@ -19,7 +19,7 @@ static inline struct stage *stage_new(void)
     struct stage *s = calloc(1, sizeof *s);
     assert_non_null(s);
     assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
     return s;
 }
 
@@ -29,22 +29,22 @@ static inline void stage_free(struct stage *s)
     free(s);
 }
 
-static inline void say_member(struct stage *s, struct lone_link *l, const struct member_item *item)
+static inline void send_member(struct stage *s, struct lone_link *l, const struct member_item *item)
 {
     struct buffer body = { 0 };
     member_put(&body, item);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_MEMBERS, &body));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_MEMBERS, &body));
 }
 
-static inline void say_name(struct stage *s, struct lone_link *l, const char *name, uint32_t epoch, bool left)
+static inline void send_member_status(struct stage *s, struct lone_link *l, const char *name, uint32_t epoch, bool left)
 {
-    say_member(s, l, &(struct member_item){ .node = bytes_of_text(name), .epoch = epoch, .left = left });
+    send_member(s, l, &(struct member_item){ .node = bytes_of_text(name), .epoch = epoch, .left = left });
 }
 
-static inline struct lone_link *enemy(struct stage *s)
+static inline struct lone_link *connect_bad_peer(struct stage *s)
 {
     struct lone_link *l;
-    assert_ok(lone_meet(&s->w, "bad:1", 3, &l));
+    assert_ok(lone_connect_peer(&s->w, "bad:1", 3, &l));
     assert_true(l->id != 0);
     return l;
 }
@@ -53,21 +53,21 @@ static inline int64_t value(struct stage *s, const char *name)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes bytes = bytes_of_text(name);
-    struct read_result seen;
-    keyspace_get(k, keyspace_hash(k, bytes), bytes, &seen);
-    return seen.value;
+    struct read_result reading;
+    keyspace_get(k, keyspace_hash(k, bytes), bytes, &reading);
+    return reading.value;
 }
 
 static inline enum err count_one(struct lone *w, const char *name)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes bytes = bytes_of_text(name);
-    struct read_result seen;
-    enum err err = keyspace_add(k, keyspace_hash(k, bytes), bytes, 1, &seen);
+    struct read_result reading;
+    enum err err = keyspace_add(k, keyspace_hash(k, bytes), bytes, 1, &reading);
     return err == ERR_OK ? lone_event(w, (struct event){ .kind = EVENT_DIRTY }) : err;
 }
 
-/* The node counts, makes it durable, and the good peer gets it. */
+/* Checks that an increment becomes durable and reaches the well-behaved peer. */
 static inline void check_serves(struct stage *s)
 {
     struct lone *w = &s->w;
@@ -80,31 +80,31 @@ static inline void check_serves(struct stage *s)
     uint64_t seq = w->node->own_seq;
     assert_int_equal(replicas_version(w->node->replicas, w->node->own)->durable, seq);
     assert_ok(lone_run_ms(w, 2 * BURST_INTERVAL_MS));
-    bool came = false;
-    while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
+    bool arrived = false;
+    while (lone_receive(s->good, FRAME_BLOCK, &frame)) {
         assert_ok(block_open(&reader, frame.body));
-        came |= reader.header.to == seq;
+        arrived |= reader.header.to == seq;
     }
-    assert_true(came);
-    assert_ok(lone_say(w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+    assert_true(arrived);
+    assert_ok(lone_send(w, s->good, FRAME_PING, bytes_of("12345678", 8)));
 }
 
-static inline bool is_over(const struct lone_link *l)
+static inline bool is_closed(const struct lone_link *l)
 {
     return l->id == 0;
 }
 
-/* A delta of one counter whose net is its seq, `to`. */
-static inline enum err say_block(struct stage *s, struct lone_link *l, uint8_t number, uint64_t from, uint64_t to)
+/* Sends a delta with one counter, whose seq and net are both `to`. */
+static inline enum err send_block(struct stage *s, struct lone_link *l, uint8_t number, uint64_t from, uint64_t to)
 {
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(number), .incarnation_id = 7, .from = from };
+    struct block_header header = { .kind = BLOCK_DELTA, .replica = peer_id(number), .incarnation_id = 7, .from = from };
     struct entry entry = { .seq = to, .net = (int128)to };
-    block_begin(&writer, &body, &head);
+    block_begin(&writer, &body, &header);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
     block_end(&writer, to);
-    return lone_say_buffer(&s->w, l, FRAME_BLOCK, &body);
+    return lone_send_buffer(&s->w, l, FRAME_BLOCK, &body);
 }
 
 static inline void digest_item(struct buffer *body, struct id128 id, uint64_t known, uint64_t durable)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small clusters of the simulator in which a test says itself what happens. */
-#ifndef QUIPU_TEST_SIM_STAGE_H
-#define QUIPU_TEST_SIM_STAGE_H
+/* Small simulated clusters for scripted tests. */
+#ifndef QUIPU_TEST_UNIT_NODE_SIM_STAGE_H
+#define QUIPU_TEST_UNIT_NODE_SIM_STAGE_H
 
 #include "test/unit/testing.h"
 
@@ -24,7 +24,7 @@ static inline bool is_meshed(struct sim *s)
     return true;
 }
 
-/* They are together for a minute: nothing is loose about their boots any more. */
+/* Runs the cluster for a minute, so that all incarnations are finalized. */
 static inline struct sim *cluster_of(uint32_t nodes, uint64_t seed)
 {
     const struct sim_options options = { .nodes = nodes,
@@ -58,7 +58,7 @@ static inline void change(struct sim *s, uint32_t node, const char *name, const 
     assert_ok(sim_change(s, node, name, change));
 }
 
-/* Each 100 ms the node counts `hot`, and so many others for the first time. */
+/* Every 100 ms, increments `hot` and `others` new counters on the node. */
 static inline void count(struct sim *s, uint32_t node, uint32_t rounds, uint32_t others)
 {
     static uint32_t number;

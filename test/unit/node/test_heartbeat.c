@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What heartbeats tell of the others' wall clocks, and what a node does whose own is off. */
+/* Clock skew detection from heartbeats, and the behaviour of a node whose own clock is wrong. */
 #include "node/peers/skew.h"
 #include "test/unit/node/protocol_stage.h"
 
-#define WALL_S 1700000000u /* of the node, and the time since it started */
+#define WALL_S 1700000000u /* the node's wall clock at monotonic time 0 */
 
-/* Heartbeats of a peer whose clock is ahead of the node's, for as long as a verdict takes. */
+/* Sends one heartbeat from a peer whose clock is ahead_s ahead of the node's. */
 static void beat(struct stage *s, const struct lone_link *l, int64_t ahead_s)
 {
     struct buffer token = { 0 };
     uint64_t wall_s = (uint64_t)((int64_t)(WALL_S + s->w.now_ms / 1000) + ahead_s);
     beat_write(&token, &(struct beat){ 5, wall_s });
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_PING, &token));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_PING, &token));
 }
 
 struct clocks {
@@ -28,7 +28,7 @@ static void beat_for_ms(struct stage *s, const struct clocks *c, uint64_t ms)
     }
 }
 
-static enum err give_life(struct stage *s)
+static enum err set_with_ttl(struct stage *s)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text("mortal");
@@ -37,35 +37,35 @@ static enum err give_life(struct stage *s)
     return keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
 }
 
-static void meet_three(struct stage *s, struct clocks *c)
+static void connect_three_peers(struct stage *s, struct clocks *c)
 {
     static const char *const names[] = { "x:1", "y:1" };
     *c = (struct clocks){ .links = { s->good }, .count = 3 };
-    for (uint8_t i = 0; i < 2; i++) assert_ok(lone_meet(&s->w, names[i], (uint8_t)(4 + i), &c->links[1 + i]));
+    for (uint8_t i = 0; i < 2; i++) assert_ok(lone_connect_peer(&s->w, names[i], (uint8_t)(4 + i), &c->links[1 + i]));
 }
 
-static void test_a_clock_that_most_peers_contradict_sets_no_deadlines(void **state)
+static void test_node_outvoted_on_the_time_refuses_ttls(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct clocks c;
-    meet_three(s, &c);
+    connect_three_peers(s, &c);
     c.ahead_s[0] = 59;
     c.ahead_s[1] = 100;
     beat_for_ms(s, &c, 3000);
-    assert_ok(give_life(s));
+    assert_ok(set_with_ttl(s));
     c.ahead_s[2] = 62;
     beat_for_ms(s, &c, 3000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 1);
     assert_string_equal(s->w.last[NOTICE_CLOCK_OFF].detail, "behind");
     assert_in_range(s->w.last[NOTICE_CLOCK_OFF].number, 61, 62);
     assert_in_range(-skew_ahead_ms(s->w.node), 61000, 62000);
-    assert_err(give_life(s), ERR_SKEWED);
-    assert_ok(count_one(&s->w, "ours")); /* all else goes on */
+    assert_err(set_with_ttl(s), ERR_SKEWED);
+    assert_ok(count_one(&s->w, "ours")); /* other writes still work */
     c.ahead_s[2] = -5;
     beat_for_ms(s, &c, 500);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT], 1);
-    assert_ok(give_life(s));
+    assert_ok(set_with_ttl(s));
     stage_free(s);
 }
 
@@ -74,19 +74,19 @@ static void test_peers_that_disagree_prove_nothing(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct clocks c;
-    meet_three(s, &c);
+    connect_three_peers(s, &c);
     c.ahead_s[0] = -400000000;
     c.ahead_s[1] = 400000000;
     beat_for_ms(s, &c, 5000);
-    c.count = 2; /* the third says nothing new, and still counts */
+    c.count = 2; /* the third peer goes silent but still counts */
     beat_for_ms(s, &c, 5000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
     assert_int_equal(skew_ahead_ms(s->w.node), 0);
     stage_free(s);
 }
 
-/* They lay in the socket while this process stood still. */
-static void test_heartbeats_that_come_late_are_no_proof(void **state)
+/* The heartbeats waited in the socket while the process was paused. */
+static void test_delayed_heartbeats_do_not_indicate_skew(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -101,8 +101,8 @@ static void test_heartbeats_that_come_late_are_no_proof(void **state)
     stage_free(s);
 }
 
-/* Version 0.1.0 sends its monotonic clock, and sends back whatever comes. */
-static void test_peers_of_version_0_1_0_tell_no_wall_clock(void **state)
+/* Version 0.1.0 sends its monotonic clock, and echoes any token. */
+static void test_peers_of_version_0_1_0_send_no_wall_clock(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -110,14 +110,14 @@ static void test_peers_of_version_0_1_0_tell_no_wall_clock(void **state)
     for (uint32_t i = 0; i < 10; i++) {
         struct buffer token = { 0 };
         buffer_u64(&token, s->w.now_ms * 1000);
-        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_PING, &token));
+        assert_ok(lone_send_buffer(&s->w, s->good, FRAME_PING, &token));
         assert_ok(lone_run_ms(&s->w, 500));
     }
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
-    while (lone_hears(s->good, FRAME_PING, &frame)) continue;
-    while (!lone_hears(s->good, FRAME_PING, &frame)) assert_ok(lone_run_ms(&s->w, 1));
+    while (lone_receive(s->good, FRAME_PING, &frame)) continue;
+    while (!lone_receive(s->good, FRAME_PING, &frame)) assert_ok(lone_run_ms(&s->w, 1));
     s->w.now_ms += 3;
-    assert_ok(lone_say(&s->w, s->good, FRAME_PONG, frame.body));
+    assert_ok(lone_send(&s->w, s->good, FRAME_PONG, frame.body));
     assert_int_equal(s->w.node->links[0]->rtt_us, 3000);
     stage_free(s);
 }
@@ -125,10 +125,10 @@ static void test_peers_of_version_0_1_0_tell_no_wall_clock(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_clock_that_most_peers_contradict_sets_no_deadlines),
+        cmocka_unit_test(test_node_outvoted_on_the_time_refuses_ttls),
         cmocka_unit_test(test_peers_that_disagree_prove_nothing),
-        cmocka_unit_test(test_heartbeats_that_come_late_are_no_proof),
-        cmocka_unit_test(test_peers_of_version_0_1_0_tell_no_wall_clock),
+        cmocka_unit_test(test_delayed_heartbeats_do_not_indicate_skew),
+        cmocka_unit_test(test_peers_of_version_0_1_0_send_no_wall_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

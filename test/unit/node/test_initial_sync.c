@@ -263,7 +263,7 @@ static void test_empty_node_among_replaced_machines_waits_for_a_peer(void **stat
     sim_partition(s, 1, 2);
     for (uint32_t node = 0; node < 3; node++) sim_start(s, node);
     sim_run_ms(s, 6 * READY_AFTER_MS);
-    assert_true(is_ready(s, 0)); /* the first of its own peers */
+    assert_true(is_ready(s, 0)); /* it is first in its own seed list */
     assert_false(is_ready(s, 1) || is_ready(s, 2));
     assert_ok(sim_add(s, 0, "hot", 1));
     sim_heal_all(s);

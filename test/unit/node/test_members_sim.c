@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Members that come and go, in whole clusters: forgotten on one side of a partition and alive on the other, gone for
- * good, back with what nobody had seen, leaving in good order; and what it costs to tell of them. */
+/* Membership changes in simulated clusters: removal during a partition, permanent failure, return with unreplicated
+ * writes, graceful leave, and the cost of gossip. */
 #include "test/unit/testing.h"
 
 #include "node/context.h"
@@ -12,7 +12,7 @@
 
 #define NODES_MAX 32u
 
-static uint32_t cluster_nodes; /* of the one under test */
+static uint32_t cluster_nodes; /* size of the cluster under test */
 
 static struct sim *cluster_of(struct sim_options options)
 {
@@ -52,12 +52,12 @@ static bool has_left(struct sim *s, uint32_t at, uint32_t about)
     return is_state(s, at, about, MEMBER_LEFT);
 }
 
-static bool hears(struct sim *s, uint32_t at, uint32_t about)
+static bool is_alive(struct sim *s, uint32_t at, uint32_t about)
 {
     return is_state(s, at, about, MEMBER_ALIVE);
 }
 
-/* All nodes that run hear all others that run, and no others. */
+/* Each running node sees exactly the other running nodes as alive. */
 static bool is_meshed(struct sim *s)
 {
     for (uint32_t a = 0; a < cluster_nodes; a++) {
@@ -101,13 +101,13 @@ static void isolate(struct sim *s, uint32_t node, uint32_t nodes)
     }
 }
 
-/* Dials of that node that failed or ended, at any other. */
+/* Counts redials of one address by any node. */
 struct dials {
     const char *address;
     uint32_t count;
 };
 
-static void note_dials(void *context, uint64_t now_ms, uint32_t node, const struct notice *notice)
+static void count_dials(void *context, uint64_t now_ms, uint32_t node, const struct notice *notice)
 {
     (void)now_ms;
     (void)node;
@@ -117,7 +117,7 @@ static void note_dials(void *context, uint64_t now_ms, uint32_t node, const stru
 
 /* --- forget --- */
 
-static void test_a_dead_member_is_struck_off_on_all_nodes_and_its_counts_stay(void **state)
+static void test_dead_member_is_removed_everywhere_and_its_counts_stay(void **state)
 {
     (void)state;
     struct sim *s = cluster(4, 1);
@@ -135,7 +135,7 @@ static void test_a_dead_member_is_struck_off_on_all_nodes_and_its_counts_stay(vo
         assert_int_equal(sim_value(s, i, "hits"), 7);
     }
     struct dials dials = { .address = "n3:1" };
-    sim_listen(s, note_dials, &dials);
+    sim_listen(s, count_dials, &dials);
     assert_ok(sim_add(s, 0, "hits", 1));
     sim_run_ms(s, 60000);
     assert_int_equal(dials.count, 0);
@@ -147,14 +147,14 @@ static void test_a_dead_member_is_struck_off_on_all_nodes_and_its_counts_stay(vo
     sim_free(s);
 }
 
-static void test_it_is_on_disk_when_the_command_answers(void **state)
+static void test_forget_is_durable_before_the_reply(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 2);
     mesh(s);
     sim_kill(s, 2);
     sim_run_ms(s, 5000);
-    isolate(s, 0, 3); /* nobody could tell it later */
+    isolate(s, 0, 3); /* no peer can tell it after the restart */
     forget(s, 0, 2);
     sim_power_cut(s, 0);
     sim_kill(s, 1);
@@ -163,11 +163,11 @@ static void test_it_is_on_disk_when_the_command_answers(void **state)
     sim_heal_all(s);
     sim_start(s, 1);
     sim_run_ms(s, 40000);
-    assert_true(has_left(s, 1, 2)); /* and it is told on after the restart */
+    assert_true(has_left(s, 1, 2)); /* gossiped after the restart */
     sim_free(s);
 }
 
-static void test_whoever_is_heard_is_not_forgotten(void **state)
+static void test_reachable_member_cannot_be_forgotten(void **state)
 {
     (void)state;
     struct sim *s = cluster(4, 3);
@@ -177,7 +177,7 @@ static void test_whoever_is_heard_is_not_forgotten(void **state)
     assert_int_equal(result_of(s, 1), ADMIN_RESULT_HEARD);
     sim_run_ms(s, 6000);
     assert_true(is_state(s, 0, 3, MEMBER_INDIRECT));
-    sim_forget(s, 0, "n3:1"); /* not heard here, but others say that it is there */
+    sim_forget(s, 0, "n3:1"); /* reachable only through other members */
     assert_int_equal(result_of(s, 0), ADMIN_RESULT_HEARD);
     sim_forget(s, 0, "n0:1");
     assert_int_equal(result_of(s, 0), ADMIN_RESULT_SELF);
@@ -189,8 +189,8 @@ static void test_whoever_is_heard_is_not_forgotten(void **state)
     sim_free(s);
 }
 
-/* SIM-6: forgotten on each node at another time, with one node away that has the old list. */
-static void test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_returns(void **state)
+/* SIM-6: each node forgets the member at a different time, while an absent node keeps the old member list. */
+static void test_stale_member_list_does_not_revive_a_forgotten_member(void **state)
 {
     (void)state;
     struct sim *s = cluster(5, 4);
@@ -215,7 +215,7 @@ static void test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_re
     mesh(s);
     sim_run_ms(s, 1000);
     struct dials dials = { .address = "n4:1" };
-    sim_listen(s, note_dials, &dials);
+    sim_listen(s, count_dials, &dials);
     sim_run_ms(s, 120000);
     assert_int_equal(dials.count, 0);
     for (uint32_t i = 0; i < 4; i++) {
@@ -228,16 +228,16 @@ static void test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_re
     sim_free(s);
 }
 
-static void test_a_node_that_was_only_cut_off_comes_back_by_itself_once(void **state)
+static void test_forgotten_partitioned_node_rejoins_exactly_once(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
-        /* Without seeds: they know each other by their lists alone. */
+        /* Without seeds, nodes find each other only through their member lists. */
         struct sim *s = cluster_of((struct sim_options){ .nodes = 4, .seed = seed, .no_seeds = true });
         for (uint32_t i = 1; i < 4; i++) sim_seed(s, i, "n0:1");
         mesh(s);
         isolate(s, 3, 4);
-        sim_run_ms(s, 9000); /* until none of the others has heard it for a timeout */
+        sim_run_ms(s, 9000); /* until it has timed out on all other nodes */
         forget(s, (uint32_t)(seed % 3), 3);
         for (int i = 0; i < 10; i++) {
             assert_ok(sim_add(s, 3, "unseen", 1));
@@ -245,7 +245,7 @@ static void test_a_node_that_was_only_cut_off_comes_back_by_itself_once(void **s
             sim_run_ms(s, 1000);
         }
         sim_heal_all(s);
-        assert_true(sim_run_until(s, is_meshed, 45000)); /* its longest wait is 36 s */
+        assert_true(sim_run_until(s, is_meshed, 45000)); /* the longest backoff is 36 s */
         settle(s, 5000);
         sim_run_ms(s, 60000);
         for (uint32_t i = 0; i < 4; i++) {
@@ -253,7 +253,7 @@ static void test_a_node_that_was_only_cut_off_comes_back_by_itself_once(void **s
             assert_int_equal(sim_value(s, i, "hits"), 10);
             if (i == 3) continue;
             assert_int_equal(member_at(s, i, 3)->epoch, 1);
-            assert_int_equal(sim_notices(s, i, NOTICE_PEER_LEFT), 1); /* no coming and going */
+            assert_int_equal(sim_notices(s, i, NOTICE_PEER_LEFT), 1); /* no flapping */
             assert_int_equal(sim_notices(s, i, NOTICE_MEMBER_NEW), 4);
         }
         assert_true(is_meshed(s));
@@ -261,8 +261,8 @@ static void test_a_node_that_was_only_cut_off_comes_back_by_itself_once(void **s
     }
 }
 
-/* Two nodes heard it all the time; a third, which did not, could ask nobody and forgot it. */
-static void test_whoever_heard_it_all_the_time_loses_it_for_a_moment_only(void **state)
+/* Two nodes never lose contact with the member. A third, which is isolated and has no witness to ask, forgets it. */
+static void test_connected_peers_lose_a_forgotten_member_only_briefly(void **state)
 {
     (void)state;
     struct sim *s = cluster(4, 6);
@@ -281,7 +281,7 @@ static void test_whoever_heard_it_all_the_time_loses_it_for_a_moment_only(void *
     sim_free(s);
 }
 
-static void test_two_sides_that_forgot_each_other_meet_again_when_told_to(void **state)
+static void test_nodes_that_forgot_each_other_reconnect_on_request(void **state)
 {
     (void)state;
     struct sim *s = cluster_of((struct sim_options){ .nodes = 2, .seed = 7, .no_seeds = true });
@@ -293,7 +293,7 @@ static void test_two_sides_that_forgot_each_other_meet_again_when_told_to(void *
     forget(s, 1, 0);
     sim_heal_all(s);
     sim_run_ms(s, 60000);
-    assert_string_equal(sim_peers(s, 0), ""); /* as they were told */
+    assert_string_equal(sim_peers(s, 0), ""); /* neither dials the other */
     sim_seed(s, 0, "n1:1");
     assert_true(sim_run_until(s, is_meshed, 1000));
     assert_int_equal(member_at(s, 0, 1)->epoch, 1);
@@ -301,7 +301,7 @@ static void test_two_sides_that_forgot_each_other_meet_again_when_told_to(void *
     sim_free(s);
 }
 
-static void test_a_forgotten_node_returns_with_increments_that_nobody_saw(void **state)
+static void test_forgotten_node_returns_with_unreplicated_increments(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 8);
@@ -310,7 +310,7 @@ static void test_a_forgotten_node_returns_with_increments_that_nobody_saw(void *
     for (int i = 0; i < 10; i++) assert_ok(sim_add(s, 2, "hits", 1));
     sim_run_ms(s, 500);
     sim_kill(s, 2);
-    sim_run_ms(s, 9000); /* what is on its way is thrown away with the links */
+    sim_run_ms(s, 9000); /* the links time out, dropping data in flight */
     sim_heal_all(s);
     forget(s, 0, 2);
     assert_ok(sim_add(s, 0, "hits", 5));
@@ -324,7 +324,7 @@ static void test_a_forgotten_node_returns_with_increments_that_nobody_saw(void *
     sim_free(s);
 }
 
-static void test_nobody_waits_for_a_member_that_left_when_all_restart(void **state)
+static void test_restarted_node_does_not_wait_for_a_departed_member(void **state)
 {
     (void)state;
     struct sim *s = cluster_of((struct sim_options){ .nodes = 2, .seed = 9, .no_seeds = true });
@@ -337,14 +337,14 @@ static void test_nobody_waits_for_a_member_that_left_when_all_restart(void **sta
     sim_start(s, 0);
     sim_run_ms(s, 200);
     const struct view *view = sim_view(s, 0);
-    assert_true(view->ready); /* it is alone, and knows it */
+    assert_true(view->ready); /* it has no member to wait for */
     view_drop(view);
     sim_free(s);
 }
 
 /* --- leave --- */
 
-static void test_what_a_node_counted_survives_its_leaving_and_its_disk(void **state)
+static void test_counts_survive_a_leave_and_the_loss_of_the_disk(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -373,7 +373,7 @@ static void test_what_a_node_counted_survives_its_leaving_and_its_disk(void **st
     }
 }
 
-static void test_a_node_that_left_comes_in_as_new_on_its_old_directory(void **state)
+static void test_departed_node_rejoins_from_its_old_directory(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 11);
@@ -395,7 +395,7 @@ static void test_a_node_that_left_comes_in_as_new_on_its_old_directory(void **st
     sim_free(s);
 }
 
-static void test_a_node_that_no_peer_can_take_over_from_stays(void **state)
+static void test_leave_fails_without_a_peer_to_take_over(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 12);
@@ -411,7 +411,7 @@ static void test_a_node_that_no_peer_can_take_over_from_stays(void **state)
     assert_true(sim_admin_result(s, 2, &result));
     assert_int_equal(result, ADMIN_RESULT_UNSAFE);
     assert_int_equal(sim_notices(s, 2, NOTICE_LEAVE_FAILED), 1);
-    assert_ok(sim_add(s, 2, "hits", 1)); /* as if nothing had been said */
+    assert_ok(sim_add(s, 2, "hits", 1)); /* the failed leave has no effect */
     sim_heal_all(s);
     mesh(s);
     settle(s, 5000);
@@ -421,7 +421,7 @@ static void test_a_node_that_no_peer_can_take_over_from_stays(void **state)
     sim_free(s);
 }
 
-static void test_what_only_the_leaving_node_has_of_a_dead_one_is_handed_over(void **state)
+static void test_leaving_node_hands_over_a_dead_members_entries(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -442,7 +442,7 @@ static void test_what_only_the_leaving_node_has_of_a_dead_one_is_handed_over(voi
     }
 }
 
-static void test_whoever_was_away_hears_later_that_it_left(void **state)
+static void test_partitioned_node_learns_of_a_leave_later(void **state)
 {
     (void)state;
     struct sim *s = cluster(4, 13);
@@ -451,9 +451,9 @@ static void test_whoever_was_away_hears_later_that_it_left(void **state)
     sim_run_ms(s, 5000);
     forget(s, 0, 2);
     isolate(s, 3, 4);
-    sim_start(s, 2); /* comes back under epoch 1, of which node 3 does not hear */
+    sim_start(s, 2); /* rejoins at epoch 1, unknown to node 3 */
     sim_run_ms(s, 2000);
-    assert_true(hears(s, 0, 2));
+    assert_true(is_alive(s, 0, 2));
     sim_leave(s, 2);
     assert_int_equal(result_of(s, 2), ADMIN_RESULT_DONE);
     sim_run_ms(s, 6000);
@@ -478,13 +478,13 @@ static void test_all_but_one_can_leave_one_after_the_other(void **state)
     }
     assert_int_equal(sim_value(s, 0, "hits"), 50);
     sim_leave(s, 0);
-    assert_int_equal(result_of(s, 0), ADMIN_RESULT_UNSAFE); /* nobody is left to leave it to */
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_UNSAFE); /* no peer is left to take its data */
     assert_true(sim_is_up(s, 0));
     sim_free(s);
 }
 
-/* Each is the only one who has what the other counted. */
-static void test_two_that_leave_at_once_do_not_leave_it_to_each_other(void **state)
+/* Each is the only other holder of the other's writes. */
+static void test_concurrent_leaves_do_not_hand_over_to_each_other(void **state)
 {
     (void)state;
     uint32_t lost = 0;
@@ -511,7 +511,7 @@ static void test_a_stop_while_leaving_is_a_goodbye(void **state)
     (void)state;
     struct sim *s = cluster(3, 15);
     mesh(s);
-    sim_partition_one_way(s, 0, 2); /* it hears no digest any more, so it cannot know that it is safe to go */
+    sim_partition_one_way(s, 0, 2); /* without digests it cannot confirm the handover */
     sim_partition_one_way(s, 1, 2);
     assert_ok(sim_add(s, 2, "hits", 1));
     sim_leave(s, 2);
@@ -524,7 +524,7 @@ static void test_a_stop_while_leaving_is_a_goodbye(void **state)
     sim_free(s);
 }
 
-/* --- histories by chance --- */
+/* --- Randomized histories --- */
 
 static bool all_agree(struct sim *s, uint32_t nodes)
 {
@@ -540,7 +540,7 @@ static bool all_agree(struct sim *s, uint32_t nodes)
     return true;
 }
 
-static void something_happens(struct sim *s, struct random *dice, uint32_t nodes)
+static void apply_random_event(struct sim *s, struct random *dice, uint32_t nodes)
 {
     uint32_t a = (uint32_t)random_below(dice, nodes), b = (uint32_t)random_below(dice, nodes);
     switch (random_below(dice, 8)) {
@@ -566,7 +566,7 @@ static void something_happens(struct sim *s, struct random *dice, uint32_t nodes
     }
 }
 
-static void test_whatever_was_forgotten_the_living_find_together_and_agree(void **state)
+static void test_membership_converges_after_random_removals(void **state)
 {
     (void)state;
     const uint32_t nodes = 5;
@@ -575,7 +575,7 @@ static void test_whatever_was_forgotten_the_living_find_together_and_agree(void 
         struct random dice;
         random_init(&dice, seed);
         for (int i = 0; i < 60; i++) {
-            something_happens(s, &dice, nodes);
+            apply_random_event(s, &dice, nodes);
             uint32_t at = (uint32_t)random_below(&dice, nodes);
             if (sim_is_up(s, at)) {
                 enum err err = sim_add(s, at, "hits", 1);
@@ -584,9 +584,9 @@ static void test_whatever_was_forgotten_the_living_find_together_and_agree(void 
             sim_run_ms(s, random_below(&dice, 3000));
         }
         sim_heal_all(s);
-        sim_run_ms(s, 12000); /* whoever is about to leave goes or stays */
+        sim_run_ms(s, 12000); /* pending leaves succeed or fail */
         sim_start_all(s);
-        if (!sim_run_until(s, is_meshed, 120000)) fail_msg("seed %d: not all hear each other", (int)seed);
+        if (!sim_run_until(s, is_meshed, 120000)) fail_msg("seed %d: the mesh is incomplete", (int)seed);
         settle(s, 10000);
         sim_run_ms(s, 2000);
         assert_true(all_agree(s, nodes));
@@ -594,13 +594,13 @@ static void test_whatever_was_forgotten_the_living_find_together_and_agree(void 
         for (uint32_t i = 0; i < nodes; i++) left += sim_notices(s, i, NOTICE_PEER_LEFT);
         sim_run_ms(s, 60000);
         for (uint32_t i = 0; i < nodes; i++) later += sim_notices(s, i, NOTICE_PEER_LEFT);
-        assert_int_equal(later, left); /* it is at rest */
+        assert_int_equal(later, left); /* membership is stable */
         assert_true(is_meshed(s));
         sim_free(s);
     }
 }
 
-/* --- what it costs --- */
+/* --- Gossip cost --- */
 
 static uint64_t bytes_sent(struct sim *s, uint32_t nodes)
 {
@@ -609,8 +609,8 @@ static uint64_t bytes_sent(struct sim *s, uint32_t nodes)
     return sum;
 }
 
-/* Each time the whole list to all: that was 700 kB, nearly all of it names that had been told before. */
-static void test_a_join_is_told_once_and_not_the_whole_list_to_all(void **state)
+/* Sending the whole list to every peer on each change would cost 700 kB. */
+static void test_join_is_gossiped_incrementally(void **state)
 {
     (void)state;
     const uint32_t nodes = 31;
@@ -621,11 +621,11 @@ static void test_a_join_is_told_once_and_not_the_whole_list_to_all(void **state)
     sim_run_ms(s, 5000);
     uint64_t before = bytes_sent(s, nodes);
     sim_run_ms(s, 2000);
-    uint64_t at_rest = bytes_sent(s, nodes) - before;
+    uint64_t idle = bytes_sent(s, nodes) - before;
     sim_start(s, nodes - 1);
     sim_run_ms(s, 2000);
     assert_true(is_meshed(s));
-    uint64_t join = bytes_sent(s, nodes) - before - 2 * at_rest;
+    uint64_t join = bytes_sent(s, nodes) - before - 2 * idle;
     assert_in_range(join, 10000, 150000);
     sim_free(s);
 }
@@ -633,25 +633,25 @@ static void test_a_join_is_told_once_and_not_the_whole_list_to_all(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_dead_member_is_struck_off_on_all_nodes_and_its_counts_stay),
-        cmocka_unit_test(test_it_is_on_disk_when_the_command_answers),
-        cmocka_unit_test(test_whoever_is_heard_is_not_forgotten),
-        cmocka_unit_test(test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_returns),
-        cmocka_unit_test(test_a_node_that_was_only_cut_off_comes_back_by_itself_once),
-        cmocka_unit_test(test_whoever_heard_it_all_the_time_loses_it_for_a_moment_only),
-        cmocka_unit_test(test_two_sides_that_forgot_each_other_meet_again_when_told_to),
-        cmocka_unit_test(test_a_forgotten_node_returns_with_increments_that_nobody_saw),
-        cmocka_unit_test(test_nobody_waits_for_a_member_that_left_when_all_restart),
-        cmocka_unit_test(test_what_a_node_counted_survives_its_leaving_and_its_disk),
-        cmocka_unit_test(test_a_node_that_left_comes_in_as_new_on_its_old_directory),
-        cmocka_unit_test(test_a_node_that_no_peer_can_take_over_from_stays),
-        cmocka_unit_test(test_what_only_the_leaving_node_has_of_a_dead_one_is_handed_over),
-        cmocka_unit_test(test_whoever_was_away_hears_later_that_it_left),
+        cmocka_unit_test(test_dead_member_is_removed_everywhere_and_its_counts_stay),
+        cmocka_unit_test(test_forget_is_durable_before_the_reply),
+        cmocka_unit_test(test_reachable_member_cannot_be_forgotten),
+        cmocka_unit_test(test_stale_member_list_does_not_revive_a_forgotten_member),
+        cmocka_unit_test(test_forgotten_partitioned_node_rejoins_exactly_once),
+        cmocka_unit_test(test_connected_peers_lose_a_forgotten_member_only_briefly),
+        cmocka_unit_test(test_nodes_that_forgot_each_other_reconnect_on_request),
+        cmocka_unit_test(test_forgotten_node_returns_with_unreplicated_increments),
+        cmocka_unit_test(test_restarted_node_does_not_wait_for_a_departed_member),
+        cmocka_unit_test(test_counts_survive_a_leave_and_the_loss_of_the_disk),
+        cmocka_unit_test(test_departed_node_rejoins_from_its_old_directory),
+        cmocka_unit_test(test_leave_fails_without_a_peer_to_take_over),
+        cmocka_unit_test(test_leaving_node_hands_over_a_dead_members_entries),
+        cmocka_unit_test(test_partitioned_node_learns_of_a_leave_later),
         cmocka_unit_test(test_all_but_one_can_leave_one_after_the_other),
-        cmocka_unit_test(test_two_that_leave_at_once_do_not_leave_it_to_each_other),
+        cmocka_unit_test(test_concurrent_leaves_do_not_hand_over_to_each_other),
         cmocka_unit_test(test_a_stop_while_leaving_is_a_goodbye),
-        cmocka_unit_test(test_whatever_was_forgotten_the_living_find_together_and_agree),
-        cmocka_unit_test(test_a_join_is_told_once_and_not_the_whole_list_to_all),
+        cmocka_unit_test(test_membership_converges_after_random_removals),
+        cmocka_unit_test(test_join_is_gossiped_incrementally),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

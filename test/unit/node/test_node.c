@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The core as users meet it: several nodes over virtual links, disks and clock. */
+/* End-to-end behaviour of several nodes, with simulated links, disks and clock. */
 #include "test/unit/testing.h"
 
 #include "sim/run.h"
@@ -47,7 +47,7 @@ static void test_an_increment_shows_everywhere(void **state)
     sim_free(s);
 }
 
-static void test_a_killed_node_keeps_what_it_answered_and_gets_what_it_missed(void **state)
+static void test_killed_node_keeps_acknowledged_writes_and_catches_up(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 3);
@@ -95,7 +95,7 @@ static void test_a_dead_nodes_entries_still_reach_everyone(void **state)
     assert_ok(sim_add(s, 0, "hits", 7));
     sim_run_ms(s, 500);
     assert_int_equal(sim_value(s, 1, "hits"), 7);
-    sim_kill(s, 0); /* node 2 never hears of it from its owner */
+    sim_kill(s, 0); /* node 2 never gets the entry from its owner */
     settle(s, 15000);
     assert_int_equal(sim_value(s, 2, "hits"), 7);
     sim_free(s);
@@ -119,7 +119,7 @@ static void test_a_node_that_joins_late_gets_everything(void **state)
     sim_free(s);
 }
 
-static void test_a_power_cut_under_sync_loses_nothing_that_was_answered(void **state)
+static void test_power_cut_under_sync_loses_no_acknowledged_write(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) {
@@ -173,7 +173,7 @@ static void test_waits_between_attempts_double_from_half_a_second(void **state)
     sim_free(s);
 }
 
-static void test_a_frozen_node_leaves_the_list_and_blames_nobody_when_it_wakes(void **state)
+static void test_paused_node_is_marked_down_and_suspects_no_peer_on_resume(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 10);
@@ -181,16 +181,16 @@ static void test_a_frozen_node_leaves_the_list_and_blames_nobody_when_it_wakes(v
     sim_pause(s, 2);
     sim_run_ms(s, 4500);
     assert_string_equal(sim_peers(s, 0), "n1:1");
-    uint32_t blamed = sim_notices(s, 2, NOTICE_PEER_DOWN);
+    uint32_t marked_down = sim_notices(s, 2, NOTICE_PEER_DOWN);
     sim_run_ms(s, 5000);
     sim_resume(s, 2);
     assert_true(sim_run_until(s, three_know_each_other, 3000));
-    assert_int_equal(sim_notices(s, 2, NOTICE_PEER_DOWN), blamed);
+    assert_int_equal(sim_notices(s, 2, NOTICE_PEER_DOWN), marked_down);
     assert_int_equal(sim_notices(s, 2, NOTICE_PAUSED), 1);
     sim_free(s);
 }
 
-static void test_a_member_that_only_others_hear_is_indirect(void **state)
+static void test_member_reachable_only_through_peers_is_indirect(void **state)
 {
     (void)state;
     struct sim *s = cluster(3, 11);
@@ -231,7 +231,7 @@ static void test_a_hot_counter_does_not_wait_for_a_quiet_moment(void **state)
     for (int ms = 0; ms < 5000; ms++) {
         assert_ok(sim_add(s, 0, "hot", 1));
         sim_run_ms(s, 1);
-        /* Written to in every millisecond, it is still seen elsewhere within a few syncs. */
+        /* A counter written every millisecond still reaches the peer within a few syncs. */
         if (ms > 200) assert_in_range((uint64_t)sim_value(s, 1, "hot"), (uint64_t)ms - 150, (uint64_t)ms + 1);
     }
     settle(s, 1000);
@@ -263,8 +263,8 @@ static void test_snapshots_keep_the_journal_small_and_lose_nothing(void **state)
     sim_free(s);
 }
 
-/* Pieces of a sweep that found the disk full are gone: what comes after them must not claim them. */
-static void test_a_disk_that_is_full_for_a_moment_leaves_no_hole(void **state)
+/* Full-scan blocks that hit a full disk are dropped, so later blocks must not advance the version past them. */
+static void test_briefly_full_disk_leaves_no_gap(void **state)
 {
     (void)state;
     uint32_t found_full = 0;
@@ -278,7 +278,7 @@ static void test_a_disk_that_is_full_for_a_moment_leaves_no_hole(void **state)
             assert_ok(sim_add(s, 0, name, 1));
         }
         sim_run_ms(s, 5000);
-        sim_kill(s, 0); /* after which it has no recent places, and serves by sweep */
+        sim_kill(s, 0); /* a restart empties the backlog, which forces a full scan */
         sim_start(s, 0);
         sim_start(s, 1);
         while (keyspace_count(node_keyspace(sim_node(s, 1))) == 0) sim_run_ms(s, 10);
@@ -293,8 +293,8 @@ static void test_a_disk_that_is_full_for_a_moment_leaves_no_hole(void **state)
     assert_true(found_full > 0);
 }
 
-/* Whatever part of a sweep arrived before its owner died must reach everybody, or nobody. */
-static void test_nodes_agree_when_an_owner_dies_in_the_middle_of_a_sweep(void **state)
+/* The part of a full scan that arrived before its owner died must reach all nodes or none. */
+static void test_nodes_agree_when_an_owner_dies_during_a_full_scan(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
@@ -315,12 +315,12 @@ static void test_nodes_agree_when_an_owner_dies_in_the_middle_of_a_sweep(void **
         sim_seed(s, 2, "n1:1");
         while (keyspace_count(node_keyspace(sim_node(s, 1))) == 0) sim_run_ms(s, 10);
         assert_true(keyspace_count(node_keyspace(sim_node(s, 1))) < 4000);
-        sim_break_links(s, 0, 1); /* what is under way is lost */
+        sim_break_links(s, 0, 1); /* drops data in flight */
         sim_kill(s, 0);
         sim_run_ms(s, 30000);
-        uint64_t held = keyspace_count(node_keyspace(sim_node(s, 1)));
-        assert_in_range(held, 1, 3999);
-        assert_int_equal(keyspace_count(node_keyspace(sim_node(s, 2))), held);
+        uint64_t received = keyspace_count(node_keyspace(sim_node(s, 1)));
+        assert_in_range(received, 1, 3999);
+        assert_int_equal(keyspace_count(node_keyspace(sim_node(s, 2))), received);
         sim_heal_all(s);
         sim_start(s, 0);
         sim_run_ms(s, 60000);
@@ -331,9 +331,9 @@ static void test_nodes_agree_when_an_owner_dies_in_the_middle_of_a_sweep(void **
 
 static uint64_t trace_of(uint64_t seed)
 {
-    struct tally tally = { 0 };
-    run_seed(&(struct run_options){ .seed = seed, .tally = &tally });
-    return tally.trace;
+    struct tally stats = { 0 };
+    run_seed(&(struct run_options){ .seed = seed, .tally = &stats });
+    return stats.trace;
 }
 
 static void test_random_runs_keep_the_invariants_and_agree(void **state)
@@ -357,20 +357,20 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_three_nodes_with_one_seed_find_each_other),
         cmocka_unit_test(test_an_increment_shows_everywhere),
-        cmocka_unit_test(test_a_killed_node_keeps_what_it_answered_and_gets_what_it_missed),
+        cmocka_unit_test(test_killed_node_keeps_acknowledged_writes_and_catches_up),
         cmocka_unit_test(test_both_sides_of_a_partition_count_and_add_up),
         cmocka_unit_test(test_a_dead_nodes_entries_still_reach_everyone),
         cmocka_unit_test(test_a_node_that_joins_late_gets_everything),
-        cmocka_unit_test(test_a_power_cut_under_sync_loses_nothing_that_was_answered),
+        cmocka_unit_test(test_power_cut_under_sync_loses_no_acknowledged_write),
         cmocka_unit_test(test_the_whole_cluster_comes_back_by_itself),
         cmocka_unit_test(test_waits_between_attempts_double_from_half_a_second),
-        cmocka_unit_test(test_a_frozen_node_leaves_the_list_and_blames_nobody_when_it_wakes),
-        cmocka_unit_test(test_a_member_that_only_others_hear_is_indirect),
+        cmocka_unit_test(test_paused_node_is_marked_down_and_suspects_no_peer_on_resume),
+        cmocka_unit_test(test_member_reachable_only_through_peers_is_indirect),
         cmocka_unit_test(test_a_stopped_node_says_goodbye_and_stays_a_member),
         cmocka_unit_test(test_a_hot_counter_does_not_wait_for_a_quiet_moment),
         cmocka_unit_test(test_snapshots_keep_the_journal_small_and_lose_nothing),
-        cmocka_unit_test(test_a_disk_that_is_full_for_a_moment_leaves_no_hole),
-        cmocka_unit_test(test_nodes_agree_when_an_owner_dies_in_the_middle_of_a_sweep),
+        cmocka_unit_test(test_briefly_full_disk_leaves_no_gap),
+        cmocka_unit_test(test_nodes_agree_when_an_owner_dies_during_a_full_scan),
         cmocka_unit_test(test_a_seed_repeats_its_run_exactly),
         cmocka_unit_test(test_random_runs_keep_the_invariants_and_agree),
     };

@@ -29,7 +29,7 @@ static int setup(void **state)
 {
     struct stage *s = stage_new();
     check_serves(s);
-    assert_ok(say_block(s, s->good, 2, 0, 1));
+    assert_ok(send_block(s, s->good, 2, 0, 1));
     struct node *n = s->w.node;
     struct buffer block = { 0 };
     struct block_writer writer;

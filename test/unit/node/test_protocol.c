@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One real node among peers that are hostile, old or broken: whatever one of them says ends at most its own link, costs
- * bounded memory, and the node goes on counting and serving the others. */
+/* One real node with hostile, old or broken peers. Any input closes at most the sender's link and costs bounded memory,
+ * and the node keeps counting and serving the others. */
 #include "node/peers/format.h"
 
 #include "node/commit.h"
 #include "node/snapshots.h"
 #include "test/unit/node/protocol_stage.h"
 
-static uint64_t known_of(struct stage *s, uint8_t number)
+static uint64_t version_of(struct stage *s, uint8_t number)
 {
     struct id128 id = peer_id(number);
     uint32_t index = replicas_find(s->w.node->replicas, &id);
     return index == REPLICA_NONE ? 0 : replicas_version(s->w.node->replicas, index)->known;
 }
 
-static void test_nothing_but_hello_is_understood_before_hello(void **state)
+static void test_only_hello_is_accepted_before_the_handshake(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -22,9 +22,9 @@ static void test_nothing_but_hello_is_understood_before_hello(void **state)
         struct lone_link *l;
         assert_ok(lone_accept(&s->w, &l));
         uint32_t broken = s->w.notices[NOTICE_LINK_BROKEN], refused = s->w.notices[NOTICE_LINK_REFUSED];
-        assert_ok(lone_say(&s->w, l, (enum frame_kind)kind, bytes_of("\1\n\xff", 3)));
-        assert_true(is_over(l));
-        assert_int_equal(l->len, 0); /* strangers are told nothing */
+        assert_ok(lone_send(&s->w, l, (enum frame_kind)kind, bytes_of("\1\n\xff", 3)));
+        assert_true(is_closed(l));
+        assert_int_equal(l->len, 0); /* nothing is sent before a hello */
         assert_int_equal(s->w.notices[NOTICE_LINK_BROKEN], broken + (kind != FRAME_REFUSE));
         assert_int_equal(s->w.notices[NOTICE_LINK_REFUSED], refused + (kind == FRAME_REFUSE));
     }
@@ -34,15 +34,16 @@ static void test_nothing_but_hello_is_understood_before_hello(void **state)
     stage_free(s);
 }
 
-static void test_a_frame_that_is_damaged_inside_ends_its_link_alone(void **state)
+static void test_malformed_body_closes_only_its_link(void **state)
 {
     (void)state;
     static const uint8_t zeroes[96];
-    static const uint8_t later[] = { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f }; /* a token of the future */
+    /* a ping token from the future */
+    static const uint8_t later[] = { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f };
     const struct {
         enum frame_kind kind;
         struct bytes body;
-    } damaged[] = {
+    } malformed[] = {
         { FRAME_HELLO, bytes_of(zeroes, 60) },
         { FRAME_REFUSE, bytes_of_text("no") },
         { FRAME_PING, bytes_of(NULL, 0) },
@@ -73,11 +74,11 @@ static void test_a_frame_that_is_damaged_inside_ends_its_link_alone(void **state
         { FRAME_HISTORY, bytes_of(NULL, 0) },
         { FRAME_HISTORY, bytes_of(zeroes, 42) },
     };
-    for (size_t i = 0; i < sizeof damaged / sizeof *damaged; i++) {
+    for (size_t i = 0; i < sizeof malformed / sizeof *malformed; i++) {
         struct stage *s = stage_new();
-        struct lone_link *l = enemy(s);
-        assert_ok(lone_say(&s->w, l, damaged[i].kind, damaged[i].body));
-        assert_true(is_over(l));
+        struct lone_link *l = connect_bad_peer(s);
+        assert_ok(lone_send(&s->w, l, malformed[i].kind, malformed[i].body));
+        assert_true(is_closed(l));
         assert_int_equal(s->w.notices[NOTICE_LINK_BROKEN], 1);
         assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].node, "bad:1");
         check_serves(s);
@@ -85,20 +86,20 @@ static void test_a_frame_that_is_damaged_inside_ends_its_link_alone(void **state
     }
 }
 
-static void test_what_is_damaged_outside_a_frame_ends_its_link_alone(void **state)
+static void test_flipped_bit_closes_only_its_link(void **state)
 {
     (void)state;
     struct shared *ping = frame_new(FRAME_PING, bytes_of("12345678", 8));
     assert_non_null(ping);
     for (uint32_t bit = 0; bit < 8 * (uint32_t)ping->len; bit++) {
         struct stage *s = stage_new();
-        struct lone_link *l = enemy(s);
+        struct lone_link *l = connect_bad_peer(s);
         ping->ptr[bit / 8] ^= (uint8_t)(1u << bit % 8);
         assert_ok(lone_bytes(&s->w, l, bytes_of(ping->ptr, ping->len)));
         ping->ptr[bit / 8] ^= (uint8_t)(1u << bit % 8);
         struct frame frame;
-        assert_false(lone_hears(l, FRAME_PONG, &frame));
-        assert_true(is_over(l)); /* at once, also where a longer body is promised */
+        assert_false(lone_receive(l, FRAME_PONG, &frame));
+        assert_true(is_closed(l)); /* at once, even if the corrupt length is larger */
         check_serves(s);
         stage_free(s);
     }
@@ -109,10 +110,10 @@ static void test_a_second_hello_ends_the_link(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct hello hello = peer_hello("bad:1", 3);
-    assert_ok(lone_say_hello(&s->w, l, &hello));
-    assert_true(is_over(l));
+    assert_ok(lone_send_hello(&s->w, l, &hello));
+    assert_true(is_closed(l));
     assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "duplicate handshake");
     check_serves(s);
     stage_free(s);
@@ -124,9 +125,9 @@ static void expect_refusal(const struct hello *hello, const char *why, bool clon
     struct lone_link *l;
     struct frame frame;
     assert_ok(lone_accept(&s->w, &l));
-    assert_ok(lone_say_hello(&s->w, l, hello));
-    assert_true(is_over(l));
-    assert_true(lone_hears(l, FRAME_REFUSE, &frame));
+    assert_ok(lone_send_hello(&s->w, l, hello));
+    assert_true(is_closed(l));
+    assert_true(lone_receive(l, FRAME_REFUSE, &frame));
     assert_int_equal(frame.body.len, strlen(why));
     assert_memory_equal(frame.body.ptr, why, frame.body.len);
     assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].detail, why);
@@ -135,7 +136,7 @@ static void expect_refusal(const struct hello *hello, const char *why, bool clon
     stage_free(s);
 }
 
-static void test_who_may_not_talk_hears_why(void **state)
+static void test_refused_peer_gets_the_reason(void **state)
 {
     (void)state;
     struct hello hello = peer_hello("bad:1", 3);
@@ -158,18 +159,18 @@ static void test_a_peer_that_cannot_read_format_4_is_refused(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct buffer body = { 0 };
     options_put(&body, OPTION_GC);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
-    assert_true(is_over(l));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
+    assert_true(is_closed(l));
     assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].node, "bad:1");
     assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].detail, FORMAT_REFUSAL);
     check_serves(s);
     stage_free(s);
 }
 
-static void test_a_later_version_may_say_more_in_its_hello(void **state)
+static void test_longer_hello_of_a_later_version_is_refused_cleanly(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -179,10 +180,10 @@ static void test_a_later_version_may_say_more_in_its_hello(void **state)
     struct hello hello = peer_hello("later:1", 3);
     hello.version = PROTOCOL_VERSION + 1;
     hello_write(&body, &hello);
-    buffer_text(&body, "and what we cannot know");
+    buffer_text(&body, "and some unknown fields");
     assert_ok(lone_accept(&s->w, &l));
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_HELLO, &body));
-    assert_true(lone_hears(l, FRAME_REFUSE, &frame)); /* a reason, not "damaged" */
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_HELLO, &body));
+    assert_true(lone_receive(l, FRAME_REFUSE, &frame)); /* a refusal, not a protocol error */
     assert_int_equal(s->w.notices[NOTICE_LINK_BROKEN], 0);
     stage_free(s);
 }
@@ -195,192 +196,194 @@ static void test_a_link_to_itself_is_answered_and_closed(void **state)
     struct hello hello = peer_hello(LONE_NAME, 1);
     hello.incarnation_id = s->w.node->incarnation_id;
     assert_ok(lone_accept(&s->w, &l));
-    assert_ok(lone_say_hello(&s->w, l, &hello));
-    assert_true(is_over(l));
-    assert_true(l->len > 0); /* a HELLO, from which the dialling end learns the same */
+    assert_ok(lone_send_hello(&s->w, l, &hello));
+    assert_true(is_closed(l));
+    assert_true(l->len > 0); /* a HELLO, so that the dialling end detects it too */
     assert_int_equal(s->w.notices[NOTICE_CLONE] + s->w.notices[NOTICE_LINK_REFUSED], 0);
     stage_free(s);
 }
 
-static void test_a_digest_that_cannot_be_ends_the_link(void **state)
+static void test_invalid_digest_closes_the_link(void **state)
 {
     (void)state;
     for (int shape = 0; shape < 3; shape++) {
         struct stage *s = stage_new();
-        struct lone_link *l = shape == 2 ? NULL : enemy(s);
+        struct lone_link *l = shape == 2 ? NULL : connect_bad_peer(s);
         struct hello hello = peer_hello("bad:1", 3);
         struct buffer body = { 0 };
         if (!l) {
             assert_ok(lone_accept(&s->w, &l));
-            assert_ok(lone_say_hello(&s->w, l, &hello));
+            assert_ok(lone_send_hello(&s->w, l, &hello));
         }
-        digest_begin(&body, false); /* shape 2: changes of a digest that was never told */
+        digest_begin(&body, false); /* shape 2: incremental before any full digest */
         digest_item(&body, shape == 1 ? (struct id128){ 0 } : peer_id(9), 5, shape == 0 ? 6 : 5);
-        assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
-        assert_true(is_over(l));
+        assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+        assert_true(is_closed(l));
         assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "malformed digest");
         check_serves(s);
         stage_free(s);
     }
 }
 
-static void test_a_peer_that_knows_more_of_us_than_we_do_is_asked_once_for_its_trail(void **state)
+static void test_peer_ahead_on_our_replica_is_asked_once_for_its_history(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     for (int times = 0; times < 3; times++) {
         struct buffer body = { 0 };
         digest_begin(&body, true);
         for (uint64_t i = 0; i < 1000; i++) digest_item(&body, peer_id(1), 77 + i, 0);
-        assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
+        assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
     }
     struct frame frame;
     struct reader items;
     struct history_item item;
-    struct incarnation_history trail;
-    assert_false(is_over(l));
-    assert_true(lone_hears(l, FRAME_HISTORY, &frame));
+    struct incarnation_history history;
+    assert_false(is_closed(l));
+    assert_true(lone_receive(l, FRAME_HISTORY, &frame));
     reader_init(&items, frame.body);
-    assert_ok(history_item_next(&items, &item, &trail));
+    assert_ok(history_item_next(&items, &item, &history));
     struct id128 own = peer_id(1);
     assert_true(id128_equal(&item.replica, &own) && item.asks && item.known == 0);
-    incarnations_release(&trail);
-    assert_false(lone_hears(l, FRAME_HISTORY, &frame));
-    check_serves(s); /* a claim alone proves nothing */
+    incarnations_release(&history);
+    assert_false(lone_receive(l, FRAME_HISTORY, &frame));
+    check_serves(s); /* a digest alone does not prove divergence */
     stage_free(s);
 }
 
-static void test_nobody_else_writes_our_entries(void **state)
+static void test_peer_blocks_for_the_own_replica_are_ignored(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     check_serves(s);
     uint64_t appended = s->w.appended;
-    assert_ok(say_block(s, l, 1, 0, 100));
-    assert_ok(say_block(s, l, 1, 1, 100));
+    assert_ok(send_block(s, l, 1, 0, 100));
+    assert_ok(send_block(s, l, 1, 1, 100));
     assert_int_equal(value(s, "theirs"), 0);
     assert_int_equal(s->w.appended, appended);
     check_serves(s);
     stage_free(s);
 }
 
-static void test_a_gap_is_asked_for_and_what_is_old_is_ignored(void **state)
+static void test_gap_is_requested_and_duplicates_are_ignored(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct frame frame;
     struct reader items;
-    struct range_request want;
-    assert_true(lone_hears(l, FRAME_RANGE_REQUEST, &frame)); /* its options */
-    assert_ok(say_block(s, l, 3, 0, 10));
-    assert_int_equal(known_of(s, 3), 10);
-    assert_ok(say_block(s, l, 3, 15, 20));
-    assert_int_equal(known_of(s, 3), 10);
-    assert_true(lone_hears(l, FRAME_RANGE_REQUEST, &frame));
+    struct range_request request;
+    assert_true(lone_receive(l, FRAME_RANGE_REQUEST, &frame)); /* its options */
+    assert_ok(send_block(s, l, 3, 0, 10));
+    assert_int_equal(version_of(s, 3), 10);
+    assert_ok(send_block(s, l, 3, 15, 20));
+    assert_int_equal(version_of(s, 3), 10);
+    assert_true(lone_receive(l, FRAME_RANGE_REQUEST, &frame));
     assert_ok(range_requests_read(frame.body, &items));
-    assert_true(range_request_next(&items, &want));
-    assert_int_equal(want.from, 10);
-    assert_ok(say_block(s, l, 3, 15, 20)); /* impatience is not answered */
-    assert_false(lone_hears(l, FRAME_RANGE_REQUEST, &frame));
-    assert_ok(say_block(s, l, 3, 10, 20));
-    assert_int_equal(known_of(s, 3), 20);
+    assert_true(range_request_next(&items, &request));
+    assert_int_equal(request.from, 10);
+    assert_ok(send_block(s, l, 3, 15, 20)); /* the request is not repeated at once */
+    assert_false(lone_receive(l, FRAME_RANGE_REQUEST, &frame));
+    assert_ok(send_block(s, l, 3, 10, 20));
+    assert_int_equal(version_of(s, 3), 20);
     assert_int_equal(value(s, "theirs"), 20);
     uint64_t appended = s->w.appended;
-    assert_ok(say_block(s, l, 3, 0, 10));
-    assert_ok(say_block(s, l, 3, 10, 20));
+    assert_ok(send_block(s, l, 3, 0, 10));
+    assert_ok(send_block(s, l, 3, 10, 20));
     assert_int_equal(s->w.appended, appended);
-    assert_ok(say_block(s, l, 3, 5, 25)); /* one that begins in what is known goes on */
+    assert_ok(send_block(s, l, 3, 5, 25)); /* an overlapping block is accepted */
     assert_int_equal(value(s, "theirs"), 25);
-    assert_false(is_over(l));
+    assert_false(is_closed(l));
     stage_free(s);
 }
 
-static void test_a_block_that_does_not_end_well_changes_nothing(void **state)
+static void test_truncated_block_changes_nothing(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct buffer body = { 0 };
     struct block_writer writer;
-    struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id(3), .incarnation_id = 7 };
+    struct block_header header = { .kind = BLOCK_DELTA, .replica = peer_id(3), .incarnation_id = 7 };
     struct entry entry = { .seq = 1, .net = 5 };
-    block_begin(&writer, &body, &head);
+    block_begin(&writer, &body, &header);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
     block_end(&writer, 1);
-    buffer_patch_u32(&body, BLOCK_HEADER_BYTES - 4, 2); /* it says two entries and holds one */
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_BLOCK, &body));
-    assert_true(is_over(l));
+    buffer_patch_u32(&body, BLOCK_HEADER_BYTES - 4, 2); /* the count is 2, with 1 entry */
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_BLOCK, &body));
+    assert_true(is_closed(l));
     assert_int_equal(value(s, "theirs"), 0);
-    assert_int_equal(known_of(s, 3), 0);
+    assert_int_equal(version_of(s, 3), 0);
     check_serves(s);
     stage_free(s);
 }
 
-/* Both peers stay alive. How often the node asked l for all of that replica. */
-static uint32_t asks_in(struct stage *s, struct lone_link *l, struct id128 replica, uint32_t seconds)
+/* Advances time with both peers alive. Returns how often the node requested the whole replica from l. */
+static uint32_t count_full_requests(struct stage *s, struct lone_link *l, struct id128 replica, uint32_t seconds)
 {
     struct frame frame;
     uint32_t asked = 0;
     for (uint32_t i = 0; i < seconds; i++) {
-        assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
-        assert_ok(lone_say(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(lone_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(lone_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
         assert_ok(lone_run_ms(&s->w, 1000));
     }
-    while (lone_hears(l, FRAME_RANGE_REQUEST, &frame)) {
-        struct reader wants;
-        struct range_request want;
-        assert_ok(range_requests_read(frame.body, &wants));
-        while (range_request_next(&wants, &want)) asked += id128_equal(&want.replica, &replica) && want.from == 0;
+    while (lone_receive(l, FRAME_RANGE_REQUEST, &frame)) {
+        struct reader requests;
+        struct range_request request;
+        assert_ok(range_requests_read(frame.body, &requests));
+        while (range_request_next(&requests, &request))
+            asked += id128_equal(&request.replica, &replica) && request.from == 0;
     }
     return asked;
 }
 
-/* Both know as much of a dead owner's replica, and not the same. On a slow link the answer takes minutes. */
-static void test_what_is_on_its_way_to_mend_a_replica_is_not_asked_for_again(void **state)
+/* Both nodes have the same version of a dead owner's replica, but different fingerprints. On a slow link the repair
+ * takes minutes. */
+static void test_repair_in_progress_is_not_requested_again(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct buffer body = { 0 };
     const uint8_t dead = 9;
-    assert_ok(say_block(s, l, dead, 0, 4));
+    assert_ok(send_block(s, l, dead, 0, 4));
     struct digest_item item = {
         .replica = peer_id(dead), .known = 4, .durable = 4, .incarnation_id = 7, .fingerprint = 12345
     };
     digest_begin(&body, false);
     digest_put(&body, &item);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
-    assert_int_equal(asks_in(s, l, peer_id(dead), 20), 1);
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_int_equal(count_full_requests(s, l, peer_id(dead), 20), 1);
     for (uint64_t seq = 1; seq <= 3; seq++) {
-        assert_ok(say_block(s, l, dead, seq - 1, seq));
-        assert_int_equal(asks_in(s, l, peer_id(dead), 20), 0);
+        assert_ok(send_block(s, l, dead, seq - 1, seq));
+        assert_int_equal(count_full_requests(s, l, peer_id(dead), 20), 0);
     }
-    assert_ok(say_block(s, l, dead, 3, 4)); /* the last, and they differ still */
-    assert_int_equal(asks_in(s, l, peer_id(dead), 20), 1);
+    assert_ok(send_block(s, l, dead, 3, 4)); /* the last block; the fingerprints still differ */
+    assert_int_equal(count_full_requests(s, l, peer_id(dead), 20), 1);
     stage_free(s);
 }
 
-/* Else the next reset here names both, and nobody can read that: no peer, nor this node when it starts again. */
-static void test_a_replica_with_the_id_of_anothers_step_is_refused(void **state)
+/* Otherwise the next local reset would name both, and neither the peers nor this node's recovery could decode it. */
+static void test_replica_id_that_collides_with_a_provenance_id_is_refused(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     const struct id128 good = peer_id(2), own = peer_id(1);
-    const struct id128 made_up[] = { provenance_item_id(&good, 7), provenance_item_id(&own, 7) };
-    assert_ok(say_block(s, s->good, 2, 0, 2));
+    const struct id128 colliding[] = { provenance_item_id(&good, 7), provenance_item_id(&own, 7) };
+    assert_ok(send_block(s, s->good, 2, 0, 2));
     for (size_t i = 0; i < 2; i++) {
-        struct lone_link *l = enemy(s);
+        struct lone_link *l = connect_bad_peer(s);
         struct buffer body = { 0 };
         struct block_writer writer;
-        const struct block_header head = { .kind = BLOCK_DELTA, .replica = made_up[i], .incarnation_id = 7 };
-        block_begin(&writer, &body, &head);
+        const struct block_header header = { .kind = BLOCK_DELTA, .replica = colliding[i], .incarnation_id = 7 };
+        block_begin(&writer, &body, &header);
         block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &(struct entry){ .seq = 5, .net = 5 });
         block_end(&writer, 5);
-        assert_ok(lone_say_buffer(&s->w, l, FRAME_BLOCK, &body));
-        assert_true(is_over(l));
+        assert_ok(lone_send_buffer(&s->w, l, FRAME_BLOCK, &body));
+        assert_true(is_closed(l));
         assert_int_equal(value(s, "theirs"), 2);
     }
     check_serves(s);
@@ -392,13 +395,13 @@ static void test_an_unanswered_request_is_repeated_ever_less_often(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct buffer body = { 0 };
     digest_begin(&body, false);
     digest_item(&body, peer_id(9), 4, 4);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
-    assert_in_range(asks_in(s, l, peer_id(9), 15), 3, 4);
-    assert_in_range(asks_in(s, l, peer_id(9), 24), 1, 3);
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_in_range(count_full_requests(s, l, peer_id(9), 15), 3, 4);
+    assert_in_range(count_full_requests(s, l, peer_id(9), 24), 1, 3);
     stage_free(s);
 }
 
@@ -406,13 +409,13 @@ static void test_each_peer_gets_a_full_digest_in_turn(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct frame frame;
     for (uint64_t seq = 1; seq <= 30; seq++) {
-        assert_ok(say_block(s, l, 9, seq - 1, seq));
-        while (lone_hears(s->good, FRAME_DIGEST, &frame)) continue;
-        (void)asks_in(s, l, peer_id(9), 3); /* two rounds of gossip at least */
-        assert_true(lone_hears(s->good, FRAME_DIGEST, &frame));
+        assert_ok(send_block(s, l, 9, seq - 1, seq));
+        while (lone_receive(s->good, FRAME_DIGEST, &frame)) continue;
+        (void)count_full_requests(s, l, peer_id(9), 3); /* two rounds of gossip at least */
+        assert_true(lone_receive(s->good, FRAME_DIGEST, &frame));
     }
     stage_free(s);
 }
@@ -437,21 +440,21 @@ static void test_no_snapshot_starts_between_a_reassignment_and_its_record(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nothing_but_hello_is_understood_before_hello),
-        cmocka_unit_test(test_a_frame_that_is_damaged_inside_ends_its_link_alone),
-        cmocka_unit_test(test_what_is_damaged_outside_a_frame_ends_its_link_alone),
+        cmocka_unit_test(test_only_hello_is_accepted_before_the_handshake),
+        cmocka_unit_test(test_malformed_body_closes_only_its_link),
+        cmocka_unit_test(test_flipped_bit_closes_only_its_link),
         cmocka_unit_test(test_a_second_hello_ends_the_link),
-        cmocka_unit_test(test_who_may_not_talk_hears_why),
+        cmocka_unit_test(test_refused_peer_gets_the_reason),
         cmocka_unit_test(test_a_peer_that_cannot_read_format_4_is_refused),
-        cmocka_unit_test(test_a_later_version_may_say_more_in_its_hello),
+        cmocka_unit_test(test_longer_hello_of_a_later_version_is_refused_cleanly),
         cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
-        cmocka_unit_test(test_a_digest_that_cannot_be_ends_the_link),
-        cmocka_unit_test(test_a_peer_that_knows_more_of_us_than_we_do_is_asked_once_for_its_trail),
-        cmocka_unit_test(test_nobody_else_writes_our_entries),
-        cmocka_unit_test(test_a_gap_is_asked_for_and_what_is_old_is_ignored),
-        cmocka_unit_test(test_a_block_that_does_not_end_well_changes_nothing),
-        cmocka_unit_test(test_what_is_on_its_way_to_mend_a_replica_is_not_asked_for_again),
-        cmocka_unit_test(test_a_replica_with_the_id_of_anothers_step_is_refused),
+        cmocka_unit_test(test_invalid_digest_closes_the_link),
+        cmocka_unit_test(test_peer_ahead_on_our_replica_is_asked_once_for_its_history),
+        cmocka_unit_test(test_peer_blocks_for_the_own_replica_are_ignored),
+        cmocka_unit_test(test_gap_is_requested_and_duplicates_are_ignored),
+        cmocka_unit_test(test_truncated_block_changes_nothing),
+        cmocka_unit_test(test_repair_in_progress_is_not_requested_again),
+        cmocka_unit_test(test_replica_id_that_collides_with_a_provenance_id_is_refused),
         cmocka_unit_test(test_an_unanswered_request_is_repeated_ever_less_often),
         cmocka_unit_test(test_each_peer_gets_a_full_digest_in_turn),
         cmocka_unit_test(test_no_snapshot_starts_between_a_reassignment_and_its_record),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a peer can make a node spend, in memory, attempts and answers; and a node whose memory runs out. */
+/* Bounds on the memory, dials and replies that a peer can cause, and allocation failures in the node. */
 #include "test/unit/node/protocol_stage.h"
 
 static uint64_t input_bytes(const struct node *n)
@@ -9,11 +9,11 @@ static uint64_t input_bytes(const struct node *n)
     return bytes;
 }
 
-static void test_ten_thousand_names_are_taken_and_no_more(void **state)
+static void test_member_count_is_capped(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     char name[32];
     for (int frame = 0; frame < 12; frame++) {
         struct buffer body = { 0 };
@@ -21,8 +21,8 @@ static void test_ten_thousand_names_are_taken_and_no_more(void **state)
             int len = snprintf(name, sizeof name, "made-up-%d:1", frame * 1000 + i);
             member_put(&body, &(struct member_item){ .node = bytes_of(name, (size_t)len) });
         }
-        assert_ok(lone_say_buffer(&s->w, l, FRAME_MEMBERS, &body));
-        assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(lone_send_buffer(&s->w, l, FRAME_MEMBERS, &body));
+        assert_ok(lone_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
     }
     const struct membership *m = &s->w.node->members;
     assert_int_equal(m->members_count, MEMBERS_MAX);
@@ -33,31 +33,31 @@ static void test_ten_thousand_names_are_taken_and_no_more(void **state)
     check_serves(s);
     struct lone_link *late;
     struct frame frame;
-    assert_ok(lone_meet(&s->w, "late:1", 5, &late));
-    assert_true(lone_hears(late, FRAME_REFUSE, &frame));
+    assert_ok(lone_connect_peer(&s->w, "late:1", 5, &late));
+    assert_true(lone_receive(late, FRAME_REFUSE, &frame));
     assert_true(bytes_equal(frame.body, bytes_of_text("the cluster has too many members")));
     stage_free(s);
 }
 
-static void test_huge_wants_are_answered_once(void **state)
+static void test_huge_range_request_is_answered_once(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     for (int i = 0; i < 20; i++) check_serves(s);
-    assert_ok(say_block(s, l, 3, 0, 10));
+    assert_ok(send_block(s, l, 3, 0, 10));
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < FRAME_BODY_BYTES_MAX / RANGE_REQUEST_BYTES; i++) {
-        struct range_request want = { .replica = peer_id((uint8_t)(i % 4)),
-                                      .from = i % 3 == 0 ? UINT64_MAX - i : i % 7 };
-        if (i % 5 == 0) want.replica.bytes[9] = (uint8_t)i; /* nobody's */
-        range_request_put(&body, &want);
+        struct range_request request = { .replica = peer_id((uint8_t)(i % 4)),
+                                         .from = i % 3 == 0 ? UINT64_MAX - i : i % 7 };
+        if (i % 5 == 0) request.replica.bytes[9] = (uint8_t)i; /* an unknown replica */
+        range_request_put(&body, &request);
     }
     size_t before = l->len;
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
     assert_ok(lone_run_ms(&s->w, 1000));
     assert_in_range(l->len - before, 1, 10000);
-    assert_false(is_over(l));
+    assert_false(is_closed(l));
     check_serves(s);
     stage_free(s);
 }
@@ -81,13 +81,13 @@ static void test_bytes_may_come_one_by_one(void **state)
     assert_ok(lone_accept(&s->w, &l));
     for (size_t i = 0; i < stream.len; i++) assert_ok(lone_bytes(&s->w, l, bytes_of(stream.ptr + i, 1)));
     buffer_release(&stream);
-    assert_ok(say_block(s, l, 4, 0, 6));
+    assert_ok(send_block(s, l, 4, 0, 6));
     assert_int_equal(value(s, "theirs"), 6);
     check_serves(s);
     stage_free(s);
 }
 
-static void test_two_hundred_silent_links_do_not_last(void **state)
+static void test_silent_handshakes_are_capped_and_time_out(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -95,77 +95,77 @@ static void test_two_hundred_silent_links_do_not_last(void **state)
     uint32_t open = 0;
     for (int i = 0; i < 200; i++) {
         assert_ok(lone_accept(&s->w, &links[i]));
-        open += !is_over(links[i]);
+        open += !is_closed(links[i]);
     }
     assert_int_equal(open, HANDSHAKES_MAX);
     check_serves(s);
     for (int i = 0; i < 7; i++) {
-        assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(lone_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
         assert_ok(lone_run_ms(&s->w, 500));
     }
     assert_int_equal(s->w.node->links_count, 1);
     struct lone_link *late; /* there is room for others again */
-    assert_ok(lone_meet(&s->w, "late:1", 5, &late));
-    assert_false(is_over(late));
+    assert_ok(lone_connect_peer(&s->w, "late:1", 5, &late));
+    assert_false(is_closed(late));
     check_serves(s);
     stage_free(s);
 }
 
-static void test_a_stranger_gets_no_memory_for_a_long_frame(void **state)
+static void test_long_frame_is_not_buffered_before_the_handshake(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     static uint8_t bytes[FRAME_HEADER_BYTES + (3u << 20)];
     frame_seal(bytes, FRAME_BLOCK, bytes_of(bytes + FRAME_HEADER_BYTES, sizeof bytes - FRAME_HEADER_BYTES));
-    const size_t shown = 3 * HANDSHAKE_BYTES_MAX; /* of it, the front part */
-    uint32_t over = 0;
+    const size_t prefix = 3 * HANDSHAKE_BYTES_MAX; /* only this prefix is sent */
+    uint32_t closed = 0;
     for (int i = 0; i < 100; i++) {
         struct lone_link *l;
         assert_ok(lone_accept(&s->w, &l));
-        for (size_t at = 0; at < shown && !is_over(l); at += 1000)
-            assert_ok(lone_bytes(&s->w, l, bytes_of(bytes + at, shown - at < 1000 ? shown - at : 1000)));
-        over += is_over(l);
+        for (size_t at = 0; at < prefix && !is_closed(l); at += 1000)
+            assert_ok(lone_bytes(&s->w, l, bytes_of(bytes + at, prefix - at < 1000 ? prefix - at : 1000)));
+        closed += is_closed(l);
     }
-    assert_int_equal(over, 100);
+    assert_int_equal(closed, 100);
     assert_true(input_bytes(s->w.node) < 100000);
-    struct lone_link *member = enemy(s); /* who has said who it is may send long frames */
-    assert_ok(lone_bytes(&s->w, member, bytes_of(bytes, shown)));
-    assert_false(is_over(member));
+    struct lone_link *member = connect_bad_peer(s); /* long frames are allowed after the handshake */
+    assert_ok(lone_bytes(&s->w, member, bytes_of(bytes, prefix)));
+    assert_false(is_closed(member));
     check_serves(s);
     stage_free(s);
 }
 
-static void test_who_asks_and_does_not_read_is_not_answered_for_ever(void **state)
+static void test_replies_to_a_peer_that_does_not_read_are_bounded(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
-    l->deaf = true;
+    struct lone_link *l = connect_bad_peer(s);
+    l->stalled = true;
     for (int i = 0; i < 40000; i++) {
-        assert_ok(lone_say(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
-        assert_ok(lone_say(&s->w, l, FRAME_ASK, bytes_of_text("somebody:1")));
+        assert_ok(lone_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(lone_send(&s->w, l, FRAME_ASK, bytes_of_text("somebody:1")));
     }
-    assert_false(is_over(l));
+    assert_false(is_closed(l));
     assert_true(l->unread <= LINK_ANSWERS_BYTES_MAX + 1000);
     check_serves(s);
-    l->deaf = false; /* it reads at last, and is answered again */
-    assert_ok(lone_say(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+    l->stalled = false; /* replies resume once it reads */
+    assert_ok(lone_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
     size_t before = l->len;
-    assert_ok(lone_say(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+    assert_ok(lone_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
     assert_true(l->len > before);
     stage_free(s);
 }
 
-static void test_who_leaves_too_much_unread_loses_its_link(void **state)
+static void test_link_closes_when_too_much_output_is_unread(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
-    l->deaf = true;
+    struct lone_link *l = connect_bad_peer(s);
+    l->stalled = true;
     l->unread += LINK_UNREAD_BYTES_MAX; /* as if sent */
     link_find(s->w.node, l->id)->outstanding += LINK_UNREAD_BYTES_MAX + 1;
     assert_ok(lone_run_ms(&s->w, 200));
-    assert_true(is_over(l));
+    assert_true(is_closed(l));
     check_serves(s);
     stage_free(s);
 }
@@ -175,7 +175,7 @@ static void test_more_replicas_than_fit_end_the_link_that_names_them(void **stat
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *l = enemy(s);
+    struct lone_link *l = connect_bad_peer(s);
     struct id128 id = { { 0xdd } };
     struct buffer body = { 0 };
     digest_begin(&body, true);
@@ -183,26 +183,26 @@ static void test_more_replicas_than_fit_end_the_link_that_names_them(void **stat
         memcpy(id.bytes + 1, &i, sizeof i);
         digest_item(&body, id, 0, 0);
     }
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
-    assert_false(is_over(l));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_false(is_closed(l));
     assert_int_equal(replicas_count(s->w.node->replicas), REPLICAS_MAX + 1);
     struct replicas *more;
     uint32_t foreign;
     assert_ok(replicas_new(&more));
-    struct id128 stranger = { { 0xcc } };
-    assert_ok(replicas_intern(more, &stranger, &foreign));
+    struct id128 unknown = { { 0xcc } };
+    assert_ok(replicas_intern(more, &unknown, &foreign));
     struct block_writer writer;
-    struct block_header head = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
-    struct replica_baseline base = { .replica = foreign, .baseline = { 4, 4 } };
-    struct extras extras = { .add_seq = 1, .baselines = { .items = &base, .count = 1 } };
+    struct block_header header = { .kind = BLOCK_DELTA, .replica = id, .incarnation_id = 7 };
+    struct replica_baseline baseline = { .replica = foreign, .baseline = { 4, 4 } };
+    struct extras extras = { .add_seq = 1, .baselines = { .items = &baseline, .count = 1 } };
     struct entry entry = { .seq = 1, .net = 5, .extras = &extras };
-    block_begin(&writer, &body, &head);
+    block_begin(&writer, &body, &header);
     block_put(&writer, more, bytes_of_text("theirs"), &entry);
     block_end(&writer, 1);
     uint64_t appended = s->w.appended;
     assert_ok(block_check(buffer_view(&body)));
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_BLOCK, &body));
-    assert_true(is_over(l));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_BLOCK, &body));
+    assert_true(is_closed(l));
     assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "too many replicas");
     assert_int_equal(s->w.appended, appended);
     replicas_free(more);
@@ -210,11 +210,11 @@ static void test_more_replicas_than_fit_end_the_link_that_names_them(void **stat
     stage_free(s);
 }
 
-/* --- memory runs out --- */
+/* --- Allocation failures --- */
 
-static uint32_t forgiven; /* requests whose failure the node could do without */
+static uint32_t forgiven; /* failed allocations that the node tolerated */
 
-/* What one side has sent goes to the other. */
+/* Delivers one side's unread output to the other. */
 static enum err exchange(struct lone_link *out, struct lone *to, struct lone_link *in)
 {
     size_t start = out->read;
@@ -246,12 +246,12 @@ static int64_t value_of(struct lone *w, const char *name)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes bytes = bytes_of_text(name);
-    struct read_result seen;
-    keyspace_get(k, keyspace_hash(k, bytes), bytes, &seen);
-    return seen.value;
+    struct read_result reading;
+    keyspace_get(k, keyspace_hash(k, bytes), bytes, &reading);
+    return reading.value;
 }
 
-static enum err story_of_two_nodes(void *context)
+static enum err run_two_nodes(void *context)
 {
     struct lone *both = context;
     memset(both, 0, 2 * sizeof *both);
@@ -265,8 +265,8 @@ static enum err story_of_two_nodes(void *context)
     return err;
 }
 
-/* Only recent places may go without: they are forgotten, and the story ends well all the same. */
-static void test_whichever_allocation_fails_the_step_says_so(void **state)
+/* Only the backlog tolerates a failed allocation: it evicts positions, and the scenario still succeeds. */
+static void test_step_reports_any_allocation_failure(void **state)
 {
     (void)state;
     struct lone *both = calloc(2, sizeof *both);
@@ -274,7 +274,7 @@ static void test_whichever_allocation_fails_the_step_says_so(void **state)
     uint64_t nth = 1, requests;
     do {
         mem_fail_at(nth);
-        enum err err = story_of_two_nodes(both);
+        enum err err = run_two_nodes(both);
         requests = mem_requests();
         mem_fail_at(0);
         if (requests < nth) assert_ok(err);
@@ -291,15 +291,15 @@ static void test_whichever_allocation_fails_the_step_says_so(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ten_thousand_names_are_taken_and_no_more),
-        cmocka_unit_test(test_huge_wants_are_answered_once),
+        cmocka_unit_test(test_member_count_is_capped),
+        cmocka_unit_test(test_huge_range_request_is_answered_once),
         cmocka_unit_test(test_bytes_may_come_one_by_one),
-        cmocka_unit_test(test_two_hundred_silent_links_do_not_last),
-        cmocka_unit_test(test_a_stranger_gets_no_memory_for_a_long_frame),
-        cmocka_unit_test(test_who_asks_and_does_not_read_is_not_answered_for_ever),
-        cmocka_unit_test(test_who_leaves_too_much_unread_loses_its_link),
+        cmocka_unit_test(test_silent_handshakes_are_capped_and_time_out),
+        cmocka_unit_test(test_long_frame_is_not_buffered_before_the_handshake),
+        cmocka_unit_test(test_replies_to_a_peer_that_does_not_read_are_bounded),
+        cmocka_unit_test(test_link_closes_when_too_much_output_is_unread),
         cmocka_unit_test(test_more_replicas_than_fit_end_the_link_that_names_them),
-        cmocka_unit_test(test_whichever_allocation_fails_the_step_says_so),
+        cmocka_unit_test(test_step_reports_any_allocation_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,13 +8,13 @@
 static struct lone w;
 static struct lone_link *a, *b, *unchecked;
 
-static struct lone_link *meet(const char *name, uint8_t number, uint64_t options)
+static struct lone_link *connect_peer(const char *name, uint8_t number, uint64_t options)
 {
     struct lone_link *l;
     struct buffer body = { 0 };
-    assert_ok(lone_meet(&w, name, number, &l));
+    assert_ok(lone_connect_peer(&w, name, number, &l));
     options_put(&body, options);
-    assert_ok(lone_say_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
 
@@ -23,11 +23,11 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
-    a = meet("a:1", 2, OPTION_FORMAT_4);
-    b = meet("b:1", 3, OPTION_FORMAT_4);
+    a = connect_peer("a:1", 2, OPTION_FORMAT_4);
+    b = connect_peer("b:1", 3, OPTION_FORMAT_4);
     const struct hello hello = peer_hello("c:1", 4);
     assert_ok(lone_accept(&w, &unchecked));
-    assert_ok(lone_say_hello(&w, unchecked, &hello));
+    assert_ok(lone_send_hello(&w, unchecked, &hello));
     return 0;
 }
 
@@ -38,32 +38,32 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void ask(void)
+static void start_query(void)
 {
     assert_ok(lone_event(
         &w, (struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_QUERY, 7, bytes_of("?", 1) } }));
 }
 
-static void say(struct lone_link *l, uint8_t message, uint64_t id, const char *payload)
+static void send_message(struct lone_link *l, uint8_t message, uint64_t id, const char *payload)
 {
     struct buffer body = { 0 };
     buffer_u8(&body, message);
     buffer_u64(&body, id);
     buffer_text(&body, payload);
-    assert_ok(lone_say_buffer(&w, l, FRAME_QUERY, &body));
+    assert_ok(lone_send_buffer(&w, l, FRAME_QUERY, &body));
 }
 
 static void expect_frame(struct lone_link *l, enum query_message message, uint8_t id, const char *payload)
 {
     struct frame frame;
-    assert_true(lone_hears(l, FRAME_QUERY, &frame));
+    assert_true(lone_receive(l, FRAME_QUERY, &frame));
     assert_memory_equal(frame.body.ptr, ((uint8_t[9]){ (uint8_t)message, id }), 9);
     assert_true(bytes_equal(bytes_of(frame.body.ptr + 9, frame.body.len - 9), bytes_of_text(payload)));
 }
 
-static void expect_answers(uint32_t ordered, const char *answers)
+static void expect_answers(uint32_t completed, const char *answers)
 {
-    assert_int_equal(w.ordered, ordered);
+    assert_int_equal(w.requests_done, completed);
     assert_true(bytes_equal(bytes_of(w.answers, w.answers_len), bytes_of_text(answers)));
 }
 
@@ -71,29 +71,29 @@ static void test_each_accepted_peer_answers_once(void **state)
 {
     (void)state;
     struct frame frame;
-    ask();
+    start_query();
     expect_frame(a, QUERY_QUESTION, 1, "?");
-    assert_false(lone_hears(unchecked, FRAME_QUERY, &frame));
-    say(a, QUERY_ANSWER, 1, "x");
-    say(a, QUERY_ANSWER, 1, "again");
-    say(b, QUERY_ANSWER, 2, "unasked");
+    assert_false(lone_receive(unchecked, FRAME_QUERY, &frame));
+    send_message(a, QUERY_ANSWER, 1, "x");
+    send_message(a, QUERY_ANSWER, 1, "again");
+    send_message(b, QUERY_ANSWER, 2, "unasked");
     expect_answers(0, "");
-    say(b, QUERY_ANSWER, 1, "y");
+    send_message(b, QUERY_ANSWER, 1, "y");
     expect_answers(1, "\3a:1\1x\3b:1\1y");
 }
 
 static void test_query_ends_without_a_peer_that_is_silent_declines_or_breaks(void **state)
 {
     (void)state;
-    ask();
-    say(a, QUERY_ANSWER, 1, "x");
+    start_query();
+    send_message(a, QUERY_ANSWER, 1, "x");
     assert_ok(lone_run_ms(&w, QUERY_TIMEOUT_MS - 1));
     expect_answers(0, "");
     assert_ok(lone_run_ms(&w, 200));
     expect_answers(1, "\3a:1\1x");
-    ask();
-    say(a, QUERY_DECLINED, 2, "");
-    say(b, QUERY_DECLINED + 1, 2, "");
+    start_query();
+    send_message(a, QUERY_DECLINED, 2, "");
+    send_message(b, QUERY_DECLINED + 1, 2, "");
     expect_answers(2, "");
     assert_int_equal(w.notices[NOTICE_LINK_BROKEN], 1);
 }
@@ -101,7 +101,7 @@ static void test_query_ends_without_a_peer_that_is_silent_declines_or_breaks(voi
 static void test_open_queries_are_bounded_and_end_when_the_node_stops(void **state)
 {
     (void)state;
-    for (uint32_t i = 0; i <= QUERIES_MAX; i++) ask();
+    for (uint32_t i = 0; i <= QUERIES_MAX; i++) start_query();
     expect_answers(1, "");
     assert_ok(lone_event(&w, (struct event){ .kind = EVENT_STOP }));
     expect_answers(QUERIES_MAX + 1, "");
@@ -117,12 +117,12 @@ static bool echo(void *context, struct bytes question, struct buffer *out)
 static void test_node_answers_through_its_responder(void **state)
 {
     (void)state;
-    say(a, QUERY_QUESTION, 8, "hello");
+    send_message(a, QUERY_QUESTION, 8, "hello");
     expect_frame(a, QUERY_DECLINED, 8, "");
     node_answer_queries(w.node, echo, NULL);
-    say(a, QUERY_QUESTION, 9, "hello");
+    send_message(a, QUERY_QUESTION, 9, "hello");
     expect_frame(a, QUERY_ANSWER, 9, "hello");
-    ask(); /* still open when the node is freed */
+    start_query(); /* still open when the node is freed */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a node writes about itself and takes back; docs/internals/FORMATS.md has the bytes. */
+/* The node's metadata records, written and recovered. docs/internals/FORMATS.md specifies the bytes. */
 #include "test/unit/testing.h"
 
 #include "base/random.h"
@@ -39,7 +39,7 @@ static const uint8_t identity[] = {
     0x04, 0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa,
     0xab, 0xac, 0xad, 0xae, 0xaf, 0x05, 0x71, 0x75, 0x69, 0x70, 0x75,
 };
-static const uint8_t boot[] = {
+static const uint8_t incarnation[] = {
     0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf,
     0x08, 0x07, 0x06, 0x05, 0x04, 0x03, 0x02, 0x01, 0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
 };
@@ -54,27 +54,27 @@ static const uint8_t vector[] = {
     0x09, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
     0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
 };
-/* As the boot that is about to begin adds itself. */
-static const uint8_t trails[] = {
+/* Includes the incarnation that is about to start. */
+static const uint8_t histories[] = {
     0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf, 0x28,
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01,
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x02, 0x00,
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x09, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x28, 0x00,
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x08, 0x07, 0x06, 0x05, 0x04, 0x03, 0x02, 0x01,
 };
-#define TRAILS_AT_COUNT 49
-#define TRAILS_BEFORE_BYTES (sizeof trails - 16)
-static const uint8_t split[] = {
+#define HISTORIES_AT_COUNT 49
+#define HISTORIES_BEFORE_BYTES (sizeof histories - 16)
+static const uint8_t reassignment[] = {
     0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf,
     0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x08, 0x07, 0x06, 0x05, 0x04, 0x03, 0x02, 0x01,
 };
 
-static const uint8_t pledges[] = {
+static const uint8_t votes[] = {
     0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf,
     0x29, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x28, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
 };
 
-static enum err give(struct node *n, uint8_t kind, const uint8_t *bytes, size_t len)
+static enum err recover(struct node *n, uint8_t kind, const uint8_t *bytes, size_t len)
 {
     struct fenced f = fenced_copy(bytes_of(bytes, len));
     enum err err = node_recover(n, kind, f.bytes);
@@ -82,24 +82,24 @@ static enum err give(struct node *n, uint8_t kind, const uint8_t *bytes, size_t 
     return err;
 }
 
-/* The example before this boot: one boot, which wrote all 40 seqs. */
-static enum err give_trails(struct node *n)
+/* Recovers the example history before this incarnation: one incarnation, which wrote all 40 seqs. */
+static enum err recover_histories(struct node *n)
 {
-    uint8_t before[TRAILS_BEFORE_BYTES];
-    memcpy(before, trails, sizeof before);
-    before[TRAILS_AT_COUNT] = 1;
-    return give(n, RECORD_HISTORIES, before, sizeof before);
+    uint8_t before[HISTORIES_BEFORE_BYTES];
+    memcpy(before, histories, sizeof before);
+    before[HISTORIES_AT_COUNT] = 1;
+    return recover(n, RECORD_HISTORIES, before, sizeof before);
 }
 
-/* A node that has recovered the example, as its journal would hand it out. */
+/* A node that has recovered the example records, in journal order. */
 static struct node *node_recovered(void)
 {
     struct node *n = node_make("quipu");
-    assert_ok(give(n, RECORD_IDENTITY, identity, sizeof identity));
-    assert_ok(give(n, RECORD_INCARNATION, boot, sizeof boot));
-    assert_ok(give(n, RECORD_MEMBERS, members, sizeof members));
-    assert_ok(give(n, RECORD_VECTOR, vector, sizeof vector));
-    assert_ok(give_trails(n));
+    assert_ok(recover(n, RECORD_IDENTITY, identity, sizeof identity));
+    assert_ok(recover(n, RECORD_INCARNATION, incarnation, sizeof incarnation));
+    assert_ok(recover(n, RECORD_MEMBERS, members, sizeof members));
+    assert_ok(recover(n, RECORD_VECTOR, vector, sizeof vector));
+    assert_ok(recover_histories(n));
     return n;
 }
 
@@ -114,9 +114,9 @@ static void test_the_examples_of_the_formats_page(void **state)
 {
     (void)state;
     struct node *n = node_recovered();
-    struct id128 hearsay = { { 7 } };
+    struct id128 mentioned = { { 7 } };
     uint32_t index;
-    assert_ok(replicas_intern(n->replicas, &hearsay, &index)); /* met, nothing known: not in the vector */
+    assert_ok(replicas_intern(n->replicas, &mentioned, &index)); /* at seq 0, so not in the vector */
     struct actions actions = { 0 };
     assert_ok(node_start(n, 1000, 1700000000000u, &actions));
     const struct action *append = NULL;
@@ -127,28 +127,28 @@ static void test_the_examples_of_the_formats_page(void **state)
     assert_int_equal(append->as.append.number, 1);
     assert_int_equal(append->as.append.count, 4);
     check_record(&append->as.append.records[0], RECORD_IDENTITY, identity, sizeof identity);
-    check_record(&append->as.append.records[1], RECORD_INCARNATION, boot, sizeof boot);
+    check_record(&append->as.append.records[1], RECORD_INCARNATION, incarnation, sizeof incarnation);
     check_record(&append->as.append.records[2], RECORD_MEMBERS, members, sizeof members);
-    check_record(&append->as.append.records[3], RECORD_HISTORIES, trails, sizeof trails);
+    check_record(&append->as.append.records[3], RECORD_HISTORIES, histories, sizeof histories);
     actions_release(&actions);
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
-    records_identity(n, records, &count, true); /* as at the head of a snapshot */
+    records_identity(n, records, &count, true); /* as at the start of a snapshot */
     assert_int_equal(count, 5);
     check_record(&records[3], RECORD_VECTOR, vector, sizeof vector);
-    check_record(&records[4], RECORD_HISTORIES, trails, sizeof trails);
+    check_record(&records[4], RECORD_HISTORIES, histories, sizeof histories);
     for (uint32_t i = 0; i < count; i++) shared_drop(records[i].bytes);
     struct record record = records_reassignment(n, n->own, 40, n->incarnation_id);
-    check_record(&record, RECORD_REASSIGNMENT, split, sizeof split);
+    check_record(&record, RECORD_REASSIGNMENT, reassignment, sizeof reassignment);
     shared_drop(record.bytes);
     history_vote(n, n->own, 41, 40);
     record = records_votes(n, 2);
-    check_record(&record, RECORD_VOTES, pledges, sizeof pledges);
+    check_record(&record, RECORD_VOTES, votes, sizeof votes);
     shared_drop(record.bytes);
     node_free(n);
 }
 
-static void test_what_was_recovered_is_who_the_node_is(void **state)
+static void test_recovery_restores_identity_and_members(void **state)
 {
     (void)state;
     struct node *n = node_recovered();
@@ -163,67 +163,73 @@ static void test_what_was_recovered_is_who_the_node_is(void **state)
     assert_true(id128_equal(&n->members.members[0].replica, &peer));
     assert_true(member_is_active(&n->members.members[0]));
     assert_int_equal(n->members.members[1].epoch, 1);
-    assert_false(member_is_active(&n->members.members[1])); /* who has left stays so */
+    assert_false(member_is_active(&n->members.members[1])); /* a departed member stays departed */
     node_free(n);
 }
 
-static void test_a_record_cut_anywhere_is_damage(void **state)
+static void test_truncated_record_is_corruption(void **state)
 {
     (void)state;
     const struct {
         uint8_t kind;
         const uint8_t *bytes;
         size_t len;
-    } records[] = { { RECORD_IDENTITY, identity, sizeof identity }, { RECORD_INCARNATION, boot, sizeof boot },
-                    { RECORD_MEMBERS, members, sizeof members },    { RECORD_VECTOR, vector, sizeof vector },
-                    { RECORD_HISTORIES, trails, sizeof trails },    { RECORD_REASSIGNMENT, split, sizeof split },
-                    { RECORD_VOTES, pledges, sizeof pledges } };
+    } records[] = { { RECORD_IDENTITY, identity, sizeof identity },
+                    { RECORD_INCARNATION, incarnation, sizeof incarnation },
+                    { RECORD_MEMBERS, members, sizeof members },
+                    { RECORD_VECTOR, vector, sizeof vector },
+                    { RECORD_HISTORIES, histories, sizeof histories },
+                    { RECORD_REASSIGNMENT, reassignment, sizeof reassignment },
+                    { RECORD_VOTES, votes, sizeof votes } };
     for (size_t i = 0; i < sizeof records / sizeof *records; i++) {
         for (size_t len = 0; len < records[i].len; len++) {
             const uint8_t kind = records[i].kind;
             bool list =
                 kind == RECORD_MEMBERS || kind == RECORD_VECTOR || kind == RECORD_HISTORIES || kind == RECORD_VOTES;
-            bool between = list && (len == 0 || (records[i].kind == RECORD_MEMBERS && len == 25));
+            bool at_boundary = list && (len == 0 || (records[i].kind == RECORD_MEMBERS && len == 25));
             struct node *n = node_make("quipu");
-            assert_err(give(n, records[i].kind, records[i].bytes, len), between ? ERR_OK : ERR_CORRUPT);
+            assert_err(recover(n, records[i].kind, records[i].bytes, len), at_boundary ? ERR_OK : ERR_CORRUPT);
             node_free(n);
         }
     }
 }
 
-static enum err give_changed(uint8_t kind, const uint8_t *bytes, size_t len, size_t at, uint8_t value)
+static enum err recover_mutated(uint8_t kind, const uint8_t *bytes, size_t len, size_t at, uint8_t value)
 {
     uint8_t copy[96];
     assert_true(len <= sizeof copy && at < len);
     memcpy(copy, bytes, len);
     copy[at] = value;
     struct node *n = node_make("quipu");
-    enum err err = give(n, kind, copy, len);
+    enum err err = recover(n, kind, copy, len);
     node_free(n);
     return err;
 }
 
-static void test_records_that_this_version_could_not_have_written(void **state)
+static void test_invalid_records_are_rejected(void **state)
 {
     (void)state;
     struct node *n = node_make("another");
-    assert_err(give(n, RECORD_IDENTITY, identity, sizeof identity), ERR_INVALID); /* the journal of another cluster */
-    assert_err(give(n, RECORD_VOTES + 1, identity, sizeof identity), ERR_CORRUPT);
-    assert_err(give(n, RECORD_OWN, identity, sizeof identity), ERR_CORRUPT);
+    assert_err(recover(n, RECORD_IDENTITY, identity, sizeof identity),
+               ERR_INVALID); /* the journal of another cluster */
+    assert_err(recover(n, RECORD_VOTES + 1, identity, sizeof identity), ERR_CORRUPT);
+    assert_err(recover(n, RECORD_OWN, identity, sizeof identity), ERR_CORRUPT);
     node_free(n);
-    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 5), ERR_NEWER);
-    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 0), ERR_CORRUPT);
-    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 17, 4), ERR_CORRUPT); /* a byte too many */
-    assert_err(give_changed(RECORD_MEMBERS, members, sizeof members, 3, 'x'), ERR_CORRUPT);   /* no port */
-    assert_ok(give_changed(RECORD_MEMBERS, members, sizeof members, 3, '9'));
-    assert_err(give_changed(RECORD_HISTORIES, trails, sizeof trails, 66, 0), ERR_CORRUPT); /* two boots in one place */
-    assert_err(give_changed(RECORD_HISTORIES, trails, sizeof trails, TRAILS_AT_COUNT, 1),
-               ERR_CORRUPT);                                                               /* one too many */
-    assert_err(give_changed(RECORD_MEMBERS, members, sizeof members, 49, 2), ERR_CORRUPT); /* neither left nor not */
+    assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 0, 5), ERR_NEWER);
+    assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 0, 0), ERR_CORRUPT);
+    assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 17, 4), ERR_CORRUPT); /* a byte too many */
+    assert_err(recover_mutated(RECORD_MEMBERS, members, sizeof members, 3, 'x'), ERR_CORRUPT);   /* no port */
+    assert_ok(recover_mutated(RECORD_MEMBERS, members, sizeof members, 3, '9'));
+    /* duplicate start */
+    assert_err(recover_mutated(RECORD_HISTORIES, histories, sizeof histories, 66, 0), ERR_CORRUPT);
+    /* one too many */
+    assert_err(recover_mutated(RECORD_HISTORIES, histories, sizeof histories, HISTORIES_AT_COUNT, 1), ERR_CORRUPT);
+    /* `left` is not a boolean */
+    assert_err(recover_mutated(RECORD_MEMBERS, members, sizeof members, 49, 2), ERR_CORRUPT);
 }
 
-/* 0.1.0 wrote a fingerprint where snapshots now have up to where entries have gone. */
-static void test_a_fingerprint_of_old_is_no_floor(void **state)
+/* 0.1.0 wrote a fingerprint in the field that now holds the GC horizon. */
+static void test_legacy_fingerprint_is_not_read_as_a_gc_horizon(void **state)
 {
     (void)state;
     struct node *n = node_recovered();
@@ -233,76 +239,76 @@ static void test_a_fingerprint_of_old_is_no_floor(void **state)
     const struct digest_item now = { .replica = { { 9 } }, .known = 41, .incarnation_id = 1, .fingerprint = 30 };
     struct buffer out = { 0 };
     digest_put(&out, &item);
-    assert_ok(give(n, RECORD_VECTOR, out.ptr, out.len));
+    assert_ok(recover(n, RECORD_VECTOR, out.ptr, out.len));
     const uint32_t replica = replicas_find(n->replicas, &item.replica);
     assert_int_equal(replicas_version(n->replicas, replica)->gc_horizon, 0);
     buffer_clear(&out);
     digest_put(&out, &now);
-    assert_ok(give(n, RECORD_VECTOR, out.ptr, out.len));
+    assert_ok(recover(n, RECORD_VECTOR, out.ptr, out.len));
     assert_int_equal(replicas_version(n->replicas, replica)->gc_horizon, 30);
     buffer_release(&out);
     node_free(n);
 }
 
-static void give_block(struct node *n, uint8_t kind, const struct block_header *head, struct entry entry,
-                       uint64_t older)
+static void recover_block(struct node *n, uint8_t kind, const struct block_header *header, struct entry entry,
+                          uint64_t before_seq)
 {
-    const struct entry before = { .seq = older, .net = (int128)older };
+    const struct entry before = { .seq = before_seq, .net = (int128)before_seq };
     struct buffer block = { 0 };
     struct block_writer writer;
-    block_begin(&writer, &block, head);
-    block_put_with_images(&writer, n->replicas, bytes_of_text("theirs"), &entry, &before, older > 0);
+    block_begin(&writer, &block, header);
+    block_put_with_images(&writer, n->replicas, bytes_of_text("theirs"), &entry, &before, before_seq > 0);
     block_end(&writer, entry.seq);
-    assert_ok(give(n, kind, block.ptr, block.len));
+    assert_ok(recover(n, kind, block.ptr, block.len));
     buffer_release(&block);
 }
 
-static void expect_split(void *replica, const struct visit *visit)
+static void expect_reassigned(void *replica, const struct visit *visit)
 {
     assert_int_equal(visit->count, 2);
     for (uint32_t i = 0; i < 2; i++) {
-        const struct replica_entry *share = &visit->entries[i];
-        assert_int_equal(share->entry.net, share->replica == *(const uint32_t *)replica ? 2 : 9 - 2);
+        const struct replica_entry *found = &visit->entries[i];
+        assert_int_equal(found->entry.net, found->replica == *(const uint32_t *)replica ? 2 : 9 - 2);
     }
 }
 
-/* A snapshot has the version of seq 4 already, of boot 8, which the rest of the journal goes on to tell, and to split
- * off. On the way there boot 7 is known to be firm, and not yet that another came after it. */
-static void test_what_a_split_needs_outlives_the_snapshot_before_it(void **state)
+/* The snapshot already has seq 4, of incarnation 8, which the rest of the journal replays and then reassigns. In
+ * between, incarnation 7 is known to be finalized while its successor is still unknown. */
+static void test_before_image_in_a_snapshot_survives_until_the_reassignment(void **state)
 {
     (void)state;
     struct node *n = node_recovered();
     const struct block_header snapshot = { .kind = BLOCK_SNAPSHOT, .replica = example_id(0xb0) };
-    struct block_header head = {
+    struct block_header header = {
         .kind = BLOCK_DELTA, .replica = snapshot.replica, .incarnation_id = 7, .finalized = 1
     };
-    give_block(n, RECORD_ENTRIES, &snapshot, (struct entry){ .seq = 4, .net = 9 }, 2);
-    give_block(n, RECORD_PEER, &head, (struct entry){ .seq = 2, .net = 2 }, 0);
-    head.from = 2;
-    head.prev_incarnation_id = 7;
-    head.incarnation_id = 8;
-    give_block(n, RECORD_PEER, &head, (struct entry){ .seq = 4, .net = 9 }, 2);
-    const uint32_t replica = replicas_find(n->replicas, &head.replica);
+    recover_block(n, RECORD_ENTRIES, &snapshot, (struct entry){ .seq = 4, .net = 9 }, 2);
+    recover_block(n, RECORD_PEER, &header, (struct entry){ .seq = 2, .net = 2 }, 0);
+    header.from = 2;
+    header.prev_incarnation_id = 7;
+    header.incarnation_id = 8;
+    recover_block(n, RECORD_PEER, &header, (struct entry){ .seq = 4, .net = 9 }, 2);
+    const uint32_t replica = replicas_find(n->replicas, &header.replica);
     const struct record record = records_reassignment(n, replica, 2, 0);
-    assert_ok(give(n, record.kind, record.bytes->ptr + record.skip, record.bytes->len - record.skip));
+    assert_ok(recover(n, record.kind, record.bytes->ptr + record.skip, record.bytes->len - record.skip));
     shared_drop(record.bytes);
     struct walk walk = { 0 };
-    while (keyspace_walk(n->keyspace, &walk, 10, expect_split, &(uint32_t){ replica })) continue;
+    while (keyspace_walk(n->keyspace, &walk, 10, expect_reassigned, &(uint32_t){ replica })) continue;
     node_free(n);
 }
 
-static void test_entries_of_nobody_are_not_a_journal_of_ours(void **state)
+static void test_journal_without_an_identity_is_corrupt(void **state)
 {
     (void)state;
     struct node *n = node_make("quipu");
     struct actions actions = { 0 };
-    assert_ok(give(n, RECORD_VECTOR, vector, sizeof vector));
-    assert_err(node_start(n, 1000, 1700000000000u, &actions), ERR_CORRUPT); /* it never says who wrote it */
+    assert_ok(recover(n, RECORD_VECTOR, vector, sizeof vector));
+    assert_err(node_start(n, 1000, 1700000000000u, &actions), ERR_CORRUPT); /* no identity record */
     actions_release(&actions);
     node_free(n);
 }
 
-static void test_random_records_are_refused_or_taken_and_nothing_worse(void **state)
+static void test_random_records_do_not_crash_recovery(void **state)
 {
     (void)state;
     struct random random;
@@ -314,7 +320,7 @@ static void test_random_records_are_refused_or_taken_and_nothing_worse(void **st
         size_t len = (size_t)random_below(&random, sizeof bytes);
         for (size_t k = 0; k < len; k++) bytes[k] = (uint8_t)random_u64(&random);
         if (len > 0 && i % 2) bytes[0] = (uint8_t)random_below(&random, 4);
-        taken += give(n, (uint8_t)random_below(&random, RECORD_VOTES + 2), bytes, len) == ERR_OK;
+        taken += recover(n, (uint8_t)random_below(&random, RECORD_VOTES + 2), bytes, len) == ERR_OK;
     }
     assert_true(taken > 0);
     node_free(n);
@@ -324,13 +330,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_examples_of_the_formats_page),
-        cmocka_unit_test(test_what_was_recovered_is_who_the_node_is),
-        cmocka_unit_test(test_a_record_cut_anywhere_is_damage),
-        cmocka_unit_test(test_records_that_this_version_could_not_have_written),
-        cmocka_unit_test(test_a_fingerprint_of_old_is_no_floor),
-        cmocka_unit_test(test_what_a_split_needs_outlives_the_snapshot_before_it),
-        cmocka_unit_test(test_entries_of_nobody_are_not_a_journal_of_ours),
-        cmocka_unit_test(test_random_records_are_refused_or_taken_and_nothing_worse),
+        cmocka_unit_test(test_recovery_restores_identity_and_members),
+        cmocka_unit_test(test_truncated_record_is_corruption),
+        cmocka_unit_test(test_invalid_records_are_rejected),
+        cmocka_unit_test(test_legacy_fingerprint_is_not_read_as_a_gc_horizon),
+        cmocka_unit_test(test_before_image_in_a_snapshot_survives_until_the_reassignment),
+        cmocka_unit_test(test_journal_without_an_identity_is_corrupt),
+        cmocka_unit_test(test_random_records_do_not_crash_recovery),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

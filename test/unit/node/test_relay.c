@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a node forwards and which tunnels it accepts, with scripted peers. SIM-42 has whole clusters. */
+/* Relay forwarding and tunnel admission, with scripted peers. SIM-42 covers whole clusters. */
 #include "test/unit/testing.h"
 
 #include "node/context.h"
@@ -11,13 +11,13 @@
 static struct lone w;
 static struct lone_link *a, *b;
 
-static struct lone_link *meet(const char *name, uint8_t number, uint64_t options)
+static struct lone_link *connect_peer(const char *name, uint8_t number, uint64_t options)
 {
     struct lone_link *l;
     struct buffer body = { 0 };
-    assert_ok(lone_meet(&w, name, number, &l));
+    assert_ok(lone_connect_peer(&w, name, number, &l));
     options_put(&body, OPTION_FORMAT_4 | options);
-    assert_ok(lone_say_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
 
@@ -26,8 +26,8 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
-    a = meet("a:1", 2, OPTION_RELAY);
-    b = meet("b:1", 3, OPTION_RELAY);
+    a = connect_peer("a:1", 2, OPTION_RELAY);
+    b = connect_peer("b:1", 3, OPTION_RELAY);
     assert_ok(lone_run_ms(&w, 200));
     return 0;
 }
@@ -39,25 +39,25 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void say(struct lone_link *l, const char *peer, struct relay_message message)
+static void send_message(struct lone_link *l, const char *peer, struct relay_message message)
 {
     struct buffer body = { 0 };
     message.peer = member_name_hash(peer);
     relay_message_write(&body, &message);
-    assert_ok(lone_say_buffer(&w, l, FRAME_RELAY, &body));
+    assert_ok(lone_send_buffer(&w, l, FRAME_RELAY, &body));
 }
 
-static bool hears(struct lone_link *l, enum relay_type type, struct relay_message *ret_message)
+static bool receive_message(struct lone_link *l, enum relay_type type, struct relay_message *ret_message)
 {
     struct frame frame;
-    while (lone_hears(l, FRAME_RELAY, &frame)) {
+    while (lone_receive(l, FRAME_RELAY, &frame)) {
         assert_ok(relay_message_read(frame.body, ret_message));
         if (ret_message->type == type) return true;
     }
     return false;
 }
 
-/* Through a:1, which names `origin`. The HELLO names `claimed`. */
+/* Opens a tunnel through a:1, which reports `origin` as the source. The HELLO names `claimed`. */
 static void open_tunnel(const char *origin, const char *claimed, uint64_t offset)
 {
     struct buffer body = { 0 };
@@ -66,9 +66,9 @@ static void open_tunnel(const char *origin, const char *claimed, uint64_t offset
     struct shared *frame = frame_new(FRAME_HELLO, buffer_view(&body));
     assert_non_null(frame);
     struct relay_message message = { .type = RELAY_OPEN, .is_last_hop = true, .id = TUNNEL };
-    say(a, origin, message);
+    send_message(a, origin, message);
     message = (struct relay_message){ RELAY_DATA, true, 0, TUNNEL, offset, bytes_of(frame->ptr, frame->len) };
-    say(a, origin, message);
+    send_message(a, origin, message);
     assert_ok(lone_run_ms(&w, 2));
     shared_drop(frame);
     buffer_release(&body);
@@ -83,8 +83,9 @@ static void test_the_relay_names_the_origin_itself(void **state)
 {
     (void)state;
     struct relay_message message;
-    say(a, "b:1", (struct relay_message){ .type = RELAY_DATA, .id = TUNNEL, .count = 5, .data = bytes_of("xy", 2) });
-    assert_true(hears(b, RELAY_DATA, &message));
+    send_message(a, "b:1",
+                 (struct relay_message){ .type = RELAY_DATA, .id = TUNNEL, .count = 5, .data = bytes_of("xy", 2) });
+    assert_true(receive_message(b, RELAY_DATA, &message));
     assert_true(message.is_last_hop && message.peer == member_name_hash("a:1"));
     assert_true(message.id == TUNNEL && message.count == 5 && bytes_equal(message.data, bytes_of("xy", 2)));
 }
@@ -93,17 +94,17 @@ static void test_only_members_of_this_release_are_destinations(void **state)
 {
     (void)state;
     struct relay_message message;
-    struct lone_link *older = meet("older:1", 4, 0);
+    struct lone_link *older = connect_peer("older:1", 4, 0);
     for (uint32_t i = 0; i < 2; i++) {
         const char *name = i == 0 ? "older:1" : "unknown:1";
-        say(a, name, (struct relay_message){ .type = RELAY_PROBE, .id = 9 });
-        assert_true(hears(a, RELAY_UNREACHABLE, &message));
+        send_message(a, name, (struct relay_message){ .type = RELAY_PROBE, .id = 9 });
+        assert_true(receive_message(a, RELAY_UNREACHABLE, &message));
         assert_true(message.id == 9 && message.peer == member_name_hash(name));
-        say(a, name, (struct relay_message){ .type = RELAY_OPEN, .id = TUNNEL });
-        assert_true(hears(a, RELAY_CLOSE, &message));
+        send_message(a, name, (struct relay_message){ .type = RELAY_OPEN, .id = TUNNEL });
+        assert_true(receive_message(a, RELAY_CLOSE, &message));
     }
     struct frame frame;
-    assert_false(lone_hears(older, FRAME_RELAY, &frame));
+    assert_false(lone_receive(older, FRAME_RELAY, &frame));
 }
 
 static void test_nothing_is_forwarded_before_the_handshake(void **state)
@@ -112,8 +113,8 @@ static void test_nothing_is_forwarded_before_the_handshake(void **state)
     struct relay_message message;
     struct lone_link *unknown;
     assert_ok(lone_accept(&w, &unknown));
-    say(unknown, "b:1", (struct relay_message){ .type = RELAY_OPEN, .id = TUNNEL });
-    assert_false(hears(b, RELAY_OPEN, &message));
+    send_message(unknown, "b:1", (struct relay_message){ .type = RELAY_OPEN, .id = TUNNEL });
+    assert_false(receive_message(b, RELAY_OPEN, &message));
     assert_int_equal(w.notices[NOTICE_LINK_BROKEN], 1);
 }
 
@@ -122,9 +123,9 @@ static void test_a_full_queue_ends_the_tunnel_and_not_the_link(void **state)
     (void)state;
     struct relay_message message;
     link_find(w.node, b->id)->outstanding += RELAY_QUEUE_BYTES_MAX;
-    say(a, "b:1", (struct relay_message){ .type = RELAY_DATA, .id = TUNNEL, .data = bytes_of("x", 1) });
-    assert_true(hears(a, RELAY_CLOSE, &message));
-    assert_false(hears(b, RELAY_DATA, &message));
+    send_message(a, "b:1", (struct relay_message){ .type = RELAY_DATA, .id = TUNNEL, .data = bytes_of("x", 1) });
+    assert_true(receive_message(a, RELAY_CLOSE, &message));
+    assert_false(receive_message(b, RELAY_DATA, &message));
     assert_true(member_has_direct_link(member_b()));
 }
 
@@ -133,13 +134,14 @@ static void test_a_tunnel_replaces_the_direct_link(void **state)
     (void)state;
     struct relay_message message;
     open_tunnel("b:1", "b:1", 0);
-    assert_true(hears(a, RELAY_DATA, &message));
+    assert_true(receive_message(a, RELAY_DATA, &message));
     assert_true(!message.is_last_hop && message.peer == member_name_hash("b:1") && message.id == TUNNEL);
     assert_true(member_b()->link != 0 && member_b()->health.is_relayed);
     assert_int_equal(w.notices[NOTICE_LINK_RELAYED], 1);
 
-    say(a, "b:1", (struct relay_message){ .type = RELAY_ACK, .is_last_hop = true, .id = TUNNEL, .count = 1u << 20 });
-    assert_true(hears(a, RELAY_CLOSE, &message)); /* that much was never sent */
+    send_message(a, "b:1",
+                 (struct relay_message){ .type = RELAY_ACK, .is_last_hop = true, .id = TUNNEL, .count = 1u << 20 });
+    assert_true(receive_message(a, RELAY_CLOSE, &message)); /* that much was never sent */
 }
 
 static void expect_no_tunnel(void)
@@ -163,7 +165,7 @@ static void test_a_gap_ends_a_tunnel(void **state)
     (void)state;
     struct relay_message message;
     open_tunnel("b:1", "b:1", 1);
-    assert_true(hears(a, RELAY_CLOSE, &message));
+    assert_true(receive_message(a, RELAY_CLOSE, &message));
     expect_no_tunnel();
 }
 

@@ -136,7 +136,7 @@ static bool confirms_primary(struct sim *s, uint32_t node)
     return confirms;
 }
 
-static void test_returning_node_confirms_no_primary_until_it_hears_the_right_one(void **state)
+static void test_returning_node_confirms_no_primary_until_it_reaches_the_right_one(void **state)
 {
     (void)state;
     struct sim *s = slow_cluster(false); /* as during an upgrade */
@@ -213,7 +213,7 @@ static void test_status_may_grow_but_not_shrink(void **state)
 }
 
 /* The links end in any order, and the node may be next in rank. */
-static void test_node_that_is_being_cut_off_confirms_no_new_primary(void **state)
+static void test_node_confirms_no_new_primary_while_it_becomes_isolated(void **state)
 {
     (void)state;
     struct sim *s = slow_cluster(true);
@@ -266,10 +266,10 @@ int main(void)
         cmocka_unit_test(test_a_failure_moves_only_the_failed_members_slots),
         cmocka_unit_test(test_returning_node_gets_no_clients_until_it_has_caught_up),
         cmocka_unit_test(test_one_broken_link_does_not_divide_the_clients),
-        cmocka_unit_test(test_returning_node_confirms_no_primary_until_it_hears_the_right_one),
+        cmocka_unit_test(test_returning_node_confirms_no_primary_until_it_reaches_the_right_one),
         cmocka_unit_test(test_stalled_primary_steps_down_even_if_its_links_survive),
         cmocka_unit_test(test_silent_primary_is_replaced_after_one_timeout),
-        cmocka_unit_test(test_node_that_is_being_cut_off_confirms_no_new_primary),
+        cmocka_unit_test(test_node_confirms_no_new_primary_while_it_becomes_isolated),
         cmocka_unit_test(test_last_node_confirms_itself_if_the_others_have_stopped),
         cmocka_unit_test(test_node_that_never_reached_its_peers_is_no_candidate),
         cmocka_unit_test(test_status_may_grow_but_not_shrink),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node whose clock is hours off, in a cluster whose counters have a time to live. */
+/* TTLs in a cluster where one node's clock is hours off. */
 #include "node/peers/skew.h"
 #include "test/unit/node/sim_stage.h"
 
@@ -14,27 +14,27 @@ static enum err expire(struct sim *s, uint32_t node, const char *counter, uint64
     return keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
 }
 
-static bool is_off(struct sim *s, uint32_t node)
+static bool is_skewed(struct sim *s, uint32_t node)
 {
     return skew_status(sim_node(s, node)).is_off;
 }
 
-/* 200 that node 1 has counted and 1 of node 0, which gives them an hour to live. */
-static struct sim *with_quota(uint64_t lives_ms)
+/* Node 1 adds 200 to `quota` and node 0 adds 1. Node 0 then sets the TTL, unless it is 0. */
+static struct sim *with_quota(uint64_t ttl_ms)
 {
     struct sim *s = cluster(3);
     assert_ok(sim_add(s, 1, "quota", 200));
     sim_run_ms(s, 2000);
     assert_ok(sim_add(s, 0, "quota", 1));
-    if (lives_ms > 0)
-        change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = lives_ms });
+    if (ttl_ms > 0)
+        change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = ttl_ms });
     sim_run_ms(s, 2000);
     assert_int_equal(sim_value(s, 1, "quota"), 201);
     return s;
 }
 
-/* A window has ended in which node 0 had counted, and node 1 has counted 5 since. */
-static struct sim *after_a_window(uint32_t nodes)
+/* Node 0's increment has expired, and node 1 has added 5 since. */
+static struct sim *after_an_expiry(uint32_t nodes)
 {
     struct sim *s = cluster(nodes);
     assert_ok(sim_add(s, 0, "quota", 3));
@@ -46,27 +46,27 @@ static struct sim *after_a_window(uint32_t nodes)
     return s;
 }
 
-/* All clocks of the machine stand still. */
+/* Freezes the machine and all its clocks. */
 static void hypervisor_stops(struct sim *s, uint32_t node)
 {
     sim_pause(s, node);
     sim_clock_rate(s, node, 1);
 }
 
-static void hypervisor_goes_on(struct sim *s, uint32_t node, int64_t behind_ms)
+static void hypervisor_resumes(struct sim *s, uint32_t node, int64_t behind_ms)
 {
     sim_clock_rate(s, node, 1000);
     sim_wall_offset(s, node, -behind_ms);
     sim_resume(s, node);
 }
 
-static void test_an_increment_by_a_clock_that_is_ahead_ends_no_window(void **state)
+static void test_increment_with_a_fast_clock_expires_nothing(void **state)
 {
     (void)state;
     struct sim *s = with_quota(AN_HOUR_MS);
     sim_wall_offset(s, 0, 2 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     assert_int_equal(sim_value(s, 1, "quota"), 201);
     assert_ok(sim_add(s, 0, "quota", 1));
     sim_run_ms(s, 2000);
@@ -74,7 +74,7 @@ static void test_an_increment_by_a_clock_that_is_ahead_ends_no_window(void **sta
     sim_free(s);
 }
 
-static void test_an_increment_in_the_moment_of_the_jump_ends_no_window(void **state)
+static void test_increment_during_a_clock_jump_expires_nothing(void **state)
 {
     (void)state;
     struct sim *s = with_quota(AN_HOUR_MS);
@@ -87,8 +87,8 @@ static void test_an_increment_in_the_moment_of_the_jump_ends_no_window(void **st
     sim_free(s);
 }
 
-/* The same beside a window that another node has opened: what is counted in it ends with it. */
-static void test_what_is_counted_by_a_clock_that_is_ahead_ends_as_well(void **state)
+/* The increment joins a window that another node opened, and must expire with it. */
+static void test_increment_with_a_fast_clock_expires_with_its_key(void **state)
 {
     (void)state;
     struct sim *s = cluster(3);
@@ -97,24 +97,24 @@ static void test_what_is_counted_by_a_clock_that_is_ahead_ends_as_well(void **st
     sim_run_ms(s, 2000);
     sim_wall_offset(s, 0, 2 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     assert_ok(sim_add(s, 0, "quota", 1));
     sim_run_ms(s, 10000);
-    sim_wall_offset(s, 0, 0); /* NTP has set it right, four minutes before the end */
+    sim_wall_offset(s, 0, 0); /* NTP corrects it, four minutes before expiry */
     sim_run_ms(s, 400000);
-    assert_false(is_off(s, 0));
+    assert_false(is_skewed(s, 0));
     for (uint32_t i = 0; i < 3; i++) assert_int_equal(sim_value(s, i, "quota"), 0);
     sim_free(s);
 }
 
-static void test_a_time_of_day_deletes_nothing_by_a_clock_that_is_ahead(void **state)
+static void test_absolute_expiry_with_a_fast_clock_deletes_nothing(void **state)
 {
     (void)state;
     struct sim *s = with_quota(0);
     struct changed changed;
     sim_wall_offset(s, 0, AN_HOUR_MS);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     struct keyspace *k = node_keyspace(sim_node(s, 0));
     const struct bytes name = bytes_of_text("quota");
     const struct change in_a_minute = { .kind = CHANGE_TTL,
@@ -128,13 +128,13 @@ static void test_a_time_of_day_deletes_nothing_by_a_clock_that_is_ahead(void **s
     sim_free(s);
 }
 
-static void test_a_clock_is_not_right_because_nobody_is_heard(void **state)
+static void test_skewed_node_stays_skewed_when_isolated(void **state)
 {
     (void)state;
     struct sim *s = with_quota(0);
     sim_wall_offset(s, 0, -240 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     isolate(s, 0);
     sim_run_ms(s, 10000);
     const enum err err = expire(s, 0, "quota", 24 * AN_HOUR_MS);
@@ -147,7 +147,7 @@ static void test_a_clock_is_not_right_because_nobody_is_heard(void **state)
     sim_free(s);
 }
 
-static void test_a_clock_that_is_set_right_while_nobody_is_heard_is_right(void **state)
+static void test_clock_corrected_in_isolation_clears_the_skew(void **state)
 {
     (void)state;
     struct sim *s = with_quota(AN_HOUR_MS);
@@ -155,41 +155,41 @@ static void test_a_clock_that_is_set_right_while_nobody_is_heard_is_right(void *
     sim_run_ms(s, 10000);
     isolate(s, 0);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     assert_int_equal(sim_value(s, 0, "quota"), 201);
     sim_wall_offset(s, 0, 0);
     sim_run_ms(s, 10000);
-    assert_false(is_off(s, 0));
+    assert_false(is_skewed(s, 0));
     assert_ok(expire(s, 0, "quota", 24 * AN_HOUR_MS));
     assert_int_equal(sim_value(s, 0, "quota"), 201);
     sim_free(s);
 }
 
-/* A machine whose clock was hours behind (a VM that was resumed, say) has been corrected by its peers' time; now NTP
- * sets it right, and a client counts before the next heartbeat. */
-static void test_a_clock_that_is_set_right_is_not_corrected_twice(void **state)
+/* A node whose clock was hours behind (a resumed VM, say) has adopted its peers' time. NTP then corrects the clock, and
+ * a client increments before the next heartbeat. */
+static void test_slow_clock_is_not_corrected_twice(void **state)
 {
     (void)state;
     struct sim *s = with_quota(AN_HOUR_MS);
     sim_wall_offset(s, 0, -2 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     sim_wall_offset(s, 0, 0);
     assert_ok(sim_add(s, 0, "quota", 1));
     sim_run_ms(s, 10000);
-    assert_false(is_off(s, 0));
+    assert_false(is_skewed(s, 0));
     assert_int_equal(sim_value(s, 1, "quota"), 202);
     sim_free(s);
 }
 
-/* The same from the other side: what is counted after a window has ended does not end with it. */
-static void test_nor_is_one_that_was_ahead(void **state)
+/* The same for a fast clock: an increment made after the expiry must survive. */
+static void test_fast_clock_is_not_corrected_twice(void **state)
 {
     (void)state;
     struct sim *s = with_quota(60000);
     sim_wall_offset(s, 0, 2 * AN_HOUR_MS);
     sim_run_ms(s, 70000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     assert_int_equal(sim_value(s, 1, "quota"), 0);
     sim_wall_offset(s, 0, 0);
     assert_ok(sim_add(s, 0, "quota", 1));
@@ -198,16 +198,16 @@ static void test_nor_is_one_that_was_ahead(void **state)
     sim_free(s);
 }
 
-/* A laptop sleeps for five minutes and wakes up without its network. Its monotonic clock stood still, its wall clock is
+/* A laptop sleeps for five minutes and wakes without a network. Its monotonic clock stopped, and its wall clock is
  * right. */
-static void test_who_has_slept_goes_by_the_time_of_day(void **state)
+static void test_node_uses_the_wall_clock_after_a_suspend(void **state)
 {
     (void)state;
     struct sim *s = with_quota(120000);
     isolate(s, 0);
     hypervisor_stops(s, 0);
     sim_run_ms(s, 300000);
-    hypervisor_goes_on(s, 0, 0);
+    hypervisor_resumes(s, 0, 0);
     sim_run_ms(s, 60000);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 0, "another", 1));
@@ -220,14 +220,14 @@ static void test_who_has_slept_goes_by_the_time_of_day(void **state)
     sim_free(s);
 }
 
-/* Node 0 takes its peers' time, and makes a counter last a moment before its end; its disk is slow to write that. */
-static void made_to_last(int64_t offset_ms)
+/* Node 0, on its peers' time, persists a counter just before it expires, and its disk is slow to sync that. */
+static void persist_before_expiry(int64_t offset_ms)
 {
     struct sim *s = with_quota(0);
     assert_ok(sim_add(s, 2, "another", 1));
     sim_wall_offset(s, 0, offset_ms);
     sim_run_ms(s, 10000);
-    assert_int_equal(is_off(s, 0), offset_ms != 0);
+    assert_int_equal(is_skewed(s, 0), offset_ms != 0);
     change(s, 1, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 20000 });
     sim_run_ms(s, 19500);
     sim_hold_disk(s, 0, true);
@@ -239,16 +239,16 @@ static void made_to_last(int64_t offset_ms)
     sim_free(s);
 }
 
-static void test_what_was_made_to_last_in_time_lasts(void **state)
+static void test_persist_before_the_expiry_holds(void **state)
 {
     (void)state;
-    made_to_last(0);
+    persist_before_expiry(0);
 }
 
-static void test_what_was_made_to_last_by_others_time_lasts(void **state)
+static void test_persist_before_the_expiry_holds_on_a_skewed_node(void **state)
 {
     (void)state;
-    made_to_last(2 * AN_HOUR_MS);
+    persist_before_expiry(2 * AN_HOUR_MS);
 }
 
 static void count_cell(void *context, const struct visit *visit)
@@ -257,11 +257,11 @@ static void count_cell(void *context, const struct visit *visit)
     ++*(uint32_t *)context;
 }
 
-/* Whether the last counter that ended is given back, where one of the nodes has never counted. */
-static void ended_goes(uint32_t who_count)
+/* An expired counter must be collected, even if one node has never written. */
+static void expect_expired_collected(uint32_t writers)
 {
     struct sim *s = cluster(3);
-    for (uint32_t i = 0; i < who_count; i++) assert_ok(sim_add(s, i, "another", 1));
+    for (uint32_t i = 0; i < writers; i++) assert_ok(sim_add(s, i, "another", 1));
     sim_run_ms(s, 10000);
     change(s, 1, "quota", &(struct change){ .kind = CHANGE_SET, .amount = 5, .ttl = TTL_CHANGE_AFTER, .at_ms = 20000 });
     sim_run_ms(s, 300000);
@@ -275,55 +275,55 @@ static void ended_goes(uint32_t who_count)
     sim_free(s);
 }
 
-static void test_what_has_ended_goes(void **state)
+static void test_expired_counter_is_collected(void **state)
 {
     (void)state;
-    ended_goes(3);
+    expect_expired_collected(3);
 }
 
-static void test_what_has_ended_goes_where_a_member_never_counted(void **state)
+static void test_expired_counter_is_collected_if_a_member_never_wrote(void **state)
 {
     (void)state;
-    ended_goes(2);
+    expect_expired_collected(2);
 }
 
-/* A board without a battery comes back from a power cut with a clock that is an hour behind. What it had counted after
- * a window ended is not in that window. */
-static void behind_again(uint32_t nodes, bool starts)
+/* A board without a clock battery restarts after a power cut, an hour behind. Its increments from after an expiry must
+ * not fall into the expired window. */
+static void set_clock_back(uint32_t nodes, bool restarts)
 {
-    struct sim *s = after_a_window(nodes);
-    if (starts) sim_kill(s, 1);
-    sim_wall_offset(s, 1, starts ? -AN_HOUR_MS : -2000);
-    if (starts) sim_run_ms(s, 1000);
-    if (starts) sim_start(s, 1);
-    if (!starts) assert_ok(sim_add(s, 1, "quota", 5));
+    struct sim *s = after_an_expiry(nodes);
+    if (restarts) sim_kill(s, 1);
+    sim_wall_offset(s, 1, restarts ? -AN_HOUR_MS : -2000);
+    if (restarts) sim_run_ms(s, 1000);
+    if (restarts) sim_start(s, 1);
+    if (!restarts) assert_ok(sim_add(s, 1, "quota", 5));
     sim_run_ms(s, 10000);
     sim_wall_offset(s, 1, 0);
     sim_run_ms(s, 60000);
-    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), starts ? 5 : 10);
+    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), restarts ? 5 : 10);
     sim_free(s);
 }
 
-static void test_who_starts_with_a_clock_that_is_behind_keeps_what_it_counted(void **state)
+static void test_restart_with_a_slow_clock_keeps_increments(void **state)
 {
     (void)state;
-    behind_again(3, true);
+    set_clock_back(3, true);
 }
 
-static void test_who_starts_with_a_clock_that_is_behind_keeps_what_it_counted_of_two(void **state)
+static void test_restart_with_a_slow_clock_keeps_increments_with_one_peer(void **state)
 {
     (void)state;
-    behind_again(2, true);
+    set_clock_back(2, true);
 }
 
-static void test_a_clock_that_is_set_back_by_two_seconds(void **state)
+static void test_small_backward_clock_step_keeps_increments(void **state)
 {
     (void)state;
-    behind_again(3, false);
+    set_clock_back(3, false);
 }
 
-/* They agreed a moment ago, so it is the one that jumped. */
-static void test_of_two_nodes_the_one_whose_clock_jumps_is_wrong(void **state)
+/* The clocks agreed a moment ago, so the one that jumped is wrong. */
+static void test_of_two_nodes_the_one_whose_clock_jumps_is_skewed(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -333,16 +333,16 @@ static void test_of_two_nodes_the_one_whose_clock_jumps_is_wrong(void **state)
     sim_run_ms(s, 2000);
     sim_wall_offset(s, 0, 2 * AN_HOUR_MS);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     assert_ok(sim_add(s, 0, "quota", 1));
     sim_run_ms(s, 2000);
     assert_int_equal(sim_value(s, 1, "quota"), 201);
     sim_free(s);
 }
 
-/* As above, but the process is frozen a moment before the network is: heartbeats lie in its sockets when it wakes. All
- * clocks are right: five minutes pass in which nothing happens. */
-static void test_who_has_slept_believes_no_heartbeat_of_before(void **state)
+/* The process freezes just before the network fails, so stale heartbeats wait in its sockets when it wakes five minutes
+ * later. All wall clocks are right. */
+static void test_stale_heartbeats_are_ignored_after_a_suspend(void **state)
 {
     (void)state;
     struct sim *s = with_quota(120000);
@@ -364,9 +364,8 @@ static void test_who_has_slept_believes_no_heartbeat_of_before(void **state)
     sim_free(s);
 }
 
-/* A process stands still for three minutes (docker pause), and a client is served before the replica thread has woken.
- */
-static void test_who_stood_still_counts_at_once(void **state)
+/* A process is paused for three minutes (docker pause), and serves a client before the node thread wakes. */
+static void test_increment_right_after_a_pause_uses_the_current_time(void **state)
 {
     (void)state;
     struct sim *s = with_quota(60000);
@@ -379,11 +378,11 @@ static void test_who_stood_still_counts_at_once(void **state)
     sim_free(s);
 }
 
-/* The peer of a node whose clock is behind since its start ends for a moment. */
-static void test_a_clock_that_is_behind_is_not_right_because_the_other_restarts(void **state)
+/* A node has had a slow clock since it started, and its only peer restarts. */
+static void test_slow_clock_stays_skewed_when_the_peer_restarts(void **state)
 {
     (void)state;
-    struct sim *s = after_a_window(2);
+    struct sim *s = after_an_expiry(2);
     sim_kill(s, 1);
     sim_wall_offset(s, 1, -AN_HOUR_MS);
     sim_run_ms(s, 1000);
@@ -399,14 +398,14 @@ static void test_a_clock_that_is_behind_is_not_right_because_the_other_restarts(
     sim_free(s);
 }
 
-/* Who is left alone has nobody to disagree with. */
-static void test_who_is_left_alone_takes_deadlines_again(void **state)
+/* A node without peers has no clock to disagree with. */
+static void test_skewed_node_accepts_ttls_once_its_peers_have_left(void **state)
 {
     (void)state;
     struct sim *s = with_quota(0);
     sim_wall_offset(s, 0, 90000);
     sim_run_ms(s, 10000);
-    assert_true(is_off(s, 0));
+    assert_true(is_skewed(s, 0));
     for (uint32_t i = 1; i < 3; i++) {
         sim_leave(s, i);
         sim_run_ms(s, 15000);
@@ -418,8 +417,8 @@ static void test_who_is_left_alone_takes_deadlines_again(void **state)
     sim_free(s);
 }
 
-/* Node 0 has started again; a moment later the other one leaves for good. */
-static void left_alone(uint64_t together_ms)
+/* Node 0 restarts, and together_ms later its only peer leaves. */
+static void expect_gc_after_peer_leaves(uint64_t together_ms)
 {
     struct sim *s = cluster(2);
     assert_ok(sim_add(s, 0, "another", 1));
@@ -442,21 +441,21 @@ static void left_alone(uint64_t together_ms)
     sim_free(s);
 }
 
-static void test_who_is_left_alone_gives_memory_back(void **state)
+static void test_last_node_collects_expired_counters(void **state)
 {
     (void)state;
-    left_alone(120000);
+    expect_gc_after_peer_leaves(120000);
 }
 
-static void test_who_is_left_alone_soon_gives_memory_back(void **state)
+static void test_last_node_collects_if_its_peer_left_soon_after_a_restart(void **state)
 {
     (void)state;
-    left_alone(5000);
+    expect_gc_after_peer_leaves(5000);
 }
 
-/* Clocks are right. Node 1 opened a window of which node 0, which has just started, hears nobody for a while; a client
- * counts there in the last seconds of the window. */
-static void counted_at_start(uint64_t left_ms, bool has_peer)
+/* All clocks are right. Node 1 sets a TTL. Node 0 restarts and takes an increment just before the expiry, before it has
+ * heard from a peer. */
+static void increment_after_restart(uint64_t left_ms, bool has_peer)
 {
     struct sim *s = cluster(2);
     assert_ok(sim_add(s, 1, "quota", 57));
@@ -477,23 +476,23 @@ static void counted_at_start(uint64_t left_ms, bool has_peer)
     sim_free(s);
 }
 
-static void test_what_is_counted_in_a_window_after_a_start_ends_with_it(void **state)
+static void test_increment_after_a_restart_expires_with_its_key_when_isolated(void **state)
 {
     (void)state;
-    counted_at_start(1000, false);
+    increment_after_restart(1000, false);
 }
 
-static void test_what_is_counted_in_a_window_after_a_start_ends_with_it_beside_a_peer(void **state)
+static void test_increment_after_a_restart_expires_with_its_key_when_connected(void **state)
 {
     (void)state;
-    counted_at_start(12, true);
+    increment_after_restart(12, true);
 }
 
-/* After a power cut the board is there first; its peer, whose clock is right, takes three seconds longer. */
-static void test_who_is_up_first_with_a_clock_that_is_behind_keeps_what_it_counted(void **state)
+/* After a power cut, the node with the slow clock starts three seconds before its peer. */
+static void test_node_that_starts_first_with_a_slow_clock_keeps_increments(void **state)
 {
     (void)state;
-    struct sim *s = after_a_window(2);
+    struct sim *s = after_an_expiry(2);
     sim_kill(s, 0);
     sim_kill(s, 1);
     sim_wall_offset(s, 1, -AN_HOUR_MS);
@@ -508,8 +507,8 @@ static void test_who_is_up_first_with_a_clock_that_is_behind_keeps_what_it_count
     sim_free(s);
 }
 
-/* Node 1 was met for a moment, is cut off and struck off; what is deleted meanwhile does not return with it. */
-static void test_who_was_met_for_a_moment_brings_nothing_back(void **state)
+/* Node 1 is connected briefly, then partitioned and removed. A key deleted meanwhile must not return with it. */
+static void test_briefly_connected_member_revives_no_deleted_key(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -539,8 +538,8 @@ static void test_who_was_met_for_a_moment_brings_nothing_back(void **state)
     sim_free(s);
 }
 
-/* A machine that was stopped for five minutes and whose clocks all went on; what lies in its sockets is old. */
-static void test_who_stood_still_believes_no_heartbeat_of_before(void **state)
+/* A machine is stopped for five minutes while its clocks keep running, so the heartbeats in its sockets are stale. */
+static void test_stale_heartbeats_are_ignored_after_a_pause(void **state)
 {
     (void)state;
     struct sim *s = with_quota(120000);
@@ -562,9 +561,9 @@ static void test_who_stood_still_believes_no_heartbeat_of_before(void **state)
     sim_free(s);
 }
 
-/* Node 1 has just started, and its peer hangs: the connection stands, and nothing comes on it. INCR and EXPIRE, as
- * everybody does it, must not leave a counter that never ends. */
-static void test_a_peer_that_hangs_keeps_nobody_from_setting_deadlines(void **state)
+/* Node 0 has just started, and its peer hangs with the connection open. The usual INCR and EXPIRE must not leave a
+ * counter without a TTL. */
+static void test_hanging_peer_does_not_block_ttls(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -580,7 +579,7 @@ static void test_a_peer_that_hangs_keeps_nobody_from_setting_deadlines(void **st
     sim_free(s);
 }
 
-/* Node 1 is down, and tried again and again. */
+/* Node 1 is down, and is redialled repeatedly. */
 static void test_a_peer_that_is_down_is_waited_for_once(void **state)
 {
     (void)state;
@@ -604,16 +603,16 @@ static void test_a_peer_that_is_down_is_waited_for_once(void **state)
     sim_free(s);
 }
 
-/* A hypervisor stops one of two machines for five minutes, its clocks with it, and nobody sets them. The other one goes
- * on as before. */
-static void test_of_two_nodes_the_one_that_did_not_stand_still_sets_deadlines(void **state)
+/* A hypervisor freezes one of two machines and its clocks for five minutes, and they are never corrected. The other
+ * node must be unaffected. */
+static void test_of_two_nodes_only_the_frozen_one_refuses_ttls(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
     assert_ok(sim_add(s, 0, "quota", 1));
     hypervisor_stops(s, 1);
     sim_run_ms(s, 300000);
-    hypervisor_goes_on(s, 1, 300000);
+    hypervisor_resumes(s, 1, 300000);
     sim_run_ms(s, 60000);
     for (uint32_t i = 2; i-- > 0;) {
         const enum err err = expire(s, i, "quota", 60000);
@@ -622,11 +621,11 @@ static void test_of_two_nodes_the_one_that_did_not_stand_still_sets_deadlines(vo
     sim_free(s);
 }
 
-/* The clock is set back by an hour while nobody is heard. Then the peer is there again, and tells another time. */
-static void test_a_clock_that_jumped_while_nobody_was_heard_has_not_agreed(void **state)
+/* The clock is set back an hour during a partition. The peer then reconnects and reports a different time. */
+static void test_clock_jump_during_a_partition_is_detected(void **state)
 {
     (void)state;
-    struct sim *s = after_a_window(2);
+    struct sim *s = after_an_expiry(2);
     isolate(s, 1);
     sim_run_ms(s, 10000);
     sim_wall_offset(s, 1, -AN_HOUR_MS);
@@ -641,9 +640,9 @@ static void test_a_clock_that_jumped_while_nobody_was_heard_has_not_agreed(void 
     sim_free(s);
 }
 
-/* Node 0 has started with a clock that is behind, and goes by its peers' time. What it counts while another one gives
- * the counter a time to live ends with it. */
-static void test_who_goes_by_others_time_follows_their_deadlines(void **state)
+/* Node 0 starts with a slow clock and adopts its peers' time. Its increment must expire with a TTL that another node
+ * sets concurrently. */
+static void test_node_on_its_peers_time_follows_their_ttls(void **state)
 {
     (void)state;
     struct sim *s = cluster(3);
@@ -672,7 +671,7 @@ static void stopped_by_hypervisor(uint32_t nodes)
     sim_run_ms(s, 20000);
     change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 60000 });
     sim_run_ms(s, 280000);
-    hypervisor_goes_on(s, 1, 300000);
+    hypervisor_resumes(s, 1, 300000);
     assert_ok(sim_add(s, 1, "quota", 5));
     assert_int_equal(sim_value(s, 1, "quota"), 7);
     sim_run_ms(s, 59000);
@@ -693,8 +692,8 @@ static void test_a_paused_node_does_not_revive_an_expired_key(void **state)
     stopped_by_hypervisor(2); /* one peer cannot correct the clock */
 }
 
-/* Nobody is there to say otherwise, so it is done at once, not at the next heartbeat. */
-static void test_a_node_alone_goes_by_its_clock_when_that_is_set(void **state)
+/* With no peer to contradict it, the new time applies at once, not at the next heartbeat. */
+static void test_single_node_follows_a_clock_change_at_once(void **state)
 {
     (void)state;
     struct sim *s = cluster(1);
@@ -708,8 +707,8 @@ static void test_a_node_alone_goes_by_its_clock_when_that_is_set(void **state)
     sim_free(s);
 }
 
-/* Only who has agreed before can be sure that the other one is wrong. */
-static void test_of_two_nodes_the_one_that_starts_with_a_clock_ahead_sets_no_deadlines(void **state)
+/* Only a node whose clock agreed earlier can conclude that the other one is wrong. */
+static void test_of_two_nodes_the_one_that_starts_with_a_fast_clock_refuses_ttls(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -726,42 +725,42 @@ static void test_of_two_nodes_the_one_that_starts_with_a_clock_ahead_sets_no_dea
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_node_alone_goes_by_its_clock_when_that_is_set),
-        cmocka_unit_test(test_of_two_nodes_the_one_that_starts_with_a_clock_ahead_sets_no_deadlines),
+        cmocka_unit_test(test_single_node_follows_a_clock_change_at_once),
+        cmocka_unit_test(test_of_two_nodes_the_one_that_starts_with_a_fast_clock_refuses_ttls),
         cmocka_unit_test(test_a_paused_node_does_not_revive_an_expired_key),
-        cmocka_unit_test(test_who_goes_by_others_time_follows_their_deadlines),
-        cmocka_unit_test(test_a_clock_that_jumped_while_nobody_was_heard_has_not_agreed),
-        cmocka_unit_test(test_a_peer_that_hangs_keeps_nobody_from_setting_deadlines),
+        cmocka_unit_test(test_node_on_its_peers_time_follows_their_ttls),
+        cmocka_unit_test(test_clock_jump_during_a_partition_is_detected),
+        cmocka_unit_test(test_hanging_peer_does_not_block_ttls),
         cmocka_unit_test(test_a_peer_that_is_down_is_waited_for_once),
-        cmocka_unit_test(test_of_two_nodes_the_one_that_did_not_stand_still_sets_deadlines),
-        cmocka_unit_test(test_who_stood_still_believes_no_heartbeat_of_before),
-        cmocka_unit_test(test_who_was_met_for_a_moment_brings_nothing_back),
-        cmocka_unit_test(test_who_is_up_first_with_a_clock_that_is_behind_keeps_what_it_counted),
-        cmocka_unit_test(test_what_is_counted_in_a_window_after_a_start_ends_with_it),
-        cmocka_unit_test(test_what_is_counted_in_a_window_after_a_start_ends_with_it_beside_a_peer),
-        cmocka_unit_test(test_who_is_left_alone_gives_memory_back),
-        cmocka_unit_test(test_who_is_left_alone_soon_gives_memory_back),
-        cmocka_unit_test(test_who_has_slept_believes_no_heartbeat_of_before),
-        cmocka_unit_test(test_who_stood_still_counts_at_once),
-        cmocka_unit_test(test_a_clock_that_is_behind_is_not_right_because_the_other_restarts),
-        cmocka_unit_test(test_who_is_left_alone_takes_deadlines_again),
-        cmocka_unit_test(test_an_increment_by_a_clock_that_is_ahead_ends_no_window),
-        cmocka_unit_test(test_an_increment_in_the_moment_of_the_jump_ends_no_window),
-        cmocka_unit_test(test_what_is_counted_by_a_clock_that_is_ahead_ends_as_well),
-        cmocka_unit_test(test_a_time_of_day_deletes_nothing_by_a_clock_that_is_ahead),
-        cmocka_unit_test(test_a_clock_is_not_right_because_nobody_is_heard),
-        cmocka_unit_test(test_a_clock_that_is_set_right_while_nobody_is_heard_is_right),
-        cmocka_unit_test(test_a_clock_that_is_set_right_is_not_corrected_twice),
-        cmocka_unit_test(test_nor_is_one_that_was_ahead),
-        cmocka_unit_test(test_who_has_slept_goes_by_the_time_of_day),
-        cmocka_unit_test(test_what_was_made_to_last_in_time_lasts),
-        cmocka_unit_test(test_what_was_made_to_last_by_others_time_lasts),
-        cmocka_unit_test(test_what_has_ended_goes),
-        cmocka_unit_test(test_what_has_ended_goes_where_a_member_never_counted),
-        cmocka_unit_test(test_who_starts_with_a_clock_that_is_behind_keeps_what_it_counted),
-        cmocka_unit_test(test_who_starts_with_a_clock_that_is_behind_keeps_what_it_counted_of_two),
-        cmocka_unit_test(test_a_clock_that_is_set_back_by_two_seconds),
-        cmocka_unit_test(test_of_two_nodes_the_one_whose_clock_jumps_is_wrong),
+        cmocka_unit_test(test_of_two_nodes_only_the_frozen_one_refuses_ttls),
+        cmocka_unit_test(test_stale_heartbeats_are_ignored_after_a_pause),
+        cmocka_unit_test(test_briefly_connected_member_revives_no_deleted_key),
+        cmocka_unit_test(test_node_that_starts_first_with_a_slow_clock_keeps_increments),
+        cmocka_unit_test(test_increment_after_a_restart_expires_with_its_key_when_isolated),
+        cmocka_unit_test(test_increment_after_a_restart_expires_with_its_key_when_connected),
+        cmocka_unit_test(test_last_node_collects_expired_counters),
+        cmocka_unit_test(test_last_node_collects_if_its_peer_left_soon_after_a_restart),
+        cmocka_unit_test(test_stale_heartbeats_are_ignored_after_a_suspend),
+        cmocka_unit_test(test_increment_right_after_a_pause_uses_the_current_time),
+        cmocka_unit_test(test_slow_clock_stays_skewed_when_the_peer_restarts),
+        cmocka_unit_test(test_skewed_node_accepts_ttls_once_its_peers_have_left),
+        cmocka_unit_test(test_increment_with_a_fast_clock_expires_nothing),
+        cmocka_unit_test(test_increment_during_a_clock_jump_expires_nothing),
+        cmocka_unit_test(test_increment_with_a_fast_clock_expires_with_its_key),
+        cmocka_unit_test(test_absolute_expiry_with_a_fast_clock_deletes_nothing),
+        cmocka_unit_test(test_skewed_node_stays_skewed_when_isolated),
+        cmocka_unit_test(test_clock_corrected_in_isolation_clears_the_skew),
+        cmocka_unit_test(test_slow_clock_is_not_corrected_twice),
+        cmocka_unit_test(test_fast_clock_is_not_corrected_twice),
+        cmocka_unit_test(test_node_uses_the_wall_clock_after_a_suspend),
+        cmocka_unit_test(test_persist_before_the_expiry_holds),
+        cmocka_unit_test(test_persist_before_the_expiry_holds_on_a_skewed_node),
+        cmocka_unit_test(test_expired_counter_is_collected),
+        cmocka_unit_test(test_expired_counter_is_collected_if_a_member_never_wrote),
+        cmocka_unit_test(test_restart_with_a_slow_clock_keeps_increments),
+        cmocka_unit_test(test_restart_with_a_slow_clock_keeps_increments_with_one_peer),
+        cmocka_unit_test(test_small_backward_clock_step_keeps_increments),
+        cmocka_unit_test(test_of_two_nodes_the_one_whose_clock_jumps_is_skewed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-damage_stage = static_library('damage_stage', 'damage_stage.c', include_directories: root, dependencies: [cmocka],
+corruption_stage = static_library('corruption_stage', 'corruption_stage.c', include_directories: root, dependencies: [cmocka],
   link_with: pair)
 
 unit_tests = {
   'acks': { 'link': node, 'threaded': false },
-  'behind': { 'link': node, 'threaded': false },
-  'damage': { 'link': [damage_stage, pair, sim], 'threaded': false },
-  'damage_forks': { 'link': [damage_stage, pair, sim], 'threaded': false },
-  'fork': { 'link': node, 'threaded': false },
-  'fork_acks': { 'link': node, 'threaded': false },
-  'fork_unknown': { 'link': node, 'threaded': false },
-  'fresh': { 'link': node, 'threaded': false },
+  'resync': { 'link': node, 'threaded': false },
+  'corruption': { 'link': [corruption_stage, pair, sim], 'threaded': false },
+  'corruption_divergence': { 'link': [corruption_stage, pair, sim], 'threaded': false },
+  'divergence': { 'link': node, 'threaded': false },
+  'divergence_acks': { 'link': node, 'threaded': false },
+  'unknown_incarnation': { 'link': node, 'threaded': false },
+  'frame_cache': { 'link': node, 'threaded': false },
   'hot': { 'link': sim, 'threaded': false },
-  'lanes': { 'link': node, 'threaded': false },
+  'send_scheduler': { 'link': node, 'threaded': false },
   'replication': { 'link': node, 'threaded': false },
   'returning': { 'link': sim, 'threaded': false },
   'rotation': { 'link': sim, 'threaded': false },
-  'tidy': { 'link': [pair, sim], 'threaded': false },
+  'cluster_gc': { 'link': [pair, sim], 'threaded': false },
 }

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clients that wait until their writes are on the disks of peers, with peers that say what the test wants. */
+/* Clients that wait for their writes to be durable on peers, with scripted peers. */
 #include "test/unit/node/protocol_stage.h"
 
 #include <stdio.h>
 
-/* Counts, and returns the commit that a client would wait for. */
+/* Increments a counter, and returns the commit that a client would wait for. */
 static uint64_t write_one(struct stage *s)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text("ours");
-    struct read_result seen;
-    assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
-    return seen.commit;
+    struct read_result reading;
+    assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
+    return reading.commit;
 }
 
 static void step(struct stage *s, enum event_kind kind)
@@ -27,14 +27,14 @@ static void wait_for(struct stage *s, uint64_t ticket, const struct ack_wanted *
     assert_ok(lone_event(&s->w, event));
 }
 
-/* The peer says how much of this node's entries it has, and how much of that on disk. */
+/* The peer reports its version of this node's replica, and how much of it is durable. */
 static void confirm(struct stage *s, const struct lone_link *l, uint64_t known, uint64_t durable)
 {
     struct buffer body = { 0 };
     struct digest_item item = { .replica = peer_id(1), .known = known, .durable = durable, .incarnation_id = 0x1001 };
     digest_begin(&body, false);
     digest_put(&body, &item);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
 }
 
 static void expect_ack(const struct stage *s, uint32_t count, uint64_t ticket, const struct acked *acked)
@@ -50,22 +50,22 @@ static void test_a_write_counts_once_it_is_on_a_peers_disk(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *other;
-    assert_ok(lone_meet(&s->w, "other:1", 4, &other));
+    assert_ok(lone_connect_peer(&s->w, "other:1", 4, &other));
     const uint64_t commit = write_one(s);
     step(s, EVENT_DIRTY);
     const uint64_t seq = s->w.node->own_seq;
     wait_for(s, 1, &(struct ack_wanted){ .commit = commit, .peers = 2, .timeout_ms = 1000 });
     confirm(s, s->good, seq, seq);
-    confirm(s, other, seq, seq - 1); /* it has only heard of it */
+    confirm(s, other, seq, seq - 1); /* received, but not durable */
     assert_int_equal(s->w.acks, 0);
     confirm(s, other, seq, seq);
     expect_ack(s, 1, 1, &(struct acked){ 2, true });
-    wait_for(s, 2, &(struct ack_wanted){ .commit = commit, .peers = 1 }); /* who asks later is answered at once */
+    wait_for(s, 2, &(struct ack_wanted){ .commit = commit, .peers = 1 }); /* a later wait returns at once */
     expect_ack(s, 2, 2, &(struct acked){ 2, true });
     stage_free(s);
 }
 
-static void test_when_the_time_is_over_it_is_what_there_is(void **state)
+static void test_timeout_reports_the_current_count(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -76,7 +76,7 @@ static void test_when_the_time_is_over_it_is_what_there_is(void **state)
     while (s->w.acks == 0) assert_ok(lone_run_ms(&s->w, 1));
     assert_int_equal(s->w.now_ms - from_ms, 70);
     expect_ack(s, 1, 1, &(struct acked){ 0, true });
-    /* Who wrote nothing may have been shown it. */
+    /* A client that wrote nothing may still have read the write. */
     wait_for(s, 2, &(struct ack_wanted){ .peers = 5, .timeout_ms = 1 });
     assert_ok(lone_run_ms(&s->w, 1));
     expect_ack(s, 2, 2, &(struct acked){ 0, true });
@@ -86,7 +86,7 @@ static void test_when_the_time_is_over_it_is_what_there_is(void **state)
     stage_free(s);
 }
 
-/* No commit has taken the write, and none is synced. */
+/* The write is in no commit yet. */
 static void test_this_nodes_own_disk_is_waited_for(void **state)
 {
     (void)state;
@@ -95,20 +95,20 @@ static void test_this_nodes_own_disk_is_waited_for(void **state)
     struct event event = { .kind = EVENT_ACK };
     event.as.ack.ticket = 7;
     event.as.ack.wanted = (struct ack_wanted){ .commit = commit, .local = true };
-    assert_ok(lone_step(&s->w, event)); /* the disk has said nothing yet */
+    assert_ok(lone_step(&s->w, event)); /* not synced yet */
     assert_int_equal(s->w.acks, 0);
     step(s, EVENT_TICK);
     expect_ack(s, 1, 7, &(struct acked){ 0, true });
     stage_free(s);
 }
 
-/* SAVE, while what another client was answered is written and not synced. */
-static void test_who_asks_for_all_waits_for_what_others_wrote(void **state)
+/* SAVE, while another client's acknowledged write is not synced yet. */
+static void test_ack_all_waits_for_other_clients_writes(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     (void)write_one(s);
-    assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_DIRTY })); /* appended; the disk has said nothing yet */
+    assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_DIRTY })); /* appended, but not synced */
     struct event event = { .kind = EVENT_ACK };
     event.as.ack.ticket = 7;
     event.as.ack.wanted = (struct ack_wanted){ .commit = ACK_ALL, .local = true };
@@ -119,7 +119,7 @@ static void test_who_asks_for_all_waits_for_what_others_wrote(void **state)
     stage_free(s);
 }
 
-static void test_commits_long_past_are_answered_for(void **state)
+static void test_old_commits_can_be_waited_for(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -136,43 +136,43 @@ static void test_commits_long_past_are_answered_for(void **state)
     stage_free(s);
 }
 
-static void test_behind_the_entries_goes_what_asks_to_confirm_them(void **state)
+static void test_ping_follows_the_awaited_entries(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct frame frame;
     assert_ok(lone_run_ms(&s->w, 100)); /* the first heartbeat is gone */
-    while (lone_hears(s->good, FRAME_PING, &frame)) continue;
+    while (lone_receive(s->good, FRAME_PING, &frame)) continue;
     for (uint32_t i = 0; i < 3; i++) { /* at once each time, however busy the link is */
         const uint64_t commit = write_one(s);
         step(s, EVENT_DIRTY);
         wait_for(s, i, &(struct ack_wanted){ .commit = commit, .peers = 1 });
-        assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
-        assert_true(lone_hears(s->good, FRAME_PING, &frame));
+        assert_true(lone_receive(s->good, FRAME_BLOCK, &frame));
+        assert_true(lone_receive(s->good, FRAME_PING, &frame));
         wait_for(s, i, &(struct ack_wanted){ .commit = commit, .peers = 1 });
-        assert_false(lone_hears(s->good, FRAME_PING, &frame)); /* it was asked */
+        assert_false(lone_receive(s->good, FRAME_PING, &frame)); /* one ping is enough */
     }
     stage_free(s);
 }
 
-static void test_who_asks_is_told_as_soon_as_it_is_on_disk(void **state)
+static void test_ping_triggers_a_digest_once_the_entries_are_durable(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct frame frame;
     assert_ok(lone_run_ms(&s->w, CONFIRM_MS));
-    assert_ok(say_block(s, s->good, 2, 0, 1));
-    while (lone_hears(s->good, FRAME_DIGEST, &frame)) continue;
-    assert_ok(say_block(s, s->good, 2, 1, 2));
-    assert_false(lone_hears(s->good, FRAME_DIGEST, &frame)); /* a moment after the last, this has time */
-    assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
-    assert_true(lone_hears(s->good, FRAME_DIGEST, &frame));
-    assert_ok(say_block(s, s->good, 2, 2, 3));
-    assert_false(lone_hears(s->good, FRAME_DIGEST, &frame)); /* this came after the question */
+    assert_ok(send_block(s, s->good, 2, 0, 1));
+    while (lone_receive(s->good, FRAME_DIGEST, &frame)) continue;
+    assert_ok(send_block(s, s->good, 2, 1, 2));
+    assert_false(lone_receive(s->good, FRAME_DIGEST, &frame)); /* digests are rate-limited */
+    assert_ok(lone_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+    assert_true(lone_receive(s->good, FRAME_DIGEST, &frame));
+    assert_ok(send_block(s, s->good, 2, 2, 3));
+    assert_false(lone_receive(s->good, FRAME_DIGEST, &frame)); /* this block arrived after the ping */
     stage_free(s);
 }
 
-static void test_who_has_gone_is_waited_for_no_more(void **state)
+static void test_cancelled_wait_completes_once(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -184,12 +184,12 @@ static void test_who_has_gone_is_waited_for_no_more(void **state)
     event.as.ack.ticket = 3;
     assert_ok(lone_event(&s->w, event));
     expect_ack(s, 1, 3, &(struct acked){ 0, true });
-    assert_ok(lone_event(&s->w, event)); /* the answer was on its way */
+    assert_ok(lone_event(&s->w, event)); /* the cancel raced with the reply */
     assert_int_equal(s->w.acks, 1);
     stage_free(s);
 }
 
-static void test_a_node_that_stops_answers_all(void **state)
+static void test_stopping_node_completes_all_waits(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -204,7 +204,7 @@ static void test_a_node_that_stops_answers_all(void **state)
     stage_free(s);
 }
 
-static void test_whichever_allocation_fails_a_client_that_waits_is_not_forgotten(void **state)
+static void test_allocation_failure_never_drops_a_waiter(void **state)
 {
     (void)state;
     enum err err = ERR_NOMEM;
@@ -216,7 +216,7 @@ static void test_whichever_allocation_fails_a_client_that_waits_is_not_forgotten
         err = lone_event(&s->w, event);
         const uint64_t requests = mem_requests();
         mem_fail_at(0);
-        assert_err(err, requests >= nth ? ERR_NOMEM : ERR_OK); /* without memory the node ends */
+        assert_err(err, requests >= nth ? ERR_NOMEM : ERR_OK); /* the node terminates on ERR_NOMEM */
         assert_true(err == ERR_NOMEM || (nth > 1 && s->w.acks == 1));
         stage_free(s);
     }
@@ -226,12 +226,12 @@ static uint64_t count_name(struct stage *s, const char *text)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text(text);
-    struct read_result seen;
-    assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
-    return seen.commit;
+    struct read_result reading;
+    assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
+    return reading.commit;
 }
 
-/* A counter is written again before a peer gets it: it is not in the first frame, but in the last. */
+/* The counter is overwritten before the peer gets it, so it is in the last frame instead of the first. */
 static void test_a_peer_that_lacks_the_counter_does_not_count(void **state)
 {
     (void)state;
@@ -248,30 +248,30 @@ static void test_a_peer_that_lacks_the_counter_does_not_count(void **state)
     step(s, EVENT_DIRTY);
     (void)count_name(s, "ours");
     step(s, EVENT_DIRTY);
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
     wait_for(s, 1, &(struct ack_wanted){ .commit = commit, .peers = 1 });
     struct frame frame;
     uint32_t frames = 0;
-    bool has_come = false;
-    while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
+    bool has_arrived = false;
+    while (lone_receive(s->good, FRAME_BLOCK, &frame)) {
         struct block_reader r;
         struct bytes name;
         struct entry entry;
         assert_ok(block_open(&r, frame.body));
         while (block_next(&r, s->w.node->replicas, &name, &entry) == ERR_OK)
-            has_come |= bytes_equal(name, bytes_of_text("ours"));
+            has_arrived |= bytes_equal(name, bytes_of_text("ours"));
         const size_t read = s->good->read;
-        confirm(s, s->good, r.header.to, r.header.to); /* it has no more than that */
+        confirm(s, s->good, r.header.to, r.header.to); /* only this frame */
         s->good->read = read;
-        assert_int_equal(s->w.acks, has_come);
+        assert_int_equal(s->w.acks, has_arrived);
         frames++;
     }
-    assert_true(frames > 1 && has_come);
+    assert_true(frames > 1 && has_arrived);
     stage_free(s);
 }
 
-/* Somebody waits for each commit, so each leaves at once; the peer's word takes as long as a hundred of them. */
-static void test_who_is_far_away_counts_as_well(void **state)
+/* Every commit has a waiter and is sent at once. The peer's confirmation lags by a hundred commits. */
+static void test_slow_confirmations_count(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -287,17 +287,17 @@ static void test_who_is_far_away_counts_as_well(void **state)
     stage_free(s);
 }
 
-/* What the peer has been sent it has on disk, and says so. */
+/* The peer confirms everything sent so far as durable. */
 static void confirm_all(struct stage *s)
 {
     struct frame frame;
     struct block_reader r = { .header.to = 0 };
-    while (lone_hears(s->good, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
+    while (lone_receive(s->good, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
     if (r.header.to > 0) confirm(s, s->good, r.header.to, r.header.to);
 }
 
-/* A link that takes 32 KB each millisecond. */
-static void link_takes(struct stage *s)
+/* Completes the link's pending sends. Called once per millisecond, this gives 32 KB/ms. */
+static void drain_link(struct stage *s)
 {
     struct event sent = { .kind = EVENT_LINK_SENT };
     sent.as.link.link = s->good->id;
@@ -306,13 +306,13 @@ static void link_takes(struct stage *s)
     if (sent.as.link.sent > 0) assert_ok(lone_event(&s->w, sent));
 }
 
-/* Others count 200,000 counters a second, which is more than leaves in a burst each 10 ms. */
-static void test_who_waits_under_load_is_answered(void **state)
+/* Other clients increment 200,000 counters a second, more than one burst per 10 ms can carry. */
+static void test_wait_completes_under_load(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     uint32_t number = 0;
-    s->good->deaf = true;
+    s->good->stalled = true;
     for (uint32_t ms = 0; ms < 1500 && s->w.acks == 0; ms++) {
         uint64_t commit = 0;
         for (uint32_t i = 0; i < 200; i++) {
@@ -323,20 +323,20 @@ static void test_who_waits_under_load_is_answered(void **state)
         step(s, EVENT_DIRTY);
         if (ms == 500) wait_for(s, 1, &(struct ack_wanted){ .commit = commit, .peers = 1 });
         confirm_all(s);
-        link_takes(s);
+        drain_link(s);
         s->w.now_ms++;
     }
     assert_int_equal(s->w.acks, 1);
     stage_free(s);
 }
 
-/* 5,000 counters are each counted once in 10 ms. */
-static void test_hot_counters_all_get_there(void **state)
+/* Each of 5,000 counters is incremented every 10 ms. */
+static void test_hot_counters_all_replicate_promptly(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     static uint32_t last[5000];
-    s->good->deaf = true;
+    s->good->stalled = true;
     for (uint32_t ms = 0; ms < 3000; ms++) {
         for (uint32_t i = 0; i < 5000 && ms % 10 == 0; i++) {
             char name[60];
@@ -346,7 +346,7 @@ static void test_hot_counters_all_get_there(void **state)
         if (ms % 10 == 0) step(s, EVENT_DIRTY);
         struct frame frame;
         struct block_reader r = { .header.to = 0 };
-        while (lone_hears(s->good, FRAME_BLOCK, &frame)) {
+        while (lone_receive(s->good, FRAME_BLOCK, &frame)) {
             struct bytes name;
             struct entry entry;
             assert_ok(block_open(&r, frame.body));
@@ -357,7 +357,7 @@ static void test_hot_counters_all_get_there(void **state)
             }
         }
         if (r.header.to > 0) confirm(s, s->good, r.header.to, r.header.to);
-        link_takes(s);
+        drain_link(s);
         s->w.now_ms++;
         if (ms % 500 == 499) {
             uint32_t old = 0;
@@ -368,15 +368,15 @@ static void test_hot_counters_all_get_there(void **state)
     stage_free(s);
 }
 
-/* A node that returns asks for all, and removes nothing before it hears that it has come to the end. */
-static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
+/* A returning node requests the whole replica, and removes nothing until a digest shows that it has reached the end. */
+static void test_full_request_reaches_its_end_under_load(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     uint32_t number = 0, ms = 0;
     uint64_t upto = 0;
     bool has_ended = false;
-    s->good->deaf = true;
+    s->good->stalled = true;
     for (; ms < 1500 && !has_ended; ms++) {
         for (uint32_t i = 0; i < 200; i++) {
             char name[40];
@@ -386,10 +386,10 @@ static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
         step(s, EVENT_DIRTY);
         if (ms == 100) {
             struct buffer body = { 0 };
-            const struct range_request want = { .replica = peer_id(1) };
+            const struct range_request request = { .replica = peer_id(1) };
             s->good->read = s->good->len;
-            range_request_put(&body, &want);
-            assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &body));
+            range_request_put(&body, &request);
+            assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &body));
         }
         struct frame frame;
         size_t len;
@@ -398,24 +398,24 @@ static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
             struct block_reader r;
             struct reader items;
             struct digest_item item;
-            bool whole;
+            bool is_full;
             if (ms < 100) continue;
             lone_expand(l, &frame);
             const bool is_block = frame.kind == FRAME_BLOCK && block_open(&r, frame.body) == ERR_OK;
             if (is_block && r.header.from <= upto) upto = r.header.to;
             if (frame.kind != FRAME_DIGEST) continue;
-            assert_ok(digest_read(frame.body, &whole, &items));
+            assert_ok(digest_read(frame.body, &is_full, &items));
             while (digest_next(&items, &item)) has_ended |= upto > 0 && item.known <= upto;
         }
-        link_takes(s);
+        drain_link(s);
         s->w.now_ms++;
     }
     assert_true(has_ended);
     stage_free(s);
 }
 
-/* ... and so when others count on: what was sent is asked for at once, though more is on its way. */
-static void test_who_waits_while_others_count_is_not_kept(void **state)
+/* The node pings for the entries already sent, without waiting for later writes to go out. */
+static void test_wait_is_not_delayed_by_later_writes(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -425,21 +425,21 @@ static void test_who_waits_while_others_count_is_not_kept(void **state)
     const uint64_t commit = write_one(s);
     step(s, EVENT_DIRTY);
     (void)write_one(s);
-    step(s, EVENT_DIRTY); /* this has time */
-    while (lone_hears(s->good, FRAME_PING, &frame)) continue;
+    step(s, EVENT_DIRTY); /* held for the next burst */
+    while (lone_receive(s->good, FRAME_PING, &frame)) continue;
     s->good->read = s->good->len;
     wait_for(s, 1, &(struct ack_wanted){ .commit = commit, .peers = 1 });
-    assert_true(lone_hears(s->good, FRAME_PING, &frame));
+    assert_true(lone_receive(s->good, FRAME_PING, &frame));
     stage_free(s);
 }
 
-/* Somebody wrote on with a copy of the disk, so this node goes on under another id. What it had written before is of a
- * replica that a peer may know in part, without the counter that was written again since. */
-static void test_nor_does_it_after_the_node_has_another_id(void **state)
+/* A copy of the disk diverged, so this node moves to a new id. A peer may hold only a prefix of the former replica,
+ * without the counter that was overwritten later. */
+static void test_peer_that_lacks_the_counter_does_not_count_after_a_reassignment(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct incarnation_history trail = { 0 };
+    struct incarnation_history history = { 0 };
     struct buffer body = { 0 };
     const uint64_t commit = count_name(s, "ours");
     step(s, EVENT_DIRTY);
@@ -453,12 +453,12 @@ static void test_nor_does_it_after_the_node_has_another_id(void **state)
     step(s, EVENT_DIRTY);
     const uint64_t seq = s->w.node->own_seq;
     const struct history_item item = { .replica = peer_id(1), .known = seq + 1 };
-    assert_ok(incarnations_extend(&trail, 0, s->w.node->incarnation_id));
-    history_item_put(&body, &item, &trail);
-    incarnations_release(&trail);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HISTORY, &body));
+    assert_ok(incarnations_extend(&history, 0, s->w.node->incarnation_id));
+    history_item_put(&body, &item, &history);
+    incarnations_release(&history);
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_HISTORY, &body));
     assert_int_equal(s->w.notices[NOTICE_ROLLBACK], 1);
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
     wait_for(s, 1, &(struct ack_wanted){ .commit = commit, .peers = 1 });
     confirm(s, s->good, seq - 1, seq - 1); /* all but the counter */
     assert_int_equal(s->w.acks, 0);
@@ -470,23 +470,23 @@ static void test_nor_does_it_after_the_node_has_another_id(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who_waits_while_others_count_is_not_kept),
-        cmocka_unit_test(test_who_asked_for_all_hears_of_the_end_under_load),
-        cmocka_unit_test(test_hot_counters_all_get_there),
-        cmocka_unit_test(test_who_is_far_away_counts_as_well),
-        cmocka_unit_test(test_who_waits_under_load_is_answered),
+        cmocka_unit_test(test_wait_is_not_delayed_by_later_writes),
+        cmocka_unit_test(test_full_request_reaches_its_end_under_load),
+        cmocka_unit_test(test_hot_counters_all_replicate_promptly),
+        cmocka_unit_test(test_slow_confirmations_count),
+        cmocka_unit_test(test_wait_completes_under_load),
         cmocka_unit_test(test_a_peer_that_lacks_the_counter_does_not_count),
-        cmocka_unit_test(test_nor_does_it_after_the_node_has_another_id),
+        cmocka_unit_test(test_peer_that_lacks_the_counter_does_not_count_after_a_reassignment),
         cmocka_unit_test(test_a_write_counts_once_it_is_on_a_peers_disk),
-        cmocka_unit_test(test_when_the_time_is_over_it_is_what_there_is),
+        cmocka_unit_test(test_timeout_reports_the_current_count),
         cmocka_unit_test(test_this_nodes_own_disk_is_waited_for),
-        cmocka_unit_test(test_who_asks_for_all_waits_for_what_others_wrote),
-        cmocka_unit_test(test_commits_long_past_are_answered_for),
-        cmocka_unit_test(test_behind_the_entries_goes_what_asks_to_confirm_them),
-        cmocka_unit_test(test_who_asks_is_told_as_soon_as_it_is_on_disk),
-        cmocka_unit_test(test_who_has_gone_is_waited_for_no_more),
-        cmocka_unit_test(test_a_node_that_stops_answers_all),
-        cmocka_unit_test(test_whichever_allocation_fails_a_client_that_waits_is_not_forgotten),
+        cmocka_unit_test(test_ack_all_waits_for_other_clients_writes),
+        cmocka_unit_test(test_old_commits_can_be_waited_for),
+        cmocka_unit_test(test_ping_follows_the_awaited_entries),
+        cmocka_unit_test(test_ping_triggers_a_digest_once_the_entries_are_durable),
+        cmocka_unit_test(test_cancelled_wait_completes_once),
+        cmocka_unit_test(test_stopping_node_completes_all_waits),
+        cmocka_unit_test(test_allocation_failure_never_drops_a_waiter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

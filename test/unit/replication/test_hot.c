@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A counter that is written again and again while its node has much to send: each block leaves it out, since its entry
- * is among what comes later. So whoever knows all up to some seq need not have what was written there. */
+/* A counter that is rewritten continuously while its node has a long backlog. Each block omits it, because its entry
+ * has moved to a later seq. A peer at some version therefore need not have the write made at that seq. */
 #include "test/unit/node/sim_stage.h"
 
 /* For its private state. */
@@ -32,7 +32,7 @@ static void test_a_deleted_value_stays_gone_while_a_node_catches_up(void **state
     expect_both(s, 400);
 }
 
-static void test_what_was_made_to_last_in_time_lasts_while_a_node_catches_up(void **state)
+static void test_persist_holds_while_a_node_catches_up(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -47,7 +47,7 @@ static void test_what_was_made_to_last_in_time_lasts_while_a_node_catches_up(voi
     expect_both(s, MUCH + 400);
 }
 
-static void test_who_was_struck_off_keeps_what_it_had_when_it_comes_back(void **state)
+static void test_removed_node_keeps_its_entries_when_it_returns(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -59,8 +59,8 @@ static void test_who_was_struck_off_keeps_what_it_had_when_it_comes_back(void **
     sim_forget(s, 1, "n0:1");
     change(s, 1, "gone", &(struct change){ .kind = CHANGE_DELETE });
     sim_run_ms(s, 10000);
-    assert_true(replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon >
-                0); /* it has let go of that */
+    /* "gone" was collected */
+    assert_true(replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon > 0);
     count(s, 1, 100, 50);
     sim_heal_all(s);
     for (uint32_t i = 0; i < 400; i++) {
@@ -71,12 +71,12 @@ static void test_who_was_struck_off_keeps_what_it_had_when_it_comes_back(void **
     expect_both(s, MUCH + 500);
 }
 
-/* The same, while a third node joins with an empty disk. The owner sends it all there is, `hot` last, which is counted
- * all the time. Long before that it knows more than the node that returns has to be told. */
-static void test_who_was_struck_off_does_not_believe_who_is_still_being_told(void **state)
+/* The same, while a third node joins with an empty disk. The owner sends it everything, with `hot` last. Its version
+ * passes the GC horizon long before it has `hot`. */
+static void test_removed_node_does_not_trust_a_peer_that_is_still_syncing(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1; seed <= 4; seed++) { /* whom it asks is drawn */
+    for (uint64_t seed = 1; seed <= 4; seed++) { /* the node picks its source at random */
         struct sim *s = cluster_of(3, seed);
         assert_ok(sim_add(s, 1, "hot", MUCH));
         assert_ok(sim_add(s, 1, "gone", 1));
@@ -100,16 +100,16 @@ static void test_who_was_struck_off_does_not_believe_who_is_still_being_told(voi
     }
 }
 
-static uint64_t known_at(struct sim *s, uint32_t at, const struct id128 *id)
+static uint64_t version_at(struct sim *s, uint32_t at, const struct id128 *id)
 {
     const struct replicas *replicas = sim_node(s, at)->replicas;
     const uint32_t replica = replicas_find(replicas, id);
     return replica == REPLICA_NONE ? 0 : replicas_version(replicas, replica)->known;
 }
 
-/* Node 0 was struck off. Node 2 begins with an empty disk, and the owner dies for good while it fills it, with `hot`
- * last. So what node 0 has heard of `hot` is all that is left of it. */
-static void test_who_was_struck_off_keeps_what_nobody_else_has(void **state)
+/* Node 0 was removed. Node 2 starts with an empty disk, and the owner dies permanently before it has sent `hot`. Node
+ * 0's entry for `hot` is then the only one left. */
+static void test_removed_node_keeps_entries_that_no_peer_has(void **state)
 {
     (void)state;
     struct sim *s = cluster(3);
@@ -122,30 +122,29 @@ static void test_who_was_struck_off_keeps_what_nobody_else_has(void **state)
     change(s, 1, "gone", &(struct change){ .kind = CHANGE_DELETE });
     sim_run_ms(s, 20000);
     const struct id128 owner = *replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own);
-    const uint64_t floor = replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon;
-    assert_true(floor > 0);
+    const uint64_t horizon = replicas_version(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->gc_horizon;
+    assert_true(horizon > 0);
     sim_power_cut(s, 2);
     sim_lose_disk(s, 2);
     count(s, 1, 100, 200);
     sim_start(s, 2);
-    for (uint32_t i = 0; i < 600 && known_at(s, 2, &owner) <= floor; i++) count(s, 1, 1, 20);
-    assert_true(known_at(s, 2, &owner) > floor);
+    for (uint32_t i = 0; i < 600 && version_at(s, 2, &owner) <= horizon; i++) count(s, 1, 1, 20);
+    assert_true(version_at(s, 2, &owner) > horizon);
     assert_true(sim_value(s, 2, "hot") < MUCH);
     sim_power_cut(s, 1);
     sim_lose_disk(s, 1);
     sim_heal_all(s);
     sim_run_ms(s, 100000);
     assert_true(sim_value(s, 0, "hot") >= MUCH);
-    sim_forget(s, 0, "n1:1"); /* the owner might have come back with all there is */
+    sim_forget(s, 0, "n1:1"); /* until now, the owner might have returned */
     sim_run_ms(s, 100000);
     assert_true(sim_value(s, 0, "hot") >= MUCH);
     assert_true(sim_value(s, 2, "hot") >= MUCH);
     sim_free(s);
 }
 
-/* An owner's disk is put back to an older state. Node 2 has what it forgot, and cannot reach it; node 0 reaches both.
- */
-static void test_what_an_owner_forgot_comes_from_who_has_it(void **state)
+/* An owner's disk is rolled back. Node 2 has the lost writes but cannot reach the owner; node 0 reaches both. */
+static void test_rolled_back_writes_are_recovered_from_a_peer(void **state)
 {
     (void)state;
     struct sim *s = cluster(3);
@@ -179,7 +178,7 @@ static bool is_waiting(struct sim *s, uint64_t ticket)
 }
 
 /* WAIT 1 0 */
-static void test_what_a_client_waited_for_is_there_when_its_node_is_lost(void **state)
+static void test_awaited_write_survives_the_loss_of_its_node(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -211,8 +210,8 @@ static bool leaves(struct sim *s, uint32_t node)
     return result == ADMIN_RESULT_DONE;
 }
 
-/* Node 0 dies for good while it fills node 2. What it had counted for `hot` only node 1 has. */
-static struct sim *dies_while_it_fills(uint64_t seed)
+/* Node 0 dies permanently while it syncs node 2. Only node 1 has its increment of `hot`. */
+static struct sim *owner_dies_during_sync(uint64_t seed)
 {
     struct sim *s = cluster_of(3, seed);
     const struct id128 dead = *replicas_id(sim_node(s, 0)->replicas, sim_node(s, 0)->own);
@@ -228,7 +227,7 @@ static struct sim *dies_while_it_fills(uint64_t seed)
     assert_ok(sim_add(s, 0, "hot", 1));
     sim_heal(s, 0, 2);
     sim_heal(s, 2, 0);
-    for (uint32_t i = 0; i < 10000 && known_at(s, 2, &dead) == 0; i++) sim_run_ms(s, 10);
+    for (uint32_t i = 0; i < 10000 && version_at(s, 2, &dead) == 0; i++) sim_run_ms(s, 10);
     sim_power_cut(s, 0);
     sim_lose_disk(s, 0);
     sim_heal(s, 1, 2);
@@ -237,22 +236,22 @@ static struct sim *dies_while_it_fills(uint64_t seed)
     return s;
 }
 
-static void test_who_leaves_hands_over_what_a_dead_node_had_written_anew(void **state)
+static void test_leaving_node_hands_over_an_entry_that_a_dead_node_overwrote(void **state)
 {
     (void)state;
-    struct sim *s = dies_while_it_fills(1);
-    while (!leaves(s, 1)) sim_run_ms(s, 1000); /* at first node 2 has not got that far */
+    struct sim *s = owner_dies_during_sync(1);
+    while (!leaves(s, 1)) sim_run_ms(s, 1000); /* fails until node 2 has caught up */
     sim_run_ms(s, 20000);
     assert_int_equal(sim_value(s, 2, "hot"), 1);
     sim_free(s);
 }
 
-/* The same with a disk that takes long to sync, and the power goes out as soon as the other has left. */
-static void test_what_was_handed_over_is_on_disk(void **state)
+/* The same with slow syncs, and a power cut as soon as the other node has left. */
+static void test_handover_is_durable(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
-        struct sim *s = dies_while_it_fills(seed);
+        struct sim *s = owner_dies_during_sync(seed);
         enum admin_result result = ADMIN_RESULT_COUNT;
         s->options.sync_ms_max = 3000;
         s->options.link_bytes_per_ms = 4000;
@@ -268,8 +267,8 @@ static void test_what_was_handed_over_is_on_disk(void **state)
     }
 }
 
-/* The third is cut off for a moment. */
-static void test_two_that_leave_at_once_do_not_leave_it_to_each_other(void **state)
+/* The third node is briefly partitioned. */
+static void test_concurrent_leaves_do_not_hand_over_to_each_other(void **state)
 {
     (void)state;
     struct sim *s = cluster(3);
@@ -280,7 +279,7 @@ static void test_two_that_leave_at_once_do_not_leave_it_to_each_other(void **sta
     sim_leave(s, 1);
     sim_leave(s, 2);
     sim_run_ms(s, 15000);
-    for (uint32_t i = 1; i < 3; i++) { /* who has left is not needed any more */
+    for (uint32_t i = 1; i < 3; i++) { /* a departed node's disk is discarded */
         if (!sim_is_up(s, i)) sim_lose_disk(s, i);
     }
     sim_heal_all(s);
@@ -289,8 +288,8 @@ static void test_two_that_leave_at_once_do_not_leave_it_to_each_other(void **sta
     sim_free(s);
 }
 
-/* Node 1 goes back to an old disk. What it had counted since only node 0 has, and that is leaving when it comes. */
-static void test_who_leaves_hands_over_what_its_owner_has_lost(void **state)
+/* Node 1 is rolled back to an old disk. Only node 0 has its later writes, and is leaving when node 1 returns. */
+static void test_leaving_node_hands_over_writes_that_their_owner_lost(void **state)
 {
     (void)state;
     struct sim *s = cluster_of(2, 1);
@@ -310,13 +309,13 @@ static void test_who_leaves_hands_over_what_its_owner_has_lost(void **state)
     sim_free(s);
 }
 
-/* The other one has left, and this one is started again: what is counted and deleted from then on. */
-static void test_who_is_left_alone_gives_the_memory_back(void **state)
+/* The only peer has left, and this node restarts. Counters deleted after that must still be collected. */
+static void test_last_node_collects_deleted_counters(void **state)
 {
     (void)state;
     struct sim *s = cluster_of(2, 1);
     char name[40];
-    assert_ok(sim_add(s, 0, "hot", 1)); /* a replica that is not this node's */
+    assert_ok(sim_add(s, 0, "hot", 1)); /* another node's replica */
     sim_run_ms(s, 2000);
     sim_leave(s, 0);
     sim_run_ms(s, 5000);
@@ -336,8 +335,8 @@ static void test_who_is_left_alone_gives_the_memory_back(void **state)
     sim_free(s);
 }
 
-/* Its share of what is deleted then waits for good, and is looked at again whenever somebody writes. */
-static void test_who_was_struck_off_leaves_no_work_that_never_ends(void **state)
+/* The removed member's entries in deleted counters wait indefinitely, and each write makes GC revisit them. */
+static void test_removed_member_leaves_no_endless_gc_work(void **state)
 {
     (void)state;
     struct sim *s = cluster(3);
@@ -366,19 +365,19 @@ static void test_who_was_struck_off_leaves_no_work_that_never_ends(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who_was_struck_off_leaves_no_work_that_never_ends),
+        cmocka_unit_test(test_removed_member_leaves_no_endless_gc_work),
         cmocka_unit_test(test_a_deleted_value_stays_gone_while_a_node_catches_up),
-        cmocka_unit_test(test_what_was_made_to_last_in_time_lasts_while_a_node_catches_up),
-        cmocka_unit_test(test_who_was_struck_off_keeps_what_it_had_when_it_comes_back),
-        cmocka_unit_test(test_who_was_struck_off_does_not_believe_who_is_still_being_told),
-        cmocka_unit_test(test_who_was_struck_off_keeps_what_nobody_else_has),
-        cmocka_unit_test(test_what_an_owner_forgot_comes_from_who_has_it),
-        cmocka_unit_test(test_what_a_client_waited_for_is_there_when_its_node_is_lost),
-        cmocka_unit_test(test_who_leaves_hands_over_what_a_dead_node_had_written_anew),
-        cmocka_unit_test(test_what_was_handed_over_is_on_disk),
-        cmocka_unit_test(test_two_that_leave_at_once_do_not_leave_it_to_each_other),
-        cmocka_unit_test(test_who_leaves_hands_over_what_its_owner_has_lost),
-        cmocka_unit_test(test_who_is_left_alone_gives_the_memory_back),
+        cmocka_unit_test(test_persist_holds_while_a_node_catches_up),
+        cmocka_unit_test(test_removed_node_keeps_its_entries_when_it_returns),
+        cmocka_unit_test(test_removed_node_does_not_trust_a_peer_that_is_still_syncing),
+        cmocka_unit_test(test_removed_node_keeps_entries_that_no_peer_has),
+        cmocka_unit_test(test_rolled_back_writes_are_recovered_from_a_peer),
+        cmocka_unit_test(test_awaited_write_survives_the_loss_of_its_node),
+        cmocka_unit_test(test_leaving_node_hands_over_an_entry_that_a_dead_node_overwrote),
+        cmocka_unit_test(test_handover_is_durable),
+        cmocka_unit_test(test_concurrent_leaves_do_not_hand_over_to_each_other),
+        cmocka_unit_test(test_leaving_node_hands_over_writes_that_their_owner_lost),
+        cmocka_unit_test(test_last_node_collects_deleted_counters),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who comes back, from a backup, from an old disk, or after it was struck off, while others are gone for good: all show
- * what was counted, and nothing that was deleted. */
+/* A node returns from a backup, from an old disk or after its removal, while others are permanently gone. Every node
+ * must show all increments, and nothing that was deleted. */
 #include "test/unit/node/sim_stage.h"
 
-/* A node that has met nobody. */
+/* A node that has never had a peer. */
 static struct sim *lone(void)
 {
     const struct sim_options options = { .nodes = 1,
@@ -31,46 +31,46 @@ static void delete_counter(struct sim *s, uint32_t node, const char *name)
     sim_run_ms(s, 500);
 }
 
-/* Nothing is left of it either. */
-static void delete_for_good(struct sim *s, uint32_t node, const char *name)
+/* Deletes the counter and waits for GC. */
+static void delete_and_collect(struct sim *s, uint32_t node, const char *name)
 {
     delete_counter(s, node, name);
     sim_run_ms(s, 10000);
 }
 
-/* Long enough for all that a node may wait for before it takes in what others have, or does without. */
-static void meet(struct sim *s, uint32_t one, uint32_t other)
+/* Connects the nodes, and runs past every timeout that can delay a resync. */
+static void reconnect(struct sim *s, uint32_t one, uint32_t other)
 {
     sim_heal_all(s);
     sim_seed(s, one, sim_machine(s, other)->name);
     sim_run_ms(s, 5 * 60000);
 }
 
-/* Two backups of a lone node, which is lost: the newer one is restored and used, then the older one comes up beside it.
- * That waits for what the other says to know, and has split off since. */
-static void test_what_was_deleted_does_not_come_back_from_an_older_backup(void **state)
+/* A lone node is lost, leaving two backups. The newer one is restored and used. Then the older one starts, and waits
+ * for entries that the other has reported but since reassigned. */
+static void test_older_backup_does_not_revive_a_deleted_counter(void **state)
 {
     (void)state;
     struct sim *s = lone();
     add(s, 0, "c", 1);
     const uint32_t older = sim_add_copy(s, 0);
-    delete_for_good(s, 0, "c");
+    delete_and_collect(s, 0, "c");
     const uint32_t newer = sim_add_copy(s, 0);
     sim_kill(s, 0);
     sim_mark_restored(s, newer);
     sim_start(s, newer);
     add(s, newer, "e", 1);
-    delete_for_good(s, newer, "e");
+    delete_and_collect(s, newer, "e");
     sim_start(s, older);
-    meet(s, newer, older);
+    reconnect(s, newer, older);
     assert_false(sim_read(s, newer, "c").exists);
     assert_false(sim_read(s, older, "c").exists);
     sim_free(s);
 }
 
-/* What others have dropped is made bare at a seq that is made up (gc/discards.c). Here a copy has reset a true
- * version of that seq, which had counted 3. */
-static void test_what_was_dropped_takes_nothing_from_a_counter(void **state)
+/* An entry that peers have collected becomes a tombstone at a synthetic seq (gc/discards.c). Here a copy has reset a
+ * real entry at that seq, with a net of 3. */
+static void test_synthetic_tombstone_subtracts_nothing(void **state)
 {
     (void)state;
     struct sim *s = lone();
@@ -78,7 +78,7 @@ static void test_what_was_dropped_takes_nothing_from_a_counter(void **state)
     const uint32_t old = sim_add_copy(s, 0);
     add(s, 0, "c", 2);
     const uint32_t copy = sim_add_copy(s, 0);
-    delete_for_good(s, 0, "c");
+    delete_and_collect(s, 0, "c");
     isolate(s, copy);
     sim_start(s, copy);
     delete_counter(s, copy, "c");
@@ -86,25 +86,25 @@ static void test_what_was_dropped_takes_nothing_from_a_counter(void **state)
     sim_start(s, old);
     sim_seed(s, old, sim_machine(s, 0)->name);
     for (uint32_t i = 0; i < 100 && sim_read(s, old, "c").exists; i++) sim_run_ms(s, 100);
-    sim_kill(s, 0); /* for good, before its boot was firm: else it mends that some seconds later */
-    meet(s, copy, old);
+    sim_kill(s, 0); /* before finalization, after which it would repair this */
+    reconnect(s, copy, old);
     assert_int_equal(sim_value(s, copy, "c"), 10);
     assert_int_equal(sim_value(s, old, "c"), 10);
     sim_free(s);
 }
 
-/* The same without a copy of a disk: the one that has reset the true version dies, and its owner is away. */
-static void test_who_was_struck_off_shows_no_less_than_the_others(void **state)
+/* The same without a cloned disk: the node that reset the real entry dies, and the entry's owner is away. */
+static void test_removed_node_shows_no_less_than_the_others(void **state)
 {
     (void)state;
-    enum { OWNER, DEAD, THIRD, STRUCK_OFF };
+    enum { OWNER, DEAD, THIRD, REMOVED };
     struct sim *s = cluster(4);
     add(s, OWNER, "c", 1);
     sim_run_ms(s, 2000);
-    isolate(s, STRUCK_OFF);
-    assert_ok(sim_add(s, OWNER, "c", 2)); /* the very next that it writes */
+    isolate(s, REMOVED);
+    assert_ok(sim_add(s, OWNER, "c", 2)); /* the owner's very next seq */
     sim_run_ms(s, 10000);
-    sim_forget(s, THIRD, sim_machine(s, STRUCK_OFF)->name);
+    sim_forget(s, THIRD, sim_machine(s, REMOVED)->name);
     change(s, DEAD, "c", &(struct change){ .kind = CHANGE_DELETE });
     assert_ok(sim_add(s, DEAD, "c", 10));
     sim_run_ms(s, 1000);
@@ -114,26 +114,26 @@ static void test_who_was_struck_off_shows_no_less_than_the_others(void **state)
     sim_run_ms(s, 60000);
     sim_kill(s, OWNER);
     sim_run_ms(s, 10000);
-    meet(s, STRUCK_OFF, THIRD);
+    reconnect(s, REMOVED, THIRD);
     assert_int_equal(sim_value(s, THIRD, "c"), 10);
-    assert_int_equal(sim_value(s, STRUCK_OFF, "c"), 10);
+    assert_int_equal(sim_value(s, REMOVED, "c"), 10);
     sim_free(s);
 }
 
-/* The only other one that has it began with an empty disk, looked all through, and was killed before it wrote anything
- * else: it must not take itself for one that has a part. */
-static void test_who_returns_hears_what_a_dead_member_had_counted(void **state)
+/* The only other holder started with an empty disk, completed its sync, and was killed before it wrote anything else.
+ * It must not consider its copy incomplete. */
+static void test_returning_node_receives_a_dead_members_increments(void **state)
 {
     (void)state;
-    enum { DEAD, EMPTIED, STRUCK_OFF };
+    enum { DEAD, EMPTIED, REMOVED };
     struct sim *s = cluster(3);
     add(s, DEAD, "c", 1);
     sim_run_ms(s, 2000);
-    isolate(s, STRUCK_OFF);
+    isolate(s, REMOVED);
     sim_run_ms(s, 10000);
-    sim_forget(s, DEAD, sim_machine(s, STRUCK_OFF)->name);
+    sim_forget(s, DEAD, sim_machine(s, REMOVED)->name);
     add(s, DEAD, "d", 1);
-    delete_for_good(s, DEAD, "d");
+    delete_and_collect(s, DEAD, "d");
     add(s, DEAD, "c", 5);
     sim_kill(s, EMPTIED);
     sim_lose_disk(s, EMPTIED);
@@ -143,15 +143,15 @@ static void test_who_returns_hears_what_a_dead_member_had_counted(void **state)
     sim_kill(s, EMPTIED);
     sim_start(s, EMPTIED);
     sim_run_ms(s, 1000);
-    meet(s, STRUCK_OFF, EMPTIED);
-    assert_int_equal(sim_value(s, STRUCK_OFF, "c"), 6);
+    reconnect(s, REMOVED, EMPTIED);
+    assert_int_equal(sim_value(s, REMOVED, "c"), 6);
     sim_free(s);
 }
 
-/* The original has members by now, and its first boot became firm; then it gives way to the copy, which has written on.
- * So a DEL does not name that boot any more. One of the members is gone and not struck off: the copy cannot have its
- * boots verified itself. */
-static void test_a_copy_hears_which_of_its_boots_are_firm(void **state)
+/* The original has gained members and finalized its first incarnation, so a DEL no longer names it. Then the original
+ * is reassigned in favour of the copy, which kept writing. One member is dead but not removed, so the copy cannot
+ * finalize its incarnations itself. */
+static void test_clone_learns_which_incarnations_are_finalized(void **state)
 {
     (void)state;
     struct sim *s = lone();
@@ -165,7 +165,7 @@ static void test_a_copy_hears_which_of_its_boots_are_firm(void **state)
     sim_kill(s, dead);
     sim_start(s, copy);
     add(s, copy, "d", 1);
-    meet(s, copy, 0);
+    reconnect(s, copy, 0);
     delete_counter(s, other, "c");
     assert_false(sim_read(s, 0, "c").exists);
     assert_false(sim_read(s, copy, "c").exists);
@@ -175,11 +175,11 @@ static void test_a_copy_hears_which_of_its_boots_are_firm(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_was_deleted_does_not_come_back_from_an_older_backup),
-        cmocka_unit_test(test_what_was_dropped_takes_nothing_from_a_counter),
-        cmocka_unit_test(test_who_was_struck_off_shows_no_less_than_the_others),
-        cmocka_unit_test(test_who_returns_hears_what_a_dead_member_had_counted),
-        cmocka_unit_test(test_a_copy_hears_which_of_its_boots_are_firm),
+        cmocka_unit_test(test_older_backup_does_not_revive_a_deleted_counter),
+        cmocka_unit_test(test_synthetic_tombstone_subtracts_nothing),
+        cmocka_unit_test(test_removed_node_shows_no_less_than_the_others),
+        cmocka_unit_test(test_returning_node_receives_a_dead_members_increments),
+        cmocka_unit_test(test_clone_learns_which_incarnations_are_finalized),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

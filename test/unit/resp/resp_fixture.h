@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A session on a real keyspace, with the rest of the server stubbed: a fixed clock and a fixed cluster view. It needs
  * no test library, so the fuzz target and the benchmark use it too. */
-#ifndef QUIPU_TEST_UNIT_RESP_FIXTURE_H
-#define QUIPU_TEST_UNIT_RESP_FIXTURE_H
+#ifndef QUIPU_TEST_UNIT_RESP_RESP_FIXTURE_H
+#define QUIPU_TEST_UNIT_RESP_RESP_FIXTURE_H
 
 #include "base/random.h"
 #include "command/dispatcher.h"
@@ -11,13 +11,13 @@
 #include "node/routing.h"
 #include "resp/session.h"
 #include "resp/shared.h"
-#include "test/unit/node/order_fixture.h"
+#include "test/unit/node/admin_stub.h"
 #include "test/unit/resp/resp_outcome.h"
 
 #include <string.h>
 
 struct resp_fixture {
-    struct played_orders stubs;
+    struct admin_stub stubs;
     struct replicas *replicas;
     struct stats stats;
     struct random random;
@@ -78,7 +78,7 @@ static const struct service_ops fixture_ops = { .view = fixture_view,
                                                 .info = fixture_info,
                                                 .stat = fixture_stat,
                                                 .wall_us = fixture_wall_us,
-                                                PLAYED_ORDERS };
+                                                ADMIN_STUB_OPS };
 
 static inline struct view_member fixture_member(const char *node, enum member_state state)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Feeds a RESP session until it has written all its replies. */
-#ifndef QUIPU_TEST_UNIT_RESP_OUTCOME_H
-#define QUIPU_TEST_UNIT_RESP_OUTCOME_H
+#ifndef QUIPU_TEST_UNIT_RESP_RESP_OUTCOME_H
+#define QUIPU_TEST_UNIT_RESP_RESP_OUTCOME_H
 
 #include "resp/session.h"
 

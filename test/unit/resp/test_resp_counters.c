@@ -278,13 +278,13 @@ static void test_long_commands_run_in_slices(void **state)
     uint32_t slices = 0;
     for (; feed_rest(t, &input).wait; slices++) {
         struct outcome o = { 0 };
-        assert_int_equal(t->f.stubs.turns, 1);
+        assert_int_equal(t->f.stubs.tasks, 1);
         resp_feed_all(other, bytes_of_text("INCR other\r\n"), &o);
         assert_int_equal(o.out.ptr[0], ':');
         buffer_release(&o.out);
     }
     assert_true(slices > 20);
-    assert_int_equal(t->f.stubs.turns, 0);
+    assert_int_equal(t->f.stubs.tasks, 0);
     const char end[] = "+OK\r\n:1\r\n";
     assert_memory_equal(t->o.out.ptr, "*10\r\n$9\r\nkey:1999", 17);
     assert_memory_equal(t->o.out.ptr + t->o.out.len - (sizeof end - 1), end, sizeof end - 1);
@@ -365,7 +365,7 @@ static void test_disconnect_cancels_an_incremental_command(void **state)
     assert_true(feed_rest(t, &input).wait);
     resp_session_free(t->s);
     t->s = NULL;
-    assert_int_equal(t->f.stubs.turns, 0);
+    assert_int_equal(t->f.stubs.tasks, 0);
     test_client_free(t);
 }
 

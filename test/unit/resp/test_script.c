@@ -105,7 +105,7 @@ static void test_locking_is_on_only_while_sections_run(void **state)
     struct key_locks locks = { .users = &users };
     t->f.service.locks = &locks;
     assert_answer(t, LIMITER "a\r\n" READER "a\r\nINCR a\r\n", ":1\r\n:1\r\n:2\r\n");
-    assert_true(t->f.stubs.alone == 2 && locks.held == 0);
+    assert_true(t->f.stubs.exclusive == 2 && locks.held == 0);
     key_locks_expire(&locks);
     assert_true(key_locks_are_on(&t->f.service));
     key_locks_expire(&locks);

@@ -78,7 +78,7 @@ static void test_exec_excludes_other_clients(void **state)
     struct key_locks locks = { .users = &users };
     t->f.service.locks = &locks;
     assert_answer(t, "EXEC\r\n", "*2\r\n:1\r\n:1\r\n");
-    assert_int_equal(t->f.stubs.alone, 2);
+    assert_int_equal(t->f.stubs.exclusive, 2);
     assert_true(t->o.wait_commit > 0);
     test_client_free(t);
 }

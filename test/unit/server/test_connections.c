@@ -232,7 +232,7 @@ static void test_started_command_completes_after_a_disconnect(void **state)
     (void)client_send(g, "FLUSHALL\r\n");
     hang_up(g);
     assert_true(keyspace_count(g->f.service.keyspace) > 0);
-    while (g->f.stubs.turns > 0) g->f.stubs.turn(g->f.stubs.turn_context);
+    while (g->f.stubs.tasks > 0) g->f.stubs.task(g->f.stubs.task_context);
     assert_int_equal(keyspace_count(g->f.service.keyspace), 0);
     assert_null(g->set.all);
     worker_fixture_free(g);
@@ -271,7 +271,7 @@ static void test_scans_are_skipped_after_a_disconnect(void **state)
     for (int i = 0; i < 1000; i++) (void)client_send(g, "KEYS x\r\n");
     (void)client_send(g, "INCR b\r\nEXEC\r\n");
     hang_up(g);
-    for (int steps = 0; g->f.stubs.turns > 0 && steps < 100; steps++) g->f.stubs.turn(g->f.stubs.turn_context);
+    for (int steps = 0; g->f.stubs.tasks > 0 && steps < 100; steps++) g->f.stubs.task(g->f.stubs.task_context);
     assert_true(exists(g, "b"));
     assert_null(g->set.all);
     worker_fixture_free(g);

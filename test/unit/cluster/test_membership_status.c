@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rule (5) of membership.h: who belongs to the cluster, whoever said what in which order; and what follows for whom to
- * dial. */
+/* Rule (5) of membership.h: member status converges in any gossip order, and determines which addresses are dialled. */
 #include "test/unit/testing.h"
 
 #include "cluster/membership.h"
@@ -32,21 +31,21 @@ static void rig_release(struct rig *r)
 static enum membership_change merge(struct rig *r, const char *name, uint32_t epoch, bool left)
 {
     uint32_t member;
-    enum membership_change news;
-    struct membership_status said = { epoch, left };
-    assert_ok(membership_merge(&r->m, bytes_of_text(name), said, START, &member, &news));
-    return news;
+    enum membership_change outcome;
+    struct membership_status received = { epoch, left };
+    assert_ok(membership_merge(&r->m, bytes_of_text(name), received, START, &member, &outcome));
+    return outcome;
 }
 
 static enum membership_change admit(struct rig *r, const char *name)
 {
     uint32_t member;
-    enum membership_change news;
-    assert_ok(membership_admit(&r->m, bytes_of_text(name), START, &member, &news));
-    return news;
+    enum membership_change outcome;
+    assert_ok(membership_admit(&r->m, bytes_of_text(name), START, &member, &outcome));
+    return outcome;
 }
 
-static struct membership_status standing_of(const struct rig *r, const char *name)
+static struct membership_status status_of(const struct rig *r, const char *name)
 {
     uint32_t member = membership_find(&r->m, bytes_of_text(name));
     assert_int_not_equal(member, MEMBER_NONE);
@@ -63,14 +62,14 @@ static bool is_dialled(struct rig *r, const char *address, uint64_t now_ms)
     return false;
 }
 
-/* --- what is said --- */
+/* --- Merging statuses --- */
 
-static void test_of_two_standings_the_higher_epoch_holds_and_then_left(void **state)
+static void test_higher_epoch_wins_and_left_breaks_ties(void **state)
 {
     (void)state;
     static const struct {
-        struct membership_status known, said, then;
-        enum membership_change news;
+        struct membership_status known, received, merged;
+        enum membership_change outcome;
     } rows[] = {
         { { 0, false }, { 0, false }, { 0, false }, MEMBERSHIP_UNCHANGED },
         { { 0, false }, { 0, true }, { 0, true }, MEMBERSHIP_LEFT },
@@ -89,13 +88,13 @@ static void test_of_two_standings_the_higher_epoch_holds_and_then_left(void **st
         rig_init(&r, 1);
         assert_int_equal(merge(&r, "a:1", rows[i].known.epoch, rows[i].known.left),
                          rows[i].known.left ? MEMBERSHIP_UNCHANGED : MEMBERSHIP_JOINED);
-        uint64_t told_as = r.m.gossip_seq;
-        assert_int_equal(merge(&r, "a:1", rows[i].said.epoch, rows[i].said.left), rows[i].news);
-        struct membership_status now = standing_of(&r, "a:1");
-        assert_int_equal(now.epoch, rows[i].then.epoch);
-        assert_int_equal(now.left, rows[i].then.left);
-        bool changed = membership_status_wins(rows[i].said, rows[i].known);
-        assert_int_equal(r.m.gossip_seq > told_as, changed); /* hearsay that changes nothing is not told on */
+        uint64_t gossip_version = r.m.gossip_seq;
+        assert_int_equal(merge(&r, "a:1", rows[i].received.epoch, rows[i].received.left), rows[i].outcome);
+        struct membership_status now = status_of(&r, "a:1");
+        assert_int_equal(now.epoch, rows[i].merged.epoch);
+        assert_int_equal(now.left, rows[i].merged.left);
+        bool changed = membership_status_wins(rows[i].received, rows[i].known);
+        assert_int_equal(r.m.gossip_seq > gossip_version, changed); /* only changes are gossiped on */
         rig_release(&r);
     }
 }
@@ -109,24 +108,24 @@ static void test_only_contact_brings_back_a_member_that_left(void **state)
     assert_int_equal(merge(&r, "a:1", 0, true), MEMBERSHIP_LEFT);
     for (int i = 0; i < 10; i++) assert_int_equal(merge(&r, "a:1", 0, false), MEMBERSHIP_UNCHANGED);
     assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_JOINED);
-    assert_int_equal(standing_of(&r, "a:1").epoch, 1);
-    assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_UNCHANGED); /* hello again is nothing new */
-    assert_int_equal(standing_of(&r, "a:1").epoch, 1);
-    assert_int_equal(merge(&r, "a:1", 0, true), MEMBERSHIP_UNCHANGED); /* the old forgetting comes late */
-    assert_false(standing_of(&r, "a:1").left);
+    assert_int_equal(status_of(&r, "a:1").epoch, 1);
+    assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_UNCHANGED); /* a repeated hello changes nothing */
+    assert_int_equal(status_of(&r, "a:1").epoch, 1);
+    assert_int_equal(merge(&r, "a:1", 0, true), MEMBERSHIP_UNCHANGED); /* the old removal arrives late */
+    assert_false(status_of(&r, "a:1").left);
     rig_release(&r);
 }
 
-static void test_a_name_without_a_next_epoch_stays_out(void **state)
+static void test_member_at_the_maximum_epoch_cannot_rejoin(void **state)
 {
     (void)state;
     struct rig r;
     rig_init(&r, 1);
     uint32_t member;
-    enum membership_change news;
+    enum membership_change outcome;
     merge(&r, "a:1", UINT32_MAX, true);
-    assert_err(membership_admit(&r.m, bytes_of_text("a:1"), START, &member, &news), ERR_RANGE);
-    assert_true(standing_of(&r, "a:1").left);
+    assert_err(membership_admit(&r.m, bytes_of_text("a:1"), START, &member, &outcome), ERR_RANGE);
+    assert_true(status_of(&r, "a:1").left);
     merge(&r, "b:1", UINT32_MAX, false);
     assert_int_equal(admit(&r, "b:1"), MEMBERSHIP_UNCHANGED);
     rig_release(&r);
@@ -135,19 +134,19 @@ static void test_a_name_without_a_next_epoch_stays_out(void **state)
 #define NAMES 4u
 #define NODES 5u
 
-/* Some node tells another all or one of the things that it knows. */
-static void tell(struct rig *from, struct rig *to, bool all)
+/* Gossips all member statuses, or a random one. */
+static void gossip(struct rig *from, struct rig *to, bool all)
 {
     uint32_t count = from->m.members_count;
     if (count == 0) return;
     uint32_t only = (uint32_t)random_below(&from->random, count);
     for (uint32_t i = all ? 0 : only; i < (all ? count : only + 1); i++) {
-        struct membership_status said = membership_status_of(&from->m.members[i]);
-        merge(to, from->m.members[i].name, said.epoch, said.left);
+        struct membership_status received = membership_status_of(&from->m.members[i]);
+        merge(to, from->m.members[i].name, received.epoch, received.left);
     }
 }
 
-static void test_nodes_agree_in_whatever_order_they_hear_of_it(void **state)
+static void test_statuses_converge_in_any_gossip_order(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 200; seed++) {
@@ -171,26 +170,26 @@ static void test_nodes_agree_in_whatever_order_they_hear_of_it(void **state)
                 if (known != MEMBER_NONE) merge(a, text, a->m.members[known].epoch, true);
                 break;
             default:
-                tell(a, b, random_below(&dice, 4) == 0);
+                gossip(a, b, random_below(&dice, 4) == 0);
             }
         }
-        for (uint32_t i = 0; i < 2 * NODES; i++) tell(&nodes[i % NODES], &nodes[(i + 1) % NODES], true);
+        for (uint32_t i = 0; i < 2 * NODES; i++) gossip(&nodes[i % NODES], &nodes[(i + 1) % NODES], true);
         for (uint32_t i = 0; i < nodes[0].m.members_count; i++) {
             const char *name = nodes[0].m.members[i].name;
-            struct membership_status first = standing_of(&nodes[0], name);
+            struct membership_status first = status_of(&nodes[0], name);
             assert_true(first.epoch <= admitted[name[1] - '0']); /* only contact raises it */
             for (uint32_t k = 1; k < NODES; k++) {
-                assert_int_equal(standing_of(&nodes[k], name).epoch, first.epoch);
-                assert_int_equal(standing_of(&nodes[k], name).left, first.left);
+                assert_int_equal(status_of(&nodes[k], name).epoch, first.epoch);
+                assert_int_equal(status_of(&nodes[k], name).left, first.left);
             }
         }
         for (uint32_t i = 0; i < NODES; i++) rig_release(&nodes[i]);
     }
 }
 
-/* --- what follows from it --- */
+/* --- Effects on dialling and failure detection --- */
 
-static void test_nobody_dials_judges_or_waits_for_one_that_left(void **state)
+static void test_departed_member_is_not_dialled_probed_or_awaited(void **state)
 {
     (void)state;
     struct rig r;
@@ -198,7 +197,7 @@ static void test_nobody_dials_judges_or_waits_for_one_that_left(void **state)
     merge(&r, "a:1", 0, false);
     assert_true(is_dialled(&r, "a:1", START));
     assert_false(membership_is_alone(&r.m));
-    assert_int_equal(membership_evaluate(&r.m, 0, START + 3001), VERDICT_ASK); /* a question is under way */
+    assert_int_equal(membership_evaluate(&r.m, 0, START + 3001), VERDICT_ASK); /* a probe is pending */
     merge(&r, "a:1", 0, true);
     assert_false(is_dialled(&r, "a:1", START + 1000000));
     assert_null(membership_due(&r.m, START + 1000000));
@@ -210,7 +209,7 @@ static void test_nobody_dials_judges_or_waits_for_one_that_left(void **state)
     rig_release(&r);
 }
 
-static void test_one_that_is_first_heard_of_as_gone_is_remembered_and_not_dialled(void **state)
+static void test_member_first_seen_as_left_is_recorded_but_not_dialled(void **state)
 {
     (void)state;
     struct rig r;
@@ -231,7 +230,7 @@ static void test_a_seed_is_dialled_also_when_its_member_left(void **state)
     assert_int_equal(admit(&r, "a:1"), MEMBERSHIP_JOINED); /* one contact serves both */
     assert_int_equal(r.m.contacts_count, 1);
     merge(&r, "a:1", 0, true);
-    for (int i = 0; i < 20; i++) { /* for ever, not as a stranger who is given up */
+    for (int i = 0; i < 20; i++) { /* a seed is never given up */
         struct contact *c = membership_due(&r.m, START + 40000u * (unsigned)i);
         assert_non_null(c);
         membership_dialled(&r.m, c, 1, START + 40000u * (unsigned)i);
@@ -242,7 +241,7 @@ static void test_a_seed_is_dialled_also_when_its_member_left(void **state)
     rig_release(&r);
 }
 
-static void test_an_address_that_was_found_is_contacted_and_dropped_again(void **state)
+static void test_discovered_address_of_a_departed_member_is_tried_and_dropped(void **state)
 {
     (void)state;
     struct rig r;
@@ -257,11 +256,11 @@ static void test_an_address_that_was_found_is_contacted_and_dropped_again(void *
         membership_dial_ended(&r.m, c, 0, now);
     }
     assert_null(membership_due(&r.m, now));
-    assert_true(standing_of(&r, "a:1").left); /* to dial it means nothing; only its hello does */
+    assert_true(status_of(&r, "a:1").left); /* only its hello readmits it */
     rig_release(&r);
 }
 
-static void test_whatever_address_it_was_reached_by_is_given_up(void **state)
+static void test_aliases_of_a_departed_member_are_dropped(void **state)
 {
     (void)state;
     struct rig r;
@@ -270,13 +269,13 @@ static void test_whatever_address_it_was_reached_by_is_given_up(void **state)
     struct contact *alias = membership_due(&r.m, START);
     admit(&r, "a:1");
     alias = &r.m.contacts[0];
-    alias->member = 0; /* as the node does after a hello on the link that it dialled there */
+    alias->member = 0; /* as the node does after a hello on an outbound link */
     merge(&r, "a:1", 0, true);
     assert_null(membership_due(&r.m, START + 1000000));
     rig_release(&r);
 }
 
-static enum err story_of_coming_and_going(void *context)
+static enum err remove_and_readmit(void *context)
 {
     (void)context;
     struct rig r;
@@ -285,32 +284,32 @@ static enum err story_of_coming_and_going(void *context)
     for (uint32_t i = 0; err == ERR_OK && i < 24; i++) {
         char name[16];
         uint32_t member, counted = 0, counts = 0, contacts = 0;
-        enum membership_change news;
+        enum membership_change outcome;
         snprintf(name, sizeof name, "m%u:1", i % 12);
         for (uint32_t k = 0; k < r.m.members_count; k++) counted += member_is_active(&r.m.members[k]);
         if (i < 12)
             err = membership_merge(&r.m, bytes_of_text(name), (struct membership_status){ 0, true }, START, &member,
-                                   &news);
+                                   &outcome);
         else
-            err = membership_admit(&r.m, bytes_of_text(name), START, &member, &news);
+            err = membership_admit(&r.m, bytes_of_text(name), START, &member, &outcome);
         for (uint32_t k = 0; k < r.m.members_count; k++) counts += member_is_active(&r.m.members[k]);
         for (uint32_t k = 0; k < r.m.contacts_count; k++) contacts += !r.m.contacts[k].gone;
         assert_int_equal(counts, counted + (err == ERR_OK && i >= 12));
-        assert_int_equal(contacts, counts); /* whoever counts has an address to dial, and nobody else */
+        assert_int_equal(contacts, counts); /* exactly the current members have a contact */
     }
     rig_release(&r);
     return err;
 }
 
-static void test_without_memory_nobody_comes_back_by_half(void **state)
+static void test_readmission_is_atomic_under_allocation_failure(void **state)
 {
     (void)state;
-    assert_in_range(each_allocation_fails(story_of_coming_and_going, NULL), 4, 20);
+    assert_in_range(each_allocation_fails(remove_and_readmit, NULL), 4, 20);
 }
 
 /* --- dials --- */
 
-static void test_no_second_whatever_sees_more_than_twenty_dials(void **state)
+static void test_dial_rate_limit_holds_in_every_sliding_second(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -339,17 +338,17 @@ static void test_no_second_whatever_sees_more_than_twenty_dials(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_of_two_standings_the_higher_epoch_holds_and_then_left),
+        cmocka_unit_test(test_higher_epoch_wins_and_left_breaks_ties),
         cmocka_unit_test(test_only_contact_brings_back_a_member_that_left),
-        cmocka_unit_test(test_a_name_without_a_next_epoch_stays_out),
-        cmocka_unit_test(test_nodes_agree_in_whatever_order_they_hear_of_it),
-        cmocka_unit_test(test_nobody_dials_judges_or_waits_for_one_that_left),
-        cmocka_unit_test(test_one_that_is_first_heard_of_as_gone_is_remembered_and_not_dialled),
+        cmocka_unit_test(test_member_at_the_maximum_epoch_cannot_rejoin),
+        cmocka_unit_test(test_statuses_converge_in_any_gossip_order),
+        cmocka_unit_test(test_departed_member_is_not_dialled_probed_or_awaited),
+        cmocka_unit_test(test_member_first_seen_as_left_is_recorded_but_not_dialled),
         cmocka_unit_test(test_a_seed_is_dialled_also_when_its_member_left),
-        cmocka_unit_test(test_an_address_that_was_found_is_contacted_and_dropped_again),
-        cmocka_unit_test(test_whatever_address_it_was_reached_by_is_given_up),
-        cmocka_unit_test(test_without_memory_nobody_comes_back_by_half),
-        cmocka_unit_test(test_no_second_whatever_sees_more_than_twenty_dials),
+        cmocka_unit_test(test_discovered_address_of_a_departed_member_is_tried_and_dropped),
+        cmocka_unit_test(test_aliases_of_a_departed_member_are_dropped),
+        cmocka_unit_test(test_readmission_is_atomic_under_allocation_failure),
+        cmocka_unit_test(test_dial_rate_limit_holds_in_every_sliding_second),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,11 +7,11 @@
 
 #include <stdio.h>
 
-#define THEIRS 2u /* the replica whose entries are recent */
+#define THEIRS 2u /* the replica that the backlog belongs to */
 #define CAP 64u
 
-/* Gives the counter its next entry and notes where it is. */
-static void note(struct fixture *f, struct backlog *r, const char *name, uint64_t seq)
+/* Merges the counter's next entry and records its position in the backlog. */
+static void write_entry(struct fixture *f, struct backlog *r, const char *name, uint64_t seq)
 {
     struct bytes bytes = bytes_of_text(name);
     struct entry entry = { .seq = seq, .net = (int128)seq * 10 };
@@ -20,7 +20,7 @@ static void note(struct fixture *f, struct backlog *r, const char *name, uint64_
     backlog_add(r, seq, cell);
 }
 
-/* Writes a delta and returns its entries as "name@seq name@seq"; checks what every delta must be. */
+/* Writes a delta, checks its header, and returns its entries as "name@seq name@seq". */
 static const char *delta(struct fixture *f, const struct backlog *r, uint64_t from, uint32_t goal, uint64_t *ret_to)
 {
     static char text[4096];
@@ -33,10 +33,10 @@ static const char *delta(struct fixture *f, const struct backlog *r, uint64_t fr
     struct entry entry;
     assert_ok(block_open(&reader, buffer_view(&out)));
     assert_int_equal(reader.header.kind, BLOCK_DELTA);
-    const struct incarnation_history *trail = replicas_history(f->replicas, THEIRS);
-    assert_true(reader.header.incarnation_id == incarnations_writer_at(trail, from + 1) &&
-                reader.header.prev_incarnation_id == incarnations_writer_at(trail, from));
-    assert_true(reader.header.finalized == trail->finalized);
+    const struct incarnation_history *history = replicas_history(f->replicas, THEIRS);
+    assert_true(reader.header.incarnation_id == incarnations_writer_at(history, from + 1) &&
+                reader.header.prev_incarnation_id == incarnations_writer_at(history, from));
+    assert_true(reader.header.finalized == history->finalized);
     assert_int_equal(reader.header.from, from);
     assert_int_equal(reader.header.to, *ret_to);
     struct id128 id = fixture_id(THEIRS);
@@ -55,7 +55,7 @@ static const char *delta(struct fixture *f, const struct backlog *r, uint64_t fr
     return text;
 }
 
-static void test_a_delta_holds_what_came_after_from(void **state)
+static void test_delta_holds_the_entries_after_from(void **state)
 {
     (void)state;
     struct fixture f;
@@ -63,14 +63,14 @@ static void test_a_delta_holds_what_came_after_from(void **state)
     uint64_t to;
     assert_ok(fixture_new(2, &f));
     backlog_init(&r, CAP, 0);
-    note(&f, &r, "a", 1);
-    note(&f, &r, "b", 2);
-    note(&f, &r, "c", 5);
+    write_entry(&f, &r, "a", 1);
+    write_entry(&f, &r, "b", 2);
+    write_entry(&f, &r, "c", 5);
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "a@1 b@2 c@5");
     assert_int_equal(to, 5);
     assert_string_equal(delta(&f, &r, 2, 1000, &to), "c@5");
     assert_string_equal(delta(&f, &r, 3, 1000, &to), "c@5");
-    backlog_raise(&r, 9); /* nothing lives between 5 and 9 */
+    backlog_raise(&r, 9); /* no live entries in (5, 9] */
     assert_string_equal(delta(&f, &r, 5, 1000, &to), "");
     assert_int_equal(to, 9);
     backlog_raise(&r, 7);
@@ -87,21 +87,21 @@ static void test_only_the_newest_entry_of_a_counter_is_sent(void **state)
     uint64_t to;
     assert_ok(fixture_new(2, &f));
     backlog_init(&r, CAP, 0);
-    note(&f, &r, "a", 1);
-    note(&f, &r, "b", 2);
-    note(&f, &r, "a", 3);
-    note(&f, &r, "a", 4);
+    write_entry(&f, &r, "a", 1);
+    write_entry(&f, &r, "b", 2);
+    write_entry(&f, &r, "a", 3);
+    write_entry(&f, &r, "a", 4);
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "b@2 a@4");
-    note(&f, &r, "b", 5);
+    write_entry(&f, &r, "b", 5);
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "a@4 b@5");
-    merge(&f, THEIRS, "a", 8, 80); /* by a sweep: it is known, its place is not; (5, 8] comes later */
+    merge(&f, THEIRS, "a", 8, 80); /* from a full scan, so not in the backlog; (5, 8] comes later */
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "b@5");
     assert_int_equal(to, 5);
     backlog_release(&r);
     fixture_release(&f);
 }
 
-static void test_a_cut_delta_goes_as_far_as_its_last_entry(void **state)
+static void test_size_limited_delta_ends_at_its_last_entry(void **state)
 {
     (void)state;
     struct fixture f;
@@ -109,27 +109,28 @@ static void test_a_cut_delta_goes_as_far_as_its_last_entry(void **state)
     uint64_t to;
     assert_ok(fixture_new(2, &f));
     backlog_init(&r, CAP, 0);
-    note(&f, &r, "a", 1);
-    note(&f, &r, "b", 4);
-    note(&f, &r, "c", 7);
+    write_entry(&f, &r, "a", 1);
+    write_entry(&f, &r, "b", 4);
+    write_entry(&f, &r, "c", 7);
     backlog_raise(&r, 9);
     assert_string_equal(delta(&f, &r, 0, 1, &to), "a@1");
     assert_int_equal(to, 1);
     assert_string_equal(delta(&f, &r, to, 1, &to), "b@4");
     assert_int_equal(to, 4);
     assert_string_equal(delta(&f, &r, to, 1, &to), "c@7");
-    assert_int_equal(to, 9); /* the last one reaches the top, or nobody ever would */
+    assert_int_equal(to, 9); /* the last delta must reach the top */
     backlog_release(&r);
     fixture_release(&f);
 }
 
-static void boot_begins(struct fixture *f, uint64_t start, uint64_t nonce)
+static void begin_incarnation(struct fixture *f, uint64_t start, uint64_t incarnation_id)
 {
-    assert_ok(incarnations_extend(replicas_history(f->replicas, THEIRS), start, nonce));
+    assert_ok(incarnations_extend(replicas_history(f->replicas, THEIRS), start, incarnation_id));
 }
 
-/* A delta is what one boot wrote, so that (seq, nonce) says which history it goes on from. */
-static void test_a_delta_ends_where_another_boot_begins(void **state)
+/* A delta holds the writes of one incarnation, so that (seq, incarnation ID) identifies the history that it
+ * continues. */
+static void test_delta_ends_at_an_incarnation_boundary(void **state)
 {
     (void)state;
     struct fixture f;
@@ -137,15 +138,15 @@ static void test_a_delta_ends_where_another_boot_begins(void **state)
     uint64_t to;
     assert_ok(fixture_new(2, &f));
     backlog_init(&r, CAP, 0);
-    boot_begins(&f, 0, 70);
-    note(&f, &r, "a", 1);
-    note(&f, &r, "b", 3);
-    boot_begins(&f, 3, 71);
-    note(&f, &r, "c", 4);
-    boot_begins(&f, 4, 72); /* its only entry is written anew by the next */
-    note(&f, &r, "d", 5);
-    boot_begins(&f, 5, 73);
-    note(&f, &r, "d", 6);
+    begin_incarnation(&f, 0, 70);
+    write_entry(&f, &r, "a", 1);
+    write_entry(&f, &r, "b", 3);
+    begin_incarnation(&f, 3, 71);
+    write_entry(&f, &r, "c", 4);
+    begin_incarnation(&f, 4, 72); /* the next incarnation overwrites its only entry */
+    write_entry(&f, &r, "d", 5);
+    begin_incarnation(&f, 5, 73);
+    write_entry(&f, &r, "d", 6);
     incarnations_set_finalized(replicas_history(f.replicas, THEIRS), 4);
     assert_string_equal(delta(&f, &r, 0, 1000, &to), "a@1 b@3");
     assert_int_equal(to, 3);
@@ -160,7 +161,7 @@ static void test_a_delta_ends_where_another_boot_begins(void **state)
     fixture_release(&f);
 }
 
-static void test_the_oldest_places_are_forgotten_and_the_floor_tells(void **state)
+static void test_evicting_old_positions_raises_the_floor(void **state)
 {
     (void)state;
     struct fixture f;
@@ -171,11 +172,11 @@ static void test_the_oldest_places_are_forgotten_and_the_floor_tells(void **stat
     backlog_init(&r, CAP, 10);
     for (uint64_t seq = 11; seq <= 10 + CAP; seq++) {
         snprintf(name, sizeof name, "%u", (unsigned)seq);
-        note(&f, &r, name, seq);
+        write_entry(&f, &r, name, seq);
         assert_int_equal(r.floor, 10);
     }
-    note(&f, &r, "x", 100);
-    note(&f, &r, "y", 101);
+    write_entry(&f, &r, "x", 100);
+    write_entry(&f, &r, "y", 101);
     assert_int_equal(r.count, CAP);
     assert_int_equal(r.cap, CAP);
     assert_int_equal(r.floor, 12);
@@ -185,7 +186,7 @@ static void test_the_oldest_places_are_forgotten_and_the_floor_tells(void **stat
     fixture_release(&f);
 }
 
-static void test_a_trim_keeps_what_is_wanted_and_the_latest(void **state)
+static void test_trim_keeps_needed_and_latest_positions(void **state)
 {
     (void)state;
     struct fixture f;
@@ -196,7 +197,7 @@ static void test_a_trim_keeps_what_is_wanted_and_the_latest(void **state)
     backlog_init(&r, 16 * CAP, 0);
     for (uint64_t seq = 2; seq <= 3000; seq += 2) { /* the ring has wrapped */
         snprintf(name, sizeof name, "%u", (unsigned)seq);
-        note(&f, &r, name, seq);
+        write_entry(&f, &r, name, seq);
     }
     backlog_trim(&r, r.floor, 3);
     assert_true(r.floor == 952 && r.count == 16 * CAP);
@@ -208,7 +209,7 @@ static void test_a_trim_keeps_what_is_wanted_and_the_latest(void **state)
     assert_true(r.floor == 2990 && r.cap == 16 * CAP);
     backlog_trim(&r, 3000, 3);
     assert_true(r.floor == 2994 && r.cap == CAP);
-    note(&f, &r, "next", 3001);
+    write_entry(&f, &r, "next", 3001);
     assert_string_equal(delta(&f, &r, r.floor, 1000, &to), "2996@2996 2998@2998 3000@3000 next@3001");
     backlog_release(&r);
     fixture_release(&f);
@@ -232,7 +233,7 @@ static void test_a_limit_stops_growth_and_may_be_raised_and_lowered(void **state
     backlog_release(&r);
 }
 
-static void test_without_memory_it_forgets_instead(void **state)
+static void test_allocation_failure_evicts_instead_of_growing(void **state)
 {
     (void)state;
     struct fixture f;
@@ -248,7 +249,7 @@ static void test_without_memory_it_forgets_instead(void **state)
     assert_true(r.floor == 1 && r.top == 1 && r.count == 0);
     for (uint64_t seq = 2; seq <= 1 + CAP; seq++) {
         snprintf(name, sizeof name, "%u", (unsigned)seq);
-        note(&f, &r, name, seq);
+        write_entry(&f, &r, name, seq);
     }
     struct entry entry = { .seq = 500, .net = 5000 };
     cell_ref cell;
@@ -263,22 +264,22 @@ static void test_without_memory_it_forgets_instead(void **state)
     fixture_release(&f);
 }
 
-/* --- by chance, against what the receiver ends up with --- */
+/* --- Randomized, checked against the receiver's state --- */
 
 #define NAMES 40u
 
 struct receiver {
     uint64_t seqs[NAMES]; /* of each counter, as received */
-    uint64_t known;
+    uint64_t version;
 };
 
 static void receive(struct fixture *f, const struct backlog *r, struct receiver *to, uint32_t goal)
 {
     struct buffer out = { 0 };
-    struct backlog_request request = { f->keyspace, f->replicas, THEIRS, to->known, goal };
+    struct backlog_request request = { f->keyspace, f->replicas, THEIRS, to->version, goal };
     uint64_t reaches;
     assert_ok(backlog_write_delta(r, &request, &out, &reaches));
-    assert_true(reaches > to->known); /* it gets on */
+    assert_true(reaches > to->version); /* progress */
     struct block_reader reader;
     struct bytes name;
     struct entry entry;
@@ -288,20 +289,20 @@ static void receive(struct fixture *f, const struct backlog *r, struct receiver 
         assert_ok(bytes_to_int64(name, &number));
         if (entry.seq > to->seqs[number]) to->seqs[number] = entry.seq;
     }
-    to->known = reaches;
+    to->version = reaches;
     buffer_release(&out);
 }
 
-/* Invariant 2 of docs/internals/COUNTERS.md: a node that claims K holds every live entry up to K, or a later one. */
+/* Invariant 2 of docs/internals/COUNTERS.md: a node at version K holds every live entry up to K, or a later one. */
 static void check_receiver(const struct receiver *to, const uint64_t live[NAMES])
 {
     for (uint32_t i = 0; i < NAMES; i++) {
-        if (live[i] <= to->known) assert_true(to->seqs[i] >= live[i]);
+        if (live[i] <= to->version) assert_true(to->seqs[i] >= live[i]);
         assert_true(to->seqs[i] <= live[i]);
     }
 }
 
-static void wander(uint64_t seed)
+static void run_random(uint64_t seed)
 {
     struct fixture f;
     struct backlog r;
@@ -319,37 +320,37 @@ static void wander(uint64_t seed)
             uint32_t number = (uint32_t)random_below(&random, NAMES);
             snprintf(name, sizeof name, "%u", number);
             seq += 1 + random_below(&random, 3);
-            note(&f, &r, name, seq);
+            write_entry(&f, &r, name, seq);
             live[number] = seq;
         } else if (dice == 6) {
             seq += random_below(&random, 4);
             backlog_raise(&r, seq);
-            if (step % 4 == 0) boot_begins(&f, seq, 1 + (uint64_t)step);
-        } else if (to->known >= r.floor && to->known < r.top) {
+            if (step % 4 == 0) begin_incarnation(&f, seq, 1 + (uint64_t)step);
+        } else if (to->version >= r.floor && to->version < r.top) {
             receive(&f, &r, to, (uint32_t)random_below(&random, 300));
-        } else if (to->known < r.floor) { /* a sweep */
+        } else if (to->version < r.floor) { /* a full scan */
             memcpy(to->seqs, live, sizeof live);
-            to->known = seq;
+            to->version = seq;
         }
         check_receiver(to, live);
         assert_true(r.count <= r.cap_max && r.floor <= r.top);
     }
     for (int i = 0; i < 3; i++) {
-        if (receivers[i].known < r.floor) continue;
-        while (receivers[i].known < r.top) receive(&f, &r, &receivers[i], 100);
+        if (receivers[i].version < r.floor) continue;
+        while (receivers[i].version < r.top) receive(&f, &r, &receivers[i], 100);
         assert_memory_equal(receivers[i].seqs, live, sizeof live);
     }
     backlog_release(&r);
     fixture_release(&f);
 }
 
-static void test_whoever_takes_deltas_from_where_it_is_holds_everything_live(void **state)
+static void test_receiver_of_consecutive_deltas_has_every_live_entry(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1; seed <= 300; seed++) wander(seed);
+    for (uint64_t seed = 1; seed <= 300; seed++) run_random(seed);
 }
 
-static enum err story_of_a_delta(void *context)
+static enum err write_one_delta(void *context)
 {
     (void)context;
     struct fixture f;
@@ -359,7 +360,7 @@ static enum err story_of_a_delta(void *context)
     backlog_init(&r, CAP, 0);
     err = try_merge(&f, THEIRS, "a", 1, 10, NULL);
     if (err == ERR_OK) {
-        r.top = 1; /* its place is not the matter here */
+        r.top = 1; /* the position is irrelevant here */
         struct buffer out = { 0 };
         struct backlog_request request = { f.keyspace, f.replicas, THEIRS, 0, 100 };
         uint64_t to = 99;
@@ -372,13 +373,13 @@ static enum err story_of_a_delta(void *context)
     return err;
 }
 
-static void test_a_delta_without_memory_says_so(void **state)
+static void test_delta_reports_allocation_failure(void **state)
 {
     (void)state;
-    assert_true(each_allocation_fails(story_of_a_delta, NULL) > 3);
+    assert_true(each_allocation_fails(write_one_delta, NULL) > 3);
 }
 
-static void ask_below_the_floor(void *context)
+static void request_below_the_floor(void *context)
 {
     struct fixture *f = context;
     struct backlog r;
@@ -395,23 +396,23 @@ static void test_below_the_floor_there_is_no_delta(void **state)
     (void)state;
     struct fixture f;
     assert_ok(fixture_new(2, &f));
-    assert_aborts(ask_below_the_floor, &f);
+    assert_aborts(request_below_the_floor, &f);
     fixture_release(&f);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_delta_holds_what_came_after_from),
+        cmocka_unit_test(test_delta_holds_the_entries_after_from),
         cmocka_unit_test(test_only_the_newest_entry_of_a_counter_is_sent),
-        cmocka_unit_test(test_a_cut_delta_goes_as_far_as_its_last_entry),
-        cmocka_unit_test(test_a_delta_ends_where_another_boot_begins),
-        cmocka_unit_test(test_the_oldest_places_are_forgotten_and_the_floor_tells),
-        cmocka_unit_test(test_a_trim_keeps_what_is_wanted_and_the_latest),
+        cmocka_unit_test(test_size_limited_delta_ends_at_its_last_entry),
+        cmocka_unit_test(test_delta_ends_at_an_incarnation_boundary),
+        cmocka_unit_test(test_evicting_old_positions_raises_the_floor),
+        cmocka_unit_test(test_trim_keeps_needed_and_latest_positions),
         cmocka_unit_test(test_a_limit_stops_growth_and_may_be_raised_and_lowered),
-        cmocka_unit_test(test_without_memory_it_forgets_instead),
-        cmocka_unit_test(test_whoever_takes_deltas_from_where_it_is_holds_everything_live),
-        cmocka_unit_test(test_a_delta_without_memory_says_so),
+        cmocka_unit_test(test_allocation_failure_evicts_instead_of_growing),
+        cmocka_unit_test(test_receiver_of_consecutive_deltas_has_every_live_entry),
+        cmocka_unit_test(test_delta_reports_allocation_failure),
         cmocka_unit_test(test_below_the_floor_there_is_no_delta),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "test/unit/replication/damage_stage.h"
+#include "test/unit/replication/corruption_stage.h"
 
 #include "journal/segment.h"
 
@@ -13,17 +13,17 @@ static bool file_name(bool is_snapshot, uint32_t number, const struct disk *disk
     return disk_has(disk, ret_name);
 }
 
-static void places_of(const struct disk *disk, const char *file, struct places *places)
+static void list_file_blocks(const struct disk *disk, const char *file, struct disk_blocks *blocks)
 {
     struct bytes content = disk_content(disk, file);
-    struct segment_header head;
+    struct segment_header header;
     const bool is_snapshot = file[0] == 's';
-    if (segment_get_header(content, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return;
+    if (segment_get_header(content, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return;
     for (size_t at = SEGMENT_HEADER_BYTES;;) {
         struct segment_block block;
-        if (!segment_get_block(bytes_of(content.ptr + at, content.len - at), &head.file_id, at, &block)) return;
-        assert_true(places->count < PLACES_MAX);
-        struct place_of_block *p = &places->items[places->count++];
+        if (!segment_get_block(bytes_of(content.ptr + at, content.len - at), &header.file_id, at, &block)) return;
+        assert_true(blocks->count < DISK_BLOCKS_MAX);
+        struct disk_block *p = &blocks->items[blocks->count++];
         snprintf(p->file, sizeof p->file, "%.40s", file);
         p->from = at;
         p->to = at += SEGMENT_BLOCK_BYTES + block.record_bytes;
@@ -31,17 +31,17 @@ static void places_of(const struct disk *disk, const char *file, struct places *
     }
 }
 
-void places_on(const struct disk *disk, struct places *ret_places)
+void list_disk_blocks(const struct disk *disk, struct disk_blocks *ret_blocks)
 {
     char name[STORAGE_NAME_MAX];
-    ret_places->count = 0;
+    ret_blocks->count = 0;
     for (uint32_t number = 1; number < FILES_MAX; number++) {
-        if (file_name(true, number, disk, name)) places_of(disk, name, ret_places);
-        if (file_name(false, number, disk, name)) places_of(disk, name, ret_places);
+        if (file_name(true, number, disk, name)) list_file_blocks(disk, name, ret_blocks);
+        if (file_name(false, number, disk, name)) list_file_blocks(disk, name, ret_blocks);
     }
 }
 
-uint8_t kind_at(const struct disk *disk, const struct place_of_block *at)
+uint8_t kind_at(const struct disk *disk, const struct disk_block *at)
 {
     return disk_content(disk, at->file).ptr[at->from + 36];
 }
@@ -55,7 +55,7 @@ struct id128 id_of(struct pair *p, uint32_t which)
     return id;
 }
 
-void run_life(uint64_t seed, uint64_t snapshot_bytes, struct life *l)
+void prepare_pair(uint64_t seed, uint64_t snapshot_bytes, struct prepared_pair *l)
 {
     struct pair *p = &l->pair;
     pair_new(seed, p);
@@ -65,21 +65,21 @@ void run_life(uint64_t seed, uint64_t snapshot_bytes, struct life *l)
     pair_settle(p);
     for (uint32_t i = 0; i < 40; i++) assert_ok(pair_add(p, i % 2, i % 20, i + 1));
     pair_settle(p);
-    pair_end(p, 0);
+    pair_kill(p, 0);
     assert_ok(pair_start(p, 0));
     pair_settle(p);
     for (uint32_t i = 0; i < 20; i++) assert_ok(pair_add(p, i % 2, 10 + i, i + 1));
     pair_settle(p);
     for (uint32_t i = 0; i < 2; i++) l->owners[i] = id_of(p, i);
-    pair_end(p, 1);
+    pair_kill(p, 1);
     for (uint32_t i = 0; i < 20; i++) assert_ok(pair_add(p, 0, 25 + i, 100 + i));
     for (uint32_t i = 0; i < 10; i++) assert_ok(pair_add(p, 0, 3 * i, 1000));
-    pair_end(p, 0);
+    pair_kill(p, 0);
     disk_restart(p->nodes[0].disk);
     disk_restart(p->nodes[1].disk);
 }
 
-void copy_of(const struct life *l, uint64_t seed, struct pair *ret_pair)
+void clone_pair(const struct prepared_pair *l, uint64_t seed, struct pair *ret_pair)
 {
     *ret_pair = l->pair;
     ret_pair->wires = NULL;
@@ -98,31 +98,31 @@ void begin_both(struct pair *p, uint64_t seed)
 
 void snapshot_now(struct pair *p, uint32_t which)
 {
-    pair_end(p, which);
+    pair_kill(p, which);
     p->snapshot_bytes = 1;
     assert_ok(pair_start(p, which));
     assert_ok(pair_add(p, which, 63, 1));
     assert_ok(pair_advance(p, 100));
-    pair_end(p, which);
+    pair_kill(p, which);
     p->snapshot_bytes = 1u << 20;
 }
 
 void flip_footer(struct pair *p, uint32_t which)
 {
-    static struct places places;
-    places_on(p->nodes[which].disk, &places);
-    uint32_t footer = places.count;
-    while (!places.items[--footer].is_in_snapshot) continue;
-    disk_flip_bit(p->nodes[which].disk, places.items[footer].file, places.items[footer].from + 30,
-                  1); /* it holds nothing */
+    static struct disk_blocks blocks;
+    list_disk_blocks(p->nodes[which].disk, &blocks);
+    uint32_t footer = blocks.count;
+    while (!blocks.items[--footer].is_in_snapshot) continue;
+    disk_flip_bit(p->nodes[which].disk, blocks.items[footer].file, blocks.items[footer].from + 30,
+                  1); /* the footer holds no entries */
 }
 
 void flip_kind(struct pair *p, uint32_t which, uint8_t kind, uint32_t nth)
 {
-    static struct places places;
-    places_on(p->nodes[which].disk, &places);
-    for (uint32_t i = 0; i < places.count; i++) {
-        const struct place_of_block *at = &places.items[i];
+    static struct disk_blocks blocks;
+    list_disk_blocks(p->nodes[which].disk, &blocks);
+    for (uint32_t i = 0; i < blocks.count; i++) {
+        const struct disk_block *at = &blocks.items[i];
         if (kind_at(p->nodes[which].disk, at) != kind || nth-- > 0) continue;
         disk_flip_bit(p->nodes[which].disk, at->file, at->from + 30, 1);
         return;

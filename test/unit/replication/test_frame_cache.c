@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How a node's own entries go out to peers that keep up: commits as they are, or merged, and compressed for who takes
- * that. */
+/* How a node sends its own entries to peers that keep up: as unchanged commits or merged, and compressed. */
 #include "test/unit/node/protocol_stage.h"
 
 #include "keyspace/feed.h"
@@ -8,28 +7,28 @@
 /* For its private state. */
 #include "node/replication/frame_cache.c" /* NOLINT(bugprone-suspicious-include) */
 
-#define NAMES 300u /* of a commit that is worth its heads */
+#define NAMES 300u /* enough for a commit to be sent unmerged */
 
 static void commit_names(struct lone *w, uint32_t first, uint32_t count)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = first; i < first + count; i++) {
         char text[32];
-        struct read_result seen;
+        struct read_result reading;
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "views:%08u", i));
-        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
+        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
     }
     assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
 }
 
-/* A first entry has just gone out, so that those to come wait for the next burst. */
+/* Sends a first entry, so that later ones wait for the next burst. */
 static struct stage *stage_busy(struct lone_link **ret_other)
 {
     struct stage *s = stage_new();
     struct buffer body = { 0 };
-    assert_ok(lone_meet(&s->w, "other:1", 3, ret_other));
+    assert_ok(lone_connect_peer(&s->w, "other:1", 3, ret_other));
     options_put(&body, OPTION_FORMAT_4);
-    assert_ok(lone_say_buffer(&s->w, *ret_other, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_send_buffer(&s->w, *ret_other, FRAME_RANGE_REQUEST, &body));
     assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     assert_ok(count_one(&s->w, "first"));
     s->good->read = s->good->len;
@@ -37,7 +36,7 @@ static struct stage *stage_busy(struct lone_link **ret_other)
     return s;
 }
 
-static struct block_header head_of(struct bytes block)
+static struct block_header header_of(struct bytes block)
 {
     struct block_reader r;
     assert_ok(block_check(block));
@@ -45,7 +44,7 @@ static struct block_header head_of(struct bytes block)
     return r.header;
 }
 
-static void test_commits_of_different_counters_go_to_all_as_they_are(void **state)
+static void test_commits_of_different_counters_are_sent_unmerged(void **state)
 {
     (void)state;
     struct lone_link *other;
@@ -54,12 +53,12 @@ static void test_commits_of_different_counters_go_to_all_as_they_are(void **stat
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, i * NAMES, NAMES);
     assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     for (uint32_t i = 0; i < 3; i++) {
-        assert_true(lone_hears(s->good, FRAME_BLOCK, &one) && lone_hears(other, FRAME_BLOCK, &two));
-        assert_int_equal(head_of(one.body).from, 1 + i * NAMES);
-        assert_int_equal(head_of(one.body).count, NAMES);
+        assert_true(lone_receive(s->good, FRAME_BLOCK, &one) && lone_receive(other, FRAME_BLOCK, &two));
+        assert_int_equal(header_of(one.body).from, 1 + i * NAMES);
+        assert_int_equal(header_of(one.body).count, NAMES);
         assert_true(bytes_equal(one.body, two.body));
     }
-    assert_int_equal(s->w.node->frame_cache->count, 0); /* nothing is kept that all have */
+    assert_int_equal(s->w.node->frame_cache->count, 0); /* frames sent to all peers are evicted */
     stage_free(s);
 }
 
@@ -73,8 +72,8 @@ static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void 
     for (uint32_t i = 0; i < 4; i++) commit_names(&s->w, i * NAMES, counts[i]);
     assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
     for (uint32_t i = 0; i < 4; i++) {
-        assert_true(lone_hears(other, FRAME_BLOCK, &frame));
-        assert_int_equal(head_of(frame.body).count, counts[i]);
+        assert_true(lone_receive(other, FRAME_BLOCK, &frame));
+        assert_int_equal(header_of(frame.body).count, counts[i]);
     }
     stage_free(s);
 }
@@ -88,11 +87,11 @@ static void expect_merged(bool is_watched)
     struct buffer expanded = { 0 };
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, 0, NAMES);
     assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
-    assert_true(lone_hears(s->good, FRAME_LZ4, &first) && lone_hears(other, FRAME_LZ4, &compressed));
+    assert_true(lone_receive(s->good, FRAME_LZ4, &first) && lone_receive(other, FRAME_LZ4, &compressed));
     assert_true(bytes_equal(first.body, compressed.body));
     assert_ok(frame_expand(compressed.body, &expanded));
-    assert_int_equal(head_of(buffer_view(&expanded)).to, 1 + 3 * NAMES);
-    assert_int_equal(head_of(buffer_view(&expanded)).count, NAMES);
+    assert_int_equal(header_of(buffer_view(&expanded)).to, 1 + 3 * NAMES);
+    assert_int_equal(header_of(buffer_view(&expanded)).count, NAMES);
     assert_true(2 * compressed.body.len < expanded.len);
     buffer_release(&expanded);
     stage_free(s);
@@ -102,11 +101,11 @@ static void test_commits_of_the_same_counters_are_merged_and_compressed(void **s
 {
     (void)state;
     expect_merged(false);
-    expect_merged(true); /* then none is published the short way */
+    expect_merged(true); /* watchers disable the fast path */
 }
 
-/* Who says anew how far it is may have another history behind it than the one that the frames were kept for. */
-static void test_who_asks_again_gets_what_is_there_now(void **state)
+/* A peer that sends a new range request may have a different history from the one that the frames were cached for. */
+static void test_range_request_bypasses_the_frame_cache(void **state)
 {
     (void)state;
     struct lone_link *other;
@@ -117,10 +116,10 @@ static void test_who_asks_again_gets_what_is_there_now(void **state)
     commit_names(&s->w, 0, 1);
     range_request_put(&body, &(struct range_request){
                                  .replica = peer_id(1), .from = 1, .incarnation_id = s->w.node->incarnation_id });
-    assert_ok(lone_say_buffer(&s->w, other, FRAME_RANGE_REQUEST, &body));
+    assert_ok(lone_send_buffer(&s->w, other, FRAME_RANGE_REQUEST, &body));
     assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
-    assert_true(lone_hears(other, FRAME_BLOCK, &frame));
-    assert_int_equal(head_of(frame.body).to, 2 + NAMES); /* and not the first commit as it was */
+    assert_true(lone_receive(other, FRAME_BLOCK, &frame));
+    assert_int_equal(header_of(frame.body).to, 2 + NAMES); /* merged, not the cached first commit */
     stage_free(s);
 }
 
@@ -131,18 +130,18 @@ static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_not
     struct lone_link *other;
     struct stage *s = stage_busy(&other);
     struct frame frame;
-    other->deaf = true;
+    other->stalled = true;
     for (uint32_t i = 0; i < commits; i++) {
         commit_names(&s->w, i * 2 * NAMES, 2 * NAMES);
         assert_ok(lone_run_ms(&s->w, 1));
         assert_true(s->w.node->frame_cache->bytes <= FRAME_CACHE_BYTES_MAX);
     }
-    other->deaf = false;
+    other->stalled = false;
     assert_ok(lone_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
-    uint64_t known = 1, entries = 0;
-    for (; lone_hears(other, FRAME_BLOCK, &frame); known = head_of(frame.body).to) {
-        assert_int_equal(head_of(frame.body).from, known);
-        entries += head_of(frame.body).count;
+    uint64_t version = 1, entries = 0;
+    for (; lone_receive(other, FRAME_BLOCK, &frame); version = header_of(frame.body).to) {
+        assert_int_equal(header_of(frame.body).from, version);
+        entries += header_of(frame.body).count;
     }
     assert_int_equal(entries, commits * 2 * NAMES);
     stage_free(s);
@@ -155,14 +154,14 @@ static void test_under_async_each_sync_is_followed_by_its_burst_at_once(void **s
     struct stage *s = stage_busy(&other);
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
-    assert_false(lone_hears(other, FRAME_BLOCK, &frame));
+    assert_false(lone_receive(other, FRAME_BLOCK, &frame));
     s->w.node->config.durability_sync = false;
     commit_names(&s->w, NAMES, NAMES);
-    assert_true(lone_hears(other, FRAME_BLOCK, &frame));
+    assert_true(lone_receive(other, FRAME_BLOCK, &frame));
     stage_free(s);
 }
 
-static void test_a_node_that_was_alone_has_kept_no_places_and_tells_all(void **state)
+static void test_node_that_was_alone_has_no_backlog_and_sends_everything(void **state)
 {
     (void)state;
     struct stage *s = calloc(1, sizeof *s);
@@ -172,9 +171,9 @@ static void test_a_node_that_was_alone_has_kept_no_places_and_tells_all(void **s
     assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
     commit_names(&s->w, 0, NAMES);
     assert_null(sync_of(s->w.node, s->w.node->own)->backlog.positions);
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
     assert_ok(lone_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
-    while (lone_hears(s->good, FRAME_BLOCK, &frame)) entries += head_of(frame.body).count;
+    while (lone_receive(s->good, FRAME_BLOCK, &frame)) entries += header_of(frame.body).count;
     assert_int_equal(entries, NAMES);
     check_serves(s);
     stage_free(s);
@@ -208,31 +207,31 @@ static struct bytes body_of(const struct shared *frame)
     return bytes_of(frame->ptr + FRAME_HEADER_BYTES, frame->len - FRAME_HEADER_BYTES);
 }
 
-static void test_a_compressed_block_counts_and_a_cut_one_ends_its_link(void **state)
+static void test_compressed_block_is_applied_and_a_truncated_one_closes_its_link(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *bad = enemy(s);
+    struct lone_link *bad = connect_bad_peer(s);
     struct shared *frame = compressed_block();
-    assert_ok(lone_say(&s->w, bad, FRAME_LZ4, bytes_of(body_of(frame).ptr, body_of(frame).len - 1)));
-    assert_true(is_over(bad));
+    assert_ok(lone_send(&s->w, bad, FRAME_LZ4, bytes_of(body_of(frame).ptr, body_of(frame).len - 1)));
+    assert_true(is_closed(bad));
     assert_int_equal(value(s, "theirs:7"), 0);
-    assert_ok(lone_say(&s->w, s->good, FRAME_LZ4, body_of(frame)));
+    assert_ok(lone_send(&s->w, s->good, FRAME_LZ4, body_of(frame)));
     assert_int_equal(value(s, "theirs:7"), 7);
     check_serves(s);
     shared_drop(frame);
     stage_free(s);
 }
 
-static void test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage(void **state)
+static void test_compressed_block_with_a_wrong_length_is_rejected(void **state)
 {
     (void)state;
     struct shared *frame = compressed_block();
     struct buffer out = { 0 };
     for (size_t len = 0; len < body_of(frame).len; len++) {
-        struct fenced cut = fenced_copy(bytes_of(body_of(frame).ptr, len));
-        assert_err(frame_expand(cut.bytes, &out), ERR_CORRUPT);
-        fenced_release(&cut);
+        struct fenced truncated = fenced_copy(bytes_of(body_of(frame).ptr, len));
+        assert_err(frame_expand(truncated.bytes, &out), ERR_CORRUPT);
+        fenced_release(&truncated);
     }
     const uint64_t right = little_endian_load(body_of(frame).ptr, 4);
     const uint64_t wrong[] = { 0, right - 1, right + 1, FRAME_LZ4_BYTES_MAX + 1, UINT32_MAX };
@@ -246,7 +245,7 @@ static void test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage(
     shared_drop(frame);
 }
 
-static enum err there_and_back(void *plain)
+static enum err round_trip(void *plain)
 {
     struct buffer out = { 0 };
     struct shared *compressed = frame_compress(plain);
@@ -257,7 +256,7 @@ static enum err there_and_back(void *plain)
     return err;
 }
 
-static void test_what_gains_nothing_is_not_compressed_and_no_memory_is_an_error(void **state)
+static void test_compression_skips_unsuitable_frames_and_reports_allocation_failure(void **state)
 {
     (void)state;
     static uint8_t bytes[FRAME_LZ4_BYTES_MAX + 1];
@@ -274,23 +273,23 @@ static void test_what_gains_nothing_is_not_compressed_and_no_memory_is_an_error(
         shared_drop(frame);
     }
     struct shared *longest = frame_new(FRAME_BLOCK, bytes_of(bytes, FRAME_LZ4_BYTES_MAX));
-    assert_true(each_allocation_fails(there_and_back, longest) >= 3);
+    assert_true(each_allocation_fails(round_trip, longest) >= 3);
     shared_drop(longest);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commits_of_different_counters_go_to_all_as_they_are),
+        cmocka_unit_test(test_commits_of_different_counters_are_sent_unmerged),
         cmocka_unit_test(test_a_small_commit_among_large_ones_does_not_have_them_merged),
         cmocka_unit_test(test_commits_of_the_same_counters_are_merged_and_compressed),
-        cmocka_unit_test(test_who_asks_again_gets_what_is_there_now),
+        cmocka_unit_test(test_range_request_bypasses_the_frame_cache),
         cmocka_unit_test(test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing),
         cmocka_unit_test(test_under_async_each_sync_is_followed_by_its_burst_at_once),
-        cmocka_unit_test(test_a_node_that_was_alone_has_kept_no_places_and_tells_all),
-        cmocka_unit_test(test_a_compressed_block_counts_and_a_cut_one_ends_its_link),
-        cmocka_unit_test(test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage),
-        cmocka_unit_test(test_what_gains_nothing_is_not_compressed_and_no_memory_is_an_error),
+        cmocka_unit_test(test_node_that_was_alone_has_no_backlog_and_sends_everything),
+        cmocka_unit_test(test_compressed_block_is_applied_and_a_truncated_one_closes_its_link),
+        cmocka_unit_test(test_compressed_block_with_a_wrong_length_is_rejected),
+        cmocka_unit_test(test_compression_skips_unsuitable_frames_and_reports_allocation_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

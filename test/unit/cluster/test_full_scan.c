@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A sweep between two keyspaces: what is served while the server goes on writing, and what the receiver may show. */
+/* A full scan between two keyspaces while the server keeps writing: the blocks sent, and the values that the receiver
+ * may show. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/alloc.h"
@@ -16,10 +17,10 @@
 /* The two ends of a link. The receiver numbers replicas as the server does. */
 struct transfer {
     struct fixture server, receiver;
-    struct full_scan *sweep;
-    struct block_header last[REPLICAS + 1]; /* the newest block of each replica; `to` is what the receiver knows */
+    struct full_scan *scan;
+    struct block_header last[REPLICAS + 1]; /* the newest block per replica; `to` is the receiver's version */
     uint32_t blocks;
-    int64_t shown[NAMES]; /* last seen at the receiver */
+    int64_t last_read[NAMES]; /* last values read at the receiver */
 };
 
 static void name_of(uint32_t number, char text[16])
@@ -36,13 +37,13 @@ static void transfer_init(struct transfer *t)
 
 static void transfer_release(struct transfer *t)
 {
-    full_scan_free(t->sweep);
+    full_scan_free(t->scan);
     fixture_release(&t->server);
     fixture_release(&t->receiver);
 }
 
-/* A block comes in: a delta that begins where the one before it ended. */
-static void take_block(struct transfer *t, struct bytes block)
+/* Receives a delta, which must begin where the previous one ended. */
+static void receive_block(struct transfer *t, struct bytes block)
 {
     struct block_reader reader;
     struct bytes name;
@@ -53,11 +54,11 @@ static void take_block(struct transfer *t, struct bytes block)
     assert_in_range(replica, 1, REPLICAS);
     assert_int_equal(reader.header.kind, BLOCK_DELTA);
     assert_int_equal(reader.header.from, t->last[replica].to);
-    const struct incarnation_history *trail = replicas_history(t->server.replicas, replica);
-    assert_true(reader.header.incarnation_id == incarnations_writer_at(trail, reader.header.from + 1));
-    assert_true(reader.header.to <= incarnations_end_after(trail, reader.header.from));
-    assert_true(reader.header.prev_incarnation_id == incarnations_writer_at(trail, reader.header.from) &&
-                reader.header.finalized == trail->finalized);
+    const struct incarnation_history *history = replicas_history(t->server.replicas, replica);
+    assert_true(reader.header.incarnation_id == incarnations_writer_at(history, reader.header.from + 1));
+    assert_true(reader.header.to <= incarnations_end_after(history, reader.header.from));
+    assert_true(reader.header.prev_incarnation_id == incarnations_writer_at(history, reader.header.from) &&
+                reader.header.finalized == history->finalized);
     t->last[replica] = reader.header;
     t->blocks++;
     while ((err = block_next(&reader, t->receiver.replicas, &name, &entry)) == ERR_OK) {
@@ -67,27 +68,27 @@ static void take_block(struct transfer *t, struct bytes block)
     assert_err(err, ERR_STALE);
 }
 
-static void check_never_less(struct transfer *t)
+static void check_monotonic(struct transfer *t)
 {
     char name[16];
     for (uint32_t i = 0; i < NAMES; i++) {
         name_of(i, name);
         int64_t value = get(&t->receiver, name).value;
-        assert_true(value >= t->shown[i]);
-        t->shown[i] = value;
+        assert_true(value >= t->last_read[i]);
+        t->last_read[i] = value;
     }
 }
 
-static void serve(struct transfer *t, const struct full_scan_range *wants, uint32_t count)
+static void serve(struct transfer *t, const struct full_scan_range *requests, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++) t->last[wants[i].replica].to = wants[i].from;
-    assert_ok(full_scan_new(t->server.keyspace, t->server.replicas, wants, count, &t->sweep));
+    for (uint32_t i = 0; i < count; i++) t->last[requests[i].replica].to = requests[i].from;
+    assert_ok(full_scan_new(t->server.keyspace, t->server.replicas, requests, count, &t->scan));
 }
 
 static bool walk(struct transfer *t, uint32_t cells)
 {
     bool walked = false;
-    assert_ok(full_scan_walk(t->sweep, cells, &walked));
+    assert_ok(full_scan_walk(t->scan, cells, &walked));
     return walked;
 }
 
@@ -96,13 +97,13 @@ static bool send_one(struct transfer *t, uint32_t goal)
 {
     struct buffer out = { 0 };
     bool done = false;
-    assert_ok(full_scan_write_delta(t->sweep, goal, &out, &done));
-    take_block(t, buffer_view(&out));
+    assert_ok(full_scan_write_delta(t->scan, goal, &out, &done));
+    receive_block(t, buffer_view(&out));
     buffer_release(&out);
     return done;
 }
 
-/* Entry seq of the counter whose number is seq - 1, and its net. */
+/* Gives counter seq - 1 an entry whose seq and net are both seq. */
 static void fill(struct transfer *t, uint32_t replica, uint64_t seq_to)
 {
     char name[16];
@@ -112,27 +113,27 @@ static void fill(struct transfer *t, uint32_t replica, uint64_t seq_to)
     }
 }
 
-static void boot_begins(struct transfer *t, uint32_t replica, uint64_t start, uint64_t nonce)
+static void begin_incarnation(struct transfer *t, uint32_t replica, uint64_t start, uint64_t incarnation_id)
 {
-    assert_ok(incarnations_extend(replicas_history(t->server.replicas, replica), start, nonce));
+    assert_ok(incarnations_extend(replicas_history(t->server.replicas, replica), start, incarnation_id));
 }
 
-static void test_each_replica_goes_out_in_order_up_to_what_is_wanted(void **state)
+static void test_each_replica_is_sent_in_seq_order_within_the_requested_range(void **state)
 {
     (void)state;
     struct transfer t;
     transfer_init(&t);
     fill(&t, THEIRS, NAMES);
     fill(&t, OTHERS, 100);
-    boot_begins(&t, THEIRS, 0, 70 + THEIRS);
-    boot_begins(&t, OTHERS, 0, 70 + OTHERS);
-    struct full_scan_range wants[] = { { .replica = THEIRS, .from = 50, .to = NAMES },
-                                       { .replica = OTHERS, .to = 90 } };
-    serve(&t, wants, 2);
+    begin_incarnation(&t, THEIRS, 0, 70 + THEIRS);
+    begin_incarnation(&t, OTHERS, 0, 70 + OTHERS);
+    struct full_scan_range requests[] = { { .replica = THEIRS, .from = 50, .to = NAMES },
+                                          { .replica = OTHERS, .to = 90 } };
+    serve(&t, requests, 2);
     while (!walk(&t, 16)) continue;
-    assert_true(full_scan_is_pending(t.sweep, THEIRS) && full_scan_is_pending(t.sweep, OTHERS));
-    assert_false(full_scan_is_pending(t.sweep, OWN));
-    assert_false(full_scan_is_pending(t.sweep, REPLICAS_MAX));
+    assert_true(full_scan_is_pending(t.scan, THEIRS) && full_scan_is_pending(t.scan, OTHERS));
+    assert_false(full_scan_is_pending(t.scan, OWN));
+    assert_false(full_scan_is_pending(t.scan, REPLICAS_MAX));
     bool theirs_first = true;
     for (bool done = false; !done;) {
         done = send_one(&t, 200);
@@ -140,27 +141,27 @@ static void test_each_replica_goes_out_in_order_up_to_what_is_wanted(void **stat
     }
     assert_true(theirs_first);
     assert_true(t.blocks > 10);
-    assert_false(full_scan_is_pending(t.sweep, THEIRS) || full_scan_is_pending(t.sweep, OTHERS));
+    assert_false(full_scan_is_pending(t.scan, THEIRS) || full_scan_is_pending(t.scan, OTHERS));
     for (uint32_t i = 0; i < 2; i++) {
-        assert_int_equal(t.last[wants[i].replica].to, wants[i].to);
-        assert_int_equal(t.last[wants[i].replica].incarnation_id, 70 + wants[i].replica);
+        assert_int_equal(t.last[requests[i].replica].to, requests[i].to);
+        assert_int_equal(t.last[requests[i].replica].incarnation_id, 70 + requests[i].replica);
     }
     assert_int_equal(get(&t.receiver, "c200").value, 201);
     assert_int_equal(get(&t.receiver, "c70").value, 71 + 71);
-    assert_int_equal(get(&t.receiver, "c20").value, 21); /* the other replica's alone: theirs is below `from` */
-    assert_int_equal(get(&t.receiver, "c95").value, 96); /* theirs alone: the other's is above `to` */
+    assert_int_equal(get(&t.receiver, "c20").value, 21); /* OTHERS only: THEIRS is below `from` */
+    assert_int_equal(get(&t.receiver, "c95").value, 96); /* THEIRS only: OTHERS is above `to` */
     transfer_release(&t);
 }
 
-/* Also one of which nothing lives any more. */
-static void test_there_is_a_block_for_each_boot(void **state)
+/* Including an incarnation with no live entries. */
+static void test_each_incarnation_gets_its_own_block(void **state)
 {
     (void)state;
     struct transfer t;
     transfer_init(&t);
     fill(&t, THEIRS, 100);
     const uint64_t starts[] = { 0, 40, 100, 105, 110 };
-    for (uint32_t i = 0; i < 5; i++) boot_begins(&t, THEIRS, starts[i], 70 + i);
+    for (uint32_t i = 0; i < 5; i++) begin_incarnation(&t, THEIRS, starts[i], 70 + i);
     incarnations_set_finalized(replicas_history(t.server.replicas, THEIRS), 41);
     merge(&t.server, THEIRS, "c7", 107, 8);
     serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 20, .to = 107 }, 1);
@@ -175,7 +176,8 @@ static void test_there_is_a_block_for_each_boot(void **state)
     transfer_release(&t);
 }
 
-static void join_bare(struct transfer *t, const char *name, uint64_t seq, struct entry *older, uint32_t older_count)
+static void merge_tombstone(struct transfer *t, const char *name, uint64_t seq, struct entry *images,
+                            uint32_t image_count)
 {
     struct entry entry = { .seq = seq, .extras = mem_alloc_zero(1, sizeof *entry.extras) };
     const struct bytes text = bytes_of_text(name);
@@ -183,23 +185,23 @@ static void join_bare(struct transfer *t, const char *name, uint64_t seq, struct
     assert_non_null(entry.extras);
     entry.extras->self_baseline.seq = seq;
     assert_true(entry_is_tombstone(&entry));
-    assert_ok(keyspace_merge_with_images(t->server.keyspace, THEIRS, hash_of(&t->server, text), text, &entry, older,
-                                         older_count, &cell));
+    assert_ok(keyspace_merge_with_images(t->server.keyspace, THEIRS, hash_of(&t->server, text), text, &entry, images,
+                                         image_count, &cell));
 }
 
-/* Others have let go of what began and ended in a loose boot, and say so up to a seq. What was there before goes out.
- */
-static void test_what_may_come_back_is_sent_below_the_floor(void **state)
+/* Peers have collected counters that were created and deleted within a provisional incarnation, and report a GC
+ * horizon. Counters that existed before that incarnation must still be sent. */
+static void test_tombstone_with_a_before_image_is_sent_below_the_gc_horizon(void **state)
 {
     (void)state;
     struct transfer t;
     transfer_init(&t);
-    boot_begins(&t, THEIRS, 0, 70);
+    begin_incarnation(&t, THEIRS, 0, 70);
     fill(&t, THEIRS, 10);
-    boot_begins(&t, THEIRS, 10, 71);
+    begin_incarnation(&t, THEIRS, 10, 71);
     merge(&t.server, THEIRS, "since", 11, 1);
-    join_bare(&t, "c7", 12, &(struct entry){ .seq = 8, .net = 8 }, 1);
-    join_bare(&t, "since", 13, NULL, 0);
+    merge_tombstone(&t, "c7", 12, &(struct entry){ .seq = 8, .net = 8 }, 1);
+    merge_tombstone(&t, "since", 13, NULL, 0);
     replicas_raise_gc_horizon(t.server.replicas, THEIRS, 13);
     serve(&t, &(struct full_scan_range){ .replica = THEIRS, .to = 13, .has_horizon = true }, 1);
     while (!walk(&t, 16)) continue;
@@ -210,8 +212,9 @@ static void test_what_may_come_back_is_sent_below_the_floor(void **state)
     transfer_release(&t);
 }
 
-/* No owner gives a seq twice, but a peer can say so: it may not bring down whoever serves the next one. */
-static void test_two_counters_of_one_seq_are_no_reason_to_fail(void **state)
+/* An owner never reuses a seq, but a faulty peer can send duplicates. They must not crash the node that serves them
+ * later. */
+static void test_duplicate_seqs_are_tolerated(void **state)
 {
     (void)state;
     for (uint32_t goal = 1; goal <= 1001; goal += 1000) {
@@ -229,7 +232,7 @@ static void test_two_counters_of_one_seq_are_no_reason_to_fail(void **state)
     }
 }
 
-static void test_nothing_to_send_is_still_a_claim(void **state)
+static void test_empty_range_still_advances_the_version(void **state)
 {
     (void)state;
     struct transfer t;
@@ -243,8 +246,8 @@ static void test_nothing_to_send_is_still_a_claim(void **state)
     transfer_release(&t);
 }
 
-/* Every entry of the replica that is live at the server, at or below what the receiver was told, is there. */
-static void check_holds(struct transfer *t, const uint64_t live[NAMES])
+/* The receiver has every live entry up to its version. */
+static void check_complete(struct transfer *t, const uint64_t live[NAMES])
 {
     char name[16];
     for (uint32_t i = 0; i < NAMES; i++) {
@@ -271,9 +274,9 @@ static void owner_writes(struct transfer *t, struct owner *o, int times)
     }
 }
 
-/* The owner writes on while the sweep is under way: an entry that moves past `to` is left out, and is above all that
- * is claimed. After each single block the receiver's claim holds, so the link may break anywhere. */
-static void test_what_moves_on_is_above_the_claim_and_every_block_holds_by_itself(void **state)
+/* The owner keeps writing during the scan. An entry that moves past `to` is omitted, which is safe because it is above
+ * every version sent. The receiver's version is valid after each block, so the link may break at any point. */
+static void test_version_is_valid_after_each_block_under_concurrent_writes(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 60; seed++) {
@@ -285,44 +288,44 @@ static void test_what_moves_on_is_above_the_claim_and_every_block_holds_by_itsel
         fill(&t, THEIRS, NAMES);
         for (uint32_t i = 0; i < NAMES; i++) o.live[i] = i + 1;
         merge(&t.receiver, THEIRS, "c0", 1, 1); /* an older state that the receiver has */
-        check_never_less(&t);
+        check_monotonic(&t);
         serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = 1, .to = NAMES }, 1);
         while (!walk(&t, 1 + (uint32_t)random_below(&o.random, 100))) owner_writes(&t, &o, 15);
         for (bool done = false; !done;) {
             owner_writes(&t, &o, 5);
             done = send_one(&t, 1 + (uint32_t)random_below(&o.random, 900));
-            check_never_less(&t);
-            check_holds(&t, o.live);
+            check_monotonic(&t);
+            check_complete(&t, o.live);
         }
         assert_int_equal(t.last[THEIRS].to, NAMES);
-        uint32_t at_rest = 0;
+        uint32_t unchanged = 0;
         for (uint32_t i = 0; i < NAMES; i++) {
             name_of(i, name);
-            at_rest += o.live[i] <= NAMES && get(&t.receiver, name).value == (int64_t)o.live[i];
+            unchanged += o.live[i] <= NAMES && get(&t.receiver, name).value == (int64_t)o.live[i];
         }
-        assert_true(at_rest > 0);
+        assert_true(unchanged > 0);
         transfer_release(&t);
     }
 }
 
-static void test_what_was_broken_off_goes_on_where_it_stopped(void **state)
+static void test_interrupted_scan_resumes(void **state)
 {
     (void)state;
     struct transfer t;
     transfer_init(&t);
     fill(&t, THEIRS, NAMES);
     uint64_t reached = 0;
-    uint32_t sweeps = 0;
-    for (bool done = false; !done; sweeps++) {
+    uint32_t scans = 0;
+    for (bool done = false; !done; scans++) {
         serve(&t, &(struct full_scan_range){ .replica = THEIRS, .from = reached, .to = NAMES }, 1);
         while (!walk(&t, 100)) continue;
         for (int i = 0; i < 3 && !done; i++) done = send_one(&t, 500);
         assert_true(t.last[THEIRS].to > reached);
         reached = t.last[THEIRS].to;
-        full_scan_free(t.sweep); /* the link breaks */
-        t.sweep = NULL;
+        full_scan_free(t.scan); /* the link breaks */
+        t.scan = NULL;
     }
-    assert_true(sweeps > 2);
+    assert_true(scans > 2);
     char name[16];
     for (uint32_t i = 0; i < NAMES; i++) {
         name_of(i, name);
@@ -331,7 +334,7 @@ static void test_what_was_broken_off_goes_on_where_it_stopped(void **state)
     transfer_release(&t);
 }
 
-/* More than one sorted run: places are gathered in the order of the walk and go out in that of seq. */
+/* Positions are collected in table order, in several sorted runs, and sent in seq order. */
 static void test_many_runs_are_merged(void **state)
 {
     (void)state;
@@ -359,28 +362,28 @@ static void test_many_runs_are_merged(void **state)
     transfer_release(&t);
 }
 
-static void test_every_replica_may_be_wanted_at_once(void **state)
+static void test_all_replicas_can_be_requested_at_once(void **state)
 {
     (void)state;
     struct transfer t;
     transfer_init(&t);
-    struct full_scan_range *wants = calloc(REPLICAS_MAX, sizeof *wants);
-    assert_non_null(wants);
+    struct full_scan_range *requests = calloc(REPLICAS_MAX, sizeof *requests);
+    assert_non_null(requests);
     for (uint32_t i = 0; i < REPLICAS_MAX; i++)
-        wants[i] = (struct full_scan_range){ .replica = i + 1, .from = 0, .to = 1 };
-    assert_ok(full_scan_new(t.server.keyspace, t.server.replicas, wants, REPLICAS_MAX, &t.sweep));
-    assert_true(full_scan_is_pending(t.sweep, 1) && full_scan_is_pending(t.sweep, REPLICAS_MAX));
+        requests[i] = (struct full_scan_range){ .replica = i + 1, .from = 0, .to = 1 };
+    assert_ok(full_scan_new(t.server.keyspace, t.server.replicas, requests, REPLICAS_MAX, &t.scan));
+    assert_true(full_scan_is_pending(t.scan, 1) && full_scan_is_pending(t.scan, REPLICAS_MAX));
     while (!walk(&t, 1000)) continue;
-    free(wants);
+    free(requests);
     transfer_release(&t);
 }
 
-static enum err story_of_a_sweep(void *context)
+static enum err run_scan(void *context)
 {
     struct transfer *t = context;
     struct full_scan *s = NULL;
-    struct full_scan_range want = { .replica = THEIRS, .from = 0, .to = NAMES };
-    enum err err = full_scan_new(t->server.keyspace, t->server.replicas, &want, 1, &s);
+    struct full_scan_range request = { .replica = THEIRS, .from = 0, .to = NAMES };
+    enum err err = full_scan_new(t->server.keyspace, t->server.replicas, &request, 1, &s);
     for (bool walked = false; err == ERR_OK && !walked;) err = full_scan_walk(s, 100, &walked);
     for (bool done = false; err == ERR_OK && !done;) {
         struct buffer out = { 0 };
@@ -391,29 +394,29 @@ static enum err story_of_a_sweep(void *context)
     return err;
 }
 
-static void test_a_sweep_without_memory_says_so(void **state)
+static void test_scan_reports_allocation_failure(void **state)
 {
     (void)state;
     struct transfer t;
     transfer_init(&t);
     fill(&t, THEIRS, NAMES);
-    assert_true(each_allocation_fails(story_of_a_sweep, &t) > 3);
+    assert_true(each_allocation_fails(run_scan, &t) > 3);
     transfer_release(&t);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_replica_goes_out_in_order_up_to_what_is_wanted),
-        cmocka_unit_test(test_there_is_a_block_for_each_boot),
-        cmocka_unit_test(test_what_may_come_back_is_sent_below_the_floor),
-        cmocka_unit_test(test_two_counters_of_one_seq_are_no_reason_to_fail),
-        cmocka_unit_test(test_nothing_to_send_is_still_a_claim),
-        cmocka_unit_test(test_what_moves_on_is_above_the_claim_and_every_block_holds_by_itself),
-        cmocka_unit_test(test_what_was_broken_off_goes_on_where_it_stopped),
+        cmocka_unit_test(test_each_replica_is_sent_in_seq_order_within_the_requested_range),
+        cmocka_unit_test(test_each_incarnation_gets_its_own_block),
+        cmocka_unit_test(test_tombstone_with_a_before_image_is_sent_below_the_gc_horizon),
+        cmocka_unit_test(test_duplicate_seqs_are_tolerated),
+        cmocka_unit_test(test_empty_range_still_advances_the_version),
+        cmocka_unit_test(test_version_is_valid_after_each_block_under_concurrent_writes),
+        cmocka_unit_test(test_interrupted_scan_resumes),
         cmocka_unit_test(test_many_runs_are_merged),
-        cmocka_unit_test(test_every_replica_may_be_wanted_at_once),
-        cmocka_unit_test(test_a_sweep_without_memory_says_so),
+        cmocka_unit_test(test_all_replicas_can_be_requested_at_once),
+        cmocka_unit_test(test_scan_reports_allocation_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two nodes, after deletions: nothing is left on either, whoever was away meanwhile. */
+/* Tombstone GC on two nodes: after deletions nothing remains on either, even if one was away. */
 #include "test/unit/node/pair.h"
 
 #include "crdt/gc/rules.h"
@@ -18,7 +18,7 @@ static void start_both(struct pair *p, uint64_t snapshot_bytes)
     assert_ok(pair_start(p, 0));
     assert_ok(pair_start(p, 1));
     pair_settle(p);
-    advance(p, 12000); /* what is loose about the boots is settled */
+    advance(p, 12000); /* until the incarnations are finalized */
 }
 
 static void count(struct pair *p, uint32_t which, int64_t delta)
@@ -44,13 +44,13 @@ static void change_one(struct pair *p, uint32_t which, uint32_t counter, enum ch
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
 }
 
-static void change_life(struct pair *p, uint32_t which, enum change_kind kind, enum ttl_change life)
+static void change_ttl(struct pair *p, uint32_t which, enum change_kind kind, enum ttl_change ttl)
 {
     char text[40];
     const struct bytes name = pair_name(0, text);
     struct keyspace *k = p->nodes[which].keyspace;
     struct changed changed;
-    const struct change change = { .kind = kind, .amount = 1000, .ttl = life, .at_ms = 5000 };
+    const struct change change = { .kind = kind, .amount = 1000, .ttl = ttl, .at_ms = 5000 };
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
     assert_true(changed.done);
 }
@@ -96,7 +96,7 @@ static void test_nothing_is_left_of_deleted_counters(void **state)
     pair_free(&p);
 }
 
-static void test_they_stay_until_a_member_that_is_down_knows(void **state)
+static void test_tombstones_stay_until_a_down_member_has_them(void **state)
 {
     (void)state;
     struct pair p;
@@ -105,7 +105,7 @@ static void test_they_stay_until_a_member_that_is_down_knows(void **state)
     count(&p, 0, 3);
     count(&p, 1, 4);
     pair_settle(&p);
-    pair_end(&p, 1);
+    pair_kill(&p, 1);
     flush(&p, 0);
     advance(&p, 20000);
     assert_true(bytes_of_node(&p, 0) > first);
@@ -116,14 +116,14 @@ static void test_they_stay_until_a_member_that_is_down_knows(void **state)
     pair_free(&p);
 }
 
-/* The second node's disk as it was before all counters were deleted, and let go of on both. */
-static struct disk *drop_all_since(struct pair *p)
+/* Deletes and collects all counters on both nodes. Returns the second node's disk from before that. */
+static struct disk *collect_all_since(struct pair *p)
 {
     const uint64_t first = bytes_of_node(p, 0);
     count(p, 0, 3);
     pair_settle(p);
     advance(p, 2000);
-    pair_end(p, 1);
+    pair_kill(p, 1);
     struct disk *old = disk_clone(p->nodes[1].disk, 7);
     assert_ok(pair_start(p, 1));
     pair_settle(p);
@@ -132,17 +132,17 @@ static struct disk *drop_all_since(struct pair *p)
     return old;
 }
 
-/* The second node never wrote anything, so nothing but this tells of its disk's age. The first one has started again
- * meanwhile, from a snapshot without what went, or from a journal that has it all. */
+/* The second node never wrote, so only the GC horizon reveals its disk's age. The first has restarted meanwhile, from a
+ * snapshot without the collected counters or from a journal that still has them. */
 static void old_disk(uint64_t snapshot_bytes)
 {
     struct pair p;
     start_both(&p, snapshot_bytes);
-    struct disk *old = drop_all_since(&p);
+    struct disk *old = collect_all_since(&p);
     for (int64_t i = 0; i < 50; i++) assert_ok(pair_add(&p, 0, 0, 8));
     advance(&p, 1000);
-    pair_end(&p, 1);
-    pair_end(&p, 0);
+    pair_kill(&p, 1);
+    pair_kill(&p, 0);
     assert_ok(pair_start(&p, 0));
     disk_restore(p.nodes[1].disk, old);
     disk_free(old);
@@ -154,74 +154,74 @@ static void old_disk(uint64_t snapshot_bytes)
     pair_free(&p);
 }
 
-static void test_old_disk_does_not_bring_them_back(void **state)
+static void test_old_disk_does_not_revive_collected_counters(void **state)
 {
     (void)state;
     old_disk(1u << 20);
     old_disk(2000);
 }
 
-/* It deletes what it still has before it has met anybody. The other has let go of all that, and counts anew: nothing is
- * taken off that. After so long, unless that is 0, it ends and starts again, in the middle of catching up. */
-static void reset_with_an_old_disk(uint64_t ends_after_ms)
+/* The node with the old disk deletes its counters before it reconnects. Its peer has collected them and counted again,
+ * and those increments must survive. If crash_after_ms is not 0, the node restarts that far into its resync. */
+static void reset_with_an_old_disk(uint64_t crash_after_ms)
 {
     struct pair p;
     start_both(&p, 20000);
-    struct disk *old = drop_all_since(&p);
+    struct disk *old = collect_all_since(&p);
     count(&p, 0, 2);
-    pair_end(&p, 1);
+    pair_kill(&p, 1);
     disk_restore(p.nodes[1].disk, old);
     disk_free(old);
-    p.is_cut = true;
+    p.is_partitioned = true;
     assert_ok(pair_start(&p, 1));
     for (uint32_t i = 0; i < PAIR_COUNTERS; i += 2) change_one(&p, 1, i, CHANGE_DELETE);
     advance(&p, 1000);
-    p.is_cut = false;
-    for (uint64_t ms = 0; ms < ends_after_ms; ms += 50) assert_ok(pair_advance(&p, 50));
-    if (ends_after_ms > 0) pair_end(&p, 1);
-    if (ends_after_ms > 0) assert_ok(pair_start(&p, 1));
+    p.is_partitioned = false;
+    for (uint64_t ms = 0; ms < crash_after_ms; ms += 50) assert_ok(pair_advance(&p, 50));
+    if (crash_after_ms > 0) pair_kill(&p, 1);
+    if (crash_after_ms > 0) assert_ok(pair_start(&p, 1));
     pair_settle(&p);
     expect_all(&p, 2);
     pair_free(&p);
 }
 
-static void test_who_resets_with_an_old_disk_takes_nothing_off_what_was_counted_since(void **state)
+static void test_reset_from_an_old_disk_spares_later_increments(void **state)
 {
     (void)state;
     reset_with_an_old_disk(0);
 }
 
-static void test_nor_does_it_after_a_crash_before_it_has_caught_up(void **state)
+static void test_reset_from_an_old_disk_spares_later_increments_after_a_crash(void **state)
 {
     (void)state;
     for (uint64_t ms = 50; ms <= 3000; ms += 50) reset_with_an_old_disk(ms);
 }
 
-/* Both were struck off, each by the other. */
-static void test_two_that_come_back_at_once_agree(void **state)
+/* Both nodes restart and write while partitioned. */
+static void test_two_nodes_that_restart_partitioned_agree(void **state)
 {
     (void)state;
     struct pair p;
     start_both(&p, 20000);
     count(&p, 0, 1);
     pair_settle(&p);
-    pair_end(&p, 0);
-    pair_end(&p, 1);
-    p.is_cut = true;
+    pair_kill(&p, 0);
+    pair_kill(&p, 1);
+    p.is_partitioned = true;
     for (uint32_t i = 0; i < 2; i++) {
         assert_ok(pair_start(&p, i));
         count(&p, i, 3);
         change_one(&p, i, i, CHANGE_DELETE);
     }
     advance(&p, 1000);
-    p.is_cut = false;
+    p.is_partitioned = false;
     pair_settle(&p);
     for (uint32_t i = 2; i < PAIR_COUNTERS; i++) assert_int_equal(pair_value(&p, 0, i), 7);
     pair_free(&p);
 }
 
-/* The next one begins at the same place of the journal, and stands for all that was written before. */
-static void test_nothing_goes_between_a_snapshot_that_failed_and_the_next(void **state)
+/* The retry starts at the same journal position, and must cover everything written before it. */
+static void test_gc_pauses_between_a_failed_snapshot_and_its_retry(void **state)
 {
     (void)state;
     struct pair p;
@@ -238,27 +238,27 @@ static void test_nothing_goes_between_a_snapshot_that_failed_and_the_next(void *
     pair_free(&p);
 }
 
-/* What is left of that is a value that "none" has beaten, and a later "never". */
-static void test_a_counter_that_was_deleted_while_it_was_made_to_last_goes(void **state)
+/* This leaves a value that lost to the deletion, and a later PERSIST. */
+static void test_deletion_concurrent_with_persist_is_collected(void **state)
 {
     (void)state;
     struct pair p;
     start_both(&p, 20000);
     const uint64_t first = bytes_of_node(&p, 0);
-    change_life(&p, 0, CHANGE_SET, TTL_CHANGE_AFTER);
+    change_ttl(&p, 0, CHANGE_SET, TTL_CHANGE_AFTER);
     pair_settle(&p);
     change_one(&p, 1, 0, CHANGE_DELETE);
-    change_life(&p, 0, CHANGE_TTL, TTL_CHANGE_AFTER);
-    change_life(&p, 0, CHANGE_TTL, TTL_CHANGE_PERSIST);
+    change_ttl(&p, 0, CHANGE_TTL, TTL_CHANGE_AFTER);
+    change_ttl(&p, 0, CHANGE_TTL, TTL_CHANGE_PERSIST);
     pair_settle(&p);
     assert_int_equal(pair_value(&p, 0, 0), 0);
     wait_for_bytes(&p, first);
     pair_free(&p);
 }
 
-/* The deadline came a moment after the DEL that had not heard of it, and has nothing to end: neither waits for the
- * other, nor for the deadline's time. */
-static void test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once(void **state)
+/* The TTL is concurrent with the DEL and slightly later, so it covers nothing. GC must not wait for it to pass, and
+ * neither record may block the other. */
+static void test_deletion_concurrent_with_expire_is_collected_at_once(void **state)
 {
     (void)state;
     struct pair p;
@@ -270,39 +270,40 @@ static void test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once(voi
     pair_settle(&p);
     change_one(&p, 1, 0, CHANGE_DELETE);
     assert_ok(pair_change(&p, 0, 0, &change, &outcome));
-    assert_int_equal(outcome, PAIR_ANSWERED);
+    assert_int_equal(outcome, PAIR_ACKED);
     pair_settle(&p);
     assert_int_equal(pair_value(&p, 0, 0), 0);
     wait_for_bytes(&p, first);
     pair_free(&p);
 }
 
-/* Both have counted before an end that the first node takes away; the second was down, and is back without a link. */
-static void miss_that_it_lasts(struct pair *p)
+/* Both nodes write to a key with a TTL. The first removes the TTL while the second is down, and the second returns
+ * partitioned. */
+static void miss_a_persist(struct pair *p)
 {
-    change_life(p, 0, CHANGE_SET, TTL_CHANGE_AFTER);
+    change_ttl(p, 0, CHANGE_SET, TTL_CHANGE_AFTER);
     pair_settle(p);
     assert_ok(pair_add(p, 1, 0, 3));
     pair_settle(p);
-    pair_end(p, 1);
-    change_life(p, 0, CHANGE_TTL, TTL_CHANGE_PERSIST);
+    pair_kill(p, 1);
+    change_ttl(p, 0, CHANGE_TTL, TTL_CHANGE_PERSIST);
     advance(p, 10000);
-    p->is_cut = true;
+    p->is_partitioned = true;
     assert_ok(pair_start(p, 1));
 }
 
-/* The second node counts and drains after the expiry, without having heard of the PERSIST. That clears nothing else. */
+/* The second node increments and drains after the expiry, unaware of the PERSIST. That must clear nothing else. */
 static void test_a_drain_spares_a_value_that_only_seemed_expired(void **state)
 {
     (void)state;
     struct pair p;
     start_both(&p, 20000);
     const uint64_t first = bytes_of_node(&p, 0);
-    miss_that_it_lasts(&p);
+    miss_a_persist(&p);
     assert_ok(pair_add(&p, 1, 0, 5));
     change_one(&p, 1, 0, CHANGE_DRAIN);
     advance(&p, 1000);
-    p.is_cut = false;
+    p.is_partitioned = false;
     pair_settle(&p);
     for (uint32_t i = 0; i < 2; i++) assert_int_equal(pair_value(&p, i, 0), 1003);
     change_one(&p, 1, 0, CHANGE_DELETE);
@@ -310,23 +311,23 @@ static void test_a_drain_spares_a_value_that_only_seemed_expired(void **state)
     pair_free(&p);
 }
 
-/* It has seen the deadline pass before it hears that there is none any more. */
-static void test_who_was_away_does_not_end_what_was_made_to_last(void **state)
+/* The second node sees the TTL pass before it learns of the PERSIST. */
+static void test_node_that_missed_a_persist_does_not_expire_the_key(void **state)
 {
     (void)state;
     struct pair p;
     start_both(&p, 20000);
-    miss_that_it_lasts(&p);
+    miss_a_persist(&p);
     assert_int_equal(pair_value(&p, 0, 0), 1003);
     advance(&p, 1000);
-    p.is_cut = false;
+    p.is_partitioned = false;
     pair_settle(&p);
     assert_int_equal(pair_value(&p, 0, 0), 1003);
     pair_free(&p);
 }
 
-/* Nodes end and come back, and may be away while the other writes. */
-static void test_random_stories_end_with_nothing(void **state)
+/* Nodes stop and restart at random, and may miss each other's writes. */
+static void test_random_histories_are_fully_collected(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 60; seed++) {
@@ -344,7 +345,7 @@ static void test_random_stories_end_with_nothing(void **state)
             } else if (dice < 65) {
                 change_one(&p, which, counter, dice < 60 ? CHANGE_DELETE : dice < 62 ? CHANGE_SET : CHANGE_DRAIN);
             } else if (dice < 67) {
-                pair_end(&p, which);
+                pair_kill(&p, which);
             }
             assert_ok(pair_advance(&p, dice < 50 ? 50 : dice < 95 ? 300 : 6000));
         }
@@ -360,28 +361,29 @@ static void test_random_stories_end_with_nothing(void **state)
     }
 }
 
-/* The good peer has all of this node's entries on disk, and keeps those from before its boots that may be split off. */
-static void say_all_is_there(struct stage *s, uint64_t firm)
+/* The good peer confirms all of this node's entries as durable. It keeps before-images for incarnations above
+ * `finalized`. */
+static void confirm_all(struct stage *s, uint64_t finalized)
 {
     struct lone *w = &s->w;
-    const uint64_t known = w->node->own_seq;
+    const uint64_t version = w->node->own_seq;
     const struct digest_item item = { .replica = peer_id(1),
-                                      .known = known,
-                                      .durable = known,
+                                      .known = version,
+                                      .durable = version,
                                       .incarnation_id = w->node->incarnation_id,
-                                      .finalized = firm,
-                                      .voted = known };
-    const struct stable_mark cut = { .seen = known };
-    struct buffer digest = { 0 }, cuts = { 0 };
+                                      .finalized = finalized,
+                                      .voted = version };
+    const struct stable_mark watermark = { .seen = version };
+    struct buffer digest = { 0 }, watermarks = { 0 };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    stable_mark_write(&cuts, &cut);
-    assert_ok(lone_say_buffer(w, s->good, FRAME_DIGEST, &digest));
-    assert_ok(lone_say_buffer(w, s->good, FRAME_STABLE, &cuts));
+    stable_mark_write(&watermarks, &watermark);
+    assert_ok(lone_send_buffer(w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(lone_send_buffer(w, s->good, FRAME_STABLE, &watermarks));
     assert_ok(lone_run_ms(w, 1000));
 }
 
-static void test_nothing_goes_while_a_peer_keeps_versions_from_before(void **state)
+static void test_gc_waits_while_a_peer_keeps_before_images(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -390,72 +392,72 @@ static void test_nothing_goes_while_a_peer_keeps_versions_from_before(void **sta
     struct buffer options = { 0 };
     struct flush flush = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     assert_ok(count_one(&s->w, "ours"));
     while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
-    for (uint32_t i = 0; i < 60; i++) say_all_is_there(s, 0); /* this node's boot is firm meanwhile, here */
+    for (uint32_t i = 0; i < 60; i++) confirm_all(s, 0); /* the incarnation is finalized here only */
     assert_int_equal(replicas_history(s->w.node->replicas, s->w.node->own)->finalized, 1);
     assert_true(keyspace_bytes(k) > first);
-    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
+    for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
     assert_int_equal(keyspace_bytes(k), first);
     stage_free(s);
 }
 
-/* The good peer's only entry, a bare one. */
-static void say_theirs(struct stage *s)
+/* Sends the good peer's only entry, a tombstone. */
+static void send_tombstone(struct stage *s)
 {
     struct buffer block = { 0 }, digest = { 0 }, checkpoint = { 0 };
     struct block_writer writer;
-    struct extras bare = { .add_seq = 1, .self_baseline = { .seq = 2 } };
-    const struct entry entry = { .seq = 2, .extras = &bare };
+    struct extras tombstone = { .add_seq = 1, .self_baseline = { .seq = 2 } };
+    const struct entry entry = { .seq = 2, .extras = &tombstone };
     const uint64_t nonce = 0x2002;
-    const struct block_header head = {
+    const struct block_header header = {
         .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = nonce, .finalized = 1, .voted = 1
     };
     const struct digest_item item = {
         .replica = peer_id(2), .known = 2, .durable = 2, .incarnation_id = nonce, .finalized = 1, .voted = 1
     };
-    block_begin(&writer, &block, &head);
+    block_begin(&writer, &block, &header);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
     block_end(&writer, 2);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_BLOCK, &block));
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_BLOCK, &block));
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
     const uint64_t fields[] = { 2, nonce, 0, 2, 0 }; /* known, nonce, fingerprint, complete, horizon */
     buffer_id(&checkpoint, &item.replica);
     for (uint32_t i = 0; i < 5; i++) buffer_u64(&checkpoint, fields[i]);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_CHECKPOINT, &checkpoint));
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_CHECKPOINT, &checkpoint));
 }
 
-static void test_an_entry_goes_when_its_owner_says_that_all_have_it(void **state)
+static void test_tombstone_is_collected_once_its_owner_reports_it_replicated(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct keyspace *k = node_keyspace(s->w.node);
     const uint64_t first = keyspace_bytes(k);
-    struct buffer options = { 0 }, spread = { 0 }, other = { 0 };
+    struct buffer options = { 0 }, replicated = { 0 }, other = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
-    say_theirs(s);
-    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
-    assert_true(keyspace_bytes(k) > first); /* it may have been written anew before somebody was sent it */
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
+    send_tombstone(s);
+    for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
+    assert_true(keyspace_bytes(k) > first); /* another member may not have received it yet */
     const uint64_t members = s->w.node->incarnation_id + s->w.node->links[0]->incarnation_id;
     const struct replicated_mark all = { .seen = 2, .to = 2, .members = members };
     const struct replicated_mark before = { .seen = 2, .to = 2, .members = members - 1 };
     replicated_mark_write(&other, &before);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_REPLICATED, &other));
-    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
-    assert_true(keyspace_bytes(k) > first); /* somebody has started again since */
-    replicated_mark_write(&spread, &all);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_REPLICATED, &spread));
-    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_REPLICATED, &other));
+    for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
+    assert_true(keyspace_bytes(k) > first); /* a member has restarted since */
+    replicated_mark_write(&replicated, &all);
+    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_REPLICATED, &replicated));
+    for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
     assert_int_equal(keyspace_bytes(k), first);
     stage_free(s);
 }
 
-/* A name in a list of members. */
-static bool names(struct bytes members, const char *name)
+/* Whether a MEMBERS body contains the name. */
+static bool lists_member(struct bytes members, const char *name)
 {
     struct reader items;
     struct member_item item;
@@ -465,48 +467,48 @@ static bool names(struct bytes members, const char *name)
     return is_there;
 }
 
-/* Who is new may have been sent something old by this node alone, and reset it. Whoever lets go of a counter has to
- * know of him: what this node has heard (CUT) is said after who else may have it from here. */
-static void test_peers_hear_of_new_members_before_they_can_let_anything_go(void **state)
+/* A new member may have received an old entry from this node alone, and reset it. Peers must know that member before
+ * they collect a counter, so MEMBERS must precede the stability watermark (CUT). */
+static void test_new_members_are_announced_before_the_stability_watermark(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct lone *w = &s->w;
     struct buffer options = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_say_buffer(w, s->good, FRAME_RANGE_REQUEST, &options));
-    uint32_t cuts = 0;
+    assert_ok(lone_send_buffer(w, s->good, FRAME_RANGE_REQUEST, &options));
+    uint32_t watermarks = 0;
     for (uint8_t i = 0; i < 60; i++) {
         char name[16];
         struct lone_link *l;
         struct frame frame;
         size_t len;
-        bool is_told = false;
+        bool is_announced = false;
         snprintf(name, sizeof name, "new%u:1", i);
-        assert_ok(say_block(s, s->good, 2, i, i + 1u));
+        assert_ok(send_block(s, s->good, 2, i, i + 1u));
         s->good->read = s->good->len;
-        assert_ok(lone_meet(w, name, (uint8_t)(100 + i), &l));
+        assert_ok(lone_connect_peer(w, name, (uint8_t)(100 + i), &l));
         assert_ok(lone_run_ms(w, 30 + 5u * i));
         for (;
              frame_read(bytes_of(s->good->sent + s->good->read, s->good->len - s->good->read), &frame, &len) == ERR_OK;
              s->good->read += len) {
-            is_told |= frame.kind == FRAME_MEMBERS && names(frame.body, name);
+            is_announced |= frame.kind == FRAME_MEMBERS && lists_member(frame.body, name);
             if (frame.kind != FRAME_STABLE) continue;
-            assert_true(is_told);
-            cuts++;
+            assert_true(is_announced);
+            watermarks++;
         }
     }
-    assert_true(cuts > 0);
+    assert_true(watermarks > 0);
     stage_free(s);
 }
 
-/* A rate limiter: a new name for each user and second, more of them than are looked at in a tick. */
-static void test_a_node_alone_keeps_up_with_what_is_deleted(void **state)
+/* A rate limiter creates a key per user and second, more than GC examines in one tick. */
+static void test_single_node_gc_keeps_up_with_deletions(void **state)
 {
     (void)state;
     enum { EACH = 6000 };
     struct lone *w = calloc(1, sizeof *w);
-    uint64_t full = 0;
+    uint64_t steady = 0;
     assert_non_null(w);
     assert_ok(lone_start(w, LONE_NAME, NULL, 1));
     assert_ok(lone_run_ms(w, 20000));
@@ -516,14 +518,14 @@ static void test_a_node_alone_keeps_up_with_what_is_deleted(void **state)
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "a limit for user %u", i));
         const struct change change = { .kind = CHANGE_DELETE };
         struct changed changed;
-        struct read_result seen;
-        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
+        struct read_result reading;
+        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
         assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
         if (i % (EACH / 10) == 0) assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
         if (i % (EACH / 10) == 0) assert_ok(lone_run_ms(w, 10));
-        if (i == 5 * EACH) full = keyspace_bytes(k);
+        if (i == 5 * EACH) steady = keyspace_bytes(k);
     }
-    assert_true(keyspace_bytes(k) < 2 * full);
+    assert_true(keyspace_bytes(k) < 2 * steady);
     lone_end(w);
     free(w);
 }
@@ -548,21 +550,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_nothing_is_left_of_deleted_counters),
-        cmocka_unit_test(test_they_stay_until_a_member_that_is_down_knows),
-        cmocka_unit_test(test_old_disk_does_not_bring_them_back),
-        cmocka_unit_test(test_who_resets_with_an_old_disk_takes_nothing_off_what_was_counted_since),
-        cmocka_unit_test(test_nor_does_it_after_a_crash_before_it_has_caught_up),
-        cmocka_unit_test(test_two_that_come_back_at_once_agree),
-        cmocka_unit_test(test_nothing_goes_between_a_snapshot_that_failed_and_the_next),
-        cmocka_unit_test(test_a_counter_that_was_deleted_while_it_was_made_to_last_goes),
-        cmocka_unit_test(test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once),
+        cmocka_unit_test(test_tombstones_stay_until_a_down_member_has_them),
+        cmocka_unit_test(test_old_disk_does_not_revive_collected_counters),
+        cmocka_unit_test(test_reset_from_an_old_disk_spares_later_increments),
+        cmocka_unit_test(test_reset_from_an_old_disk_spares_later_increments_after_a_crash),
+        cmocka_unit_test(test_two_nodes_that_restart_partitioned_agree),
+        cmocka_unit_test(test_gc_pauses_between_a_failed_snapshot_and_its_retry),
+        cmocka_unit_test(test_deletion_concurrent_with_persist_is_collected),
+        cmocka_unit_test(test_deletion_concurrent_with_expire_is_collected_at_once),
         cmocka_unit_test(test_a_drain_spares_a_value_that_only_seemed_expired),
-        cmocka_unit_test(test_who_was_away_does_not_end_what_was_made_to_last),
-        cmocka_unit_test(test_random_stories_end_with_nothing),
-        cmocka_unit_test(test_nothing_goes_while_a_peer_keeps_versions_from_before),
-        cmocka_unit_test(test_peers_hear_of_new_members_before_they_can_let_anything_go),
-        cmocka_unit_test(test_an_entry_goes_when_its_owner_says_that_all_have_it),
-        cmocka_unit_test(test_a_node_alone_keeps_up_with_what_is_deleted),
+        cmocka_unit_test(test_node_that_missed_a_persist_does_not_expire_the_key),
+        cmocka_unit_test(test_random_histories_are_fully_collected),
+        cmocka_unit_test(test_gc_waits_while_a_peer_keeps_before_images),
+        cmocka_unit_test(test_new_members_are_announced_before_the_stability_watermark),
+        cmocka_unit_test(test_tombstone_is_collected_once_its_owner_reports_it_replicated),
+        cmocka_unit_test(test_single_node_gc_keeps_up_with_deletions),
         cmocka_unit_test(test_nothing_is_collected_while_a_replica_is_refetched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

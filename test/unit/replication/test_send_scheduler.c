@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What goes out to a peer that is behind: from recent places while these reach back far enough, else by a sweep. The
- * peer follows the rule of every receiver, that a block whose `from` it knows makes it know up to `to`; however it was
- * served, in the end it must hold every entry. */
+/* Catch-up of a lagging peer: from the backlog while that reaches back far enough, otherwise by full scan. Like any
+ * receiver, the peer advances to a block's `to` if it has reached its `from`. Either way, it must end up with every
+ * entry. */
 #include "node/records.h"
-#include "test/unit/replication/fork_stage.h"
+#include "test/unit/replication/divergence_stage.h"
 
-#define COUNTERS_OF_20_MB 450000u /* about: they allow a node twice BACKLOG_OWN_BASE places */
-#define OWNER 2u                  /* the replica of the peer that behaves */
+#define COUNTERS_OF_20_MB 450000u /* enough to double the backlog limit */
+#define OWNER 2u                  /* the good peer's replica */
 
 struct follower {
     struct lone_link *link;
     struct id128 replica; /* the one that it follows */
     struct replicas *replicas;
-    uint64_t known, gaps;
-    uint8_t *has; /* by seq: an entry of that seq has come */
+    uint64_t version, gaps;
+    uint8_t *has; /* indexed by seq: the entry has arrived */
     uint64_t cap;
 };
 
@@ -35,13 +35,13 @@ static void follower_release(struct follower *f)
 static void follower_reads(struct follower *f)
 {
     struct frame frame;
-    while (lone_hears(f->link, FRAME_BLOCK, &frame)) {
+    while (lone_receive(f->link, FRAME_BLOCK, &frame)) {
         struct block_reader r;
         struct bytes name;
         struct entry entry;
         assert_ok(block_open(&r, frame.body));
         if (!id128_equal(&r.header.replica, &f->replica)) continue;
-        if (r.header.from > f->known) {
+        if (r.header.from > f->version) {
             f->gaps++;
             continue;
         }
@@ -49,14 +49,14 @@ static void follower_reads(struct follower *f)
             assert_true(entry.seq < f->cap);
             f->has[entry.seq] = 1;
         }
-        if (r.header.to > f->known) f->known = r.header.to;
+        if (r.header.to > f->version) f->version = r.header.to;
     }
 }
 
 static void expect_all(struct follower *f, uint64_t first, uint64_t last)
 {
     assert_int_equal(f->gaps, 0);
-    assert_int_equal(f->known, last);
+    assert_int_equal(f->version, last);
     for (uint64_t seq = first; seq <= last; seq++) assert_int_equal(f->has[seq], 1);
 }
 
@@ -64,15 +64,15 @@ static void count_names(struct lone *w, uint32_t first, uint32_t count)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = first; i < first + count; i++) {
-        struct read_result seen;
+        struct read_result reading;
         struct bytes name = bytes_of(&i, sizeof i);
-        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
+        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
     }
     assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
 }
 
-/* Starts the node anew from its identity and one block of own entries, and one for each of `others`. */
-static void start_again(struct lone *w, uint32_t own_entries, uint32_t others)
+/* Restarts the node from its identity, one block of own entries, and one block for each of `others` replicas. */
+static void restart_with_entries(struct lone *w, uint32_t own_entries, uint32_t others)
 {
     struct lone before = { .now_ms = 0 };
     struct record records[IDENTITY_RECORDS_MAX];
@@ -85,10 +85,10 @@ static void start_again(struct lone *w, uint32_t own_entries, uint32_t others)
     assert_ok(node_recover(w->node, records[0].kind, bytes_of(records[0].bytes->ptr, records[0].bytes->len)));
     for (uint32_t number = 1; number <= others + 1; number++) {
         struct block_writer writer;
-        struct block_header head = { .kind = BLOCK_DELTA, .replica = peer_id((uint8_t)number), .incarnation_id = 7 };
+        struct block_header header = { .kind = BLOCK_DELTA, .replica = peer_id((uint8_t)number), .incarnation_id = 7 };
         uint32_t entries = number == 1 ? own_entries : 3;
         buffer_clear(&block);
-        block_begin(&writer, &block, &head);
+        block_begin(&writer, &block, &header);
         for (uint32_t i = 0; i < entries; i++) {
             struct entry entry = { .seq = i + 1, .net = 1 };
             block_put(&writer, w->node->replicas, bytes_of(&i, sizeof i), &entry);
@@ -102,33 +102,33 @@ static void start_again(struct lone *w, uint32_t own_entries, uint32_t others)
     assert_ok(lone_begin(w));
 }
 
-static enum err say_want(struct lone *w, struct lone_link *l, const struct range_request *wants, uint32_t count)
+static enum err send_requests(struct lone *w, struct lone_link *l, const struct range_request *requests, uint32_t count)
 {
     struct buffer body = { 0 };
-    for (uint32_t i = 0; i < count; i++) range_request_put(&body, &wants[i]);
-    return lone_say_buffer(w, l, FRAME_RANGE_REQUEST, &body);
+    for (uint32_t i = 0; i < count; i++) range_request_put(&body, &requests[i]);
+    return lone_send_buffer(w, l, FRAME_RANGE_REQUEST, &body);
 }
 
-static struct stage *stage_again(uint32_t own_entries, uint32_t others)
+static struct stage *restarted_stage(uint32_t own_entries, uint32_t others)
 {
     struct stage *s = calloc(1, sizeof *s);
     assert_non_null(s);
-    start_again(&s->w, own_entries, others);
+    restart_with_entries(&s->w, own_entries, others);
     return s;
 }
 
-/* 80,000 cells are more than the node walks during the handshake; meanwhile it goes on counting. */
-static void test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_it(void **state)
+/* The scan of 80,000 cells outlasts the handshake, and the node keeps counting meanwhile. */
+static void test_full_scan_yields_and_concurrent_writes_follow_it(void **state)
 {
     (void)state;
     const uint32_t before = 80000;
-    struct stage *s = stage_again(before, 0);
+    struct stage *s = restarted_stage(before, 0);
     struct follower f;
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
     follow(&f, s->good, peer_id(1), before + 2);
-    assert_true(node_wake_at_ms(s->w.node) <= s->w.now_ms); /* it wants to go on at once */
+    assert_true(node_wake_at_ms(s->w.node) <= s->w.now_ms); /* it asks to continue at once */
     follower_reads(&f);
-    assert_true(f.known < before);
+    assert_true(f.version < before);
     count_names(&s->w, before, 2);
     assert_ok(lone_run_ms(&s->w, 100));
     follower_reads(&f);
@@ -137,27 +137,27 @@ static void test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_
     stage_free(s);
 }
 
-/* The peer's socket is full in the middle of a sweep, and it asks for the same again: it gets everything once. */
-static void test_a_sweep_waits_for_a_slow_reader(void **state)
+/* The peer's socket fills during a full scan, and it repeats its request. It must get everything once. */
+static void test_full_scan_waits_for_a_slow_reader(void **state)
 {
     (void)state;
     const uint32_t before = 40000;
-    struct stage *s = stage_again(before, 0);
+    struct stage *s = restarted_stage(before, 0);
     struct range_request again = { .replica = peer_id(1) };
     struct follower f;
     assert_ok(lone_accept(&s->w, &s->good));
-    s->good->deaf = true;
+    s->good->stalled = true;
     struct hello hello = peer_hello("good:1", 2);
-    assert_ok(lone_say_hello(&s->w, s->good, &hello));
-    assert_ok(lone_say(&s->w, s->good, FRAME_DIGEST, bytes_of("\1", 1)));
+    assert_ok(lone_send_hello(&s->w, s->good, &hello));
+    assert_ok(lone_send(&s->w, s->good, FRAME_DIGEST, bytes_of("\1", 1)));
     assert_ok(lone_run_ms(&s->w, 50));
     size_t sent = s->good->len;
     assert_in_range(sent, LINK_WINDOW_BYTES, 2 * LINK_WINDOW_BYTES);
-    assert_ok(say_want(&s->w, s->good, &again, 1));
+    assert_ok(send_requests(&s->w, s->good, &again, 1));
     count_names(&s->w, before, 1);
     assert_ok(lone_run_ms(&s->w, 50));
     assert_in_range(s->good->len, sent, sent + 4096); /* heartbeats at most */
-    s->good->deaf = false;
+    s->good->stalled = false;
     follow(&f, s->good, peer_id(1), before + 1);
     assert_ok(lone_run_ms(&s->w, 300));
     follower_reads(&f);
@@ -167,23 +167,23 @@ static void test_a_sweep_waits_for_a_slow_reader(void **state)
     stage_free(s);
 }
 
-/* Six replicas in one request, one of them twice: the last word counts. */
+/* Six replicas in one request. For the one that is named twice, the last range counts. */
 static void test_one_request_may_name_many_replicas(void **state)
 {
     (void)state;
-    struct stage *s = stage_again(1, 7);
-    struct range_request wants[8];
+    struct stage *s = restarted_stage(1, 7);
+    struct range_request requests[8];
     struct follower f[6];
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
-    for (uint8_t i = 0; i < 6; i++) wants[i] = (struct range_request){ .replica = peer_id((uint8_t)(3 + i)) };
-    wants[6] = (struct range_request){ .replica = peer_id(5), .from = 2 };
-    wants[7] = (struct range_request){ .replica = { { 0x99 } } }; /* nobody has heard of it */
-    assert_ok(say_want(&s->w, s->good, wants, 8));
+    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
+    for (uint8_t i = 0; i < 6; i++) requests[i] = (struct range_request){ .replica = peer_id((uint8_t)(3 + i)) };
+    requests[6] = (struct range_request){ .replica = peer_id(5), .from = 2 };
+    requests[7] = (struct range_request){ .replica = { { 0x99 } } }; /* an unknown replica */
+    assert_ok(send_requests(&s->w, s->good, requests, 8));
     assert_ok(lone_run_ms(&s->w, 50));
     for (uint8_t i = 0; i < 6; i++) {
         s->good->read = 0;
-        follow(&f[i], s->good, wants[i].replica, 3);
-        f[i].known = i == 2 ? 2 : 0;
+        follow(&f[i], s->good, requests[i].replica, 3);
+        f[i].version = i == 2 ? 2 : 0;
         follower_reads(&f[i]);
         expect_all(&f[i], i == 2 ? 3 : 1, 3);
         follower_release(&f[i]);
@@ -191,41 +191,41 @@ static void test_one_request_may_name_many_replicas(void **state)
     stage_free(s);
 }
 
-/* Entries of a replica that this node was told of, from seq first on, as their owner says them. */
-static void owner_says(struct stage *s, uint64_t first, uint64_t count)
+/* The owner sends `count` entries, starting at seq `first`. */
+static void owner_sends(struct stage *s, uint64_t first, uint64_t count)
 {
     for (uint64_t at = first; at < first + count;) {
         struct buffer body = { 0 };
         struct block_writer writer;
-        struct block_header head = {
+        struct block_header header = {
             .kind = BLOCK_DELTA, .replica = peer_id(OWNER), .incarnation_id = 7, .from = at - 1
         };
         uint64_t end = at + 5000 < first + count ? at + 5000 : first + count;
-        block_begin(&writer, &body, &head);
+        block_begin(&writer, &body, &header);
         for (; at < end; at++) {
             struct entry entry = { .seq = at, .net = 1 };
             block_put(&writer, s->w.node->replicas, bytes_of(&at, sizeof at), &entry);
         }
         block_end(&writer, at - 1);
-        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_BLOCK, &body));
+        assert_ok(lone_send_buffer(&s->w, s->good, FRAME_BLOCK, &body));
     }
 }
 
-/* The peer asked while recent places reached back far enough, and read on when they did no more. */
-static void test_who_reads_too_slowly_for_recent_places_is_swept(void **state)
+/* The backlog covers the request at first, but no longer does when the peer resumes reading. */
+static void test_slow_reader_falls_back_to_a_full_scan(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *slow = enemy(s);
-    struct range_request want = { .replica = peer_id(OWNER) };
+    struct lone_link *slow = connect_bad_peer(s);
+    struct range_request request = { .replica = peer_id(OWNER) };
     struct follower f;
-    owner_says(s, 1, 30000);
-    slow->deaf = true;
-    assert_ok(say_want(&s->w, slow, &want, 1));
+    owner_sends(s, 1, 30000);
+    slow->stalled = true;
+    assert_ok(send_requests(&s->w, slow, &request, 1));
     size_t sent = slow->len;
-    owner_says(s, 30001, 2 * BACKLOG_PEER_MAX);
+    owner_sends(s, 30001, 2 * BACKLOG_PEER_MAX);
     assert_in_range(slow->len, sent, sent + 4096);
-    slow->deaf = false;
+    slow->stalled = false;
     follow(&f, slow, peer_id(OWNER), 30000 + 2 * BACKLOG_PEER_MAX);
     assert_ok(lone_run_ms(&s->w, 500));
     follower_reads(&f);
@@ -235,53 +235,53 @@ static void test_who_reads_too_slowly_for_recent_places_is_swept(void **state)
     stage_free(s);
 }
 
-/* Two requests from a peer that does not read: the later one says where to go on. */
+/* Of two requests from a peer that does not read, the later one sets the position. */
 static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    struct lone_link *slow = enemy(s);
-    struct range_request wants[2] = { { .replica = peer_id(OWNER) }, { .replica = peer_id(OWNER), .from = 29000 } };
+    struct lone_link *slow = connect_bad_peer(s);
+    struct range_request requests[2] = { { .replica = peer_id(OWNER) }, { .replica = peer_id(OWNER), .from = 29000 } };
     struct frame frame;
     struct block_reader r;
-    owner_says(s, 1, 30000);
-    slow->deaf = true;
-    assert_ok(say_want(&s->w, slow, &wants[0], 1));
-    assert_ok(say_want(&s->w, slow, &wants[1], 1));
-    while (lone_hears(slow, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
+    owner_sends(s, 1, 30000);
+    slow->stalled = true;
+    assert_ok(send_requests(&s->w, slow, &requests[0], 1));
+    assert_ok(send_requests(&s->w, slow, &requests[1], 1));
+    while (lone_receive(slow, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
     assert_true(r.header.to < 29000); /* the window is full */
-    slow->deaf = false;
+    slow->stalled = false;
     assert_ok(lone_run_ms(&s->w, 100));
-    assert_true(lone_hears(slow, FRAME_BLOCK, &frame));
+    assert_true(lone_receive(slow, FRAME_BLOCK, &frame));
     assert_ok(block_open(&r, frame.body));
     assert_int_equal(r.header.from, 29000);
     stage_free(s);
 }
 
-/* From recent places, and by a sweep. */
+/* Once from the backlog, and once by full scan. */
 static void test_a_request_can_be_withdrawn_and_made_again(void **state)
 {
     (void)state;
     const uint64_t sizes[] = { 30000, 2 * BACKLOG_PEER_MAX };
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         struct stage *s = stage_new();
-        struct lone_link *slow = enemy(s);
+        struct lone_link *slow = connect_bad_peer(s);
         struct follower f;
         follow(&f, slow, peer_id(OWNER), sizes[i]);
-        owner_says(s, 1, sizes[i]);
-        slow->deaf = true;
-        assert_ok(say_want(&s->w, slow, &(struct range_request){ .replica = f.replica }, 1));
+        owner_sends(s, 1, sizes[i]);
+        slow->stalled = true;
+        assert_ok(send_requests(&s->w, slow, &(struct range_request){ .replica = f.replica }, 1));
         assert_ok(lone_run_ms(&s->w, 100));
         follower_reads(&f);
-        const uint64_t known = f.known;
-        assert_in_range(known, 1, sizes[i] - 1);
-        assert_ok(
-            say_want(&s->w, slow, &(struct range_request){ .replica = f.replica, .from = RANGE_REQUEST_CANCEL }, 1));
-        slow->deaf = false;
+        const uint64_t version = f.version;
+        assert_in_range(version, 1, sizes[i] - 1);
+        assert_ok(send_requests(&s->w, slow,
+                                &(struct range_request){ .replica = f.replica, .from = RANGE_REQUEST_CANCEL }, 1));
+        slow->stalled = false;
         assert_ok(lone_run_ms(&s->w, 100));
         follower_reads(&f);
-        assert_int_equal(f.known, known);
-        assert_ok(say_want(&s->w, slow, &(struct range_request){ .replica = f.replica, .from = known }, 1));
+        assert_int_equal(f.version, version);
+        assert_ok(send_requests(&s->w, slow, &(struct range_request){ .replica = f.replica, .from = version }, 1));
         assert_ok(lone_run_ms(&s->w, 500));
         follower_reads(&f);
         expect_all(&f, 1, sizes[i]);
@@ -290,21 +290,21 @@ static void test_a_request_can_be_withdrawn_and_made_again(void **state)
     }
 }
 
-/* A million increments while a peer sleeps: its place is no longer among the recent ones, and nothing is lost to it. */
-static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
+/* A million increments push a stalled peer's cursor out of the backlog, and it must still get everything. */
+static void test_stalled_peer_catches_up_by_full_scan(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     const uint32_t each = BACKLOG_OWN_MAX / 8, rounds = 9;
     struct follower f;
     follow(&f, s->good, peer_id(1), (uint64_t)each * rounds + 1);
-    count_names(&s->w, 0, 1); /* so that the peer's cursor stands somewhere */
+    count_names(&s->w, 0, 1); /* gives the peer a cursor */
     assert_ok(lone_run_ms(&s->w, 20));
-    s->good->deaf = true;
+    s->good->stalled = true;
     for (uint32_t i = 0; i < rounds; i++) count_names(&s->w, 1 + i * each, each);
     assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.cap, BACKLOG_OWN_MAX);
     assert_true(link_find(s->w.node, s->good->id)->cursor < sync_of(s->w.node, s->w.node->own)->backlog.floor);
-    s->good->deaf = false;
+    s->good->stalled = false;
     assert_ok(lone_run_ms(&s->w, 1500));
     follower_reads(&f);
     expect_all(&f, 1, (uint64_t)each * rounds + 1);
@@ -313,46 +313,46 @@ static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
     stage_free(s);
 }
 
-/* To walk a few counters costs less than to read the places of all their changes. */
-static void test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters(void **state)
+/* Scanning a few counters is cheaper than reading the positions of all their changes. */
+static void test_backlog_limit_scales_with_the_keyspace(void **state)
 {
     (void)state;
     static const struct {
-        uint32_t counters, places;
+        uint32_t counters, positions;
     } cases[] = { { BACKLOG_OWN_BASE / 8, BACKLOG_OWN_BASE }, { COUNTERS_OF_20_MB, 2 * BACKLOG_OWN_BASE } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct stage *s = stage_new();
-        const struct backlog *recent = &sync_of(s->w.node, s->w.node->own)->backlog;
-        s->good->deaf = true;
+        const struct backlog *backlog = &sync_of(s->w.node, s->w.node->own)->backlog;
+        s->good->stalled = true;
         for (uint32_t first = 0; first < cases[i].counters; first += BACKLOG_OWN_BASE / 8)
             count_names(&s->w, first, BACKLOG_OWN_BASE / 8);
-        while (recent->top <= 2 * cases[i].places) count_names(&s->w, 0, BACKLOG_OWN_BASE / 8);
-        assert_int_equal(recent->cap, cases[i].places);
-        assert_int_equal(recent->floor, recent->top - cases[i].places);
+        while (backlog->top <= 2 * cases[i].positions) count_names(&s->w, 0, BACKLOG_OWN_BASE / 8);
+        assert_int_equal(backlog->cap, cases[i].positions);
+        assert_int_equal(backlog->floor, backlog->top - cases[i].positions);
         stage_free(s);
     }
 }
 
-/* Each sweep ends behind the newest entry; it must not end behind the floor each time, too. */
-static void test_who_wakes_while_counting_goes_on_gets_out_of_sweeps(void **state)
+/* Each full scan ends behind the newest entry. It must not end below the backlog's floor every time. */
+static void test_resumed_peer_returns_to_the_backlog_under_writes(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     const uint32_t hot = BACKLOG_OWN_BASE / 32;
-    const struct backlog *recent = &sync_of(s->w.node, s->w.node->own)->backlog;
+    const struct backlog *backlog = &sync_of(s->w.node, s->w.node->own)->backlog;
     const struct peer_link *link = link_find(s->w.node, s->good->id);
     struct follower f;
     follow(&f, s->good, peer_id(1), 8 * (uint64_t)BACKLOG_OWN_BASE);
-    s->good->deaf = true;
-    while (link->cursor >= recent->floor) count_names(&s->w, 0, hot);
-    s->good->deaf = false;
-    for (uint32_t round = 0; f.known < recent->top; round++) {
+    s->good->stalled = true;
+    while (link->cursor >= backlog->floor) count_names(&s->w, 0, hot);
+    s->good->stalled = false;
+    for (uint32_t round = 0; f.version < backlog->top; round++) {
         assert_true(round < 20);
         count_names(&s->w, 0, hot);
         assert_ok(lone_run_ms(&s->w, 10));
         follower_reads(&f);
     }
-    expect_all(&f, recent->top - hot + 1, recent->top);
+    expect_all(&f, backlog->top - hot + 1, backlog->top);
     follower_release(&f);
     stage_free(s);
 }
@@ -360,21 +360,21 @@ static void test_who_wakes_while_counting_goes_on_gets_out_of_sweeps(void **stat
 static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
 {
     const uint64_t nonce = s->w.node->incarnation_id;
-    say_claim(s, l,
-              (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .incarnation_id = nonce });
+    send_digest_entry(
+        s, l, (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .incarnation_id = nonce });
 }
 
-static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept(void **state)
+static void test_confirmed_backlog_is_trimmed_and_a_late_peer_gets_a_full_scan(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *slow, *late;
     struct follower f;
-    const uint32_t entries = COUNTERS_OF_20_MB; /* so many more that the ring shrinks */
-    assert_ok(lone_meet(&s->w, "slow:1", 3, &slow));
-    say_name(s, s->good, "gone:1", 0, false);
-    say_name(s, s->good, "gone:1", 0, true); /* who has left is not waited for */
-    s->good->deaf = slow->deaf = true;
+    const uint32_t entries = COUNTERS_OF_20_MB; /* enough for the ring to shrink */
+    assert_ok(lone_connect_peer(&s->w, "slow:1", 3, &slow));
+    send_member_status(s, s->good, "gone:1", 0, false);
+    send_member_status(s, s->good, "gone:1", 0, true); /* departed members are not awaited */
+    s->good->stalled = slow->stalled = true;
     count_names(&s->w, 0, entries);
     confirm(s, s->good, entries);
     confirm(s, slow, 7);
@@ -382,7 +382,7 @@ static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_s
     confirm(s, slow, entries);
     assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.floor, entries - BACKLOG_OWN_KEPT);
     assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.cap, 2 * BACKLOG_OWN_KEPT);
-    assert_ok(lone_meet(&s->w, "late:1", 4, &late));
+    assert_ok(lone_connect_peer(&s->w, "late:1", 4, &late));
     follow(&f, late, peer_id(1), entries);
     assert_ok(lone_run_ms(&s->w, 1500));
     follower_reads(&f);
@@ -391,41 +391,41 @@ static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_s
     stage_free(s);
 }
 
-/* Else it would take what it has for a part, until a round of gossip comes upon a moment with nothing on its way. */
-static void test_who_was_linked_before_the_first_entry_hears_where_it_ends(void **state)
+/* Otherwise the peer would consider its copy incomplete until a gossip round happens to find nothing in flight. */
+static void test_peer_linked_before_the_first_entry_gets_a_digest_after_it(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
     struct frame frame;
     struct reader items;
     struct digest_item item;
-    bool whole, has_heard = false;
+    bool is_full, has_received = false;
     assert_ok(lone_run_ms(&s->w, 100));
     assert_ok(count_one(&s->w, "ours"));
     assert_ok(lone_run_ms(&s->w, 2 * BURST_INTERVAL_MS));
-    assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
-    while (lone_hears(s->good, FRAME_DIGEST, &frame)) {
-        assert_ok(digest_read(frame.body, &whole, &items));
-        while (digest_next(&items, &item)) has_heard |= item.known == 1;
+    assert_true(lone_receive(s->good, FRAME_BLOCK, &frame));
+    while (lone_receive(s->good, FRAME_DIGEST, &frame)) {
+        assert_ok(digest_read(frame.body, &is_full, &items));
+        while (digest_next(&items, &item)) has_received |= item.known == 1;
     }
-    assert_true(has_heard);
+    assert_true(has_received);
     stage_free(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters),
-        cmocka_unit_test(test_who_wakes_while_counting_goes_on_gets_out_of_sweeps),
-        cmocka_unit_test(test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept),
-        cmocka_unit_test(test_who_was_linked_before_the_first_entry_hears_where_it_ends),
-        cmocka_unit_test(test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_it),
-        cmocka_unit_test(test_a_sweep_waits_for_a_slow_reader),
+        cmocka_unit_test(test_backlog_limit_scales_with_the_keyspace),
+        cmocka_unit_test(test_resumed_peer_returns_to_the_backlog_under_writes),
+        cmocka_unit_test(test_confirmed_backlog_is_trimmed_and_a_late_peer_gets_a_full_scan),
+        cmocka_unit_test(test_peer_linked_before_the_first_entry_gets_a_digest_after_it),
+        cmocka_unit_test(test_full_scan_yields_and_concurrent_writes_follow_it),
+        cmocka_unit_test(test_full_scan_waits_for_a_slow_reader),
         cmocka_unit_test(test_one_request_may_name_many_replicas),
-        cmocka_unit_test(test_who_reads_too_slowly_for_recent_places_is_swept),
+        cmocka_unit_test(test_slow_reader_falls_back_to_a_full_scan),
         cmocka_unit_test(test_a_repeated_request_moves_where_it_is_served_from),
         cmocka_unit_test(test_a_request_can_be_withdrawn_and_made_again),
-        cmocka_unit_test(test_who_sleeps_through_a_million_increments_is_swept),
+        cmocka_unit_test(test_stalled_peer_catches_up_by_full_scan),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
