@@ -78,8 +78,10 @@ static unsigned choose_repair(const struct replica_version *here, const struct c
         return has_missed_gc && source == SOURCE_WITHOUT_OWNER ? REPAIR_RECONCILE : 0;
     if (source == SOURCE_BESIDE_OWNER) /* the owner may be sending one of the two nodes the rest */
         return has_missed_gc ? REPAIR_RECONCILE : 0;
-    /* A peer that is catching up explains the difference by itself. */
-    unsigned repair = has_missed_gc || (collected > 0 && theirs->complete >= theirs->gc_horizon) ? REPAIR_RECONCILE : 0;
+    /* A peer that is catching up explains the difference by itself, unless neither node has a source left. */
+    const bool is_final =
+        theirs->complete >= theirs->gc_horizon || (source == SOURCE_WITHOUT_OWNER && version_is_partial(here));
+    unsigned repair = has_missed_gc || (collected > 0 && is_final) ? REPAIR_RECONCILE : 0;
     if (collected > 0 && !was_futile) return repair;
     /* This node has nothing to remove. So it lacks entries, or the peer holds some that were retired here. */
     if (source == SOURCE_OWNER) repair |= REPAIR_REFETCH;

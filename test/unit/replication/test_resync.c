@@ -545,6 +545,31 @@ static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_re
     stage_free(s);
 }
 
+/* The peer refuses what it has collected, so refetching cannot make the two equal. */
+static void test_two_incomplete_copies_without_an_owner_reconcile(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *l = current_peer(s);
+    struct frame frame;
+    struct buffer checkpoint = { 0 };
+    const struct id128 id = peer_id(DEAD);
+    const uint64_t version = 60, fingerprint = 12345, complete = 10, horizon = 58;
+    assert_ok(send_entries(s, l, "old", 0, complete, 10));
+    assert_ok(send_horizon(s, l, horizon));
+    assert_ok(send_entries(s, l, "new", complete, version, 4));
+    buffer_id(&checkpoint, &id);
+    buffer_u64(&checkpoint, version);
+    buffer_u64(&checkpoint, NONCE);
+    buffer_u64(&checkpoint, fingerprint);
+    buffer_u64(&checkpoint, complete);
+    buffer_u64(&checkpoint, horizon);
+    assert_ok(lone_send_buffer(&s->w, l, FRAME_CHECKPOINT, &checkpoint));
+    assert_true(lone_receive(l, FRAME_RESYNC, &frame));
+    assert_int_equal(frame.body.ptr[0], RESYNC_QUERY);
+    stage_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -562,6 +587,7 @@ int main(void)
         cmocka_unit_test(test_joining_node_sends_little_for_many_replicas),
         cmocka_unit_test(test_only_a_complete_node_of_the_same_history_reports_collection),
         cmocka_unit_test(test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_refused),
+        cmocka_unit_test(test_two_incomplete_copies_without_an_owner_reconcile),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
