@@ -97,9 +97,11 @@ COMMAND_LAYER_ONLY = re.compile(
 
 STORE = "src/keyspace/store/"
 ENCODING_HEADER = re.compile(r"keyspace/store/(cell|encoding|expanded|slab|serialized|in_place|arena)\.h")
-ENCODING_NAME = (r"\b(?:expanded|serialized|slab|arena)_\w+(?=\s*\()|\bstruct (?:expanded|serialized\w*|counter_summary)\b"
+ENCODING_NAME = (r"\b(?:expanded|serialized|slab|arena)_\w+(?=\s*\()"
+                 r"|\bstruct (?:expanded|serialized\w*|counter_summary)\b"
                  r"|\b(?:cell_is_(?:inline|serialized|expanded|sum)|net_durable"
-                 r"|shard_(?:changed|resized|begin_pending_expanded)|CELL_(?:EXPANDED|SERIALIZED))\b|(?:->|\.)expanded->")
+                 r"|shard_(?:changed|resized|begin_pending_expanded)|CELL_(?:EXPANDED|SERIALIZED))\b"
+                 r"|(?:->|\.)expanded->")
 ENCODING_FIELD = r"->(?:expanded|net|seq|replica|serialized\w*)\b"  # of a cell
 
 # --- Sizes.
