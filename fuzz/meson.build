@@ -39,6 +39,7 @@ fuzz_harness = static_library('fuzz_harness', 'forge.c', 'harness.c', 'replica_l
 
 foreach name, library : fuzz_targets
   fuzz_program = executable('fuzz_' + name, 'fuzz_' + name + '.c', get_option('fuzzer') ? [] : ['replay.c'],
+    name == 'operations' ? ['operations_model.c'] : [],
     include_directories: root,
     dependencies: { 'json': jansson, 'lua_struct': lua }.get(name, []),
     link_with: [fuzz_harness, library],

@@ -151,4 +151,16 @@ static inline struct node *recovered_node_new(struct stage *s, struct lone *w, b
     return w->node;
 }
 
+/* bad:1 wrote "theirs" in incarnation 7 up to seq 2, and in incarnation 8 up to seq 4. The latter is provisional unless
+ * `finalized` exceeds 2. */
+static inline struct lone_link *two_incarnations(struct stage *s, uint64_t finalized)
+{
+    struct lone_link *l = connect_bad_peer(s);
+    send_entry(s, l, (struct block_spec){ peer_id(THEIRS), 0, 2, 0, 7, 0, 1, "theirs" });
+    send_entry(s, l, (struct block_spec){ peer_id(THEIRS), 2, 4, finalized > 2 ? 0 : 2, 8, 7, finalized, "theirs" });
+    assert_int_equal(value(s, "theirs"), 4);
+    assert_int_equal(version_of(s, peer_id(THEIRS)), 4);
+    return l;
+}
+
 #endif

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-corruption_stage = static_library('corruption_stage', 'corruption_stage.c', include_directories: root, dependencies: [cmocka],
-  link_with: pair)
+corruption_stage = static_library('corruption_stage', 'corruption_stage.c', include_directories: root,
+  dependencies: [cmocka], link_with: pair)
 
 unit_tests = {
   'acks': { 'link': node, 'threaded': false },
@@ -9,6 +9,7 @@ unit_tests = {
   'corruption_divergence': { 'link': [corruption_stage, pair, sim], 'threaded': false },
   'divergence': { 'link': node, 'threaded': false },
   'divergence_acks': { 'link': node, 'threaded': false },
+  'finalization': { 'link': node, 'threaded': false },
   'unknown_incarnation': { 'link': node, 'threaded': false },
   'frame_cache': { 'link': node, 'threaded': false },
   'hot': { 'link': sim, 'threaded': false },
