@@ -100,7 +100,8 @@ uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
         s->first_end_ms = EXPIRY_NEVER;
     }
     if (g < s->oldest) s->oldest = g;
-    if (g < s->oldest_certain && (ttl || generation_is_legacy(g))) s->oldest_certain = g;
+    const bool is_certain = ttl || generation_is_legacy(g) || joined > g;
+    if (is_certain && joined < s->oldest_certain) s->oldest_certain = joined;
     if (end_ms < s->first_end_ms) s->first_end_ms = end_ms;
     if (end_ms > s->last_end_ms || (end_ms == s->last_end_ms && g > s->longest)) {
         s->longest = g;

@@ -55,7 +55,7 @@ struct survey {
     generation_id longest;        /* the live one that ends last, the youngest among equals; 0: none lives */
     generation_id joined;         /* for a write without a TTL: `longest`, unless that only follows a later TTL */
     generation_id oldest;         /* of the live ones */
-    generation_id oldest_certain; /* the same, but without those whose own TTL may be yet to arrive */
+    generation_id oldest_certain; /* the same, but one whose own TTL may be in transit counts as the TTL it follows */
     uint64_t first_end_ms;        /* of the live ones */
     uint64_t last_end_ms;
     bool has_ended; /* some generation does not live */

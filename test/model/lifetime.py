@@ -44,6 +44,7 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "set-starts": (promises.as_redis, 5),
     "nx": (scripts.scripted, 0),
     "catch-up": (scripts.scripted, 0),
+    "catch-up-follows": (scripts.scripted, 0),
     "subsume-safely": (scripts.scripted, 0),
     "subsume": (promises.outage, 18),
     "ended": (scripts.scripted, 0),

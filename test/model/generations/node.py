@@ -142,9 +142,10 @@ class Node:
         read = self.read
         if not (longest := read.longest()):
             return
-        since = min([longest] + [h.generation for h in read.live  # an uncovered one's TTL may be yet to arrive
-                                 if not self.behind or h.generation < FIRST or read.covering(h.generation)
-                                 or not rule("catch-up")])
+        covered = [h.generation for h in read.live]
+        if self.behind and rule("catch-up"):  # an uncovered one's TTL may be yet to arrive
+            covered = [c for g in covered if (c := read.certain(g)) and (c == g or rule("catch-up-follows"))]
+        since = min([longest] + covered)
         self.record(Ttl(self.stamp(), min(read.now + ttl, NEVER), since))
 
     def record(self, ttl: Ttl) -> None:

@@ -21,6 +21,8 @@ SCRIPTS = {
     "an expired value hides no SET NX": "a set; a expire 2; wait 5; b nx +; b expire 90",
     "an old value stays hidden": "a set; a expire 90; sync; b set; b expire 1; wait 2; sync; b collect",
     "a record arrives last": "a add; a expire 9; wait 20; b add +; b expire 9; b entries a; b add +; b expire 9",
+    "a TTL is shortened while catching up":
+        "a add; wait 1; c add; c expire 90; sync b c; wait 1; b del; b add; b entries a; b expire 9; wait 20",
     "a slow clock": "a add; a expire 9; sync; wait 7; a skew 3; a add +; sync; b expire 9; wait 4",
     "a birth ends what its creator saw end": "a skew 3; b add; b expire 9; sync; wait 7; a add +; a expire 9",
     "a passed TTL has passed for a slow clock":

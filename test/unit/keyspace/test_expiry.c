@@ -166,6 +166,13 @@ static void test_a_ttl_set_while_catching_up_revives_nothing(void **state)
         "all get 6");
 }
 
+static void test_a_ttl_set_while_catching_up_replaces_the_one_that_older_writes_follow(void **state)
+{
+    (void)state;
+    run("a add 1; wait 1; c add 2; c expire 90; sync b c; wait 1; b del; b add 4; b pulls a; b expire 9; b ttl 9; "
+        "sync; all get 5; wait 10; all get -");
+}
+
 /* Drains */
 
 static void test_a_drain_spares_parts_that_only_seem_to_have_ended(void **state)
@@ -310,6 +317,7 @@ int main(void)
         cmocka_unit_test(test_a_birth_ends_the_generations_that_its_creator_saw_expire),
         cmocka_unit_test(test_a_birth_far_in_the_future_ends_nothing),
         cmocka_unit_test(test_a_ttl_set_while_catching_up_revives_nothing),
+        cmocka_unit_test(test_a_ttl_set_while_catching_up_replaces_the_one_that_older_writes_follow),
         cmocka_unit_test(test_a_drain_spares_parts_that_only_seem_to_have_ended),
         cmocka_unit_test(test_a_drain_takes_all_live_parts),
         cmocka_unit_test(test_a_drain_leaves_other_nodes_their_ttl),
