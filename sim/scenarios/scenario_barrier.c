@@ -83,7 +83,7 @@ void scenario_read_barrier(uint64_t seed, struct tally *tally)
 
 static bool cuts_frames(enum force force)
 {
-    return force == FORCE_FRAME_CUT;
+    return force == FORCE_FRAME_SMALL;
 }
 
 /* SIM-40c: the reply arrives without the entry for k. Node 1 then rewrites k, so its retransmission passes the reply's

@@ -124,9 +124,9 @@ static void shape_tiny_frames(struct run *r)
     r->every_ms[FAULT_FRAME_DROP] = r->every_ms[FAULT_FRAME_TWICE] = r->every_ms[FAULT_FRAME_SWAP] = 1;
     r->every_ms[FAULT_KILL] = 2000;
     r->every_ms[FAULT_START] = 500;
-    r->one_in[FORCE_FRAME_CUT] = 1;
-    r->one_in[FORCE_SERVE_BY_SWEEP] = 3;
-    r->one_in[FORCE_RECENT_FORGET] = 10;
+    r->one_in[FORCE_FRAME_SMALL] = 1;
+    r->one_in[FORCE_SERVE_BY_SCAN] = 3;
+    r->one_in[FORCE_BACKLOG_DROPPED] = 10;
     r->counters = 100;
     r->op_every_ms = 10;
 }

@@ -214,7 +214,7 @@ static void send_last_delta(struct run *r, uint32_t node)
     if (!sim_is_up(r->sim, node)) return;
     sim_heal(r->sim, node, next);
     sim_heal(r->sim, next, node);
-    r->one_in[FORCE_FRAME_CUT] = 2;
+    r->one_in[FORCE_FRAME_SMALL] = 2;
     machine_of(r, node)->crash = CRASH_IN_DELTA;
 }
 

@@ -30,7 +30,7 @@ void forces_draw(struct run *r)
 void forces_begin(struct run *r)
 {
     current_run = r;
-    r->sim->forces_early_timeout = r->one_in[FORCE_JUDGE_EARLY] > 0;
+    r->sim->forces_early_timeout = r->one_in[FORCE_PROBE_EARLY] > 0;
     force_decide_by(decide);
 }
 

@@ -126,7 +126,7 @@ struct sim {
     sim_planner *planner;
     void *planner_context;
     bool is_bridged;           /* two participating nodes cannot reach each other */
-    bool forces_early_timeout; /* FORCE_JUDGE_EARLY is enabled in this run */
+    bool forces_early_timeout; /* FORCE_PROBE_EARLY is enabled in this run */
 };
 
 static inline struct machine *sim_machine(const struct sim *s, uint32_t node)

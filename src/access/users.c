@@ -322,13 +322,13 @@ const struct user *users_find(const struct users *u, struct bytes name)
     return exists ? &account->user : NULL;
 }
 
-static void cache_login(struct login_cache *m, const struct user *user, struct bytes password)
+static void cache_login(struct login_cache *cache, const struct user *user, struct bytes password)
 {
     char hash[PASSWORD_HASH_BYTES];
     if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return; /* the next login is slow too */
-    spinlock_take(&m->lock);
-    memcpy(m->hash, hash, strlen(hash) + 1);
-    spinlock_give(&m->lock);
+    spinlock_take(&cache->lock);
+    memcpy(cache->hash, hash, strlen(hash) + 1);
+    spinlock_give(&cache->lock);
 }
 
 const struct user *users_log_in(const struct users *u, struct bytes name, struct bytes password)
@@ -346,11 +346,11 @@ const struct user *users_log_in_cached(const struct users *u, struct bytes name,
     bool exists;
     struct account *account = find_or_first(u, name, &exists);
     const struct user *user = &account->user;
-    struct login_cache *m = &account->login_cache;
+    struct login_cache *cache = &account->login_cache;
     char cached[PASSWORD_HASH_BYTES], hash[PASSWORD_HASH_BYTES];
     if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return NULL;
-    spinlock_take(&m->lock);
-    memcpy(cached, m->hash, sizeof cached);
-    spinlock_give(&m->lock);
+    spinlock_take(&cache->lock);
+    memcpy(cached, cache->hash, sizeof cached);
+    spinlock_give(&cache->lock);
     return exists && secret_is_equal(bytes_of_text(cached), bytes_of_text(hash)) ? user : NULL;
 }

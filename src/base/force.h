@@ -9,25 +9,25 @@
 #include <stdint.h>
 
 #define FORCE_LIST(X)                                                                                                  \
-    X(FRAME_CUT, "a bulk frame ends after a few entries")                                                              \
+    X(FRAME_SMALL, "a bulk frame ends after a few entries")                                                            \
     X(WINDOW_SMALL, "a link's bulk send buffer is full")                                                               \
-    X(RECENT_FORGET, "the backlog is dropped, forcing a full scan")                                                    \
-    X(SERVE_BY_SWEEP, "a range request is served by a full scan")                                                      \
-    X(SWEEP_SLOW, "a full scan visits one cell at a time")                                                             \
+    X(BACKLOG_DROPPED, "the backlog is dropped, forcing a full scan")                                                  \
+    X(SERVE_BY_SCAN, "a range request is served by a full scan")                                                       \
+    X(SCAN_SLOW, "a full scan visits one cell at a time")                                                              \
     X(INCOMING_FULL, "backpressure pauses links, or drops peers' blocks")                                              \
-    X(COMMIT_AS_IT_IS, "the frame of a small commit is sent, and not merged with the next")                            \
-    X(FRESH_STALE, "a cached frame is not used")                                                                       \
+    X(COMMIT_UNMERGED, "the frame of a small commit is sent, and not merged with the next")                            \
+    X(FRAME_CACHE_MISS, "a cached frame is not used")                                                                  \
     X(DIGEST_SINGLE, "one replica is announced instead of all")                                                        \
-    X(SPILL, "a counter takes or keeps the general encoding")                                                          \
+    X(EXPAND, "a counter takes or keeps the general encoding")                                                         \
     X(TABLE_GROWS, "a table grows early")                                                                              \
     X(SNAPSHOT_NOW, "a snapshot is due")                                                                               \
     X(SNAPSHOT_FAILS, "a snapshot fails")                                                                              \
     X(ROTATE_NOW, "a segment counts as full")                                                                          \
     X(COMMIT_WAITS, "the next commit waits")                                                                           \
-    X(WANT_AGAIN, "a missing range is requested again immediately")                                                    \
+    X(REQUEST_AGAIN, "a missing range is requested again immediately")                                                 \
     X(LINK_CLOSES, "this side closes a link")                                                                          \
     X(HANDSHAKE_REFUSED, "an incoming connection is closed")                                                           \
-    X(JUDGE_EARLY, "a member is probed early")                                                                         \
+    X(PROBE_EARLY, "a member is probed early")                                                                         \
     X(NEW_REPLICA_ID, "a node takes a new replica id")
 
 #define X(name, text) FORCE_##name,

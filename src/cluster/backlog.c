@@ -64,7 +64,7 @@ static enum err resize(struct backlog *r, uint32_t cap)
 void backlog_add(struct backlog *r, uint64_t seq, cell_ref cell)
 {
     REQUIRE(seq > r->top);
-    while (r->count > 0 && FORCE(RECENT_FORGET)) drop_oldest(r, 1);
+    while (r->count > 0 && FORCE(BACKLOG_DROPPED)) drop_oldest(r, 1);
     if (r->count == r->cap && (r->cap >= r->cap_max || resize(r, r->cap ? r->cap * 2 : CAP_MIN) != ERR_OK)) {
         if (r->cap == 0) {
             r->floor = r->top = seq;

@@ -488,7 +488,7 @@ enum verdict membership_evaluate(struct membership *m, uint32_t member, uint64_t
     struct member *peer = &m->members[member];
     if (!member_is_active(peer)) return VERDICT_NONE;
     if (!peer->asking) {
-        if (now_ms < ask_at_ms(m, peer) && !FORCE(JUDGE_EARLY)) return VERDICT_NONE;
+        if (now_ms < ask_at_ms(m, peer) && !FORCE(PROBE_EARLY)) return VERDICT_NONE;
         peer->asking = true;
         peer->vouched = false;
         peer->asked_ms = now_ms;

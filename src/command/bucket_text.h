@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bucket_text: a meter's bucket as export and import name it, such as hour:2026-12-29T07:00:00Z. The ids
- * of a period have the same name after IDS_PREFIX. Their value is an x, and 16 hex digits for each. */
+ * of a period have the same name after IDS_PREFIX. Their value is an x, then 16 hex digits per id. */
 #ifndef QUIPU_COMMAND_BUCKET_TEXT_H
 #define QUIPU_COMMAND_BUCKET_TEXT_H
 
@@ -17,11 +17,11 @@ MUST_USE bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket);
 #define IDS_TEXT_BYTES_MAX (1 + 16 * IMPORT_IDS_MAX)
 #define IDS_ALLOWED "an x and 16 hex digits for each of up to 1024 ids, as an export writes them"
 
-/* False for a bucket, and for anything else. */
+/* False unless the field is IDS_PREFIX followed by a bucket. */
 MUST_USE bool ids_field_parse(struct bytes field, struct bucket *ret_period);
-/* Leaves the period alone. */
+/* Sets the hashes and their count, but not import->period. */
 MUST_USE bool ids_text_parse(struct bytes text, struct id_import *import);
-/* Of 1 to IMPORT_IDS_MAX ids. It is a view of `room`. */
+/* Formats 1 to IMPORT_IDS_MAX ids. The result points into `room`. */
 struct bytes ids_text_of(const struct stored_id *ids, size_t count, char room[IDS_TEXT_BYTES_MAX]);
 
 #endif

@@ -40,7 +40,7 @@ struct barrier_wait {
     bool fell_back;         /* the latest barrier or lock was incomplete */
 };
 
-/* A worker's clients that wait for one kind, in order of round. */
+/* A worker's clients with one kind of wait, in order of round. */
 struct wait_list {
     TAILQ_HEAD(, barrier_wait) waits;
     atomic_uint_fast64_t awaited; /* the round whose end wakes the worker; 0: none */

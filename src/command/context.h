@@ -28,14 +28,14 @@ struct command_context {
     bool has_replay;                /* an increment of this connection was a replay */
     bool has_replaced_meter;        /* the session has yet to call command_await_connected_peers */
     uint32_t db;                    /* the selected database */
-    uint32_t tickets[SAMPLE_KINDS]; /* the last that were drawn (sample.h) */
+    uint32_t tickets[SAMPLE_KINDS]; /* the latest ticket of each kind (sample.h) */
     uint32_t merge_ticket;          /* of the atomic section (keyspace/merge_gate.h) */
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms;    /* when a wait for the initial sync last timed out */
     struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
-    uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM, */
-    enum admin_result confirmation; /* ... and its result */
+    uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM */
+    enum admin_result confirmation; /* the result of that request */
     struct blocked blocked;
     struct barrier_wait barrier;
     struct key_claim claim;
@@ -97,9 +97,9 @@ static inline void command_depend_on(struct command_context *c, uint64_t commit)
  * blocked.result.acked. Inside an atomic section it reports the current state, as Redis does. ERR_NOMEM. */
 MUST_USE enum err command_await_replicas(struct command_context *c, struct ack_wanted wanted);
 /* Call before the reply to a command that has deleted or replaced a meter, or imported its ids. A peer that lacks that
- * write would judge the client's next events by the old ids. True: the client is blocked as by command_await_replicas,
- * for a limited time. False: there is no peer, or no memory to wait with; the write is applied, so that is not an
- * error. */
+ * write would check the client's next events against the old ids. True: the client is blocked as by
+ * command_await_replicas, for a limited time. False: there is no peer, or no memory to wait with; the write is applied,
+ * so that is not an error. */
 MUST_USE bool command_await_connected_peers(struct command_context *c, uint64_t commit);
 
 #endif

@@ -117,11 +117,11 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
 static bool is_meter(const struct command_context *c, struct key key, uint32_t db)
 {
     struct name_buffer room;
-    struct read_result seen;
+    struct read_result reading;
     if (!key_name_is_valid(key.name)) return false;
     const struct key_ref ref = key_in_db(key.name, key.hash, db);
-    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &seen);
-    return seen.exists && seen.type == KEY_METER;
+    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &reading);
+    return reading.exists && reading.type == KEY_METER;
 }
 
 bool command_copy_has_meter(const struct command_context *c, const struct copy_request *request)

@@ -33,7 +33,7 @@ static inline struct key_ref command_key_ref(const struct command_context *c, st
     return key_in_db(key.name, key.hash, c->db);
 }
 
-/* Whether a valid key is its own stored name. The others take a call, since encoding them needs a large stack frame. */
+/* Whether a valid key is stored under its own name. Others are encoded out of line, in a large stack frame. */
 static inline bool command_key_is_plain(const struct command_context *c, struct key key)
 {
     return __builtin_expect(c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX, 1);
@@ -76,7 +76,7 @@ static inline void command_record_read(struct command_context *c, const struct r
     stats_add(c->service->stats, STAT_reads, 1);
 }
 
-/* Reads a key of either type. */
+/* Reads a key of any type. */
 MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct read_result *ret_reading)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* dispatcher: notifies the sessions of one worker of changed keys. It reads the change feed (keyspace/feed.h) once for
- * all of them. It has no clock or thread: its owner calls dispatcher_run at dispatcher_due_ms.
+ * all of them. It has no clock or thread: its owner runs it at dispatcher_due_ms.
  *
  *  (1) A round starts at most once per period_ms, and takes all pending changes. With `is_latest`, it reports only the
  *      latest change of each key; otherwise it reports every change, in order.

@@ -4,7 +4,7 @@
  *
  *  (1) A command that replaces or deletes a key needs it exclusively. Reads and updates of members share it.
  *  (2) Claims form one queue. A request runs when no claim before it conflicts, and claims all its keys at once, so
- *      nobody starves or deadlocks. Only a request that waits or continues in slices enters the queue.
+ *      no request starves or deadlocks. Only a request that waits or continues in slices enters the queue.
  *  (3) A job takes its first step after every request that could not see its claim has left its handler. It switches
  *      the key locks on for that, and dispatchers check the queue under those locks.
  *  (4) A command that has begun goes before the waiting ones. A read also goes before the jobs, which by (3) have not

@@ -38,7 +38,7 @@ static bool find_size(struct slice *s, struct bytes name, struct read_result rea
     if (type == DATA_HYPERLOGLOG) {
         s->steps += HLL_REGISTERS;
         if (command_hll_count(s->context, command_key(s->context, name), &reading) != ERR_OK)
-            return false; /* replaced */
+            return false; /* the key has been replaced meanwhile */
     }
     *ret_size = decimal_make(reading.value, 0);
     return true;

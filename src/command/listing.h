@@ -12,7 +12,7 @@ struct listing {
     uint64_t hash;
     enum key_type type;
     struct buffer order;
-    struct member_page page; /* the latest */
+    struct member_page page; /* the latest page */
     struct read_result key;  /* as of that page. If it does not exist any more, the earlier pages are void */
     uint64_t skipped;        /* for the caller: members that it has left out */
 };

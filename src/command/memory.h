@@ -17,7 +17,7 @@ static inline bool command_was_refused_by_cap(void)
     return thread_was_refused_by_cap;
 }
 
-/* Whether it has a cap, or --max-memory. */
+/* Whether that cap or --max-memory applies. */
 static inline bool command_has_memory_limit(const struct command_context *c)
 {
     return command_is_capped(c) || keyspace_bytes_limit(c->service->keyspace) > 0;

@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CLIENTS_MAX 10000 /* INTERFACE: connections. Lower if the process's file descriptor limit requires it */
+#define CLIENTS_MAX 10000 /* connections; fewer if the process's file descriptor limit requires it */
 
 /* For INFO, CONFIG GET and metrics. The strings live as long as the service. */
 struct service_info {

@@ -13,13 +13,13 @@
 #include <xxhash.h>
 
 /* --port replaces the port of an address from a weaker source. */
-static enum err apply_port(struct settings *s, const struct raw_settings *w, enum row_id id)
+static enum err apply_port(struct settings *s, const struct raw_settings *raw, enum row_id id)
 {
     struct endpoint *e = id == ROW_NODE_ID ? &s->node : &s->listen;
-    const enum source source = w->items[ROW_PORT].source;
-    if (s->port == 0 || s->port == e->port || source < w->items[id].source) return ERR_OK;
-    if (source == w->items[id].source)
-        return raw_settings_reject(w, id, "conflicts with --port", "the same port, or none");
+    const enum source source = raw->items[ROW_PORT].source;
+    if (s->port == 0 || s->port == e->port || source < raw->items[id].source) return ERR_OK;
+    if (source == raw->items[id].source)
+        return raw_settings_reject(raw, id, "conflicts with --port", "the same port, or none");
     struct typed_address address;
     const struct bytes host = bytes_of(e->text, (size_t)(strrchr(e->text, ':') - e->text));
     REQUIRE(spelling_address(host, s->port, &address) == ERR_OK);
@@ -27,36 +27,36 @@ static enum err apply_port(struct settings *s, const struct raw_settings *w, enu
     return ERR_OK;
 }
 
-static enum err settings_apply(struct settings *s, const struct raw_settings *w)
+static enum err settings_apply(struct settings *s, const struct raw_settings *raw)
 {
     for (unsigned i = 0; i < ROW_COUNT; i++) {
         const struct row *row = &settings_rows[i];
-        const char *value = w->items[i].value;
+        const char *value = raw->items[i].value;
         if (!value || !row->parse) continue;
         enum err err = row->parse(row, bytes_of_text(value), s);
         if (err == ERR_NOMEM) return err;
-        if (err != ERR_OK) return raw_settings_reject(w, (enum row_id)i, "is invalid", row->allowed);
-        if (i == ROW_NODE_ID || i == ROW_LISTEN) err = apply_port(s, w, (enum row_id)i);
+        if (err != ERR_OK) return raw_settings_reject(raw, (enum row_id)i, "is invalid", row->allowed);
+        if (i == ROW_NODE_ID || i == ROW_LISTEN) err = apply_port(s, raw, (enum row_id)i);
         if (err != ERR_OK) return err;
     }
     return ERR_OK;
 }
 
-static void settings_complete(struct settings *s, const struct raw_settings *w)
+static void settings_complete(struct settings *s, const struct raw_settings *raw)
 {
-    if (!w->items[ROW_LISTEN].value) s->listen = s->node;
-    if (!w->items[ROW_DATA_DIR].value) {
+    if (!raw->items[ROW_LISTEN].value) s->listen = s->node;
+    if (!raw->items[ROW_DATA_DIR].value) {
         snprintf(s->data_dir, sizeof s->data_dir, "./%s_%" PRIu16 ".quipu", s->node.host, s->node.port);
     }
     if (s->data_dir_none) s->durability_sync = false;
-    if (!w->items[ROW_WORKERS].value) {
+    if (!raw->items[ROW_WORKERS].value) {
         unsigned cores = cpus_available();
         s->workers = cores < WORKERS_MAX ? cores : WORKERS_MAX;
         s->balances_workers = s->workers > 1;
     }
-    if (w->items[ROW_METER_HOURS].source == SOURCE_DEFAULT && s->meter_hours_ms < s->meter_minutes_ms)
+    if (raw->items[ROW_METER_HOURS].source == SOURCE_DEFAULT && s->meter_hours_ms < s->meter_minutes_ms)
         s->meter_hours_ms = s->meter_minutes_ms;
-    if (!w->items[ROW_DISCOVER].value) {
+    if (!raw->items[ROW_DISCOVER].value) {
         s->discover = endpoint_is_loopback(&s->listen) ? DISCOVER_LOOPBACK : DISCOVER_OFF;
     }
 }
@@ -68,100 +68,100 @@ static bool has_authentication(const struct settings *s)
     return peers && (s->users_file[0] || s->tls_clients == TLS_VERIFY_REQUIRED);
 }
 
-static enum err check_listen(const struct settings *s, const struct raw_settings *w)
+static enum err check_listen(const struct settings *s, const struct raw_settings *raw)
 {
     if (endpoint_is_loopback(&s->listen)) return ERR_OK;
     if (endpoint_is_loopback(&s->node)) {
-        return raw_settings_reject(w, ROW_LISTEN, "is not a loopback address, but the node ID is",
+        return raw_settings_reject(raw, ROW_LISTEN, "is not a loopback address, but the node ID is",
                                    "a loopback address, or a node ID (--node-id) that other nodes can reach");
     }
     if (s->insecure || has_authentication(s)) return ERR_OK;
     return raw_settings_reject(
-        w, w->items[ROW_LISTEN].source != SOURCE_DEFAULT ? ROW_LISTEN : ROW_NODE_ID,
+        raw, raw->items[ROW_LISTEN].source != SOURCE_DEFAULT ? ROW_LISTEN : ROW_NODE_ID,
         s->users_file[0] ? "would accept remote peers without authentication"
                          : "would accept remote connections without authentication",
         "a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
 }
 
-static enum err check_routing(const struct settings *s, const struct raw_settings *w)
+static enum err check_routing(const struct settings *s, const struct raw_settings *raw)
 {
     if (!s->is_cluster_mode || !s->sentinel[0]) return ERR_OK;
-    return raw_settings_reject(w, ROW_SENTINEL, "conflicts with --cluster-mode", "only one of the two");
+    return raw_settings_reject(raw, ROW_SENTINEL, "conflicts with --cluster-mode", "only one of the two");
 }
 
-static enum err check_tls(const struct settings *s, const struct raw_settings *w)
+static enum err check_tls(const struct settings *s, const struct raw_settings *raw)
 {
     if (s->tls_cert[0] && !s->tls_key[0])
-        return raw_settings_reject(w, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
+        return raw_settings_reject(raw, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
     if (s->tls_key[0] && !s->tls_cert[0])
-        return raw_settings_reject(w, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
+        return raw_settings_reject(raw, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
     if (s->tls_ca[0] && !s->tls_cert[0])
-        return raw_settings_reject(w, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
+        return raw_settings_reject(raw, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
     if (s->tls_only && !s->tls_cert[0])
-        return raw_settings_reject(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
+        return raw_settings_reject(raw, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
     if (s->tls_url && !s->tls_cert[0])
-        return raw_settings_reject(w, (enum row_id)(s->tls_url - settings_rows), "asks for TLS",
+        return raw_settings_reject(raw, (enum row_id)(s->tls_url - settings_rows), "asks for TLS",
                                    "only together with --tls-cert");
     if (s->tls_clients != TLS_VERIFY_NONE && !s->tls_ca[0])
-        return raw_settings_reject(w, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
+        return raw_settings_reject(raw, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
     return ERR_OK;
 }
 
-static enum err check_discover(const struct settings *s, const struct raw_settings *w)
+static enum err check_discover(const struct settings *s, const struct raw_settings *raw)
 {
     if (s->discover != DISCOVER_LAN || !endpoint_is_loopback(&s->listen)) return ERR_OK;
-    return raw_settings_reject(w, ROW_DISCOVER, "would announce a node that others cannot reach",
+    return raw_settings_reject(raw, ROW_DISCOVER, "would announce a node that others cannot reach",
                                "loopback, off, or a non-loopback node ID and bind address");
 }
 
 /* Rejects two settings that are out of order, naming one that the user set. */
-static enum err check_order(const struct raw_settings *w, enum row_id low, enum row_id high, bool in_order,
+static enum err check_order(const struct raw_settings *raw, enum row_id low, enum row_id high, bool in_order,
                             const char *relation_low, const char *relation_high)
 {
     if (in_order) return ERR_OK;
-    bool blame_high = w->items[high].source != SOURCE_DEFAULT;
+    bool blame_high = raw->items[high].source != SOURCE_DEFAULT;
     enum row_id blamed = blame_high ? high : low, other = blame_high ? low : high;
     char allowed[96];
-    snprintf(allowed, sizeof allowed, "%s %s (%s)", blame_high ? relation_high : relation_low, w->items[other].value,
-             w->items[other].name);
-    return raw_settings_reject(w, blamed, "conflicts with another setting", allowed);
+    snprintf(allowed, sizeof allowed, "%s %s (%s)", blame_high ? relation_high : relation_low, raw->items[other].value,
+             raw->items[other].name);
+    return raw_settings_reject(raw, blamed, "conflicts with another setting", allowed);
 }
 
-static enum err check_retention(const struct settings *s, const struct raw_settings *w)
+static enum err check_retention(const struct settings *s, const struct raw_settings *raw)
 {
-    enum err err = check_order(w, ROW_METER_MINUTES, ROW_METER_DAYS, s->meter_minutes_ms <= s->meter_days_ms, "at most",
-                               "at least");
+    enum err err = check_order(raw, ROW_METER_MINUTES, ROW_METER_DAYS, s->meter_minutes_ms <= s->meter_days_ms,
+                               "at most", "at least");
     if (err != ERR_OK) return err;
-    err = check_order(w, ROW_METER_MINUTES, ROW_METER_HOURS, s->meter_minutes_ms <= s->meter_hours_ms, "at most",
+    err = check_order(raw, ROW_METER_MINUTES, ROW_METER_HOURS, s->meter_minutes_ms <= s->meter_hours_ms, "at most",
                       "at least");
     if (err != ERR_OK) return err;
-    return check_order(w, ROW_METER_HOURS, ROW_METER_DAYS, s->meter_hours_ms <= s->meter_days_ms, "at most",
+    return check_order(raw, ROW_METER_HOURS, ROW_METER_DAYS, s->meter_hours_ms <= s->meter_days_ms, "at most",
                        "at least");
 }
 
-static enum err settings_check(const struct settings *s, const struct raw_settings *w)
+static enum err settings_check(const struct settings *s, const struct raw_settings *raw)
 {
-    enum err err = check_tls(s, w);
-    if (err == ERR_OK) err = check_routing(s, w);
-    if (err == ERR_OK) err = check_listen(s, w);
-    if (err == ERR_OK) err = check_discover(s, w);
-    if (err == ERR_OK) err = check_retention(s, w);
+    enum err err = check_tls(s, raw);
+    if (err == ERR_OK) err = check_routing(s, raw);
+    if (err == ERR_OK) err = check_listen(s, raw);
+    if (err == ERR_OK) err = check_discover(s, raw);
+    if (err == ERR_OK) err = check_retention(s, raw);
     if (err == ERR_OK) {
-        err = check_order(w, ROW_HEARTBEAT, ROW_PEER_TIMEOUT, s->heartbeat_ms < s->peer_timeout_ms, "less than",
+        err = check_order(raw, ROW_HEARTBEAT, ROW_PEER_TIMEOUT, s->heartbeat_ms < s->peer_timeout_ms, "less than",
                           "more than");
     }
     if (err == ERR_OK) {
-        err = check_order(w, ROW_BACKOFF_MIN, ROW_BACKOFF_MAX, s->backoff_ms_min <= s->backoff_ms_max, "at most",
+        err = check_order(raw, ROW_BACKOFF_MIN, ROW_BACKOFF_MAX, s->backoff_ms_min <= s->backoff_ms_max, "at most",
                           "at least");
     }
     return err;
 }
 
-static struct settings_origin origin_of(const struct raw_settings *w, int argc, char **argv)
+static struct settings_origin origin_of(const struct raw_settings *raw, int argc, char **argv)
 {
-    struct settings_origin origin = { .argc = argc, .argv = argv, .config_file = w->items[ROW_CONFIG].value };
+    struct settings_origin origin = { .argc = argc, .argv = argv, .config_file = raw->items[ROW_CONFIG].value };
     for (size_t i = 0; i < ROW_COUNT; i++) {
-        const char *value = w->items[i].value;
+        const char *value = raw->items[i].value;
         if (value) origin.value_hashes[i] = XXH3_64bits(value, strlen(value));
     }
     return origin;

@@ -24,9 +24,9 @@ struct raw_settings {
 };
 
 /* ERR_INVALID with a message in ret_error; ERR_NOMEM. */
-MUST_USE enum err raw_settings_collect(struct raw_settings *w, int argc, char **argv, char **environment);
+MUST_USE enum err raw_settings_collect(struct raw_settings *raw, int argc, char **argv, char **environment);
 /* Writes a message that names the setting's source and value. Always ERR_INVALID. */
-MUST_USE enum err raw_settings_reject(const struct raw_settings *w, enum row_id id, const char *problem,
+MUST_USE enum err raw_settings_reject(const struct raw_settings *raw, enum row_id id, const char *problem,
                                       const char *allowed);
 
 #endif

@@ -13,7 +13,7 @@ uint64_t address_space_cap(void);
 bool address_space_watch(void);
 /* Any thread. The bytes that are free, less a margin for small allocations and for threads that start late. */
 uint64_t address_space_room(void);
-/* The same comparison, but it has the allocator return its free memory if that is needed. */
+/* Whether that many bytes are free. It purges the allocator's unused memory first, if necessary. */
 bool address_space_has_room(uint64_t bytes);
 
 #endif

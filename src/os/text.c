@@ -64,7 +64,7 @@ void text_show(struct bytes text, char *ret_shown, size_t cap)
 {
     static const char ellipsis[] = "...";
     REQUIRE(cap >= TEXT_CHARACTER_BYTES_MAX + sizeof ellipsis);
-    size_t len = 0, ellipsis_at = 0; /* cut_at: the last place where "..." still fits */
+    size_t len = 0, ellipsis_at = 0; /* ellipsis_at: the last place where "..." still fits */
     while (text.len > 0) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
         size_t more = text_show_next(&text, shown);

@@ -12,13 +12,13 @@ void session_flush_calls(struct resp_session *s)
     const uint64_t errors = s->reply.errors - s->errors_counted;
     s->errors_counted = s->reply.errors;
     if (s->last_calls == 0) return;
-    struct call_counts *t = &s->service->command_stats->commands[command_number(s->last)];
+    struct call_counts *counts = &s->service->command_stats->commands[command_number(s->last)];
     if (errors > 0) {
         const uint64_t failed = errors < s->last_calls ? errors : s->last_calls;
-        count_add(&t->failed, failed);
+        count_add(&counts->failed, failed);
         s->last_calls -= failed;
     }
-    count_add(&t->succeeded, s->last_calls);
+    count_add(&counts->succeeded, s->last_calls);
     s->last_calls = 0;
 }
 

@@ -45,7 +45,7 @@ static size_t stored_text_len(const struct request *q, uint32_t key_index)
 }
 
 /* In the commands that can add to a hash, fields alternate with values. */
-static bool makes_field(struct resp_session *s, const struct request *q)
+static bool would_grow_hash(struct resp_session *s, const struct request *q)
 {
     const struct key key = command_key(&s->context, request_arg(q, 1));
     for (uint32_t i = 2; i < q->argc; i += 2) {
@@ -70,7 +70,7 @@ bool request_would_create(struct resp_session *s, const struct request *q)
     if (c->categories & CATEGORY_SORTEDSET) return zset_would_create(s, q);
     if (c->categories & CATEGORY_SET) return set_would_grow(s, q);
     if (c->categories & CATEGORY_HYPERLOGLOG) return true;
-    if (c->categories & CATEGORY_HASH) return makes_field(s, q);
+    if (c->categories & CATEGORY_HASH) return would_grow_hash(s, q);
     if (copies_text(s, q)) return true;
     const struct key_range keys = request_keys(q, q->command);
     for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {

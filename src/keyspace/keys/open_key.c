@@ -159,7 +159,7 @@ enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
 {
     const bool is_new_field = m->cell == 0 && m->type == KEY_HASH && o->collection > 0;
     const uint32_t position = is_new_field ? position_of_new_field(key_collection(o)) : 0;
-    if (position > 0 && FORCE(SPILL) && reserve_member(o, m) != ERR_OK) return ERR_NOMEM;
+    if (position > 0 && FORCE(EXPAND) && reserve_member(o, m) != ERR_OK) return ERR_NOMEM;
     if (m->cell > 0) return shard_add_admitted(o->k, o->s, m->cell, delta, o->by, ret_reading);
     const struct name_parts parts = member_name(o, m);
     struct name_buffer room;

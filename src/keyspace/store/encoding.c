@@ -195,7 +195,7 @@ void shard_serialize(const struct keyspace *k, struct shard *s, uint32_t number)
 {
     (void)k;
     struct cell *c = shard_cell(s, number);
-    if (!cell_is_expanded(c) || c->pending || FORCE(SPILL)) return;
+    if (!cell_is_expanded(c) || c->pending || FORCE(EXPAND)) return;
     struct expanded *f = c->expanded;
     if (f->own != EXPANDED_OWN_UNKNOWN && f->entries[f->own].entry.seq == 0)
         shard_disown(s, c); /* it was never written */

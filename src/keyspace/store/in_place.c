@@ -184,7 +184,7 @@ enum err shard_merge_increments(struct shard *s, uint32_t number, const struct r
     const struct entry *entry = &re->entry;
     /* Assignments compete, and an entry without an increment after its self baseline may delete the counter. */
     if (!entry_is_summand(entry) || extras_have_assignment(entry->extras) || !entry_has_open_part(entry) ||
-        FORCE(SPILL))
+        FORCE(EXPAND))
         return ERR_TOO_LONG;
     if (!cell_is_inline(c) && !(cell_is_sum(c) && c->feed_exists)) return ERR_TOO_LONG;
     const enum err err =

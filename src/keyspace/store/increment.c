@@ -106,7 +106,7 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
     struct cell *c = shard_cell(s, number);
     uint64_t expires_ms = 0;
     const bool is_additive = cell_is_inline(c) || cell_is_sum(c) || cell_is_steady(c, own);
-    if (!is_additive || !shard_is_current(s, c, by, &expires_ms) || FORCE(SPILL))
+    if (!is_additive || !shard_is_current(s, c, by, &expires_ms) || FORCE(EXPAND))
         return shard_add_expanded(k, s, number, delta, own, by, is_admitted, ret_reading);
     int64_t net;
     if (__builtin_add_overflow(c->net, delta, &net)) {
@@ -154,7 +154,7 @@ bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64
     int64_t net;
     const bool is_steady = cell_is_steady(c, atomic_load_explicit(&k->own, memory_order_relaxed));
     if (!is_steady || (cell_is_serialized(c) && c->is_timed) || !(c->pending || s->pending_stock.available) ||
-        FORCE(SPILL))
+        FORCE(EXPAND))
         return false;
     if (cell_is_in_collection(c) || keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net))
         return false;
@@ -183,7 +183,7 @@ bool shard_add_decimal_plain(struct keyspace *k, struct shard *s, uint32_t numbe
 {
     struct cell *c = shard_cell(s, number);
     decimal before;
-    if (!cell_get_decimal(c, &before) || !shard_is_current(s, c, by, &(uint64_t){ 0 }) || FORCE(SPILL)) return false;
+    if (!cell_get_decimal(c, &before) || !shard_is_current(s, c, by, &(uint64_t){ 0 }) || FORCE(EXPAND)) return false;
     if (cell_is_expanded(c)) {
         if (!expanded_add_decimal(k, s, number, amount, before + amount)) return false;
     } else {

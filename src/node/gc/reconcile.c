@@ -130,7 +130,7 @@ static void query_next(struct node *n, struct peer_link *l)
 {
     struct reconcile *run = n->reconcile;
     struct query q = { .node = n, .link = l };
-    const size_t goal = FORCE(FRAME_CUT) ? 2 : FRAME_BODY_BYTES_GOAL;
+    const size_t goal = FORCE(FRAME_SMALL) ? 2 : FRAME_BODY_BYTES_GOAL;
     buffer_u8(&q.body, RESYNC_QUERY);
     for (uint32_t cells = 0; cells < STEP_CELLS && q.body.len < goal && !run->is_walked; cells += SLICE_CELLS)
         run->is_walked = !keyspace_walk(n->keyspace, &run->walk, SLICE_CELLS, query_visit, &q);

@@ -96,7 +96,7 @@ void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica)
     if (!sync) return;
     const struct peer_link *asked = link_find(n, sync->request.link);
     const bool is_lost = !asked || asked->stage != LINK_ESTABLISHED;
-    bool again = is_lost || n->now_ms - sync->request.at_ms >= REQUEST_AGAIN_MS || FORCE(WANT_AGAIN);
+    bool again = is_lost || n->now_ms - sync->request.at_ms >= REQUEST_AGAIN_MS || FORCE(REQUEST_AGAIN);
     if (sync->request.accepted == sync->accepted && sync->request.at_ms > 0 && !again) return;
     sync_send_range_request(n, l, replica, sync->accepted,
                             incarnations_writer_at(replicas_history(n->replicas, replica), sync->accepted));

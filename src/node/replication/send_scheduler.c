@@ -20,7 +20,7 @@ static bool link_has_room(const struct peer_link *l)
 
 static uint32_t frame_goal(void)
 {
-    return FORCE(FRAME_CUT) ? FRAME_BODY_BYTES_TINY : FRAME_BODY_BYTES_GOAL;
+    return FORCE(FRAME_SMALL) ? FRAME_BODY_BYTES_TINY : FRAME_BODY_BYTES_GOAL;
 }
 
 static uint64_t own_top(const struct node *n)
@@ -81,7 +81,7 @@ void send_scheduler_serve(struct node *n, struct peer_link *l, uint32_t replica,
         watermarks_link_rewound(l);
     }
     if (from >= sync->backlog.top) return;
-    if (from < sync->backlog.floor || FORCE(SERVE_BY_SWEEP))
+    if (from < sync->backlog.floor || FORCE(SERVE_BY_SCAN))
         add_scan_range(n, l, replica, from);
     else if (replica != n->own)
         add_serving(n, l, replica, from);
@@ -134,7 +134,7 @@ static struct shared *delta_frame(struct node *n, uint32_t replica, uint64_t *cu
 static bool is_sent_unchanged(const struct node *n, const struct cached_frame *f)
 {
     if (f->is_merged || f->to == own_top(n)) return true;
-    if (frame_cache_has_small_frames(n->frame_cache) && !FORCE(COMMIT_AS_IT_IS)) return false;
+    if (frame_cache_has_small_frames(n->frame_cache) && !FORCE(COMMIT_UNMERGED)) return false;
     const uint64_t live = backlog_count_live(&n->syncs[n->own].backlog, f->from, f->to);
     return 4 * live >= 3 * (f->to - f->from);
 }
@@ -144,7 +144,7 @@ static bool is_sent_unchanged(const struct node *n, const struct cached_frame *f
 static void send_own(struct node *n, struct peer_link *l)
 {
     struct cached_frame *f = frame_cache_find(n->frame_cache, l->cursor);
-    if (!f || !is_sent_unchanged(n, f) || FORCE(FRESH_STALE)) {
+    if (!f || !is_sent_unchanged(n, f) || FORCE(FRAME_CACHE_MISS)) {
         uint64_t to = l->cursor;
         struct shared *merged = delta_frame(n, n->own, &to);
         if (!merged) return;
@@ -244,7 +244,7 @@ static void pump_scan(struct node *n, struct peer_link *l)
     if (!l->scheduler.scan || n->failed) return;
     bool walked = false;
     for (uint32_t i = 0; i < SCAN_STEPS && !walked && !n->failed; i++)
-        node_fail(n, full_scan_walk(l->scheduler.scan, FORCE(SWEEP_SLOW) ? 1 : SCAN_CELLS, &walked));
+        node_fail(n, full_scan_walk(l->scheduler.scan, FORCE(SCAN_SLOW) ? 1 : SCAN_CELLS, &walked));
     l->scheduler.scan_continues = !walked;
     if (walked && !n->failed) scan_send(n, l);
 }

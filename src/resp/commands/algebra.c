@@ -99,9 +99,9 @@ struct result_writer {
 
 static void result_writer_free(void *state)
 {
-    struct result_writer *x = state;
-    combiner_free(x->combiner);
-    mem_free(x);
+    struct result_writer *writer = state;
+    combiner_free(writer->combiner);
+    mem_free(writer);
 }
 
 static void write_header(struct reply *r, enum output output, uint64_t count)
@@ -114,26 +114,26 @@ static void write_header(struct reply *r, enum output output, uint64_t count)
         reply_array(r, output == OUTPUT_SCORED && r->version < 3 ? 2 * count : count);
 }
 
-static enum err write_members(struct reply *r, struct result_writer *x)
+static enum err write_members(struct reply *r, struct result_writer *writer)
 {
-    const uint32_t count = combiner_count(x->combiner);
-    if (x->written == 0) write_header(r, x->output, count);
-    for (uint32_t i = 0; x->output != OUTPUT_SIZE && x->written < count && !r->out->failed; i++) {
+    const uint32_t count = combiner_count(writer->combiner);
+    if (writer->written == 0) write_header(r, writer->output, count);
+    for (uint32_t i = 0; writer->output != OUTPUT_SIZE && writer->written < count && !r->out->failed; i++) {
         if (i == KEY_ATOMIC_MEMBERS_MAX) return ERR_PARTIAL;
-        const struct scored_member member = combiner_member(x->combiner, x->written++);
-        if (x->output == OUTPUT_SCORED && r->version >= 3) reply_array(r, 2);
+        const struct scored_member member = combiner_member(writer->combiner, writer->written++);
+        if (writer->output == OUTPUT_SCORED && r->version >= 3) reply_array(r, 2);
         reply_bulk(r, member.name);
-        if (x->output == OUTPUT_SCORED) reply_score(r, member.score);
+        if (writer->output == OUTPUT_SCORED) reply_score(r, member.score);
     }
     return buffer_end(r->out);
 }
 
 static bool result_slice(struct resp_session *s)
 {
-    struct result_writer *x = s->incremental.state;
-    enum err err = command_combine_step(&s->context, x->combiner);
+    struct result_writer *writer = s->incremental.state;
+    enum err err = command_combine_step(&s->context, writer->combiner);
     if (err == ERR_OK)
-        err = write_members(&(struct reply){ .out = &s->incremental.reply, .version = s->reply.version }, x);
+        err = write_members(&(struct reply){ .out = &s->incremental.reply, .version = s->reply.version }, writer);
     if (err == ERR_PARTIAL) return false;
     if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
     return true;
@@ -141,14 +141,14 @@ static bool result_slice(struct resp_session *s)
 
 static void reply_result(struct resp_session *s, const struct call *call)
 {
-    struct result_writer *x = mem_alloc_zero(1, sizeof *x);
-    if (!succeeded(s, x ? ERR_OK : ERR_NOMEM)) return;
-    x->output = call->output;
+    struct result_writer *writer = mem_alloc_zero(1, sizeof *writer);
+    if (!succeeded(s, writer ? ERR_OK : ERR_NOMEM)) return;
+    writer->output = call->output;
     const bool is_ordered = call->output == OUTPUT_ORDERED || call->output == OUTPUT_SCORED;
-    if (succeeded(s, command_combine(&s->context, &call->combination, is_ordered, &x->combiner)))
-        incremental_run(s, result_slice, x, result_writer_free);
+    if (succeeded(s, command_combine(&s->context, &call->combination, is_ordered, &writer->combiner)))
+        incremental_run(s, result_slice, writer, result_writer_free);
     else
-        mem_free(x);
+        mem_free(writer);
 }
 
 static void combine(struct resp_session *s, const struct request *q, enum combination_kind kind, bool only_counts)

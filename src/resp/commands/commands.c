@@ -9,10 +9,10 @@ struct command_ref {
     const struct command *parent, *command;
 };
 
-static void put_name(struct reply *r, const struct command_ref *e)
+static void put_name(struct reply *r, const struct command_ref *ref)
 {
     char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(e->parent, e->command, name);
+    command_full_name(ref->parent, ref->command, name);
     reply_bulk_text(r, name);
 }
 
@@ -103,11 +103,11 @@ static void put_key_specs(struct reply *r, const struct command *c)
     }
 }
 
-static void put_info(struct reply *r, const struct command_ref *e)
+static void put_info(struct reply *r, const struct command_ref *ref)
 {
-    const struct command *c = e->command;
+    const struct command *c = ref->command;
     reply_array(r, 10);
-    put_name(r, e);
+    put_name(r, ref);
     reply_integer(r, c->arity);
     put_flags(r, c);
     reply_integer(r, c->key_first);
@@ -120,10 +120,10 @@ static void put_info(struct reply *r, const struct command_ref *e)
     for (uint32_t i = 0; i < c->children_count; i++) put_info(r, &(struct command_ref){ c, &c->children[i] });
 }
 
-static void put_docs(struct reply *r, const struct command_ref *e)
+static void put_docs(struct reply *r, const struct command_ref *ref)
 {
-    const struct command *c = e->command;
-    put_name(r, e);
+    const struct command *c = ref->command;
+    put_name(r, ref);
     reply_map(r, c->children_count > 0 ? 4 : 3);
     put_pair_text(r, "summary", c->summary);
     put_pair_text(r, "since", c->since);
@@ -167,10 +167,10 @@ void command_info(struct resp_session *s, const struct request *q)
     }
     reply_array(&s->reply, q->argc - 2);
     for (uint32_t i = 2; i < q->argc; i++) {
-        struct command_ref e;
-        e.command = command_find_full(request_arg(q, i), &e.parent);
-        if (e.command) {
-            put_info(&s->reply, &e);
+        struct command_ref ref;
+        ref.command = command_find_full(request_arg(q, i), &ref.parent);
+        if (ref.command) {
+            put_info(&s->reply, &ref);
         } else {
             reply_null(&s->reply);
         }
@@ -192,13 +192,13 @@ void command_docs(struct resp_session *s, const struct request *q)
         docs_all(s);
         return;
     }
-    struct command_ref e;
+    struct command_ref ref;
     uint64_t known = 0;
-    for (uint32_t i = 2; i < q->argc; i++) known += command_find_full(request_arg(q, i), &e.parent) != NULL;
+    for (uint32_t i = 2; i < q->argc; i++) known += command_find_full(request_arg(q, i), &ref.parent) != NULL;
     reply_map(&s->reply, known);
     for (uint32_t i = 2; i < q->argc; i++) {
-        e.command = command_find_full(request_arg(q, i), &e.parent);
-        if (e.command) put_docs(&s->reply, &e);
+        ref.command = command_find_full(request_arg(q, i), &ref.parent);
+        if (ref.command) put_docs(&s->reply, &ref);
     }
 }
 
@@ -239,16 +239,16 @@ static uint32_t category_named(struct bytes name)
     return 0;
 }
 
-static bool filter_matches(const struct list_filter *f, const struct command_ref *e)
+static bool filter_matches(const struct list_filter *f, const struct command_ref *ref)
 {
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     switch (f->kind) {
     case FILTER_NONE:
         return true;
     case FILTER_CATEGORY:
-        return (command_categories(e->command) & category_named(f->value)) != 0;
+        return (command_categories(ref->command) & category_named(f->value)) != 0;
     case FILTER_PATTERN:
-        command_full_name(e->parent, e->command, name);
+        command_full_name(ref->parent, ref->command, name);
         return glob_match(f->value, bytes_of_text(name));
     default:
         return false; /* there are no modules */
@@ -262,10 +262,10 @@ static uint64_t list_walk(const struct list_filter *f, struct reply *r)
     for (uint32_t i = 0; i < command_table_count(); i++) {
         const struct command *c = command_table_at(i);
         for (uint32_t j = 0; j <= c->children_count; j++) {
-            struct command_ref e =
+            struct command_ref ref =
                 j == 0 ? (struct command_ref){ NULL, c } : (struct command_ref){ c, &c->children[j - 1] };
-            if (!filter_matches(f, &e)) continue;
-            if (r) put_name(r, &e);
+            if (!filter_matches(f, &ref)) continue;
+            if (r) put_name(r, &ref);
             count++;
         }
     }

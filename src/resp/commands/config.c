@@ -188,24 +188,24 @@ static const char *read_memory(struct bytes text, int64_t *ret_bytes)
 }
 
 /* Returns the error, or NULL. */
-static const char *read_setting(struct bytes name, struct bytes value, struct config_update *w)
+static const char *read_setting(struct bytes name, struct bytes value, struct config_update *update)
 {
     if (arg_is(name, NOTIFY_SETTING)) {
-        const bool is_valid = notify_read(value, &w->notify) == ERR_OK;
+        const bool is_valid = notify_read(value, &update->notify) == ERR_OK;
         return is_valid ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
     }
-    if (arg_is(name, MAX_MEMORY_SETTING)) return read_memory(value, &w->max_memory);
+    if (arg_is(name, MAX_MEMORY_SETTING)) return read_memory(value, &update->max_memory);
     if (arg_is(name, LATENCY_SETTING))
         return read_number(value, 0, INT64_MAX, "argument must be between 0 and 9223372036854775807 inclusive",
-                           &w->latency_ms);
+                           &update->latency_ms);
     if (arg_is(name, SLOWER_SETTING))
         return read_number(value, -1, INT64_MAX, "argument must be between -1 and 9223372036854775807 inclusive",
-                           &w->slower_us);
+                           &update->slower_us);
     if (arg_is(name, SLOWLOG_LEN_SETTING)) {
         int64_t len = 0;
         const char *error =
             read_number(value, 0, SLOWLOG_LEN_MAX, "argument must be between 0 and 1024 inclusive", &len);
-        if (!error) w->slowlog_len = (uint32_t)len;
+        if (!error) update->slowlog_len = (uint32_t)len;
         return error;
     }
     return "can't set immutable config";

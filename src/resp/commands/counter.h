@@ -39,7 +39,7 @@ static inline bool read_amount(struct resp_session *s, const struct request *q, 
     return false;
 }
 bool read_database(struct resp_session *s, struct bytes text, uint32_t *ret_db);
-/* The first argument's key, of either type. */
+/* The first argument's key, of any type. */
 bool key_lookup(struct resp_session *s, const struct request *q, struct read_result *ret_reading);
 /* The first argument's string, which may be a HyperLogLog. */
 bool counter_lookup(struct resp_session *s, const struct request *q, struct read_result *ret_reading);

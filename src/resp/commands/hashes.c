@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hashes. HSCAN is in scan.c, and HRANDFIELD in random_fields.c. */
+/* Hashes. HSCAN is in scan.c, and HRANDFIELD in random_members.c. */
 #include "base/alloc.h"
 #include "command/fields.h"
 #include "resp/commands/values.h"

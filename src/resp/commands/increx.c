@@ -35,11 +35,11 @@ static bool read_decimal_amount(struct resp_session *s, struct bytes text, struc
 }
 
 /* A decimal bound beyond the range of values, including an infinite one, is the end of that range. */
-static bool read_bound(struct resp_session *s, const struct increx *x, struct bytes text, const char *label,
+static bool read_bound(struct resp_session *s, const struct increx *increx, struct bytes text, const char *label,
                        struct value *bound)
 {
     if (!text.ptr) return true;
-    if (!x->change.is_decimal) return read_named(s, text, label, &bound->integer);
+    if (!increx->change.is_decimal) return read_named(s, text, label, &bound->integer);
     decimal number;
     const enum err err = arg_is_infinite(text) ? ERR_RANGE : decimal_parse(text, &number);
     if (err == ERR_NOT_NUMBER) {
@@ -50,76 +50,78 @@ static bool read_bound(struct resp_session *s, const struct increx *x, struct by
     return true;
 }
 
-static bool read_bounds(struct resp_session *s, struct increx *x)
+static bool read_bounds(struct resp_session *s, struct increx *increx)
 {
     struct value lower = value_of_integer(INT64_MIN), upper = value_of_integer(INT64_MAX);
-    if (!read_bound(s, x, x->lower, "LBOUND", &lower) || !read_bound(s, x, x->upper, "UBOUND", &upper)) return false;
-    x->change.lower = lower.integer;
-    x->change.lower_fraction = lower.fraction;
-    x->change.upper = upper.integer;
-    x->change.upper_fraction = upper.fraction;
+    if (!read_bound(s, increx, increx->lower, "LBOUND", &lower) ||
+        !read_bound(s, increx, increx->upper, "UBOUND", &upper))
+        return false;
+    increx->change.lower = lower.integer;
+    increx->change.lower_fraction = lower.fraction;
+    increx->change.upper = upper.integer;
+    increx->change.upper_fraction = upper.fraction;
     if (decimal_make(lower.integer, lower.fraction) <= decimal_make(upper.integer, upper.fraction)) return true;
     reply_error(&s->reply, "ERR LBOUND can't be greater than UBOUND");
     return false;
 }
 
 /* Each option may appear once. False after an error reply. */
-static bool option_read(struct resp_session *s, const struct request *q, struct increx *x, uint32_t *index)
+static bool option_read(struct resp_session *s, const struct request *q, struct increx *increx, uint32_t *index)
 {
     const struct bytes word = request_arg(q, *index);
     const bool has_next = *index + 1 < q->argc;
     const struct bytes next = has_next ? request_arg(q, *index + 1) : bytes_of(NULL, 0);
-    if (arg_is(word, "byfloat") && has_next && !x->has_amount) {
-        x->has_amount = true;
+    if (arg_is(word, "byfloat") && has_next && !increx->has_amount) {
+        increx->has_amount = true;
         ++*index;
-        return read_decimal_amount(s, next, &x->change);
+        return read_decimal_amount(s, next, &increx->change);
     }
-    if (arg_is(word, "byint") && has_next && !x->has_amount) {
-        x->has_amount = true;
+    if (arg_is(word, "byint") && has_next && !increx->has_amount) {
+        increx->has_amount = true;
         ++*index;
-        return read_named(s, next, "Increment", &x->change.amount);
+        return read_named(s, next, "Increment", &increx->change.amount);
     }
-    if (arg_is(word, "lbound") && has_next && !x->lower.ptr) {
-        x->lower = next;
+    if (arg_is(word, "lbound") && has_next && !increx->lower.ptr) {
+        increx->lower = next;
         ++*index;
-    } else if (arg_is(word, "ubound") && has_next && !x->upper.ptr) {
-        x->upper = next;
+    } else if (arg_is(word, "ubound") && has_next && !increx->upper.ptr) {
+        increx->upper = next;
         ++*index;
-    } else if (arg_is(word, "id") && has_next && !x->has_id) {
-        x->has_id = true;
-        x->id = next;
+    } else if (arg_is(word, "id") && has_next && !increx->has_id) {
+        increx->has_id = true;
+        increx->id = next;
         ++*index;
-    } else if (arg_is(word, "saturate") && !x->saturates) {
-        x->saturates = true;
-    } else if (arg_is(word, "enx") && !x->only_new && x->expiry.option != EXPIRY_PERSIST) {
-        x->only_new = true;
-    } else if (x->expiry.option != EXPIRY_NONE || arg_is(word, "keepttl") || (arg_is(word, "persist") && x->only_new) ||
-               !expiry_take(&x->expiry, q, index)) {
+    } else if (arg_is(word, "saturate") && !increx->saturates) {
+        increx->saturates = true;
+    } else if (arg_is(word, "enx") && !increx->only_new && increx->expiry.option != EXPIRY_PERSIST) {
+        increx->only_new = true;
+    } else if (increx->expiry.option != EXPIRY_NONE || arg_is(word, "keepttl") ||
+               (arg_is(word, "persist") && increx->only_new) || !expiry_take(&increx->expiry, q, index)) {
         reply_syntax_error(s);
         return false;
     }
     return true;
 }
 
-static bool increx_read(struct resp_session *s, const struct request *q, struct increx *x)
+static bool increx_read(struct resp_session *s, const struct request *q, struct increx *increx)
 {
     for (uint32_t i = 2; i < q->argc; i++) {
-        if (!option_read(s, q, x, &i)) return false;
+        if (!option_read(s, q, increx, &i)) return false;
     }
-    struct change *change = &x->change;
-    if (!read_bounds(s, x)) return false;
-    if (x->only_new && x->expiry.option == EXPIRY_NONE) {
+    struct change *change = &increx->change;
+    if (!read_bounds(s, increx)) return false;
+    if (increx->only_new && increx->expiry.option == EXPIRY_NONE) {
         reply_error(&s->reply, "ERR ENX flag requires an expiration");
         return false;
     }
-    if (x->has_id && (x->saturates || !id_is_valid(x->id))) {
+    if (increx->has_id && (increx->saturates || !id_is_valid(increx->id))) {
         reply_error(&s->reply,
-                    x->saturates ? "ERR ID cannot be combined with SATURATE" : "ERR an id has 1 to 255 bytes");
+                    increx->saturates ? "ERR ID cannot be combined with SATURATE" : "ERR an id has 1 to 255 bytes");
         return false;
     }
-    change->saturate = x->saturates;
-    if (x->only_new) change->ttl_conditions = IF_NO_TTL;
-    return expiry_apply(s, q, &x->expiry, change);
+    change->saturate = increx->saturates;
+    if (increx->only_new) change->ttl_conditions = IF_NO_TTL;
+    return expiry_apply(s, q, &increx->expiry, change);
 }
 
 /* A double in RESP3, with all its digits. */
@@ -151,22 +153,22 @@ static void reply_result(struct reply *r, const struct change *change, const str
 
 void counter_increx(struct resp_session *s, const struct request *q)
 {
-    struct increx x = { .change = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX } };
-    if (!increx_read(s, q, &x)) return;
+    struct increx increx = { .change = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX } };
+    if (!increx_read(s, q, &increx)) return;
     struct changed changed;
-    const struct request_id id = x.has_id ? request_id_of(x.id) : (struct request_id){ 0 };
-    enum err err =
-        await_jobs(s, command_apply_once(&s->context, request_key(q), &x.change, x.has_id ? &id : NULL, &changed));
+    const struct request_id id = increx.has_id ? request_id_of(increx.id) : (struct request_id){ 0 };
+    enum err err = await_jobs(
+        s, command_apply_once(&s->context, request_key(q), &increx.change, increx.has_id ? &id : NULL, &changed));
     if (err == ERR_RANGE) {
         reply_error(&s->reply, "ERR applied increment would overflow");
         return;
     }
     if (!succeeded(s, err)) return;
-    if (!x.change.is_decimal && changed.after.form != VALUE_INTEGER) { /* a replay after the value has changed */
+    if (!increx.change.is_decimal && changed.after.form != VALUE_INTEGER) { /* a replay after the value has changed */
         reply_refused(s, ERR_NOT_INTEGER);
         return;
     }
-    reply_array(&s->reply, x.has_id ? 3 : 2);
-    reply_result(&s->reply, &x.change, &changed);
-    if (x.has_id) reply_integer(&s->reply, changed.is_replay);
+    reply_array(&s->reply, increx.has_id ? 3 : 2);
+    reply_result(&s->reply, &increx.change, &changed);
+    if (increx.has_id) reply_integer(&s->reply, changed.is_replay);
 }

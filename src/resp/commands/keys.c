@@ -125,7 +125,7 @@ static struct copy_request copy_request_of(const struct resp_session *s, const s
                                   .to_db = s->context.db };
 }
 
-/* A meter that was rebuilt through a load balancer has its last events on other nodes. */
+/* Takes the read barrier before copying a meter, whose latest events may still be on other nodes. */
 static bool awaits_events(struct resp_session *s, const struct copy_request *request)
 {
     return command_needs_barrier(&s->context) && command_copy_has_meter(&s->context, request) && consistency_retries(s);

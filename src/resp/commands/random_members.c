@@ -52,9 +52,9 @@ struct drawing {
 
 static void drawing_free(void *state)
 {
-    struct drawing *x = state;
-    mem_free(x->offsets);
-    mem_free(x);
+    struct drawing *drawing = state;
+    mem_free(drawing->offsets);
+    mem_free(drawing);
 }
 
 static struct reply held_reply(struct resp_session *s)
@@ -64,45 +64,45 @@ static struct reply held_reply(struct resp_session *s)
 
 /* Each stage does a slice, and returns ERR_PARTIAL if it has more to do. */
 
-static enum err take_sample(struct resp_session *s, struct drawing *x)
+static enum err take_sample(struct resp_session *s, struct drawing *drawing)
 {
     struct listing *l = &s->incremental.listing;
-    const struct draw *d = &x->draw;
+    const struct draw *d = &drawing->draw;
     const enum err err =
-        command_sample_members(&s->context, (struct key){ buffer_view(&l->name), l->hash }, &x->sample, &l->page);
+        command_sample_members(&s->context, (struct key){ buffer_view(&l->name), l->hash }, &drawing->sample, &l->page);
     if (err != ERR_OK) return err;
     struct reply r = held_reply(s);
     const bool repeats = d->count < 0 && l->page.count > 0;
-    x->left = repeats ? draw_size(d) : l->page.count;
+    drawing->left = repeats ? draw_size(d) : l->page.count;
     if (d->has_count)
-        reply_array(&r, d->has_values && r.version == 2 ? 2 * x->left : x->left);
-    else if (x->left == 0)
+        reply_array(&r, d->has_values && r.version == 2 ? 2 * drawing->left : drawing->left);
+    else if (drawing->left == 0)
         reply_null(&r);
-    if (repeats) x->offsets = mem_alloc(l->page.count * sizeof *x->offsets);
-    return repeats && !x->offsets ? ERR_NOMEM : ERR_OK;
+    if (repeats) drawing->offsets = mem_alloc(l->page.count * sizeof *drawing->offsets);
+    return repeats && !drawing->offsets ? ERR_NOMEM : ERR_OK;
 }
 
-static enum err index_sample(struct drawing *x, struct member_page *page)
+static enum err index_sample(struct drawing *drawing, struct member_page *page)
 {
-    for (uint32_t i = 0; x->offsets && x->indexed < page->count; i++) {
+    for (uint32_t i = 0; drawing->offsets && drawing->indexed < page->count; i++) {
         if (i == KEY_ATOMIC_MEMBERS_MAX) return ERR_PARTIAL;
-        x->offsets[x->indexed++] = (uint32_t)page->read;
+        drawing->offsets[drawing->indexed++] = (uint32_t)page->read;
         REQUIRE(member_page_next(page, &(struct member_value){ 0 }));
     }
     return ERR_OK;
 }
 
-static enum err write_members(struct resp_session *s, struct drawing *x, struct member_page *page)
+static enum err write_members(struct resp_session *s, struct drawing *drawing, struct member_page *page)
 {
     struct reply r = held_reply(s);
-    for (struct key_slice slice = { 0 }; x->left > 0 && !r.out->failed; x->left--) {
+    for (struct key_slice slice = { 0 }; drawing->left > 0 && !r.out->failed; drawing->left--) {
         struct member_value member;
         if (slice_is_exceeded(&slice)) return ERR_PARTIAL;
-        if (x->offsets) page->read = x->offsets[random_below(s->service->random, page->count)];
+        if (drawing->offsets) page->read = drawing->offsets[random_below(s->service->random, page->count)];
         REQUIRE(member_page_next(page, &member));
-        if (x->draw.has_values && r.version > 2) reply_array(&r, 2);
+        if (drawing->draw.has_values && r.version > 2) reply_array(&r, 2);
         reply_bulk(&r, member.name);
-        if (x->draw.has_values) reply_member_value(&r, &member);
+        if (drawing->draw.has_values) reply_member_value(&r, &member);
         if (r.out->len > READ_BYTES_MAX) return ERR_READ_TOO_LONG;
         slice_add(&slice, (struct key_slice){ 1, member.text.len });
     }
@@ -111,14 +111,14 @@ static enum err write_members(struct resp_session *s, struct drawing *x, struct 
 
 static bool drawing_slice(struct resp_session *s)
 {
-    struct drawing *x = s->incremental.state;
+    struct drawing *drawing = s->incremental.state;
     struct member_page *page = &s->incremental.listing.page;
     enum err err = ERR_OK;
-    while (err == ERR_OK && x->stage != FINISHED) {
-        if (x->stage == SAMPLING) err = take_sample(s, x);
-        if (x->stage == INDEXING) err = index_sample(x, page);
-        if (x->stage == REPLYING) err = write_members(s, x, page);
-        if (err == ERR_OK) x->stage++;
+    while (err == ERR_OK && drawing->stage != FINISHED) {
+        if (drawing->stage == SAMPLING) err = take_sample(s, drawing);
+        if (drawing->stage == INDEXING) err = index_sample(drawing, page);
+        if (drawing->stage == REPLYING) err = write_members(s, drawing, page);
+        if (err == ERR_OK) drawing->stage++;
     }
     if (err == ERR_PARTIAL) return false;
     if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
@@ -133,14 +133,14 @@ static void reply_drawn(struct resp_session *s, const struct request *q, enum ke
     l->hash = q->hash;
     l->page.omits_values = !d.has_values;
     buffer_bytes(&l->name, request_arg(q, 1));
-    struct drawing *x = l->name.failed ? NULL : mem_alloc(sizeof *x);
-    if (!x) {
+    struct drawing *drawing = l->name.failed ? NULL : mem_alloc(sizeof *drawing);
+    if (!drawing) {
         reply_refused(s, ERR_NOMEM);
         incremental_release(s);
         return;
     }
-    *x = (struct drawing){ d, .sample = { type, draw_size(&d), .random = s->service->random } };
-    incremental_run(s, drawing_slice, x, drawing_free);
+    *drawing = (struct drawing){ d, .sample = { type, draw_size(&d), .random = s->service->random } };
+    incremental_run(s, drawing_slice, drawing, drawing_free);
 }
 
 void hash_hrandfield(struct resp_session *s, const struct request *q)

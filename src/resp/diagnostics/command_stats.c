@@ -13,21 +13,21 @@ static const char *const codes[] = { REPLY_ERRORS(X) };
 
 struct command_stats *command_stats_new(struct resp_stats *all)
 {
-    struct command_stats *t = mem_alloc_zero(1, sizeof *t);
-    if (!t) return NULL;
+    struct command_stats *worker = mem_alloc_zero(1, sizeof *worker);
+    if (!worker) return NULL;
     spinlock_take(&all->lock);
-    t->next = all->first;
-    all->first = t;
+    worker->next = all->first;
+    all->first = worker;
     spinlock_give(&all->lock);
-    return t;
+    return worker;
 }
 
 void resp_stats_release(struct resp_stats *all)
 {
     while (all->first) {
-        struct command_stats *t = all->first;
-        all->first = t->next;
-        mem_free(t);
+        struct command_stats *worker = all->first;
+        all->first = worker->next;
+        mem_free(worker);
     }
 }
 
@@ -44,7 +44,8 @@ static struct call_totals lifetime_totals(struct resp_stats *all, uint32_t numbe
 {
     struct call_totals sum = { 0 };
     spinlock_take(&all->lock);
-    for (const struct command_stats *t = all->first; t; t = t->next) sum_add(&sum, &t->commands[number]);
+    for (const struct command_stats *worker = all->first; worker; worker = worker->next)
+        sum_add(&sum, &worker->commands[number]);
     spinlock_give(&all->lock);
     return sum;
 }
@@ -61,8 +62,8 @@ static uint64_t lifetime_errors(struct resp_stats *all, enum reply_error error)
 {
     uint64_t sum = 0;
     spinlock_take(&all->lock);
-    for (struct command_stats *t = all->first; t; t = t->next)
-        sum += atomic_load_explicit(&t->errors[error], memory_order_relaxed);
+    for (struct command_stats *worker = all->first; worker; worker = worker->next)
+        sum += atomic_load_explicit(&worker->errors[error], memory_order_relaxed);
     spinlock_give(&all->lock);
     return sum;
 }

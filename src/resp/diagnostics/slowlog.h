@@ -29,7 +29,7 @@ struct slowlog_entry {
 };
 
 struct slowlog {
-    atomic_int_fast64_t threshold_us; /* the threshold; -1: nothing is logged */
+    atomic_int_fast64_t threshold_us; /* -1: nothing is logged */
     atomic_uint len_max;
     struct spinlock lock;
     uint64_t id_next;

@@ -140,7 +140,7 @@ static void pace_collector(struct vm *vm)
     lua_gc(vm->lua, LUA_GCRESTART, 0);
 }
 
-/* Asks the guard whenever the heap passes a multiple of a MiB. vm->bytes excludes the resized allocation. */
+/* Asks alloc_guard whenever the heap passes a multiple of a MiB. vm->bytes excludes the resized allocation. */
 static bool may_grow(const struct vm *vm, size_t old_size, size_t size)
 {
     const size_t step = 1u << 20;

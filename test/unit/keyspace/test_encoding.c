@@ -17,7 +17,7 @@ static bool forces_expansion; /* the cluster with expanded counters is running *
 
 static bool decide(enum force force)
 {
-    return forces_expansion && force == FORCE_SPILL;
+    return forces_expansion && force == FORCE_EXPAND;
 }
 
 static struct read_result read_counter(const struct node *n, uint32_t name)

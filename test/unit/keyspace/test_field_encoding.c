@@ -18,7 +18,7 @@ static bool takes_general_path;
 
 static bool decide(enum force force)
 {
-    return takes_general_path && force == FORCE_SPILL;
+    return takes_general_path && force == FORCE_EXPAND;
 }
 
 static struct key_ref key_on(const struct node *n)
