@@ -521,7 +521,7 @@ static const struct command commands[] = {
     { NAME("ttl"), NEEDS(READ), .arity = 2, .flags = FAST_READ, .categories = CATEGORY_KEYSPACE, ONE_KEY,
       .handler = expiry_ttl, ABOUT("1.0.0", "generic", "Returns a key's TTL in seconds.") },
     { NAME("type"), NEEDS(READ), .arity = 2, .flags = FAST_READ, .categories = CATEGORY_KEYSPACE, ONE_KEY,
-      .handler = keys_type, ABOUT("1.0.0", "generic", "Returns string for a counter, hash, or none.") },
+      .handler = keys_type, ABOUT("1.0.0", "generic", "Returns string, hash, set, zset, meter or none.") },
     { NAME("unlink"), NEEDS(WRITE), .arity = -2, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_KEYSPACE,
       ALL_KEYS, .handler = keys_del, ABOUT("4.0.0", "generic", "Deletes keys, like DEL.") },
     { NAME("unsubscribe"), NEEDS(READ), .arity = -1, .flags = PUBSUB_FLAGS | COMMAND_NOSCRIPT,
