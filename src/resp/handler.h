@@ -34,6 +34,8 @@ struct pause {
     resp_finish *finish; /* writes the reply of a blocked command */
     struct buffer held;  /* replies that wait for the peers */
     uint8_t version;     /* protocol version requested by a HELLO that waits for its login */
+    bool sets_name;      /* that HELLO has SETNAME */
+    struct buffer name;  /* its argument, which applies only if the login succeeds */
 };
 
 struct resp_session {

@@ -94,6 +94,7 @@ void resp_session_free(struct resp_session *s)
     clients_remove(&s->service->resp->clients, &s->client);
     parser_release(&s->parser);
     buffer_release(&s->pause.held);
+    buffer_release(&s->pause.name);
     mem_free(s);
 }
 

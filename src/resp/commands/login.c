@@ -164,9 +164,11 @@ static bool hello_read(struct resp_session *s, const struct request *q, struct h
     return true;
 }
 
-static void hello_reply(struct resp_session *s, uint8_t version)
+/* Applies the options in s->pause, and replies. */
+static void hello_accept(struct resp_session *s)
 {
-    s->reply.version = version;
+    if (s->pause.sets_name) clients_replace_label(&s->service->resp->clients, &s->client.labels.name, &s->pause.name);
+    s->reply.version = s->pause.version;
     struct reply *r = &s->reply;
     reply_map(r, 7);
     reply_bulk_text(r, "server");
@@ -174,7 +176,7 @@ static void hello_reply(struct resp_session *s, uint8_t version)
     reply_bulk_text(r, "version");
     reply_bulk_text(r, REDIS_VERSION);
     reply_bulk_text(r, "proto");
-    reply_integer(r, version);
+    reply_integer(r, r->version);
     reply_bulk_text(r, "id");
     reply_integer(r, (int64_t)s->context.peer->id);
     reply_bulk_text(r, "mode");
@@ -187,7 +189,8 @@ static void hello_reply(struct resp_session *s, uint8_t version)
 
 static void hello_finish(struct resp_session *s)
 {
-    if (login_end(s)) hello_reply(s, s->pause.version);
+    if (login_end(s)) hello_accept(s);
+    buffer_release(&s->pause.name);
 }
 
 void command_hello(struct resp_session *s, const struct request *q)
@@ -202,12 +205,13 @@ void command_hello(struct resp_session *s, const struct request *q)
         return;
     }
     if (h.has_user && !access && !is_default(s, h.user)) return;
-    if (h.has_name && !client_set_label(s, &s->client.labels.name, h.name, "Client names")) return;
+    if (h.has_name && !client_set_label(s, &s->pause.name, h.name, "Client names")) return;
+    s->pause.sets_name = h.has_name;
     s->pause.version = (uint8_t)h.version;
     if (h.has_user && access)
         log_in(s, h.user, h.password, hello_finish);
     else
-        hello_reply(s, (uint8_t)h.version);
+        hello_accept(s);
 }
 
 void acl_whoami(struct resp_session *s, const struct request *q)

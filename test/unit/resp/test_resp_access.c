@@ -102,6 +102,19 @@ static void test_hello_logs_in(void **state)
     client_with_users_free(t);
 }
 
+static void test_failed_hello_keeps_the_client_name(void **state)
+{
+    (void)state;
+    struct test_client *t = client_with_users("ann");
+    assert_answer(t, "HELLO 2 AUTH ann no SETNAME new\r\nCLIENT GETNAME\r\n", WRONGPASS "$-1\r\n");
+    assert_answer(t, "CLIENT SETNAME old\r\nHELLO 2 SETNAME new AUTH ann no\r\n", "+OK\r\n" WRONGPASS);
+    (void)ask(t, bytes_of_text("HELLO 2 AUTH ann \"ann's\"\r\n"));
+    assert_answer(t, "CLIENT GETNAME\r\n", "$3\r\nold\r\n");
+    (void)ask(t, bytes_of_text("HELLO 2 AUTH ann \"ann's\" SETNAME \"\"\r\n"));
+    assert_answer(t, "CLIENT GETNAME\r\n", "$-1\r\n");
+    client_with_users_free(t);
+}
+
 static void test_login_reports_overload(void **state)
 {
     (void)state;
@@ -332,6 +345,7 @@ int main(void)
         cmocka_unit_test(test_pipeline_waits_for_password_verification),
         cmocka_unit_test(test_disconnect_cancels_a_pending_login),
         cmocka_unit_test(test_hello_logs_in),
+        cmocka_unit_test(test_failed_hello_keeps_the_client_name),
         cmocka_unit_test(test_login_reports_overload),
         cmocka_unit_test(test_a_transaction_keeps_its_user),
         cmocka_unit_test(test_passwords_are_in_no_log),
