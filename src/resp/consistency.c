@@ -3,11 +3,6 @@
 
 #define EVENT_WORDS_MAX 7u /* with AT and ID */
 
-static void resume(struct resp_session *s)
-{
-    s->pause.repeats = false;
-}
-
 /* The options of INCREX. */
 static bool has_condition(const struct request *q)
 {
@@ -37,20 +32,19 @@ static bool needs_catch_up(const struct resp_session *s, const struct request *q
 
 bool consistency_defers(struct resp_session *s, const struct request *q, bool is_in_multi)
 {
-    const struct command *c = q->command;
-    if (c && c->children && q->argc > 1) c = command_find_child(c, request_arg(q, 1));
+    const struct command *c = request_resolve(q);
     if (!c || !s->context.user) return false;
     const bool uses_data = is_in_multi ? c->traits & TRAIT_RUNS_QUEUE : command_scope(c) != SCOPE_NONE;
     if (!uses_data) return false;
     const bool waits = needs_catch_up(s, q, c) && command_await_catch_up(&s->context);
     if (!waits && !command_await_level(&s->context, s->consistency)) return false;
-    session_block(s, ERR_OK, resume);
+    session_block(s, ERR_OK, session_retry);
     return true;
 }
 
 void consistency_repeat_later(struct resp_session *s)
 {
-    session_block(s, ERR_OK, resume);
+    session_block(s, ERR_OK, session_retry);
     s->pause.repeats = true;
     s->commands--; /* the second run is the one that counts */
     s->last_calls--;

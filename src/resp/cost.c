@@ -139,14 +139,9 @@ static struct write_cost estimate_cost(struct resp_session *s, request_lister *l
 
 /* --- Admitting --- */
 
-static bool admit(struct resp_session *s, struct write_cost cost)
-{
-    return command_admit(&s->context, cost) == ERR_OK;
-}
-
 bool requests_are_admitted(struct resp_session *s, request_lister *list, const void *requests)
 {
-    return admit(s, estimate_cost(s, list, requests));
+    return command_admit(&s->context, estimate_cost(s, list, requests)) == ERR_OK;
 }
 
 static void list_one(struct resp_session *s, const void *request, struct estimate *e)
@@ -174,7 +169,7 @@ bool script_is_admitted(struct resp_session *s, const struct request *script, co
     if (ignores_limit) cost.stored = 0;
     if (first.working > cost.working) cost.working = first.working;
     ret_budget->bytes = (int64_t)cost.working;
-    return admit(s, cost);
+    return command_admit(&s->context, cost) == ERR_OK;
 }
 
 bool script_write_is_admitted(struct resp_session *s, const struct request *q, struct script_budget *budget)
@@ -189,7 +184,7 @@ bool script_write_is_admitted(struct resp_session *s, const struct request *q, s
         return true;
     }
     if (service->ops->commit) service->ops->commit(service->server); /* that frees the earlier writes' memory */
-    if (!admit(s, (struct write_cost){ .working = (uint64_t)-left })) return false;
+    if (command_admit(&s->context, (struct write_cost){ .working = (uint64_t)-left }) != ERR_OK) return false;
     budget->bytes = 0;
     return true;
 }

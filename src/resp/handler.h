@@ -90,6 +90,13 @@ static inline struct key request_key(const struct request *q)
     return (struct key){ request_arg(q, 1), q->hash };
 }
 
+/* The request's command or subcommand; NULL if it is unknown. */
+static inline const struct command *request_resolve(const struct request *q)
+{
+    const struct command *c = q->command;
+    return c && c->children && q->argc > 1 ? command_find_child(c, request_arg(q, 1)) : c;
+}
+
 /* Looks the command up, and hashes its key if it has exactly one. */
 static inline void request_prepare(struct resp_session *s, struct request *q, const struct span *spans)
 {
@@ -143,6 +150,16 @@ static inline void session_block(struct resp_session *s, enum err started, resp_
     s->pause.waits = started == ERR_OK;
     s->pause.is_silent = false;
     s->pause.finish = finish;
+}
+
+/* Two common values for `finish`. After the first, the command is parsed and dispatched again. */
+static inline void session_retry(struct resp_session *s)
+{
+    s->pause.repeats = false;
+}
+static inline void session_reply_ok(struct resp_session *s)
+{
+    reply_ok(&s->reply);
 }
 
 /* Wall-clock time. The elapsed time is 0 if the clock stepped back. */

@@ -22,17 +22,11 @@ bool loading_forbids(struct resp_session *s, const struct request *q, const stru
     return command_scope(c) != SCOPE_NONE;
 }
 
-static void reply_nothing(struct resp_session *s)
-{
-    (void)s;
-}
-
 bool loading_defers(struct resp_session *s, const struct request *q)
 {
-    const struct command *c = q->command;
-    if (c && c->children && q->argc > 1) c = command_find_child(c, request_arg(q, 1));
+    const struct command *c = request_resolve(q);
     if (!c || !s->context.user || !command_takes(c, q->argc) || !loading_forbids(s, q, c)) return false;
     if (!command_await_loaded(&s->context)) return false;
-    session_block(s, ERR_OK, reply_nothing);
+    session_block(s, ERR_OK, session_retry);
     return true;
 }

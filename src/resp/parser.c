@@ -4,6 +4,7 @@
 #include "access/password.h"
 #include "base/alloc_guard.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #define SPANS_MIN 16u
@@ -186,11 +187,6 @@ static enum parsed parse_array(struct parser *p, struct bytes input, struct pars
 
 /* --- Inline commands: words separated by whitespace, with shell-style quotes --- */
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
 static int hex_digit(uint8_t c)
 {
     if (c >= '0' && c <= '9') return c - '0';
@@ -238,7 +234,7 @@ static bool read_quotes(struct reader *r, uint8_t quote, struct buffer *out)
     }
     if (reader_left(r) == 0) return false;
     r->ptr++;
-    return reader_left(r) == 0 || is_blank(*r->ptr);
+    return reader_left(r) == 0 || isspace(*r->ptr);
 }
 
 static bool is_word_end(uint8_t c)
@@ -254,7 +250,7 @@ static enum parsed parse_words(struct parser *p, struct bytes line)
     struct reader r;
     reader_init(&r, line);
     for (;;) {
-        while (reader_left(&r) > 0 && is_blank(*r.ptr)) r.ptr++;
+        while (reader_left(&r) > 0 && isspace(*r.ptr)) r.ptr++;
         if (reader_left(&r) == 0) break;
         size_t at = text->len;
         while (reader_left(&r) > 0 && !is_word_end(*r.ptr)) {

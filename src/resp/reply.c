@@ -121,24 +121,40 @@ void reply_bulk_integer(struct reply *r, int64_t value)
     reply_bulk(r, bytes_of(start, (size_t)(end - start)));
 }
 
-void reply_verbatim(struct reply *r, struct bytes text)
+void reply_double(struct reply *r, struct bytes text)
 {
     if (r->version < 3) {
         reply_bulk(r, text);
         return;
     }
-    reply_number(r, '=', (int64_t)text.len + 4);
-    reply_literal(r, "txt:");
-    buffer_bytes(r->out, text);
+    reply_literal(r, ",");
+    reply_raw(r, (const char *)text.ptr, text.len);
     reply_literal(r, "\r\n");
+}
+
+void reply_pair_text(struct reply *r, const char *name, const char *value)
+{
+    reply_bulk_text(r, name);
+    reply_bulk_text(r, value);
+}
+
+void reply_pair_integer(struct reply *r, const char *name, int64_t value)
+{
+    reply_bulk_text(r, name);
+    reply_integer(r, value);
 }
 
 void reply_owned(struct reply *r, struct buffer *text)
 {
     if (text->failed) {
         r->out->failed = true;
+    } else if (r->version < 3) {
+        reply_bulk(r, buffer_view(text));
     } else {
-        reply_verbatim(r, buffer_view(text));
+        reply_number(r, '=', (int64_t)text->len + 4);
+        reply_literal(r, "txt:");
+        buffer_bytes(r->out, buffer_view(text));
+        reply_literal(r, "\r\n");
     }
     buffer_release(text);
 }

@@ -62,9 +62,12 @@ void reply_null_array(struct reply *r); /* where an array was expected */
 void reply_bulk(struct reply *r, struct bytes value);
 void reply_bulk_text(struct reply *r, const char *text);
 void reply_bulk_integer(struct reply *r, int64_t value);
-/* Human-readable text: a verbatim string in RESP3. */
-void reply_verbatim(struct reply *r, struct bytes text);
-/* As reply_verbatim, and releases the text. If the text's buffer has failed, so does the output. */
+/* A formatted number: a double in RESP3, otherwise a bulk string. */
+void reply_double(struct reply *r, struct bytes text);
+/* A key and its value in a map. */
+void reply_pair_text(struct reply *r, const char *name, const char *value);
+void reply_pair_integer(struct reply *r, const char *name, int64_t value);
+/* Human-readable text, verbatim in RESP3. Releases the text; if its buffer has failed, so does the output. */
 void reply_owned(struct reply *r, struct buffer *text);
 void reply_status(struct reply *r, const char *text);
 /* Aggregate headers; the elements follow. In RESP2 a map is an array of twice the length, and a set is an array. */

@@ -661,28 +661,19 @@ static inline uint32_t name_slot(struct folded name, size_t len)
     return (uint32_t)(mixed >> (64 - SLOT_BITS));
 }
 
-static inline bool folded_equal(struct folded a, struct folded b)
-{
-    return a.low == b.low && a.high == b.high;
-}
-
-static struct folded command_fold(const struct command *c)
-{
-    return name_fold((const uint8_t *)c->name, c->name_len);
-}
-
 __attribute__((constructor)) static void slots_fill(void)
 {
     for (uint32_t i = 0; i < COMMANDS_COUNT; i++) {
         const struct command *c = &commands[i];
-        uint32_t at = name_slot(command_fold(c), c->name_len);
+        const struct folded name = name_fold((const uint8_t *)c->name, c->name_len);
+        uint32_t at = name_slot(name, c->name_len);
         while (slots[at].command) at = (at + 1) % SLOTS;
-        slots[at] = (struct slot){ command_fold(c), c->name_len, c };
+        slots[at] = (struct slot){ name, c->name_len, c };
     }
 }
 
-__attribute__((cold, noinline)) static const struct command *find_long(struct bytes name, const struct command *list,
-                                                                       uint32_t count)
+__attribute__((cold, noinline)) static const struct command *find_in_list(struct bytes name, const struct command *list,
+                                                                          uint32_t count)
 {
     for (const struct command *c = list; c < list + count; c++) {
         if (c->name_len == name.len && strncasecmp(c->name, (const char *)name.ptr, name.len) == 0) return c;
@@ -692,10 +683,11 @@ __attribute__((cold, noinline)) static const struct command *find_long(struct by
 
 const struct command *command_find(struct bytes name)
 {
-    if (name.len == 0 || name.len > FOLDED_BYTES_MAX) return find_long(name, commands, COMMANDS_COUNT);
+    if (name.len == 0 || name.len > FOLDED_BYTES_MAX) return find_in_list(name, commands, COMMANDS_COUNT);
     struct folded folded = name_fold(name.ptr, name.len);
     const struct slot *slot = &slots[name_slot(folded, name.len)];
-    while (slot->command && !(slot->len == name.len && folded_equal(slot->name, folded))) {
+    while (slot->command &&
+           !(slot->len == name.len && slot->name.low == folded.low && slot->name.high == folded.high)) {
         slot = slot + 1 < slots + SLOTS ? slot + 1 : slots;
     }
     return slot->command;
@@ -703,14 +695,7 @@ const struct command *command_find(struct bytes name)
 
 const struct command *command_find_child(const struct command *container, struct bytes name)
 {
-    if (name.len == 0 || name.len > FOLDED_BYTES_MAX)
-        return find_long(name, container->children, container->children_count);
-    struct folded folded = name_fold(name.ptr, name.len);
-    for (uint32_t i = 0; i < container->children_count; i++) {
-        const struct command *child = &container->children[i];
-        if (child->name_len == name.len && folded_equal(command_fold(child), folded)) return child;
-    }
-    return NULL;
+    return find_in_list(name, container->children, container->children_count);
 }
 
 const struct command *command_find_full(struct bytes name, const struct command **ret_parent)

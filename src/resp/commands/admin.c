@@ -76,50 +76,32 @@ void quipu_leave(struct resp_session *s, const struct request *q)
     session_block(s, command_change_membership(&s->context, ADMIN_LEAVE, bytes_of(NULL, 0)), put_result);
 }
 
-static void put_text(struct reply *r, const char *name, const char *value)
-{
-    reply_bulk_text(r, name);
-    reply_bulk_text(r, value);
-}
-
 static void put_id(struct reply *r, const char *name, const struct id128 *id)
 {
     char hex[33];
     id128_hex(id, hex);
-    put_text(r, name, hex);
+    reply_pair_text(r, name, hex);
 }
 
-static void put_number(struct reply *r, const char *name, uint64_t value)
-{
-    reply_bulk_text(r, name);
-    reply_integer(r, (int64_t)value);
-}
-
-/* Fractional milliseconds: a double in RESP3, otherwise a string. */
+/* Fractional milliseconds. */
 static void put_ms(struct reply *r, const char *name, uint64_t us)
 {
     char text[40];
     snprintf(text, sizeof text, "%" PRIu64 ".%03" PRIu64, us / 1000, us % 1000);
     reply_bulk_text(r, name);
-    if (r->version < 3) {
-        reply_bulk_text(r, text);
-        return;
-    }
-    reply_literal(r, ",");
-    buffer_text(r->out, text);
-    reply_literal(r, "\r\n");
+    reply_double(r, bytes_of_text(text));
 }
 
 static void put_member(struct reply *r, const struct view_member *m)
 {
     reply_map(r, 7);
-    put_text(r, "node", m->node);
-    put_text(r, "state", member_state_text(m->state));
-    put_text(r, "address", m->address);
+    reply_pair_text(r, "node", m->node);
+    reply_pair_text(r, "state", member_state_text(m->state));
+    reply_pair_text(r, "address", m->address);
     put_ms(r, "rtt_ms", m->rtt_us);
-    put_number(r, "last_heard_ms", m->last_heard_ms);
-    put_number(r, "lag_entries", m->lag_entries);
-    put_number(r, "lag_ms", m->lag_ms);
+    reply_pair_integer(r, "last_heard_ms", (int64_t)m->last_heard_ms);
+    reply_pair_integer(r, "lag_entries", (int64_t)m->lag_entries);
+    reply_pair_integer(r, "lag_ms", (int64_t)m->lag_ms);
 }
 
 void quipu_cluster(struct resp_session *s, const struct request *q)
@@ -128,12 +110,11 @@ void quipu_cluster(struct resp_session *s, const struct request *q)
     const struct view *view = s->service->ops->view(s->service->server);
     struct reply *r = &s->reply;
     reply_map(r, 6);
-    put_text(r, "node", view->node);
+    reply_pair_text(r, "node", view->node);
     put_id(r, "replica", &view->replica);
-    put_text(r, "cluster", view->cluster);
-    reply_bulk_text(r, "clock_ahead_ms");
-    reply_integer(r, view->clock_ahead_ms);
-    put_text(r, "clock", view->clock_is_off ? "off" : "ok");
+    reply_pair_text(r, "cluster", view->cluster);
+    reply_pair_integer(r, "clock_ahead_ms", view->clock_ahead_ms);
+    reply_pair_text(r, "clock", view->clock_is_off ? "off" : "ok");
     reply_bulk_text(r, "members");
     reply_array(r, view->members_count);
     for (uint32_t i = 0; i < view->members_count; i++) put_member(r, &view->members[i]);
@@ -150,14 +131,14 @@ static void put_verified(struct resp_session *s)
     char digest[33];
     snprintf(digest, sizeof digest, "%016" PRIx64 "%016" PRIx64, result->digest[0], result->digest[1]);
     reply_map(r, 3);
-    put_text(r, "digest", digest);
-    put_number(r, "counters", result->counters);
+    reply_pair_text(r, "digest", digest);
+    reply_pair_integer(r, "counters", (int64_t)result->counters);
     reply_bulk_text(r, "vector");
     reply_map(r, view->replicas_count);
     for (uint32_t i = 0; i < view->replicas_count; i++) {
         char hex[33];
         id128_hex(&view->replicas[i].id, hex);
-        put_number(r, hex, view->replicas[i].known);
+        reply_pair_integer(r, hex, (int64_t)view->replicas[i].known);
     }
     view_drop(view);
 }

@@ -153,7 +153,7 @@ static void put_client(struct buffer *out, struct client *c, uint64_t now_ms)
 void client_info(struct resp_session *s, const struct request *q)
 {
     struct buffer line = { 0 };
-    client_publish(s, command_find_child(q->command, request_arg(q, 1)));
+    client_publish(s, request_resolve(q));
     put_client(&line, &s->client, status_clock_ms(s->service));
     reply_owned(&s->reply, &line);
 }
@@ -240,7 +240,7 @@ void client_list(struct resp_session *s, const struct request *q)
         reply_syntax_error(s);
         return;
     }
-    client_publish(s, command_find_child(q->command, request_arg(q, 1)));
+    client_publish(s, request_resolve(q));
     visit_all(s, &filter);
     reply_owned(&s->reply, &lines);
 }

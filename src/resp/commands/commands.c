@@ -39,23 +39,11 @@ static void put_categories(struct reply *r, const struct command *c)
     put_words(r, command_categories(c), words);
 }
 
-static void put_pair_integer(struct reply *r, const char *name, int64_t value)
-{
-    reply_bulk_text(r, name);
-    reply_integer(r, value);
-}
-
-static void put_pair_text(struct reply *r, const char *name, const char *value)
-{
-    reply_bulk_text(r, name);
-    reply_bulk_text(r, value);
-}
-
 static void put_search(struct reply *r, const char *name, const char *type, uint32_t fields)
 {
     reply_bulk_text(r, name);
     reply_map(r, 2);
-    put_pair_text(r, "type", type);
+    reply_pair_text(r, "type", type);
     reply_bulk_text(r, "spec");
     reply_map(r, fields);
 }
@@ -70,7 +58,7 @@ static void put_spec_start(struct reply *r, enum key_use use, int64_t index)
     reply_bulk_text(r, "flags");
     put_words(r, flags[use], words);
     put_search(r, "begin_search", "index", 1);
-    put_pair_integer(r, "index", index);
+    reply_pair_integer(r, "index", index);
 }
 
 /* `last` is the index of the last key, or negative to count from the end. */
@@ -78,9 +66,9 @@ static void put_range_spec(struct reply *r, enum key_use use, int first, int las
 {
     put_spec_start(r, use, first);
     put_search(r, "find_keys", "range", 3);
-    put_pair_integer(r, "lastkey", last < 0 ? last : last - first);
-    put_pair_integer(r, "keystep", step);
-    put_pair_integer(r, "limit", 0);
+    reply_pair_integer(r, "lastkey", last < 0 ? last : last - first);
+    reply_pair_integer(r, "keystep", step);
+    reply_pair_integer(r, "limit", 0);
 }
 
 static void put_key_specs(struct reply *r, const struct command *c)
@@ -91,9 +79,9 @@ static void put_key_specs(struct reply *r, const struct command *c)
     if (command_counts_keys(c)) {
         put_spec_start(r, KEY_IS_READ, command_count_index(c));
         put_search(r, "find_keys", "keynum", 3);
-        put_pair_integer(r, "keynumidx", 0);
-        put_pair_integer(r, "firstkey", 1);
-        put_pair_integer(r, "keystep", 1);
+        reply_pair_integer(r, "keynumidx", 0);
+        reply_pair_integer(r, "firstkey", 1);
+        reply_pair_integer(r, "keystep", 1);
     } else if (stores) {
         put_range_spec(r, KEY_IS_READ, 2, c->key_last, 1);
     } else if (c->key_first > 0) {
@@ -125,9 +113,9 @@ static void put_docs(struct reply *r, const struct command_ref *ref)
     const struct command *c = ref->command;
     put_name(r, ref);
     reply_map(r, c->children_count > 0 ? 4 : 3);
-    put_pair_text(r, "summary", c->summary);
-    put_pair_text(r, "since", c->since);
-    put_pair_text(r, "group", c->group);
+    reply_pair_text(r, "summary", c->summary);
+    reply_pair_text(r, "since", c->since);
+    reply_pair_text(r, "group", c->group);
     if (c->children_count == 0) return;
     reply_bulk_text(r, "subcommands");
     reply_map(r, c->children_count);

@@ -32,8 +32,7 @@ void quipu_drain(struct resp_session *s, const struct request *q)
     reply_map(&s->reply, shows_remainder ? 3 : 2);
     reply_bulk_text(&s->reply, "name");
     reply_bulk(&s->reply, request_arg(q, 1));
-    reply_bulk_text(&s->reply, "drained");
-    reply_integer(&s->reply, changed.applied);
+    reply_pair_integer(&s->reply, "drained", changed.applied);
     if (shows_remainder) put_amount(&s->reply, "remainder", remainder);
 }
 
@@ -53,15 +52,13 @@ static void put_part(struct reply *r, const struct view *view, const struct expl
     char hex[33];
     id128_hex(&part->replica, hex);
     reply_map(r, 6);
-    reply_bulk_text(r, "replica");
-    reply_bulk_text(r, hex);
+    reply_pair_text(r, "replica", hex);
     reply_bulk_text(r, "node");
     put_node(r, view, &part->replica);
     put_amount(r, "net", part->net);
     put_amount(r, "base", (struct amount){ .whole = part->cleared });
     put_amount(r, "counts", part->counts);
-    reply_bulk_text(r, "seq");
-    reply_integer(r, (int64_t)part->seq);
+    reply_pair_integer(r, "seq", (int64_t)part->seq);
 }
 
 static void put_explanation(struct resp_session *s, struct bytes name, const struct explanation *e)
@@ -74,11 +71,9 @@ static void put_explanation(struct resp_session *s, struct bytes name, const str
     reply_bulk_text(r, "name");
     reply_bulk(r, name);
     put_amount(r, "value", e->value);
-    reply_bulk_text(r, "value_string");
-    reply_bulk_text(r, amount_text(e->value, text));
+    reply_pair_text(r, "value_string", amount_text(e->value, text));
     if (has_ttl) {
-        reply_bulk_text(r, "expires_at_ms");
-        reply_integer(r, (int64_t)e->reading.expires_ms);
+        reply_pair_integer(r, "expires_at_ms", (int64_t)e->reading.expires_ms);
     }
     if (e->is_assigned) {
         put_amount(r, "assigned", e->assigned);

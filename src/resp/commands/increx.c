@@ -124,25 +124,12 @@ static bool increx_read(struct resp_session *s, const struct request *q, struct 
     return expiry_apply(s, q, &increx->expiry, change);
 }
 
-/* A double in RESP3, with all its digits. */
-static void reply_decimal(struct reply *r, decimal number)
-{
-    struct decimal_text room;
-    if (r->version == 2) {
-        reply_bulk_decimal(r, number);
-        return;
-    }
-    const struct bytes text = decimal_format(number, &room);
-    reply_literal(r, ",");
-    reply_raw(r, (const char *)text.ptr, text.len);
-    reply_literal(r, "\r\n");
-}
-
 static void reply_result(struct reply *r, const struct change *change, const struct changed *changed)
 {
     if (change->is_decimal) {
-        reply_decimal(r, changed->number);
-        reply_decimal(r, decimal_make(changed->applied, changed->applied_fraction));
+        struct decimal_text room;
+        reply_double(r, decimal_format(changed->number, &room));
+        reply_double(r, decimal_format(decimal_make(changed->applied, changed->applied_fraction), &room));
         return;
     }
     /* An expiry time in the past deletes the key with this increment, but the reply still shows its result. */

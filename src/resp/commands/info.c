@@ -209,16 +209,10 @@ static void put_errors(struct buffer *out, const struct sources *from)
     resp_stats_write_errors(&from->session->service->resp->stats, out);
 }
 
-static void put_nothing(struct buffer *out, const struct sources *from)
-{
-    (void)out;
-    (void)from;
-}
-
 struct section {
     const char *name, *title;
-    void (*put)(struct buffer *out, const struct sources *from);
-    bool is_extra; /* shown only by name, or with "all" */
+    void (*put)(struct buffer *out, const struct sources *from); /* NULL: the section is empty */
+    bool is_extra;                                               /* shown only by name, or with "all" */
 };
 
 static const struct section sections[] = {
@@ -229,7 +223,7 @@ static const struct section sections[] = {
     { "stats", "Stats", put_stats, false },
     { "replication", "Replication", put_replication, false },
     { "cpu", "CPU", put_cpu, false },
-    { "modules", "Modules", put_nothing, false },
+    { "modules", "Modules", NULL, false },
     { "commandstats", "Commandstats", put_commands, true },
     { "errorstats", "Errorstats", put_errors, false },
     { "cluster", "Cluster", put_cluster, false },
@@ -257,7 +251,7 @@ void server_info(struct resp_session *s, const struct request *q)
     for (size_t i = 0; i < SECTIONS_COUNT; i++) {
         if (!section_is_wanted(&sections[i], q)) continue;
         buffer_printf(&text, "%s# %s\r\n", text.len > 0 ? "\r\n" : "", sections[i].title);
-        sections[i].put(&text, &from);
+        if (sections[i].put) sections[i].put(&text, &from);
     }
     reply_owned(&s->reply, &text);
 }

@@ -171,18 +171,12 @@ static void hello_accept(struct resp_session *s)
     s->reply.version = s->pause.version;
     struct reply *r = &s->reply;
     reply_map(r, 7);
-    reply_bulk_text(r, "server");
-    reply_bulk_text(r, "redis");
-    reply_bulk_text(r, "version");
-    reply_bulk_text(r, REDIS_VERSION);
-    reply_bulk_text(r, "proto");
-    reply_integer(r, r->version);
-    reply_bulk_text(r, "id");
-    reply_integer(r, (int64_t)s->context.peer->id);
-    reply_bulk_text(r, "mode");
-    reply_bulk_text(r, s->service->resp->is_cluster_mode ? "cluster" : "standalone");
-    reply_bulk_text(r, "role");
-    reply_bulk_text(r, "master");
+    reply_pair_text(r, "server", "redis");
+    reply_pair_text(r, "version", REDIS_VERSION);
+    reply_pair_integer(r, "proto", r->version);
+    reply_pair_integer(r, "id", (int64_t)s->context.peer->id);
+    reply_pair_text(r, "mode", s->service->resp->is_cluster_mode ? "cluster" : "standalone");
+    reply_pair_text(r, "role", "master");
     reply_bulk_text(r, "modules");
     reply_array(r, 0);
 }

@@ -91,18 +91,6 @@ static void put_sum(struct reply *r, const char *name, const char *string_name, 
     reply_bulk(r, text);
 }
 
-static void put_integer(struct reply *r, const char *name, uint64_t value)
-{
-    reply_bulk_text(r, name);
-    reply_integer(r, (int64_t)value);
-}
-
-static void put_text(struct reply *r, const char *name, const char *text)
-{
-    reply_bulk_text(r, name);
-    reply_bulk_text(r, text);
-}
-
 static void put_usage(struct resp_session *s, struct bytes name, const struct usage_range *range, decimal total,
                       enum completeness completeness)
 {
@@ -111,24 +99,24 @@ static void put_usage(struct resp_session *s, struct bytes name, const struct us
     reply_map(r, (completeness == COMPLETE ? 8u : 10u) + (range->round != STEP_NONE));
     reply_bulk_text(r, "name");
     reply_bulk(r, name);
-    put_integer(r, "from", range->bounds_ms[0]);
-    put_integer(r, "to", usage_range_end_ms(range));
-    put_text(r, "step", usage_step_name(range->step));
-    if (range->round != STEP_NONE) put_text(r, "round", usage_step_name(range->round));
+    reply_pair_integer(r, "from", (int64_t)range->bounds_ms[0]);
+    reply_pair_integer(r, "to", (int64_t)usage_range_end_ms(range));
+    reply_pair_text(r, "step", usage_step_name(range->step));
+    if (range->round != STEP_NONE) reply_pair_text(r, "round", usage_step_name(range->round));
     put_sum(r, "total", "total_string", total);
     reply_bulk_text(r, "buckets");
     reply_array(r, count);
     for (uint32_t i = 0; i < count; i++) {
         reply_map(r, 3);
-        put_integer(r, "start", range->bounds_ms[i]);
+        reply_pair_integer(r, "start", (int64_t)range->bounds_ms[i]);
         put_sum(r, "value", "value_string", range->sums[i]);
     }
-    put_integer(r, "complete", completeness == COMPLETE);
+    reply_pair_integer(r, "complete", completeness == COMPLETE);
     if (completeness == COMPLETE) return;
     char detail[METER_DETAIL_BYTES];
     incompleteness_describe(&s->context, completeness, detail);
-    put_text(r, "reason", incompleteness_reason(completeness));
-    put_text(r, "detail", detail);
+    reply_pair_text(r, "reason", incompleteness_reason(completeness));
+    reply_pair_text(r, "detail", detail);
 }
 
 /* Reading. A large meter takes several slices, so its name is kept in s->incremental.listing. */

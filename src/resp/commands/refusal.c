@@ -7,11 +7,6 @@
 #define TEXT(number) TEXT_OF(number)
 #define TEXT_OF(number) #number
 
-static void reply_bad_name(struct resp_session *s)
-{
-    reply_error(&s->reply, "ERR key must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
-}
-
 const char *refusal_text(enum err err)
 {
     switch (err) {
@@ -53,7 +48,7 @@ void reply_refused(struct resp_session *s, enum err err)
                           err == ERR_ID_REUSED || err == ERR_IDS_FULL || err == ERR_NOT_HLL || err == ERR_CORRUPT_HLL;
     if (err == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (err == ERR_INVALID)
-        reply_bad_name(s);
+        reply_error(&s->reply, "ERR key must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
     else
         reply_errorf(&s->reply, "%s%s", has_code ? "" : "ERR ", refusal_text(err));
 }

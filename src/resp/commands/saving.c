@@ -11,16 +11,11 @@ static bool can_save(struct resp_session *s)
     return false;
 }
 
-static void put_saved(struct resp_session *s)
-{
-    reply_ok(&s->reply);
-}
-
 void server_save(struct resp_session *s, const struct request *q)
 {
     (void)q;
     struct ack_wanted wanted = { .commit = ACK_ALL, .local = true };
-    if (can_save(s)) ack_wait(s, &wanted, put_saved);
+    if (can_save(s)) ack_wait(s, &wanted, session_reply_ok);
 }
 
 void server_bgsave(struct resp_session *s, const struct request *q)

@@ -9,14 +9,7 @@
 void reply_score(struct reply *r, double score)
 {
     struct score_text room;
-    const struct bytes text = score_format(score, &room);
-    if (r->version < 3) {
-        reply_bulk(r, text);
-        return;
-    }
-    reply_literal(r, ",");
-    reply_raw(r, (const char *)text.ptr, text.len);
-    reply_literal(r, "\r\n");
+    reply_double(r, score_format(score, &room));
 }
 
 /* The members that a request names. A single one needs no allocation. */

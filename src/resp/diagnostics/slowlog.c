@@ -23,8 +23,7 @@ void slowlog_init(struct slowlog *l)
 
 static void entry_add_text(struct slowlog_entry *entry, const void *text, size_t len, const char *more)
 {
-    const uint32_t total = (uint32_t)(len + strlen(more));
-    buffer_bytes(&entry->texts, bytes_of(&total, sizeof total));
+    buffer_varint(&entry->texts, len + strlen(more));
     buffer_bytes(&entry->texts, bytes_of(text, len));
     buffer_text(&entry->texts, more);
     entry->argc++;
@@ -110,18 +109,14 @@ void slowlog_add(struct slowlog *l, struct slowlog_entry *entry, uint64_t us)
 
 static void put_entry(struct reply *r, const struct slowlog_entry *entry)
 {
-    const uint8_t *at = entry->texts.ptr;
+    struct reader texts;
+    reader_init(&texts, buffer_view(&entry->texts));
     reply_array(r, 6);
     reply_integer(r, (int64_t)entry->id);
     reply_integer(r, (int64_t)entry->at_s);
     reply_integer(r, (int64_t)entry->us);
     reply_array(r, entry->argc);
-    for (uint32_t i = 0; i < entry->argc; i++) {
-        uint32_t len;
-        memcpy(&len, at, sizeof len);
-        reply_bulk(r, bytes_of(at + sizeof len, len));
-        at += sizeof len + len;
-    }
+    for (uint32_t i = 0; i < entry->argc; i++) reply_bulk(r, reader_string(&texts, SIZE_MAX));
     reply_bulk_text(r, entry->address);
     reply_bulk(r, buffer_view(&entry->name));
 }

@@ -23,7 +23,7 @@ struct slowlog_entry {
     atomic_uint refs;
     uint64_t id, at_s, us;
     uint32_t argc;       /* number of arguments shown */
-    struct buffer texts; /* each prefixed by its length as a uint32_t */
+    struct buffer texts; /* each as by buffer_string */
     char address[64];
     struct buffer name; /* of the client */
 };

@@ -107,7 +107,7 @@ static int api_acl_check_cmd(lua_State *lua)
     struct request q;
     vm_defer_aborts();
     const char *error = read_request(lua, run, &q);
-    const struct command *c = error ? NULL : script_resolve(&q);
+    const struct command *c = error ? NULL : request_resolve(&q);
     const bool is_valid = c && command_takes(c, q.argc);
     lua_pushboolean(lua,
                     is_valid && login_permits_command(run->session, &q, c) && login_permits_keys(run->session, &q, c));

@@ -33,11 +33,6 @@ static void finish_sync(struct resp_session *s)
     s->has_synced_scripts = true;
 }
 
-static void finish_flush(struct resp_session *s)
-{
-    reply_ok(&s->reply);
-}
-
 /* True: the command will run again after an exchange with the peers, and is counted then. */
 static bool retry_after_sync(struct resp_session *s)
 {
@@ -128,7 +123,7 @@ void script_flush(struct resp_session *s, const struct request *q)
         return;
     }
     script_cache_flush(cache_of(s));
-    if (!await_peers(s, ADMIN_FLUSH_SCRIPTS, finish_flush)) finish_flush(s);
+    if (!await_peers(s, ADMIN_FLUSH_SCRIPTS, session_reply_ok)) reply_ok(&s->reply);
 }
 
 void script_kill(struct resp_session *s, const struct request *q)

@@ -50,12 +50,6 @@ static bool admit_write(struct script_run *run, const struct request *q)
     return false;
 }
 
-const struct command *script_resolve(const struct request *q)
-{
-    const struct command *c = q->command;
-    return c && c->children && q->argc > 1 ? command_find_child(c, request_arg(q, 1)) : c;
-}
-
 static const char *refusal(const struct script_run *run, const struct request *q, const struct command *c)
 {
     const struct resp_session *s = run->session;
@@ -109,7 +103,7 @@ void script_dispatch(struct script_run *run, const struct request *q)
     buffer_clear(&run->reply);
     s->reply.out = &run->reply;
     s->reply.version = run->version;
-    const struct command *c = script_resolve(q);
+    const struct command *c = request_resolve(q);
     const char *error = refusal(run, q, c);
     if (error) {
         if (!q->command) report_unsupported_command(s, request_arg(q, 0));

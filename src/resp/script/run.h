@@ -27,10 +27,7 @@ struct script_run {
 /* Defines the global `redis`. Its functions act on *run, which outlives the state. */
 void script_api_install(lua_State *lua, struct script_run *run);
 
-/* Call these with aborts deferred. */
-/* The request's command or subcommand; NULL if there is none. */
-const struct command *script_resolve(const struct request *q);
-/* Executes a command to its end, or refuses it. Either way the reply is in run->reply. */
+/* Executes or refuses a command, and leaves the reply in run->reply. Call it with aborts deferred. */
 void script_dispatch(struct script_run *run, const struct request *q);
 
 #endif

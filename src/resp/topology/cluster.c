@@ -58,12 +58,9 @@ static void put_shard_node(struct reply *r, const struct view_member *m)
     const size_t count = sizeof texts / sizeof texts[0];
     reply_map(r, count / 2 + 3);
     for (size_t i = 0; i < count; i++) reply_bulk_text(r, texts[i]);
-    reply_bulk_text(r, "port");
-    reply_integer(r, address.port);
-    reply_bulk_text(r, "tls-port"); /* one port serves both */
-    reply_integer(r, address.port);
-    reply_bulk_text(r, "replication-offset");
-    reply_integer(r, 0);
+    reply_pair_integer(r, "port", address.port);
+    reply_pair_integer(r, "tls-port", address.port); /* one port serves both */
+    reply_pair_integer(r, "replication-offset", 0);
 }
 
 static void put_shard(struct reply *r, const struct slot_map *map, const struct view_member *m)

@@ -7,7 +7,7 @@
 #include "resp/topology/address.h"
 
 struct failover_watch {
-    struct failover_watch *next, **link;
+    LIST_ENTRY(failover_watch) entry;
     const struct service *service;
     void *waker;
     failover_notify *notify;
@@ -49,7 +49,8 @@ static void announce(struct failover *f, const char primary[ADDRESS_BYTES_MAX], 
     if (!is_due) return;
     memcpy(f->primary, primary, sizeof f->primary);
     f->announcements++;
-    for (const struct failover_watch *w = f->watches; w; w = w->next) w->service->ops->waker_wake(w->waker);
+    for (const struct failover_watch *w = LIST_FIRST(&f->watches); w; w = LIST_NEXT(w, entry))
+        w->service->ops->waker_wake(w->waker);
 }
 
 void failover_observe(struct failover *f, const struct view *view, uint64_t now_ms)
@@ -93,7 +94,7 @@ enum err failover_watch_new(const struct service *service, failover_notify *noti
     struct failover *f = &service->resp->failover;
     struct failover_watch *w = mem_alloc(sizeof *w);
     if (!w) return ERR_NOMEM;
-    *w = (struct failover_watch){ .link = &f->watches, .service = service, .notify = notify, .context = context };
+    *w = (struct failover_watch){ .service = service, .notify = notify, .context = context };
     w->waker = service->ops->waker_new(service->worker, on_switch, w);
     if (!w->waker) {
         mem_free(w);
@@ -102,9 +103,7 @@ enum err failover_watch_new(const struct service *service, failover_notify *noti
     spinlock_take(&f->lock);
     memcpy(w->primary, f->primary, sizeof w->primary);
     w->announcements = f->announcements;
-    w->next = f->watches;
-    if (w->next) w->next->link = &w->next;
-    f->watches = w;
+    LIST_INSERT_HEAD(&f->watches, w, entry);
     spinlock_give(&f->lock);
     *ret_watch = w;
     return ERR_OK;
@@ -115,8 +114,7 @@ void failover_watch_free(struct failover_watch *w)
     if (!w) return;
     struct failover *f = &w->service->resp->failover;
     spinlock_take(&f->lock);
-    *w->link = w->next;
-    if (w->next) w->next->link = w->link;
+    LIST_REMOVE(w, entry);
     spinlock_give(&f->lock);
     w->service->ops->waker_free(w->waker);
     mem_free(w);

@@ -4,6 +4,8 @@
 #ifndef QUIPU_RESP_TOPOLOGY_FAILOVER_H
 #define QUIPU_RESP_TOPOLOGY_FAILOVER_H
 
+#include <sys/queue.h>
+
 #include "base/lock.h"
 #include "command/service.h"
 
@@ -23,7 +25,7 @@ struct failover {
     char primary[ADDRESS_BYTES_MAX];
     uint64_t announcements;
     uint32_t members_down; /* when a primary was last confirmed */
-    struct failover_watch *watches;
+    LIST_HEAD(, failover_watch) watches;
 };
 
 static inline const char *failover_name(const struct failover *f)

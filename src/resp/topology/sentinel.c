@@ -11,24 +11,18 @@
 
 #define UNDECIDED_WAIT_MS 500u /* below the timeouts of clients */
 
-static void put_field(struct reply *r, const char *name, const char *value)
-{
-    reply_bulk_text(r, name);
-    reply_bulk_text(r, value);
-}
-
 /* The caller appends `more` fields. A NULL name defaults to the member's ID. */
 static void put_instance(struct reply *r, const struct view_member *m, const char *name, const char *flags,
                          uint64_t more)
 {
     const struct redis_address address = redis_address_of(m->node);
     reply_map(r, 5 + more);
-    put_field(r, "name", name ? name : address.id);
-    put_field(r, "ip", address.host);
+    reply_pair_text(r, "name", name ? name : address.id);
+    reply_pair_text(r, "ip", address.host);
     reply_bulk_text(r, "port");
     reply_bulk_integer(r, address.port);
-    put_field(r, "runid", address.id);
-    put_field(r, "flags", flags);
+    reply_pair_text(r, "runid", address.id);
+    reply_pair_text(r, "flags", flags);
 }
 
 static void put_master(struct resp_session *s)
@@ -38,9 +32,9 @@ static void put_master(struct resp_session *s)
     const struct view_member *primary = routing_confirmed_primary(view);
     put_instance(r, primary ? primary : view->self, failover_name(&s->service->resp->failover),
                  primary ? "master" : "s_down,o_down,master", 4);
-    put_field(r, "role-reported", "master");
-    put_field(r, "num-slaves", "0");
-    put_field(r, "quorum", "1");
+    reply_pair_text(r, "role-reported", "master");
+    reply_pair_text(r, "num-slaves", "0");
+    reply_pair_text(r, "quorum", "1");
     reply_bulk_text(r, "num-other-sentinels");
     reply_bulk_integer(r, view->ring_count - 1);
     view_drop(view);
