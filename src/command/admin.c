@@ -15,23 +15,13 @@ static void on_admin_request_done(void *context, enum admin_result result)
     blocked_complete(b);
 }
 
-static enum err await_admin_request(struct command_context *c, enum admin_request_kind kind, struct bytes member)
+enum err command_admin_request(struct command_context *c, enum admin_request_kind kind, struct bytes member)
 {
     const struct service_ops *ops = c->service->ops;
     struct blocked *b = &c->blocked;
     blocked_prepare(b);
     return blocked_on(b, ops->admin_request(c->service->worker, kind, member, on_admin_request_done, b),
                       ops->admin_request_cancel);
-}
-
-enum err command_change_membership(struct command_context *c, enum admin_request_kind kind, struct bytes member)
-{
-    return await_admin_request(c, kind, member);
-}
-
-enum err command_share_scripts(struct command_context *c, enum admin_request_kind kind)
-{
-    return await_admin_request(c, kind, bytes_of_text(""));
 }
 
 static void on_verified(void *context, const struct verify_result *result)

@@ -8,9 +8,9 @@
 
 /* Asks the node to contact a peer, and returns at once. ERR_INVALID: the address is not host:port. */
 MUST_USE enum err command_join(struct command_context *c, struct bytes address);
-/* Blocks until `member` is removed or the node has left, and sets blocked.result.admin_request. ERR_NOMEM. */
-MUST_USE enum err command_change_membership(struct command_context *c, enum admin_request_kind kind,
-                                            struct bytes member);
+/* Blocks until the request has ended, and sets blocked.result.admin_request. `member` is for ADMIN_FORGET. ERR_NOMEM.
+ */
+MUST_USE enum err command_admin_request(struct command_context *c, enum admin_request_kind kind, struct bytes member);
 /* Blocks until the digest of all counters is in blocked.result.verify. ERR_NOMEM. */
 MUST_USE enum err command_verify(struct command_context *c);
 /* Blocks until the flag is false, or the timeout has passed. ERR_NOMEM. */
@@ -23,8 +23,5 @@ void command_set_max_memory(struct command_context *c, uint64_t bytes);
 MUST_USE enum err command_flush_begin(struct command_context *c, struct flush *flush);
 MUST_USE enum err command_flush_step(struct command_context *c, struct flush *flush);
 void command_flush_end(struct command_context *c, struct flush *flush);
-
-/* Blocks until the peers have carried out ADMIN_SYNC_SCRIPTS or ADMIN_FLUSH_SCRIPTS. ERR_NOMEM. */
-MUST_USE enum err command_share_scripts(struct command_context *c, enum admin_request_kind kind);
 
 #endif

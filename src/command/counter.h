@@ -76,6 +76,13 @@ static inline void command_record_read(struct command_context *c, const struct r
     stats_add(c->service->stats, STAT_reads, 1);
 }
 
+/* The same for a key that the client has named, which also counts as a hit or miss. */
+static inline void command_record_key_read(struct command_context *c, const struct read_result *reading)
+{
+    command_record_read(c, reading);
+    command_record_lookup(c, reading->exists);
+}
+
 /* Reads a key of any type. */
 MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct read_result *ret_reading)
 {
@@ -85,8 +92,7 @@ MUST_USE static inline enum err command_stat(struct command_context *c, struct k
         keyspace_get(c->service->keyspace, key.hash, key.name, ret_reading);
     else
         command_get_encoded(c, key.name, key.hash, ret_reading);
-    command_record_read(c, ret_reading);
-    command_record_lookup(c, ret_reading->exists);
+    command_record_key_read(c, ret_reading);
     return ERR_OK;
 }
 

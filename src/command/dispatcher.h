@@ -50,7 +50,7 @@ struct listener {
     void *context;
     bool matches_all; /* receives every change; its interests are then ignored */
     uint32_t cost_us; /* extra time that one notification takes */
-    /* Private to the dispatcher. */
+    /* Only the dispatcher writes these. */
     struct listener *next, **prev, *next_notified;
     uint64_t from;
     bool is_listening, is_new, is_notified;
@@ -75,11 +75,6 @@ MUST_USE enum err dispatcher_add_interest(struct dispatcher *d, struct interest 
 void dispatcher_remove_interest(struct dispatcher *d, struct interest *i);
 /* Remove the listener's interests first. Does nothing if it is not listening. */
 void dispatcher_unlisten(struct dispatcher *d, struct listener *l);
-
-static inline bool listener_is_on(const struct listener *l)
-{
-    return l->is_listening;
-}
 
 /* When dispatcher_run next has work, given the current feed. Any monotonic clock will do. */
 uint64_t dispatcher_due_ms(const struct dispatcher *d);

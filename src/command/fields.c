@@ -17,8 +17,7 @@ enum err command_fields_read(struct command_context *c, struct key key, struct m
     enum err err = check(c, RIGHT_READ, key, fields, count);
     if (err != ERR_OK) return err;
     err = keyspace_fields_read(c->service->keyspace, &ref, fields, count, text, ret_hash);
-    command_record_read(c, ret_hash);
-    command_record_lookup(c, ret_hash->exists);
+    command_record_key_read(c, ret_hash);
     return err;
 }
 

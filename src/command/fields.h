@@ -9,12 +9,6 @@
 
 MUST_USE enum err command_fields_read(struct command_context *c, struct key key, struct member_value *fields,
                                       uint32_t count, struct buffer *text, struct read_result *ret_hash);
-MUST_USE static inline enum err command_fields_get(struct command_context *c, struct key key,
-                                                   struct member_value *fields, uint32_t count,
-                                                   struct read_result *ret_hash)
-{
-    return command_fields_read(c, key, fields, count, NULL, ret_hash);
-}
 MUST_USE enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
                                        struct member_value *fields, uint32_t count, struct read_result *ret_hash);
 MUST_USE enum err command_field_add(struct command_context *c, struct key key, struct bytes field, int64_t delta,

@@ -3,8 +3,7 @@
 
 static enum err record_read(struct command_context *c, enum err err, const struct read_result *key)
 {
-    command_record_read(c, key);
-    command_record_lookup(c, key->exists);
+    command_record_key_read(c, key);
     return err;
 }
 

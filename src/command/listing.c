@@ -10,9 +10,7 @@ enum err command_scan_members(struct command_context *c, struct key key, enum ke
     const bool is_first_page = page->cursor == 0;
     err = keyspace_scan_members(c->service->keyspace, &ref, type, count_max, page, ret_key);
     command_depend_on(c, ret_key->commit);
-    if (!is_first_page) return err;
-    command_record_read(c, ret_key);
-    command_record_lookup(c, ret_key->exists);
+    if (is_first_page) command_record_key_read(c, ret_key);
     return err;
 }
 
@@ -26,9 +24,7 @@ enum err command_sample_members(struct command_context *c, struct key key, struc
     const bool is_first_slice = sample->stage == SAMPLE_NOT_BEGUN;
     err = keyspace_sample_members(c->service->keyspace, &ref, sample, page, &reading);
     command_depend_on(c, reading.commit);
-    if (!is_first_slice) return err;
-    command_record_read(c, &reading);
-    command_record_lookup(c, reading.exists);
+    if (is_first_slice) command_record_key_read(c, &reading);
     return err;
 }
 

@@ -10,8 +10,7 @@ enum err command_set_contains(struct command_context *c, struct key key, struct 
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     err = keyspace_set_contains(c->service->keyspace, &ref, members, count, ret_set);
-    command_record_read(c, ret_set);
-    command_record_lookup(c, ret_set->exists);
+    command_record_key_read(c, ret_set);
     return err;
 }
 

@@ -5,9 +5,7 @@
 
 static enum err record_read(struct command_context *c, enum err err, const struct read_result *set)
 {
-    if (err == ERR_PARTIAL) return err;
-    command_record_read(c, set);
-    command_record_lookup(c, set->exists);
+    if (err != ERR_PARTIAL) command_record_key_read(c, set);
     return err;
 }
 
@@ -32,7 +30,7 @@ enum err command_scores_write(struct command_context *c, struct key key, const s
     err = keyspace_scores_write(c->service->keyspace, &ref, write, members, count, ret_set);
     if (err != ERR_OK) command_audit_refusal(c, err);
     if (err == ERR_OK && write->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, count);
-    if (result_reveals_key(err) || err == ERR_NOT_NUMBER) command_depend_on(c, ret_set->commit);
+    if (result_reveals_key(err)) command_depend_on(c, ret_set->commit);
     return err;
 }
 

@@ -142,7 +142,7 @@ static void admin_request_finish(struct exchange *x)
 
 static void admin_request_submit(struct exchange *x, enum admin_request_kind kind, struct bytes name)
 {
-    exchange_block(x, command_change_membership(x->context, kind, name), admin_request_finish);
+    exchange_block(x, command_admin_request(x->context, kind, name), admin_request_finish);
 }
 
 void cluster_forget(struct exchange *x)

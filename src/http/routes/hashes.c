@@ -63,7 +63,8 @@ void route_field_get(struct exchange *x)
 {
     struct target t;
     if (!target_read(x, &t)) return;
-    if (!exchange_succeeded(x, command_fields_get(x->context, key_of(x, &t.hash_name), &t.field, 1, &t.hash))) return;
+    if (!exchange_succeeded(x, command_fields_read(x->context, key_of(x, &t.hash_name), &t.field, 1, NULL, &t.hash)))
+        return;
     if (t.field.form != VALUE_INTEGER)
         answer_fail(x->answer, FAULT_NOT_INTEGER, NULL);
     else if (t.field.exists)

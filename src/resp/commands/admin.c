@@ -67,13 +67,13 @@ static void put_result(struct resp_session *s)
 
 void quipu_forget(struct resp_session *s, const struct request *q)
 {
-    session_block(s, command_change_membership(&s->context, ADMIN_FORGET, request_arg(q, 1)), put_result);
+    session_block(s, command_admin_request(&s->context, ADMIN_FORGET, request_arg(q, 1)), put_result);
 }
 
 void quipu_leave(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    session_block(s, command_change_membership(&s->context, ADMIN_LEAVE, bytes_of(NULL, 0)), put_result);
+    session_block(s, command_admin_request(&s->context, ADMIN_LEAVE, bytes_of(NULL, 0)), put_result);
 }
 
 static void put_id(struct reply *r, const char *name, const struct id128 *id)

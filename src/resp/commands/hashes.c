@@ -155,7 +155,7 @@ void hash_hmget(struct resp_session *s, const struct request *q)
 void hash_hlen(struct resp_session *s, const struct request *q)
 {
     struct read_result hash;
-    if (succeeded(s, command_fields_get(&s->context, request_key(q), NULL, 0, &hash)))
+    if (succeeded(s, command_fields_read(&s->context, request_key(q), NULL, 0, NULL, &hash)))
         reply_integer(&s->reply, hash.exists ? hash.value : 0);
 }
 

@@ -191,7 +191,7 @@ static enum err subscriptions_open(struct resp_session *s)
     if (!s->subscriptions) s->subscriptions = mem_alloc_zero(1, sizeof *s->subscriptions);
     if (!s->subscriptions) return ERR_NOMEM;
     struct listener *l = &s->subscriptions->listener;
-    if (listener_is_on(l)) return ERR_OK;
+    if (l->is_listening) return ERR_OK;
     l->notify = on_notification;
     l->wake = on_wake;
     l->context = s;

@@ -18,7 +18,8 @@ static struct script_cache *cache_of(const struct resp_session *s)
 static bool await_peers(struct resp_session *s, enum admin_request_kind kind, resp_finish *finish)
 {
     if (!s->service->resp->scripting.is_shared) return false;
-    if (command_share_scripts(&s->context, kind) != ERR_OK) return false; /* the reply reflects this node's cache */
+    /* After an error, the reply reflects this node's cache. */
+    if (command_admin_request(&s->context, kind, bytes_of_text("")) != ERR_OK) return false;
     if (s->context.is_atomic || s->mode != REPLY_ON) {
         blocked_cancel(&s->context.blocked);
         return false;
