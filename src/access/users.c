@@ -8,6 +8,7 @@
 #include "node/counters.h"
 
 #define XXH_INLINE_ALL
+#include <ctype.h>
 #include <xxhash.h>
 
 /* A fast hash of the last verified password, because thousands of clients reconnect at once after a restart. */
@@ -34,17 +35,12 @@ struct users {
 
 /* Lines */
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || c == '\t';
-}
-
 /* Removes the next field, which is empty at the end of the line, and NUL-terminates it in place. */
 static struct bytes field_take(struct bytes *line)
 {
     size_t from = 0, to;
-    while (from < line->len && is_blank(line->ptr[from])) from++;
-    for (to = from; to < line->len && !is_blank(line->ptr[to]);) to++;
+    while (from < line->len && isblank(line->ptr[from])) from++;
+    for (to = from; to < line->len && !isblank(line->ptr[to]);) to++;
     const struct bytes field = bytes_of(line->ptr + from, to - from);
     ((uint8_t *)(uintptr_t)line->ptr)[to] = '\0';
     const size_t taken = to < line->len ? to + 1 : to;
@@ -57,8 +53,8 @@ static void field_join_list(struct bytes *line)
 {
     uint8_t *text = (uint8_t *)(uintptr_t)line->ptr;
     size_t from = 0, to = 0;
-    while (from < line->len && is_blank(text[from])) from++;
-    while (from < line->len && !is_blank(text[from])) {
+    while (from < line->len && isblank(text[from])) from++;
+    while (from < line->len && !isblank(text[from])) {
         text[to++] = text[from++];
         if (text[to - 1] != ',') continue;
         const size_t next = from + strspn((const char *)text + from, " \t");

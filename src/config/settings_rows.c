@@ -187,14 +187,6 @@ static enum err parse_durability(const struct row *row, struct bytes value, stru
     return err;
 }
 
-static enum err parse_consistency(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->consistency = (enum consistency)index;
-    return err;
-}
-
 static enum err parse_region(const struct row *row, struct bytes value, struct settings *s)
 {
     (void)row;
@@ -213,46 +205,6 @@ static enum err parse_idempotency_key(const struct row *row, struct bytes value,
     return err;
 }
 
-static enum err parse_reclaim(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->reclaims = index == 1;
-    return err;
-}
-
-static enum err parse_scripts(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->runs_scripts = index == 1;
-    return err;
-}
-
-static enum err parse_initial_sync(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->serves_partial = index == 1;
-    return err;
-}
-
-static enum err parse_cluster_mode(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->is_cluster_mode = index == 1;
-    return err;
-}
-
-static enum err parse_slot_map(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->has_slot_map = index == 1;
-    return err;
-}
-
 /* Clients split the +switch-master message at spaces. */
 static enum err parse_sentinel(const struct row *row, struct bytes value, struct settings *s)
 {
@@ -265,22 +217,6 @@ static enum err parse_sentinel(const struct row *row, struct bytes value, struct
     return ERR_OK;
 }
 
-static enum err parse_discover(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->discover = (enum discover)index;
-    return err;
-}
-
-static enum err parse_log_format(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->log_format = (enum log_format)index;
-    return err;
-}
-
 static enum err parse_log_level(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
@@ -289,30 +225,26 @@ static enum err parse_log_level(const struct row *row, struct bytes value, struc
     return err;
 }
 
-static enum err parse_tls_client_auth(const struct row *row, struct bytes value, struct settings *s)
-{
-    static const enum tls_demand demands[] = { TLS_VERIFY_NONE, TLS_VERIFY_OPTIONAL, TLS_VERIFY_REQUIRED };
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->tls_clients = demands[index];
-    return err;
-}
-
-static enum err parse_insecure(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->insecure = index == 1;
-    return err;
-}
-
-static enum err parse_tls_only(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
-    s->tls_only = index == 1;
-    return err;
-}
+/* Defines the parser of a setting whose value is its index in `allowed`: an enum, or false and true. */
+#define CHOICE_PARSER(name, type)                                                                                      \
+    static enum err parse_##name(const struct row *row, struct bytes value, struct settings *s)                        \
+    {                                                                                                                  \
+        unsigned index = 0;                                                                                            \
+        enum err err = choice(row, value, &index);                                                                     \
+        s->name = (type)index;                                                                                         \
+        return err;                                                                                                    \
+    }
+CHOICE_PARSER(consistency, enum consistency)
+CHOICE_PARSER(reclaims, bool)
+CHOICE_PARSER(runs_scripts, bool)
+CHOICE_PARSER(serves_partial, bool)
+CHOICE_PARSER(is_cluster_mode, bool)
+CHOICE_PARSER(has_slot_map, bool)
+CHOICE_PARSER(discover, enum discover)
+CHOICE_PARSER(log_format, enum log_format)
+CHOICE_PARSER(tls_clients, enum tls_demand)
+CHOICE_PARSER(insecure, bool)
+CHOICE_PARSER(tls_only, bool)
 
 static enum err number(const struct row *row, struct bytes value, int64_t *ret_number)
 {
@@ -432,7 +364,7 @@ const struct row settings_rows[ROW_COUNT] = {
                         parse_meter_ids_ms, 0, 63158400000 },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
-                      parse_reclaim, 0, 0 },
+                      parse_reclaims, 0, 0 },
     [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "10s", "0 to 604800000",
                            "time until garbage collection continues without an unreachable member; 0 always waits",
                            parse_outage_grace_ms, 0, 604800000 },
@@ -447,9 +379,9 @@ const struct row settings_rows[ROW_COUNT] = {
                                    parse_retire_deleted_after_ms, 1, 3153600000000 },
     [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",
                            "whether a new node waits for the cluster's data or serves incomplete values meanwhile",
-                           parse_initial_sync, 0, 0 },
+                           parse_serves_partial, 0, 0 },
     [ROW_SCRIPTS] = { "--scripts", "QUIPU_SCRIPTS", "HOW", "on", "off, on", "whether clients may run Lua scripts",
-                      parse_scripts, 0, 0 },
+                      parse_runs_scripts, 0, 0 },
     [ROW_SCRIPT_TIMEOUT] = { "--script-timeout-ms", "QUIPU_SCRIPT_TIMEOUT_MS", "MS", "5s", "20 to 600000",
                              "CPU time after which a Lua script is aborted", parse_script_timeout_ms, 20, 600000 },
     [ROW_CLUSTER] = { "--cluster", "QUIPU_CLUSTER", "NAME", "quipu", "1 to 255 bytes of printable UTF-8",
@@ -457,10 +389,10 @@ const struct row settings_rows[ROW_COUNT] = {
                       parse_cluster, 0, 0 },
     [ROW_CLUSTER_MODE] = { "--cluster-mode", "QUIPU_CLUSTER_MODE", NULL, "0", "0, 1",
                            "redirect each key to its preferred node; all Redis clients must then be cluster clients",
-                           parse_cluster_mode, 0, 0 },
+                           parse_is_cluster_mode, 0, 0 },
     [ROW_SLOT_MAP] = { "--slot-map", "QUIPU_SLOT_MAP", NULL, "0", "0, 1",
                        "tell Redis Cluster clients each key's preferred node, without redirecting any client",
-                       parse_slot_map, 0, 0 },
+                       parse_has_slot_map, 0, 0 },
     [ROW_SENTINEL] = { "--sentinel", "QUIPU_SENTINEL", "NAME", NULL,
                        "a name such as mymaster: up to 255 ASCII characters without spaces",
                        "master name for Sentinel clients; also enables SENTINEL MASTERS, and makes a former primary "
@@ -508,7 +440,7 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_TLS_CLIENT_AUTH] = { "--tls-client-auth", "QUIPU_TLS_CLIENT_AUTH", "HOW", "no", "no, optional, required",
                               "client certificates: ignored (no), verified if presented (optional), or required, which "
                               "implies TLS",
-                              parse_tls_client_auth, 0, 0 },
+                              parse_tls_clients, 0, 0 },
     [ROW_TLS_ONLY] = { "--tls-only", "QUIPU_TLS_ONLY", NULL, "0", "0, 1",
                        "refuse clients, health probes and peers that do not use TLS", parse_tls_only, 0, 0 },
     [ROW_ALLOW_ORIGIN] = { "--allow-origin", "QUIPU_ALLOW_ORIGIN", "ORIGIN,...", "",

@@ -15,8 +15,7 @@
 #define PREFIX "QUIPU_" /* of variables */
 
 /* Always ERR_INVALID. */
-static enum err fail(const struct raw_settings *raw, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static enum err fail(const struct raw_settings *raw, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static enum err fail(const struct raw_settings *raw, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

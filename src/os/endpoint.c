@@ -2,26 +2,17 @@
 #include "os/endpoint.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <strings.h>
 
 #define LABEL_BYTES_MAX 63
-
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
-static bool is_letter(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
 
 static bool label_is_valid(struct bytes label)
 {
     if (label.len == 0 || label.len > LABEL_BYTES_MAX || label.ptr[0] == '-') return false;
     for (size_t i = 0; i < label.len; i++) {
         uint8_t c = label.ptr[i];
-        if (!is_digit(c) && !is_letter(c) && c != '-' && c != '_') return false;
+        if (!isalnum(c) && c != '-' && c != '_') return false;
     }
     return true;
 }
@@ -41,7 +32,7 @@ static bool host_is_name_or_ipv4(const char *host)
         if (!label_is_valid(label)) return false;
         if (dot) rest = bytes_of(dot + 1, rest.len - label.len - 1);
     }
-    return !is_digit(label.ptr[0]);
+    return !isdigit(label.ptr[0]);
 }
 
 static bool host_is_valid(const struct endpoint *e)

@@ -3,6 +3,7 @@
  * is allocated. An overlong line is truncated between characters, and stays valid JSON. */
 #include "os/log.h"
 
+#include "os/clock.h"
 #include "os/text.h"
 
 #include <errno.h>
@@ -262,13 +263,6 @@ static bool write_line(enum log_level level, struct bytes message, const struct 
 
 /* Sites */
 
-static uint64_t monotonic_ms(void)
-{
-    struct timespec now = { 0 };
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000 + 1; /* never 0 */
-}
-
 static void site_refill(struct log_site *s, uint64_t now_ms)
 {
     if (s->filled_at_ms == 0) {
@@ -300,7 +294,7 @@ static void site_suppress(struct log_site *s, uint64_t lines)
 /* Takes a token if there is one, and then also returns the number of lines suppressed since the last. */
 static bool site_take(struct log_site *s, uint64_t *ret_suppressed)
 {
-    uint64_t now_ms = monotonic_ms();
+    const uint64_t now_ms = clock_read_us(CLOCK_MONOTONIC) / 1000 + 1; /* never 0 */
     spinlock_take(&s->lock);
     site_refill(s, now_ms);
     bool may = s->tokens > 0;
