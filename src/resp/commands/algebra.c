@@ -6,7 +6,6 @@
 #include "command/algebra.h"
 #include "command/score_text.h"
 #include "resp/commands/sorted_sets.h"
-#include "resp/locking.h"
 
 enum output { OUTPUT_SET, OUTPUT_ORDERED, OUTPUT_SCORED, OUTPUT_SIZE, OUTPUT_STORED };
 

@@ -3,7 +3,6 @@
 #include "command/scan.h"
 #include "base/random.h"
 #include "command/listing.h"
-#include "command/score_text.h"
 #include "resp/commands/sets.h"
 #include "resp/commands/sorted_sets.h"
 #include "resp/glob_filter.h"

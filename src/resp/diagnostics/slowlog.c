@@ -5,7 +5,6 @@
 #include "resp/commands/counter.h"
 #include "resp/shared.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 /* The same limits as in Redis. */

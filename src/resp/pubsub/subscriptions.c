@@ -8,7 +8,6 @@
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
-#include <stdio.h>
 
 #define CHANNEL_BYTES_MAX 4096u        /* enough for the channel of any key */
 #define PENDING_BYTES_MAX (8u << 20)   /* messages buffered during a transaction */

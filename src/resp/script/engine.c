@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "command/atomic.h"
 #include "command/memory.h"
-#include "resp/call.h"
 #include "resp/claims.h"
 #include "resp/consistency.h"
 #include "resp/locking.h"
