@@ -7,18 +7,12 @@
 void clients_add(struct clients *all, struct client *c)
 {
     spinlock_take(&all->lock);
-    struct client *before = all->last;
-    while (before && before->peer->id > c->peer->id) before = before->prev;
-    c->prev = before;
-    c->next = before ? before->next : all->first;
-    if (c->next)
-        c->next->prev = c;
-    else
-        all->last = c;
+    struct client *before = TAILQ_LAST(&all->list, client_queue);
+    while (before && before->peer->id > c->peer->id) before = TAILQ_PREV(before, client_queue, entry);
     if (before)
-        before->next = c;
+        TAILQ_INSERT_AFTER(&all->list, before, c, entry);
     else
-        all->first = c;
+        TAILQ_INSERT_HEAD(&all->list, c, entry);
     spinlock_give(&all->lock);
 }
 
@@ -26,14 +20,7 @@ void clients_remove(struct clients *all, struct client *c)
 {
     client_block(all, c, false);
     spinlock_take(&all->lock);
-    if (c->prev)
-        c->prev->next = c->next;
-    else
-        all->first = c->next;
-    if (c->next)
-        c->next->prev = c->prev;
-    else
-        all->last = c->prev;
+    TAILQ_REMOVE(&all->list, c, entry);
     spinlock_give(&all->lock);
     buffer_release(&c->labels.name);
     buffer_release(&c->labels.library);
@@ -60,9 +47,9 @@ void clients_replace_label(struct clients *all, struct buffer *text, struct buff
 bool clients_visit(struct clients *all, uint64_t *id_last, clients_visitor *visitor, void *context)
 {
     spinlock_take(&all->lock);
-    struct client *c = all->first;
-    while (c && c->peer->id <= *id_last) c = c->next;
-    for (uint32_t i = 0; c && i < VISITS_MAX; i++, c = c->next) {
+    struct client *c = TAILQ_FIRST(&all->list);
+    while (c && c->peer->id <= *id_last) c = TAILQ_NEXT(c, entry);
+    for (uint32_t i = 0; c && i < VISITS_MAX; i++, c = TAILQ_NEXT(c, entry)) {
         *id_last = c->peer->id;
         visitor(context, c);
     }

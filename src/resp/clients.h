@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 struct command;
 struct user;
@@ -21,7 +22,7 @@ struct client_labels {
 };
 
 struct client {
-    struct client *prev, *next;
+    TAILQ_ENTRY(client) entry;
     const struct peer_info *peer;
     struct client_labels labels;             /* written only by its own session, under the lock */
     _Atomic(const struct command *) command; /* the last one executed; NULL: none yet */
@@ -34,10 +35,10 @@ struct client {
     bool is_blocked;                   /* in WAIT or similar; private to its session, and counted in clients.blocked */
 };
 
-/* Sorted by ID. Zero-initialised is empty. */
+/* Sorted by ID. */
 struct clients {
     struct spinlock lock;
-    struct client *first, *last;
+    TAILQ_HEAD(client_queue, client) list;
     atomic_uint blocked;
 };
 

@@ -6,13 +6,7 @@
 /* The options of INCREX. */
 static bool has_condition(const struct request *q)
 {
-    static const char *const words[] = { "lbound", "ubound", "enx" };
-    for (uint32_t i = 2; i < q->argc; i++) {
-        for (size_t k = 0; k < sizeof words / sizeof words[0]; k++) {
-            if (arg_is(request_arg(q, i), words[k])) return true;
-        }
-    }
-    return false;
+    return request_has_word(q, "lbound") || request_has_word(q, "ubound") || request_has_word(q, "enx");
 }
 
 bool increment_is_conditional(const struct request *q, const struct command *c)

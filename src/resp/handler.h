@@ -129,6 +129,15 @@ static inline bool arg_is(struct bytes arg, const char *word)
     return bytes_equal_folded(arg, word);
 }
 
+/* Whether the word is among the arguments after the key or subcommand. */
+static inline bool request_has_word(const struct request *q, const char *word)
+{
+    for (uint32_t i = 2; i < q->argc; i++) {
+        if (arg_is(request_arg(q, i), word)) return true;
+    }
+    return false;
+}
+
 /* Whether the argument is a user name or password, which must not be logged or queued. */
 static inline bool request_arg_is_secret(const struct request *q, uint32_t index)
 {

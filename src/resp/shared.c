@@ -13,6 +13,7 @@ enum err resp_shared_new(struct resp_shared **ret_shared)
         return err;
     }
     s->scripting.timeout_ms = SCRIPT_TIMEOUT_MS_DEFAULT;
+    TAILQ_INIT(&s->clients.list);
     slowlog_init(&s->slowlog);
     atomic_init(&s->latency.threshold_ms, LATENCY_THRESHOLD_MS_DEFAULT);
     *ret_shared = s;
@@ -22,7 +23,7 @@ enum err resp_shared_new(struct resp_shared **ret_shared)
 void resp_shared_free(struct resp_shared *s)
 {
     if (!s) return;
-    REQUIRE(!s->clients.first);
+    REQUIRE(TAILQ_EMPTY(&s->clients.list));
     scripting_release(&s->scripting);
     slowlog_release(&s->slowlog);
     resp_stats_release(&s->stats);

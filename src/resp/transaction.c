@@ -277,16 +277,11 @@ static bool watched_has_changed(struct resp_session *s)
 
 static bool sets_ttl(const struct request *q)
 {
-    static const char *const words[] = { "ex", "px", "exat", "pxat" };
     if (q->command->traits & TRAIT_RUNS_SCRIPT) return command_may_write(q->command);
     if (q->command->traits & TRAIT_SETS_TTL) return true;
     if (!(q->command->traits & TRAIT_TTL_OPTION)) return false;
-    for (uint32_t i = 2; i < q->argc; i++) {
-        for (size_t k = 0; k < sizeof words / sizeof words[0]; k++) {
-            if (arg_is(request_arg(q, i), words[k])) return true;
-        }
-    }
-    return false;
+    return request_has_word(q, "ex") || request_has_word(q, "px") || request_has_word(q, "exat") ||
+           request_has_word(q, "pxat");
 }
 
 static void follow_select(struct resp_session *s, const struct request *q)

@@ -7,55 +7,17 @@
 #include "resp/pubsub/notify.h"
 #include "resp/shared.h"
 
-struct setting {
-    const char *name;
-    const char *text;                                    /* a constant value, or */
-    const char *(*choose)(const struct service_info *i); /* a computed string, or */
-    uint64_t (*number)(const struct service_info *i);
+#define SETTINGS_COUNT 17
+
+/* The current values. */
+struct setting_list {
+    struct setting {
+        const char *name;
+        const char *text; /* NULL: the value is `number` */
+        int64_t number;
+    } items[SETTINGS_COUNT];
+    char notify_classes[sizeof NOTIFY_LETTERS];
 };
-
-static const char *choose_appendonly(const struct service_info *i)
-{
-    return i->data_dir_none ? "no" : "yes";
-}
-
-/* `async` syncs within 10 ms, which is nearest to Redis's everysec. */
-static const char *choose_appendfsync(const struct service_info *i)
-{
-    return i->durability_sync ? "always" : "everysec";
-}
-
-static const char *choose_cluster_enabled(const struct service_info *i)
-{
-    return i->is_cluster_mode ? "yes" : "no";
-}
-
-static uint64_t number_port(const struct service_info *i)
-{
-    return i->port;
-}
-
-static uint64_t number_max_memory(const struct service_info *i)
-{
-    return i->max_memory;
-}
-
-static uint64_t number_client_bytes_max(const struct service_info *i)
-{
-    return i->client_bytes_max;
-}
-
-static uint64_t number_clients_max(const struct service_info *i)
-{
-    return i->clients_max;
-}
-
-static uint64_t number_workers(const struct service_info *i)
-{
-    return i->workers;
-}
-
-_Static_assert(ARGUMENT_BYTES_MAX == 1048576, "proto-max-bulk-len below says so");
 
 /* The settings that CONFIG SET accepts. */
 #define LATENCY_SETTING "latency-monitor-threshold"
@@ -64,46 +26,33 @@ _Static_assert(ARGUMENT_BYTES_MAX == 1048576, "proto-max-bulk-len below says so"
 #define SLOWER_SETTING "slowlog-log-slower-than"
 #define SLOWLOG_LEN_SETTING "slowlog-max-len"
 
-static const struct setting settings[] = {
-    { .name = "appendfsync", .choose = choose_appendfsync },
-    { .name = "appendonly", .choose = choose_appendonly },
-    { .name = "cluster-enabled", .choose = choose_cluster_enabled },
-    { .name = "databases", .text = "16" },
-    { .name = "io-threads", .number = number_workers },
-    { .name = LATENCY_SETTING },
-    { .name = "maxclients", .number = number_clients_max },
-    { .name = MAX_MEMORY_SETTING, .number = number_max_memory },
-    { .name = "maxmemory-clients", .number = number_client_bytes_max },
-    { .name = "maxmemory-policy", .text = "noeviction" },
-    { .name = NOTIFY_SETTING },
-    { .name = "port", .number = number_port },
-    { .name = "proto-max-bulk-len", .text = "1048576" },
-    { .name = "save", .text = "" },
-    { .name = SLOWER_SETTING },
-    { .name = SLOWLOG_LEN_SETTING },
-    { .name = "timeout", .text = "0" },
-};
-#define SETTINGS_COUNT (sizeof settings / sizeof settings[0])
-
-static void put_setting(struct resp_session *s, const struct setting *setting, const struct service_info *info)
+static void setting_list_init(struct setting_list *list, const struct service *service)
 {
-    struct reply *r = &s->reply;
-    char classes[sizeof NOTIFY_LETTERS];
-    reply_bulk_text(r, setting->name);
-    if (strcmp(setting->name, NOTIFY_SETTING) == 0) {
-        notify_write(atomic_load(status_notify_classes(s->service)), classes);
-        reply_bulk_text(r, classes);
-    } else if (strcmp(setting->name, SLOWER_SETTING) == 0) {
-        reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.threshold_us));
-    } else if (strcmp(setting->name, SLOWLOG_LEN_SETTING) == 0) {
-        reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.len_max));
-    } else if (strcmp(setting->name, LATENCY_SETTING) == 0) {
-        reply_bulk_integer(r, atomic_load(&s->service->resp->latency.threshold_ms));
-    } else if (setting->number) {
-        reply_bulk_integer(r, (int64_t)setting->number(info));
-    } else {
-        reply_bulk_text(r, setting->choose ? setting->choose(info) : setting->text);
-    }
+    struct service_info info = { 0 };
+    service->ops->info(service->server, &info);
+    notify_write(atomic_load(status_notify_classes(service)), list->notify_classes);
+    const struct setting items[] = {
+        /* `async` syncs within 10 ms, which is nearest to Redis's everysec. */
+        { "appendfsync", .text = info.durability_sync ? "always" : "everysec" },
+        { "appendonly", .text = info.data_dir_none ? "no" : "yes" },
+        { "cluster-enabled", .text = info.is_cluster_mode ? "yes" : "no" },
+        { "databases", .number = DATABASES },
+        { "io-threads", .number = (int64_t)info.workers },
+        { LATENCY_SETTING, .number = atomic_load(&service->resp->latency.threshold_ms) },
+        { "maxclients", .number = (int64_t)info.clients_max },
+        { MAX_MEMORY_SETTING, .number = (int64_t)info.max_memory },
+        { "maxmemory-clients", .number = (int64_t)info.client_bytes_max },
+        { "maxmemory-policy", .text = "noeviction" },
+        { NOTIFY_SETTING, .text = list->notify_classes },
+        { "port", .number = (int64_t)info.port },
+        { "proto-max-bulk-len", .number = (int64_t)ARGUMENT_BYTES_MAX },
+        { "save", .text = "" },
+        { SLOWER_SETTING, .number = atomic_load(&service->resp->slowlog.threshold_us) },
+        { SLOWLOG_LEN_SETTING, .number = atomic_load(&service->resp->slowlog.len_max) },
+        { "timeout", .number = 0 },
+    };
+    _Static_assert(sizeof items == sizeof list->items, "SETTINGS_COUNT is the number of rows");
+    memcpy(list->items, items, sizeof items);
 }
 
 /* The length limit applies to all patterns together. False after an error reply. */
@@ -127,19 +76,24 @@ void config_get(struct resp_session *s, const struct request *q)
     bool shown[SETTINGS_COUNT];
     uint64_t count = 0;
     if (!check_total_pattern_length(s, q)) return;
-    for (size_t i = 0; i < SETTINGS_COUNT; i++) count += shown[i] = any_matches(q, settings[i].name);
-    struct service_info info = { 0 };
-    s->service->ops->info(s->service->server, &info);
+    struct setting_list list;
+    setting_list_init(&list, s->service);
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) count += shown[i] = any_matches(q, list.items[i].name);
     reply_map(&s->reply, count);
     for (size_t i = 0; i < SETTINGS_COUNT; i++) {
-        if (shown[i]) put_setting(s, &settings[i], &info);
+        if (!shown[i]) continue;
+        reply_bulk_text(&s->reply, list.items[i].name);
+        if (list.items[i].text)
+            reply_bulk_text(&s->reply, list.items[i].text);
+        else
+            reply_bulk_integer(&s->reply, list.items[i].number);
     }
 }
 
-static const struct setting *setting_find(struct bytes name)
+static const struct setting *setting_find(const struct setting_list *list, struct bytes name)
 {
     for (size_t i = 0; i < SETTINGS_COUNT; i++) {
-        if (arg_is(name, settings[i].name)) return &settings[i];
+        if (arg_is(name, list->items[i].name)) return &list->items[i];
     }
     return NULL;
 }
@@ -211,10 +165,10 @@ static const char *read_setting(struct bytes name, struct bytes value, struct co
     return "can't set immutable config";
 }
 
-static bool is_repeated(const struct request *q, uint32_t index)
+static bool is_repeated(const struct setting_list *list, const struct request *q, uint32_t index)
 {
     for (uint32_t i = 2; i < index; i += 2) {
-        if (setting_find(request_arg(q, i)) == setting_find(request_arg(q, index))) return true;
+        if (setting_find(list, request_arg(q, i)) == setting_find(list, request_arg(q, index))) return true;
     }
     return false;
 }
@@ -229,9 +183,11 @@ void config_set(struct resp_session *s, const struct request *q)
         reply_syntax_error(s);
         return;
     }
+    struct setting_list list;
+    setting_list_init(&list, s->service);
     for (uint32_t i = 2; i < q->argc; i += 2) {
         struct bytes name = request_arg(q, i);
-        if (setting_find(name)) continue;
+        if (setting_find(&list, name)) continue;
         reply_errorf(&s->reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
                      reply_shown(name, 128), (const char *)name.ptr);
         return;
@@ -239,8 +195,8 @@ void config_set(struct resp_session *s, const struct request *q)
     struct config_update update = { atomic_load(notify), atomic_load(&slowlog->len_max),
                                     atomic_load(&slowlog->threshold_us), atomic_load(&latency->threshold_ms), -1 };
     for (uint32_t i = 2; i < q->argc; i += 2) {
-        const char *error =
-            is_repeated(q, i) ? "duplicate parameter" : read_setting(request_arg(q, i), request_arg(q, i + 1), &update);
+        const char *error = is_repeated(&list, q, i) ? "duplicate parameter"
+                                                     : read_setting(request_arg(q, i), request_arg(q, i + 1), &update);
         if (!error) continue;
         reply_set_failed(s, request_arg(q, i), error);
         return;

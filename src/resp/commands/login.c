@@ -94,11 +94,6 @@ static bool login_end(struct resp_session *s)
     return s->context.blocked.result.login.err == ERR_OK;
 }
 
-static void log_in(struct resp_session *s, struct bytes name, struct bytes password, resp_finish *finish)
-{
-    session_block(s, command_log_in(&s->context, s->service->resp->access, name, password), finish);
-}
-
 static void auth_finish(struct resp_session *s)
 {
     if (login_end(s)) reply_ok(&s->reply);
@@ -118,7 +113,8 @@ void command_auth(struct resp_session *s, const struct request *q)
     if (q->argc > 3) {
         reply_syntax_error(s);
     } else if (s->service->resp->access) {
-        log_in(s, name, request_arg(q, q->argc - 1), auth_finish);
+        const struct bytes password = request_arg(q, q->argc - 1);
+        session_block(s, command_log_in(&s->context, s->service->resp->access, name, password), auth_finish);
     } else if (q->argc == 2) {
         reply_error(&s->reply, "ERR AUTH <password> called without any password configured for the default user. "
                                "Are you sure your configuration is correct?");
@@ -203,7 +199,7 @@ void command_hello(struct resp_session *s, const struct request *q)
     s->pause.sets_name = h.has_name;
     s->pause.version = (uint8_t)h.version;
     if (h.has_user && access)
-        log_in(s, h.user, h.password, hello_finish);
+        session_block(s, command_log_in(&s->context, access, h.user, h.password), hello_finish);
     else
         hello_accept(s);
 }

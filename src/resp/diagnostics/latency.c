@@ -41,14 +41,6 @@ static void put_sample(struct reply *r, const struct latency_sample *sample)
     reply_integer(r, (int64_t)sample->ms);
 }
 
-static bool names_event(const struct request *q, uint32_t event)
-{
-    for (uint32_t i = 2; i < q->argc; i++) {
-        if (arg_is(request_arg(q, i), event_names[event])) return true;
-    }
-    return false;
-}
-
 void latency_latest(struct resp_session *s, const struct request *q)
 {
     (void)q;
@@ -72,7 +64,7 @@ void latency_history(struct resp_session *s, const struct request *q)
 {
     struct latency_series series = { 0 };
     for (uint32_t event = 0; event < LATENCY_EVENT_COUNT; event++) {
-        if (names_event(q, event)) series = copy_series(&s->service->resp->latency, event);
+        if (request_has_word(q, event_names[event])) series = copy_series(&s->service->resp->latency, event);
     }
     const uint64_t kept = series.count < LATENCY_SAMPLES_MAX ? series.count : LATENCY_SAMPLES_MAX;
     reply_array(&s->reply, kept);
@@ -87,7 +79,7 @@ void latency_reset(struct resp_session *s, const struct request *q)
     struct latency *l = &s->service->resp->latency;
     int64_t count = 0;
     for (uint32_t event = 0; event < LATENCY_EVENT_COUNT; event++) {
-        if (q->argc > 2 && !names_event(q, event)) continue;
+        if (q->argc > 2 && !request_has_word(q, event_names[event])) continue;
         spinlock_take(&l->lock);
         count += l->series[event].count > 0;
         l->series[event].count = l->series[event].max_ms = 0;

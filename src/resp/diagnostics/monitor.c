@@ -45,7 +45,7 @@ void monitor_publish(const struct resp_session *s, const struct request *q, cons
     struct buffer line = { 0 };
     put_line(&line, s, q);
     spinlock_take(&all->lock);
-    for (struct monitor *m = all->first; m; m = m->next) {
+    for (struct monitor *m = LIST_FIRST(&all->list); m; m = LIST_NEXT(m, entry)) {
         const bool was_empty = m->queue.len == 0;
         m->queue.failed |= line.failed || m->queue.len + line.len > MONITOR_QUEUE_BYTES_MAX;
         if (!m->queue.failed) buffer_bytes(&m->queue, buffer_view(&line));

@@ -12,6 +12,7 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <sys/queue.h>
 
 struct command;
 struct request;
@@ -20,7 +21,7 @@ struct resp_session;
 #define MONITOR_QUEUE_BYTES_MAX (8u << 20)
 
 struct monitor {
-    struct monitor *next;
+    LIST_ENTRY(monitor) entry;
     void *waker;
     struct buffer queue; /* failed: a line was lost */
 };
@@ -28,7 +29,7 @@ struct monitor {
 /* Shared by all workers. Zero-initialised is empty. */
 struct monitors {
     struct spinlock lock; /* guards the list and the queues */
-    struct monitor *first;
+    LIST_HEAD(, monitor) list;
     atomic_uint count;
 };
 

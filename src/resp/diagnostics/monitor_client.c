@@ -34,9 +34,7 @@ void monitor_stop(struct resp_session *s)
     struct monitor *m = s->monitor;
     if (!m) return;
     spinlock_take(&all->lock);
-    struct monitor **link = &all->first;
-    while (*link != m) link = &(*link)->next;
-    *link = m->next;
+    LIST_REMOVE(m, entry);
     spinlock_give(&all->lock);
     atomic_fetch_sub(&all->count, 1);
     atomic_store(&s->client.is_monitor, false);
@@ -69,8 +67,7 @@ void command_monitor(struct resp_session *s, const struct request *q)
     }
     struct monitors *all = &s->service->resp->monitors;
     spinlock_take(&all->lock);
-    m->next = all->first;
-    all->first = m;
+    LIST_INSERT_HEAD(&all->list, m, entry);
     spinlock_give(&all->lock);
     atomic_fetch_add(&all->count, 1);
     atomic_store(&s->client.is_monitor, true);
