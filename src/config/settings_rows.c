@@ -111,35 +111,17 @@ static enum err parse_path(struct bytes value, char ret_path[DATA_DIR_BYTES_MAX]
     return ERR_OK;
 }
 
-static enum err parse_users_file(const struct row *row, struct bytes value, struct settings *s)
-{
-    (void)row;
-    return parse_path(value, s->users_file);
-}
-
-static enum err parse_peer_secret_file(const struct row *row, struct bytes value, struct settings *s)
-{
-    (void)row;
-    return parse_path(value, s->peer_secret_file);
-}
-
-static enum err parse_tls_cert(const struct row *row, struct bytes value, struct settings *s)
-{
-    (void)row;
-    return parse_path(value, s->tls_cert);
-}
-
-static enum err parse_tls_key(const struct row *row, struct bytes value, struct settings *s)
-{
-    (void)row;
-    return parse_path(value, s->tls_key);
-}
-
-static enum err parse_tls_ca(const struct row *row, struct bytes value, struct settings *s)
-{
-    (void)row;
-    return parse_path(value, s->tls_ca);
-}
+#define PATH_PARSER(name)                                                                                              \
+    static enum err parse_##name(const struct row *row, struct bytes value, struct settings *s)                        \
+    {                                                                                                                  \
+        (void)row;                                                                                                     \
+        return parse_path(value, s->name);                                                                             \
+    }
+PATH_PARSER(users_file)
+PATH_PARSER(peer_secret_file)
+PATH_PARSER(tls_cert)
+PATH_PARSER(tls_key)
+PATH_PARSER(tls_ca)
 
 static enum err parse_data_dir(const struct row *row, struct bytes value, struct settings *s)
 {
