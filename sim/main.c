@@ -186,7 +186,7 @@ static bool wait_for_jobs(const struct sim_arguments *a, pid_t *children)
         children[job] = 0;
         if (WIFEXITED(status) && WEXITSTATUS(status) == 0) continue;
         if (good && WIFSIGNALED(status) && WTERMSIG(status) != SIGABRT)
-            fprintf(stderr, "sim: no check failed, but a signal came: %s\n", strsignal(WTERMSIG(status)));
+            fprintf(stderr, "sim: no check failed, but a process died of a signal: %s\n", strsignal(WTERMSIG(status)));
         if (good) print_repeat_command(a, job);
         good = false;
         for (uint32_t i = 0; i < a->jobs; i++) {
@@ -221,7 +221,7 @@ static void write_summary(FILE *to, const struct sim_arguments *a, const struct 
     fprintf(to,
             "%s: %" PRIu64 " %s from %" PRIu64 ", %" PRIu64 " simulated node-seconds, %.0f CPU seconds, %" PRIu64
             " steps, %" PRIu64 " increments, %" PRIu64 " other commands, %" PRIu64
-            " runs excused by an alarm, longest agreement %.1f s%s\n",
+            " runs excused by an alarm, slowest convergence %.1f s%s\n",
             a->commit, a->scenario ? scenarios : t->runs, a->scenario ? "times that scenario" : "seeds", a->first,
             t->node_ms / 1000, cpu_seconds(RUSAGE_CHILDREN) - cpu_before, t->events, t->increments, t->commands,
             t->excused, (double)t->converged_ms_max / 1000, good ? "" : "; FAILED");
@@ -274,7 +274,7 @@ static bool is_complete(const struct sim_arguments *a, const struct tally *total
     const uint32_t missing = total->runs > 1 ? tally_print(total) : 0;
     if (is_narrowed || total->runs < TABLE_COMPLETE_AT) return true;
     const bool too_many_excused = total->excused * 100 > total->runs * EXCUSED_PERCENT_MAX;
-    if (missing > 0) fprintf(stderr, "FAILED: %u things never occurred\n", missing);
+    if (missing > 0) fprintf(stderr, "FAILED: %u rows of the table never occurred\n", missing);
     if (too_many_excused) fprintf(stderr, "FAILED: %" PRIu64 " runs were excused by an alarm\n", total->excused);
     return missing == 0 && !too_many_excused;
 }

@@ -136,9 +136,9 @@ static bool parse_option(struct sim_arguments *a, int option)
 static const char *find_conflict(const struct sim_arguments *a)
 {
     const bool picks = a->small || a->ttls;
-    if (a->minutes > 0 && a->count > 1) return "--minutes goes on from one --seed, and takes no range";
+    if (a->minutes > 0 && a->count > 1) return "--minutes starts from one --seed, and takes no range";
     if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks))
-        return "--speed takes --seed, --length and --trace alone";
+        return "--speed takes only --seed, --length and --trace";
     if (!a->scenario) return NULL;
     if (!scenario_find(a->scenario, &(uint32_t){ 0 })->run) return "that scenario waits for its feature";
     if (a->nodes || a->length_s || picks || a->no_scenarios)
@@ -165,7 +165,7 @@ bool arguments_read(struct sim_arguments *a, int argc, char **argv)
     *a = (struct sim_arguments){ .count = 1, .jobs = cores > 0 ? (uint32_t)cores : 1, .commit = "unknown" };
     while ((option = getopt_long(argc, argv, "", names, &index)) != -1) {
         if (parse_option(a, option)) continue;
-        if (option != '?') fprintf(stderr, "sim: cannot take --%s %s\n", names[index].name, optarg);
+        if (option != '?') fprintf(stderr, "sim: invalid option: --%s %s\n", names[index].name, optarg);
         return usage();
     }
     if (optind < argc) {

@@ -38,7 +38,7 @@ void tally_add(struct tally *to, const struct tally *from)
 void trace_ring_print(const struct trace_ring *m)
 {
     uint64_t count = m->count < 50 ? m->count : 50;
-    fprintf(stderr, "the last %" PRIu64 " moments:\n", count);
+    fprintf(stderr, "the last %" PRIu64 " trace events:\n", count);
     for (uint64_t i = m->count - count; i < m->count; i++) {
         const struct trace_record *record = &m->items[i % TRACE_RING_RECORDS];
         fprintf(stderr, "%9" PRIu64 " n%-3u %-24s %" PRIu64 " %" PRIu64 "\n", record->at_ms, record->node, record->what,

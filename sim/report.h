@@ -11,62 +11,62 @@
 
 /* The invariants of docs/internals/COUNTERS.md, by number, and their consequences. */
 #define CHECK_LIST(X)                                                                                                  \
-    X(SEQ_RISES, "1: an entry's seq never decreases")                                                                  \
+    X(SEQ_MONOTONIC, "1: an entry's seq never decreases")                                                              \
     X(SEQ_SURVIVES, "1: ... even across a kill, or a power cut once it is synced")                                     \
-    X(CLAIM_HELD, "2: a node with version K holds everything up to K")                                                 \
+    X(VERSION_COVERED, "2: a node with version K holds everything up to K")                                            \
     X(SAME_BYTES, "3: an entry is what its owner wrote")                                                               \
-    X(NONCE_KNOWN, "3: a version names an incarnation that can have written it")                                       \
+    X(INCARNATION_VALID, "3: a version names an incarnation that can have written it")                                 \
     X(SENT_DURABLE, "4: sent entries are durable at their owner")                                                      \
     X(DIGEST_TRUE, "4: a digest reports only held entries, and only synced ones as durable")                           \
-    X(PLEDGE_KEPT, "4: a finalization vote is on disk before it is sent")                                              \
-    X(SETTLED, "4: a vote needs all members' digests, and finalization all their votes")                               \
-    X(ANSWER_DURABLE, "4: acknowledged writes are written, or synced")                                                 \
+    X(VOTE_DURABLE, "4: a finalization vote is on disk before it is sent")                                             \
+    X(FINALIZATION, "4: a vote needs all members' digests, and finalization all their votes")                          \
+    X(REPLY_DURABLE, "4: acknowledged writes are written, or synced")                                                  \
     X(ACKED, "4: a peer that counts for WAIT has the write on disk")                                                   \
     X(BARRIER, "a read barrier ends in time, and a complete one covers all acknowledged writes")                       \
     X(LINEARIZABLE, "transactions under the region lock are linearizable")                                             \
     X(LOCK_WAIT, "... and wait for a bounded time")                                                                    \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
-    X(LEFT, "4: ... and a node that has left held nothing that no other disk holds")                                   \
-    X(QUERY, "a peer query ends in time, with its own answers from the peers that were asked")                         \
-    X(BOOT_FIRST, "4: no own entry precedes the durable record of its incarnation")                                    \
+    X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \
+    X(QUERY, "a peer query ends in time, with the answers of the queried peers")                                       \
+    X(INCARNATION_FIRST, "4: no own entry precedes the durable record of its incarnation")                             \
     X(COMMIT_WHOLE, "5: a commit holds every change since the previous one")                                           \
     X(READ_EXACT, "5: a read is exactly the node's own writes plus the entries it holds")                              \
     X(RECOVERED, "5: a restart recovers all acknowledged writes")                                                      \
-    X(REST_VALUE, "6: at quiescence a value has all acknowledged writes and maybe others")                             \
-    X(REST_EQUAL, "6: at quiescence all nodes are equal, vectors included")                                            \
+    X(QUIESCENT_VALUE, "6: at quiescence a value includes all acknowledged writes")                                    \
+    X(QUIESCENT_EQUAL, "6: at quiescence all nodes are equal, vectors included")                                       \
     X(READ_RESET, "5: after resets, a read is the unobserved writes plus the last assignment")                         \
-    X(READ_IN_TIME, "5: a key has the TTL that was just set, and a new key has none")                                  \
+    X(READ_TTL, "5: a key has the TTL that was just set, and a new key has none")                                      \
     X(EXISTS, "5: a counter exists while it has an uncleared increment or an assigned value")                          \
     X(CONDITION, "5: a command applies if its conditions and bounds hold, and otherwise has no effect")                \
     X(WRITE_KEPT, "an application's write counts until the expiry that replies promised")                              \
     X(WRITE_KEPT_EXCUSED, "... also while a member is excused")                                                        \
     X(WRITE_GONE, "... and not after it was deleted or overwritten, or has expired")                                   \
     X(COUNTED_ONCE, "... and at most once")                                                                            \
-    X(ABANDONED, "a stalled node runs no write of a client that has timed out, and turns no other away")               \
+    X(ABANDONED, "a stalled node discards the writes of timed-out clients, and no others")                             \
     X(AS_REDIS, "sequential commands behave as on Redis")                                                              \
     X(VALUE_WRITTEN, "a value is text that was written, or an exact sum of writes")                                    \
-    X(CONFLICTS_RESOLVED, "the last writer wins, an add survives a concurrent remove, and what was removed stays so")  \
+    X(CONFLICTS_RESOLVED, "the last writer wins, an add beats a concurrent remove, and removals last")                 \
     X(FIELD_ORDER, "a hash lists its fields in the order of their creation")                                           \
     X(SCORE_ORDER, "a sorted set's ranges and ranks follow its scores")                                                \
     X(SCRIPT_ISOLATED, "no write of a peer appears during a script")                                                   \
     X(KEY_WHOLE, "a large key is seen whole while it is rebuilt or renamed")                                           \
     X(SKETCH_WHOLE, "a write to a HyperLogLog counts whole or not at all")                                             \
-    X(SKETCH_UNION, "a HyperLogLog is that of the union of its elements")                                              \
-    X(STAMP_LATER, "5: an assignment is later than all that its node knew of")                                         \
-    X(READ_GROWS, "7: reads of a grow-only counter are monotonic")                                                     \
+    X(SKETCH_UNION, "a HyperLogLog equals the union of the added elements")                                            \
+    X(TIMESTAMP_LATER, "5: an assignment is later than every timestamp that its node knows")                           \
+    X(READ_MONOTONIC, "7: reads of a grow-only counter are monotonic")                                                 \
     X(IDS_BOUNDED, "9: replica ids are bounded")                                                                       \
     X(STAYS_CLEARED, "11: nothing that a node has seen cleared counts again")                                          \
     X(MEMORY_BOUNDED, "10: memory for peers is bounded")                                                               \
     X(MEMORY_LEVELS_OFF, "10: short-lived keys take bounded memory while a fault persists")                            \
-    X(NOTHING_LEFT, "10: when all is deleted nothing is left of any counter")                                          \
+    X(NOTHING_LEFT, "10: deleting all keys frees all counters")                                                        \
     X(CONTROL_CONSTANT, "10: idle control traffic is constant")                                                        \
     X(CONVERGED, "liveness: healed nodes agree in bounded time")                                                       \
     X(MEMBERS_TRUE, "... also on membership and replication lag")                                                      \
-    X(FOUND_AGAIN, "the cluster re-forms without seeds after a full restart or one lost disk")                         \
+    X(CLUSTER_RESTARTS, "the cluster re-forms without seeds after a full restart or one lost disk")                    \
     X(RETURN_BY_CONTACT, "a removed member rejoins only after contact with a node")                                    \
-    X(VERDICT_FAIR, "no peer is declared down right after a stall, or without asking others")                          \
-    X(WAIT_BOUNDED, "the dial backoff is bounded, and resets after a healthy link")                                    \
-    X(WHOLE_NODE, "a whole node was audited")                                                                          \
+    X(FAILURE_DETECTION, "no peer is declared down right after a stall, or without asking others")                     \
+    X(BACKOFF_BOUNDED, "the dial backoff is bounded, and resets after a healthy link")                                 \
+    X(NODE_AUDITED, "a whole node was audited")                                                                        \
     X(REPEATED, "a seed ran twice with equal traces")
 
 #define X(name, text) CHECK_##name,
@@ -78,26 +78,26 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
     X(LOSS, "a packet is lost and sent again later")                                                                   \
     X(TAIL, "a delay with a long tail")                                                                                \
     X(SLOW, "a link is slow for a while")                                                                              \
-    X(CLOG, "a link holds everything back for a while")                                                                \
+    X(CLOG, "a link delivers nothing for a while")                                                                     \
     X(BREAK, "a connection breaks, also in the middle of a frame")                                                     \
     X(FRAME_DROP, "a whole frame is lost")                                                                             \
-    X(FRAME_TWICE, "a frame comes twice")                                                                              \
-    X(FRAME_SWAP, "two frames change places")                                                                          \
-    X(FRAME_LATE, "a frame comes up to 60 s late")                                                                     \
-    X(FRAME_REPLAY, "a frame of an earlier connection comes again")                                                    \
-    X(CUT_ONE_WAY, "a link is partitioned in one direction")                                                           \
-    X(CUT_BOTH, "... in both directions")                                                                              \
-    X(SPLIT_HALVES, "a partition in two")                                                                              \
-    X(SPLIT_ONE, "one node is isolated")                                                                               \
-    X(SPLIT_RING, "each node reaches only its neighbours")                                                             \
-    X(SPLIT_BRIDGE, "two halves with one node between them")                                                           \
-    X(MEND, "all partitions heal")                                                                                     \
+    X(FRAME_TWICE, "a frame is duplicated")                                                                            \
+    X(FRAME_SWAP, "two frames are swapped")                                                                            \
+    X(FRAME_LATE, "a frame arrives up to 60 s late")                                                                   \
+    X(FRAME_REPLAY, "a frame of an earlier connection is replayed")                                                    \
+    X(PARTITION_ONE_WAY, "a link is partitioned in one direction")                                                     \
+    X(PARTITION_LINK, "... in both directions")                                                                        \
+    X(PARTITION_HALVES, "a partition in two")                                                                          \
+    X(PARTITION_NODE, "one node is isolated")                                                                          \
+    X(PARTITION_RING, "each node reaches only its neighbours")                                                         \
+    X(PARTITION_BRIDGE, "two halves with one node between them")                                                       \
+    X(HEAL, "all partitions heal")                                                                                     \
     X(KILL, "a process is killed")                                                                                     \
     X(KILL_IN_STEP, "... between two actions of a step")                                                               \
     X(POWER, "a power cut")                                                                                            \
     X(POWER_IN_STEP, "... between two actions of a step")                                                              \
     X(POWER_IN_DISK, "... in the middle of a disk operation")                                                          \
-    X(CRASH_ALL, "the whole cluster at once")                                                                          \
+    X(CRASH_ALL, "all nodes crash at once")                                                                            \
     X(START, "a node is started again")                                                                                \
     X(PAUSE, "a process is paused")                                                                                    \
     X(STOP, "a process shuts down cleanly")                                                                            \
@@ -110,13 +110,13 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
     X(DISK_OLD, "a node restarts with an old disk")                                                                    \
     X(DISK_COPIED, "a second node starts on a copied disk")                                                            \
     X(DISK_FULL, "a disk is full")                                                                                     \
-    X(DISK_ROOM, "a full disk has room again")                                                                         \
+    X(DISK_ROOM, "a full disk has free space again")                                                                   \
     X(SYNC_STALLS, "an fsync takes seconds")                                                                           \
     X(SYNC_FAILS, "an fsync fails, and the cache still shows the data")                                                \
     X(WRITE_SHORT, "a disk operation fails half done")                                                                 \
     X(BIT_FLIP, "a bit on a disk flips")                                                                               \
     X(SECTOR_ZERO, "a sector reads as zeros")                                                                          \
-    X(MISDIRECT, "a write lands elsewhere")                                                                            \
+    X(MISDIRECT, "a write lands at the wrong offset")                                                                  \
     X(WALL_JUMP, "a wall clock jumps by up to ten years")                                                              \
     X(CLOCK_DRIFT, "a monotonic clock is fast or slow by up to a tenth")                                               \
     X(CLOCK_JUMP, "a monotonic clock jumps ahead")
@@ -140,6 +140,7 @@ struct trace_ring {
     uint64_t count;
 };
 
+/* The counters of one or more runs. */
 struct tally {
     uint64_t checks[CHECK_COUNT], faults[FAULT_COUNT], forces[FORCE_COUNT], scenarios[SCENARIOS_MAX];
     uint64_t runs, node_ms, events, increments, reads, commands;

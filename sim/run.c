@@ -93,11 +93,11 @@ static void print_parameters(const struct run *r)
     printf("nodes %u, %s, %s, latency to %u ms, write to %u, sync to %u, pieces to %u, segments of %u, %u counters\n",
            o->nodes, o->async ? "async" : "sync", r->grow_only ? "grow-only" : "both signs", o->latency_ms_max,
            o->write_ms_max, o->sync_ms_max, o->piece_bytes_max, o->segment_bytes, r->counters);
-    printf("faults, each in so many ms:");
+    printf("faults, with their mean interval in ms:");
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
         if (r->every_ms[i] > 0) printf(" %s %u", fault_name(i), r->every_ms[i]);
     }
-    printf("\nforced, one in so many:");
+    printf("\nforced branches, with their odds (1 in N):");
     for (uint32_t i = 0; i < FORCE_COUNT; i++) {
         if (r->one_in[i] > 0) printf(" %s %u", forces[i], r->one_in[i]);
     }
@@ -190,12 +190,12 @@ static bool takes_part(const struct sim *s, uint32_t node)
     return sim_machine(s, node)->up && !sim_machine(s, node)->is_excluded;
 }
 
-enum acquaintance { NEVER_MET, FORGOTTEN, KNOWN };
+enum member_knowledge { NEVER_MET, FORGOTTEN, KNOWN };
 
-static enum acquaintance knows(struct sim *s, uint32_t node, uint32_t other)
+static enum member_knowledge knows(struct sim *s, uint32_t node, uint32_t other)
 {
     const struct view *view = sim_view(s, node);
-    enum acquaintance found = NEVER_MET;
+    enum member_knowledge found = NEVER_MET;
     for (uint32_t i = 0; i < view->members_count; i++) {
         const struct view_member *m = &view->members[i];
         if (strcmp(m->node, sim_machine(s, other)->name) == 0) found = m->state == MEMBER_LEFT ? FORGOTTEN : KNOWN;
@@ -210,7 +210,7 @@ static void reconcile(struct sim *s, uint32_t count)
     for (uint32_t a = 0; a < count; a++) {
         for (uint32_t b = 0; b < a; b++) {
             if (!takes_part(s, a) || !takes_part(s, b)) continue;
-            enum acquaintance there = knows(s, a, b), back = knows(s, b, a);
+            enum member_knowledge there = knows(s, a, b), back = knows(s, b, a);
             if (there != KNOWN && back != KNOWN && (there == FORGOTTEN || back == FORGOTTEN))
                 sim_seed(s, a, sim_machine(s, b)->name);
         }
@@ -369,7 +369,7 @@ static void check_memory(struct run *r)
     uint64_t beside = mem_allocated() - r->memory_before - counters;
     s->tally->checks[CHECK_MEMORY_BOUNDED]++;
     if (beside > most)
-        oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes beside the counters, at most %llu", (unsigned long long)beside,
+        oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes besides the counters, at most %llu", (unsigned long long)beside,
                     (unsigned long long)most);
 }
 
@@ -439,8 +439,9 @@ static void check_restart(struct run *r)
     run_converge(r, "after a restart");
     if (s->corruptions && s->lossy) return; /* data that is corrupt on every disk is lost on recovery */
     if (s->is_unresolvable) return;         /* an empty disk may receive either divergent history */
-    s->tally->checks[CHECK_FOUND_AGAIN]++;
-    if (oracle_entries_hash(s) != before) oracle_fail(s, 0, "FOUND_AGAIN", "other entries than before the restart");
+    s->tally->checks[CHECK_CLUSTER_RESTARTS]++;
+    if (oracle_entries_hash(s) != before)
+        oracle_fail(s, 0, "CLUSTER_RESTARTS", "the entries differ from those before the restart");
 }
 
 /* --- the phases --- */
@@ -497,13 +498,13 @@ static void run_phases(struct run *r)
     run_heal(r);
     partition_a_pair(r);
     stay_busy(r);
-    run_converge(r, "some are healed");
+    run_converge(r, "some nodes are healed");
     if (run_draw(r, 4) == 0) sim_run_ms(s, run_draw(r, APART_MS_MAX));
     for (uint32_t i = 0; i < s->options.nodes; i++) sim_machine(s, i)->is_excluded = sim_machine(s, i)->is_removed;
     s->is_bridged = false;
     run_heal(r);
     stay_busy(r);
-    run_converge(r, "all are healed");
+    run_converge(r, "all nodes are healed");
 }
 
 static void add_to_some(struct run *r, uint32_t node, uint32_t count)
@@ -535,7 +536,7 @@ static void roll_back_while_idle(struct run *r)
     sim_start(s, node);
     add_to_some(r, node, count);
     run_heal(r);
-    run_converge(r, "a disk went back at rest");
+    run_converge(r, "after a rollback in an idle cluster");
 }
 
 bool run_is_small(uint64_t seed)

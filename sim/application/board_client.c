@@ -71,8 +71,8 @@ static void expect_count(const struct board_client *c, const char *what, uint64_
                 (unsigned long long)found, (unsigned long long)expected);
 }
 
-/* A listing may or may not have a member that is added meanwhile, so only the blocks are judged. */
-static void judge_listing(const struct board_client *c)
+/* A listing may or may not have a member that is added meanwhile, so only the blocks are checked. */
+static void check_listing(const struct board_client *c)
 {
     uint32_t counts[BOARD_GROUPS] = { 0 };
     for (uint32_t i = 0; i < combiner_count(c->listing); i++)
@@ -102,7 +102,7 @@ static void apply_to_model(struct board_client *c, enum err err)
     if (q->verb == BOARD_RENAME) *source = 0;
     if (q->verb == BOARD_DELETE) *key = 0;
     if (q->verb == BOARD_ADD) *key |= q->added;
-    if (q->verb == BOARD_LIST) judge_listing(c);
+    if (q->verb == BOARD_LIST) check_listing(c);
     if (q->verb != BOARD_STORE) return;
     *key = combine(q->kind, *source, model[q->sources[1]]);
     expect_count(c, "the stored size", c->stored.count, count_members(*key));

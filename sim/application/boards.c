@@ -74,7 +74,7 @@ static bool take_turn(struct boards_run *r, bool sends)
 static void expect_progress(struct boards_run *r, uint64_t since_ms)
 {
     if (sim_now_ms(r->run.sim) - since_ms > REPLY_MS_MAX)
-        oracle_fail(r->run.sim, r->boards.node, "KEY_WHOLE", "a client waits for a key for good");
+        oracle_fail(r->run.sim, r->boards.node, "KEY_WHOLE", "a client waits for a key forever");
 }
 
 static void await_replies(struct boards_run *r)

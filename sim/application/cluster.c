@@ -9,8 +9,8 @@ bool fault_keeps_writes(enum fault fault, bool is_async)
     if (fault == FAULT_POWER || fault == FAULT_POWER_IN_STEP || fault == FAULT_POWER_IN_DISK ||
         fault == FAULT_CRASH_ALL)
         return !is_async;
-    return fault <= FAULT_BREAK || (fault >= FAULT_CUT_ONE_WAY && fault <= FAULT_STOP) || fault == FAULT_DISK_FULL ||
-           fault == FAULT_SYNC_STALLS;
+    return fault <= FAULT_BREAK || (fault >= FAULT_PARTITION_ONE_WAY && fault <= FAULT_STOP) ||
+           fault == FAULT_DISK_FULL || fault == FAULT_SYNC_STALLS;
 }
 
 void cluster_draw(struct run *r, uint32_t nodes, struct client *ret_client)

@@ -10,7 +10,7 @@
 typedef uint32_t fault_step(struct sim *s, void *context);
 
 struct lasting_fault {
-    fault_step *step; /* NULL if the fault is in place and needs no steps, like a cut link */
+    fault_step *step; /* NULL if the fault is in place and needs no steps, like a partitioned link */
     void *context;
     uint32_t failing_nodes; /* one bit each; they get no writes and are not checked */
     uint32_t live_keys;     /* that the fault itself writes */

@@ -129,7 +129,7 @@ void sequential_write(struct sequential *s, uint32_t node, struct random *random
     const enum err err = client_write(s->client, &request, &s->key, &command, &is_done);
     if (is_refusal(err)) return;
     if (s->client->sim->tally->prints_trace)
-        printf("n%u %s: kind %d, field %d, amount %lld, life %d until %llu, conditions %u and %u\n", request.node,
+        printf("n%u %s: kind %d, field %d, amount %lld, TTL change %d until %llu, conditions %u and %u\n", request.node,
                s->key.name, (int)change->kind, command.is_on_field ? (int)command.field : -1, (long long)change->amount,
                (int)change->ttl, (unsigned long long)change->at_ms, change->conditions, change->ttl_conditions);
     const enum reply reply = err == ERR_WRONG_TYPE ? REPLY_WRONG_TYPE : is_done ? REPLY_DONE : REPLY_NOT_DONE;

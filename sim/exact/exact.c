@@ -151,7 +151,7 @@ static void inject_one(struct exact *e)
     const uint32_t nodes = s->options.nodes, node = sim_random(s, nodes - 1);
     const uint32_t length_ms = pick(s, lengths_ms, sizeof lengths_ms / sizeof *lengths_ms) + sim_random(s, 50);
     const enum exact_fault fault = (enum exact_fault)sim_random(s, INJECT_COUNT - 1);
-    sim_trace(s, node, "strike", fault, length_ms);
+    sim_trace(s, node, "fault: kind, length", fault, length_ms);
     if (fault == INJECT_BREAK)
         sim_break_links(s, node, (node + 1 + sim_random(s, nodes - 2)) % nodes);
     else if (fault == INJECT_ROTATE)
@@ -317,7 +317,8 @@ void scenario_exact_at_a_distance(uint64_t seed, struct tally *tally)
           &(struct sim_options){
               .seed = seed, .nodes = 2, .unchecked = true, .latency_ms_min = latency_ms, .latency_ms_max = latency_ms },
           tally);
-    scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == 0, "distance does not matter while nobody waits");
+    scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == 0,
+                    "distance does not matter while no client waits");
     serve(&e, 2000);
     scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == is_far, "a node warns once of a far peer");
     sim_free(e.sim);

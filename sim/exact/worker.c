@@ -28,7 +28,7 @@ static void try_to_enter(struct sim_worker *w, struct linearizability *h, const 
         return;
     }
     if (atomic_load(&lock->is_partial) && linearizability_has_healthy_peers(h, w->node))
-        oracle_fail(s, w->node, "LINEARIZABLE", "it goes on without a healthy peer");
+        oracle_fail(s, w->node, "LINEARIZABLE", "it takes the lock without a healthy peer");
     const uint32_t odds = load->script_ms_max > 0 ? sim_random(s, 99) : 1;
     w->state = WORKER_RUNNING;
     w->was_interrupted = false;
@@ -63,7 +63,7 @@ void sim_worker_step(struct sim_worker *w, struct linearizability *h, const stru
     if (w->state == WORKER_RUNNING && s->now_ms >= w->due_ms) finish(w, h, load);
     if (w->state != WORKER_WAITING) return;
     s->tally->checks[CHECK_LOCK_WAIT]++;
-    /* Behind a one-way cut, a peer's requests and entries still arrive, and extend its timeout. */
+    /* Behind a one-way partition, a peer's requests and entries still arrive, and extend its timeout. */
     const uint32_t wait_ms_max =
         load->wait_ms_max + (linearizability_is_partitioned(h) ? 4 * BARRIER_TIMEOUT_MS_DEFAULT : 0);
     if (s->now_ms - w->waits_from_ms > wait_ms_max)

@@ -116,7 +116,7 @@ static bool has_duplicates_or_counts_once(struct billing *b, uint32_t node, uint
     return false;
 }
 
-static void resend_and_judge(struct billing *b)
+static void resend_and_check(struct billing *b)
 {
     struct sim *s = b->sim;
     settle(b);
@@ -146,11 +146,11 @@ void scenario_rebuilding(uint64_t seed, struct tally *tally)
             if (draw(s, 16) == 0) (void)retry_faults_inject(s, &faults, draw(s, s->options.nodes));
         }
         forces_end();
-        resend_and_judge(&b);
+        resend_and_check(&b);
     }
     for (uint32_t meter = 0; meter < METERS; meter++) rebuild(&b, draw(s, s->options.nodes), meter);
-    resend_and_judge(&b);
+    resend_and_check(&b);
     ids_heal(s);
-    resend_and_judge(&b);
+    resend_and_check(&b);
     scenario_end(s);
 }

@@ -135,7 +135,7 @@ static void record_block(struct sim *s, uint32_t node, uint64_t append, struct b
         const bool is_tombstone = entry_is_tombstone(&entry);
         extras_free(entry.extras);
         if (entry.seq != b->start + b->count + 1 || b->machine != node)
-            oracle_fail(s, node, "SEQ_RISES", "own seq %llu of incarnation %llx, which wrote %u from %llu on",
+            oracle_fail(s, node, "SEQ_MONOTONIC", "own seq %llu of incarnation %llx, which wrote %u from %llu on",
                         (unsigned long long)entry.seq, (unsigned long long)b->incarnation_id, b->count,
                         (unsigned long long)b->start);
         p->changed_count -= pending->changed;
@@ -220,7 +220,7 @@ void op_log_check_block(struct sim *s, uint32_t node, struct bytes block)
 
 /* --- what a node holds --- */
 
-void look_begin(struct node_ops *l, struct sim *s, uint32_t node)
+void node_ops_begin(struct node_ops *l, struct sim *s, uint32_t node)
 {
     const struct replicas *replicas = node_replicas(sim_node(s, node));
     const struct view *view = sim_view(s, node);
@@ -242,7 +242,7 @@ void look_begin(struct node_ops *l, struct sim *s, uint32_t node)
     l->first[replicas_all] = count;
 }
 
-void look_end(struct node_ops *l)
+void node_ops_end(struct node_ops *l)
 {
     free(l->ranges);
     free(l->first);
@@ -329,11 +329,11 @@ static bool collect_more(struct sim *s, uint32_t node, bool is_cautious, struct 
 {
     struct node_ops l;
     struct walk walk = { 0 };
-    look_begin(&l, s, node);
+    node_ops_begin(&l, s, node);
     l.holding = holding;
     l.is_cautious = is_cautious;
     while (keyspace_walk(node_keyspace(sim_node(s, node)), &walk, 1024, visit_collect, &l)) continue;
-    look_end(&l);
+    node_ops_end(&l);
     return l.is_whole;
 }
 
@@ -586,9 +586,9 @@ void op_log_audit(struct sim *s, uint32_t node)
         check_kept(s, node);
         return;
     }
-    look_begin(&l, s, node);
+    node_ops_begin(&l, s, node);
     while (l.is_whole && keyspace_walk(node_keyspace(sim_node(s, node)), &walk, 1024, visit_check, &l)) continue;
-    look_end(&l);
+    node_ops_end(&l);
 }
 
 void op_log_check_quiescent(struct sim *s, uint32_t node)
@@ -601,10 +601,10 @@ void op_log_check_quiescent(struct sim *s, uint32_t node)
         const struct incarnation_ops *b = &s->op_log.incarnations[incarnation];
         for (uint32_t i = 0; i < b->count && b->start + i + 1 <= b->acknowledged; i++) {
             const struct logged_op *op = &b->ops[i];
-            s->tally->checks[CHECK_REST_VALUE]++;
+            s->tally->checks[CHECK_QUIESCENT_VALUE]++;
             if (op->is_lost || held_ops_to(&held, incarnation, op->counter) >= b->start + i + 1) continue;
             cleared_explain(&s->op_log, op->counter);
-            oracle_fail(s, node, "REST_VALUE", "%s lacks seq %llu that n%u acknowledged of incarnation %llx",
+            oracle_fail(s, node, "QUIESCENT_VALUE", "%s lacks seq %llu that n%u acknowledged of incarnation %llx",
                         s->registry.counters[op->counter].name, (unsigned long long)b->start + i + 1, b->machine,
                         (unsigned long long)b->incarnation_id);
         }

@@ -25,7 +25,7 @@ struct logged_op {
     uint32_t counter;
     uint32_t before;               /* index + 1 of the counter's previous operation; 0: none */
     bool is_lost;                  /* with the last disk that held it */
-    bool is_tombstone;             /* its entry: nothing is in it (crdt/gc/rules.h) */
+    bool is_tombstone;             /* its entry is a tombstone (crdt/gc/rules.h) */
     const struct cleared *cleared; /* by this incarnation's resets of the counter so far; NULL: nothing */
 };
 

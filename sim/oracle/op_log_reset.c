@@ -181,7 +181,7 @@ void op_log_clear(struct sim *s, uint32_t node, uint32_t counter, bool all)
     struct node_ops l;
     const struct counter_record *f = &s->registry.counters[counter];
     if (!op_log_is_enabled(s)) return;
-    look_begin(&l, s, node);
+    node_ops_begin(&l, s, node);
     struct clearing c = { .ops = &l, .counter = counter };
     cell_visit(node_keyspace(sim_node(s, node)), bytes_of(f->name, f->name_len), visit_clear, &c);
     REQUIRE(c.parts.count > 0);
@@ -195,7 +195,7 @@ void op_log_clear(struct sim *s, uint32_t node, uint32_t counter, bool all)
     }
     cleared->assigns |= all;
     sim_machine(s, node)->op_log.pending[counter].cleared = cleared;
-    look_end(&l);
+    node_ops_end(&l);
 }
 
 static bool is_own_incarnation(const struct parts *p, uint32_t incarnation)
@@ -268,13 +268,13 @@ void op_log_inherit_resets(struct sim *s, uint32_t node)
     const struct op_log_machine *machine = &sim_machine(s, node)->op_log;
     struct node_ops l;
     if (!s->op_log.cleared || s->options.skew_ms > 0) return;
-    look_begin(&l, s, node);
+    node_ops_begin(&l, s, node);
     for (uint32_t c = 0; c < machine->pending_cap && c < s->registry.counters_count; c++) {
         const struct counter_record *f = &s->registry.counters[c];
         const bool is_pending = machine->pending[c].changed || machine->pending[c].written;
         if (is_pending) cell_visit(k, bytes_of(f->name, f->name_len), visit_inherit, &l);
     }
-    look_end(&l);
+    node_ops_end(&l);
 }
 
 const struct cleared *cleared_commit(struct pending_op *pending, uint32_t incarnation, const struct entry *entry)
@@ -508,5 +508,5 @@ void cleared_check(const struct node_ops *l, uint32_t counter, const struct visi
                     s->registry.counters[counter].name, (long long)visit->value, (long long)value);
     if (visit->exists != exists)
         oracle_fail(s, l->node, "EXISTS", "%s %s, contrary to its operations", s->registry.counters[counter].name,
-                    visit->exists ? "is there" : "is not there");
+                    visit->exists ? "exists" : "does not exist");
 }

@@ -25,8 +25,8 @@ struct node_ops {
 };
 
 bool op_log_is_enabled(const struct sim *s);
-void look_begin(struct node_ops *l, struct sim *s, uint32_t node);
-void look_end(struct node_ops *l);
+void node_ops_begin(struct node_ops *l, struct sim *s, uint32_t node);
+void node_ops_end(struct node_ops *l);
 void held_ops_raise(struct held_ops *h, uint32_t incarnation, uint32_t counter, struct held_seqs held);
 /* The incarnation's latest operation on the counter up to that seq, or NULL. */
 const struct logged_op *logged_op_at(const struct incarnation_ops *b, uint32_t counter, uint64_t seq);

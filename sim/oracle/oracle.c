@@ -108,9 +108,9 @@ void oracle_check_incarnation_id(struct sim *s, uint32_t node, uint32_t origin, 
 {
     const struct origin_log *l = &s->registry.origins[origin];
     uint32_t incarnation = origin_incarnation_find(l, incarnation_id);
-    s->tally->checks[CHECK_NONCE_KNOWN]++;
+    s->tally->checks[CHECK_INCARNATION_VALID]++;
     if (seq > 0 && (incarnation == UINT32_MAX || incarnation < origin_incarnation_of(l, seq)))
-        oracle_fail(s, node, "NONCE_KNOWN",
+        oracle_fail(s, node, "INCARNATION_VALID",
                     "origin %u up to seq %llu names incarnation %llx, which cannot have written it", origin,
                     (unsigned long long)seq, (unsigned long long)incarnation_id);
 }
@@ -134,7 +134,7 @@ static void own_entry(struct sim *s, uint32_t node, uint64_t append, uint64_t se
     struct ledger *l = &sim_machine(s, node)->ledger;
     struct origin_log *origin = &s->registry.origins[l->own];
     if (seq != origin->count + 1)
-        oracle_fail(s, node, "SEQ_RISES", "own seq %llu after %llu", (unsigned long long)seq,
+        oracle_fail(s, node, "SEQ_MONOTONIC", "own seq %llu after %llu", (unsigned long long)seq,
                     (unsigned long long)origin->count);
     ledger_fit_counter(l, entry->counter);
     const struct counter_record *f = &s->registry.counters[entry->counter];
@@ -159,10 +159,10 @@ static void append_own(struct sim *s, uint32_t node, struct bytes block, struct 
     uint64_t seq;
     oracle_block_begin(s, node, &reader, block, &origin);
     if (origin != m->ledger.own) oracle_fail(s, node, "SAME_BYTES", "its own block is another replica's");
-    s->tally->checks[CHECK_BOOT_FIRST]++;
+    s->tally->checks[CHECK_INCARNATION_FIRST]++;
     if (m->ledger.incarnation_append == 0 ||
         (a->number > m->ledger.incarnation_append && m->synced < m->ledger.incarnation_append))
-        oracle_fail(s, node, "BOOT_FIRST",
+        oracle_fail(s, node, "INCARNATION_FIRST",
                     "append %llu has own entries; the incarnation's record is in %llu, synced is %llu",
                     (unsigned long long)a->number, (unsigned long long)m->ledger.incarnation_append,
                     (unsigned long long)m->synced);
@@ -172,7 +172,7 @@ static void append_own(struct sim *s, uint32_t node, struct bytes block, struct 
     }
     const struct origin_log *l = &s->registry.origins[origin];
     if (reader.header.incarnation_id != l->incarnations[l->incarnations_count - 1].incarnation_id)
-        oracle_fail(s, node, "NONCE_KNOWN", "its own block lacks this incarnation's id");
+        oracle_fail(s, node, "INCARNATION_VALID", "its own block lacks this incarnation's id");
 }
 
 static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct append_facts *a)
@@ -190,7 +190,7 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
         oracle_check_entry(s, node, origin, seq, &entry);
         const uint64_t tombstone =
             entry.is_tombstone ? origin_tombstone_from(&s->registry.origins[origin], entry.counter, seq) : seq;
-        /* Else it was put in the place of one that others had dropped: node/gc/discards.c. */
+        /* Otherwise it replaces a tombstone that peers have collected (node/gc/discards.c). */
         fact_add(&sim_machine(s, node)->ledger, a,
                  &(struct fact){ origin, entry.counter, tombstone == seq ? seq : 0, tombstone == seq ? 0 : tombstone });
     }
@@ -203,7 +203,7 @@ static void note_retired(struct sim *s, uint32_t node, uint32_t origin, uint64_t
     struct origin_entry *entry = &truth->entries[seq - 1];
     const struct ledger *owner = truth->owner != UINT32_MAX ? &sim_machine(s, truth->owner)->ledger : NULL;
     entry->is_retired = true;
-    sim_trace(s, node, "retires entry of line, seq", origin, seq);
+    sim_trace(s, node, "retires: origin, seq", origin, seq);
     if (!owner || owner->own != origin || owner->ended == END_LOST) return;
     s->registry.counters[entry->counter].is_untracked = true; /* the owner may restore it (COMPOUND_FAULTS.md) */
 }
@@ -225,7 +225,8 @@ static void append_discards(struct sim *s, uint32_t node, struct bytes list, str
                 note_retired(s, node, origin, seq);
             const uint64_t replacement = origin_tombstone_from(&s->registry.origins[origin], counter, seq);
             if (replacement == 0)
-                oracle_fail(s, node, "SEQ_RISES", "a live entry of %s is removed", s->registry.counters[counter].name);
+                oracle_fail(s, node, "SEQ_MONOTONIC", "a live entry of %s is removed",
+                            s->registry.counters[counter].name);
             fact_add(&sim_machine(s, node)->ledger, a, &(struct fact){ origin, counter, 0, replacement });
         }
     }
@@ -239,11 +240,11 @@ static void append_incarnation(struct sim *s, uint32_t node, struct bytes record
     struct id128 id = reader_id(&r);
     uint64_t incarnation_id = reader_u64(&r), after = reader_u64(&r);
     if (reader_end(&r) != ERR_OK || registry_origin(&s->registry, &id) != l->own)
-        oracle_fail(s, node, "BOOT_FIRST", "its incarnation record names another replica");
+        oracle_fail(s, node, "INCARNATION_FIRST", "its incarnation record names another replica");
     /* a repeated record */
     if (origin_incarnation_find(&s->registry.origins[l->own], incarnation_id) != UINT32_MAX) return;
     l->incarnation_append = number;
-    sim_trace(s, node, "boot of line, after", l->own, after);
+    sim_trace(s, node, "incarnation: origin, start", l->own, after);
     origin_add_incarnation(&s->registry.origins[l->own], incarnation_id, after);
 }
 
@@ -314,12 +315,12 @@ void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin)
     if (index == REPLICA_NONE) return;
     const uint64_t known = replicas_version(replicas, index)->known,
                    gc_horizon = replicas_version(replicas, index)->gc_horizon;
-    s->tally->checks[CHECK_CLAIM_HELD]++;
+    s->tally->checks[CHECK_VERSION_COVERED]++;
     if (known < l->versions[origin])
-        oracle_fail(s, node, "CLAIM_HELD", "origin %u was known up to %llu, now to %llu", origin,
+        oracle_fail(s, node, "VERSION_COVERED", "origin %u was known up to %llu, now to %llu", origin,
                     (unsigned long long)l->versions[origin], (unsigned long long)known);
     if (known > truth->synced)
-        oracle_fail(s, node, "CLAIM_HELD", "origin %u is known up to %llu, durable at its owner to %llu", origin,
+        oracle_fail(s, node, "VERSION_COVERED", "origin %u is known up to %llu, durable at its owner to %llu", origin,
                     (unsigned long long)known, (unsigned long long)truth->synced);
     for (uint64_t seq = l->versions[origin] + 1; seq <= known; seq++) {
         uint32_t counter = origin_entry_at(truth, seq)->counter;
@@ -333,7 +334,7 @@ void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin)
             if (tombstone > version->collected && !is_stale) version->collected = tombstone;
         } else if (held < seq && !is_superseded(truth, counter, known))
             oracle_fail(
-                s, node, "CLAIM_HELD",
+                s, node, "VERSION_COVERED",
                 "origin %u is known up to %llu, but %s of seq %llu is held at %llu; tombstone at %llu, GC horizon %llu",
                 origin, (unsigned long long)known, s->registry.counters[counter].name, (unsigned long long)seq,
                 (unsigned long long)held, (unsigned long long)origin_tombstone_from(truth, counter, seq),
@@ -455,7 +456,7 @@ static void check_history_limits(struct sim *s, uint32_t node)
     uint32_t provisional = 0;
     for (uint32_t i = 0; i < history->count; i++) provisional += history->incarnations[i].start >= history->finalized;
     if (history->count > ROTATION_INCARNATIONS_MAX || provisional > ROTATION_PROVISIONAL_MAX)
-        oracle_fail(s, node, "SETTLED", "its replica has %u incarnations, %u of them provisional", history->count,
+        oracle_fail(s, node, "FINALIZATION", "its replica has %u incarnations, %u of them provisional", history->count,
                     provisional);
 }
 

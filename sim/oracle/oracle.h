@@ -55,6 +55,7 @@ struct held_version {
     uint64_t missed;    /* the same, but the node may still hold the replaced entry */
 };
 
+/* The expected state of one node. */
 struct ledger {
     uint32_t own; /* its origin; 0 before the first start */
     enum end ended;

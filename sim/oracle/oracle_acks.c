@@ -49,6 +49,6 @@ void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct ac
     for (uint32_t i = 0; i < s->options.nodes; i++) have += i != node && has_entries(s, i, l->own, before, seq);
     s->tally->checks[CHECK_ACKED]++;
     if (acked->peers > have || (acked->local && commit > m->synced))
-        oracle_fail(s, node, "ACKED", "commit %llu (seq %llu) is said to be on %u disks beside this one; it is on %u",
+        oracle_fail(s, node, "ACKED", "commit %llu (seq %llu) is reported on %u other disks; it is on %u",
                     (unsigned long long)commit, (unsigned long long)seq, acked->peers, have);
 }

@@ -117,16 +117,16 @@ static void check_entry(struct sim *s, uint32_t node, uint32_t counter, const st
     uint32_t origin = oracle_origin_of(s, node, stored->replica);
     const struct held_version known = ledger_version(l, origin, counter);
     const uint64_t held = known.seq;
-    s->tally->checks[CHECK_SEQ_RISES]++;
-    /* node/gc/discards.c: what others have dropped is bare here too, or was before. */
+    s->tally->checks[CHECK_SEQ_MONOTONIC]++;
+    /* An entry that peers have collected may remain here as a tombstone (node/gc/discards.c). */
     if (known.collected > held && stored->entry.seq <= held + 1 && entry_is_tombstone(&stored->entry)) return;
     if (known.collected > held)
-        oracle_fail(s, node, "SEQ_RISES", "%s of origin %u has seq %llu, and was a tombstone at %llu",
+        oracle_fail(s, node, "SEQ_MONOTONIC", "%s of origin %u has seq %llu, and was a tombstone at %llu",
                     name_of(s, counter), origin, (unsigned long long)stored->entry.seq,
                     (unsigned long long)known.collected);
     if (stored->entry.seq != held)
-        oracle_fail(s, node, "SEQ_RISES", "%s of origin %u has seq %llu, expected %llu", name_of(s, counter), origin,
-                    (unsigned long long)stored->entry.seq, (unsigned long long)held);
+        oracle_fail(s, node, "SEQ_MONOTONIC", "%s of origin %u has seq %llu, expected %llu", name_of(s, counter),
+                    origin, (unsigned long long)stored->entry.seq, (unsigned long long)held);
     const struct origin_entry *truth = origin_entry_at(&s->registry.origins[origin], held);
     s->tally->checks[CHECK_SAME_BYTES]++;
     if (!truth || truth->counter != counter || truth->net != stored->entry.net)
@@ -145,7 +145,7 @@ static void check_counter(struct sim *s, uint32_t node, uint32_t counter, const 
         count += !s->options.has_gc || !entry_is_tombstone(&visit->entries[i].entry);
     }
     if (count != expected)
-        oracle_fail(s, node, "SEQ_RISES", "%s has %u entries, expected %u", name_of(s, counter), count, expected);
+        oracle_fail(s, node, "SEQ_MONOTONIC", "%s has %u entries, expected %u", name_of(s, counter), count, expected);
     if (s->options.commands) {
         oracle_check_read(s, node, counter, visit->value, visit->exists, false);
         return;
@@ -203,8 +203,8 @@ static void check_complete(struct sim *s, uint32_t node, uint32_t origin, uint64
         const uint32_t counter = origin_entry_at(truth, seq)->counter;
         const struct held_version held = ledger_version(&sim_machine(s, node)->ledger, origin, counter);
         if (held.seq < seq && held.collected < seq && origin_tombstone_from(truth, counter, seq) == 0)
-            oracle_fail(s, node, "CLAIM_HELD", "origin %u is complete up to %llu, but lacks %s of seq %llu", origin,
-                        (unsigned long long)complete, name_of(s, counter), (unsigned long long)seq);
+            oracle_fail(s, node, "VERSION_COVERED", "origin %u is complete up to %llu, but lacks %s of seq %llu",
+                        origin, (unsigned long long)complete, name_of(s, counter), (unsigned long long)seq);
     }
 }
 
@@ -220,7 +220,7 @@ void oracle_audit(struct sim *s, uint32_t node)
     while (keyspace_walk(node_keyspace(m->node), &walk, 1024, visit_all, &x)) continue;
     /* Expired keys stay in the count until they are accessed or the node ticks. */
     if (s->options.skew_ms == 0 && x.existing != keyspace_count(node_keyspace(m->node)))
-        oracle_fail(s, node, "EXISTS", "%llu counters are there, and %llu are counted", (unsigned long long)x.existing,
+        oracle_fail(s, node, "EXISTS", "%llu counters exist, but the key count is %llu", (unsigned long long)x.existing,
                     (unsigned long long)keyspace_count(node_keyspace(m->node)));
     for (uint32_t c = 0; c < s->registry.counters_count; c++) {
         const struct counter_record *f = &s->registry.counters[c];
@@ -232,11 +232,11 @@ void oracle_audit(struct sim *s, uint32_t node)
         ledger_fit_origin(&m->ledger, origin);
         if (s->options.has_gc) check_complete(s, node, origin, replicas_version(node_replicas(m->node), i)->complete);
         if (known != m->ledger.versions[origin])
-            oracle_fail(s, node, "CLAIM_HELD", "origin %u is known up to %llu, expected %llu", origin,
+            oracle_fail(s, node, "VERSION_COVERED", "origin %u is known up to %llu, expected %llu", origin,
                         (unsigned long long)known, (unsigned long long)m->ledger.versions[origin]);
     }
     check_ids(s, node);
-    s->tally->checks[CHECK_WHOLE_NODE]++;
+    s->tally->checks[CHECK_NODE_AUDITED]++;
 }
 
 /* --- after a restart --- */
@@ -315,7 +315,8 @@ static void check_covered(struct sim *s, uint32_t node)
         for (uint32_t c = 0; c < l->held_cap; c++) {
             const uint64_t seq = ledger_version(l, origin, c).seq;
             if (seq > l->versions[origin])
-                oracle_fail(s, node, "CLAIM_HELD", "%s of origin %u came back with seq %llu, but the version is %llu",
+                oracle_fail(s, node, "VERSION_COVERED",
+                            "%s of origin %u came back with seq %llu, but the version is %llu",
                             s->registry.counters[c].name, origin, (unsigned long long)seq,
                             (unsigned long long)l->versions[origin]);
         }

@@ -21,7 +21,7 @@ static uint32_t node_by_name(const struct sim *s, const char *name)
     return UINT32_MAX;
 }
 
-static struct peer_belief *belief_of(struct sim *s, uint32_t node, uint32_t peer)
+static struct reported_peer *reported_peer_of(struct sim *s, uint32_t node, uint32_t peer)
 {
     struct machine *m = sim_machine(s, node);
     m->peer_states = sim_grow(m->peer_states, &m->peer_states_cap, peer, sizeof *m->peer_states);
@@ -112,7 +112,7 @@ void oracle_sends(struct sim *s, uint32_t node, uint32_t to, struct bytes bytes)
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const char *name = sim_machine(s, i)->name;
         if (i != to && bytes_equal(frame.body, bytes_of_text(name)))
-            belief_of(s, node, i)->asked_ms = sim_node_ms(s, node);
+            reported_peer_of(s, node, i)->asked_ms = sim_node_ms(s, node);
     }
 }
 
@@ -136,18 +136,18 @@ static bool could_ask(const struct sim *s, uint32_t node, uint32_t suspect)
 static void check_detection(struct sim *s, uint32_t node, uint32_t peer, const struct notice *notice)
 {
     const struct machine *m = sim_machine(s, node);
-    const struct peer_belief *o = belief_of(s, node, peer);
+    const struct reported_peer *o = reported_peer_of(s, node, peer);
     uint64_t now_ms = sim_node_ms(s, node);
-    s->tally->checks[CHECK_VERDICT_FAIR]++;
+    s->tally->checks[CHECK_FAILURE_DETECTION]++;
     if (o->up && now_ms - m->awake_since_ms < SIM_PEER_TIMEOUT_MS)
-        oracle_fail(s, node, "VERDICT_FAIR", "it gives up on %s after running for only %llu ms", notice->node,
+        oracle_fail(s, node, "FAILURE_DETECTION", "it declares %s down after running for only %llu ms", notice->node,
                     (unsigned long long)(now_ms - m->awake_since_ms));
     /* For a peer that is already off the peer list, the others have a full timeout to reply. */
     bool asked = o->asked_ms > 0 && now_ms - o->asked_ms < (o->up ? 1 : 2) * SIM_PEER_TIMEOUT_MS;
     if (!asked && could_ask(s, node, peer))
-        oracle_fail(s, node, "VERDICT_FAIR", "it gives up on %s without an indirect probe", notice->node);
+        oracle_fail(s, node, "FAILURE_DETECTION", "it declares %s down without an indirect probe", notice->node);
     if (asked && notice->kind == NOTICE_PEER_DOWN && now_ms - o->asked_ms < SIM_HEARTBEAT_MS)
-        oracle_fail(s, node, "VERDICT_FAIR", "it gives up on %s %llu ms after its probe", notice->node,
+        oracle_fail(s, node, "FAILURE_DETECTION", "it declares %s down %llu ms after its probe", notice->node,
                     (unsigned long long)(now_ms - o->asked_ms));
 }
 
@@ -164,10 +164,10 @@ static void check_backoff(struct sim *s, uint32_t node, uint32_t peer, uint64_t 
 {
     const struct machine *m = sim_machine(s, node);
     uint64_t most = m->lost_was_healthy && m->lost_peer == peer ? SIM_BACKOFF_MS_MIN : s->options.backoff_ms_max;
-    s->tally->checks[CHECK_WAIT_BOUNDED]++;
+    s->tally->checks[CHECK_BACKOFF_BOUNDED]++;
     most += most / 5;
     if (wait_ms > most)
-        oracle_fail(s, node, "WAIT_BOUNDED", "%llu ms for n%u; at most %llu", (unsigned long long)wait_ms, peer,
+        oracle_fail(s, node, "BACKOFF_BOUNDED", "%llu ms for n%u; at most %llu", (unsigned long long)wait_ms, peer,
                     (unsigned long long)most);
 }
 
@@ -195,7 +195,7 @@ void oracle_forgets(struct sim *s, uint32_t node, const char *member)
 static void note_left(struct sim *s, uint32_t node, uint32_t peer)
 {
     struct machine *m = sim_machine(s, peer);
-    belief_of(s, node, peer)->has_left = true;
+    reported_peer_of(s, node, peer)->has_left = true;
     votes_left(s, node, peer);
     if (m->removed_in == 0) m->removed_in = m->incarnation;
 }
@@ -211,7 +211,7 @@ void oracle_received_from(struct sim *s, uint32_t of)
 static void check_return(struct sim *s, uint32_t node, uint32_t peer)
 {
     const struct machine *m = sim_machine(s, peer);
-    struct peer_belief *o = belief_of(s, node, peer);
+    struct reported_peer *o = reported_peer_of(s, node, peer);
     if (!o->has_left) return;
     o->has_left = false;
     s->tally->checks[CHECK_RETURN_BY_CONTACT]++;
@@ -249,7 +249,7 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     if (s->options.unchecked) return;
     uint32_t peer = node_by_name(s, notice->node);
     if (peer == UINT32_MAX) return;
-    struct peer_belief *o = belief_of(s, node, peer);
+    struct reported_peer *o = reported_peer_of(s, node, peer);
     bool is_failure = notice->kind == NOTICE_PEER_DOWN || notice->kind == NOTICE_PEER_INDIRECT;
     bool silent = strncmp(notice->detail, "heartbeat timeout", 17) == 0;
     if (is_failure && silent && !s->forces_early_timeout) check_detection(s, node, peer, notice);

@@ -14,7 +14,7 @@ struct sim;
 struct notice;
 
 /* The state that a node last reported for a peer. */
-struct peer_belief {
+struct reported_peer {
     bool up;
     uint64_t asked_ms; /* when it last probed the peer indirectly */
     bool has_left;     /* it was removed, by any node */

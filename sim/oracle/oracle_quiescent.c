@@ -203,10 +203,11 @@ static void check_origins(struct sim *s, uint32_t node)
         if (truth->owner == UINT32_MAX) continue;
         const struct machine *owner = sim_machine(s, truth->owner);
         bool is_there = takes_part(owner) && s->registry.origins[owner->ledger.own].first == truth->first;
-        s->tally->checks[CHECK_REST_EQUAL]++;
+        s->tally->checks[CHECK_QUIESCENT_EQUAL]++;
         if (is_there && l->versions[origin] != truth->count)
-            oracle_fail(s, node, "REST_EQUAL", "origin %u is known up to %llu, its owner n%u has written %llu", origin,
-                        (unsigned long long)l->versions[origin], truth->owner, (unsigned long long)truth->count);
+            oracle_fail(s, node, "QUIESCENT_EQUAL", "origin %u is known up to %llu, its owner n%u has written %llu",
+                        origin, (unsigned long long)l->versions[origin], truth->owner,
+                        (unsigned long long)truth->count);
     }
 }
 
@@ -241,8 +242,8 @@ void oracle_check_quiescent(struct sim *s)
         uint32_t ids = replicas_count(node_replicas(sim_machine(s, i)->node)) - 1;
         if (ids > ids_max) oracle_fail(s, i, "IDS_BOUNDED", "%u replica ids, at most %u", ids, ids_max);
         uint64_t mine = entries_hash_of(s, i, false);
-        s->tally->checks[CHECK_REST_EQUAL]++;
-        if (!first && mine != hash) oracle_fail(s, i, "REST_EQUAL", "it holds other entries than the first");
+        s->tally->checks[CHECK_QUIESCENT_EQUAL]++;
+        if (!first && mine != hash) oracle_fail(s, i, "QUIESCENT_EQUAL", "it holds other entries than the first");
         hash = mine;
         first = false;
     }
@@ -253,7 +254,7 @@ void oracle_check_quiescent(struct sim *s)
         op_log_check_quiescent(s, i);
         break;
     }
-    s->tally->checks[CHECK_REST_VALUE] += s->registry.counters_count;
+    s->tally->checks[CHECK_QUIESCENT_VALUE] += s->registry.counters_count;
     s->tally->checks[CHECK_CONVERGED]++;
 }
 

@@ -127,8 +127,8 @@ static bool was_dropped_before(const struct counter_state *v, const struct reset
            !timestamp_is_later(v->s->registry.replicas, v->assigned.timestamp, r->overwritten);
 }
 
-/* What the line was given may not have been heard of when its owner was struck off. What beat or ended it went then,
- * and it holds when the owner returns (docs/internals/GC.md, "Limits of GC"). */
+/* The origin's assignment may not have been replicated when its owner was removed. Later resets were then collected,
+ * so it takes effect when the owner returns (docs/internals/GC.md, "Limits of GC"). */
 static bool may_return(const struct counter_state *v, uint32_t origin)
 {
     return v->s->options.has_gc && v->s->registry.origins[origin].is_unreplicated;
@@ -258,7 +258,7 @@ static void explain_entry(struct sim *s, uint32_t node, const struct replica_ent
                 (unsigned long long)x->assigned.timestamp.time,
                 oracle_origin_of(s, node, x->assigned.timestamp.replica));
     if (x) fprintf(stderr, ", last added to at %llu%s", (unsigned long long)x->add_seq, x->after ? ", after" : "");
-    explain_baselines(s, node, "base", x ? &x->baselines : NULL);
+    explain_baselines(s, node, "baseline", x ? &x->baselines : NULL);
     fprintf(stderr, "\n");
 }
 
@@ -303,7 +303,7 @@ void oracle_check_read(struct sim *s, uint32_t node, uint32_t counter, int64_t v
     }
     s->tally->checks[CHECK_EXISTS]++;
     if (exists ? !r.may_exist : r.must_exist)
-        oracle_fail(s, node, "EXISTS", "%s %s%s", v.record->name, exists ? "is there" : "is not there",
+        oracle_fail(s, node, "EXISTS", "%s %s%s", v.record->name, exists ? "exists" : "does not exist",
                     is_quiescent ? ", at quiescence" : "");
 }
 
@@ -343,7 +343,7 @@ void reset_oracle_add(struct sim *s, uint32_t node, uint32_t counter, int64_t de
     p->adds = sim_grow(p->adds, &p->adds_cap, p->adds_count, sizeof *p->adds);
     p->adds[p->adds_count].total = (p->adds_count > 0 ? p->adds[p->adds_count - 1].total : 0) + delta;
     p->adds_count++;
-    sim_trace(s, node, "counts", counter, (uint64_t)delta);
+    sim_trace(s, node, "increments", counter, (uint64_t)delta);
 }
 
 /* The extras of the node's own entry, including pending writes, or NULL. */
@@ -385,9 +385,9 @@ static struct timestamp checked_timestamp(struct sim *s, uint32_t node, uint32_t
         if (i != l->own && entry && held.collected < held.seq && entry->assigned > latest) latest = entry->assigned;
     }
     const uint64_t least = now_us > latest ? now_us : latest + 1;
-    s->tally->checks[CHECK_STAMP_LATER]++;
+    s->tally->checks[CHECK_TIMESTAMP_LATER]++;
     if (given < least)
-        oracle_fail(s, node, "STAMP_LATER", "%s was assigned at %llu, expected at least %llu",
+        oracle_fail(s, node, "TIMESTAMP_LATER", "%s was assigned at %llu, expected at least %llu",
                     s->registry.counters[counter].name, (unsigned long long)given, (unsigned long long)least);
     return (struct timestamp){ given, l->own };
 }
@@ -446,11 +446,11 @@ void reset_oracle_commit(struct sim *s, uint32_t node, struct origin_entry *entr
     struct counter_state v;
     state_init(&v, s, node, entry->counter);
     entry->cleared = v.of[sim_machine(s, node)->ledger.own].cleared;
-    s->tally->checks[CHECK_STAMP_LATER]++;
+    s->tally->checks[CHECK_TIMESTAMP_LATER]++;
     const bool is_dropped = s->options.has_gc && entry->assigned == 0;
     if (is_copied_reset(&v, entry)) p->timestamp = entry->assigned;
     if (entry->assigned != p->timestamp && !is_dropped)
-        oracle_fail(s, node, "STAMP_LATER", "%s is assigned at %llu, expected %llu",
+        oracle_fail(s, node, "TIMESTAMP_LATER", "%s is assigned at %llu, expected %llu",
                     s->registry.counters[entry->counter].name, (unsigned long long)entry->assigned,
                     (unsigned long long)p->timestamp);
 }

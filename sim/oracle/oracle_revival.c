@@ -30,9 +30,9 @@ static struct {
     uint32_t count, ttl_records;
 } before;
 
-static uint64_t value_time(const struct replica_entry *share)
+static uint64_t value_time(const struct replica_entry *stored)
 {
-    const struct assignment *a = &share->entry.extras->assigned;
+    const struct assignment *a = &stored->entry.extras->assigned;
     return a->created > 0 ? a->created : a->timestamp.time;
 }
 
@@ -61,12 +61,12 @@ static bool holds_value(const struct gc_subject *g, uint32_t which)
 static void note_cleared(const struct gc_subject *g)
 {
     for (uint32_t i = 0; i < g->view.count; i++) {
-        const struct replica_entry *share = &g->view.entries[i];
+        const struct replica_entry *stored = &g->view.entries[i];
         bool is_foreign;
         const struct baseline base = entries_baseline(g->view.entries, g->view.count, i, &is_foreign);
-        if (is_foreign) note((struct cleared){ CLEARED_INCREMENTS, share->replica, .base = base });
-        if (share->entry.extras && share->entry.extras->assigned.has_value && !holds_value(g, i))
-            note((struct cleared){ CLEARED_VALUE, share->replica, .value_time = value_time(share) });
+        if (is_foreign) note((struct cleared){ CLEARED_INCREMENTS, stored->replica, .base = base });
+        if (stored->entry.extras && stored->entry.extras->assigned.has_value && !holds_value(g, i))
+            note((struct cleared){ CLEARED_VALUE, stored->replica, .value_time = value_time(stored) });
     }
     before.ttl_records = count_ttl_records(g->view);
     struct contents contents = contents_of(g->replicas, g->view);
@@ -80,13 +80,13 @@ static void note_cleared(const struct gc_subject *g)
 /* Returns what has come back in a holding that counts, or NULL. */
 static const char *revived(const struct gc_subject *g, const struct holding *h, const struct cleared *c)
 {
-    const struct replica_entry *share = &g->view.entries[h->entry_index];
-    if (share->replica != c->replica) return NULL;
+    const struct replica_entry *stored = &g->view.entries[h->entry_index];
+    if (stored->replica != c->replica) return NULL;
     if (c->kind == CLEARED_GENERATION) /* unless a TTL was extended, which is allowed */
         return h->generation == c->generation && count_ttl_records(g->view) < before.ttl_records ? "an expired count"
                                                                                                  : NULL;
     if (h->kind == HOLDING_VALUE)
-        return c->kind == CLEARED_VALUE && value_time(share) == c->value_time ? "a hidden value" : NULL;
+        return c->kind == CLEARED_VALUE && value_time(stored) == c->value_time ? "a hidden value" : NULL;
     bool is_foreign;
     const struct baseline base = entries_baseline(g->view.entries, g->view.count, h->entry_index, &is_foreign);
     if (c->kind != CLEARED_INCREMENTS || base.seq >= c->base.seq) return NULL;
@@ -111,11 +111,11 @@ static void trace_entries(const struct gc_subject *g, struct bytes key, bool is_
 {
     printf("n%u at %" PRIu64 " ms, %.*s %s:\n", before.node, before.sim->now_ms, (int)key.len, (const char *)key.ptr,
            is_done ? "after" : "before");
-    for (const struct replica_entry *share = g->view.entries; share < g->view.entries + g->view.count; share++) {
-        const struct extras *x = share->entry.extras ? share->entry.extras : &(struct extras){ 0 };
+    for (const struct replica_entry *stored = g->view.entries; stored < g->view.entries + g->view.count; stored++) {
+        const struct extras *x = stored->entry.extras ? stored->entry.extras : &(struct extras){ 0 };
         printf("  replica %u: seq %" PRIu64 ", %u baselines, reset at %" PRIu64 ", value %d created at %" PRIu64 "\n",
-               share->replica, share->entry.seq, x->baselines.count, x->assigned.timestamp.time, x->assigned.has_value,
-               x->assigned.created);
+               stored->replica, stored->entry.seq, x->baselines.count, x->assigned.timestamp.time,
+               x->assigned.has_value, x->assigned.created);
     }
 }
 

@@ -77,16 +77,16 @@ static void check_own_vote(struct sim *s, uint32_t node, uint64_t start, uint64_
     struct machine *m = sim_machine(s, node);
     if (voted <= start) return;
     const struct view *view = sim_view(s, node);
-    s->tally->checks[CHECK_SETTLED]++;
+    s->tally->checks[CHECK_FINALIZATION]++;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct relation *other = relation_of(&m->votes, i);
         const struct oracle_votes *its = &sim_machine(s, i)->votes;
         if (!other->was_member || other->was_excused || !is_member(s, view, i)) continue;
         if (!other->has_sent_digest)
-            oracle_fail(s, node, "SETTLED", "it votes for its incarnation before n%u has sent its digest", i);
+            oracle_fail(s, node, "FINALIZATION", "it votes for its incarnation before n%u has sent its digest", i);
         const uint64_t sent = m->ledger.own < its->sent_cap ? its->sent[m->ledger.own] : 0;
         if (finalized > start && m->votes.unvoted_to > start && sent <= start)
-            oracle_fail(s, node, "SETTLED", "its incarnation from %llu is finalized without the vote of n%u",
+            oracle_fail(s, node, "FINALIZATION", "its incarnation from %llu is finalized without the vote of n%u",
                         (unsigned long long)start, i);
     }
     view_drop(view);
@@ -96,12 +96,12 @@ static void check_own_vote(struct sim *s, uint32_t node, uint64_t start, uint64_
 static void check_finalization(struct sim *s, uint32_t node, uint32_t origin, uint64_t finalized)
 {
     const struct view *view = sim_view(s, node);
-    s->tally->checks[CHECK_SETTLED]++;
+    s->tally->checks[CHECK_FINALIZATION]++;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct oracle_votes *its = &sim_machine(s, i)->votes;
         if (!relation_of(&sim_machine(s, node)->votes, i)->was_member || !is_member(s, view, i)) continue;
         if (origin >= its->sent_cap || its->sent[origin] < finalized)
-            oracle_fail(s, node, "SETTLED", "origin %u is finalized below %llu without the vote of n%u", origin,
+            oracle_fail(s, node, "FINALIZATION", "origin %u is finalized below %llu without the vote of n%u", origin,
                         (unsigned long long)finalized, i);
     }
     view_drop(view);
@@ -172,9 +172,9 @@ void votes_check_digest(struct sim *s, uint32_t node, uint32_t to, struct bytes 
         note_on_disk(p, origin, 0);
         p->sent = sim_grow(p->sent, &p->sent_cap, origin, sizeof *p->sent);
         if (item.voted > p->sent[origin]) p->sent[origin] = item.voted;
-        s->tally->checks[CHECK_PLEDGE_KEPT]++;
+        s->tally->checks[CHECK_VOTE_DURABLE]++;
         if (item.voted > p->on_disk[origin])
-            oracle_fail(s, node, "PLEDGE_KEPT",
+            oracle_fail(s, node, "VOTE_DURABLE",
                         "it sends a vote for origin %u below %llu, but on disk it is below %llu", origin,
                         (unsigned long long)item.voted, (unsigned long long)p->on_disk[origin]);
     }

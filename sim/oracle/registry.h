@@ -38,7 +38,7 @@ static inline bool counter_record_holds_value(const struct counter_record *f)
 struct origin_entry {
     int128 net;
     uint32_t counter;
-    bool is_tombstone;     /* nothing is in it: it may be dropped (crdt/gc/rules.h) */
+    bool is_tombstone;     /* it is empty, and may be collected (crdt/gc/rules.h) */
     bool is_retired;       /* a node has removed it without a tombstone (crdt/gc/retirement.h) */
     bool has_value;        /* it holds the value of a SET */
     uint32_t extras;       /* a hash of everything but the net; 0: nothing else */

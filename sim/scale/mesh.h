@@ -18,7 +18,7 @@
 #define MESH_SLOTS 8u /* more than any delay, in ms */
 #define MESH_KINDS 19u
 
-struct played;
+struct stub_peer;
 
 struct wire {
     uint32_t node[2]; /* [0] dialled */
@@ -49,7 +49,7 @@ struct wires {
 
 struct mesh_node {
     struct node *node;
-    struct played *stub_peer; /* instead of node */
+    struct stub_peer *stub_peer; /* instead of node */
     struct stats stats;
     struct id128 replica;
     struct wires out, in;

@@ -47,7 +47,7 @@ static void begin_on_stub(struct probes *p)
 static bool has_arrived(const struct probes *p, struct probe *probe)
 {
     char name[16];
-    const struct played *stub = p->m->members[probe->from].stub_peer;
+    const struct stub_peer *stub = p->m->members[probe->from].stub_peer;
     if (stub && probe->began_ms == 0 && stub_peer_seq(stub) >= probe->seq) probe->began_ms = p->m->now_ms;
     if (stub) return mesh_known(p->m, probe->at, probe->from) >= probe->seq;
     probe_name(probe->from, name);

@@ -150,7 +150,7 @@ static void load(struct bench *b)
 
 static void rest(struct bench *b)
 {
-    phase(b, "rest");
+    phase(b, "idle");
     b->m->per_second = 0;
     if (!mesh_run_ms(b->m, 2000)) return;
     struct totals before = totals_now(b);
@@ -215,7 +215,7 @@ static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
 
 static void partition_and_heal(struct bench *b)
 {
-    phase(b, "split");
+    phase(b, "partition");
     uint64_t partition_at_ms = b->m->now_ms;
     b->m->per_second = b->plan.per_second;
     b->m->is_partitioned = true;

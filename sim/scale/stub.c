@@ -20,7 +20,7 @@ struct written {
     uint64_t fingerprint; /* of all its entries up to this write */
 };
 
-struct played {
+struct stub_peer {
     uint64_t incarnation_id, peer_incarnation_id, ping_ms, block_ms, round_ms;
     uint32_t seq, sent;           /* the last assigned; the last sent */
     uint32_t advertised;          /* its version in the other stubs' digests */
@@ -33,9 +33,9 @@ struct played {
     uint32_t last[MESH_COUNTERS]; /* each counter's latest seq */
 };
 
-struct played *stub_peer_new(struct mesh *m, uint32_t node)
+struct stub_peer *stub_peer_new(struct mesh *m, uint32_t node)
 {
-    struct played *p = calloc(1, sizeof *p);
+    struct stub_peer *p = calloc(1, sizeof *p);
     REQUIRE(p && node > 0);
     p->writes = mesh_grow(NULL, 0, &p->writes_cap, sizeof *p->writes);
     p->writes[0] = (struct written){ 0 };
@@ -45,23 +45,23 @@ struct played *stub_peer_new(struct mesh *m, uint32_t node)
     return p;
 }
 
-void stub_peer_free(struct played *p)
+void stub_peer_free(struct stub_peer *p)
 {
     if (p) free(p->writes);
     free(p);
 }
 
-uint64_t stub_peer_seq(const struct played *p)
+uint64_t stub_peer_seq(const struct stub_peer *p)
 {
     return p->seq;
 }
 
-static bool is_connected(const struct mesh *m, const struct played *p)
+static bool is_connected(const struct mesh *m, const struct stub_peer *p)
 {
     return p->has_digest && !p->wire->closed[0] && !p->wire->lost[0] && !mesh_is_partitioned(m, 0, p->wire->node[1]);
 }
 
-static void send_frame(struct mesh *m, const struct played *p, enum frame_kind kind, struct buffer *body)
+static void send_frame(struct mesh *m, const struct stub_peer *p, enum frame_kind kind, struct buffer *body)
 {
     REQUIRE(buffer_end(body) == ERR_OK);
     struct shared *frame = frame_new(kind, buffer_view(body));
@@ -73,7 +73,7 @@ static void send_frame(struct mesh *m, const struct played *p, enum frame_kind k
 static void put_digest_entry(struct mesh *m, struct buffer *body, uint32_t node)
 {
     struct digest_item item = { .replica = m->members[node].replica };
-    const struct played *p = m->members[node].stub_peer;
+    const struct stub_peer *p = m->members[node].stub_peer;
     if (p->advertised > 0) {
         item.known = item.durable = p->advertised;
         item.incarnation_id = p->incarnation_id;
@@ -83,7 +83,7 @@ static void put_digest_entry(struct mesh *m, struct buffer *body, uint32_t node)
     digest_put(body, &item);
 }
 
-static void put_confirmation(struct mesh *m, struct buffer *body, struct played *p)
+static void put_confirmation(struct mesh *m, struct buffer *body, struct stub_peer *p)
 {
     struct digest_item item = { .replica = m->members[0].replica };
     if (p->received > 0) {
@@ -96,9 +96,9 @@ static void put_confirmation(struct mesh *m, struct buffer *body, struct played 
 }
 
 /* Sends `owner`'s live entries in (from, to] over the link of `sender`. */
-static void send_delta(struct mesh *m, const struct played *sender, uint32_t owner, uint32_t from, uint32_t to)
+static void send_delta(struct mesh *m, const struct stub_peer *sender, uint32_t owner, uint32_t from, uint32_t to)
 {
-    const struct played *p = m->members[owner].stub_peer;
+    const struct stub_peer *p = m->members[owner].stub_peer;
     struct buffer body = { 0 };
     struct block_writer w;
     char name[8];
@@ -123,7 +123,7 @@ static void send_delta(struct mesh *m, const struct played *sender, uint32_t own
 
 static void greet(struct mesh *m, uint32_t node)
 {
-    struct played *p = m->members[node].stub_peer;
+    struct stub_peer *p = m->members[node].stub_peer;
     struct buffer hello = { 0 }, members = { 0 }, digest = { 0 };
     char name[16];
     snprintf(name, sizeof name, "n%u:1", node);
@@ -140,7 +140,7 @@ static void greet(struct mesh *m, uint32_t node)
         snprintf(name, sizeof name, "n%u:1", i);
         struct member_item item = { bytes_of_text(name), m->members[i].replica, 0, false };
         if (i != node) member_put(&members, &item);
-        struct played *owner = m->members[i].stub_peer;
+        struct stub_peer *owner = m->members[i].stub_peer;
         if (!owner) continue;
         /* the stubs on its side of a partition have everything */
         if (!is_connected(m, owner)) owner->advertised = owner->round = owner->seq;
@@ -150,7 +150,7 @@ static void greet(struct mesh *m, uint32_t node)
     send_frame(m, p, FRAME_DIGEST, &digest);
 }
 
-static void on_block(struct played *p, struct bytes body)
+static void on_block(struct stub_peer *p, struct bytes body)
 {
     struct block_reader reader;
     REQUIRE(block_open(&reader, body) == ERR_OK);
@@ -159,7 +159,7 @@ static void on_block(struct played *p, struct bytes body)
 
 static void on_first_digest(struct mesh *m, uint32_t node, struct bytes body)
 {
-    struct played *p = m->members[node].stub_peer;
+    struct stub_peer *p = m->members[node].stub_peer;
     struct reader items;
     struct digest_item item;
     bool is_whole;
@@ -189,7 +189,7 @@ static void on_range_requests(struct mesh *m, uint32_t node, struct bytes body)
 
 void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const struct shared *bytes)
 {
-    struct played *p = m->members[node].stub_peer;
+    struct stub_peer *p = m->members[node].stub_peer;
     struct frame frame;
     struct hello hello;
     size_t len;
@@ -241,7 +241,7 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
 
 void stub_peer_add(struct mesh *m, uint32_t node, uint32_t counter)
 {
-    struct played *p = m->members[node].stub_peer;
+    struct stub_peer *p = m->members[node].stub_peer;
     const uint32_t before = p->last[counter];
     p->last[counter] = ++p->seq;
     p->writes = mesh_grow(p->writes, p->seq, &p->writes_cap, sizeof *p->writes);
@@ -256,9 +256,9 @@ void stub_peer_add(struct mesh *m, uint32_t node, uint32_t counter)
 static void send_round(struct mesh *m)
 {
     const uint32_t peers = m->nodes - 1, first = (uint32_t)random_below(&m->random, peers);
-    const struct played *sender = NULL;
+    const struct stub_peer *sender = NULL;
     for (uint32_t i = 0; i < peers && !sender; i++) {
-        const struct played *p = m->members[1 + (first + i) % peers].stub_peer;
+        const struct stub_peer *p = m->members[1 + (first + i) % peers].stub_peer;
         if (is_connected(m, p)) sender = p;
     }
     if (!sender) return;
@@ -266,7 +266,7 @@ static void send_round(struct mesh *m)
     uint32_t changed = 0;
     digest_begin(&body, false);
     for (uint32_t i = 1; i < m->nodes; i++) {
-        struct played *owner = m->members[i].stub_peer;
+        struct stub_peer *owner = m->members[i].stub_peer;
         if (mesh_is_partitioned(m, 0, i)) continue;
         const bool has_changed = owner->advertised != owner->round;
         owner->advertised = owner->round;
@@ -282,7 +282,7 @@ static void send_round(struct mesh *m)
 
 void stub_peer_tick(struct mesh *m, uint32_t node)
 {
-    struct played *p = m->members[node].stub_peer;
+    struct stub_peer *p = m->members[node].stub_peer;
     if (node == 1 && m->now_ms >= p->round_ms) {
         send_round(m);
         p->round_ms = m->now_ms + ROUND_MS;

@@ -81,7 +81,7 @@ void scenario_read_barrier(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
-static bool cuts_frames(enum force force)
+static bool forces_small_frames(enum force force)
 {
     return force == FORCE_FRAME_SMALL;
 }
@@ -102,7 +102,7 @@ void scenario_barrier_after_lost_entries(uint64_t seed, struct tally *tally)
     scenario_add_many(s, 1, "other", 10);
     sim_run_ms(s, ROUND_MS_MAX / 2);
     s->network.fault_rates.drop = 0;
-    force_decide_by(cuts_frames);
+    force_decide_by(forces_small_frames);
     scenario_add(s, 1, "k", 1);
     while (!barrier_has_ended(rounds, round)) sim_run_ms(s, 1);
     force_decide_by(NULL);

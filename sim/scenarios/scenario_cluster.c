@@ -30,7 +30,7 @@ static uint64_t sent_in(struct sim *s, uint64_t ms)
 void scenario_idle_constant(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 5, .seed = seed }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     for (uint32_t i = 0; i < 5; i++) scenario_add_many(s, i, "c", 40);
     scenario_converge(s, 5000);
     sim_kill(s, 4); /* dead */
@@ -67,7 +67,7 @@ static bool is_listed(struct sim *s, uint32_t by, const char *name)
 void scenario_forgotten_stays(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 5, .seed = seed }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     scenario_add(s, 4, "k", 10);
     scenario_converge(s, 5000);
     sim_kill(s, 4);
@@ -95,7 +95,7 @@ void scenario_forgotten_stays(uint64_t seed, struct tally *tally)
 void scenario_dead_returns(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 5, .seed = seed, .grow_only = true }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     scenario_add(s, 4, "k", 10);
     scenario_converge(s, 5000);
     for (uint32_t i = 0; i < 4; i++) sim_partition(s, 4, i);
@@ -155,7 +155,7 @@ void scenario_restarts_on_a_slow_link(uint64_t seed, struct tally *tally)
     enum { INCARNATIONS = 20, COUNTERS = 200, NAME_BYTES = 200, BACKOFF_MS = 1000 };
     struct sim_options options = { .nodes = 2, .seed = seed, .link_bytes_per_ms = 4, .backoff_ms_max = BACKOFF_MS };
     struct sim *s = scenario_begin(&options, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     sim_kill(s, 1);
     for (uint32_t i = 0; i < INCARNATIONS; i++) {
         scenario_add_long_names(s, 0, COUNTERS, NAME_BYTES);
@@ -171,7 +171,8 @@ void scenario_restarts_on_a_slow_link(uint64_t seed, struct tally *tally)
     sim_start(s, 1);
     scenario_converge(s, RUN_CONVERGE_MS_FOR(BACKOFF_MS) + sim_transfer_ms(s));
     uint64_t heartbeats = (sim_now_ms(s) - began) / 1000 * 200;
-    scenario_expect(s, sim_bytes_sent(s, 0) - before < missing * 11 / 10 + heartbeats, "what is missing is sent once");
+    scenario_expect(s, sim_bytes_sent(s, 0) - before < missing * 11 / 10 + heartbeats,
+                    "the missing entries are sent once");
     scenario_end(s);
 }
 
@@ -179,7 +180,7 @@ static void expect_no_false_death(void *context, uint64_t now_ms, uint32_t node,
 {
     (void)now_ms;
     if (notice->kind == NOTICE_PEER_DOWN && strcmp(notice->node, "n4:1") != 0)
-        oracle_fail(context, node, "STORY", "%s is declared down, but was never paused", notice->node);
+        oracle_fail(context, node, "SCENARIO", "%s is declared down, but was never paused", notice->node);
 }
 
 /* SIM-11: a paused process has received nothing, and a one-way partition looks dead from one end only. Neither may get
@@ -187,7 +188,7 @@ static void expect_no_false_death(void *context, uint64_t now_ms, uint32_t node,
 void scenario_pause_causes_no_false_failures(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 5, .seed = seed }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     sim_listen(s, expect_no_false_death, s);
     sim_partition_one_way(s, 3, 2);
     for (uint32_t i = 0; i < 20; i++) {
@@ -215,7 +216,7 @@ void scenario_mass_restart(uint64_t seed, struct tally *tally)
 {
     enum { NODES = 50 };
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = NODES, .seed = seed, .seeds = 3 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 60000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 60000), "the nodes connect");
     for (uint32_t i = 0; i < NODES; i++) {
         sim_kill(s, i);
         sim_run_ms(s, 20);
@@ -239,7 +240,7 @@ void scenario_mass_restart(uint64_t seed, struct tally *tally)
 void scenario_long_partition(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 4, .seed = seed, .grow_only = true }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     for (uint32_t a = 0; a < 2; a++) {
         for (uint32_t b = 2; b < 4; b++) sim_partition(s, a, b);
     }
@@ -248,7 +249,7 @@ void scenario_long_partition(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 1000);
     }
     sim_heal_all(s);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, RUN_CONVERGE_MS), "they meet again");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, RUN_CONVERGE_MS), "the nodes connect again");
     scenario_converge(s, 30000);
     scenario_expect(s, sim_value(s, 0, "k") == 600, "both sides add up");
     scenario_end(s);
@@ -285,7 +286,7 @@ void scenario_wild_clocks(uint64_t seed, struct tally *tally)
     run_seed(
         &(struct run_options){ .seed = seed, .nodes = 4, .length_s = 30, .tally = tally, .shape = shape_wild_clocks });
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 4, .seed = seed, .latency_ms_max = 20 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     const uint64_t right_ms = convergence_ms(s, 0);
     scenario_expect(s, convergence_ms(s, 10 * YEAR_MS) <= 2 * right_ms,
                     "they agree about as fast as with right clocks");
@@ -298,7 +299,7 @@ void scenario_long_absence(uint64_t seed, struct tally *tally)
 {
     struct sim_options options = { .nodes = 5, .seed = seed, .snapshot_bytes = 50000, .heartbeat_ms = 10000 };
     struct sim *s = scenario_begin(&options, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     sim_kill(s, 4);
     uint64_t early = 0, late = 0;
     for (uint32_t hour = 0; hour < 100; hour++) {
@@ -323,7 +324,7 @@ static void await_end(struct sim *s, uint32_t node, uint32_t limit_ms)
 static void restart_often(uint64_t seed, struct tally *tally, bool has_dead_member)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .snapshot_bytes = 20000 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     scenario_add(s, 2, "k", 1);
     scenario_converge(s, 3000);
     if (has_dead_member) sim_kill(s, 2);
@@ -358,7 +359,7 @@ static void replace_disk_often(uint64_t seed, struct tally *tally, bool has_dead
 {
     enum { INCARNATIONS = 1000 };
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .unchecked = true }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     if (has_dead_member) sim_kill(s, 2);
     for (uint32_t i = 0; i < INCARNATIONS; i++) {
         scenario_add(s, 1, "k", 1);
@@ -398,7 +399,7 @@ void scenario_heal_is_cheap(uint64_t seed, struct tally *tally)
     enum { NODES = 6, COUNTERS = 2000, NAME_BYTES = 1000 };
     struct sim *s = scenario_begin(
         &(struct sim_options){ .nodes = NODES, .seed = seed, .backoff_ms_max = 1000, .link_bytes_per_ms = 400 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     for (uint32_t a = 0; a < 3; a++) {
         for (uint32_t b = 3; b < NODES; b++) sim_partition(s, a, b);
     }
@@ -424,7 +425,7 @@ void scenario_heal_is_cheap(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < NODES; i++) {
         const uint64_t bytes = received_by(s, i) - before[i];
         scenario_expect(s, bytes > missing / 2 && bytes < missing * 13 / 10 + heartbeats,
-                        "each gets what it misses once");
+                        "each node receives its missing entries once");
     }
     scenario_end(s);
 }
@@ -433,7 +434,7 @@ void scenario_heal_is_cheap(uint64_t seed, struct tally *tally)
 void scenario_all_peers_refuse(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 5, .seed = seed }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     scenario_converge(s, 3000);
     for (uint32_t i = 1; i < 5; i++) sim_kill(s, i);
     sim_run_ms(s, 120000);
@@ -453,7 +454,7 @@ void scenario_all_peers_refuse(uint64_t seed, struct tally *tally)
 void scenario_limits_meet(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 4, .seed = seed }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     for (uint32_t a = 0; a < 2; a++) {
         for (uint32_t b = 2; b < 4; b++) sim_partition(s, a, b);
     }

@@ -70,9 +70,9 @@ void scenario_reset_by_removed_member(uint64_t seed, struct tally *tally);
 void scenario_repeated_removals(uint64_t seed, struct tally *tally);
 void scenario_old_disk_beside_an_empty_one(uint64_t seed, struct tally *tally);
 void scenario_killed_before_resync(uint64_t seed, struct tally *tally);
-void scenario_lone_disk_is_copied(uint64_t seed, struct tally *tally);
-void scenario_lone_disks(uint64_t seed, struct tally *tally);
-void scenario_lone_backups(uint64_t seed, struct tally *tally);
+void scenario_standalone_disk_is_copied(uint64_t seed, struct tally *tally);
+void scenario_standalone_disks(uint64_t seed, struct tally *tally);
+void scenario_standalone_backups(uint64_t seed, struct tally *tally);
 void scenario_absence_under_resets(uint64_t seed, struct tally *tally);
 void scenario_crash_after_ack_with_resets(uint64_t seed, struct tally *tally);
 void scenario_name_reused(uint64_t seed, struct tally *tally);
@@ -160,7 +160,7 @@ void scenario_limits_meet(uint64_t seed, struct tally *tally);
 
 /* scenario_removal.c */
 void scenario_rolling_replacement(uint64_t seed, struct tally *tally);
-void scenario_minority_forgets_nobody(uint64_t seed, struct tally *tally);
+void scenario_minority_forgets_no_member(uint64_t seed, struct tally *tally);
 void scenario_reachable_member_is_kept(uint64_t seed, struct tally *tally);
 void scenario_rejoin_after_finalization(uint64_t seed, struct tally *tally);
 void scenario_random_removals(uint64_t seed, struct tally *tally);

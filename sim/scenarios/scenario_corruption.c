@@ -47,7 +47,7 @@ void scenario_corrupt_journal(uint64_t seed, struct tally *tally)
     struct sim_options options = { .nodes = 3, .seed = seed, .segment_bytes = 4096, .snapshot_bytes = 10000 };
     struct sim *s = scenario_begin(&options, tally);
     uint32_t renamed = 0;
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     for (uint32_t round = 1; round <= 60; round++) {
         for (uint32_t i = 0; i < 3; i++) {
             scenario_add_many(s, i, "c", 10);
@@ -160,7 +160,7 @@ void scenario_corrupt_copies(uint64_t seed, struct tally *tally)
                                          .backoff_ms_max = 2000 };
     struct sim *s = scenario_begin(&options, tally);
     struct marks marks = { 0 };
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     for (uint32_t step = 10 + sim_random(s, 60); step > 0; step--) {
         const uint32_t node = sim_random(s, s->options.nodes - 1);
         count_some(s, &marks, node);

@@ -74,7 +74,7 @@ void scenario_memory_with_a_lasting_backlog(uint64_t seed, struct tally *tally)
                         "a member on probation is not ready before it has caught up");
         sim_run_ms(s, 10);
     }
-    scenario_expect(s, has_caught_up(s) && !sim_stores(s, 0, "brief:2000"), "all is well once the member stays up");
+    scenario_expect(s, has_caught_up(s) && !sim_stores(s, 0, "brief:2000"), "the member catches up once it stays up");
     scenario_end(s);
 }
 
@@ -90,7 +90,7 @@ void scenario_catching_up_in_several_runs(uint64_t seed, struct tally *tally)
     }
     uint32_t runs = 0;
     for (bool is_done = false; !is_done; runs++) {
-        scenario_expect(s, runs < 20, "a member that gains in each run keeps getting entries");
+        scenario_expect(s, runs < 20, "a member that makes progress in each run keeps getting entries");
         sim_start(s, 2);
         sim_run_ms(s, 2500);
         is_done = has_caught_up(s);

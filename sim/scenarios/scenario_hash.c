@@ -282,10 +282,10 @@ static void any_command(struct hash_fixture *t, uint32_t node)
         (void)has_written(t->sim, node,
                           keyspace_fields_write(k, &ref, &(struct field_write){ .kind = kind }, &field, 1, &hash));
     } else if (choice < 17) {
-        const enum ttl_change life = draw(t, 8) ? TTL_CHANGE_AFTER : TTL_CHANGE_PERSIST;
+        const enum ttl_change ttl = draw(t, 8) ? TTL_CHANGE_AFTER : TTL_CHANGE_PERSIST;
         (void)change_key(
             t->sim, node, key,
-            (struct change){ .kind = CHANGE_TTL, .ttl = life, .at_ms = 1 + draw(t, 1 + draw(t, 10 * TTL_MS)) });
+            (struct change){ .kind = CHANGE_TTL, .ttl = ttl, .at_ms = 1 + draw(t, 1 + draw(t, 10 * TTL_MS)) });
     } else if (choice < 19) {
         (void)change_key(
             t->sim, node, key,

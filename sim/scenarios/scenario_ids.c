@@ -73,7 +73,7 @@ static struct sim *begin(uint64_t seed, struct tally *tally)
 }
 
 /* Returns whether it was a replay. */
-static bool stage(struct sim *s, uint32_t node, struct change change, uint64_t id)
+static bool apply_uncommitted(struct sim *s, uint32_t node, struct change change, uint64_t id)
 {
     struct changed changed;
     scenario_expect(s, ids_apply(s, node, "k", change, id, &changed) == ERR_OK, "the write is accepted");
@@ -82,7 +82,7 @@ static bool stage(struct sim *s, uint32_t node, struct change change, uint64_t i
 
 static bool apply(struct sim *s, uint32_t node, struct change change, uint64_t id)
 {
-    const bool is_replay = stage(s, node, change, id);
+    const bool is_replay = apply_uncommitted(s, node, change, id);
     ids_commit(s, node);
     sim_run_ms(s, 50);
     return is_replay;
@@ -189,8 +189,8 @@ static void resets_within_one_commit(struct sim *s)
     sim_isolate(s, 2);
     (void)apply(s, 1, add_ten, 10);
     (void)apply(s, 1, add_one, 11);
-    (void)stage(s, 2, add_ten, 10);
-    (void)stage(s, 2, delete, 0);
+    (void)apply_uncommitted(s, 2, add_ten, 10);
+    (void)apply_uncommitted(s, 2, delete, 0);
     (void)apply(s, 2, add_one, 11);
     heal_to(s, 11, "only the duplicate that followed the DEL is subtracted");
 }

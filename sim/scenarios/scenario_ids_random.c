@@ -61,7 +61,7 @@ static void attempt(struct request_log *h, uint32_t node, uint32_t number)
     if (sim_now_ms(h->s) - q->first_ms > RETRY_MS) return;
     const enum err err = ids_apply(h->s, node, name_of(number / DIGITS), change, number + 1, &changed);
     if (err == ERR_FENCED || (err == ERR_IDS_FULL && h->mix == MIX_LOW_MEMORY)) return;
-    if (err != ERR_OK) oracle_fail(h->s, node, "STORY", "an id is refused: %s", err_text(err));
+    if (err != ERR_OK) oracle_fail(h->s, node, "SCENARIO", "an id is refused: %s", err_text(err));
     scenario_expect(h->s, q->copies > 0 || !changed.is_replay, "a first attempt is no replay");
     q->copies += !changed.is_replay;
     q->node = node;
@@ -126,7 +126,7 @@ static void check_counts(struct request_log *h, uint32_t node)
         const uint32_t most = h->mix == MIX_LOW_MEMORY ? q->copies : q->copies > q->was_deleted;
         scenario_expect(h->s, value == sim_value(h->s, 0, name_of(i / DIGITS)), "all nodes agree");
         if (counted < least || counted > most)
-            oracle_fail(h->s, node, "STORY", "request %u with %u copies counts %u times in mix %d", i, q->copies,
+            oracle_fail(h->s, node, "SCENARIO", "request %u with %u copies counts %u times in mix %d", i, q->copies,
                         counted, (int)h->mix);
     }
 }

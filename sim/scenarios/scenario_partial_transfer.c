@@ -50,7 +50,7 @@ void scenario_counted_while_a_node_returns(uint64_t seed, struct tally *tally)
         scenario_expect(s, sim_value(s, 2, "hot") >= 1000, "a grow-only counter does not shrink during the catch-up");
     }
     sim_run_ms(s, 60000);
-    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, "hot") == total, "all is there");
+    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, "hot") == total, "every increment counts");
     scenario_end(s);
 }
 
@@ -77,7 +77,7 @@ static struct sim *begin_partial_transfer(uint64_t seed, struct tally *tally)
     sim_heal(s, 2, 0);
     for (uint32_t i = 0; i < 20000 && keyspace_count(node_keyspace(sim_node(s, 2))) < 100; i++) sim_run_ms(s, 1);
     sim_kill(s, 0);
-    scenario_expect(s, sim_value(s, 1, "c") == 1 && sim_value(s, 2, "c") == 0, "one has it, and the other does not");
+    scenario_expect(s, sim_value(s, 1, "c") == 1 && sim_value(s, 2, "c") == 0, "n1 has the increment, and n2 does not");
     return s;
 }
 
@@ -121,7 +121,7 @@ void scenario_leave_with_diskless_peer(uint64_t seed, struct tally *tally)
     const uint32_t diskless = sim_add_node(s);
     sim_machine(s, diskless)->is_diskless = true;
     sim_start(s, diskless);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     sim_kill(s, 1);
     scenario_add(s, 0, "k", 100);
     scenario_converge(s, 10000);
@@ -139,7 +139,7 @@ void scenario_leave_with_diskless_peer(uint64_t seed, struct tally *tally)
     sim_lose_disk(s, diskless);
     sim_power_cut(s, 1);
     sim_start(s, 1);
-    scenario_expect(s, sim_value(s, 1, "k") == 100, "what was on a disk still is");
+    scenario_expect(s, sim_value(s, 1, "k") == 100, "durable increments are still on a disk");
     scenario_end(s);
 }
 
@@ -181,7 +181,7 @@ void scenario_two_return(uint64_t seed, struct tally *tally)
     scenario_expect(s, sim_value(s, 2, "c") >= 1000, "entries that only it held are not lost");
     sim_forget(s, 1, "n0:1");
     sim_run_ms(s, 100000);
-    for (uint32_t i = 1; i < 3; i++) scenario_expect(s, sim_value(s, i, "c") >= 1000, "all have it");
+    for (uint32_t i = 1; i < 3; i++) scenario_expect(s, sim_value(s, i, "c") >= 1000, "all nodes have them");
     scenario_end(s);
 }
 
@@ -212,6 +212,6 @@ void scenario_owner_away(uint64_t seed, struct tally *tally)
     const uint64_t before = sim_bytes_sent(s, 0);
     sim_run_ms(s, 60000);
     scenario_expect(s, sim_bytes_sent(s, 0) - before < 100000, "the traffic stops");
-    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, "k") == 0, "what was deleted is gone");
+    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, "k") == 0, "the deleted counter stays deleted");
     scenario_end(s);
 }

@@ -86,7 +86,7 @@ void scenario_flapping_link_stays_relayed(uint64_t seed, struct tally *tally)
     for (uint32_t flap = 0; flap < 15; flap++) {
         sim_partition(s, 0, 2);
         sim_run_ms(s, DETECTED_MS);
-        scenario_expect(s, is_relayed(s, 0, 2), "the cut link is relayed");
+        scenario_expect(s, is_relayed(s, 0, 2), "the partitioned link is relayed");
         sim_heal_all(s);
         sim_run_ms(s, 7000);
     }
@@ -122,7 +122,7 @@ void scenario_relay_fails(uint64_t seed, struct tally *tally)
     struct sim *s = begin((struct sim_options){ .seed = seed, .nodes = 4 }, tally);
     sim_partition(s, 0, 3);
     sim_run_ms(s, DETECTED_MS);
-    scenario_expect(s, is_relayed(s, 0, 3), "the cut link is relayed");
+    scenario_expect(s, is_relayed(s, 0, 3), "the partitioned link is relayed");
     const uint32_t first = relay_of(s, 0, 3);
     (seed % 2 ? sim_kill : sim_pause)(s, first);
     scenario_add(s, 0, "k", 1);

@@ -85,7 +85,7 @@ void scenario_rolling_replacement(uint64_t seed, struct tally *tally)
     scenario_expect(s, members_at(s, replaced) == replaced + size, "no member is forgotten before its time");
     bool has_primary = false;
     for (uint32_t node = replaced; node < replaced + size; node++) has_primary |= is_synced(s, node);
-    scenario_expect(s, has_primary, "the cluster has a synced node before it forgets anybody");
+    scenario_expect(s, has_primary, "the cluster has a synced node before it forgets a member");
     sim_run_ms(s, FORGET_AFTER_MS + SETTLE_MS);
     for (uint32_t node = replaced; node < replaced + size; node++) {
         scenario_expect(s, members_at(s, node) == size && is_synced(s, node), "the old machines are forgotten");
@@ -103,7 +103,7 @@ static void partition_from(struct sim *s, uint32_t node, uint32_t first, uint32_
 }
 
 /* The minority loses the others one by one, so it has a majority of those that it last reached each time. */
-void scenario_minority_forgets_nobody(uint64_t seed, struct tally *tally)
+void scenario_minority_forgets_no_member(uint64_t seed, struct tally *tally)
 {
     const uint32_t size = 3 + (uint32_t)(seed % 4);
     struct sim *s = begin(size, seed, tally);

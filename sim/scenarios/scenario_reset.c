@@ -15,8 +15,8 @@ static void shape_resets(struct run *r)
 {
     memset(r->every_ms, 0, sizeof r->every_ms);
     memset(r->one_in, 0, sizeof r->one_in);
-    r->every_ms[FAULT_SPLIT_HALVES] = r->every_ms[FAULT_SPLIT_ONE] = 2000;
-    r->every_ms[FAULT_MEND] = 1000;
+    r->every_ms[FAULT_PARTITION_HALVES] = r->every_ms[FAULT_PARTITION_NODE] = 2000;
+    r->every_ms[FAULT_HEAL] = 1000;
     r->every_ms[FAULT_KILL] = 5000;
     r->every_ms[FAULT_START] = 500;
     r->command_every[COMMAND_SET] = r->command_every[COMMAND_DEL] = 8;
@@ -160,7 +160,7 @@ static void reset_before_removal(uint64_t seed, struct tally *tally, uint32_t aw
         sim_start(s, last);
         scenario_converge(s, RUN_CONVERGE_MS);
     }
-    scenario_expect(s, sim_value(s, 1, "k") == 10, "all that was counted since is there");
+    scenario_expect(s, sim_value(s, 1, "k") == 10, "all later increments count");
     scenario_end(s);
 }
 
@@ -315,7 +315,7 @@ static bool are_cleared_gone(struct sim *s)
 }
 
 /* The links from these two nodes to the others flap. */
-static void absences_flicker(struct absences *a, uint32_t one, uint32_t other)
+static void absences_flap(struct absences *a, uint32_t one, uint32_t other)
 {
     struct sim *s = a->sim;
     for (uint32_t round = 0; round < 10; round++) {
@@ -350,17 +350,17 @@ void scenario_old_disk_beside_an_empty_one(uint64_t seed, struct tally *tally)
     scenario_converge(s, RUN_CONVERGE_MS);
     sim_keep_image(s, old);
     scenario_expect(s, sim_flush(s, 0, 100) == ERR_OK, "all are deleted");
-    scenario_expect(s, sim_run_until(s, are_cleared_gone, 600000), "nothing is left of them");
+    scenario_expect(s, sim_run_until(s, are_cleared_gone, 600000), "the deleted counters are collected");
     sim_kill(s, old);
     sim_kill(s, empty);
     sim_restore_image(s, old);
     sim_lose_disk(s, empty);
     sim_start(s, old);
     sim_start(s, empty);
-    absences_flicker(&a, old, empty);
+    absences_flap(&a, old, empty);
     scenario_converge(s, 2 * RUN_CONVERGE_MS);
     for (uint32_t i = 0; i < CLEARED; i++)
-        scenario_expect(s, !sim_read(s, 0, absences_name('c', i)).exists, "they do not come back");
+        scenario_expect(s, !sim_read(s, 0, absences_name('c', i)).exists, "the deleted counters do not return");
     scenario_end(s);
 }
 
@@ -408,7 +408,7 @@ void scenario_killed_before_resync(uint64_t seed, struct tally *tally)
     scenario_converge(s, RUN_CONVERGE_MS);
     sim_keep_image(s, 2);
     scenario_expect(s, sim_flush(s, 0, 100) == ERR_OK, "all are deleted");
-    scenario_expect(s, sim_run_until(s, are_cleared_gone, 600000), "nothing is left of them");
+    scenario_expect(s, sim_run_until(s, are_cleared_gone, 600000), "the deleted counters are collected");
     for (uint32_t i = 2; i < 4; i++) sim_kill(s, i);
     sim_restore_image(s, 2);
     sim_lose_disk(s, 3);
@@ -417,7 +417,7 @@ void scenario_killed_before_resync(uint64_t seed, struct tally *tally)
     sim_start(s, 3);
     scenario_expect(s, sim_run_until(s, has_received_gc_horizons, 10000), "it receives the GC horizons");
     sim_partition(s, 1, 3);
-    scenario_expect(s, !has_old_entries(s), "it has nothing of that yet");
+    scenario_expect(s, !has_old_entries(s), "it has no entries of that replica yet");
     sim_start(s, 2);
     scenario_expect(s, sim_run_until(s, has_old_entries, 60000), "it receives the old entries");
     sim_partition(s, 2, 3);
@@ -429,7 +429,7 @@ void scenario_killed_before_resync(uint64_t seed, struct tally *tally)
     sim_heal_all(s);
     scenario_converge(s, 2 * RUN_CONVERGE_MS);
     for (uint32_t i = 0; i < 4; i++)
-        scenario_expect(s, !sim_read(s, i, absences_name('c', 0)).exists, "they do not come back");
+        scenario_expect(s, !sim_read(s, i, absences_name('c', 0)).exists, "the deleted counters do not return");
     scenario_end(s);
 }
 
@@ -445,7 +445,7 @@ static void restart(struct sim *s, uint32_t node)
 
 /* A standalone node also collects tombstones. Its disk is then cloned at a random time, and both nodes continue alone.
  * When they meet, every increment counts once, and no delete clears later increments. */
-void scenario_lone_disk_is_copied(uint64_t seed, struct tally *tally)
+void scenario_standalone_disk_is_copied(uint64_t seed, struct tally *tally)
 {
     const struct sim_options options = {
         .nodes = 1, .seed = seed, .commands = true, .has_gc = true, .snapshot_bytes = 20000
@@ -549,6 +549,6 @@ void scenario_crash_after_ack_with_resets(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 300);
     }
     scenario_converge(s, RUN_CONVERGE_MS);
-    await_nothing_left(s, 0, ROUNDS, "nothing is left of what was deleted");
+    await_nothing_left(s, 0, ROUNDS, "the deleted counters are collected");
     scenario_end(s);
 }

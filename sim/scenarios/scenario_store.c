@@ -23,7 +23,7 @@ void scenario_end(struct sim *s)
 
 void scenario_expect(struct sim *s, bool holds, const char *what)
 {
-    if (!holds) oracle_fail(s, 0, "STORY", "expected: %s", what);
+    if (!holds) oracle_fail(s, 0, "SCENARIO", "expected: %s", what);
 }
 
 void scenario_converge(struct sim *s, uint64_t limit_ms)
@@ -75,7 +75,7 @@ void scenario_hot_counter(uint64_t seed, struct tally *tally)
 {
     struct sim *s =
         scenario_begin(&(struct sim_options){ .nodes = 2, .seed = seed, .sync_ms_max = 20, .grow_only = true }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "the nodes connect");
     for (int64_t ms = 1; ms <= 60000; ms++) {
         scenario_add(s, 0, "hot", 1);
         sim_run_ms(s, 1);
@@ -257,7 +257,7 @@ void scenario_everything_twice(uint64_t seed, struct tally *tally)
 void scenario_failed_sync(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .grow_only = true }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "the nodes connect");
     for (uint32_t i = 0; i < 20; i++) {
         scenario_add(s, 0, "a", 1);
         disk_fail_sync(sim_disk(s, 0));
@@ -279,7 +279,7 @@ void scenario_failed_sync(uint64_t seed, struct tally *tally)
 void scenario_crash_after_ack(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .sync_ms_max = 30 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "the nodes connect");
     for (uint32_t i = 0; i < 60; i++) {
         scenario_add(s, 0, "k", 1);
         sim_crash_in_step(s, 1 + i % 2, true, sim_random(s, 4));
@@ -297,7 +297,7 @@ void scenario_crash_after_ack(uint64_t seed, struct tally *tally)
 void scenario_own_history_lost(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 2000), "the nodes connect");
     scenario_add(s, 1, "k", 1);
     scenario_converge(s, 3000);
     sim_kill(s, 1);
@@ -322,7 +322,7 @@ static void add_slowly(struct sim *s, uint32_t node, uint32_t times)
 static void roll_back(uint64_t seed, struct tally *tally, bool others_meet_first)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .seeds = 3 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     add_slowly(s, 0, 80);
     scenario_converge(s, 5000);
     sim_keep_image(s, 0);
@@ -372,7 +372,7 @@ void scenario_others_meet_first(uint64_t seed, struct tally *tally)
 void scenario_disk_is_copied(uint64_t seed, struct tally *tally)
 {
     struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .seeds = 3 }, tally);
-    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "they meet");
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
     add_slowly(s, 0, 40);
     scenario_converge(s, 5000);
     uint32_t copy = sim_add_copy(s, 0);

@@ -21,7 +21,7 @@ struct member {
     struct timeline timeline;
     uint64_t digits; /* those that are taken */
     uint32_t creations;
-    uint32_t older; /* the fields that its creator saw, one bit each */
+    uint32_t earlier_fields; /* the fields that its creator saw, one bit each */
 };
 
 struct key {
@@ -156,7 +156,7 @@ static struct step *record(struct transaction *x, uint32_t member, enum step_kin
         step->is_doubtful |= !before.exists;
     } else if (!before.exists) {
         m->creations++;
-        for (uint32_t i = 0; i < x->k->members_count; i++) m->older |= (uint32_t)read_member(x, i).exists << i;
+        for (uint32_t i = 0; i < x->k->members_count; i++) m->earlier_fields |= (uint32_t)read_member(x, i).exists << i;
     }
     return step;
 }
@@ -513,7 +513,7 @@ static void check_field_order(const struct transaction *x)
     for (uint32_t young = 0; young < x->k->members_count; young++) {
         const struct member *m = &x->k->members[young];
         for (uint32_t old = 0; old < x->k->members_count && was_created_once(m); old++) {
-            if (!(m->older >> old & 1) || !was_created_once(&x->k->members[old])) continue;
+            if (!(m->earlier_fields >> old & 1) || !was_created_once(&x->k->members[old])) continue;
             x->t->client->sim->tally->checks[CHECK_FIELD_ORDER]++;
             if (typed_find(&x->view, member_name(x->k, young)) < typed_find(&x->view, member_name(x->k, old)))
                 fail(x, young, "FIELD_ORDER", "it precedes a field that was created earlier");

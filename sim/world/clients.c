@@ -35,9 +35,9 @@ static void check_watermark(struct sim *s, uint32_t node, uint32_t counter, uint
     uint64_t taken = l->taken_by[counter], done = sim_machine(s, node)->synced;
     bool is_next = is_change || (!s->options.unchecked && l->changed[counter]);
     uint64_t least = is_next ? l->append_last + 1 : !s->options.unchecked && taken > done ? taken : 0;
-    s->tally->checks[CHECK_ANSWER_DURABLE]++;
+    s->tally->checks[CHECK_REPLY_DURABLE]++;
     if (watermark < least)
-        oracle_fail(s, node, "ANSWER_DURABLE", "a reply about %s waits for commit %llu, and should for %llu",
+        oracle_fail(s, node, "REPLY_DURABLE", "a reply about %s waits for commit %llu, and should for %llu",
                     s->registry.counters[counter].name, (unsigned long long)watermark, (unsigned long long)least);
 }
 
@@ -67,10 +67,10 @@ static void check_created(struct sim *s, uint32_t node, uint32_t counter, const 
                           const struct read_result *after)
 {
     if (before->exists || s->options.skew_ms == 0) return;
-    s->tally->checks[CHECK_READ_IN_TIME]++;
+    s->tally->checks[CHECK_READ_TTL]++;
     if (after->expires_ms == 0 || !reset_oracle_has_all(s, node)) return;
     oracle_explain(s, node, counter);
-    oracle_fail(s, node, "READ_IN_TIME", "%s is new, but expires at %llu", s->registry.counters[counter].name,
+    oracle_fail(s, node, "READ_TTL", "%s is new, but expires at %llu", s->registry.counters[counter].name,
                 (unsigned long long)after->expires_ms);
 }
 
@@ -108,9 +108,9 @@ static void check_expiry(struct sim *s, uint32_t node, uint32_t counter, const s
     if (change->ttl != TTL_CHANGE_AT || change->at_ms <= sim_expiry_clock_ms(s, node) + 2 * s->options.skew_ms) return;
     if ((change->ttl_conditions & IF_NO_TTL && changed->before.expires_ms > 0) || !reset_oracle_has_all(s, node))
         return;
-    s->tally->checks[CHECK_READ_IN_TIME]++;
+    s->tally->checks[CHECK_READ_TTL]++;
     if (changed->after.expires_ms != change->at_ms)
-        oracle_fail(s, node, "READ_IN_TIME", "%s expires at %llu, expected %llu", s->registry.counters[counter].name,
+        oracle_fail(s, node, "READ_TTL", "%s expires at %llu, expected %llu", s->registry.counters[counter].name,
                     (unsigned long long)changed->after.expires_ms, (unsigned long long)change->at_ms);
 }
 
@@ -151,7 +151,7 @@ static bool should_apply(const struct change *change, const struct read_result *
 }
 
 /* A sum outside int64 is shown saturated, so its exact value is unknown. */
-static bool is_right_amount(const struct change *change, int64_t before, int64_t applied)
+static bool is_correct_amount(const struct change *change, int64_t before, int64_t applied)
 {
     const int128 wanted = (int128)before + change->amount;
     const int128 bounded = wanted > change->upper ? change->upper : wanted < change->lower ? change->lower : wanted;
@@ -169,7 +169,7 @@ static void check_done(struct sim *s, uint32_t node, uint32_t counter, const str
     if (!changed->done) is_right &= before->value == after->value && before->expires_ms == after->expires_ms;
     if (changed->done && change->kind == CHANGE_ADD) is_right &= sum >= change->lower && sum <= change->upper;
     if (changed->done && change->kind == CHANGE_ADD)
-        is_right &= is_right_amount(change, before->value, changed->applied);
+        is_right &= is_correct_amount(change, before->value, changed->applied);
     s->tally->checks[CHECK_CONDITION]++;
     if (!is_right)
         oracle_fail(s, node, "CONDITION", "%s had %lld until %llu, %lld were applied, %s",
@@ -300,9 +300,9 @@ static void check_monotonic(struct sim *s, uint32_t node, const struct operation
 {
     int64_t *shown = &sim_machine(s, node)->ledger.shown[o->counter];
     if (!s->options.grow_only) return;
-    s->tally->checks[CHECK_READ_GROWS]++;
+    s->tally->checks[CHECK_READ_MONOTONIC]++;
     if (o->value < o->lower_bound)
-        oracle_fail(s, node, "READ_GROWS", "reply %llu showed %s as %lld after %lld", (unsigned long long)o->id,
+        oracle_fail(s, node, "READ_MONOTONIC", "reply %llu showed %s as %lld after %lld", (unsigned long long)o->id,
                     s->registry.counters[o->counter].name, (long long)o->value, (long long)o->lower_bound);
     if (o->value > *shown) *shown = o->value;
 }

@@ -126,7 +126,7 @@ static enum err set_absent(struct run *r, uint32_t node, const char *name)
                                           { .name = bytes_of(other->name, other->name_len),
                                             .amount = -(int64_t)run_draw(r, 2000) } };
     const bool has_other = !bytes_equal(items[0].name, items[1].name) && name_is_of_key(items[1].name);
-    /* Only the oracles of runs with TTLs can judge a key that SET NX has created. */
+    /* Only the oracles of runs with TTLs can check a key that SET NX has created. */
     const bool creates =
         !sim_read(r->sim, node, name).exists && !(has_other && sim_read(r->sim, node, other->name).exists);
     if (creates && r->sim->options.skew_ms == 0) return ERR_OK;
@@ -209,7 +209,8 @@ void commands_end(struct run *r)
         has_ownerless |= replicas_count(node_replicas(sim_node(s, i))) > s->options.nodes + 1;
     }
     if (old < s->options.nodes) sim_keep_image(s, old);
-    if (!sim_run_until(s, all_accept_writes, WRITES_MS_MAX)) oracle_fail(s, 0, "WRITES", "are refused at quiescence");
+    if (!sim_run_until(s, all_accept_writes, WRITES_MS_MAX))
+        oracle_fail(s, 0, "WRITES", "writes are refused at quiescence");
     REQUIRE(sim_flush(s, 0, 100) == ERR_OK);
     s->options.drains_only = false;
     const bool has_ended = sim_run_until(s, sim_stores_nothing, EMPTY_MS_MAX);
@@ -226,6 +227,6 @@ void commands_end(struct run *r)
     }
     s->tally->checks[CHECK_NOTHING_LEFT]++;
     if (!has_ended) dump_any_key(s);
-    if (!has_ended) oracle_fail(s, 0, "NOTHING_LEFT", "something is left of deleted counters");
+    if (!has_ended) oracle_fail(s, 0, "NOTHING_LEFT", "deleted counters still use memory");
     if (old < s->options.nodes && s->options.nodes > 1) restore_old_disk(r, old);
 }

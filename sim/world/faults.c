@@ -40,7 +40,7 @@ static bool is_continuous(uint32_t fault)
 static void draw_recoveries(struct run *r)
 {
     r->every_ms[FAULT_START] = 500u << run_draw(r, 4);
-    r->every_ms[FAULT_MEND] = 1000u << run_draw(r, 5);
+    r->every_ms[FAULT_HEAL] = 1000u << run_draw(r, 5);
     r->every_ms[FAULT_DISK_ROOM] = 0; /* planned with each full disk */
 }
 
@@ -144,9 +144,9 @@ static void partition(struct run *r, enum fault shape)
     for (uint32_t a = 0; a < count; a++) {
         for (uint32_t b = a + 1; b < count; b++) {
             bool apart = (sides >> (a % 64) & 1) != (sides >> (b % 64) & 1);
-            if (shape == FAULT_SPLIT_ONE) apart = a == alone || b == alone;
-            if (shape == FAULT_SPLIT_RING) apart = b - a != 1 && b - a != count - 1;
-            if (shape == FAULT_SPLIT_BRIDGE) apart = apart && a != alone && b != alone;
+            if (shape == FAULT_PARTITION_NODE) apart = a == alone || b == alone;
+            if (shape == FAULT_PARTITION_RING) apart = b - a != 1 && b - a != count - 1;
+            if (shape == FAULT_PARTITION_BRIDGE) apart = apart && a != alone && b != alone;
             if (apart) sim_partition(s, a, b);
         }
     }
@@ -156,11 +156,11 @@ static bool inject_network(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
     uint32_t a = run_draw(r, nodes_of(r)), b = run_draw(r, nodes_of(r));
-    if (fault >= FAULT_SPLIT_HALVES && fault <= FAULT_SPLIT_BRIDGE) {
+    if (fault >= FAULT_PARTITION_HALVES && fault <= FAULT_PARTITION_BRIDGE) {
         partition(r, fault);
         return true;
     }
-    if (fault == FAULT_MEND) {
+    if (fault == FAULT_HEAL) {
         sim_heal_all(s);
         return true;
     }
@@ -169,8 +169,8 @@ static bool inject_network(struct run *r, enum fault fault)
     if (fault == FAULT_SLOW) network_path(s, a, b)->slow_until_ms = s->now_ms + run_draw(r, 30000);
     if (fault == FAULT_CLOG) network_path(s, a, b)->clogged_until_ms = s->now_ms + run_draw(r, 15000);
     if (fault == FAULT_BREAK) sim_break_links(s, a, b);
-    if (fault == FAULT_CUT_ONE_WAY) sim_partition_one_way(s, a, b);
-    if (fault == FAULT_CUT_BOTH) sim_partition(s, a, b);
+    if (fault == FAULT_PARTITION_ONE_WAY) sim_partition_one_way(s, a, b);
+    if (fault == FAULT_PARTITION_LINK) sim_partition(s, a, b);
     return true;
 }
 
@@ -376,13 +376,13 @@ static bool inject(struct run *r, enum fault fault)
     case FAULT_SLOW:
     case FAULT_CLOG:
     case FAULT_BREAK:
-    case FAULT_CUT_ONE_WAY:
-    case FAULT_CUT_BOTH:
-    case FAULT_SPLIT_HALVES:
-    case FAULT_SPLIT_ONE:
-    case FAULT_SPLIT_RING:
-    case FAULT_SPLIT_BRIDGE:
-    case FAULT_MEND:
+    case FAULT_PARTITION_ONE_WAY:
+    case FAULT_PARTITION_LINK:
+    case FAULT_PARTITION_HALVES:
+    case FAULT_PARTITION_NODE:
+    case FAULT_PARTITION_RING:
+    case FAULT_PARTITION_BRIDGE:
+    case FAULT_HEAL:
         return inject_network(r, fault);
     case FAULT_KILL:
     case FAULT_KILL_IN_STEP:

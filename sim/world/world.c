@@ -227,7 +227,7 @@ static const char *event_name(enum event_kind kind)
         [EVENT_LINK_SENT] = "sent",
         [EVENT_LINK_DOWN] = "link down",
         [EVENT_SEED] = "seed",
-        [EVENT_ADMIN_REQUEST] = "order",
+        [EVENT_ADMIN_REQUEST] = "admin request",
         [EVENT_ACK] = "ack",
         [EVENT_ACK_CANCEL] = "ack cancelled",
         [EVENT_STOP] = "stop",

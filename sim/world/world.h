@@ -83,7 +83,7 @@ struct machine {
     uint32_t admin_replies;
     enum admin_result admin_result; /* of the last admin request */
     /* For oracle_members.c. Times are on the node's clock. */
-    struct peer_belief *peer_states; /* by node */
+    struct reported_peer *peer_states; /* by node */
     uint32_t peer_states_cap;
     uint64_t stepped_ms, awake_since_ms; /* last step; end of the last stall */
     uint32_t lost_peer;                  /* whose link ended last, and whether the backoff must reset */

@@ -18,7 +18,7 @@
     X(COMMIT_UNMERGED, "the frame of a small commit is sent, and not merged with the next")                            \
     X(FRAME_CACHE_MISS, "a cached frame is not used")                                                                  \
     X(DIGEST_SINGLE, "one replica is announced instead of all")                                                        \
-    X(EXPAND, "a counter takes or keeps the general encoding")                                                         \
+    X(EXPAND, "a counter takes or keeps the expanded encoding")                                                        \
     X(TABLE_GROWS, "a table grows early")                                                                              \
     X(SNAPSHOT_NOW, "a snapshot is due")                                                                               \
     X(SNAPSHOT_FAILS, "a snapshot fails")                                                                              \

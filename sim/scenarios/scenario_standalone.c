@@ -22,17 +22,17 @@ struct op_set {
     uint64_t bits[OPS_MAX / 64];
 };
 
-struct lone_op {
+struct standalone_op {
     uint32_t counter;
     int64_t amount;
     bool is_reset, assigns, expires;
     struct op_set observed; /* by its node, at the time */
 };
 
-struct lone {
+struct standalone {
     struct sim *sim;
     struct random random;
-    struct lone_op ops[OPS_MAX];
+    struct standalone_op ops[OPS_MAX];
     uint32_t ops_count;
     struct op_set known[NODES_MAX], images[NODES_MAX];
     uint32_t group[NODES_MAX]; /* nodes in one group are connected */
@@ -41,20 +41,20 @@ struct lone {
     uint64_t expiry_ms[COUNTERS]; /* a TTL may run until then, so the counter is left alone */
 };
 
-static uint32_t lone_draw(struct lone *l, uint32_t below)
+static uint32_t standalone_draw(struct standalone *l, uint32_t below)
 {
     return (uint32_t)random_below(&l->random, below);
 }
 
-static uint32_t lone_pick(struct lone *l)
+static uint32_t standalone_pick(struct standalone *l)
 {
     uint32_t node;
-    do node = lone_draw(l, l->sim->options.nodes);
+    do node = standalone_draw(l, l->sim->options.nodes);
     while (l->group[node] == NO_GROUP);
     return node;
 }
 
-static const char *lone_name(uint32_t counter)
+static const char *standalone_name(uint32_t counter)
 {
     static char name[8];
     snprintf(name, sizeof name, "c%u", counter);
@@ -72,10 +72,10 @@ static void add_known(struct op_set *known, const struct op_set *more)
 }
 
 /* Whether no known reset has observed the operation. */
-static bool is_uncleared(const struct lone *l, const struct op_set *known, uint32_t op)
+static bool is_uncleared(const struct standalone *l, const struct op_set *known, uint32_t op)
 {
     for (uint32_t i = 0; i < l->ops_count; i++) {
-        const struct lone_op *d = &l->ops[i];
+        const struct standalone_op *d = &l->ops[i];
         if (d->is_reset && d->counter == l->ops[op].counter && has_op(known, i) && has_op(&d->observed, op))
             return false;
     }
@@ -84,12 +84,12 @@ static bool is_uncleared(const struct lone *l, const struct op_set *known, uint3
 
 /* The sum of the increments that a late TTL may have ended: those whose node had missed an expiry, and those made
  * on top of them. */
-static int64_t late_sum(const struct lone *l, const struct op_set *known, uint32_t counter)
+static int64_t late_sum(const struct standalone *l, const struct op_set *known, uint32_t counter)
 {
     struct op_set late = { 0 };
     int64_t sum = 0;
     for (uint32_t i = 0; i < l->ops_count; i++) {
-        const struct lone_op *d = &l->ops[i];
+        const struct standalone_op *d = &l->ops[i];
         if (d->counter != counter || d->is_reset || !has_op(known, i) || !is_uncleared(l, known, i)) continue;
         bool is_late = false;
         for (uint32_t k = 0; k < l->ops_count; k++) {
@@ -105,16 +105,16 @@ static int64_t late_sum(const struct lone *l, const struct op_set *known, uint32
 
 /* After concurrent assignments either value may win, or none if one side has deleted it. Only the final check allows
  * for late TTLs: before it, a missing increment may still be in transit. */
-static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool is_final)
+static bool is_right(struct standalone *l, uint32_t node, uint32_t counter, bool is_final)
 {
     const struct op_set *known = &l->known[node];
-    const struct read_result reading = sim_read(l->sim, node, lone_name(counter));
+    const struct read_result reading = sim_read(l->sim, node, standalone_name(counter));
     const int64_t slack = is_final ? late_sum(l, known, counter) : 0;
     int64_t sum = 0;
     uint32_t adds = 0, resets = 0;
     bool is_one = false, is_assigned = false;
     for (uint32_t i = 0; i < l->ops_count; i++) {
-        const struct lone_op *d = &l->ops[i];
+        const struct standalone_op *d = &l->ops[i];
         if (d->counter != counter || !has_op(known, i) || !is_uncleared(l, known, i)) continue;
         if (!d->is_reset) sum += d->amount;
         adds += !d->is_reset;
@@ -122,20 +122,20 @@ static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool is_fi
         is_assigned |= d->assigns;
     }
     for (uint32_t i = 0; i < l->ops_count; i++) {
-        const struct lone_op *d = &l->ops[i];
+        const struct standalone_op *d = &l->ops[i];
         if (d->counter != counter || !d->assigns || !has_op(known, i) || !is_uncleared(l, known, i)) continue;
         is_one |= reading.exists && reading.value <= sum + d->amount && reading.value >= sum + d->amount - slack;
     }
     if (!is_assigned || resets > 1)
         is_one |= reading.value <= sum && reading.value >= sum - slack && reading.exists == (reading.value > 0);
     if (!is_one && is_final)
-        printf("n%u shows %s as %lld%s, not %lld of %u adds, %u resets%s\n", node, lone_name(counter),
+        printf("n%u shows %s as %lld%s, not %lld of %u adds, %u resets%s\n", node, standalone_name(counter),
                (long long)reading.value, reading.exists ? "" : " (none)", (long long)sum, adds, resets,
                is_assigned ? ", assigned" : "");
     return is_one;
 }
 
-static bool are_right(struct lone *l, uint32_t node, bool is_final)
+static bool are_right(struct standalone *l, uint32_t node, bool is_final)
 {
     for (uint32_t i = 0; i < COUNTERS; i++) {
         if (!is_right(l, node, i, is_final)) return false;
@@ -143,10 +143,10 @@ static bool are_right(struct lone *l, uint32_t node, bool is_final)
     return true;
 }
 
-static void lone_record(struct lone *l, uint32_t node, const struct lone_op *op)
+static void standalone_record(struct standalone *l, uint32_t node, const struct standalone_op *op)
 {
     REQUIRE(l->ops_count < OPS_MAX);
-    struct lone_op *d = &l->ops[l->ops_count];
+    struct standalone_op *d = &l->ops[l->ops_count];
     *d = *op;
     d->observed = l->known[node];
     l->known[node].bits[l->ops_count / 64] |= (uint64_t)1 << l->ops_count % 64;
@@ -154,7 +154,7 @@ static void lone_record(struct lone *l, uint32_t node, const struct lone_op *op)
 }
 
 /* Waits until all nodes of the group have converged. */
-static void lone_converge(struct lone *l, uint32_t group)
+static void standalone_converge(struct standalone *l, uint32_t group)
 {
     struct sim *s = l->sim;
     if (s->is_unresolvable) return; /* unresolvable: both were finalized when they met (SIM-2d) */
@@ -182,95 +182,96 @@ static void lone_converge(struct lone *l, uint32_t group)
 }
 
 /* Converges the node's group, since an operation is recorded only for the node that ran it. */
-static void lone_sync_group(struct lone *l, uint32_t node)
+static void standalone_sync_group(struct standalone *l, uint32_t node)
 {
     for (uint32_t i = 0; i < l->sim->options.nodes; i++) {
         if (i != node && l->group[i] == l->group[node]) {
-            lone_converge(l, l->group[node]);
+            standalone_converge(l, l->group[node]);
             sim_run_ms(l->sim, 100); /* until it is on disk */
             return;
         }
     }
 }
 
-static void lone_act(struct lone *l, uint32_t node)
+static void standalone_act(struct standalone *l, uint32_t node)
 {
     struct sim *s = l->sim;
-    const uint32_t counter = lone_draw(l, COUNTERS), dice = lone_draw(l, 10);
-    struct lone_op op = { .counter = counter, .amount = 1 + dice };
+    const uint32_t counter = standalone_draw(l, COUNTERS), dice = standalone_draw(l, 10);
+    struct standalone_op op = { .counter = counter, .amount = 1 + dice };
     enum err err;
     if (sim_now_ms(s) < l->expiry_ms[counter]) return;
     if (dice < 5) {
-        err = sim_add(s, node, lone_name(counter), op.amount);
+        err = sim_add(s, node, standalone_name(counter), op.amount);
     } else {
-        lone_converge(l, l->group[node]); /* otherwise it is unknown what the reset observes */
+        standalone_converge(l, l->group[node]); /* otherwise it is unknown what the reset observes */
         struct change change = { .kind = CHANGE_DELETE };
         op.is_reset = true;
-        op.assigns = counter >= ASSIGNED && lone_draw(l, 2) == 0;
-        const bool has_ttl = lone_draw(l, 4) == 0 && s->options.skew_ms > 0;
+        op.assigns = counter >= ASSIGNED && standalone_draw(l, 2) == 0;
+        const bool has_ttl = standalone_draw(l, 4) == 0 && s->options.skew_ms > 0;
         if (op.assigns) {
             change = (struct change){ .kind = CHANGE_SET, .amount = 1000 * op.amount, .ttl = TTL_CHANGE_PERSIST };
             op.amount = change.amount;
         } else if (has_ttl) {
             op.expires = true;
-            change = (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1 + lone_draw(l, TTL_MS) };
+            change =
+                (struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1 + standalone_draw(l, TTL_MS) };
         }
         if (has_ttl) l->expiry_ms[counter] = sim_now_ms(s) + TTL_MS + 100;
-        err = sim_change(s, node, lone_name(counter), &change);
+        err = sim_change(s, node, standalone_name(counter), &change);
     }
     if (err != ERR_OK) return; /* a reassignment is in progress */
-    lone_record(l, node, &op);
+    standalone_record(l, node, &op);
 }
 
-static void lone_requests(struct lone *l, uint32_t requests)
+static void standalone_requests(struct standalone *l, uint32_t requests)
 {
     for (uint32_t i = 0; i < requests; i++) {
-        const uint32_t node = lone_draw(l, l->sim->options.nodes);
-        if (sim_is_up(l->sim, node)) lone_act(l, node);
-        sim_run_ms(l->sim, 20 + lone_draw(l, 300)); /* until it is on disk */
+        const uint32_t node = standalone_draw(l, l->sim->options.nodes);
+        if (sim_is_up(l->sim, node)) standalone_act(l, node);
+        sim_run_ms(l->sim, 20 + standalone_draw(l, 300)); /* until it is on disk */
     }
 }
 
-static void lone_restart(struct lone *l, uint32_t node)
+static void standalone_restart(struct standalone *l, uint32_t node)
 {
-    if (lone_draw(l, 2) == 0)
+    if (standalone_draw(l, 2) == 0)
         sim_kill(l->sim, node);
     else
         sim_power_cut(l->sim, node);
     sim_start(l->sim, node);
 }
 
-static void lone_partition(struct lone *l, uint32_t node)
+static void standalone_partition(struct standalone *l, uint32_t node)
 {
     for (uint32_t i = 0; i < l->sim->options.nodes; i++) {
         if (i != node && l->group[i] != l->group[node]) sim_partition(l->sim, i, node);
     }
 }
 
-static uint32_t lone_copy(struct lone *l, uint32_t of)
+static uint32_t standalone_copy(struct standalone *l, uint32_t of)
 {
-    lone_sync_group(l, of);
+    standalone_sync_group(l, of);
     const uint32_t copy = sim_add_copy(l->sim, of);
     l->known[copy] = l->known[of];
     l->group[copy] = l->groups++;
-    lone_partition(l, copy);
+    standalone_partition(l, copy);
     return copy;
 }
 
 /* Partitions the node from its group, which may also remove it. */
-static void lone_leave(struct lone *l, uint32_t node, uint32_t other)
+static void standalone_leave(struct standalone *l, uint32_t node, uint32_t other)
 {
     struct sim *s = l->sim;
     if (node == other || l->group[node] != l->group[other]) return;
-    lone_sync_group(l, node);
+    standalone_sync_group(l, node);
     l->group[node] = l->groups++;
-    lone_partition(l, node);
-    if (lone_draw(l, 2) == 0) return;
+    standalone_partition(l, node);
+    if (standalone_draw(l, 2) == 0) return;
     sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
     sim_forget(s, other, sim_machine(s, node)->name);
 }
 
-static void lone_connect_peer(struct lone *l, uint32_t one, uint32_t other)
+static void standalone_connect_peer(struct standalone *l, uint32_t one, uint32_t other)
 {
     struct sim *s = l->sim;
     const uint32_t from = l->group[other], to = l->group[one];
@@ -286,33 +287,33 @@ static void lone_connect_peer(struct lone *l, uint32_t one, uint32_t other)
         }
     }
     sim_seed(s, one, sim_machine(s, other)->name);
-    for (uint32_t i = l->restarts_often ? lone_draw(l, 5) : 0; i > 0; i--) {
-        const uint32_t node = lone_pick(l);
-        sim_run_ms(s, lone_draw(l, 1u << lone_draw(l, 13)));
-        if (l->group[node] == to) lone_restart(l, node);
+    for (uint32_t i = l->restarts_often ? standalone_draw(l, 5) : 0; i > 0; i--) {
+        const uint32_t node = standalone_pick(l);
+        sim_run_ms(s, standalone_draw(l, 1u << standalone_draw(l, 13)));
+        if (l->group[node] == to) standalone_restart(l, node);
     }
     for (uint32_t i = 0; i < s->options.nodes && l->restarts_often; i++) { /* a restart may have lost the member list */
         if (i != one && l->group[i] == to) sim_seed(s, one, sim_machine(s, i)->name);
     }
-    lone_converge(l, to);
+    standalone_converge(l, to);
 }
 
 /* Adds a node with an empty disk. */
-static void lone_join(struct lone *l, uint32_t other)
+static void standalone_join(struct standalone *l, uint32_t other)
 {
     const uint32_t node = sim_add_node(l->sim);
     l->group[node] = l->groups++;
-    lone_partition(l, node);
+    standalone_partition(l, node);
     sim_start(l->sim, node);
-    lone_connect_peer(l, node, other);
+    standalone_connect_peer(l, node, other);
 }
 
-static void lone_roll_back(struct lone *l, uint32_t node, bool restores)
+static void standalone_roll_back(struct standalone *l, uint32_t node, bool restores)
 {
     struct sim *s = l->sim;
     if (!sim_has_image(s, node)) return;
     sim_run_ms(s, TTL_MS);
-    lone_converge(l, l->group[node]);
+    standalone_converge(l, l->group[node]);
     sim_kill(s, node);
     sim_restore_image(s, node);
     if (restores) sim_mark_restored(s, node);
@@ -321,82 +322,83 @@ static void lone_roll_back(struct lone *l, uint32_t node, bool restores)
 }
 
 /* A restored backup may not have been started yet. */
-static void lone_wake(struct lone *l, uint32_t node)
+static void standalone_wake(struct standalone *l, uint32_t node)
 {
     if (!sim_is_up(l->sim, node)) sim_start(l->sim, node);
 }
 
-static void lone_inject(struct lone *l)
+static void standalone_inject(struct standalone *l)
 {
     struct sim *s = l->sim;
-    const uint32_t node = lone_pick(l), other = lone_pick(l);
-    lone_wake(l, node);
-    lone_wake(l, other);
-    switch (lone_draw(l, 11)) {
+    const uint32_t node = standalone_pick(l), other = standalone_pick(l);
+    standalone_wake(l, node);
+    standalone_wake(l, other);
+    switch (standalone_draw(l, 11)) {
     case 0:
     case 1:
-        lone_restart(l, node);
+        standalone_restart(l, node);
         break;
     case 2:
     case 3:
-        if (s->options.nodes < NODES_MAX) sim_start(s, lone_copy(l, node));
+        if (s->options.nodes < NODES_MAX) sim_start(s, standalone_copy(l, node));
         break;
     case 4:
-        lone_sync_group(l, node);
+        standalone_sync_group(l, node);
         sim_keep_image(s, node);
         l->images[node] = l->known[node];
         break;
     case 5:
-        lone_roll_back(l, node, false);
+        standalone_roll_back(l, node, false);
         break;
     case 6:
-        lone_leave(l, node, other);
+        standalone_leave(l, node, other);
         break;
     case 7:
-        if (s->options.nodes < NODES_MAX) lone_join(l, node);
+        if (s->options.nodes < NODES_MAX) standalone_join(l, node);
         break;
     default:
-        if (l->group[node] != l->group[other]) lone_connect_peer(l, node, other);
+        if (l->group[node] != l->group[other]) standalone_connect_peer(l, node, other);
     }
 }
 
 /* Kills the node permanently, once another one has all its data. */
-static void lone_die(struct lone *l, uint32_t node)
+static void standalone_die(struct standalone *l, uint32_t node)
 {
     struct sim *s = l->sim;
     uint32_t survivor = 0;
     while (survivor < s->options.nodes && (survivor == node || l->group[survivor] != l->group[node])) survivor++;
     if (survivor == s->options.nodes) return;
-    lone_sync_group(l, node);
+    standalone_sync_group(l, node);
     sim_run_ms(s, 1500);
     sim_kill(s, node);
     l->group[node] = NO_GROUP;
-    if (lone_draw(l, 2) == 0) return;
+    if (standalone_draw(l, 2) == 0) return;
     sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
     sim_forget(s, survivor, sim_machine(s, node)->name);
 }
 
-static void lone_inject_backups(struct lone *l)
+static void standalone_inject_backups(struct standalone *l)
 {
     struct sim *s = l->sim;
-    const uint32_t node = lone_pick(l), dice = lone_draw(l, 12);
-    if (lone_draw(l, 3) == 0) sim_run_ms(s, lone_draw(l, 60000)); /* provisional incarnations may be finalized */
-    lone_wake(l, node);
+    const uint32_t node = standalone_pick(l), dice = standalone_draw(l, 12);
+    if (standalone_draw(l, 3) == 0)
+        sim_run_ms(s, standalone_draw(l, 60000)); /* provisional incarnations may be finalized */
+    standalone_wake(l, node);
     if (dice < 4 && s->options.nodes < NODES_MAX) {
-        const uint32_t copy = lone_copy(l, node);
+        const uint32_t copy = standalone_copy(l, node);
         sim_mark_restored(s, copy);
-        if (lone_draw(l, 2) == 0) sim_start(s, copy);
+        if (standalone_draw(l, 2) == 0) sim_start(s, copy);
     } else if (dice == 4 || dice == 5) {
-        lone_roll_back(l, node, true);
+        standalone_roll_back(l, node, true);
     } else if (dice == 6) {
-        lone_die(l, node);
+        standalone_die(l, node);
     } else {
-        lone_inject(l);
+        standalone_inject(l);
     }
 }
 
 /* One standalone node. */
-static struct sim_options lone_options(uint64_t seed)
+static struct sim_options standalone_options(uint64_t seed)
 {
     return (struct sim_options){ .nodes = 1,
                                  .seed = seed,
@@ -407,9 +409,9 @@ static struct sim_options lone_options(uint64_t seed)
                                  .snapshot_bytes = 4000 };
 }
 
-static struct lone *lone_new(const struct sim_options *options, struct tally *tally)
+static struct standalone *standalone_new(const struct sim_options *options, struct tally *tally)
 {
-    struct lone *l = calloc(1, sizeof *l);
+    struct standalone *l = calloc(1, sizeof *l);
     REQUIRE(l);
     l->sim = scenario_begin(options, tally);
     l->sim->options.skew_ms = options->seed % 2;
@@ -420,57 +422,57 @@ static struct lone *lone_new(const struct sim_options *options, struct tally *ta
 }
 
 /* All surviving nodes connect, converge, and write some more. */
-static void lone_end(struct lone *l)
+static void standalone_end(struct standalone *l)
 {
     struct sim *s = l->sim;
     uint32_t first = 0;
     while (l->group[first] == NO_GROUP) first++;
     for (uint32_t i = first; i < s->options.nodes; i++) {
         if (l->group[i] == NO_GROUP) continue;
-        lone_wake(l, i);
-        if (l->group[i] != l->group[first]) lone_connect_peer(l, first, i);
+        standalone_wake(l, i);
+        if (l->group[i] != l->group[first]) standalone_connect_peer(l, first, i);
     }
     (void)sim_run_until(s, scenario_all_met, RUN_CONVERGE_MS);
     scenario_converge(s, 2 * RUN_CONVERGE_MS);
-    lone_converge(l, l->group[first]);
-    lone_requests(l, 20);
-    lone_converge(l, l->group[first]);
+    standalone_converge(l, l->group[first]);
+    standalone_requests(l, 20);
+    standalone_converge(l, l->group[first]);
     scenario_end(s);
     free(l);
 }
 
 /* SIM-2f: a standalone node, clones of its disk, clones of those and rollbacks, all at random times. Nodes also meet in
  * random order. */
-void scenario_lone_disks(uint64_t seed, struct tally *tally)
+void scenario_standalone_disks(uint64_t seed, struct tally *tally)
 {
-    const struct sim_options options = lone_options(seed);
-    struct lone *l = lone_new(&options, tally);
+    const struct sim_options options = standalone_options(seed);
+    struct standalone *l = standalone_new(&options, tally);
     for (uint32_t i = 0; i < 12 && !l->sim->is_unresolvable; i++) {
-        lone_requests(l, lone_draw(l, 40));
-        lone_inject(l);
+        standalone_requests(l, standalone_draw(l, 40));
+        standalone_inject(l);
     }
-    lone_end(l);
+    standalone_end(l);
 }
 
 /* SIM-2h: the same with restored backups of any age, some of which start only after the others have moved on. Half of
  * the runs begin as a finalized cluster of two or three. */
-void scenario_lone_backups(uint64_t seed, struct tally *tally)
+void scenario_standalone_backups(uint64_t seed, struct tally *tally)
 {
-    struct sim_options options = lone_options(seed);
+    struct sim_options options = standalone_options(seed);
     options.latency_ms_max = (uint32_t)(seed % 3 * 40);
     options.async = seed % 5 == 0;
     options.snapshot_bytes = 1500 + seed % 4 * 1500;
-    struct lone *l = lone_new(&options, tally);
-    l->restarts_often = lone_draw(l, 3) > 0;
-    if (lone_draw(l, 2) == 0) {
-        lone_requests(l, lone_draw(l, 20));
-        for (uint32_t i = lone_draw(l, 2); i < 2; i++) lone_join(l, 0);
-        lone_requests(l, lone_draw(l, 40));
+    struct standalone *l = standalone_new(&options, tally);
+    l->restarts_often = standalone_draw(l, 3) > 0;
+    if (standalone_draw(l, 2) == 0) {
+        standalone_requests(l, standalone_draw(l, 20));
+        for (uint32_t i = standalone_draw(l, 2); i < 2; i++) standalone_join(l, 0);
+        standalone_requests(l, standalone_draw(l, 40));
         sim_run_ms(l->sim, 60000);
     }
     for (uint32_t i = 0; i < 12 && !l->sim->is_unresolvable; i++) {
-        lone_requests(l, lone_draw(l, 40));
-        lone_inject_backups(l);
+        standalone_requests(l, standalone_draw(l, 40));
+        standalone_inject_backups(l);
     }
-    lone_end(l);
+    standalone_end(l);
 }
