@@ -7,7 +7,7 @@
 #include "cluster/relay_message.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
 static bool one_in(struct random *r, uint64_t chances)
 {

@@ -11,7 +11,7 @@
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "node/context.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -194,8 +194,8 @@ static void step(struct world *w, struct event event)
 
 static void process_start(struct world *w)
 {
-    const struct node_options options = { .name = LONE_NAME,
-                                          .cluster = LONE_CLUSTER,
+    const struct node_options options = { .name = NODE_UNDER_TEST,
+                                          .cluster = MOCK_CLUSTER,
                                           .seeds = (const char *const[]){ "p2:1" },
                                           .seeds_count = reader_u8(&w->in) & 1,
                                           .heartbeat_ms = 500,

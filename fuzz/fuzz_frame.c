@@ -9,31 +9,31 @@
 #include "fuzz/harness.h"
 #include "node/context.h"
 #include "node/scripts/cache.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_RELAY = 16 };
 
 #define KINDS (FRAME_RELAY + 1) /* including the invalid kind 0 */
 
-static void count_one(struct lone *w)
+static void count_one(struct mock_env *w)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes name = bytes_of_text("ours, and nobody else's");
     struct read_result reading;
     REQUIRE(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading) == ERR_OK);
     REQUIRE(reading.value == 1);
-    REQUIRE(lone_event(w, (struct event){ .kind = EVENT_DIRTY }) == ERR_OK);
+    REQUIRE(mock_event(w, (struct event){ .kind = EVENT_DIRTY }) == ERR_OK);
     REQUIRE(w->done >= reading.commit);
 }
 
 /* A reassignment restarts all links. */
-static bool has_reassigned(const struct lone *w)
+static bool has_reassigned(const struct mock_env *w)
 {
     return w->notices[NOTICE_ROLLBACK] + w->notices[NOTICE_SPLIT] + w->notices[NOTICE_ROTATED] > 0;
 }
 
 /* Detecting a divergence depends on what has reached the journal, and so on how the stream is split. */
-static bool has_diverged(const struct lone *w)
+static bool has_diverged(const struct mock_env *w)
 {
     return has_reassigned(w) || w->notices[NOTICE_HISTORIES] > 0;
 }
@@ -64,7 +64,7 @@ static void stream_from(struct bytes input, bool framed, struct buffer *out)
 }
 
 /* Collects the node's replies, except those that depend on commit timing or on which names were new in a step. */
-static void collect_answers(struct lone_link *l, struct buffer *out)
+static void collect_answers(struct mock_link *l, struct buffer *out)
 {
     struct frame frame;
     size_t len;
@@ -80,20 +80,20 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
 }
 
 /* A peer of the current release: the first scoped name would close the link to an older one (format.h). */
-static struct lone_link *meet_friend(struct lone *w)
+static struct mock_link *meet_friend(struct mock_env *w)
 {
-    struct lone_link *l;
+    struct mock_link *l;
     struct hello hello = peer_hello("friend:1", 2);
-    REQUIRE(lone_accept(w, &l) == ERR_OK);
-    REQUIRE(lone_send_hello(w, l, &hello) == ERR_OK);
-    REQUIRE(lone_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    REQUIRE(mock_accept(w, &l) == ERR_OK);
+    REQUIRE(mock_send_hello(w, l, &hello) == ERR_OK);
+    REQUIRE(mock_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     return l;
 }
 
 /* Also inside a tunnel. In a HELLO the node's name follows the cluster's. */
 static bool has_hello_of_friend(struct bytes stream)
 {
-    const struct bytes names = bytes_of_text(LONE_CLUSTER "\010friend:1");
+    const struct bytes names = bytes_of_text(MOCK_CLUSTER "\010friend:1");
     for (size_t at = 0; at + names.len <= stream.len; at++) {
         if (bytes_equal(bytes_of(stream.ptr + at, names.len), names)) return true;
     }
@@ -101,50 +101,51 @@ static bool has_hello_of_friend(struct bytes stream)
 }
 
 /* The peer takes part in relaying, and names a member for which it can open tunnels. */
-static void offer_relay(struct lone *w, struct lone_link *l)
+static void offer_relay(struct mock_env *w, struct mock_link *l)
 {
     struct buffer body = { 0 };
     options_put(&body, OPTION_FORMAT_4 | OPTION_RELAY);
-    REQUIRE(lone_send_buffer(w, l, FRAME_RANGE_REQUEST, &body) == ERR_OK);
+    REQUIRE(mock_send_buffer(w, l, FRAME_RANGE_REQUEST, &body) == ERR_OK);
     member_put(&body, &(struct member_item){ .node = bytes_of_text("p2:1") });
-    REQUIRE(lone_send_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);
+    REQUIRE(mock_send_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);
 }
 
-static void check_served(struct lone *w, struct lone_link *l)
+static void check_served(struct mock_env *w, struct mock_link *l)
 {
-    REQUIRE(lone_send(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
-    REQUIRE(lone_run_ms(w, 20) == ERR_OK);
+    REQUIRE(mock_send(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
+    REQUIRE(mock_run_ms(w, 20) == ERR_OK);
     struct frame frame;
     bool served = false;
-    while (lone_receive(l, FRAME_BLOCK, &frame)) served |= block_check(frame.body) == ERR_OK;
+    while (mock_receive(l, FRAME_BLOCK, &frame)) served |= block_check(frame.body) == ERR_OK;
     REQUIRE(served && l->id != 0);
 }
 
 /* Feeds the stream whole, or in the pieces that `cut` selects. Returns false if the outcome may depend on the split:
  * after a divergence, or if the other peer's link closed between two pieces. */
-static bool run_stream(struct lone *w, unsigned how, const uint8_t *cut, struct bytes stream, struct buffer *answers)
+static bool run_stream(struct mock_env *w, unsigned how, const uint8_t *cut, struct bytes stream,
+                       struct buffer *answers)
 {
-    struct lone_link *good, *l;
+    struct mock_link *good, *l;
     memset(w, 0, sizeof *w);
     w->keeps_closed = true;
-    REQUIRE(lone_start(w, LONE_NAME, NULL, 1) == ERR_OK);
+    REQUIRE(mock_start(w, NODE_UNDER_TEST, NULL, 1) == ERR_OK);
     static struct script_cache scripts;
     script_cache_flush(&scripts);
     node_share_scripts(w->node, &scripts);
     good = meet_friend(w);
     struct hello hello = peer_hello("bad:1", 3);
-    REQUIRE(lone_accept(w, &l) == ERR_OK);
-    if (how & HOW_HELLO) REQUIRE(lone_send_hello(w, l, &hello) == ERR_OK);
-    if (how & HOW_DIGEST) REQUIRE(lone_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    REQUIRE(mock_accept(w, &l) == ERR_OK);
+    if (how & HOW_HELLO) REQUIRE(mock_send_hello(w, l, &hello) == ERR_OK);
+    if (how & HOW_DIGEST) REQUIRE(mock_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     if (how & HOW_RELAY) offer_relay(w, l);
     struct cuts cuts;
     cuts_init(&cuts, cut ? *cut : 0, stream.len);
     while (cuts.at < stream.len) {
         size_t at = cuts.at, end = cut ? cuts_next(&cuts) : (cuts.at = stream.len);
-        REQUIRE(lone_bytes(w, l, fence_copy(0, bytes_of(stream.ptr + at, end - at))) == ERR_OK);
+        REQUIRE(mock_bytes(w, l, fence_copy(0, bytes_of(stream.ptr + at, end - at))) == ERR_OK);
     }
     collect_answers(l, answers);
-    if (how & HOW_LATER) REQUIRE(lone_run_ms(w, 1500) == ERR_OK);
+    if (how & HOW_LATER) REQUIRE(mock_run_ms(w, 1500) == ERR_OK);
     /* Any member may announce that it has left, and a new process with its name replaces its link. */
     const bool was_forgotten = good->id == 0 && (w->notices[NOTICE_PEER_LEFT] > 0 || has_hello_of_friend(stream));
     if (has_reassigned(w) && !was_forgotten) good = meet_friend(w);
@@ -162,7 +163,7 @@ static bool run_stream(struct lone *w, unsigned how, const uint8_t *cut, struct 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2) return 0;
-    static struct lone whole, split;
+    static struct mock_env whole, split;
     struct buffer stream = { 0 }, answers[2] = { { 0 }, { 0 } };
     stream_from(bytes_of(data + 2, size - 2), (data[0] & HOW_FRAMED) != 0, &stream);
     REQUIRE(buffer_end(&stream) == ERR_OK);
@@ -173,8 +174,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         REQUIRE(node_state(whole.node) == node_state(split.node));
         REQUIRE(memcmp(whole.notices, split.notices, sizeof whole.notices) == 0);
     }
-    lone_end(&whole);
-    lone_end(&split);
+    mock_end(&whole);
+    mock_end(&split);
     buffer_release(&stream);
     buffer_release(&answers[0]);
     buffer_release(&answers[1]);

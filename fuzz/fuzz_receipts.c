@@ -4,7 +4,7 @@
 #include "fuzz/harness.h"
 #include "http/idempotency_key.h"
 #include "keyspace/receipts/batch.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
 static void check_header(struct bytes value)
 {
@@ -22,21 +22,21 @@ static void check_header(struct bytes value)
     buffer_release(&quoted);
 }
 
-static struct lone_link *meet_peer(struct lone *w)
+static struct mock_link *meet_peer(struct mock_env *w)
 {
-    struct lone_link *l;
+    struct mock_link *l;
     struct buffer options = { 0 };
     struct hello hello = peer_hello("peer:1", 2);
     options_put(&options, OPTION_FORMAT_4);
-    REQUIRE(lone_accept(w, &l) == ERR_OK && lone_send_hello(w, l, &hello) == ERR_OK);
-    REQUIRE(lone_send_buffer(w, l, FRAME_RANGE_REQUEST, &options) == ERR_OK);
-    REQUIRE(lone_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    REQUIRE(mock_accept(w, &l) == ERR_OK && mock_send_hello(w, l, &hello) == ERR_OK);
+    REQUIRE(mock_send_buffer(w, l, FRAME_RANGE_REQUEST, &options) == ERR_OK);
+    REQUIRE(mock_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     return l;
 }
 
-static void check_snapshot(struct lone *w)
+static void check_snapshot(struct mock_env *w)
 {
-    const struct node_options options = lone_options(w, LONE_NAME, NULL, 1);
+    const struct node_options options = mock_options(w, NODE_UNDER_TEST, NULL, 1);
     struct receipt_scan scan = { 0 };
     struct buffer batch = { 0 };
     struct node *copy;
@@ -51,21 +51,21 @@ static void check_snapshot(struct lone *w)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct lone w;
+    static struct mock_env w;
     struct reader in;
     memset(&w, 0, sizeof w);
     w.keeps_closed = true;
-    REQUIRE(lone_start(&w, LONE_NAME, NULL, 1) == ERR_OK);
+    REQUIRE(mock_start(&w, NODE_UNDER_TEST, NULL, 1) == ERR_OK);
     keyspace_limit_ids(node_keyspace(w.node), 1000, 50000);
-    const struct lone_link *l = meet_peer(&w);
+    const struct mock_link *l = meet_peer(&w);
     for (reader_init(&in, bytes_of(data, size)); reader_left(&in) > 0;) {
         const size_t len = reader_u8(&in);
         const struct bytes body = reader_bytes(&in, len < reader_left(&in) ? len : reader_left(&in));
         check_header(body);
-        REQUIRE(lone_send(&w, l, FRAME_RECEIPTS, body) == ERR_OK);
+        REQUIRE(mock_send(&w, l, FRAME_RECEIPTS, body) == ERR_OK);
     }
     check_snapshot(&w);
-    REQUIRE(lone_run_ms(&w, 1500) == ERR_OK);
-    lone_end(&w);
+    REQUIRE(mock_run_ms(&w, 1500) == ERR_OK);
+    mock_end(&w);
     return 0;
 }

@@ -13,7 +13,7 @@
 #include "journal/segment.h"
 #include "node/context.h"
 #include "sim/world/disk.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
 #define FILES_MAX 12u
 #define FILE_BYTES_MAX 60000u
@@ -60,8 +60,8 @@ static enum err recover_fenced(void *node, uint8_t kind, struct bytes record)
 
 static enum err process_open(struct process *p, uint64_t incarnation_id)
 {
-    const struct node_options options = { .name = LONE_NAME,
-                                          .cluster = LONE_CLUSTER,
+    const struct node_options options = { .name = NODE_UNDER_TEST,
+                                          .cluster = MOCK_CLUSTER,
                                           .heartbeat_ms = 500,
                                           .peer_timeout_ms = 3000,
                                           .backoff_ms_min = 500,

@@ -1,34 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Clock skew detection from heartbeats, and the behaviour of a node whose own clock is wrong. */
 #include "node/peers/skew.h"
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 #define WALL_S 1700000000u /* the node's wall clock at monotonic time 0 */
 
 /* Sends one heartbeat from a peer whose clock is ahead_s ahead of the node's. */
-static void beat(struct stage *s, const struct lone_link *l, int64_t ahead_s)
+static void beat(struct peer_fixture *s, const struct mock_link *l, int64_t ahead_s)
 {
     struct buffer token = { 0 };
     uint64_t wall_s = (uint64_t)((int64_t)(WALL_S + s->w.now_ms / 1000) + ahead_s);
     beat_write(&token, &(struct beat){ 5, wall_s });
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_PING, &token));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_PING, &token));
 }
 
 struct clocks {
-    struct lone_link *links[4];
+    struct mock_link *links[4];
     int64_t ahead_s[4];
     uint32_t count;
 };
 
-static void beat_for_ms(struct stage *s, const struct clocks *c, uint64_t ms)
+static void beat_for_ms(struct peer_fixture *s, const struct clocks *c, uint64_t ms)
 {
     for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
         for (uint32_t i = 0; i < c->count; i++) beat(s, c->links[i], c->ahead_s[i]);
-        assert_ok(lone_run_ms(&s->w, 500));
+        assert_ok(mock_run_ms(&s->w, 500));
     }
 }
 
-static enum err set_with_ttl(struct stage *s)
+static enum err set_with_ttl(struct peer_fixture *s)
 {
     struct keyspace *k = node_keyspace(s->w.node);
     struct bytes name = bytes_of_text("mortal");
@@ -37,17 +37,17 @@ static enum err set_with_ttl(struct stage *s)
     return keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
 }
 
-static void connect_three_peers(struct stage *s, struct clocks *c)
+static void connect_three_peers(struct peer_fixture *s, struct clocks *c)
 {
     static const char *const names[] = { "x:1", "y:1" };
     *c = (struct clocks){ .links = { s->good }, .count = 3 };
-    for (uint8_t i = 0; i < 2; i++) assert_ok(lone_connect_peer(&s->w, names[i], (uint8_t)(4 + i), &c->links[1 + i]));
+    for (uint8_t i = 0; i < 2; i++) assert_ok(mock_connect_peer(&s->w, names[i], (uint8_t)(4 + i), &c->links[1 + i]));
 }
 
 static void test_node_outvoted_on_the_time_refuses_ttls(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct clocks c;
     connect_three_peers(s, &c);
     c.ahead_s[0] = 59;
@@ -66,13 +66,13 @@ static void test_node_outvoted_on_the_time_refuses_ttls(void **state)
     beat_for_ms(s, &c, 500);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT], 1);
     assert_ok(set_with_ttl(s));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_peers_that_disagree_prove_nothing(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct clocks c;
     connect_three_peers(s, &c);
     c.ahead_s[0] = -400000000;
@@ -82,44 +82,44 @@ static void test_peers_that_disagree_prove_nothing(void **state)
     beat_for_ms(s, &c, 5000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
     assert_int_equal(skew_ahead_ms(s->w.node), 0);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The heartbeats waited in the socket while the process was paused. */
 static void test_delayed_heartbeats_do_not_indicate_skew(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct clocks c = { .links = { s->good }, .count = 1 };
     beat_for_ms(s, &c, 1000);
     s->w.now_ms += 120000;
     for (int64_t i = 0; i < 5; i++) beat(s, s->good, i - 120);
-    assert_ok(lone_run_ms(&s->w, 100));
+    assert_ok(mock_run_ms(&s->w, 100));
     beat_for_ms(s, &c, 3000);
     assert_int_equal(s->w.notices[NOTICE_PAUSED], 1);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Version 0.1.0 sends its monotonic clock, and echoes any token. */
 static void test_peers_of_version_0_1_0_send_no_wall_clock(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct frame frame;
     for (uint32_t i = 0; i < 10; i++) {
         struct buffer token = { 0 };
         buffer_u64(&token, s->w.now_ms * 1000);
-        assert_ok(lone_send_buffer(&s->w, s->good, FRAME_PING, &token));
-        assert_ok(lone_run_ms(&s->w, 500));
+        assert_ok(mock_send_buffer(&s->w, s->good, FRAME_PING, &token));
+        assert_ok(mock_run_ms(&s->w, 500));
     }
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
-    while (lone_receive(s->good, FRAME_PING, &frame)) continue;
-    while (!lone_receive(s->good, FRAME_PING, &frame)) assert_ok(lone_run_ms(&s->w, 1));
+    while (mock_receive(s->good, FRAME_PING, &frame)) continue;
+    while (!mock_receive(s->good, FRAME_PING, &frame)) assert_ok(mock_run_ms(&s->w, 1));
     s->w.now_ms += 3;
-    assert_ok(lone_send(&s->w, s->good, FRAME_PONG, frame.body));
+    assert_ok(mock_send(&s->w, s->good, FRAME_PONG, frame.body));
     assert_int_equal(s->w.node->links[0]->rtt_us, 3000);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 int main(void)

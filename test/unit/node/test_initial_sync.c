@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A new node joins over a slow link; merges of clusters; replication lag. */
-#include "test/unit/node/sim_stage.h"
+#include "test/unit/node/sim_fixture.h"
 
 #define COUNTERS 3000u
 
@@ -211,7 +211,7 @@ static void test_established_clusters_merge_only_on_request(void **state)
     }
 }
 
-static void test_lone_node_or_empty_cluster_merges_from_either_side(void **state)
+static void test_standalone_node_or_empty_cluster_merges_from_either_side(void **state)
 {
     (void)state;
     for (int way = 0; way < 4; way++) {
@@ -294,7 +294,7 @@ int main(void)
         cmocka_unit_test(test_new_nodes_that_meet_each_other_first_still_wait_for_the_data),
         cmocka_unit_test(test_empty_nodes_that_start_together_do_not_block_each_other),
         cmocka_unit_test(test_established_clusters_merge_only_on_request),
-        cmocka_unit_test(test_lone_node_or_empty_cluster_merges_from_either_side),
+        cmocka_unit_test(test_standalone_node_or_empty_cluster_merges_from_either_side),
         cmocka_unit_test(test_lag_stays_low_under_writes_and_grows_after_a_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

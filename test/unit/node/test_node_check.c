@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_check accepts a healthy node and names the invariant that a corrupt field violates. */
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 /* For their private state. */
 #include "node/commit.c"                  /* NOLINT(bugprone-suspicious-include) */
@@ -27,7 +27,7 @@ static void expect_violation(const struct node *n, const char *expected)
 /* A node with synced entries of its own and of a peer, and an unwritten commit that holds a peer block. */
 static int setup(void **state)
 {
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     check_serves(s);
     assert_ok(send_block(s, s->good, 2, 0, 1));
     struct node *n = s->w.node;
@@ -41,7 +41,7 @@ static int setup(void **state)
     assert_non_null(frame);
     const struct event event = { .kind = EVENT_LINK_BYTES,
                                  .as.link = { .link = s->good->id, .bytes = bytes_of(frame->ptr, frame->len) } };
-    assert_ok(lone_step(&s->w, event));
+    assert_ok(mock_step(&s->w, event));
     shared_drop(frame);
     buffer_release(&block);
     assert_int_equal(n->commit_queue->count, 1);
@@ -52,13 +52,13 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-    stage_free(*state);
+    peer_fixture_free(*state);
     return 0;
 }
 
 static struct node *node_of(void **state)
 {
-    return ((struct stage *)*state)->w.node;
+    return ((struct peer_fixture *)*state)->w.node;
 }
 
 static void test_corrupt_commits_are_caught(void **state)

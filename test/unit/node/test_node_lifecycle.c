@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Node lifecycle: options, self-detection, snapshots, journal recovery, and failure detection while the disk is
  * stalled. */
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 #include "journal/journal.h"
 #include "keyspace/change.h"
@@ -14,8 +14,8 @@ static void test_invalid_options_are_rejected(void **state)
     (void)state;
     static char long_cluster[CLUSTER_BYTES_MAX + 2];
     static const char *const no_address = "nowhere";
-    struct lone w = { .now_ms = 0 };
-    struct node_options good = lone_options(&w, LONE_NAME, NULL, 1), bad[11];
+    struct mock_env w = { .now_ms = 0 };
+    struct node_options good = mock_options(&w, NODE_UNDER_TEST, NULL, 1), bad[11];
     memset(long_cluster, 'c', sizeof long_cluster - 1);
     for (size_t i = 0; i < 11; i++) bad[i] = good;
     bad[0].name = no_address;
@@ -41,16 +41,16 @@ static void test_invalid_options_are_rejected(void **state)
 /* --- Addresses that resolve to the node itself --- */
 
 /* Completes a dial whose other end turns out to be this node. */
-static void connect_to_self(struct lone *w, struct lone_link *l)
+static void connect_to_self(struct mock_env *w, struct mock_link *l)
 {
-    struct hello hello = peer_hello(LONE_NAME, 1);
+    struct hello hello = peer_hello(NODE_UNDER_TEST, 1);
     hello.incarnation_id = w->node->incarnation_id;
-    assert_ok(lone_event(w, (struct event){ .kind = EVENT_LINK_UP, .as.link.link = l->id }));
-    assert_ok(lone_send_hello(w, l, &hello));
+    assert_ok(mock_event(w, (struct event){ .kind = EVENT_LINK_UP, .as.link.link = l->id }));
+    assert_ok(mock_send_hello(w, l, &hello));
     assert_true(is_closed(l));
 }
 
-static struct lone_link *dialled_link(struct lone *w)
+static struct mock_link *dialled_link(struct mock_env *w)
 {
     for (uint32_t i = 0; i < w->links_count; i++) {
         if (w->links[i].id % 2 == 1) return &w->links[i];
@@ -61,61 +61,61 @@ static struct lone_link *dialled_link(struct lone *w)
 static void test_an_address_of_its_own_is_not_dialled_again(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_SEED, .as.seed.address = "alias:1" }));
+    struct peer_fixture *s = peer_fixture_new();
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_SEED, .as.seed.address = "alias:1" }));
     assert_int_equal(s->w.dials, 1);
     connect_to_self(&s->w, dialled_link(&s->w));
-    assert_ok(lone_run_ms(&s->w, 2000));
+    assert_ok(mock_run_ms(&s->w, 2000));
     assert_int_equal(s->w.dials, 1);
     assert_int_equal(s->w.notices[NOTICE_RETRY], 0); /* no warning for the operator */
     assert_int_equal(s->w.node->members.members_count, 1);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The name may resolve to several nodes, so the next attempt may reach another. */
 static void test_a_configured_peer_that_is_itself_is_tried_again(void **state)
 {
     (void)state;
-    struct lone w = { .now_ms = 0 };
-    assert_ok(lone_start(&w, LONE_NAME, "cluster:1", 1));
+    struct mock_env w = { .now_ms = 0 };
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, "cluster:1", 1));
     assert_int_equal(w.dials, 1);
     connect_to_self(&w, dialled_link(&w));
-    assert_ok(lone_run_ms(&w, 2000));
+    assert_ok(mock_run_ms(&w, 2000));
     assert_true(w.dials > 1);
     assert_int_equal(w.notices[NOTICE_RETRY], 0);
-    lone_end(&w);
+    mock_end(&w);
 }
 
 static void test_renamed_node_does_not_list_itself_as_a_peer(void **state)
 {
     (void)state;
-    struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
-    struct lone_link *l;
+    struct mock_env before = { .now_ms = 0 }, w = { .now_ms = 0 };
+    struct mock_link *l;
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
-    assert_ok(lone_start(&before, "old:1", NULL, 1));
-    assert_ok(lone_connect_peer(&before, LONE_NAME, 2, &l));
-    assert_ok(lone_connect_peer(&before, "other:1", 3, &l));
+    assert_ok(mock_start(&before, "old:1", NULL, 1));
+    assert_ok(mock_connect_peer(&before, NODE_UNDER_TEST, 2, &l));
+    assert_ok(mock_connect_peer(&before, "other:1", 3, &l));
     records_identity(before.node, records, &count, true);
-    struct node_options options = lone_options(&w, LONE_NAME, NULL, 9);
+    struct node_options options = mock_options(&w, NODE_UNDER_TEST, NULL, 9);
     assert_ok(node_new(&options, &w.node));
     for (uint32_t i = 0; i < count; i++) {
         assert_ok(node_recover(w.node, records[i].kind, bytes_of(records[i].bytes->ptr, records[i].bytes->len)));
         shared_drop(records[i].bytes);
     }
-    assert_ok(lone_begin(&w));
+    assert_ok(mock_begin(&w));
     assert_int_equal(w.node->members.members_count, 1);
     assert_string_equal(w.node->members.members[0].name, "other:1");
     struct id128 same = peer_id(1);
     assert_true(id128_equal(replicas_id(w.node->replicas, w.node->own), &same));
-    lone_end(&before);
-    lone_end(&w);
+    mock_end(&before);
+    mock_end(&w);
 }
 
 /* --- Snapshots --- */
 
 /* Runs one step. Returns the number of actions of this kind, and the segment of the last one. */
-static uint32_t count_actions(struct lone *w, struct event event, enum action_kind kind, uint64_t *ret_segment)
+static uint32_t count_actions(struct mock_env *w, struct event event, enum action_kind kind, uint64_t *ret_segment)
 {
     struct actions actions = { 0 };
     uint32_t count = 0;
@@ -143,11 +143,11 @@ static struct event journal_event(uint64_t bytes, uint64_t snapshot_bytes, bool 
 static void test_failed_snapshot_is_retried_at_the_same_segment(void **state)
 {
     (void)state;
-    struct lone w = { .now_ms = 0 };
+    struct mock_env w = { .now_ms = 0 };
     uint64_t segment = 0;
     const struct event large = journal_event(SNAPSHOT_BYTES_DEFAULT, 0, false);
     const struct event failed = { .kind = EVENT_SNAPSHOT, .as.snapshot.result = ERR_FULL };
-    assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
     assert_int_equal(count_actions(&w, journal_event(SNAPSHOT_BYTES_DEFAULT - 1, 0, false), ACTION_ROTATE, &segment),
                      0);
     assert_int_equal(count_actions(&w, large, ACTION_ROTATE, &segment), 1);
@@ -160,26 +160,26 @@ static void test_failed_snapshot_is_retried_at_the_same_segment(void **state)
     segment = 0;
     assert_int_equal(count_actions(&w, large, ACTION_SNAPSHOT, &segment), 1);
     assert_int_equal(segment, 7); /* another rotation would waste a segment */
-    lone_end(&w);
+    mock_end(&w);
 }
 
 /* After a large snapshot the journal may grow to twice its size; a full disk has no room for another segment. */
 static void test_no_snapshot_starts_if_the_journal_is_small_or_the_disk_full(void **state)
 {
     (void)state;
-    struct lone w = { .now_ms = 0 };
+    struct mock_env w = { .now_ms = 0 };
     uint64_t segment, snapshot = SNAPSHOT_BYTES_DEFAULT;
-    assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
     assert_int_equal(count_actions(&w, journal_event(2 * snapshot - 1, snapshot, false), ACTION_ROTATE, &segment), 0);
     assert_int_equal(count_actions(&w, journal_event(2 * snapshot, snapshot, true), ACTION_ROTATE, &segment), 0);
     assert_int_equal(count_actions(&w, journal_event(2 * snapshot, snapshot, false), ACTION_ROTATE, &segment), 1);
-    lone_end(&w);
+    mock_end(&w);
 }
 
 /* --- Peers --- */
 
 /* Runs one step with a stalled disk: appends and notices are recorded, and nothing completes. */
-static void step_stalled(struct lone *w, struct event event)
+static void step_stalled(struct mock_env *w, struct event event)
 {
     struct actions actions = { 0 };
     event.now_ms = w->now_ms;
@@ -187,13 +187,13 @@ static void step_stalled(struct lone *w, struct event event)
     assert_ok(node_step(w->node, &event, &actions));
     for (uint32_t i = 0; i < actions.count; i++) {
         if (actions.items[i].kind == ACTION_APPEND || actions.items[i].kind == ACTION_NOTICE)
-            lone_execute(w, &actions.items[i]);
+            mock_execute(w, &actions.items[i]);
     }
     actions_release(&actions);
 }
 
 /* 3.9 MB of valid entries. */
-static struct shared *huge_block(struct stage *s, uint64_t from)
+static struct shared *huge_block(struct peer_fixture *s, uint64_t from)
 {
     static const uint8_t name[NAME_BYTES_MAX];
     struct buffer body = { 0 };
@@ -211,7 +211,7 @@ static struct shared *huge_block(struct stage *s, uint64_t from)
     return frame;
 }
 
-static void receive_huge_block(struct stage *s, uint64_t from)
+static void receive_huge_block(struct peer_fixture *s, uint64_t from)
 {
     struct shared *frame = huge_block(s, from);
     struct event event = { .kind = EVENT_LINK_BYTES, .as.link.link = s->good->id };
@@ -224,8 +224,8 @@ static void receive_huge_block(struct stage *s, uint64_t from)
 static void test_failure_detection_pauses_under_backpressure(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone *w = &s->w;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_env *w = &s->w;
     for (uint64_t from = 0; node_takes_bytes(w->node);) {
         receive_huge_block(s, from);
         from = w->node->syncs[replicas_count(w->node->replicas) - 1].accepted;
@@ -247,14 +247,14 @@ static void test_failure_detection_pauses_under_backpressure(void **state)
         step_stalled(w, (struct event){ .kind = EVENT_TICK });
     }
     assert_int_equal(w->node->members.members[0].state, MEMBER_DOWN);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_links_pause_for_a_full_commit_but_not_for_a_stalled_disk(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone *w = &s->w;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_env *w = &s->w;
     receive_huge_block(s, 0);
     assert_int_equal(node_intake(w->node), INTAKE_ALL); /* a commit has taken it */
     receive_huge_block(s, w->node->syncs[replicas_count(w->node->replicas) - 1].accepted);
@@ -262,18 +262,18 @@ static void test_links_pause_for_a_full_commit_but_not_for_a_stalled_disk(void *
     w->now_ms += w->node->members.peer_timeout_ms / 4;
     step_stalled(w, (struct event){ .kind = EVENT_TICK });
     assert_int_equal(node_intake(w->node), INTAKE_ALL);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Delivers `step` bytes of the frame per second. Returns false once the peer is marked down. */
-static bool stays_alive(struct stage *s, const struct shared *frame, size_t *at, size_t step, uint32_t seconds)
+static bool stays_alive(struct peer_fixture *s, const struct shared *frame, size_t *at, size_t step, uint32_t seconds)
 {
     for (uint32_t i = 0; i < seconds; i++) {
         assert_true(*at + step < frame->len);
         if (s->good->id == 0 || s->good->closing) return false;
-        assert_ok(lone_bytes(&s->w, s->good, bytes_of(frame->ptr + *at, step)));
+        assert_ok(mock_bytes(&s->w, s->good, bytes_of(frame->ptr + *at, step)));
         *at += step;
-        assert_ok(lone_run_ms(&s->w, 1000));
+        assert_ok(mock_run_ms(&s->w, 1000));
     }
     return s->w.node->members.members[0].state == MEMBER_ALIVE;
 }
@@ -284,7 +284,7 @@ static void test_progress_on_a_long_frame_counts_as_liveness(void **state)
 {
     (void)state;
     static uint8_t body[40000];
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct shared *frame = frame_new(FRAME_BLOCK, bytes_of(body, sizeof body));
     assert_non_null(frame);
     size_t at = 0;
@@ -293,7 +293,7 @@ static void test_progress_on_a_long_frame_counts_as_liveness(void **state)
     assert_false(stays_alive(s, frame, &at, 10, 10));
     assert_int_equal(s->w.notices[NOTICE_PEER_DOWN], 1);
     shared_drop(frame);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Found by fuzz_events. No peer can hold more of the current incarnation than this node's disk. If one reports that
@@ -301,8 +301,8 @@ static void test_progress_on_a_long_frame_counts_as_liveness(void **state)
 static void test_peer_ahead_of_the_own_disk_causes_a_safe_reassignment(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone *w = &s->w;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_env *w = &s->w;
     struct buffer body = { 0 };
     struct incarnation_history history = { 0 };
     struct history_item item = { .replica = *replicas_id(w->node->replicas, w->node->own), .known = 99 };
@@ -322,13 +322,13 @@ static void test_peer_ahead_of_the_own_disk_causes_a_safe_reassignment(void **st
     shared_drop(frame);
     incarnations_release(&history);
     buffer_release(&body);
-    assert_ok(lone_run_ms(w, 100));
+    assert_ok(mock_run_ms(w, 100));
     assert_int_equal(w->notices[NOTICE_ROLLBACK], 1);
     assert_int_equal(value(s, "ours"), 2);
-    assert_ok(lone_connect_peer(w, "good:1", 2, &s->good));
+    assert_ok(mock_connect_peer(w, "good:1", 2, &s->good));
     s->counted = 2;
     check_serves(s); /* under the new id, with unused seqs */
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* With two lists of 50,500 baselines and 117,600 parts, the entry fits an incoming frame but could not be forwarded in
@@ -336,8 +336,8 @@ static void test_peer_ahead_of_the_own_disk_causes_a_safe_reassignment(void **st
 static void test_an_entry_that_fills_a_frame_ends_its_link(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *l = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *l = connect_bad_peer(s);
     const uint32_t count = 50500;
     struct replicas *many;
     struct replica_baseline *baselines = calloc(count, sizeof *baselines);
@@ -363,21 +363,21 @@ static void test_an_entry_that_fills_a_frame_ends_its_link(void **state)
     block_end(&writer, 1);
     assert_in_range(body.len, PEER_ENTRY_BYTES_MAX + 1, FRAME_BODY_BYTES_MAX);
     free(extras.parts.items);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_BLOCK, &body));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_BLOCK, &body));
     assert_true(is_closed(l));
     assert_int_equal(value(s, "theirs"), 0);
     free(baselines);
     replicas_free(many);
     check_serves(s);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* A digest can name more replicas than the table holds. The link closes, and the entries that fitted are harmless. */
 static void test_a_digest_of_too_many_replicas_ends_its_link(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *l = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *l = connect_bad_peer(s);
     struct buffer body = { 0 };
     digest_begin(&body, false);
     for (uint32_t i = 0; i <= REPLICAS_MAX; i++) {
@@ -385,22 +385,22 @@ static void test_a_digest_of_too_many_replicas_ends_its_link(void **state)
         memcpy(id.bytes + 1, &i, sizeof i);
         digest_item(&body, id, 0, 0);
         if (i != REPLICAS_MAX / 2) continue; /* they do not fit in one frame */
-        assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+        assert_ok(mock_send_buffer(&s->w, l, FRAME_DIGEST, &body));
         assert_false(is_closed(l));
         digest_begin(&body, false);
     }
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_DIGEST, &body));
     assert_true(is_closed(l));
     assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "too many replicas");
     check_serves(s);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* --- The view for workers --- */
 
 static enum err build_view(void *context)
 {
-    struct stage *s = context;
+    struct peer_fixture *s = context;
     const struct view *view = NULL;
     enum err err = node_view(s->w.node, s->w.now_ms, &view);
     if (err == ERR_OK) assert_int_equal(view->members_count, 2);
@@ -411,9 +411,9 @@ static enum err build_view(void *context)
 static void test_view_reports_allocation_failure(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     assert_int_equal(each_allocation_fails(build_view, s), 4);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* --- Journal recovery --- */
@@ -433,14 +433,14 @@ static enum err recover_own(struct node *n, uint64_t from, uint64_t to)
 }
 
 /* Starts `before`, and creates `w` to recover its records. */
-static void successor_new(struct lone *before, struct lone *w)
+static void successor_new(struct mock_env *before, struct mock_env *w)
 {
-    assert_ok(lone_start(before, LONE_NAME, NULL, 1));
-    const struct node_options options = lone_options(w, LONE_NAME, NULL, 9);
+    assert_ok(mock_start(before, NODE_UNDER_TEST, NULL, 1));
+    const struct node_options options = mock_options(w, NODE_UNDER_TEST, NULL, 9);
     assert_ok(node_new(&options, &w->node));
 }
 
-static void successor_identify(const struct lone *before, struct lone *w)
+static void successor_identify(const struct mock_env *before, struct mock_env *w)
 {
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
@@ -460,15 +460,15 @@ static void test_gap_in_own_entries_is_corruption(void **state)
         enum err expected;
     } second[] = { { 1, 2, ERR_OK }, { 5, 6, ERR_CORRUPT }, { 1, UINT64_MAX, ERR_CORRUPT } };
     for (size_t i = 0; i < sizeof second / sizeof *second; i++) {
-        struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
+        struct mock_env before = { .now_ms = 0 }, w = { .now_ms = 0 };
         successor_new(&before, &w);
         assert_err(recover_own(w.node, 0, 1), ERR_CORRUPT); /* the identity must come first */
         successor_identify(&before, &w);
         assert_ok(recover_own(w.node, 0, 1));
         assert_ok(recover_own(w.node, second[i].from, second[i].to));
-        assert_err(lone_begin(&w), second[i].expected);
-        lone_end(&before);
-        lone_end(&w);
+        assert_err(mock_begin(&w), second[i].expected);
+        mock_end(&before);
+        mock_end(&w);
     }
 }
 
@@ -477,7 +477,7 @@ static void test_own_history_ahead_of_the_entries_is_corruption(void **state)
 {
     (void)state;
     for (uint64_t start = 0; start < 2; start++) {
-        struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
+        struct mock_env before = { .now_ms = 0 }, w = { .now_ms = 0 };
         struct buffer body = { 0 };
         struct incarnation_history history = { 0 };
         const struct history_item item = { .replica = peer_id(1) };
@@ -486,11 +486,11 @@ static void test_own_history_ahead_of_the_entries_is_corruption(void **state)
         assert_ok(incarnations_extend(&history, start, 5));
         history_item_put(&body, &item, &history);
         assert_ok(node_recover(w.node, RECORD_HISTORIES, buffer_view(&body)));
-        assert_err(lone_begin(&w), start > 0 ? ERR_CORRUPT : ERR_OK);
+        assert_err(mock_begin(&w), start > 0 ? ERR_CORRUPT : ERR_OK);
         incarnations_release(&history);
         buffer_release(&body);
-        lone_end(&before);
-        lone_end(&w);
+        mock_end(&before);
+        mock_end(&w);
     }
 }
 
@@ -500,13 +500,13 @@ static void test_snapshot_size_hint_ends_with_recovery(void **state)
     (void)state;
     uint64_t bytes[2];
     for (uint32_t has_hint = 0; has_hint < 2; has_hint++) {
-        struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
+        struct mock_env before = { .now_ms = 0 }, w = { .now_ms = 0 };
         successor_new(&before, &w);
         const uint8_t ahead[8] = { 0, 32 }; /* 8 KiB */
         if (has_hint) assert_ok(node_recover(w.node, JOURNAL_SIZE_HINT, bytes_of(ahead, sizeof ahead)));
         successor_identify(&before, &w);
         assert_ok(recover_own(w.node, 0, 1));
-        assert_ok(lone_begin(&w));
+        assert_ok(mock_begin(&w));
         struct keyspace *k = node_keyspace(w.node);
         for (uint32_t i = 0; i < 20000; i++) {
             char text[16];
@@ -515,8 +515,8 @@ static void test_snapshot_size_hint_ends_with_recovery(void **state)
             assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
         }
         bytes[has_hint] = keyspace_bytes(k);
-        lone_end(&before);
-        lone_end(&w);
+        mock_end(&before);
+        mock_end(&w);
     }
     assert_int_equal(bytes[1], bytes[0]);
 }
@@ -539,12 +539,12 @@ static void recover_entry(struct node *n, uint8_t kind, uint8_t replica, const s
 static void test_no_seq_is_assigned_before_the_incarnation_is_durable(void **state)
 {
     (void)state;
-    struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
+    struct mock_env before = { .now_ms = 0 }, w = { .now_ms = 0 };
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
-    assert_ok(lone_start(&before, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&before, NODE_UNDER_TEST, NULL, 1));
     records_identity(before.node, records, &count, false);
-    struct node_options options = lone_options(&w, LONE_NAME, NULL, 9);
+    struct node_options options = mock_options(&w, NODE_UNDER_TEST, NULL, 9);
     options.gc_enabled = true;
     assert_ok(node_new(&options, &w.node));
     for (uint32_t k = 0; k < count; k++) {
@@ -554,20 +554,20 @@ static void test_no_seq_is_assigned_before_the_incarnation_is_durable(void **sta
     const generation_id g = generation_make(1000, ORIGIN_WITHOUT_TTL);
     struct extras expired = { .add_seq = 1, .ttls.current = { g, 1001, 2 } };
     recover_entry(w.node, RECORD_OWN, 1, &(struct entry){ .seq = 1, .extras = &expired, .net = 1, .generation = g });
-    assert_ok(lone_begin(&w));
-    assert_ok(lone_run_ms(&w, 1000));
+    assert_ok(mock_begin(&w));
+    assert_ok(mock_run_ms(&w, 1000));
     assert_int_equal(w.append_of[RECORD_INCARNATION], 1);
     assert_int_equal(w.append_of[RECORD_OWN], 2);
     assert_int_equal(w.node->own_seq, 2);
-    lone_end(&before);
-    lone_end(&w);
+    mock_end(&before);
+    mock_end(&w);
 }
 
 static void test_mass_expiry_is_spread_over_several_steps(void **state)
 {
     (void)state;
-    struct lone w = { .now_ms = 0 };
-    assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
+    struct mock_env w = { .now_ms = 0 };
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
     struct keyspace *k = node_keyspace(w.node);
     const struct change set = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AT, .at_ms = keyspace_clock_ms(k) + 2000 };
     for (uint32_t i = 0; i < 20000; i++) {
@@ -576,16 +576,16 @@ static void test_mass_expiry_is_spread_over_several_steps(void **state)
         struct changed changed;
         assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &set, &changed));
     }
-    assert_ok(lone_run_ms(&w, 1900));
+    assert_ok(mock_run_ms(&w, 1900));
     w.now_ms += 200;
     uint32_t steps = 0;
     do {
-        assert_ok(lone_step(&w, (struct event){ .kind = EVENT_TICK }));
+        assert_ok(mock_step(&w, (struct event){ .kind = EVENT_TICK }));
         steps++;
     } while (node_wake_at_ms(w.node) == w.now_ms);
     assert_in_range(steps, 4, 10);
     assert_int_equal(keyspace_count(k), 0);
-    lone_end(&w);
+    mock_end(&w);
 }
 
 /* --- Two links with one peer --- */
@@ -594,20 +594,20 @@ static void test_mass_expiry_is_spread_over_several_steps(void **state)
 static void test_hello_on_a_superseded_link_does_not_change_the_replica_id(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *late;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *late;
     struct hello now = peer_hello("z:1", 7), before = now;
     before.replica = peer_id(6);
-    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_SEED, .as.seed.address = "z:1" }));
-    struct lone_link *l = dialled_link(&s->w);
-    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_LINK_UP, .as.link.link = l->id }));
-    assert_ok(lone_send_hello(&s->w, l, &now));
-    assert_ok(lone_accept(&s->w, &late));
-    assert_ok(lone_send_hello(&s->w, late, &before));
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_SEED, .as.seed.address = "z:1" }));
+    struct mock_link *l = dialled_link(&s->w);
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_LINK_UP, .as.link.link = l->id }));
+    assert_ok(mock_send_hello(&s->w, l, &now));
+    assert_ok(mock_accept(&s->w, &late));
+    assert_ok(mock_send_hello(&s->w, late, &before));
     assert_true(is_closed(late) && !is_closed(l));
     const struct membership *m = &s->w.node->members;
     assert_true(id128_equal(&m->members[membership_find(m, now.node)].replica, &now.replica));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 int main(void)

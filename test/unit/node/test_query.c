@@ -3,18 +3,18 @@
 #include "test/unit/testing.h"
 
 #include "node/peers/query.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
-static struct lone w;
-static struct lone_link *a, *b, *unchecked;
+static struct mock_env w;
+static struct mock_link *a, *b, *unchecked;
 
-static struct lone_link *connect_peer(const char *name, uint8_t number, uint64_t options)
+static struct mock_link *connect_peer(const char *name, uint8_t number, uint64_t options)
 {
-    struct lone_link *l;
+    struct mock_link *l;
     struct buffer body = { 0 };
-    assert_ok(lone_connect_peer(&w, name, number, &l));
+    assert_ok(mock_connect_peer(&w, name, number, &l));
     options_put(&body, options);
-    assert_ok(lone_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
+    assert_ok(mock_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
 
@@ -22,41 +22,41 @@ static int set_up(void **state)
 {
     (void)state;
     memset(&w, 0, sizeof w);
-    assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
     a = connect_peer("a:1", 2, OPTION_FORMAT_4);
     b = connect_peer("b:1", 3, OPTION_FORMAT_4);
     const struct hello hello = peer_hello("c:1", 4);
-    assert_ok(lone_accept(&w, &unchecked));
-    assert_ok(lone_send_hello(&w, unchecked, &hello));
+    assert_ok(mock_accept(&w, &unchecked));
+    assert_ok(mock_send_hello(&w, unchecked, &hello));
     return 0;
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    lone_end(&w);
+    mock_end(&w);
     return 0;
 }
 
 static void start_query(void)
 {
-    assert_ok(lone_event(
+    assert_ok(mock_event(
         &w, (struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_QUERY, 7, bytes_of("?", 1) } }));
 }
 
-static void send_message(struct lone_link *l, uint8_t message, uint64_t id, const char *payload)
+static void send_message(struct mock_link *l, uint8_t message, uint64_t id, const char *payload)
 {
     struct buffer body = { 0 };
     buffer_u8(&body, message);
     buffer_u64(&body, id);
     buffer_text(&body, payload);
-    assert_ok(lone_send_buffer(&w, l, FRAME_QUERY, &body));
+    assert_ok(mock_send_buffer(&w, l, FRAME_QUERY, &body));
 }
 
-static void expect_frame(struct lone_link *l, enum query_message message, uint8_t id, const char *payload)
+static void expect_frame(struct mock_link *l, enum query_message message, uint8_t id, const char *payload)
 {
     struct frame frame;
-    assert_true(lone_receive(l, FRAME_QUERY, &frame));
+    assert_true(mock_receive(l, FRAME_QUERY, &frame));
     assert_memory_equal(frame.body.ptr, ((uint8_t[9]){ (uint8_t)message, id }), 9);
     assert_true(bytes_equal(bytes_of(frame.body.ptr + 9, frame.body.len - 9), bytes_of_text(payload)));
 }
@@ -73,7 +73,7 @@ static void test_each_accepted_peer_answers_once(void **state)
     struct frame frame;
     start_query();
     expect_frame(a, QUERY_QUESTION, 1, "?");
-    assert_false(lone_receive(unchecked, FRAME_QUERY, &frame));
+    assert_false(mock_receive(unchecked, FRAME_QUERY, &frame));
     send_message(a, QUERY_ANSWER, 1, "x");
     send_message(a, QUERY_ANSWER, 1, "again");
     send_message(b, QUERY_ANSWER, 2, "unasked");
@@ -87,9 +87,9 @@ static void test_query_ends_without_a_peer_that_is_silent_declines_or_breaks(voi
     (void)state;
     start_query();
     send_message(a, QUERY_ANSWER, 1, "x");
-    assert_ok(lone_run_ms(&w, QUERY_TIMEOUT_MS - 1));
+    assert_ok(mock_run_ms(&w, QUERY_TIMEOUT_MS - 1));
     expect_answers(0, "");
-    assert_ok(lone_run_ms(&w, 200));
+    assert_ok(mock_run_ms(&w, 200));
     expect_answers(1, "\3a:1\1x");
     start_query();
     send_message(a, QUERY_DECLINED, 2, "");
@@ -103,7 +103,7 @@ static void test_open_queries_are_bounded_and_end_when_the_node_stops(void **sta
     (void)state;
     for (uint32_t i = 0; i <= QUERIES_MAX; i++) start_query();
     expect_answers(1, "");
-    assert_ok(lone_event(&w, (struct event){ .kind = EVENT_STOP }));
+    assert_ok(mock_event(&w, (struct event){ .kind = EVENT_STOP }));
     expect_answers(QUERIES_MAX + 1, "");
 }
 

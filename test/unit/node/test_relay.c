@@ -4,20 +4,20 @@
 
 #include "node/context.h"
 #include "node/peers/relay.h"
-#include "test/unit/node/lone_peer.h"
+#include "test/unit/node/mock_peer.h"
 
 #define TUNNEL 77u
 
-static struct lone w;
-static struct lone_link *a, *b;
+static struct mock_env w;
+static struct mock_link *a, *b;
 
-static struct lone_link *connect_peer(const char *name, uint8_t number, uint64_t options)
+static struct mock_link *connect_peer(const char *name, uint8_t number, uint64_t options)
 {
-    struct lone_link *l;
+    struct mock_link *l;
     struct buffer body = { 0 };
-    assert_ok(lone_connect_peer(&w, name, number, &l));
+    assert_ok(mock_connect_peer(&w, name, number, &l));
     options_put(&body, OPTION_FORMAT_4 | options);
-    assert_ok(lone_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
+    assert_ok(mock_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
 
@@ -25,32 +25,32 @@ static int set_up(void **state)
 {
     (void)state;
     memset(&w, 0, sizeof w);
-    assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
     a = connect_peer("a:1", 2, OPTION_RELAY);
     b = connect_peer("b:1", 3, OPTION_RELAY);
-    assert_ok(lone_run_ms(&w, 200));
+    assert_ok(mock_run_ms(&w, 200));
     return 0;
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    lone_end(&w);
+    mock_end(&w);
     return 0;
 }
 
-static void send_message(struct lone_link *l, const char *peer, struct relay_message message)
+static void send_message(struct mock_link *l, const char *peer, struct relay_message message)
 {
     struct buffer body = { 0 };
     message.peer = member_name_hash(peer);
     relay_message_write(&body, &message);
-    assert_ok(lone_send_buffer(&w, l, FRAME_RELAY, &body));
+    assert_ok(mock_send_buffer(&w, l, FRAME_RELAY, &body));
 }
 
-static bool receive_message(struct lone_link *l, enum relay_type type, struct relay_message *ret_message)
+static bool receive_message(struct mock_link *l, enum relay_type type, struct relay_message *ret_message)
 {
     struct frame frame;
-    while (lone_receive(l, FRAME_RELAY, &frame)) {
+    while (mock_receive(l, FRAME_RELAY, &frame)) {
         assert_ok(relay_message_read(frame.body, ret_message));
         if (ret_message->type == type) return true;
     }
@@ -69,7 +69,7 @@ static void open_tunnel(const char *origin, const char *claimed, uint64_t offset
     send_message(a, origin, message);
     message = (struct relay_message){ RELAY_DATA, true, 0, TUNNEL, offset, bytes_of(frame->ptr, frame->len) };
     send_message(a, origin, message);
-    assert_ok(lone_run_ms(&w, 2));
+    assert_ok(mock_run_ms(&w, 2));
     shared_drop(frame);
     buffer_release(&body);
 }
@@ -94,7 +94,7 @@ static void test_only_members_of_this_release_are_destinations(void **state)
 {
     (void)state;
     struct relay_message message;
-    struct lone_link *older = connect_peer("older:1", 4, 0);
+    struct mock_link *older = connect_peer("older:1", 4, 0);
     for (uint32_t i = 0; i < 2; i++) {
         const char *name = i == 0 ? "older:1" : "unknown:1";
         send_message(a, name, (struct relay_message){ .type = RELAY_PROBE, .id = 9 });
@@ -104,15 +104,15 @@ static void test_only_members_of_this_release_are_destinations(void **state)
         assert_true(receive_message(a, RELAY_CLOSE, &message));
     }
     struct frame frame;
-    assert_false(lone_receive(older, FRAME_RELAY, &frame));
+    assert_false(mock_receive(older, FRAME_RELAY, &frame));
 }
 
 static void test_nothing_is_forwarded_before_the_handshake(void **state)
 {
     (void)state;
     struct relay_message message;
-    struct lone_link *unknown;
-    assert_ok(lone_accept(&w, &unknown));
+    struct mock_link *unknown;
+    assert_ok(mock_accept(&w, &unknown));
     send_message(unknown, "b:1", (struct relay_message){ .type = RELAY_OPEN, .id = TUNNEL });
     assert_false(receive_message(b, RELAY_OPEN, &message));
     assert_int_equal(w.notices[NOTICE_LINK_BROKEN], 1);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The slot map, and which members are candidates after a crash, a partition or a broken link. */
-#include "test/unit/node/sim_stage.h"
+#include "test/unit/node/sim_fixture.h"
 
 #include "node/routing.h"
 

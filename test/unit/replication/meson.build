@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-corruption_stage = static_library('corruption_stage', 'corruption_stage.c', include_directories: root,
+corruption_fixture = static_library('corruption_fixture', 'corruption_fixture.c', include_directories: root,
   dependencies: [cmocka], link_with: pair)
 
 unit_tests = {
   'acks': { 'link': node, 'threaded': false },
   'resync': { 'link': node, 'threaded': false },
-  'corruption': { 'link': [corruption_stage, pair, sim], 'threaded': false },
-  'corruption_divergence': { 'link': [corruption_stage, pair, sim], 'threaded': false },
+  'corruption': { 'link': [corruption_fixture, pair, sim], 'threaded': false },
+  'corruption_divergence': { 'link': [corruption_fixture, pair, sim], 'threaded': false },
   'divergence': { 'link': node, 'threaded': false },
   'divergence_acks': { 'link': node, 'threaded': false },
   'finalization': { 'link': node, 'threaded': false },

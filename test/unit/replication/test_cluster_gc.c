@@ -4,7 +4,7 @@
 
 #include "crdt/gc/rules.h"
 #include "keyspace/change.h"
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 static void advance(struct pair *p, uint64_t ms)
 {
@@ -363,9 +363,9 @@ static void test_random_histories_are_fully_collected(void **state)
 
 /* The good peer confirms all of this node's entries as durable. It keeps before-images for incarnations above
  * `finalized`. */
-static void confirm_all(struct stage *s, uint64_t finalized)
+static void confirm_all(struct peer_fixture *s, uint64_t finalized)
 {
-    struct lone *w = &s->w;
+    struct mock_env *w = &s->w;
     const uint64_t version = w->node->own_seq;
     const struct digest_item item = { .replica = peer_id(1),
                                       .known = version,
@@ -378,21 +378,21 @@ static void confirm_all(struct stage *s, uint64_t finalized)
     digest_begin(&digest, false);
     digest_put(&digest, &item);
     stable_mark_write(&watermarks, &watermark);
-    assert_ok(lone_send_buffer(w, s->good, FRAME_DIGEST, &digest));
-    assert_ok(lone_send_buffer(w, s->good, FRAME_STABLE, &watermarks));
-    assert_ok(lone_run_ms(w, 1000));
+    assert_ok(mock_send_buffer(w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(mock_send_buffer(w, s->good, FRAME_STABLE, &watermarks));
+    assert_ok(mock_run_ms(w, 1000));
 }
 
 static void test_gc_waits_while_a_peer_keeps_before_images(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct keyspace *k = node_keyspace(s->w.node);
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 };
     struct flush flush = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     assert_ok(count_one(&s->w, "ours"));
     while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
     for (uint32_t i = 0; i < 60; i++) confirm_all(s, 0); /* the incarnation is finalized here only */
@@ -400,11 +400,11 @@ static void test_gc_waits_while_a_peer_keeps_before_images(void **state)
     assert_true(keyspace_bytes(k) > first);
     for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
     assert_int_equal(keyspace_bytes(k), first);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Sends the good peer's only entry, a tombstone. */
-static void send_tombstone(struct stage *s)
+static void send_tombstone(struct peer_fixture *s)
 {
     struct buffer block = { 0 }, digest = { 0 }, checkpoint = { 0 };
     struct block_writer writer;
@@ -420,25 +420,25 @@ static void send_tombstone(struct stage *s)
     block_begin(&writer, &block, &header);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
     block_end(&writer, 2);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_BLOCK, &block));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_BLOCK, &block));
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
     const uint64_t fields[] = { 2, nonce, 0, 2, 0 }; /* known, nonce, fingerprint, complete, horizon */
     buffer_id(&checkpoint, &item.replica);
     for (uint32_t i = 0; i < 5; i++) buffer_u64(&checkpoint, fields[i]);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_CHECKPOINT, &checkpoint));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_CHECKPOINT, &checkpoint));
 }
 
 static void test_tombstone_is_collected_once_its_owner_reports_it_replicated(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct keyspace *k = node_keyspace(s->w.node);
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 }, replicated = { 0 }, other = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     send_tombstone(s);
     for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
     assert_true(keyspace_bytes(k) > first); /* another member may not have received it yet */
@@ -446,14 +446,14 @@ static void test_tombstone_is_collected_once_its_owner_reports_it_replicated(voi
     const struct replicated_mark all = { .seen = 2, .to = 2, .members = members };
     const struct replicated_mark before = { .seen = 2, .to = 2, .members = members - 1 };
     replicated_mark_write(&other, &before);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_REPLICATED, &other));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_REPLICATED, &other));
     for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
     assert_true(keyspace_bytes(k) > first); /* a member has restarted since */
     replicated_mark_write(&replicated, &all);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_REPLICATED, &replicated));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_REPLICATED, &replicated));
     for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
     assert_int_equal(keyspace_bytes(k), first);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Whether a MEMBERS body contains the name. */
@@ -472,23 +472,23 @@ static bool lists_member(struct bytes members, const char *name)
 static void test_new_members_are_announced_before_the_stability_watermark(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone *w = &s->w;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_env *w = &s->w;
     struct buffer options = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_send_buffer(w, s->good, FRAME_RANGE_REQUEST, &options));
+    assert_ok(mock_send_buffer(w, s->good, FRAME_RANGE_REQUEST, &options));
     uint32_t watermarks = 0;
     for (uint8_t i = 0; i < 60; i++) {
         char name[16];
-        struct lone_link *l;
+        struct mock_link *l;
         struct frame frame;
         size_t len;
         bool is_announced = false;
         snprintf(name, sizeof name, "new%u:1", i);
         assert_ok(send_block(s, s->good, 2, i, i + 1u));
         s->good->read = s->good->len;
-        assert_ok(lone_connect_peer(w, name, (uint8_t)(100 + i), &l));
-        assert_ok(lone_run_ms(w, 30 + 5u * i));
+        assert_ok(mock_connect_peer(w, name, (uint8_t)(100 + i), &l));
+        assert_ok(mock_run_ms(w, 30 + 5u * i));
         for (;
              frame_read(bytes_of(s->good->sent + s->good->read, s->good->len - s->good->read), &frame, &len) == ERR_OK;
              s->good->read += len) {
@@ -499,7 +499,7 @@ static void test_new_members_are_announced_before_the_stability_watermark(void *
         }
     }
     assert_true(watermarks > 0);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* A rate limiter creates a key per user and second, more than GC examines in one tick. */
@@ -507,11 +507,11 @@ static void test_single_node_gc_keeps_up_with_deletions(void **state)
 {
     (void)state;
     enum { EACH = 6000 };
-    struct lone *w = calloc(1, sizeof *w);
+    struct mock_env *w = calloc(1, sizeof *w);
     uint64_t steady = 0;
     assert_non_null(w);
-    assert_ok(lone_start(w, LONE_NAME, NULL, 1));
-    assert_ok(lone_run_ms(w, 20000));
+    assert_ok(mock_start(w, NODE_UNDER_TEST, NULL, 1));
+    assert_ok(mock_run_ms(w, 20000));
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = 0; i < 20 * EACH; i++) {
         char text[40];
@@ -521,12 +521,12 @@ static void test_single_node_gc_keeps_up_with_deletions(void **state)
         struct read_result reading;
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
         assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
-        if (i % (EACH / 10) == 0) assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
-        if (i % (EACH / 10) == 0) assert_ok(lone_run_ms(w, 10));
+        if (i % (EACH / 10) == 0) assert_ok(mock_event(w, (struct event){ .kind = EVENT_DIRTY }));
+        if (i % (EACH / 10) == 0) assert_ok(mock_run_ms(w, 10));
         if (i == 5 * EACH) steady = keyspace_bytes(k);
     }
     assert_true(keyspace_bytes(k) < 2 * steady);
-    lone_end(w);
+    mock_end(w);
     free(w);
 }
 

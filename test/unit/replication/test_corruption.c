@@ -2,7 +2,7 @@
 /* A node with a corrupt journal, and its peer. A slow model reads the disks to get the expected state: for each replica
  * and counter, the highest-seq entry that is valid on its owner's disk or has reached the peer. */
 #define _GNU_SOURCE
-#include "test/unit/replication/corruption_stage.h"
+#include "test/unit/replication/corruption_fixture.h"
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
@@ -255,7 +255,7 @@ static void test_missing_file_loses_only_its_blocks(void **state)
 }
 
 /* The node has never had a peer, so it keeps every valid entry. */
-static void test_lone_node_keeps_all_valid_entries(void **state)
+static void test_standalone_node_keeps_all_valid_entries(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 2; seed++) {
@@ -288,7 +288,7 @@ static void test_lone_node_keeps_all_valid_entries(void **state)
 
 /* A node without peers was corrupted once, and a snapshot has replaced that journal. Its earlier writes now belong to a
  * former replica id, and still exist nowhere else. */
-static void test_second_corruption_of_a_lone_node_loses_nothing_else(void **state)
+static void test_second_corruption_of_a_standalone_node_loses_nothing_else(void **state)
 {
     (void)state;
     static struct disk_blocks blocks;
@@ -728,8 +728,8 @@ int main(void)
         cmocka_unit_test(test_zeroed_sector_loses_only_its_blocks),
         cmocka_unit_test(test_truncated_file_loses_only_its_tail),
         cmocka_unit_test(test_missing_file_loses_only_its_blocks),
-        cmocka_unit_test(test_second_corruption_of_a_lone_node_loses_nothing_else),
-        cmocka_unit_test(test_lone_node_keeps_all_valid_entries),
+        cmocka_unit_test(test_second_corruption_of_a_standalone_node_loses_nothing_else),
+        cmocka_unit_test(test_standalone_node_keeps_all_valid_entries),
         cmocka_unit_test(test_power_cut_at_any_operation_of_the_repair_counts_everything_once),
         cmocka_unit_test(test_two_corrupt_nodes_agree_and_count_nothing_twice),
         cmocka_unit_test(test_second_corruption_while_a_member_is_away_loses_nothing_else),

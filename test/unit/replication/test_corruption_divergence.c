@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Corrupt journals on cloned or rolled-back disks: recovery must attribute each entry to the right history. */
-#include "test/unit/replication/corruption_stage.h"
+#include "test/unit/replication/corruption_fixture.h"
 
 #include "crdt/replicas.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How a node sends its own entries to peers that keep up: as unchanged commits or merged, and compressed. */
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 #include "keyspace/feed.h"
 
@@ -9,7 +9,7 @@
 
 #define NAMES 300u /* enough for a commit to be sent unmerged */
 
-static void commit_names(struct lone *w, uint32_t first, uint32_t count)
+static void commit_names(struct mock_env *w, uint32_t first, uint32_t count)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = first; i < first + count; i++) {
@@ -18,18 +18,18 @@ static void commit_names(struct lone *w, uint32_t first, uint32_t count)
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "views:%08u", i));
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
     }
-    assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
+    assert_ok(mock_event(w, (struct event){ .kind = EVENT_DIRTY }));
 }
 
 /* Sends a first entry, so that later ones wait for the next burst. */
-static struct stage *stage_busy(struct lone_link **ret_other)
+static struct peer_fixture *peer_fixture_busy(struct mock_link **ret_other)
 {
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct buffer body = { 0 };
-    assert_ok(lone_connect_peer(&s->w, "other:1", 3, ret_other));
+    assert_ok(mock_connect_peer(&s->w, "other:1", 3, ret_other));
     options_put(&body, OPTION_FORMAT_4);
-    assert_ok(lone_send_buffer(&s->w, *ret_other, FRAME_RANGE_REQUEST, &body));
-    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
+    assert_ok(mock_send_buffer(&s->w, *ret_other, FRAME_RANGE_REQUEST, &body));
+    assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
     assert_ok(count_one(&s->w, "first"));
     s->good->read = s->good->len;
     (*ret_other)->read = (*ret_other)->len;
@@ -47,54 +47,54 @@ static struct block_header header_of(struct bytes block)
 static void test_commits_of_different_counters_are_sent_unmerged(void **state)
 {
     (void)state;
-    struct lone_link *other;
-    struct stage *s = stage_busy(&other);
+    struct mock_link *other;
+    struct peer_fixture *s = peer_fixture_busy(&other);
     struct frame one, two;
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, i * NAMES, NAMES);
-    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
+    assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
     for (uint32_t i = 0; i < 3; i++) {
-        assert_true(lone_receive(s->good, FRAME_BLOCK, &one) && lone_receive(other, FRAME_BLOCK, &two));
+        assert_true(mock_receive(s->good, FRAME_BLOCK, &one) && mock_receive(other, FRAME_BLOCK, &two));
         assert_int_equal(header_of(one.body).from, 1 + i * NAMES);
         assert_int_equal(header_of(one.body).count, NAMES);
         assert_true(bytes_equal(one.body, two.body));
     }
     assert_int_equal(s->w.node->frame_cache->count, 0); /* frames sent to all peers are evicted */
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void **state)
 {
     (void)state;
-    struct lone_link *other;
-    struct stage *s = stage_busy(&other);
+    struct mock_link *other;
+    struct peer_fixture *s = peer_fixture_busy(&other);
     struct frame frame;
     const uint32_t counts[] = { NAMES, 1, NAMES, NAMES };
     for (uint32_t i = 0; i < 4; i++) commit_names(&s->w, i * NAMES, counts[i]);
-    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
+    assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
     for (uint32_t i = 0; i < 4; i++) {
-        assert_true(lone_receive(other, FRAME_BLOCK, &frame));
+        assert_true(mock_receive(other, FRAME_BLOCK, &frame));
         assert_int_equal(header_of(frame.body).count, counts[i]);
     }
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void expect_merged(bool is_watched)
 {
-    struct lone_link *other;
-    struct stage *s = stage_busy(&other);
+    struct mock_link *other;
+    struct peer_fixture *s = peer_fixture_busy(&other);
     if (is_watched) assert_ok(feed_start(keyspace_feed(node_keyspace(s->w.node))));
     struct frame first, compressed;
     struct buffer expanded = { 0 };
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, 0, NAMES);
-    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
-    assert_true(lone_receive(s->good, FRAME_LZ4, &first) && lone_receive(other, FRAME_LZ4, &compressed));
+    assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
+    assert_true(mock_receive(s->good, FRAME_LZ4, &first) && mock_receive(other, FRAME_LZ4, &compressed));
     assert_true(bytes_equal(first.body, compressed.body));
     assert_ok(frame_expand(compressed.body, &expanded));
     assert_int_equal(header_of(buffer_view(&expanded)).to, 1 + 3 * NAMES);
     assert_int_equal(header_of(buffer_view(&expanded)).count, NAMES);
     assert_true(2 * compressed.body.len < expanded.len);
     buffer_release(&expanded);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_commits_of_the_same_counters_are_merged_and_compressed(void **state)
@@ -108,75 +108,75 @@ static void test_commits_of_the_same_counters_are_merged_and_compressed(void **s
 static void test_range_request_bypasses_the_frame_cache(void **state)
 {
     (void)state;
-    struct lone_link *other;
-    struct stage *s = stage_busy(&other);
+    struct mock_link *other;
+    struct peer_fixture *s = peer_fixture_busy(&other);
     struct buffer body = { 0 };
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
     commit_names(&s->w, 0, 1);
     range_request_put(&body, &(struct range_request){
                                  .replica = peer_id(1), .from = 1, .incarnation_id = s->w.node->incarnation_id });
-    assert_ok(lone_send_buffer(&s->w, other, FRAME_RANGE_REQUEST, &body));
-    assert_ok(lone_run_ms(&s->w, BURST_INTERVAL_MS));
-    assert_true(lone_receive(other, FRAME_BLOCK, &frame));
+    assert_ok(mock_send_buffer(&s->w, other, FRAME_RANGE_REQUEST, &body));
+    assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
+    assert_true(mock_receive(other, FRAME_BLOCK, &frame));
     assert_int_equal(header_of(frame.body).to, 2 + NAMES); /* merged, not the cached first commit */
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing(void **state)
 {
     (void)state;
     const uint32_t commits = 2 * FRAME_CACHE_FRAMES_MAX;
-    struct lone_link *other;
-    struct stage *s = stage_busy(&other);
+    struct mock_link *other;
+    struct peer_fixture *s = peer_fixture_busy(&other);
     struct frame frame;
     other->stalled = true;
     for (uint32_t i = 0; i < commits; i++) {
         commit_names(&s->w, i * 2 * NAMES, 2 * NAMES);
-        assert_ok(lone_run_ms(&s->w, 1));
+        assert_ok(mock_run_ms(&s->w, 1));
         assert_true(s->w.node->frame_cache->bytes <= FRAME_CACHE_BYTES_MAX);
     }
     other->stalled = false;
-    assert_ok(lone_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
+    assert_ok(mock_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
     uint64_t version = 1, entries = 0;
-    for (; lone_receive(other, FRAME_BLOCK, &frame); version = header_of(frame.body).to) {
+    for (; mock_receive(other, FRAME_BLOCK, &frame); version = header_of(frame.body).to) {
         assert_int_equal(header_of(frame.body).from, version);
         entries += header_of(frame.body).count;
     }
     assert_int_equal(entries, commits * 2 * NAMES);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_under_async_each_sync_is_followed_by_its_burst_at_once(void **state)
 {
     (void)state;
-    struct lone_link *other;
-    struct stage *s = stage_busy(&other);
+    struct mock_link *other;
+    struct peer_fixture *s = peer_fixture_busy(&other);
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
-    assert_false(lone_receive(other, FRAME_BLOCK, &frame));
+    assert_false(mock_receive(other, FRAME_BLOCK, &frame));
     s->w.node->config.durability_sync = false;
     commit_names(&s->w, NAMES, NAMES);
-    assert_true(lone_receive(other, FRAME_BLOCK, &frame));
-    stage_free(s);
+    assert_true(mock_receive(other, FRAME_BLOCK, &frame));
+    peer_fixture_free(s);
 }
 
 static void test_node_that_was_alone_has_no_backlog_and_sends_everything(void **state)
 {
     (void)state;
-    struct stage *s = calloc(1, sizeof *s);
+    struct peer_fixture *s = calloc(1, sizeof *s);
     struct frame frame;
     uint64_t entries = 0;
     assert_non_null(s);
-    assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&s->w, NODE_UNDER_TEST, NULL, 1));
     commit_names(&s->w, 0, NAMES);
     assert_null(sync_of(s->w.node, s->w.node->own)->backlog.positions);
-    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
-    assert_ok(lone_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
-    while (lone_receive(s->good, FRAME_BLOCK, &frame)) entries += header_of(frame.body).count;
+    assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good));
+    assert_ok(mock_run_ms(&s->w, 10 * BURST_INTERVAL_MS));
+    while (mock_receive(s->good, FRAME_BLOCK, &frame)) entries += header_of(frame.body).count;
     assert_int_equal(entries, NAMES);
     check_serves(s);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* --- Compressed frames that come in --- */
@@ -210,17 +210,17 @@ static struct bytes body_of(const struct shared *frame)
 static void test_compressed_block_is_applied_and_a_truncated_one_closes_its_link(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *bad = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *bad = connect_bad_peer(s);
     struct shared *frame = compressed_block();
-    assert_ok(lone_send(&s->w, bad, FRAME_LZ4, bytes_of(body_of(frame).ptr, body_of(frame).len - 1)));
+    assert_ok(mock_send(&s->w, bad, FRAME_LZ4, bytes_of(body_of(frame).ptr, body_of(frame).len - 1)));
     assert_true(is_closed(bad));
     assert_int_equal(value(s, "theirs:7"), 0);
-    assert_ok(lone_send(&s->w, s->good, FRAME_LZ4, body_of(frame)));
+    assert_ok(mock_send(&s->w, s->good, FRAME_LZ4, body_of(frame)));
     assert_int_equal(value(s, "theirs:7"), 7);
     check_serves(s);
     shared_drop(frame);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_compressed_block_with_a_wrong_length_is_rejected(void **state)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A counter that is rewritten continuously while its node has a long backlog. Each block omits it, because its entry
  * has moved to a later seq. A peer at some version therefore need not have the write made at that seq. */
-#include "test/unit/node/sim_stage.h"
+#include "test/unit/node/sim_fixture.h"
 
 /* For its private state. */
 #include "node/gc/gc.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 #include "keyspace/change.h"
 #include "node/records.h"
@@ -14,8 +14,8 @@ struct item {
     int64_t net;
 };
 
-static enum err send_items(struct stage *s, const struct lone_link *l, uint64_t from, uint64_t to, uint64_t voted,
-                           const struct item *items, uint32_t count)
+static enum err send_items(struct peer_fixture *s, const struct mock_link *l, uint64_t from, uint64_t to,
+                           uint64_t voted, const struct item *items, uint32_t count)
 {
     struct buffer body = { 0 };
     struct block_writer writer;
@@ -31,10 +31,10 @@ static enum err send_items(struct stage *s, const struct lone_link *l, uint64_t 
         block_put(&writer, s->w.node->replicas, bytes_of_text(items[i].name), &entry);
     }
     block_end(&writer, to);
-    return lone_send_buffer(&s->w, l, FRAME_BLOCK, &body);
+    return mock_send_buffer(&s->w, l, FRAME_BLOCK, &body);
 }
 
-static enum err send_version(struct stage *s, const struct lone_link *l, uint64_t version)
+static enum err send_version(struct peer_fixture *s, const struct mock_link *l, uint64_t version)
 {
     struct buffer digest = { 0 };
     const struct digest_item item = {
@@ -42,38 +42,38 @@ static enum err send_version(struct stage *s, const struct lone_link *l, uint64_
     };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    return lone_send_buffer(&s->w, l, FRAME_DIGEST, &digest);
+    return mock_send_buffer(&s->w, l, FRAME_DIGEST, &digest);
 }
 
-static enum err send_request(struct stage *s, struct lone_link *l, uint64_t from)
+static enum err send_request(struct peer_fixture *s, struct mock_link *l, uint64_t from)
 {
     struct buffer body = { 0 };
     const struct range_request request = { .replica = peer_id(DEAD), .from = from, .incarnation_id = from ? NONCE : 0 };
     range_request_put(&body, &request);
-    return lone_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body);
+    return mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body);
 }
 
 /* A node returns after its peers have collected a counter. `hot` was overwritten while the peer sent the replica, so it
  * is in none of the awaited blocks. */
-static struct stage *returns_while_hot_is_counted(void)
+static struct peer_fixture *returns_while_hot_is_counted(void)
 {
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct buffer options = { 0 }, horizons = { 0 };
     const struct horizon_item horizon = { peer_id(DEAD), 50 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     const struct item had[] = { { "cold", 5, 5 }, { "gone", 6, 6 }, { "hot", 10, 1000 } };
     assert_ok(send_items(s, s->good, 0, 10, 0, had, 3));
     assert_int_equal(value(s, "hot"), 1000);
     horizon_item_put(&horizons, &horizon);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_HORIZONS, &horizons));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_HORIZONS, &horizons));
     assert_ok(send_items(s, s->good, 10, 60, 0, had, 0));
     assert_ok(send_version(s, s->good, 60));
     return s;
 }
 
 /* Sends the rest of the replica and the final digest, then the entries above the node's version. */
-static void send_the_rest(struct stage *s)
+static void send_the_rest(struct peer_fixture *s)
 {
     const struct item newer[] = { { "hot", 61, 1003 } };
     assert_ok(send_items(s, s->good, 60, 61, 0, newer, 1));
@@ -84,17 +84,17 @@ static void send_the_rest(struct stage *s)
 static void test_deletion_during_a_resync_holds(void **state)
 {
     (void)state;
-    struct stage *s = returns_while_hot_is_counted();
+    struct peer_fixture *s = returns_while_hot_is_counted();
     struct keyspace *k = node_keyspace(s->w.node);
     const struct bytes name = bytes_of_text("hot");
     struct changed changed;
     assert_ok(count_one(&s->w, "hot"));
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &(struct change){ .kind = CHANGE_DELETE }, &changed));
-    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     assert_int_equal(value(s, "hot"), 0);
     send_the_rest(s);
     assert_int_equal(value(s, "hot"), 3); /* the deletion had observed the 1000 */
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Two peers send overlapping ranges. The first omits an entry that was superseded beyond its range, and then
@@ -102,8 +102,8 @@ static void test_deletion_during_a_resync_holds(void **state)
 static void test_late_entry_is_served_on_a_full_request(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *other = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *other = connect_bad_peer(s);
     const struct item first[] = { { "a", 5, 1 }, { "b", 20, 1 } },
                       second[] = { { "c", 15, 1 }, { "b", 20, 1 }, { "d", 22, 1 } };
     assert_ok(send_items(s, s->good, 0, 20, 0, first, 2));
@@ -111,10 +111,10 @@ static void test_late_entry_is_served_on_a_full_request(void **state)
     assert_int_equal(value(s, "c"), 1);
     struct frame frame;
     uint64_t has = 0;
-    while (lone_receive(other, FRAME_BLOCK, &frame)) continue; /* skips earlier output */
+    while (mock_receive(other, FRAME_BLOCK, &frame)) continue; /* skips earlier output */
     assert_ok(send_request(s, other, 0));
-    assert_ok(lone_run_ms(&s->w, 100));
-    while (lone_receive(other, FRAME_BLOCK, &frame)) {
+    assert_ok(mock_run_ms(&s->w, 100));
+    while (mock_receive(other, FRAME_BLOCK, &frame)) {
         struct block_reader r;
         struct bytes name;
         struct entry entry;
@@ -122,7 +122,7 @@ static void test_late_entry_is_served_on_a_full_request(void **state)
         while (block_next(&r, s->w.node->replicas, &name, &entry) == ERR_OK) has |= UINT64_C(1) << entry.seq;
     }
     assert_int_equal(has, 1 << 5 | 1 << 15 | 1 << 20 | 1 << 22);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* --- A snapshot that starts while a block is written but not synced --- */
@@ -133,7 +133,7 @@ struct kept {
     uint32_t count, peers;
 };
 
-static void step_by_hand(struct lone *w, struct event event, struct kept *kept)
+static void step_by_hand(struct mock_env *w, struct event event, struct kept *kept)
 {
     struct actions actions = { 0 };
     event.now_ms = w->now_ms;
@@ -150,14 +150,14 @@ static void step_by_hand(struct lone *w, struct event event, struct kept *kept)
             if (a->as.append.records[k].kind == RECORD_PEER)
                 kept->peer[kept->peers++] = shared_hold(a->as.append.records[k].bytes);
     }
-    assert_ok(lone_execute_all(w, &actions, ERR_OK));
+    assert_ok(mock_execute_all(w, &actions, ERR_OK));
 }
 
 static void test_announced_vote_survives_a_snapshot(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone *w = &s->w, later = { 0 };
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_env *w = &s->w, later = { 0 };
     struct kept kept = { 0 };
     struct event event = { .kind = EVENT_JOURNAL };
     const struct item first[] = { { "a", 5, 1 } }, second[] = { { "b", 12, 1 } };
@@ -195,7 +195,7 @@ static void test_announced_vote_survives_a_snapshot(void **state)
     assert_int_equal(replicas_history(w->node->replicas, replicas_find(w->node->replicas, &dead))->voted,
                      1); /* announced from now on */
     /* The snapshot completes, older segments are deleted, and the process is killed. */
-    const struct node_options options = lone_options(&later, LONE_NAME, NULL, 1);
+    const struct node_options options = mock_options(&later, NODE_UNDER_TEST, NULL, 1);
     assert_ok(node_new(&options, &later.node));
     for (uint32_t i = 0; i < kept.count; i++)
         assert_ok(node_recover(later.node, kept.records[i].kind,
@@ -207,8 +207,8 @@ static void test_announced_vote_survives_a_snapshot(void **state)
     assert_int_equal(replicas_history(later.node->replicas, replica)->voted, 1);
     for (uint32_t i = 0; i < kept.count; i++) shared_drop(kept.records[i].bytes);
     for (uint32_t i = 0; i < kept.peers; i++) shared_drop(kept.peer[i]);
-    lone_end(&later);
-    stage_free(s);
+    mock_end(&later);
+    peer_fixture_free(s);
 }
 
 /* The worst case for 150 nodes that all restart 31 times while a member is dead, if one of them deletes a shared
@@ -217,7 +217,7 @@ static void test_longest_possible_entry_is_accepted(void **state)
 {
     (void)state;
     enum { BASELINES = 2500, IMAGES = 31 };
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct replicas *replicas = s->w.node->replicas;
     static struct replica_baseline baselines[BASELINES];
     struct entry images[IMAGES];
@@ -241,10 +241,10 @@ static void test_longest_possible_entry_is_accepted(void **state)
     block_end(&writer, 100);
     assert_ok(buffer_end(&body));
     assert_in_range(body.len, 1630893, FRAME_BODY_BYTES_MAX);
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_BLOCK, &body));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_BLOCK, &body));
     assert_int_equal(s->w.notices[NOTICE_LINK_BROKEN], 0);
     assert_int_equal(value(s, "daily"), 2);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* --- an owner that pushes, and a third node that still serves the same replica --- */
@@ -253,15 +253,15 @@ static void test_longest_possible_entry_is_accepted(void **state)
 #define OWNER 2u /* the good peer's own replica */
 #define OWNER_NONCE 0x2002u
 
-static enum err send_options(struct stage *s, const struct lone_link *l)
+static enum err send_options(struct peer_fixture *s, const struct mock_link *l)
 {
     struct buffer options = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    return lone_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
+    return mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
 }
 
 /* Sends an owner block up to `to`, with one entry or none (NULL). */
-static enum err send_owner_block(struct stage *s, const struct lone_link *l, uint64_t from, uint64_t to,
+static enum err send_owner_block(struct peer_fixture *s, const struct mock_link *l, uint64_t from, uint64_t to,
                                  const char *name, const struct entry *entry)
 {
     struct buffer body = { 0 };
@@ -276,11 +276,11 @@ static enum err send_owner_block(struct stage *s, const struct lone_link *l, uin
     block_begin(&writer, &body, &header);
     if (entry) block_put(&writer, s->w.node->replicas, bytes_of_text(name), entry);
     block_end(&writer, to);
-    return lone_send_buffer(&s->w, l, FRAME_BLOCK, &body);
+    return mock_send_buffer(&s->w, l, FRAME_BLOCK, &body);
 }
 
 /* The peer confirms all of this node's entries, and reports that its own writes from before that end at `to`. */
-static void send_watermark(struct stage *s, const struct lone_link *l, uint64_t to)
+static void send_watermark(struct peer_fixture *s, const struct mock_link *l, uint64_t to)
 {
     const uint64_t version = s->w.node->own_seq;
     const struct digest_item item = { .replica = peer_id(1),
@@ -294,8 +294,8 @@ static void send_watermark(struct stage *s, const struct lone_link *l, uint64_t 
     digest_begin(&digest, false);
     digest_put(&digest, &item);
     stable_mark_write(&watermarks, &watermark);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &digest));
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_STABLE, &watermarks));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_DIGEST, &digest));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_STABLE, &watermarks));
 }
 
 /* The owner sets a counter (seq 60), and this node deletes it later without having seen that. A third node is still
@@ -305,9 +305,9 @@ static void send_watermark(struct stage *s, const struct lone_link *l, uint64_t 
 static void test_owner_entry_is_merged_even_if_a_third_node_was_faster(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct keyspace *k = node_keyspace(s->w.node);
-    struct lone_link *third = connect_bad_peer(s);
+    struct mock_link *third = connect_bad_peer(s);
     const struct bytes name = bytes_of_text("hot");
     struct changed changed;
     uint32_t owner;
@@ -317,7 +317,7 @@ static void test_owner_entry_is_merged_even_if_a_third_node_was_faster(void **st
     assert_ok(send_options(s, third));
     assert_ok(count_one(&s->w, "hot"));
     assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &(struct change){ .kind = CHANGE_DELETE }, &changed));
-    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     struct extras set = { .add_seq = 60,
                           .self_baseline = { .seq = 60 },
                           .assigned = { .timestamp = { 1, owner }, .has_value = true, .value = MUCH } };
@@ -329,14 +329,14 @@ static void test_owner_entry_is_merged_even_if_a_third_node_was_faster(void **st
     for (uint32_t i = 0; i < 5; i++) {
         send_watermark(s, s->good, 100);
         send_watermark(s, third, 0);
-        assert_ok(lone_run_ms(&s->w, 200));
+        assert_ok(mock_run_ms(&s->w, 200));
     }
     set.add_seq = 110;
     set.after = true;
     const struct entry at_110 = { .seq = 110, .net = 1, .extras = &set };
     assert_ok(send_owner_block(s, s->good, 100, 110, "hot", &at_110));
     assert_int_equal(value(s, "hot"), 1); /* only the increment after the deletion */
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 int main(void)

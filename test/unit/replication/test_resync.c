@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Resync of a node that is below its peers' GC horizon, with scripted peers: when a copy of a replica counts as
  * complete, which entries are accepted meanwhile, and how collected entries are removed. */
-#include "test/unit/replication/divergence_stage.h"
+#include "test/unit/replication/divergence_fixture.h"
 
 #include "journal/journal.h"
 #include "node/records.h"
@@ -12,22 +12,22 @@
 #define NONCE 0x909u
 #define HORIZON 50u
 
-static enum err send_options(struct stage *s, const struct lone_link *l)
+static enum err send_options(struct peer_fixture *s, const struct mock_link *l)
 {
     struct buffer options = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    return lone_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
+    return mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
 }
 
-static enum err send_horizon(struct stage *s, const struct lone_link *l, uint64_t horizon)
+static enum err send_horizon(struct peer_fixture *s, const struct mock_link *l, uint64_t horizon)
 {
     struct buffer horizons = { 0 };
     const struct horizon_item item = { peer_id(DEAD), horizon };
     horizon_item_put(&horizons, &item);
-    return lone_send_buffer(&s->w, l, FRAME_HORIZONS, &horizons);
+    return mock_send_buffer(&s->w, l, FRAME_HORIZONS, &horizons);
 }
 
-static enum err send_version(struct stage *s, const struct lone_link *l, uint64_t version)
+static enum err send_version(struct peer_fixture *s, const struct mock_link *l, uint64_t version)
 {
     struct buffer digest = { 0 };
     const struct digest_item item = {
@@ -35,11 +35,12 @@ static enum err send_version(struct stage *s, const struct lone_link *l, uint64_
     };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
-    return lone_send_buffer(&s->w, l, FRAME_DIGEST, &digest);
+    return mock_send_buffer(&s->w, l, FRAME_DIGEST, &digest);
 }
 
 /* A block of counters name0, name1, ..., each with value 1. The last has seq `to`. */
-static struct buffer entries_block(const struct lone *w, const char *name, uint64_t from, uint64_t to, uint32_t count)
+static struct buffer entries_block(const struct mock_env *w, const char *name, uint64_t from, uint64_t to,
+                                   uint32_t count)
 {
     struct buffer body = { 0 };
     struct block_writer writer;
@@ -59,11 +60,11 @@ static struct buffer entries_block(const struct lone *w, const char *name, uint6
     return body;
 }
 
-static enum err send_entries(struct stage *s, const struct lone_link *l, const char *name, uint64_t from, uint64_t to,
-                             uint32_t count)
+static enum err send_entries(struct peer_fixture *s, const struct mock_link *l, const char *name, uint64_t from,
+                             uint64_t to, uint32_t count)
 {
     struct buffer body = entries_block(&s->w, name, from, to, count);
-    return lone_send_buffer(&s->w, l, FRAME_BLOCK, &body);
+    return mock_send_buffer(&s->w, l, FRAME_BLOCK, &body);
 }
 
 static uint64_t mixed(uint64_t seq)
@@ -74,7 +75,7 @@ static uint64_t mixed(uint64_t seq)
 }
 
 /* The peer holds the entries from `first` to `known`. */
-static enum err send_checkpoint(struct stage *s, struct lone_link *l, uint64_t first, uint64_t version,
+static enum err send_checkpoint(struct peer_fixture *s, struct mock_link *l, uint64_t first, uint64_t version,
                                 uint64_t horizon)
 {
     struct buffer body = { 0 };
@@ -84,40 +85,40 @@ static enum err send_checkpoint(struct stage *s, struct lone_link *l, uint64_t f
     const uint64_t fields[] = { version, NONCE, fingerprint, version, horizon };
     buffer_id(&body, &id);
     for (uint32_t i = 0; i < 5; i++) buffer_u64(&body, fields[i]);
-    return lone_send_buffer(&s->w, l, FRAME_CHECKPOINT, &body);
+    return mock_send_buffer(&s->w, l, FRAME_CHECKPOINT, &body);
 }
 
 /* The peer answers that it has collected every entry that the node has asked about. */
-static enum err confirm_queries(struct stage *s, struct lone_link *l)
+static enum err confirm_queries(struct peer_fixture *s, struct mock_link *l)
 {
     struct frame frame;
     enum err err = ERR_OK;
-    while (err == ERR_OK && lone_receive(l, FRAME_RESYNC, &frame)) {
+    while (err == ERR_OK && mock_receive(l, FRAME_RESYNC, &frame)) {
         if (frame.body.ptr[0] != RESYNC_QUERY) continue;
         struct buffer answer = { 0 };
         buffer_u8(&answer, RESYNC_ANSWER);
         buffer_bytes(&answer, bytes_of(frame.body.ptr + 1, frame.body.len - 1));
-        err = lone_send_buffer(&s->w, l, FRAME_RESYNC, &answer);
+        err = mock_send_buffer(&s->w, l, FRAME_RESYNC, &answer);
     }
     return err;
 }
 
 /* Time passes; the peers are alive. */
-static enum err run_seconds(struct stage *s, struct lone_link *other, uint32_t seconds)
+static enum err run_seconds(struct peer_fixture *s, struct mock_link *other, uint32_t seconds)
 {
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < seconds && err == ERR_OK; i++) {
-        err = lone_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8));
-        if (err == ERR_OK && other) err = lone_send(&s->w, other, FRAME_PING, bytes_of("12345678", 8));
-        if (err == ERR_OK) err = lone_run_ms(&s->w, 1000);
+        err = mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8));
+        if (err == ERR_OK && other) err = mock_send(&s->w, other, FRAME_PING, bytes_of("12345678", 8));
+        if (err == ERR_OK) err = mock_run_ms(&s->w, 1000);
     }
     return err;
 }
 
 /* A node that has the first ten counters and learns of a GC horizon above them. */
-static struct stage *stage_below_horizon(void)
+static struct peer_fixture *peer_fixture_below_horizon(void)
 {
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     assert_ok(send_options(s, s->good));
     assert_ok(send_entries(s, s->good, "old", 0, 10, 10));
     assert_int_equal(value(s, "old3"), 1);
@@ -126,14 +127,14 @@ static struct stage *stage_below_horizon(void)
 }
 
 /* The node's next incarnation, with its identity recovered and nothing else yet. */
-static struct stage *recovering(struct stage *s)
+static struct peer_fixture *recovering(struct peer_fixture *s)
 {
-    struct stage *again = calloc(1, sizeof *again);
+    struct peer_fixture *again = calloc(1, sizeof *again);
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
     assert_non_null(again);
     records_identity(s->w.node, records, &count, false);
-    const struct node_options options = lone_options(&again->w, LONE_NAME, NULL, 4);
+    const struct node_options options = mock_options(&again->w, NODE_UNDER_TEST, NULL, 4);
     assert_ok(node_new(&options, &again->w.node));
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes record = bytes_of(records[i].bytes->ptr, records[i].bytes->len);
@@ -143,7 +144,7 @@ static struct stage *recovering(struct stage *s)
     return again;
 }
 
-static void recover_entries(struct lone *w, const char *name, uint64_t from, uint64_t to, uint32_t count)
+static void recover_entries(struct mock_env *w, const char *name, uint64_t from, uint64_t to, uint32_t count)
 {
     struct buffer body = entries_block(w, name, from, to, count);
     assert_ok(buffer_end(&body));
@@ -155,8 +156,8 @@ static void recover_entries(struct lone *w, const char *name, uint64_t from, uin
 static void test_snapshot_keeps_a_gc_horizon_above_the_version(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone later = { 0 };
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_env later = { 0 };
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count, dead;
     const struct id128 id = peer_id(DEAD);
@@ -164,7 +165,7 @@ static void test_snapshot_keeps_a_gc_horizon_above_the_version(void **state)
     assert_ok(send_horizon(s, s->good, HORIZON));
     assert_ok(send_entries(s, s->good, "old", 0, 10, 10));
     records_identity(s->w.node, records, &count, true);
-    const struct node_options options = lone_options(&later, LONE_NAME, NULL, 1);
+    const struct node_options options = mock_options(&later, NODE_UNDER_TEST, NULL, 1);
     assert_ok(node_new(&options, &later.node));
     for (uint32_t i = 0; i < count; i++) {
         assert_ok(node_recover(later.node, records[i].kind, bytes_of(records[i].bytes->ptr, records[i].bytes->len)));
@@ -173,12 +174,12 @@ static void test_snapshot_keeps_a_gc_horizon_above_the_version(void **state)
     dead = replicas_find(later.node->replicas, &id);
     assert_int_equal(replicas_version(later.node->replicas, dead)->known, 10);
     assert_int_equal(replicas_version(later.node->replicas, dead)->gc_horizon, HORIZON);
-    lone_end(&later);
-    stage_free(s);
+    mock_end(&later);
+    peer_fixture_free(s);
 }
 
 /* Sends GC horizons for replicas that the node does not know. */
-static enum err send_unknown_horizons(struct stage *s, const struct lone_link *l, uint32_t count)
+static enum err send_unknown_horizons(struct peer_fixture *s, const struct mock_link *l, uint32_t count)
 {
     struct buffer horizons = { 0 };
     for (uint32_t i = 0; i < count; i++) {
@@ -186,11 +187,11 @@ static enum err send_unknown_horizons(struct stage *s, const struct lone_link *l
         memcpy(item.replica.bytes + 1, &i, sizeof i);
         horizon_item_put(&horizons, &item);
     }
-    return lone_send_buffer(&s->w, l, FRAME_HORIZONS, &horizons);
+    return mock_send_buffer(&s->w, l, FRAME_HORIZONS, &horizons);
 }
 
 /* The node learns that it needs a resync, receives the newer entries, and removes those that the peer has collected. */
-static enum err catch_up(struct stage *s, struct lone_link *other)
+static enum err catch_up(struct peer_fixture *s, struct mock_link *other)
 {
     enum err err = send_horizon(s, s->good, HORIZON);
     if (err == ERR_OK) err = send_unknown_horizons(s, s->good, 300);
@@ -209,8 +210,8 @@ static void test_resync_completes_or_reports_any_allocation_failure(void **state
     (void)state;
     uint64_t nth = 0, requests, forgiven = 0;
     do {
-        struct stage *s = stage_new();
-        struct lone_link *other = connect_bad_peer(s);
+        struct peer_fixture *s = peer_fixture_new();
+        struct mock_link *other = connect_bad_peer(s);
         assert_ok(send_options(s, s->good));
         assert_ok(send_options(s, other));
         assert_ok(send_entries(s, s->good, "old", 0, 10, 10));
@@ -224,28 +225,28 @@ static void test_resync_completes_or_reports_any_allocation_failure(void **state
             assert_int_equal(value(s, "old3"), 0);
             assert_int_equal(value(s, "new3"), 1);
         }
-        stage_free(s);
+        peer_fixture_free(s);
     } while (requests >= nth);
     assert_true(requests > 50 && forgiven <= 2);
 }
 
-static enum err send_incomplete_horizon(struct stage *s, const struct lone_link *l, uint64_t horizon)
+static enum err send_incomplete_horizon(struct peer_fixture *s, const struct mock_link *l, uint64_t horizon)
 {
     struct buffer horizons = { 0 };
     horizon_item_put(&horizons, &(struct horizon_item){ peer_id(DEAD), horizon });
     horizon_item_put(&horizons, &(struct horizon_item){ peer_id(DEAD), 0 });
-    return lone_send_buffer(&s->w, l, FRAME_HORIZONS, &horizons);
+    return mock_send_buffer(&s->w, l, FRAME_HORIZONS, &horizons);
 }
 
 /* Whether the node's latest FLOORS frame marks its copy of DEAD as incomplete. */
-static bool reports_incomplete(struct lone_link *l)
+static bool reports_incomplete(struct mock_link *l)
 {
     const struct id128 dead = peer_id(DEAD);
     struct frame frame;
     struct reader items;
     struct horizon_item item;
     bool is_incomplete = false;
-    while (lone_receive(l, FRAME_HORIZONS, &frame)) {
+    while (mock_receive(l, FRAME_HORIZONS, &frame)) {
         assert_ok(horizon_items_read(frame.body, &items));
         while (horizon_item_next(&items, &item)) {
             if (id128_equal(&item.replica, &dead)) is_incomplete = item.gc_horizon == 0;
@@ -258,18 +259,18 @@ static bool reports_incomplete(struct lone_link *l)
 static void test_rolled_back_owner_does_not_prove_completeness(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *owner, *other;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *owner, *other;
     assert_ok(send_options(s, s->good));
     assert_ok(send_horizon(s, s->good, HORIZON));
     assert_ok(send_version(s, s->good, 61));
     assert_ok(send_entries(s, s->good, "new", 0, 60, 3)); /* one more was overwritten */
-    assert_ok(lone_connect_peer(&s->w, "owner:1", DEAD, &owner));
+    assert_ok(mock_connect_peer(&s->w, "owner:1", DEAD, &owner));
     assert_ok(send_version(s, owner, 5));
     other = connect_bad_peer(s);
     assert_ok(send_options(s, other));
     assert_true(reports_incomplete(other));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* No peer had a complete copy, so the node kept its entries and took the rest from an incomplete one. Its own copy is
@@ -277,33 +278,33 @@ static void test_rolled_back_owner_does_not_prove_completeness(void **state)
 static void test_copy_from_an_incomplete_peer_is_incomplete(void **state)
 {
     (void)state;
-    struct stage *s = stage_below_horizon();
+    struct peer_fixture *s = peer_fixture_below_horizon();
     assert_ok(send_incomplete_horizon(s, s->good, HORIZON));
     assert_ok(send_version(s, s->good, 60));
     assert_ok(run_seconds(s, NULL, 40));
     assert_ok(send_entries(s, s->good, "new", 10, 60, 4));
     assert_int_equal(value(s, "new3"), 1);
-    struct lone_link *other = connect_bad_peer(s);
+    struct mock_link *other = connect_bad_peer(s);
     assert_ok(send_options(s, other));
     assert_true(reports_incomplete(other));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_returning_owner_completes_the_resync(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *owner;
-    assert_ok(lone_connect_peer(&s->w, "owner:1", DEAD, &owner)); /* it is a member */
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *owner;
+    assert_ok(mock_connect_peer(&s->w, "owner:1", DEAD, &owner)); /* it is a member */
     assert_ok(send_options(s, s->good));
     assert_ok(send_entries(s, owner, "old", 0, 10, 10));
-    assert_ok(lone_send(&s->w, owner, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(mock_send(&s->w, owner, FRAME_GOODBYE, bytes_of("", 0)));
     assert_ok(send_incomplete_horizon(s, s->good, HORIZON));
     assert_ok(send_version(s, s->good, 60));
     assert_ok(run_seconds(s, NULL, 60));
     assert_ok(send_entries(s, s->good, "new", 10, 60, 4));
     assert_int_equal(value(s, "new3"), 1);
-    assert_ok(lone_connect_peer(&s->w, "owner:1", DEAD, &owner));
+    assert_ok(mock_connect_peer(&s->w, "owner:1", DEAD, &owner));
     assert_ok(send_options(s, owner));
     assert_ok(send_horizon(s, owner, HORIZON));
     assert_ok(send_version(s, owner, 60));
@@ -311,17 +312,17 @@ static void test_returning_owner_completes_the_resync(void **state)
     assert_ok(confirm_queries(s, owner));
     assert_int_equal(value(s, "old3"), 0);
     assert_int_equal(value(s, "new3"), 1);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Starts the node and runs it for a while. Its only peer has an incomplete copy, and another member stays away. */
-static void start_with_incomplete_peer(struct stage *s, uint64_t peer_version)
+static void start_with_incomplete_peer(struct peer_fixture *s, uint64_t peer_version)
 {
-    struct lone_link *away;
-    assert_ok(lone_begin(&s->w));
-    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
-    assert_ok(lone_connect_peer(&s->w, "away:1", 3, &away));
-    assert_ok(lone_send(&s->w, away, FRAME_GOODBYE, bytes_of("", 0)));
+    struct mock_link *away;
+    assert_ok(mock_begin(&s->w));
+    assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good));
+    assert_ok(mock_connect_peer(&s->w, "away:1", 3, &away));
+    assert_ok(mock_send(&s->w, away, FRAME_GOODBYE, bytes_of("", 0)));
     assert_ok(send_options(s, s->good));
     assert_ok(send_incomplete_horizon(s, s->good, HORIZON));
     assert_ok(send_version(s, s->good, peer_version));
@@ -329,10 +330,10 @@ static void start_with_incomplete_peer(struct stage *s, uint64_t peer_version)
 }
 
 /* The entries after a corrupt range in the node's journal are above the GC horizon. */
-static struct stage *corrupt_above_horizon(uint64_t peer_version)
+static struct peer_fixture *corrupt_above_horizon(uint64_t peer_version)
 {
-    struct stage *before = stage_new(), *s = recovering(before);
-    stage_free(before);
+    struct peer_fixture *before = peer_fixture_new(), *s = recovering(before);
+    peer_fixture_free(before);
     recover_entries(&s->w, "old", 0, 10, 10);
     assert_ok(node_recover(s->w.node, JOURNAL_CORRUPT_RANGE, bytes_of_text("somewhere")));
     recover_entries(&s->w, "far", 55, 60, 4);
@@ -344,50 +345,50 @@ static struct stage *corrupt_above_horizon(uint64_t peer_version)
 static void test_node_without_entries_does_not_wait_for_a_resync(void **state)
 {
     (void)state;
-    struct stage *before = stage_new(), *s = recovering(before);
-    stage_free(before);
+    struct peer_fixture *before = peer_fixture_new(), *s = recovering(before);
+    peer_fixture_free(before);
     recover_entries(&s->w, "none", 0, 10, 0);
     start_with_incomplete_peer(s, 64);
     assert_ok(send_entries(s, s->good, "new", 0, 64, 4));
     assert_int_equal(value(s, "new3"), 1);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_node_with_a_corrupt_range_still_receives_and_serves(void **state)
 {
     (void)state;
-    struct stage *s = corrupt_above_horizon(64);
+    struct peer_fixture *s = corrupt_above_horizon(64);
     assert_ok(send_entries(s, s->good, "new", 10, 64, 4));
     assert_int_equal(value(s, "new3"), 1);
     struct buffer request = { 0 };
     struct frame frame;
-    while (lone_receive(s->good, FRAME_BLOCK, &frame)) continue;
+    while (mock_receive(s->good, FRAME_BLOCK, &frame)) continue;
     range_request_put(&request, &(struct range_request){ .replica = peer_id(DEAD) });
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &request));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &request));
     assert_ok(run_seconds(s, NULL, 1));
-    assert_true(lone_receive(s->good, FRAME_BLOCK, &frame));
-    stage_free(s);
+    assert_true(mock_receive(s->good, FRAME_BLOCK, &frame));
+    peer_fixture_free(s);
 }
 
 static void test_node_above_the_horizon_accepts_new_entries(void **state)
 {
     (void)state;
-    struct stage *s = corrupt_above_horizon(10);
+    struct peer_fixture *s = corrupt_above_horizon(10);
     assert_ok(send_version(s, s->good, 64));
     assert_ok(run_seconds(s, NULL, 5));
     assert_ok(send_entries(s, s->good, "new", 60, 64, 4));
     assert_int_equal(value(s, "new3"), 1);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The node is at version 10, and one of those entries is superseded by one above its version. A resyncing peer is sent
  * neither, and must not conclude that the counter was collected. */
 static void expect_incomplete_after_corruption(uint8_t kind, struct block_header header, int64_t expected)
 {
-    struct stage *before = stage_new(), *s = recovering(before);
+    struct peer_fixture *before = peer_fixture_new(), *s = recovering(before);
     struct buffer newer = { 0 };
     struct block_writer writer;
-    stage_free(before);
+    peer_fixture_free(before);
     recover_entries(&s->w, "old", 0, 10, 10);
     assert_ok(node_recover(s->w.node, JOURNAL_CORRUPT_RANGE, bytes_of_text("somewhere")));
     block_begin(&writer, &newer, &header);
@@ -395,15 +396,15 @@ static void expect_incomplete_after_corruption(uint8_t kind, struct block_header
     block_end(&writer, 60);
     assert_ok(node_recover(s->w.node, kind, buffer_view(&newer)));
     buffer_release(&newer);
-    assert_ok(lone_begin(&s->w));
+    assert_ok(mock_begin(&s->w));
     assert_int_equal(value(s, "old3"), expected);
-    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
+    assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good));
     assert_ok(send_options(s, s->good));
     assert_ok(send_horizon(s, s->good, 5));
     assert_ok(send_version(s, s->good, 10));
     assert_ok(send_checkpoint(s, s->good, 6, 10, 5));
     assert_true(reports_incomplete(s->good));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 static void test_copy_is_incomplete_after_discarding_corrupt_entries(void **state)
@@ -426,8 +427,8 @@ static void test_copy_is_incomplete_with_entries_after_a_corrupt_range(void **st
 static void test_empty_peer_does_not_prove_completeness(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *other = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *other = connect_bad_peer(s);
     assert_ok(send_options(s, s->good));
     assert_ok(send_options(s, other));
     assert_ok(send_horizon(s, s->good, HORIZON));
@@ -439,16 +440,16 @@ static void test_empty_peer_does_not_prove_completeness(void **state)
     struct event event = { .kind = EVENT_LINK_BYTES };
     event.as.link.link = s->good->id;
     event.as.link.bytes = bytes_of(frame->ptr, frame->len);
-    assert_ok(lone_step(&s->w, event));
+    assert_ok(mock_step(&s->w, event));
     for (uint32_t i = 0; i < 15; i++) { /* a slow disk; one gossip round per second */
         s->w.now_ms += 100;
-        assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_TICK }));
+        assert_ok(mock_step(&s->w, (struct event){ .kind = EVENT_TICK }));
     }
     shared_drop(frame);
-    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_TICK }));
     assert_int_equal(version_of(s, peer_id(DEAD)), 20);
     assert_true(reports_incomplete(other));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* A joining node receives 1,000 replicas that each have a GC horizon. */
@@ -456,9 +457,9 @@ static void test_joining_node_sends_little_for_many_replicas(void **state)
 {
     (void)state;
     enum { MANY = 1000 };
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct buffer horizons = { 0 };
-    struct lone_link *other = connect_bad_peer(s);
+    struct mock_link *other = connect_bad_peer(s);
     assert_ok(send_options(s, s->good));
     assert_ok(send_options(s, other));
     for (uint32_t i = 0; i < MANY; i++) {
@@ -466,7 +467,7 @@ static void test_joining_node_sends_little_for_many_replicas(void **state)
         memcpy(item.replica.bytes + 1, &i, sizeof i);
         horizon_item_put(&horizons, &item);
     }
-    assert_ok(lone_send_buffer(&s->w, s->good, FRAME_HORIZONS, &horizons));
+    assert_ok(mock_send_buffer(&s->w, s->good, FRAME_HORIZONS, &horizons));
     const size_t before = other->len;
     for (uint32_t i = 0; i < MANY; i++) {
         struct block_spec b = { { { 0xdd } }, 0, 2, 0, 7, 0, 1, "x" };
@@ -474,15 +475,15 @@ static void test_joining_node_sends_little_for_many_replicas(void **state)
         send_entry(s, s->good, b);
     }
     assert_true(other->len - before < 1u << 20);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
-static struct lone_link *current_peer(struct stage *s)
+static struct mock_link *current_peer(struct peer_fixture *s)
 {
-    struct lone_link *l = connect_bad_peer(s);
+    struct mock_link *l = connect_bad_peer(s);
     struct buffer options = { 0 };
     options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options));
     return l;
 }
 
@@ -499,20 +500,21 @@ static struct buffer version_message(enum resync_message message, const char *na
     return body;
 }
 
-static bool reports_collected(struct stage *s, struct lone_link *l, const char *name, uint64_t seq, uint64_t nonce)
+static bool reports_collected(struct peer_fixture *s, struct mock_link *l, const char *name, uint64_t seq,
+                              uint64_t nonce)
 {
     struct buffer query = version_message(RESYNC_QUERY, name, seq, nonce);
     struct frame frame;
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_RESYNC, &query));
-    assert_true(lone_receive(l, FRAME_RESYNC, &frame));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_RESYNC, &query));
+    assert_true(mock_receive(l, FRAME_RESYNC, &frame));
     return frame.body.len > 1;
 }
 
 static void test_only_a_complete_node_of_the_same_history_reports_collection(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *l = current_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *l = current_peer(s);
     assert_ok(send_horizon(s, l, 58));
     assert_ok(send_entries(s, l, "new", 0, 60, 4));
     assert_false(reports_collected(s, l, "old0", 1, NONCE));
@@ -521,36 +523,36 @@ static void test_only_a_complete_node_of_the_same_history_reports_collection(voi
     assert_false(reports_collected(s, l, "old0", 1, NONCE + 1));
     assert_false(reports_collected(s, l, "new0", 57, NONCE));
     assert_false(reports_collected(s, l, "new3", 1, NONCE));
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The node has missed no sequence number: the peer removed the entry without a tombstone. */
 static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_refused(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *l = current_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *l = current_peer(s);
     struct frame frame;
     assert_ok(send_entries(s, l, "old", 0, 10, 10));
     assert_ok(send_checkpoint(s, l, 2, 10, 1));
-    assert_true(lone_receive(l, FRAME_RESYNC, &frame));
+    assert_true(mock_receive(l, FRAME_RESYNC, &frame));
     assert_true(resync_is_pending(s->w.node));
     struct buffer answer = version_message(RESYNC_ANSWER, "old0", 1, NONCE);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_RESYNC, &answer));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_RESYNC, &answer));
     assert_false(resync_is_pending(s->w.node));
     assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 9);
     assert_ok(send_entries(s, l, "old", 0, 11, 11));
     assert_int_equal(value(s, "old0"), 0);
     assert_int_equal(value(s, "old10"), 1);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The peer refuses what it has collected, so refetching cannot make the two equal. */
 static void test_two_incomplete_copies_without_an_owner_reconcile(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *l = current_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *l = current_peer(s);
     struct frame frame;
     struct buffer checkpoint = { 0 };
     const struct id128 id = peer_id(DEAD);
@@ -564,10 +566,10 @@ static void test_two_incomplete_copies_without_an_owner_reconcile(void **state)
     buffer_u64(&checkpoint, fingerprint);
     buffer_u64(&checkpoint, complete);
     buffer_u64(&checkpoint, horizon);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_CHECKPOINT, &checkpoint));
-    assert_true(lone_receive(l, FRAME_RESYNC, &frame));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_CHECKPOINT, &checkpoint));
+    assert_true(mock_receive(l, FRAME_RESYNC, &frame));
     assert_int_equal(frame.body.ptr[0], RESYNC_QUERY);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 int main(void)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node returns from a backup, from an old disk or after its removal, while others are permanently gone. Every node
  * must show all increments, and nothing that was deleted. */
-#include "test/unit/node/sim_stage.h"
+#include "test/unit/node/sim_fixture.h"
 
 /* A node that has never had a peer. */
 static struct sim *lone(void)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Nodes that restart often, are rolled back or are cloned lose no write. */
-#include "test/unit/node/sim_stage.h"
+#include "test/unit/node/sim_fixture.h"
 
 #define FINALIZE_MS 15000u /* enough for a vote with the backoff below */
 

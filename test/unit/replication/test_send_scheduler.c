@@ -3,13 +3,13 @@
  * receiver, the peer advances to a block's `to` if it has reached its `from`. Either way, it must end up with every
  * entry. */
 #include "node/records.h"
-#include "test/unit/replication/divergence_stage.h"
+#include "test/unit/replication/divergence_fixture.h"
 
 #define COUNTERS_OF_20_MB 450000u /* enough to double the backlog limit */
 #define OWNER 2u                  /* the good peer's replica */
 
 struct follower {
-    struct lone_link *link;
+    struct mock_link *link;
     struct id128 replica; /* the one that it follows */
     struct replicas *replicas;
     uint64_t version, gaps;
@@ -17,7 +17,7 @@ struct follower {
     uint64_t cap;
 };
 
-static void follow(struct follower *f, struct lone_link *l, struct id128 replica, uint64_t seqs)
+static void follow(struct follower *f, struct mock_link *l, struct id128 replica, uint64_t seqs)
 {
     *f = (struct follower){ .link = l, .replica = replica, .cap = seqs + 1 };
     f->has = calloc(f->cap, 1);
@@ -35,7 +35,7 @@ static void follower_release(struct follower *f)
 static void follower_reads(struct follower *f)
 {
     struct frame frame;
-    while (lone_receive(f->link, FRAME_BLOCK, &frame)) {
+    while (mock_receive(f->link, FRAME_BLOCK, &frame)) {
         struct block_reader r;
         struct bytes name;
         struct entry entry;
@@ -60,7 +60,7 @@ static void expect_all(struct follower *f, uint64_t first, uint64_t last)
     for (uint64_t seq = first; seq <= last; seq++) assert_int_equal(f->has[seq], 1);
 }
 
-static void count_names(struct lone *w, uint32_t first, uint32_t count)
+static void count_names(struct mock_env *w, uint32_t first, uint32_t count)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = first; i < first + count; i++) {
@@ -68,19 +68,19 @@ static void count_names(struct lone *w, uint32_t first, uint32_t count)
         struct bytes name = bytes_of(&i, sizeof i);
         assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading));
     }
-    assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
+    assert_ok(mock_event(w, (struct event){ .kind = EVENT_DIRTY }));
 }
 
 /* Restarts the node from its identity, one block of own entries, and one block for each of `others` replicas. */
-static void restart_with_entries(struct lone *w, uint32_t own_entries, uint32_t others)
+static void restart_with_entries(struct mock_env *w, uint32_t own_entries, uint32_t others)
 {
-    struct lone before = { .now_ms = 0 };
+    struct mock_env before = { .now_ms = 0 };
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
     struct buffer block = { 0 };
-    assert_ok(lone_start(&before, LONE_NAME, NULL, 1));
+    assert_ok(mock_start(&before, NODE_UNDER_TEST, NULL, 1));
     records_identity(before.node, records, &count, false);
-    struct node_options options = lone_options(w, LONE_NAME, NULL, 1);
+    struct node_options options = mock_options(w, NODE_UNDER_TEST, NULL, 1);
     assert_ok(node_new(&options, &w->node));
     assert_ok(node_recover(w->node, records[0].kind, bytes_of(records[0].bytes->ptr, records[0].bytes->len)));
     for (uint32_t number = 1; number <= others + 1; number++) {
@@ -98,20 +98,21 @@ static void restart_with_entries(struct lone *w, uint32_t own_entries, uint32_t 
     }
     buffer_release(&block);
     for (uint32_t i = 0; i < count; i++) shared_drop(records[i].bytes);
-    lone_end(&before);
-    assert_ok(lone_begin(w));
+    mock_end(&before);
+    assert_ok(mock_begin(w));
 }
 
-static enum err send_requests(struct lone *w, struct lone_link *l, const struct range_request *requests, uint32_t count)
+static enum err send_requests(struct mock_env *w, struct mock_link *l, const struct range_request *requests,
+                              uint32_t count)
 {
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < count; i++) range_request_put(&body, &requests[i]);
-    return lone_send_buffer(w, l, FRAME_RANGE_REQUEST, &body);
+    return mock_send_buffer(w, l, FRAME_RANGE_REQUEST, &body);
 }
 
-static struct stage *restarted_stage(uint32_t own_entries, uint32_t others)
+static struct peer_fixture *restarted_fixture(uint32_t own_entries, uint32_t others)
 {
-    struct stage *s = calloc(1, sizeof *s);
+    struct peer_fixture *s = calloc(1, sizeof *s);
     assert_non_null(s);
     restart_with_entries(&s->w, own_entries, others);
     return s;
@@ -122,19 +123,19 @@ static void test_full_scan_yields_and_concurrent_writes_follow_it(void **state)
 {
     (void)state;
     const uint32_t before = 80000;
-    struct stage *s = restarted_stage(before, 0);
+    struct peer_fixture *s = restarted_fixture(before, 0);
     struct follower f;
-    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
+    assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good));
     follow(&f, s->good, peer_id(1), before + 2);
     assert_true(node_wake_at_ms(s->w.node) <= s->w.now_ms); /* it asks to continue at once */
     follower_reads(&f);
     assert_true(f.version < before);
     count_names(&s->w, before, 2);
-    assert_ok(lone_run_ms(&s->w, 100));
+    assert_ok(mock_run_ms(&s->w, 100));
     follower_reads(&f);
     expect_all(&f, 1, before + 2);
     follower_release(&f);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The peer's socket fills during a full scan, and it repeats its request. It must get everything once. */
@@ -142,44 +143,44 @@ static void test_full_scan_waits_for_a_slow_reader(void **state)
 {
     (void)state;
     const uint32_t before = 40000;
-    struct stage *s = restarted_stage(before, 0);
+    struct peer_fixture *s = restarted_fixture(before, 0);
     struct range_request again = { .replica = peer_id(1) };
     struct follower f;
-    assert_ok(lone_accept(&s->w, &s->good));
+    assert_ok(mock_accept(&s->w, &s->good));
     s->good->stalled = true;
     struct hello hello = peer_hello("good:1", 2);
-    assert_ok(lone_send_hello(&s->w, s->good, &hello));
-    assert_ok(lone_send(&s->w, s->good, FRAME_DIGEST, bytes_of("\1", 1)));
-    assert_ok(lone_run_ms(&s->w, 50));
+    assert_ok(mock_send_hello(&s->w, s->good, &hello));
+    assert_ok(mock_send(&s->w, s->good, FRAME_DIGEST, bytes_of("\1", 1)));
+    assert_ok(mock_run_ms(&s->w, 50));
     size_t sent = s->good->len;
     assert_in_range(sent, LINK_WINDOW_BYTES, 2 * LINK_WINDOW_BYTES);
     assert_ok(send_requests(&s->w, s->good, &again, 1));
     count_names(&s->w, before, 1);
-    assert_ok(lone_run_ms(&s->w, 50));
+    assert_ok(mock_run_ms(&s->w, 50));
     assert_in_range(s->good->len, sent, sent + 4096); /* heartbeats at most */
     s->good->stalled = false;
     follow(&f, s->good, peer_id(1), before + 1);
-    assert_ok(lone_run_ms(&s->w, 300));
+    assert_ok(mock_run_ms(&s->w, 300));
     follower_reads(&f);
     expect_all(&f, 1, before + 1);
     assert_in_range(s->good->len, sent, before * 16u); /* and not twice */
     follower_release(&f);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Six replicas in one request. For the one that is named twice, the last range counts. */
 static void test_one_request_may_name_many_replicas(void **state)
 {
     (void)state;
-    struct stage *s = restarted_stage(1, 7);
+    struct peer_fixture *s = restarted_fixture(1, 7);
     struct range_request requests[8];
     struct follower f[6];
-    assert_ok(lone_connect_peer(&s->w, "good:1", 2, &s->good));
+    assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good));
     for (uint8_t i = 0; i < 6; i++) requests[i] = (struct range_request){ .replica = peer_id((uint8_t)(3 + i)) };
     requests[6] = (struct range_request){ .replica = peer_id(5), .from = 2 };
     requests[7] = (struct range_request){ .replica = { { 0x99 } } }; /* an unknown replica */
     assert_ok(send_requests(&s->w, s->good, requests, 8));
-    assert_ok(lone_run_ms(&s->w, 50));
+    assert_ok(mock_run_ms(&s->w, 50));
     for (uint8_t i = 0; i < 6; i++) {
         s->good->read = 0;
         follow(&f[i], s->good, requests[i].replica, 3);
@@ -188,11 +189,11 @@ static void test_one_request_may_name_many_replicas(void **state)
         expect_all(&f[i], i == 2 ? 3 : 1, 3);
         follower_release(&f[i]);
     }
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* The owner sends `count` entries, starting at seq `first`. */
-static void owner_sends(struct stage *s, uint64_t first, uint64_t count)
+static void owner_sends(struct peer_fixture *s, uint64_t first, uint64_t count)
 {
     for (uint64_t at = first; at < first + count;) {
         struct buffer body = { 0 };
@@ -207,7 +208,7 @@ static void owner_sends(struct stage *s, uint64_t first, uint64_t count)
             block_put(&writer, s->w.node->replicas, bytes_of(&at, sizeof at), &entry);
         }
         block_end(&writer, at - 1);
-        assert_ok(lone_send_buffer(&s->w, s->good, FRAME_BLOCK, &body));
+        assert_ok(mock_send_buffer(&s->w, s->good, FRAME_BLOCK, &body));
     }
 }
 
@@ -215,8 +216,8 @@ static void owner_sends(struct stage *s, uint64_t first, uint64_t count)
 static void test_slow_reader_falls_back_to_a_full_scan(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *slow = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *slow = connect_bad_peer(s);
     struct range_request request = { .replica = peer_id(OWNER) };
     struct follower f;
     owner_sends(s, 1, 30000);
@@ -227,20 +228,20 @@ static void test_slow_reader_falls_back_to_a_full_scan(void **state)
     assert_in_range(slow->len, sent, sent + 4096);
     slow->stalled = false;
     follow(&f, slow, peer_id(OWNER), 30000 + 2 * BACKLOG_PEER_MAX);
-    assert_ok(lone_run_ms(&s->w, 500));
+    assert_ok(mock_run_ms(&s->w, 500));
     follower_reads(&f);
     expect_all(&f, 1, 30000 + 2 * BACKLOG_PEER_MAX);
     follower_release(&f);
     check_serves(s);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Of two requests from a peer that does not read, the later one sets the position. */
 static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *slow = connect_bad_peer(s);
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *slow = connect_bad_peer(s);
     struct range_request requests[2] = { { .replica = peer_id(OWNER) }, { .replica = peer_id(OWNER), .from = 29000 } };
     struct frame frame;
     struct block_reader r;
@@ -248,14 +249,14 @@ static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
     slow->stalled = true;
     assert_ok(send_requests(&s->w, slow, &requests[0], 1));
     assert_ok(send_requests(&s->w, slow, &requests[1], 1));
-    while (lone_receive(slow, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
+    while (mock_receive(slow, FRAME_BLOCK, &frame)) assert_ok(block_open(&r, frame.body));
     assert_true(r.header.to < 29000); /* the window is full */
     slow->stalled = false;
-    assert_ok(lone_run_ms(&s->w, 100));
-    assert_true(lone_receive(slow, FRAME_BLOCK, &frame));
+    assert_ok(mock_run_ms(&s->w, 100));
+    assert_true(mock_receive(slow, FRAME_BLOCK, &frame));
     assert_ok(block_open(&r, frame.body));
     assert_int_equal(r.header.from, 29000);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Once from the backlog, and once by full scan. */
@@ -264,29 +265,29 @@ static void test_a_request_can_be_withdrawn_and_made_again(void **state)
     (void)state;
     const uint64_t sizes[] = { 30000, 2 * BACKLOG_PEER_MAX };
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
-        struct stage *s = stage_new();
-        struct lone_link *slow = connect_bad_peer(s);
+        struct peer_fixture *s = peer_fixture_new();
+        struct mock_link *slow = connect_bad_peer(s);
         struct follower f;
         follow(&f, slow, peer_id(OWNER), sizes[i]);
         owner_sends(s, 1, sizes[i]);
         slow->stalled = true;
         assert_ok(send_requests(&s->w, slow, &(struct range_request){ .replica = f.replica }, 1));
-        assert_ok(lone_run_ms(&s->w, 100));
+        assert_ok(mock_run_ms(&s->w, 100));
         follower_reads(&f);
         const uint64_t version = f.version;
         assert_in_range(version, 1, sizes[i] - 1);
         assert_ok(send_requests(&s->w, slow,
                                 &(struct range_request){ .replica = f.replica, .from = RANGE_REQUEST_CANCEL }, 1));
         slow->stalled = false;
-        assert_ok(lone_run_ms(&s->w, 100));
+        assert_ok(mock_run_ms(&s->w, 100));
         follower_reads(&f);
         assert_int_equal(f.version, version);
         assert_ok(send_requests(&s->w, slow, &(struct range_request){ .replica = f.replica, .from = version }, 1));
-        assert_ok(lone_run_ms(&s->w, 500));
+        assert_ok(mock_run_ms(&s->w, 500));
         follower_reads(&f);
         expect_all(&f, 1, sizes[i]);
         follower_release(&f);
-        stage_free(s);
+        peer_fixture_free(s);
     }
 }
 
@@ -294,23 +295,23 @@ static void test_a_request_can_be_withdrawn_and_made_again(void **state)
 static void test_stalled_peer_catches_up_by_full_scan(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     const uint32_t each = BACKLOG_OWN_MAX / 8, rounds = 9;
     struct follower f;
     follow(&f, s->good, peer_id(1), (uint64_t)each * rounds + 1);
     count_names(&s->w, 0, 1); /* gives the peer a cursor */
-    assert_ok(lone_run_ms(&s->w, 20));
+    assert_ok(mock_run_ms(&s->w, 20));
     s->good->stalled = true;
     for (uint32_t i = 0; i < rounds; i++) count_names(&s->w, 1 + i * each, each);
     assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.cap, BACKLOG_OWN_MAX);
     assert_true(link_find(s->w.node, s->good->id)->cursor < sync_of(s->w.node, s->w.node->own)->backlog.floor);
     s->good->stalled = false;
-    assert_ok(lone_run_ms(&s->w, 1500));
+    assert_ok(mock_run_ms(&s->w, 1500));
     follower_reads(&f);
     expect_all(&f, 1, (uint64_t)each * rounds + 1);
     follower_release(&f);
     check_serves(s);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Scanning a few counters is cheaper than reading the positions of all their changes. */
@@ -321,7 +322,7 @@ static void test_backlog_limit_scales_with_the_keyspace(void **state)
         uint32_t counters, positions;
     } cases[] = { { BACKLOG_OWN_BASE / 8, BACKLOG_OWN_BASE }, { COUNTERS_OF_20_MB, 2 * BACKLOG_OWN_BASE } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct stage *s = stage_new();
+        struct peer_fixture *s = peer_fixture_new();
         const struct backlog *backlog = &sync_of(s->w.node, s->w.node->own)->backlog;
         s->good->stalled = true;
         for (uint32_t first = 0; first < cases[i].counters; first += BACKLOG_OWN_BASE / 8)
@@ -329,7 +330,7 @@ static void test_backlog_limit_scales_with_the_keyspace(void **state)
         while (backlog->top <= 2 * cases[i].positions) count_names(&s->w, 0, BACKLOG_OWN_BASE / 8);
         assert_int_equal(backlog->cap, cases[i].positions);
         assert_int_equal(backlog->floor, backlog->top - cases[i].positions);
-        stage_free(s);
+        peer_fixture_free(s);
     }
 }
 
@@ -337,7 +338,7 @@ static void test_backlog_limit_scales_with_the_keyspace(void **state)
 static void test_resumed_peer_returns_to_the_backlog_under_writes(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     const uint32_t hot = BACKLOG_OWN_BASE / 32;
     const struct backlog *backlog = &sync_of(s->w.node, s->w.node->own)->backlog;
     const struct peer_link *link = link_find(s->w.node, s->good->id);
@@ -349,15 +350,15 @@ static void test_resumed_peer_returns_to_the_backlog_under_writes(void **state)
     for (uint32_t round = 0; f.version < backlog->top; round++) {
         assert_true(round < 20);
         count_names(&s->w, 0, hot);
-        assert_ok(lone_run_ms(&s->w, 10));
+        assert_ok(mock_run_ms(&s->w, 10));
         follower_reads(&f);
     }
     expect_all(&f, backlog->top - hot + 1, backlog->top);
     follower_release(&f);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
-static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
+static void confirm(struct peer_fixture *s, struct mock_link *l, uint64_t seq)
 {
     const uint64_t nonce = s->w.node->incarnation_id;
     send_digest_entry(
@@ -367,11 +368,11 @@ static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
 static void test_confirmed_backlog_is_trimmed_and_a_late_peer_gets_a_full_scan(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *slow, *late;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *slow, *late;
     struct follower f;
     const uint32_t entries = COUNTERS_OF_20_MB; /* enough for the ring to shrink */
-    assert_ok(lone_connect_peer(&s->w, "slow:1", 3, &slow));
+    assert_ok(mock_connect_peer(&s->w, "slow:1", 3, &slow));
     send_member_status(s, s->good, "gone:1", 0, false);
     send_member_status(s, s->good, "gone:1", 0, true); /* departed members are not awaited */
     s->good->stalled = slow->stalled = true;
@@ -382,34 +383,34 @@ static void test_confirmed_backlog_is_trimmed_and_a_late_peer_gets_a_full_scan(v
     confirm(s, slow, entries);
     assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.floor, entries - BACKLOG_OWN_KEPT);
     assert_int_equal(sync_of(s->w.node, s->w.node->own)->backlog.cap, 2 * BACKLOG_OWN_KEPT);
-    assert_ok(lone_connect_peer(&s->w, "late:1", 4, &late));
+    assert_ok(mock_connect_peer(&s->w, "late:1", 4, &late));
     follow(&f, late, peer_id(1), entries);
-    assert_ok(lone_run_ms(&s->w, 1500));
+    assert_ok(mock_run_ms(&s->w, 1500));
     follower_reads(&f);
     expect_all(&f, 1, entries);
     follower_release(&f);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 /* Otherwise the peer would consider its copy incomplete until a gossip round happens to find nothing in flight. */
 static void test_peer_linked_before_the_first_entry_gets_a_digest_after_it(void **state)
 {
     (void)state;
-    struct stage *s = stage_new();
+    struct peer_fixture *s = peer_fixture_new();
     struct frame frame;
     struct reader items;
     struct digest_item item;
     bool is_full, has_received = false;
-    assert_ok(lone_run_ms(&s->w, 100));
+    assert_ok(mock_run_ms(&s->w, 100));
     assert_ok(count_one(&s->w, "ours"));
-    assert_ok(lone_run_ms(&s->w, 2 * BURST_INTERVAL_MS));
-    assert_true(lone_receive(s->good, FRAME_BLOCK, &frame));
-    while (lone_receive(s->good, FRAME_DIGEST, &frame)) {
+    assert_ok(mock_run_ms(&s->w, 2 * BURST_INTERVAL_MS));
+    assert_true(mock_receive(s->good, FRAME_BLOCK, &frame));
+    while (mock_receive(s->good, FRAME_DIGEST, &frame)) {
         assert_ok(digest_read(frame.body, &is_full, &items));
         while (digest_next(&items, &item)) has_received |= item.known == 1;
     }
     assert_true(has_received);
-    stage_free(s);
+    peer_fixture_free(s);
 }
 
 int main(void)

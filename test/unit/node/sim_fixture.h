@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Small simulated clusters for scripted tests. */
-#ifndef QUIPU_TEST_UNIT_NODE_SIM_STAGE_H
-#define QUIPU_TEST_UNIT_NODE_SIM_STAGE_H
+#ifndef QUIPU_TEST_UNIT_NODE_SIM_FIXTURE_H
+#define QUIPU_TEST_UNIT_NODE_SIM_FIXTURE_H
 
 #include "test/unit/testing.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "test/unit/replication/corruption_stage.h"
+#include "test/unit/replication/corruption_fixture.h"
 
 #include "journal/segment.h"
 

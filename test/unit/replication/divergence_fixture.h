@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Helpers for scripted peers that hold a divergent history of a replica. */
-#ifndef QUIPU_TEST_UNIT_REPLICATION_DIVERGENCE_STAGE_H
-#define QUIPU_TEST_UNIT_REPLICATION_DIVERGENCE_STAGE_H
+#ifndef QUIPU_TEST_UNIT_REPLICATION_DIVERGENCE_FIXTURE_H
+#define QUIPU_TEST_UNIT_REPLICATION_DIVERGENCE_FIXTURE_H
 
 #include "node/records.h"
-#include "test/unit/node/protocol_stage.h"
+#include "test/unit/node/protocol_fixture.h"
 
 #define MINE 0x1001u  /* the node's incarnation ID */
 #define OTHER 0x9999u /* an incarnation that ran on a copy of the disk */
@@ -15,7 +15,7 @@ struct incarnations {
     uint64_t finalized, voted;
 };
 
-static inline void send_history(struct stage *s, struct lone_link *l, const struct history_item *item,
+static inline void send_history(struct peer_fixture *s, struct mock_link *l, const struct history_item *item,
                                 struct incarnations incarnations)
 {
     struct incarnation_history history = { 0 };
@@ -26,19 +26,19 @@ static inline void send_history(struct stage *s, struct lone_link *l, const stru
     incarnations_set_voted(&history, incarnations.voted);
     history_item_put(&body, item, &history);
     incarnations_release(&history);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_HISTORY, &body));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_HISTORY, &body));
 }
 
-static inline void send_digest_entry(struct stage *s, struct lone_link *l, struct digest_item item)
+static inline void send_digest_entry(struct peer_fixture *s, struct mock_link *l, struct digest_item item)
 {
     struct buffer body = { 0 };
     digest_begin(&body, true);
     digest_put(&body, &item);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_DIGEST, &body));
 }
 
 /* Repeats the digest entry with a mismatched fingerprint until the node requests the whole replica. */
-static inline void send_mismatched_fingerprint(struct stage *s, struct lone_link *l, struct digest_item item)
+static inline void send_mismatched_fingerprint(struct peer_fixture *s, struct mock_link *l, struct digest_item item)
 {
     struct range_request request = { .from = 1 };
     struct frame frame;
@@ -46,9 +46,9 @@ static inline void send_mismatched_fingerprint(struct stage *s, struct lone_link
     item.fingerprint = 0x1234;
     send_digest_entry(s, l, item);
     for (int i = 0; i < 10 && request.from != 0; i++) {
-        assert_ok(lone_run_ms(&s->w, 1000));
+        assert_ok(mock_run_ms(&s->w, 1000));
         send_digest_entry(s, l, item);
-        if (!lone_receive(l, FRAME_RANGE_REQUEST, &frame)) continue;
+        if (!mock_receive(l, FRAME_RANGE_REQUEST, &frame)) continue;
         assert_ok(range_requests_read(frame.body, &requests));
         assert_true(range_request_next(&requests, &request) &&
                     (range_request_is_options(&request) || id128_equal(&request.replica, &item.replica)));
@@ -63,7 +63,7 @@ struct block_spec {
     const char *name;
 };
 
-static inline struct buffer block_of(struct stage *s, struct block_spec b)
+static inline struct buffer block_of(struct peer_fixture *s, struct block_spec b)
 {
     struct buffer body = { 0 };
     struct block_writer w;
@@ -79,19 +79,19 @@ static inline struct buffer block_of(struct stage *s, struct block_spec b)
     return body;
 }
 
-static inline void send_entry(struct stage *s, struct lone_link *l, struct block_spec b)
+static inline void send_entry(struct peer_fixture *s, struct mock_link *l, struct block_spec b)
 {
     struct buffer body = block_of(s, b);
-    assert_ok(lone_send_buffer(&s->w, l, FRAME_BLOCK, &body));
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_BLOCK, &body));
 }
 
 /* Reads the next incarnation history that the node sent. Returns false if there is none. */
-static inline bool receive_history(struct lone_link *l, struct history_item *ret_item, uint64_t *ret_first_nonce)
+static inline bool receive_history(struct mock_link *l, struct history_item *ret_item, uint64_t *ret_first_nonce)
 {
     struct frame frame;
     struct reader items;
     struct incarnation_history history;
-    if (!lone_receive(l, FRAME_HISTORY, &frame)) return false;
+    if (!mock_receive(l, FRAME_HISTORY, &frame)) return false;
     reader_init(&items, frame.body);
     assert_ok(history_item_next(&items, ret_item, &history));
     *ret_first_nonce = history.count > 0 ? history.incarnations[0].id : 0;
@@ -99,7 +99,7 @@ static inline bool receive_history(struct lone_link *l, struct history_item *ret
     return true;
 }
 
-static inline void expect_history(struct lone_link *l, struct id128 replica, uint64_t known, uint64_t gone, bool asks)
+static inline void expect_history(struct mock_link *l, struct id128 replica, uint64_t known, uint64_t gone, bool asks)
 {
     struct history_item item;
     uint64_t nonce;
@@ -108,23 +108,23 @@ static inline void expect_history(struct lone_link *l, struct id128 replica, uin
     assert_true(item.known == known && item.reassigned_id == gone && item.asks == asks);
 }
 
-static inline uint64_t version_of(struct stage *s, struct id128 id)
+static inline uint64_t version_of(struct peer_fixture *s, struct id128 id)
 {
     uint32_t index = replicas_find(s->w.node->replicas, &id);
     return index == REPLICA_NONE ? 0 : replicas_version(s->w.node->replicas, index)->known;
 }
 
-static inline const struct incarnation_history *own_history(struct stage *s)
+static inline const struct incarnation_history *own_history(struct peer_fixture *s)
 {
     return replicas_history(s->w.node->replicas, s->w.node->own);
 }
 
-static inline struct id128 own_id(struct stage *s)
+static inline struct id128 own_id(struct peer_fixture *s)
 {
     return *replicas_id(s->w.node->replicas, s->w.node->own);
 }
 
-static inline void expect_own(struct stage *s, struct id128 id)
+static inline void expect_own(struct peer_fixture *s, struct id128 id)
 {
     struct id128 own = own_id(s);
     assert_true(id128_equal(&own, &id));
@@ -137,11 +137,11 @@ static inline struct id128 reassigned_id(uint8_t number, uint64_t nonce)
 }
 
 /* Creates, without starting it, a node that has recovered this one's metadata but no entries. */
-static inline struct node *recovered_node_new(struct stage *s, struct lone *w, bool with_vector)
+static inline struct node *recovered_node_new(struct peer_fixture *s, struct mock_env *w, bool with_vector)
 {
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
-    const struct node_options options = lone_options(w, LONE_NAME, NULL, 9);
+    const struct node_options options = mock_options(w, NODE_UNDER_TEST, NULL, 9);
     assert_ok(node_new(&options, &w->node));
     records_identity(s->w.node, records, &count, with_vector);
     for (uint32_t i = 0; i < count; i++) {
@@ -153,9 +153,9 @@ static inline struct node *recovered_node_new(struct stage *s, struct lone *w, b
 
 /* bad:1 wrote "theirs" in incarnation 7 up to seq 2, and in incarnation 8 up to seq 4. The latter is provisional unless
  * `finalized` exceeds 2. */
-static inline struct lone_link *two_incarnations(struct stage *s, uint64_t finalized)
+static inline struct mock_link *two_incarnations(struct peer_fixture *s, uint64_t finalized)
 {
-    struct lone_link *l = connect_bad_peer(s);
+    struct mock_link *l = connect_bad_peer(s);
     send_entry(s, l, (struct block_spec){ peer_id(THEIRS), 0, 2, 0, 7, 0, 1, "theirs" });
     send_entry(s, l, (struct block_spec){ peer_id(THEIRS), 2, 4, finalized > 2 ? 0 : 2, 8, 7, finalized, "theirs" });
     assert_int_equal(value(s, "theirs"), 4);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One real node in a mock environment: the test scripts the links, and disk writes complete at once. It does not need
  * cmocka, so fuzz targets can use it. It allocates with malloc, so injected failures hit only the node. */
-#ifndef QUIPU_TEST_UNIT_NODE_LONE_NODE_H
-#define QUIPU_TEST_UNIT_NODE_LONE_NODE_H
+#ifndef QUIPU_TEST_UNIT_NODE_MOCK_ENV_H
+#define QUIPU_TEST_UNIT_NODE_MOCK_ENV_H
 
 #include "cluster/frame.h"
 #include "cluster/message.h"
@@ -10,9 +10,9 @@
 
 #include <stdlib.h>
 
-#define LONE_LINKS_MAX 300u
+#define MOCK_LINKS_MAX 300u
 
-struct lone_link {
+struct mock_link {
     link_id id;            /* 0 once EVENT_LINK_DOWN was delivered */
     bool closing, stalled; /* stalled: the other end does not read */
     uint8_t *sent;
@@ -20,12 +20,12 @@ struct lone_link {
     size_t len, cap, read, unread; /* of `sent`; read: parsed by the test; unread: not yet reported as sent */
 };
 
-struct lone {
+struct mock_env {
     struct node *node;
     struct stats stats;
     uint64_t now_ms, appended, done, records, append_of[256]; /* per record kind, the last append that contained one */
     link_id link_last;
-    struct lone_link links[LONE_LINKS_MAX];
+    struct mock_link links[MOCK_LINKS_MAX];
     bool keeps_closed; /* otherwise new links reuse the slots of closed ones */
     uint32_t links_count, dials, requests_done, acks, notices[NOTICE_COUNT];
     struct notice last[NOTICE_COUNT];
@@ -35,7 +35,7 @@ struct lone {
     char dialled[ADDRESS_BYTES_MAX];
 };
 
-static inline struct lone_link *lone_link(struct lone *w, link_id id)
+static inline struct mock_link *mock_link(struct mock_env *w, link_id id)
 {
     for (uint32_t i = 0; i < w->links_count; i++) {
         if (w->links[i].id == id) return &w->links[i];
@@ -43,18 +43,18 @@ static inline struct lone_link *lone_link(struct lone *w, link_id id)
     return NULL;
 }
 
-static inline struct lone_link *lone_link_new(struct lone *w, link_id id)
+static inline struct mock_link *mock_link_new(struct mock_env *w, link_id id)
 {
-    struct lone_link *l = w->keeps_closed ? NULL : lone_link(w, 0);
-    REQUIRE(l || w->links_count < LONE_LINKS_MAX);
+    struct mock_link *l = w->keeps_closed ? NULL : mock_link(w, 0);
+    REQUIRE(l || w->links_count < MOCK_LINKS_MAX);
     if (!l) l = &w->links[w->links_count++];
     free(l->sent);
     buffer_release(&l->expanded);
-    *l = (struct lone_link){ .id = id };
+    *l = (struct mock_link){ .id = id };
     return l;
 }
 
-static inline void lone_record_sent(struct lone_link *l, const struct shared *bytes)
+static inline void mock_record_sent(struct mock_link *l, const struct shared *bytes)
 {
     if (l->len + bytes->len > l->cap) {
         l->cap = 2 * (l->len + bytes->len);
@@ -66,9 +66,9 @@ static inline void lone_record_sent(struct lone_link *l, const struct shared *by
     l->unread += bytes->len;
 }
 
-static inline void lone_execute(struct lone *w, const struct action *a)
+static inline void mock_execute(struct mock_env *w, const struct action *a)
 {
-    struct lone_link *l = a->kind == ACTION_SEND || a->kind == ACTION_CLOSE ? lone_link(w, a->as.link.link) : NULL;
+    struct mock_link *l = a->kind == ACTION_SEND || a->kind == ACTION_CLOSE ? mock_link(w, a->as.link.link) : NULL;
     if (a->kind == ACTION_ACKED && ++w->acks > 0) w->ack = *a;
     if (a->kind == ACTION_APPEND) {
         REQUIRE(a->as.append.number == w->appended + 1);
@@ -77,11 +77,11 @@ static inline void lone_execute(struct lone *w, const struct action *a)
         for (uint32_t i = 0; i < a->as.append.count; i++) w->append_of[a->as.append.records[i].kind] = w->appended;
     } else if (a->kind == ACTION_CONNECT) {
         w->dials++;
-        lone_link_new(w, a->as.link.link);
+        mock_link_new(w, a->as.link.link);
         memcpy(w->dialled, a->as.link.address, sizeof w->dialled);
     } else if (a->kind == ACTION_SEND) {
         REQUIRE(l && !l->closing);
-        lone_record_sent(l, a->as.link.bytes);
+        mock_record_sent(l, a->as.link.bytes);
     } else if (a->kind == ACTION_CLOSE) {
         REQUIRE(l && !l->closing);
         l->closing = true;
@@ -98,25 +98,25 @@ static inline void lone_execute(struct lone *w, const struct action *a)
     }
 }
 
-static inline enum err lone_execute_all(struct lone *w, struct actions *actions, enum err err)
+static inline enum err mock_execute_all(struct mock_env *w, struct actions *actions, enum err err)
 {
-    for (uint32_t i = 0; err == ERR_OK && i < actions->count; i++) lone_execute(w, &actions->items[i]);
+    for (uint32_t i = 0; err == ERR_OK && i < actions->count; i++) mock_execute(w, &actions->items[i]);
     actions_release(actions);
     return err;
 }
 
-static inline enum err lone_step(struct lone *w, struct event event)
+static inline enum err mock_step(struct mock_env *w, struct event event)
 {
     struct actions actions = { 0 };
     event.now_ms = w->now_ms;
     event.now_us = w->now_ms * 1000;
     event.wall_ms = 1700000000000u + w->now_ms;
     enum err err = node_step(w->node, &event, &actions);
-    return lone_execute_all(w, &actions, err);
+    return mock_execute_all(w, &actions, err);
 }
 
 /* Returns the link's next automatic event, or false if it has none. */
-static inline bool lone_link_event(struct lone_link *l, struct event *ret_event)
+static inline bool mock_link_event(struct mock_link *l, struct event *ret_event)
 {
     *ret_event = (struct event){ .as.link.link = l->id };
     if (l->id == 0) return false;
@@ -133,21 +133,21 @@ static inline bool lone_link_event(struct lone_link *l, struct event *ret_event)
 }
 
 /* Delivers the event and all its consequences: appends are synced, sends complete, and closed links go down. */
-static inline enum err lone_event(struct lone *w, struct event event)
+static inline enum err mock_event(struct mock_env *w, struct event event)
 {
-    enum err err = lone_step(w, event);
+    enum err err = mock_step(w, event);
     for (bool quiet = false; err == ERR_OK && !quiet;) {
         quiet = w->done == w->appended;
         for (; err == ERR_OK && w->done < w->appended; w->done++) {
-            err = lone_step(w, (struct event){ .kind = EVENT_WRITTEN, .as.done.append = w->done + 1 });
+            err = mock_step(w, (struct event){ .kind = EVENT_WRITTEN, .as.done.append = w->done + 1 });
             if (err != ERR_OK) break;
-            err = lone_step(w, (struct event){ .kind = EVENT_SYNCED, .as.done.append = w->done + 1 });
+            err = mock_step(w, (struct event){ .kind = EVENT_SYNCED, .as.done.append = w->done + 1 });
         }
         for (uint32_t i = 0; err == ERR_OK && i < w->links_count; i++) {
             struct event more;
-            if (!lone_link_event(&w->links[i], &more)) continue;
+            if (!mock_link_event(&w->links[i], &more)) continue;
             quiet = false;
-            err = lone_step(w, more);
+            err = mock_step(w, more);
         }
     }
     return err;

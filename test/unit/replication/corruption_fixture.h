@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Helpers for two-node disk corruption tests: locating and corrupting blocks, and prepared histories. */
-#ifndef QUIPU_TEST_UNIT_REPLICATION_CORRUPTION_STAGE_H
-#define QUIPU_TEST_UNIT_REPLICATION_CORRUPTION_STAGE_H
+#ifndef QUIPU_TEST_UNIT_REPLICATION_CORRUPTION_FIXTURE_H
+#define QUIPU_TEST_UNIT_REPLICATION_CORRUPTION_FIXTURE_H
 
 #include "test/unit/node/pair.h"
 
