@@ -248,7 +248,7 @@ static void test_snapshots_keep_the_journal_small_and_lose_nothing(void **state)
         snprintf(name, sizeof name, "c%d", i % 100);
         assert_ok(sim_add(s, (uint32_t)(i % 2), name, 1));
         if (i % 4 == 0) sim_run_ms(s, 1);
-        if (i == 12345) {
+        if (i == 2345) {
             sim_kill(s, 1);
             sim_start(s, 1);
         }
