@@ -532,6 +532,7 @@ static void test_briefly_connected_member_revives_no_deleted_key(void **state)
     uint32_t cells = 0;
     while (keyspace_walk(node_keyspace(sim_node(s, 0)), &walk, 4096, count_cell, &cells)) {
     }
+    assert_int_equal(cells, 1); /* only `another`: the tombstone is collected */
     sim_heal_all(s);
     sim_run_ms(s, 120000);
     for (uint32_t i = 0; i < 2; i++) assert_int_equal(sim_value(s, i, "quota"), 0);
