@@ -305,7 +305,9 @@ static void test_leaving_node_hands_over_writes_that_their_owner_lost(void **sta
     sim_start(s, 1);
     for (uint32_t i = 0; i < 200 && !sim_admin_result(s, 0, &result); i++) sim_run_ms(s, 100);
     sim_run_ms(s, 5000);
-    assert_true(sim_is_up(s, 0) || sim_value(s, 1, "hot") == 5);
+    assert_int_equal(result, ADMIN_RESULT_DONE);
+    assert_false(sim_is_up(s, 0));
+    assert_int_equal(sim_value(s, 1, "hot"), 5);
     sim_free(s);
 }
 
