@@ -4,7 +4,7 @@
 #include "test/unit/node/sim_fixture.h"
 
 /* A node that has never had a peer. */
-static struct sim *lone(void)
+static struct sim *standalone(void)
 {
     const struct sim_options options = { .nodes = 1,
                                          .seed = 1,
@@ -46,12 +46,12 @@ static void reconnect(struct sim *s, uint32_t one, uint32_t other)
     sim_run_ms(s, 5 * 60000);
 }
 
-/* A lone node is lost, leaving two backups. The newer one is restored and used. Then the older one starts, and waits
- * for entries that the other has reported but since reassigned. */
+/* A standalone node is lost, leaving two backups. The newer one is restored and used. Then the older one starts, and
+ * waits for entries that the other has reported but since reassigned. */
 static void test_older_backup_does_not_revive_a_deleted_counter(void **state)
 {
     (void)state;
-    struct sim *s = lone();
+    struct sim *s = standalone();
     add(s, 0, "c", 1);
     const uint32_t older = sim_add_copy(s, 0);
     delete_and_collect(s, 0, "c");
@@ -73,7 +73,7 @@ static void test_older_backup_does_not_revive_a_deleted_counter(void **state)
 static void test_synthetic_tombstone_subtracts_nothing(void **state)
 {
     (void)state;
-    struct sim *s = lone();
+    struct sim *s = standalone();
     add(s, 0, "c", 1);
     const uint32_t old = sim_add_copy(s, 0);
     add(s, 0, "c", 2);
@@ -154,7 +154,7 @@ static void test_returning_node_receives_a_dead_members_increments(void **state)
 static void test_clone_learns_which_incarnations_are_finalized(void **state)
 {
     (void)state;
-    struct sim *s = lone();
+    struct sim *s = standalone();
     add(s, 0, "c", 5);
     const uint32_t copy = sim_add_copy(s, 0), other = sim_add_node(s), dead = sim_add_node(s);
     sim_start(s, other);

@@ -227,7 +227,8 @@ static void test_restored_backup_merges_with_its_original_and_logs_no_error(void
     }
 }
 
-/* A lone node applies the change while its clock is a day ahead. Then it is cloned, and both start with correct clocks.
+/* A standalone node applies the change while its clock is a day ahead. Then it is cloned, and both start with correct
+ * clocks.
  */
 static struct sim *clones_after_a_fast_clock(struct change what)
 {
