@@ -264,8 +264,8 @@ static void call_set_if_absent(struct world *w, uint32_t which, int64_t value, u
         REQUIRE(err == ERR_OK && field.exists == existed);
     } else {
         const struct bytes name = name_of(which);
-        const enum ttl_change life = at_ms < EXPIRY_NEVER ? TTL_CHANGE_AT : TTL_CHANGE_PERSIST;
-        const struct change change = { CHANGE_SET, value, .ttl = life, .at_ms = at_ms, .conditions = IF_ABSENT };
+        const enum ttl_change ttl = at_ms < EXPIRY_NEVER ? TTL_CHANGE_AT : TTL_CHANGE_PERSIST;
+        const struct change change = { CHANGE_SET, value, .ttl = ttl, .at_ms = at_ms, .conditions = IF_ABSENT };
         struct changed changed;
         WITH_RETRY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
         REQUIRE(err == ERR_OK && changed.done == !existed);

@@ -144,10 +144,10 @@ static void test_stopping_node_fails_pending_requests(void **state)
 
 /* The peer reports its version of this node's replica, with the incarnation that wrote it. */
 static void send_own_version(struct peer_fixture *s, struct mock_link *l, uint64_t known, uint64_t durable,
-                             uint64_t nonce)
+                             uint64_t incarnation_id)
 {
     struct buffer body = { 0 };
-    struct digest_item item = { .known = known, .durable = durable, .incarnation_id = nonce };
+    struct digest_item item = { .known = known, .durable = durable, .incarnation_id = incarnation_id };
     item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
     digest_begin(&body, true);
     digest_put(&body, &item);
@@ -208,11 +208,11 @@ static void send_assignment(struct peer_fixture *s, struct mock_link *l, const s
     assert_ok(replicas_new(&theirs));
     assert_ok(replicas_intern(theirs, by, &x.assigned.timestamp.replica));
     x.assigned.timestamp.time = 5;
-    const uint64_t nonce = s->w.node->links[0]->incarnation_id;
+    const uint64_t incarnation_id = s->w.node->links[0]->incarnation_id;
     const struct block_header header = { .kind = BLOCK_DELTA,
                                          .replica = peer_id(2),
-                                         .incarnation_id = nonce,
-                                         .prev_incarnation_id = from > 0 ? nonce : 0,
+                                         .incarnation_id = incarnation_id,
+                                         .prev_incarnation_id = from > 0 ? incarnation_id : 0,
                                          .from = from };
     block_begin(&writer, &body, &header);
     block_put(&writer, theirs, bytes_of_text("theirs"), &entry);

@@ -59,7 +59,7 @@ static inline void send_mismatched_fingerprint(struct peer_fixture *s, struct mo
 /* A block with one entry of one incarnation, and a before-image if its seq is not 0. Each net equals its seq. */
 struct block_spec {
     struct id128 replica;
-    uint64_t from, to, before, nonce, base, finalized;
+    uint64_t from, to, before, incarnation_id, prev_incarnation_id, finalized;
     const char *name;
 };
 
@@ -67,9 +67,10 @@ static inline struct buffer block_of(struct peer_fixture *s, struct block_spec b
 {
     struct buffer body = { 0 };
     struct block_writer w;
-    struct block_header header = {
-        .kind = BLOCK_DELTA, .replica = b.replica, .incarnation_id = b.nonce, .prev_incarnation_id = b.base
-    };
+    struct block_header header = { .kind = BLOCK_DELTA,
+                                   .replica = b.replica,
+                                   .incarnation_id = b.incarnation_id,
+                                   .prev_incarnation_id = b.prev_incarnation_id };
     struct entry entry = { .seq = b.to, .net = (int128)b.to }, before = { .seq = b.before, .net = (int128)b.before };
     header.from = b.from;
     header.finalized = header.voted = b.finalized;
@@ -86,7 +87,8 @@ static inline void send_entry(struct peer_fixture *s, struct mock_link *l, struc
 }
 
 /* Reads the next incarnation history that the node sent. Returns false if there is none. */
-static inline bool receive_history(struct mock_link *l, struct history_item *ret_item, uint64_t *ret_first_nonce)
+static inline bool receive_history(struct mock_link *l, struct history_item *ret_item,
+                                   uint64_t *ret_first_incarnation_id)
 {
     struct frame frame;
     struct reader items;
@@ -94,7 +96,7 @@ static inline bool receive_history(struct mock_link *l, struct history_item *ret
     if (!mock_receive(l, FRAME_HISTORY, &frame)) return false;
     reader_init(&items, frame.body);
     assert_ok(history_item_next(&items, ret_item, &history));
-    *ret_first_nonce = history.count > 0 ? history.incarnations[0].id : 0;
+    *ret_first_incarnation_id = history.count > 0 ? history.incarnations[0].id : 0;
     incarnations_release(&history);
     return true;
 }
@@ -102,8 +104,8 @@ static inline bool receive_history(struct mock_link *l, struct history_item *ret
 static inline void expect_history(struct mock_link *l, struct id128 replica, uint64_t known, uint64_t gone, bool asks)
 {
     struct history_item item;
-    uint64_t nonce;
-    assert_true(receive_history(l, &item, &nonce));
+    uint64_t incarnation_id;
+    assert_true(receive_history(l, &item, &incarnation_id));
     assert_true(id128_equal(&item.replica, &replica));
     assert_true(item.known == known && item.reassigned_id == gone && item.asks == asks);
 }
@@ -130,10 +132,10 @@ static inline void expect_own(struct peer_fixture *s, struct id128 id)
     assert_true(id128_equal(&own, &id));
 }
 
-static inline struct id128 reassigned_id(uint8_t number, uint64_t nonce)
+static inline struct id128 reassigned_id(uint8_t number, uint64_t incarnation_id)
 {
     struct id128 id = peer_id(number);
-    return incarnations_reassigned_id(&id, nonce);
+    return incarnations_reassigned_id(&id, incarnation_id);
 }
 
 /* Creates, without starting it, a node that has recovered this one's metadata but no entries. */

@@ -410,12 +410,12 @@ static void send_tombstone(struct peer_fixture *s)
     struct block_writer writer;
     struct extras tombstone = { .add_seq = 1, .self_baseline = { .seq = 2 } };
     const struct entry entry = { .seq = 2, .extras = &tombstone };
-    const uint64_t nonce = 0x2002;
+    const uint64_t incarnation_id = 0x2002;
     const struct block_header header = {
-        .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = nonce, .finalized = 1, .voted = 1
+        .kind = BLOCK_DELTA, .replica = peer_id(2), .incarnation_id = incarnation_id, .finalized = 1, .voted = 1
     };
     const struct digest_item item = {
-        .replica = peer_id(2), .known = 2, .durable = 2, .incarnation_id = nonce, .finalized = 1, .voted = 1
+        .replica = peer_id(2), .known = 2, .durable = 2, .incarnation_id = incarnation_id, .finalized = 1, .voted = 1
     };
     block_begin(&writer, &block, &header);
     block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
@@ -424,7 +424,8 @@ static void send_tombstone(struct peer_fixture *s)
     digest_begin(&digest, false);
     digest_put(&digest, &item);
     assert_ok(mock_send_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
-    const uint64_t fields[] = { 2, nonce, 0, 2, 0 }; /* known, nonce, fingerprint, complete, horizon */
+    const uint64_t fields[] = { 2, incarnation_id, 0, 2,
+                                0 }; /* known, incarnation_id, fingerprint, complete, horizon */
     buffer_id(&checkpoint, &item.replica);
     for (uint32_t i = 0; i < 5; i++) buffer_u64(&checkpoint, fields[i]);
     assert_ok(mock_send_buffer(&s->w, s->good, FRAME_CHECKPOINT, &checkpoint));

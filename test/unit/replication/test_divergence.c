@@ -6,8 +6,8 @@
 static void expect_no_history(struct mock_link *l)
 {
     struct history_item item;
-    uint64_t nonce;
-    assert_false(receive_history(l, &item, &nonce));
+    uint64_t incarnation_id;
+    assert_false(receive_history(l, &item, &incarnation_id));
 }
 
 static void test_rolled_back_node_moves_to_a_new_id(void **state)

@@ -18,11 +18,12 @@ static uint64_t count_and_move(struct peer_fixture *s, struct mock_link **ret_li
 /* The peer reports its version of the node's new replica. */
 static void send_new_version(struct peer_fixture *s, struct mock_link *l, uint64_t known)
 {
-    const uint64_t nonce = s->w.node->incarnation_id;
-    send_digest_entry(
-        s, l,
-        (struct digest_item){
-            .replica = reassigned_id(1, nonce), .known = known, .durable = known, .incarnation_id = nonce });
+    const uint64_t incarnation_id = s->w.node->incarnation_id;
+    send_digest_entry(s, l,
+                      (struct digest_item){ .replica = reassigned_id(1, incarnation_id),
+                                            .known = known,
+                                            .durable = known,
+                                            .incarnation_id = incarnation_id });
 }
 
 /* The wait completes once the peer has the writes made under the former id. */

@@ -297,7 +297,7 @@ static void test_restored_node_changes_its_id_only_once(void **state)
     assert_non_null(s);
     assert_ok(mock_start(&lost.w, NODE_UNDER_TEST, NULL, 1));
     assert_ok(count_one(&lost.w, "ours"));
-    const uint64_t nonce = recovered_node_new(&lost, &s->w, true)->incarnation_id;
+    const uint64_t incarnation_id = recovered_node_new(&lost, &s->w, true)->incarnation_id;
     node_was_restored(s->w.node, replicas_id(s->w.node->replicas, s->w.node->own), 1);
     assert_ok(mock_begin(&s->w));
     assert_ok(count_one(&s->w, "ours"));
@@ -307,9 +307,9 @@ static void test_restored_node_changes_its_id_only_once(void **state)
     assert_ok(mock_send_hello(&s->w, clone_link, &hello));
     send_history(s, clone_link, &(struct history_item){ .replica = peer_id(1), .known = 5 },
                  (struct incarnations){ { { 0, MINE }, { 1, OTHER } }, 0, 0 });
-    expect_own(s, reassigned_id(1, nonce));
+    expect_own(s, reassigned_id(1, incarnation_id));
     assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good)); /* the first member */
-    expect_own(s, reassigned_id(1, nonce));
+    expect_own(s, reassigned_id(1, incarnation_id));
     assert_false(is_closed(s->good));
     assert_int_equal(s->w.notices[NOTICE_RESTORED], 1);
     mock_end(&lost.w);

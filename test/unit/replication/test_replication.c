@@ -6,7 +6,7 @@
 #include "node/snapshots.h"
 
 #define DEAD 9u
-#define NONCE 0x909u
+#define INCARNATION_ID 0x909u
 
 struct item {
     const char *name;
@@ -21,8 +21,8 @@ static enum err send_items(struct peer_fixture *s, const struct mock_link *l, ui
     struct block_writer writer;
     const struct block_header header = { .kind = BLOCK_DELTA,
                                          .replica = peer_id(DEAD),
-                                         .incarnation_id = NONCE,
-                                         .prev_incarnation_id = from > 0 ? NONCE : 0,
+                                         .incarnation_id = INCARNATION_ID,
+                                         .prev_incarnation_id = from > 0 ? INCARNATION_ID : 0,
                                          .voted = voted,
                                          .from = from };
     block_begin(&writer, &body, &header);
@@ -38,7 +38,7 @@ static enum err send_version(struct peer_fixture *s, const struct mock_link *l, 
 {
     struct buffer digest = { 0 };
     const struct digest_item item = {
-        .replica = peer_id(DEAD), .known = version, .durable = version, .incarnation_id = NONCE
+        .replica = peer_id(DEAD), .known = version, .durable = version, .incarnation_id = INCARNATION_ID
     };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
@@ -48,7 +48,9 @@ static enum err send_version(struct peer_fixture *s, const struct mock_link *l, 
 static enum err send_request(struct peer_fixture *s, struct mock_link *l, uint64_t from)
 {
     struct buffer body = { 0 };
-    const struct range_request request = { .replica = peer_id(DEAD), .from = from, .incarnation_id = from ? NONCE : 0 };
+    const struct range_request request = { .replica = peer_id(DEAD),
+                                           .from = from,
+                                           .incarnation_id = from ? INCARNATION_ID : 0 };
     range_request_put(&body, &request);
     return mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body);
 }
@@ -171,8 +173,8 @@ static void test_announced_vote_survives_a_snapshot(void **state)
     struct block_writer writer;
     const struct block_header header = { .kind = BLOCK_DELTA,
                                          .replica = peer_id(DEAD),
-                                         .incarnation_id = NONCE,
-                                         .prev_incarnation_id = NONCE,
+                                         .incarnation_id = INCARNATION_ID,
+                                         .prev_incarnation_id = INCARNATION_ID,
                                          .voted = 1,
                                          .from = 10 };
     block_begin(&writer, &body, &header);
@@ -251,7 +253,7 @@ static void test_longest_possible_entry_is_accepted(void **state)
 
 #define MUCH 1000000
 #define OWNER 2u /* the good peer's own replica */
-#define OWNER_NONCE 0x2002u
+#define OWNER_INCARNATION_ID 0x2002u
 
 static enum err send_options(struct peer_fixture *s, const struct mock_link *l)
 {
@@ -268,8 +270,8 @@ static enum err send_owner_block(struct peer_fixture *s, const struct mock_link 
     struct block_writer writer;
     const struct block_header header = { .kind = BLOCK_DELTA,
                                          .replica = peer_id(OWNER),
-                                         .incarnation_id = OWNER_NONCE,
-                                         .prev_incarnation_id = from > 0 ? OWNER_NONCE : 0,
+                                         .incarnation_id = OWNER_INCARNATION_ID,
+                                         .prev_incarnation_id = from > 0 ? OWNER_INCARNATION_ID : 0,
                                          .finalized = 1,
                                          .voted = 1,
                                          .from = from };

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #define DEAD 9u /* the replica under test; its owner is gone */
-#define NONCE 0x909u
+#define INCARNATION_ID 0x909u
 #define HORIZON 50u
 
 static enum err send_options(struct peer_fixture *s, const struct mock_link *l)
@@ -31,7 +31,7 @@ static enum err send_version(struct peer_fixture *s, const struct mock_link *l, 
 {
     struct buffer digest = { 0 };
     const struct digest_item item = {
-        .replica = peer_id(DEAD), .known = version, .durable = version, .incarnation_id = NONCE
+        .replica = peer_id(DEAD), .known = version, .durable = version, .incarnation_id = INCARNATION_ID
     };
     digest_begin(&digest, false);
     digest_put(&digest, &item);
@@ -46,8 +46,8 @@ static struct buffer entries_block(const struct mock_env *w, const char *name, u
     struct block_writer writer;
     const struct block_header header = { .kind = BLOCK_DELTA,
                                          .replica = peer_id(DEAD),
-                                         .incarnation_id = NONCE,
-                                         .prev_incarnation_id = from > 0 ? NONCE : 0,
+                                         .incarnation_id = INCARNATION_ID,
+                                         .prev_incarnation_id = from > 0 ? INCARNATION_ID : 0,
                                          .from = from };
     block_begin(&writer, &body, &header);
     for (uint32_t i = 0; i < count; i++) {
@@ -82,7 +82,7 @@ static enum err send_checkpoint(struct peer_fixture *s, struct mock_link *l, uin
     const struct id128 id = peer_id(DEAD);
     uint64_t fingerprint = 0;
     for (uint64_t seq = first; seq <= version; seq++) fingerprint ^= mixed(seq);
-    const uint64_t fields[] = { version, NONCE, fingerprint, version, horizon };
+    const uint64_t fields[] = { version, INCARNATION_ID, fingerprint, version, horizon };
     buffer_id(&body, &id);
     for (uint32_t i = 0; i < 5; i++) buffer_u64(&body, fields[i]);
     return mock_send_buffer(&s->w, l, FRAME_CHECKPOINT, &body);
@@ -417,9 +417,11 @@ static void test_copy_is_incomplete_after_discarding_corrupt_entries(void **stat
 static void test_copy_is_incomplete_with_entries_after_a_corrupt_range(void **state)
 {
     (void)state;
-    const struct block_header header = {
-        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .incarnation_id = NONCE, .prev_incarnation_id = NONCE, .from = 55
-    };
+    const struct block_header header = { .kind = BLOCK_DELTA,
+                                         .replica = peer_id(DEAD),
+                                         .incarnation_id = INCARNATION_ID,
+                                         .prev_incarnation_id = INCARNATION_ID,
+                                         .from = 55 };
     expect_incomplete_after_corruption(RECORD_PEER, header, 2);
 }
 
@@ -487,7 +489,8 @@ static struct mock_link *current_peer(struct peer_fixture *s)
     return l;
 }
 
-static struct buffer version_message(enum resync_message message, const char *name, uint64_t seq, uint64_t nonce)
+static struct buffer version_message(enum resync_message message, const char *name, uint64_t seq,
+                                     uint64_t incarnation_id)
 {
     struct buffer body = { 0 };
     const struct id128 id = peer_id(DEAD);
@@ -496,14 +499,14 @@ static struct buffer version_message(enum resync_message message, const char *na
     buffer_u8(&body, 1);
     buffer_id(&body, &id);
     buffer_varint(&body, seq);
-    buffer_u64(&body, nonce);
+    buffer_u64(&body, incarnation_id);
     return body;
 }
 
 static bool reports_collected(struct peer_fixture *s, struct mock_link *l, const char *name, uint64_t seq,
-                              uint64_t nonce)
+                              uint64_t incarnation_id)
 {
-    struct buffer query = version_message(RESYNC_QUERY, name, seq, nonce);
+    struct buffer query = version_message(RESYNC_QUERY, name, seq, incarnation_id);
     struct frame frame;
     assert_ok(mock_send_buffer(&s->w, l, FRAME_RESYNC, &query));
     assert_true(mock_receive(l, FRAME_RESYNC, &frame));
@@ -517,12 +520,12 @@ static void test_only_a_complete_node_of_the_same_history_reports_collection(voi
     struct mock_link *l = current_peer(s);
     assert_ok(send_horizon(s, l, 58));
     assert_ok(send_entries(s, l, "new", 0, 60, 4));
-    assert_false(reports_collected(s, l, "old0", 1, NONCE));
+    assert_false(reports_collected(s, l, "old0", 1, INCARNATION_ID));
     assert_ok(send_checkpoint(s, l, 57, 60, 58));
-    assert_true(reports_collected(s, l, "old0", 1, NONCE));
-    assert_false(reports_collected(s, l, "old0", 1, NONCE + 1));
-    assert_false(reports_collected(s, l, "new0", 57, NONCE));
-    assert_false(reports_collected(s, l, "new3", 1, NONCE));
+    assert_true(reports_collected(s, l, "old0", 1, INCARNATION_ID));
+    assert_false(reports_collected(s, l, "old0", 1, INCARNATION_ID + 1));
+    assert_false(reports_collected(s, l, "new0", 57, INCARNATION_ID));
+    assert_false(reports_collected(s, l, "new3", 1, INCARNATION_ID));
     peer_fixture_free(s);
 }
 
@@ -537,7 +540,7 @@ static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_re
     assert_ok(send_checkpoint(s, l, 2, 10, 1));
     assert_true(mock_receive(l, FRAME_RESYNC, &frame));
     assert_true(resync_is_pending(s->w.node));
-    struct buffer answer = version_message(RESYNC_ANSWER, "old0", 1, NONCE);
+    struct buffer answer = version_message(RESYNC_ANSWER, "old0", 1, INCARNATION_ID);
     assert_ok(mock_send_buffer(&s->w, l, FRAME_RESYNC, &answer));
     assert_false(resync_is_pending(s->w.node));
     assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 9);
@@ -562,7 +565,7 @@ static void test_two_incomplete_copies_without_an_owner_reconcile(void **state)
     assert_ok(send_entries(s, l, "new", complete, version, 4));
     buffer_id(&checkpoint, &id);
     buffer_u64(&checkpoint, version);
-    buffer_u64(&checkpoint, NONCE);
+    buffer_u64(&checkpoint, INCARNATION_ID);
     buffer_u64(&checkpoint, fingerprint);
     buffer_u64(&checkpoint, complete);
     buffer_u64(&checkpoint, horizon);

@@ -360,9 +360,10 @@ static void test_resumed_peer_returns_to_the_backlog_under_writes(void **state)
 
 static void confirm(struct peer_fixture *s, struct mock_link *l, uint64_t seq)
 {
-    const uint64_t nonce = s->w.node->incarnation_id;
+    const uint64_t incarnation_id = s->w.node->incarnation_id;
     send_digest_entry(
-        s, l, (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .incarnation_id = nonce });
+        s, l,
+        (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .incarnation_id = incarnation_id });
 }
 
 static void test_confirmed_backlog_is_trimmed_and_a_late_peer_gets_a_full_scan(void **state)

@@ -43,15 +43,16 @@ static void test_seqs_of_an_unknown_incarnation_are_not_attributed_to_the_last_o
 static void test_incarnation_without_entries_is_replaced_by_the_incoming_one(void **state)
 {
     (void)state;
-    for (uint64_t nonce = 7; nonce <= 8; nonce++) { /* incarnation 7 continues, or 8 starts before the lost one */
+    for (uint64_t incarnation_id = 7; incarnation_id <= 8;
+         incarnation_id++) { /* incarnation 7 continues, or 8 starts before the lost one */
         struct peer_fixture *s = peer_fixture_new();
         const struct id128 id = peer_id(THEIRS);
         send_entry(s, s->good, (struct block_spec){ id, 0, 2, 0, 7, 0, 1, "theirs" });
         struct incarnation_history *history =
             replicas_history(s->w.node->replicas, replicas_find(s->w.node->replicas, &id));
         assert_ok(incarnations_extend(history, 4, 99));
-        send_entry(s, s->good, (struct block_spec){ id, 2, 6, 0, nonce, 7, 3, "theirs" });
-        for (uint64_t seq = 3; seq <= 6; seq++) assert_int_equal(incarnations_writer_at(history, seq), nonce);
+        send_entry(s, s->good, (struct block_spec){ id, 2, 6, 0, incarnation_id, 7, 3, "theirs" });
+        for (uint64_t seq = 3; seq <= 6; seq++) assert_int_equal(incarnations_writer_at(history, seq), incarnation_id);
         peer_fixture_free(s);
     }
 }
