@@ -375,16 +375,16 @@ MUTANTS = (
         "forgotten_places_keep_the_floor",
         "when a recent place is forgotten, the floor rises",
         "src/cluster/backlog.c",
-        "    r->floor = position_at(r, count - 1)->seq;\n"
-        "    r->first",
-        "    r->first",
+        "    b->floor = position_at(b, count - 1)->seq;\n"
+        "    b->first",
+        "    b->first",
         quick=True),
     Mutant(
         "cursor_is_sent_again",
         "a delta holds what lies above its beginning",
         "src/cluster/backlog.c",
-        "        if (position_at(r, middle)->seq > from)\n",
-        "        if (position_at(r, middle)->seq >= from)\n"),
+        "        if (position_at(b, middle)->seq > from)\n",
+        "        if (position_at(b, middle)->seq >= from)\n"),
     Mutant(
         "sweep_claims_beyond_the_cut",
         "a sweep's delta that is cut claims what it holds",

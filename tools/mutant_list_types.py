@@ -151,7 +151,7 @@ TYPE_MUTANTS = (
         "snapshot_before_merge",
         "a snapshot waits for the blocks that a script has held back",
         "src/node/snapshots.c",
-        "commits_settled(&n->commits) < s->after",
+        "commits_finished(&n->commits) < s->after",
         "n->commits.synced < s->after",
         scenario="SIM-82"),
     Mutant(

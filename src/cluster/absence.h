@@ -26,7 +26,7 @@ struct absence {
     link_id probation_link;        /* (5); 0: none */
     uint32_t reports;              /* (1): connected peers that report it */
     bool is_verified;              /* (4) */
-    bool is_shown;                 /* as excused, and stays set while the report of a new peer is awaited */
+    bool is_shown;                 /* the view shows it as excused, also while a new peer's report is awaited */
 };
 
 #endif

@@ -25,25 +25,25 @@ struct backlog {
 };
 
 /* cap_max, a power of two, limits the ring. The backlog covers nothing up to floor. */
-void backlog_init(struct backlog *r, uint32_t cap_max, uint64_t floor);
-void backlog_release(struct backlog *r);
+void backlog_init(struct backlog *b, uint32_t cap_max, uint64_t floor);
+void backlog_release(struct backlog *b);
 /* Sets cap_max to the largest power of two within `positions`, at least 64. A larger ring keeps its size until
  * backlog_trim shrinks it. */
-void backlog_limit(struct backlog *r, uint32_t positions);
+void backlog_limit(struct backlog *b, uint32_t positions);
 /* Drops all positions and sets the floor. */
-void backlog_clear(struct backlog *r, uint64_t floor);
+void backlog_clear(struct backlog *b, uint64_t floor);
 /* seq must be above all earlier ones. Without memory, the oldest position is dropped. */
-void backlog_add(struct backlog *r, uint64_t seq, cell_ref cell);
+void backlog_add(struct backlog *b, uint64_t seq, cell_ref cell);
 /* A hint that the entry with this seq, which may be 0, was superseded and need not be looked up. It does not search, so
  * it works only if every later seq has a position, as for the node's own replica. */
-void backlog_supersede(struct backlog *r, uint64_t seq);
+void backlog_supersede(struct backlog *b, uint64_t seq);
 /* The number of positions in (from, to] that are not marked as superseded. */
-uint32_t backlog_count_live(const struct backlog *r, uint64_t from, uint64_t to);
+uint32_t backlog_count_live(const struct backlog *b, uint64_t from, uint64_t to);
 /* Drops the positions up to seq, which no peer should need, except for the latest `kept`. Shrinks a ring that is then
  * mostly empty. */
-void backlog_trim(struct backlog *r, uint64_t seq, uint32_t kept);
+void backlog_trim(struct backlog *b, uint64_t seq, uint32_t kept);
 /* Declares that every live entry up to top has been added. */
-void backlog_raise(struct backlog *r, uint64_t top);
+void backlog_raise(struct backlog *b, uint64_t top);
 
 /* Writes a DELTA block of about bytes_goal that starts after `from` (floor <= from < top). It ends between entries, and
  * at the latest where the next incarnation begins. *ret_to is its end. */
@@ -54,7 +54,7 @@ struct backlog_request {
     uint64_t from;
     uint32_t bytes_goal;
 };
-MUST_USE enum err backlog_write_delta(const struct backlog *r, const struct backlog_request *request,
+MUST_USE enum err backlog_write_delta(const struct backlog *b, const struct backlog_request *request,
                                       struct buffer *out, uint64_t *ret_to);
 
 #endif

@@ -190,23 +190,23 @@ static enum err gather(struct full_scan *s, struct gathered *g, uint64_t seq, ce
  * that out by reconciling (node/gc/reconcile.h). The tombstone may also have been created locally, with another
  * counter's seq. One with before-images has not been collected anywhere, since a reassignment would restore them. */
 static bool is_collected_elsewhere(const struct full_scan *s, const struct full_scan_range *range,
-                                   const struct replica_entry *re, uint32_t image_count)
+                                   const struct replica_entry *stored, uint32_t image_count)
 {
-    return range->has_horizon && image_count == 0 && entry_is_tombstone(&re->entry) &&
-           re->entry.seq <= replicas_version(s->replicas, re->replica)->gc_horizon;
+    return range->has_horizon && image_count == 0 && entry_is_tombstone(&stored->entry) &&
+           stored->entry.seq <= replicas_version(s->replicas, stored->replica)->gc_horizon;
 }
 
 static void visit_counter(void *context, const struct visit *visit)
 {
     struct full_scan *s = context;
     for (uint32_t i = 0; i < visit->count && s->err == ERR_OK; i++) {
-        const struct replica_entry *re = &visit->entries[i];
-        uint16_t at = re->replica < s->index_count ? s->index[re->replica] : 0;
+        const struct replica_entry *stored = &visit->entries[i];
+        uint16_t at = stored->replica < s->index_count ? s->index[stored->replica] : 0;
         if (at == 0) continue;
         struct entry images[BEFORE_IMAGES_MAX];
-        const uint32_t image_count = visit_before_images(visit, re, images);
-        if (is_collected_elsewhere(s, &s->gathered[at - 1].range, re, image_count)) continue;
-        s->err = gather(s, &s->gathered[at - 1], re->entry.seq, visit->cell);
+        const uint32_t image_count = visit_before_images(visit, stored, images);
+        if (is_collected_elsewhere(s, &s->gathered[at - 1].range, stored, image_count)) continue;
+        s->err = gather(s, &s->gathered[at - 1], stored->entry.seq, visit->cell);
         for (uint32_t k = 0; k < image_count && s->err == ERR_OK; k++)
             s->err = gather(s, &s->gathered[at - 1], images[k].seq, visit->cell);
     }

@@ -72,7 +72,7 @@ struct member {
     uint64_t confirmed;             /* it has confirmed this node's entries as durable up to this seq */
     uint64_t lag_since_ms;          /* since when it has had unconfirmed entries; 0: it has none */
     uint64_t lag_mark, lag_mark_ms; /* own entries above that seq are younger than that time */
-    bool checked;                   /* its history of this node's replica was compared with ours */
+    bool checked;                   /* its history of this node's replica matched the local one */
     uint64_t voted;                 /* its finalization vote on this node's replica */
 
     /* Written by readiness.c. */

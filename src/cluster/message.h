@@ -38,7 +38,7 @@ struct beat {
 };
 #define BEAT_BYTES 8u
 void beat_write(struct buffer *out, const struct beat *beat);
-/* ERR_STALE: a token without a wall clock, as version 0.1.0 sends it. ERR_CORRUPT. */
+/* ERR_STALE: a token without a wall clock. ERR_CORRUPT. */
 MUST_USE enum err beat_read(struct bytes body, struct beat *ret_beat);
 /* The age of the token by its sender's clock; it wraps after 17 minutes. */
 uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);
@@ -68,8 +68,7 @@ void range_request_put(struct buffer *out, const struct range_request *request);
 MUST_USE enum err range_requests_read(struct bytes body, struct reader *ret_items);
 bool range_request_next(struct reader *items, struct range_request *ret_request);
 
-/* A range request for the zero replica ID carries the sender's options. A release without options ignores it, like a
- * request for any unknown replica. */
+/* A range request for the zero replica ID carries the sender's options. */
 #define OPTION_GC 1u
 #define OPTION_LEAVING 2u      /* it is leaving the cluster, so no data may be handed to it */
 #define OPTION_DISKLESS 8u     /* its `durable` entries are only in memory */

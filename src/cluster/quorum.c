@@ -29,9 +29,9 @@ static bool is_successor(const struct membership *m, uint64_t name_hash)
     return false;
 }
 
-static bool is_replaceable(const struct membership *m, const struct member *who)
+static bool is_replaceable(const struct membership *m, const struct member *peer)
 {
-    return m->forget_after_ms > 0 && member_is_voter(who) && !member_is_reachable(who);
+    return m->forget_after_ms > 0 && member_is_voter(peer) && !member_is_reachable(peer);
 }
 
 /* The earliest has the most witnesses, and leaves later ones for members that were lost later. */
@@ -39,9 +39,9 @@ static const struct member *first_free_newcomer(const struct membership *m, cons
 {
     const struct member *first = NULL;
     for (uint32_t i = 0; i < m->members_count; i++) {
-        const struct member *who = &m->members[i];
-        if (!member_is_active(who) || who->added_ms <= lost->added_ms || who->added_ms <= lost->contact_ms) continue;
-        if ((!first || who->added_ms < first->added_ms) && !is_successor(m, who->name_hash)) first = who;
+        const struct member *peer = &m->members[i];
+        if (!member_is_active(peer) || peer->added_ms <= lost->added_ms || peer->added_ms <= lost->contact_ms) continue;
+        if ((!first || peer->added_ms < first->added_ms) && !is_successor(m, peer->name_hash)) first = peer;
     }
     return first;
 }
@@ -64,10 +64,10 @@ bool quorum_find_successors(struct membership *m)
 void quorum_write(const struct membership *m, struct buffer *out)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {
-        const struct member *who = &m->members[i];
-        if (!member_is_active(who) || who->successor == 0) continue;
-        buffer_string(out, bytes_of_text(who->name));
-        buffer_u64(out, who->successor);
+        const struct member *peer = &m->members[i];
+        if (!member_is_active(peer) || peer->successor == 0) continue;
+        buffer_string(out, bytes_of_text(peer->name));
+        buffer_u64(out, peer->successor);
     }
 }
 

@@ -3,7 +3,7 @@
  * replacement must not cost the majority, although the old machines stay members for a while (test/model/removal.py):
  *
  *  (1) An unreachable member is replaced by one that joined after it was last heard, provided that this node has heard
- *      from a majority since that join. So nodes that join the minority side of a partition replace nobody.
+ *      from a majority since that join. So nodes that join the minority side of a partition replace no member.
  *  (2) A member replaces at most one other. So the number of voters never falls below what it was before the join.
  *  (3) A replaced member is no voter until it is reachable again.
  *  (4) Replacements are not journaled. A node that is new or has restarted learns them from its peers' status.
@@ -13,9 +13,9 @@
 
 #include "cluster/membership.h"
 
-static inline bool member_is_voter(const struct member *who)
+static inline bool member_is_voter(const struct member *peer)
 {
-    return member_is_active(who) && who->successor == 0;
+    return member_is_active(peer) && peer->successor == 0;
 }
 
 /* Whether this node and that many other voters are a majority. */

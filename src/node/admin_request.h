@@ -23,7 +23,7 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(DONE, "done")                                                                                                    \
     X(UNKNOWN, "no member has this node ID; see quipu status")                                                         \
     X(SELF, "a node cannot forget itself; use leave to remove it from the cluster")                                    \
-    X(HEARD, "this member is still reachable; stop it first, or use leave on it")                                      \
+    X(REACHABLE, "this member is still reachable; stop it first, or use leave on it")                                  \
     X(UNSAFE,                                                                                                          \
       "no reachable peer has all of this node's data on disk; the node remains a member and accepts writes again")     \
     X(NOT_YET, "the range has not ended on every member")                                                              \

@@ -11,7 +11,7 @@ static const char *check_replicas(const struct node *n)
         if (version->durable > version->known) return "only merged entries count as durable";
         if (i != n->own && version->known > sync->accepted) return "node.h (4): only accepted blocks are claimed";
         if (sync->backlog.top > version->known) return "node.h (3), (4): the backlog holds only claimed entries";
-        if (sync->reassignment_due && !n->reassignments_due) return "a pending split is scheduled";
+        if (sync->reassignment_due && !n->reassignments_due) return "a pending reassignment is scheduled";
         if (sync->vote.append != 0 && sync->vote.append <= n->commits.synced) return "a synced vote has been cast";
     }
     return NULL;

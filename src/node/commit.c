@@ -26,7 +26,7 @@ struct commit_queue {
     uint32_t first, count, cap;
     struct record *held; /* records that the next append begins with */
     uint32_t held_count;
-    uint64_t traced_bytes; /* of own blocks and histories since the identity record */
+    uint64_t since_identity_bytes; /* of own blocks and histories since the identity record */
 };
 
 static struct commit *commit_at(const struct commit_queue *c, uint32_t index)
@@ -145,7 +145,7 @@ static void members_record(struct node *n, bool has_identity, struct record *rec
 static void history_record(struct node *n, const struct commit *c, bool is_first, struct record *records,
                            uint32_t *count)
 {
-    uint64_t *bytes = &n->commit_queue->traced_bytes;
+    uint64_t *bytes = &n->commit_queue->since_identity_bytes;
     if (is_first) *bytes = 0;
     const uint64_t before = *bytes;
     *bytes += c->blocks_count > 0 ? HISTORY_AGAIN_BYTES : c->frame ? c->frame->len : 0;

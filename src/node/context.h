@@ -57,7 +57,7 @@ struct wake_times {
     uint64_t members_ms;           /* a member is to be dialled or timed out */
     uint64_t relay_ms;             /* a tunnel, a standby link or a link check needs a step */
     uint64_t gossip_ms;            /* the next round of anti-entropy */
-    bool has_due_keys;             /* now, to expire more keys */
+    bool has_expired_keys;         /* now, to expire more keys */
     bool acks, barrier, readiness; /* this part has a change to process */
 };
 
@@ -125,7 +125,7 @@ struct node {
 };
 
 /* The append up to which the peer blocks are both merged and synced. */
-static inline uint64_t commits_settled(const struct commit_progress *c)
+static inline uint64_t commits_finished(const struct commit_progress *c)
 {
     return c->merged < c->synced ? c->merged : c->synced;
 }
@@ -156,7 +156,7 @@ static inline struct member *member_from(const struct node *n, ptrdiff_t index)
 /* actions.c */
 struct action *node_act(struct node *n, enum action_kind kind); /* NULL: no memory, `failed` is set */
 void node_notice(struct node *n, enum notice_kind kind, const char *node, uint64_t number, const char *detail);
-/* takes over one reference; NULL: no memory */
+/* Takes over one reference to the frame. If that is NULL, the node fails for lack of memory. */
 void node_send(struct node *n, struct peer_link *l, struct shared *frame);
 void node_send_body(struct node *n, struct peer_link *l, enum frame_kind kind, struct buffer *body); /* empties it */
 /* False if the peer sends requests but does not read, so that more answers would only pile up. */

@@ -143,8 +143,7 @@ static enum err recover_votes(struct node *n, struct bytes record)
         enum err err = r.failed ? ERR_CORRUPT : replicas_intern(n->replicas, &id, &replica);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         incarnations_set_voted(replicas_history(n->replicas, replica), voted);
-        /* The corrupt range may hold a reassignment, and finalizing the wrong history is irreversible. Peers resend
-         * this. */
+        /* The corrupt range may hold a reassignment, and finalizing is irreversible. Peers resend the vote. */
         if (salvage_is_intact(n, replica)) history_finalize(n, replica, finalized);
     }
     return ERR_OK;

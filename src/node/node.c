@@ -187,14 +187,14 @@ static void take_written(struct node *n, uint64_t append)
 static void finish_sync(struct node *n)
 {
     sync_confirm_durable(n);
-    snapshots_begin_if_settled(n);
+    snapshots_begin_if_ready(n);
 }
 
 static void resume_merging(struct node *n)
 {
-    const uint64_t merged_and_synced = commits_settled(&n->commits);
+    const uint64_t merged_and_synced = commits_finished(&n->commits);
     merge_queue_step(n);
-    if (commits_settled(&n->commits) == merged_and_synced) return;
+    if (commits_finished(&n->commits) == merged_and_synced) return;
     finish_sync(n);
     n->wake.pump_ms = 0;
 }
@@ -350,7 +350,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
                  event->kind == EVENT_ADMIN_REQUEST || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
                  has_lost_tunnel;
-    if (timed || n->wake.has_due_keys) n->wake.has_due_keys = keyspace_expire(n->keyspace, EXPIRIES_PER_STEP);
+    if (timed || n->wake.has_expired_keys) n->wake.has_expired_keys = keyspace_expire(n->keyspace, EXPIRIES_PER_STEP);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;
@@ -364,7 +364,7 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 
 uint64_t node_wake_at_ms(const struct node *n)
 {
-    if (n->wake.has_due_keys || reconcile_can_continue(n) || merge_queue_is_merging(n)) return n->now_ms;
+    if (n->wake.has_expired_keys || reconcile_can_continue(n) || merge_queue_is_merging(n)) return n->now_ms;
     uint64_t wake = earlier(n->wake.tick_ms, earlier(n->wake.pump_ms, n->wake.relay_ms));
     if (!n->stopping) wake = earlier(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
     wake = earlier(wake, n->wake.gossip_ms);

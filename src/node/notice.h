@@ -13,8 +13,8 @@
     X(PEER_UP, INFO)         /* first heard, or again */                                                               \
     X(PEER_DOWN, WARN)       /* off the peer list; detail: why */                                                      \
     X(PEER_INDIRECT, WARN)   /* off the peer list; others hear it */                                                   \
-    X(PEER_LEFT, INFO)       /* detail: who reported it */                                                             \
-    X(MEMBER_NEW, INFO)      /* a member met for the first time, or after it had left; detail: from whom */            \
+    X(PEER_LEFT, INFO)       /* detail: the source */                                                                  \
+    X(MEMBER_NEW, INFO)      /* a member met for the first time, or after it had left; detail: source */               \
     X(LINK_RELAYED, WARN)    /* detail: the relay, and the cause */                                                    \
     X(LINK_DIRECT, INFO)     /* ... and is not any more */                                                             \
     X(LOCK_SKIPS_PEER, WARN) /* exact commands go on without it; detail: why */                                        \

@@ -18,10 +18,10 @@ struct snapshots {
 };
 
 /* A snapshot's scan begins once everything before its boundary is in the keyspace. */
-void snapshots_begin_if_settled(struct node *n)
+void snapshots_begin_if_ready(struct node *n)
 {
     struct snapshots *s = n->snapshots;
-    if (s->stage != SNAPSHOT_WAITING || commits_settled(&n->commits) < s->after) return;
+    if (s->stage != SNAPSHOT_WAITING || commits_finished(&n->commits) < s->after) return;
     struct action *a = node_act(n, ACTION_SNAPSHOT);
     struct record *records = mem_alloc(IDENTITY_RECORDS_MAX * sizeof *records);
     if (!a || !records) {
@@ -49,7 +49,7 @@ static void snapshot_seek(struct node *n)
     if (!is_due && !FORCE(SNAPSHOT_NOW)) return;
     if (s->segment != 0) {
         s->stage = SNAPSHOT_WAITING;
-        snapshots_begin_if_settled(n);
+        snapshots_begin_if_ready(n);
     } else if (!n->journal_full && node_act(n, ACTION_ROTATE)) {
         s->stage = SNAPSHOT_ROTATING;
         s->after = n->commits.appended;
@@ -75,7 +75,7 @@ void snapshots_rotated(struct node *n, uint64_t segment)
     n->snapshots->segment = segment;
     /* The new segment repeats the identity, in case the snapshot's copy is ever corrupted. */
     staging_request(n, RECORD_IDENTITY);
-    snapshots_begin_if_settled(n);
+    snapshots_begin_if_ready(n);
 }
 
 void snapshots_ended(struct node *n, enum err result)
@@ -126,7 +126,8 @@ static void snapshots_init(struct node *n, const struct node_options *options)
 
 static const char *snapshots_check(const struct node *n)
 {
-    const bool is_early = n->snapshots->stage == SNAPSHOT_RUNNING && commits_settled(&n->commits) < n->snapshots->after;
+    const bool is_early =
+        n->snapshots->stage == SNAPSHOT_RUNNING && commits_finished(&n->commits) < n->snapshots->after;
     return is_early ? "a snapshot starts after its sync and merge" : NULL;
 }
 

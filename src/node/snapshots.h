@@ -13,7 +13,7 @@ void snapshots_journal_size(struct node *n, uint64_t bytes, uint64_t snapshot_by
 void snapshots_rotated(struct node *n, uint64_t segment);
 void snapshots_ended(struct node *n, enum err result);
 /* Call after a sync or a deferred merge. */
-void snapshots_begin_if_settled(struct node *n);
+void snapshots_begin_if_ready(struct node *n);
 /* Retries a failed snapshot, even if nothing is written any more. */
 void snapshots_tick(struct node *n);
 void snapshots_request_repair(struct node *n);

@@ -73,8 +73,8 @@ static unsigned choose_repair(const struct replica_version *here, const struct c
 {
     const uint64_t collected = checkpoint_collected(theirs);
     const bool has_missed_gc = collected > here->complete;
-    if (theirs->known <
-        version_highest_seq(here)) /* the fingerprints are not comparable, but no owner will send a later one */
+    /* The fingerprints are not comparable, but without an owner no later checkpoint will come. */
+    if (theirs->known < version_highest_seq(here))
         return has_missed_gc && source == SOURCE_WITHOUT_OWNER ? REPAIR_RECONCILE : 0;
     if (source == SOURCE_BESIDE_OWNER) /* the owner may be sending one of the two nodes the rest */
         return has_missed_gc ? REPAIR_RECONCILE : 0;
@@ -229,8 +229,8 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
     if (replica == n->own) replicas_raise_complete(n->replicas, replica, item->known);
     if (item->known > 0) return;
     if (item->voted == COMPLETE_ABSENT) {
-        replicas_set_tracked(n->replicas, replica,
-                             item->incarnation_id != 0); /* a partial copy gets no benefit of the doubt */
+        /* A partial copy must not be taken as complete (is_untracked_and_agreed). */
+        replicas_set_tracked(n->replicas, replica, item->incarnation_id != 0);
         return;
     }
     n->checkpoints->is_recorded = true;
@@ -238,14 +238,14 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
     replicas_raise_complete(n->replicas, replica, item->durable);
 }
 
-void checkpoint_finish_recovery(struct node *n, bool is_damaged)
+void checkpoint_finish_recovery(struct node *n, bool is_corrupt)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct replica_version *version = replicas_version(n->replicas, i);
         /* Release 0.2.0 trusts a copy up to its horizon. */
         if (!n->checkpoints->is_recorded && !version->is_tracked)
             replicas_raise_complete(n->replicas, i, version->gc_horizon);
-        if (is_damaged) replicas_reset_complete(n->replicas, i);
+        if (is_corrupt) replicas_reset_complete(n->replicas, i);
         if (i == n->own) replicas_raise_complete(n->replicas, i, version->known);
         n->checkpoints->is_unsaved |= !n->checkpoints->is_recorded && version->complete > 0;
     }
@@ -254,9 +254,9 @@ void checkpoint_finish_recovery(struct node *n, bool is_damaged)
 static const char *check(const struct node *n)
 {
     for (uint32_t i = 1; i < n->syncs_count; i++) {
-        const struct replica_version *known = replicas_version(n->replicas, i);
+        const struct replica_version *version = replicas_version(n->replicas, i);
         const uint64_t append = n->syncs[i].discards_append;
-        if (known->complete > known->known) return "checkpoint.h (1): only claimed entries count as complete";
+        if (version->complete > version->known) return "checkpoint.h (1): only claimed entries count as complete";
         if (append != 0 && append <= n->commits.synced) return "synced discards have been reported";
     }
     return NULL;

@@ -35,6 +35,6 @@ void checkpoint_block_merged(struct node *n, const struct incoming *item);
 void checkpoint_round(struct node *n);
 
 void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_item *item);
-void checkpoint_finish_recovery(struct node *n, bool is_damaged);
+void checkpoint_finish_recovery(struct node *n, bool is_corrupt);
 
 #endif

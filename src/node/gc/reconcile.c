@@ -84,19 +84,20 @@ struct query {
     struct buffer body;
 };
 
-static bool is_queryable(const struct query *q, const struct replica_entry *re)
+static bool is_queryable(const struct query *q, const struct replica_entry *stored)
 {
-    if (re->replica >= q->link->digest.count) return false;
-    const struct digest_entry *peer = &q->link->digest.entries[re->replica];
+    if (stored->replica >= q->link->digest.count) return false;
+    const struct digest_entry *peer = &q->link->digest.entries[stored->replica];
     if (peer->has_reassigned || peer->is_divergence_logged) return false;
-    return re->entry.seq > 0 && !entry_is_tombstone(&re->entry);
+    return stored->entry.seq > 0 && !entry_is_tombstone(&stored->entry);
 }
 
 static bool may_have_collected_entry(const struct query *q, const struct visit *visit)
 {
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct replica_entry *re = &visit->entries[i];
-        if (is_queryable(q, re) && re->entry.seq <= q->link->digest.entries[re->replica].collected) return true;
+        const struct replica_entry *stored = &visit->entries[i];
+        if (is_queryable(q, stored) && stored->entry.seq <= q->link->digest.entries[stored->replica].collected)
+            return true;
     }
     return false;
 }
@@ -111,9 +112,9 @@ static void query_visit(void *context, const struct visit *visit)
     counter.name = visit->name;
     counter.count = 0;
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct replica_entry *re = &visit->entries[i];
-        if (!is_queryable(q, re)) continue;
-        counter.versions[counter.count++] = (struct entry_version){ re->replica, re->entry.seq };
+        const struct replica_entry *stored = &visit->entries[i];
+        if (!is_queryable(q, stored)) continue;
+        counter.versions[counter.count++] = (struct entry_version){ stored->replica, stored->entry.seq };
         if (counter.count < COUNTER_VERSIONS_MAX) continue;
         discards_put(q->node, &q->body, &counter);
         counter.count = 0;

@@ -5,8 +5,7 @@
  * The peer answers with those that it lacks although its `complete` covers them. Deltas flow meanwhile, and horizon.c
  * refuses what the local `complete` covers. Together this is the merge of an observed-remove set, so any peer will do.
  *
- * Each answer stands alone. An interrupted run needs no cleanup: the fingerprints still differ, which starts another.
- */
+ * Each answer stands alone. An interrupted run needs no cleanup: the differing fingerprints start another. */
 #ifndef QUIPU_NODE_GC_RECONCILE_H
 #define QUIPU_NODE_GC_RECONCILE_H
 

@@ -87,8 +87,8 @@ static bool has_reached_horizons(const struct node *n, const struct peer_link *l
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct digest_entry peer = digest_lookup(&l->digest, i);
-        if (peer.has_reassigned || peer.is_divergence_logged)
-            continue; /* a divergent history never reaches the horizon */
+        /* A divergent history never reaches the horizon. */
+        if (peer.has_reassigned || peer.is_divergence_logged) continue;
         if (peer.checkpoint.complete < version_collected(replicas_version(n->replicas, i))) return false;
     }
     return true;

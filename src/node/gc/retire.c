@@ -23,8 +23,8 @@ struct retire {
 /* An absent member may own any replica, since it can have changed its id. */
 static bool may_retire(const struct node *n)
 {
-    if (n->members.members_count == 0 && !membership_is_alone(&n->members))
-        return false; /* its peers are unreachable */
+    /* The node has configured peers, and has never reached one. */
+    if (n->members.members_count == 0 && !membership_is_alone(&n->members)) return false;
     return finalize_knows_all_owners(n) && reconcile_may_remove(n);
 }
 

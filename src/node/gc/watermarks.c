@@ -5,18 +5,18 @@
 #include "crdt/gc/rules.h"
 #include "node/context.h"
 
-enum cut_stage {
-    CUT_NONE,
-    CUT_AWAITS_APPEND, /* the next append takes the writes that precede it */
-    CUT_AWAITS_SYNC,
+enum mark_stage {
+    MARK_NONE,
+    MARK_AWAITS_APPEND, /* the next append takes the writes that precede it */
+    MARK_AWAITS_SYNC,
 };
 
 struct stability {
-    enum cut_stage stage;
-    uint64_t next_cut_ms, cut_append, cut_clock_ms;
-    uint32_t cut_count, cap;
-    uint64_t *cut_seen, *replicated, *horizons; /* by replica, each with room for `cap` */
-    struct replicated_mark spread;              /* of this node's entries, as of the last cut */
+    enum mark_stage stage;
+    uint64_t next_mark_ms, mark_append, mark_clock_ms;
+    uint32_t mark_count, cap;
+    uint64_t *mark_seen, *replicated, *horizons; /* by replica, each with room for `cap` */
+    struct replicated_mark own_mark;             /* of this node's entries, as of the last stable mark */
     uint64_t awaited_ms;
 };
 
@@ -25,10 +25,10 @@ static bool reserve(struct node *n)
     struct stability *s = n->stability;
     const uint32_t count = replicas_count(n->replicas);
     if (count <= s->cap) return true;
-    uint64_t *all = mem_resize(s->cut_seen, (size_t)3 * count * sizeof *all);
+    uint64_t *all = mem_resize(s->mark_seen, (size_t)3 * count * sizeof *all);
     n->failed |= !all;
     if (!all) return false;
-    s->cut_seen = all;
+    s->mark_seen = all;
     s->replicated = all + count;
     s->horizons = s->replicated + count;
     s->cap = count;
@@ -43,7 +43,7 @@ static bool has_accepted(struct node *n, struct peer_link *l, uint64_t seq)
     return sync && sync->accepted >= seq;
 }
 
-/* --- What all members have (SPREAD) --- */
+/* --- What all members have (REPLICATED) --- */
 
 static bool all_members_take_part(const struct node *n)
 {
@@ -57,7 +57,8 @@ static bool all_members_take_part(const struct node *n)
     return here == members;
 }
 
-/* Identifies the running incarnations of those members. A SPREAD holds only for these: a restart can lose entries. */
+/* Identifies the running incarnations of those members. A REPLICATED holds only for these: a restart can lose entries.
+ */
 static uint64_t members_fingerprint(const struct node *n)
 {
     uint64_t sum = n->incarnation_id;
@@ -81,13 +82,13 @@ static uint64_t lesser(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static void apply_spread(const struct node *n, struct peer_link *l, uint32_t replica)
+static void apply_replicated(const struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct watermarks_link *w = &l->watermarks;
-    if (replicas_version(n->replicas, replica)->known >= w->next_spread.to)
-        w->spread = w->next_spread;
+    if (replicas_version(n->replicas, replica)->known >= w->next_replicated.to)
+        w->replicated = w->next_replicated;
     else
-        w->spread.seen = lesser(w->spread.seen, w->next_spread.seen);
+        w->replicated.seen = lesser(w->replicated.seen, w->next_replicated.seen);
 }
 
 /* Up to here all members have the replica on disk, and none will send an earlier version.
@@ -97,137 +98,137 @@ static void apply_spread(const struct node *n, struct peer_link *l, uint32_t rep
  * not, this clears *is_agreed. */
 static uint64_t replicated_seq(const struct node *n, uint32_t replica, bool *is_agreed)
 {
-    const struct replica_version *known = replicas_version(n->replicas, replica);
+    const struct replica_version *version = replicas_version(n->replicas, replica);
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
     struct peer_link *owner = link_of_owner(n, replica);
     if (owner && !link_is_present(n, owner)) owner = NULL;
-    uint64_t seq = lesser(unassignable_seq(history, history->finalized), lesser(known->durable, known->complete));
+    uint64_t seq = lesser(unassignable_seq(history, history->finalized), lesser(version->durable, version->complete));
     if (owner) {
-        apply_spread(n, owner, replica);
-        if (owner->watermarks.spread.members != members_fingerprint(n)) return 0;
-        seq = lesser(seq, owner->watermarks.spread.seen);
+        apply_replicated(n, owner, replica);
+        if (owner->watermarks.replicated.members != members_fingerprint(n)) return 0;
+        seq = lesser(seq, owner->watermarks.replicated.seen);
     }
     FOR_EACH_PEER (n, l) {
         if (!link_is_present(n, l)) continue;
-        const struct digest_entry claim = digest_lookup(&l->digest, replica);
-        seq = lesser(seq, lesser(claim.durable, unassignable_seq(history, claim.finalized)));
+        const struct digest_entry peer = digest_lookup(&l->digest, replica);
+        seq = lesser(seq, lesser(peer.durable, unassignable_seq(history, peer.finalized)));
         *is_agreed &=
-            owner || replica == n->own || (claim.known == known->known && claim.fingerprint == known->fingerprint);
+            owner || replica == n->own || (peer.known == version->known && peer.fingerprint == version->fingerprint);
     }
     return seq;
 }
 
-static void send_spread(struct node *n, struct peer_link *l)
+static void send_replicated(struct node *n, struct peer_link *l)
 {
-    struct replicated_mark spread = n->stability->spread, *sent = &l->watermarks.sent_spread;
-    if (!(l->options & OPTION_GC) || (spread.seen == sent->seen && spread.members == sent->members)) return;
+    struct replicated_mark mark = n->stability->own_mark, *sent = &l->watermarks.sent_replicated;
+    if (!(l->options & OPTION_GC) || (mark.seen == sent->seen && mark.members == sent->members)) return;
     if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
-    spread.to = l->cursor;
-    replicated_mark_write(&body, &spread);
+    mark.to = l->cursor;
+    replicated_mark_write(&body, &mark);
     node_send_body(n, l, FRAME_REPLICATED, &body);
-    *sent = spread;
+    *sent = mark;
 }
 
-void watermarks_receive_spread(struct node *n, struct peer_link *l, struct bytes body)
+void watermarks_receive_replicated(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct replicated_mark spread;
-    if (replicated_mark_read(body, &spread) != ERR_OK) {
-        link_broken(n, l, "malformed stability watermark (SPREAD)");
-    } else if (has_accepted(n, l, spread.to)) {
-        apply_spread(n, l, link_replica(n, l));
-        l->watermarks.next_spread = spread;
+    struct replicated_mark mark;
+    if (replicated_mark_read(body, &mark) != ERR_OK) {
+        link_broken(n, l, "malformed replication watermark");
+    } else if (has_accepted(n, l, mark.to)) {
+        apply_replicated(n, l, link_replica(n, l));
+        l->watermarks.next_replicated = mark;
     }
 }
 
-/* --- Which concurrent writes can still arrive (CUT) --- */
+/* --- Which concurrent writes can still arrive (STABLE) --- */
 
 /* Notes the version vector and the clock. All earlier writes of this node are in that append or a previous one. */
-static void take_cut(struct node *n, uint64_t append)
+static void take_stable_mark(struct node *n, uint64_t append)
 {
     struct stability *s = n->stability;
     if (!reserve(n)) return;
-    s->cut_count = replicas_count(n->replicas);
-    for (uint32_t i = 0; i < s->cut_count; i++) s->cut_seen[i] = replicas_version(n->replicas, i)->known;
-    s->cut_clock_ms = keyspace_oldest_clock_ms(n->keyspace, n->clock_ms);
-    s->cut_append = append;
-    s->stage = CUT_AWAITS_SYNC;
+    s->mark_count = replicas_count(n->replicas);
+    for (uint32_t i = 0; i < s->mark_count; i++) s->mark_seen[i] = replicas_version(n->replicas, i)->known;
+    s->mark_clock_ms = keyspace_oldest_clock_ms(n->keyspace, n->clock_ms);
+    s->mark_append = append;
+    s->stage = MARK_AWAITS_SYNC;
 }
 
 void watermarks_append_began(struct node *n)
 {
-    if (n->stability->stage == CUT_AWAITS_APPEND) take_cut(n, n->commits.appended);
+    if (n->stability->stage == MARK_AWAITS_APPEND) take_stable_mark(n, n->commits.appended);
 }
 
 void watermarks_synced(struct node *n)
 {
     struct stability *s = n->stability;
-    if (s->stage != CUT_AWAITS_SYNC || s->cut_append > n->commits.synced) return;
-    s->stage = CUT_NONE;
+    if (s->stage != MARK_AWAITS_SYNC || s->mark_append > n->commits.synced) return;
+    s->stage = MARK_NONE;
     FOR_EACH_PEER (n, l) {
         if (!(l->options & OPTION_GC)) continue;
         const uint32_t replica = link_replica(n, l);
-        const uint64_t seen = replica != REPLICA_NONE && replica < s->cut_count ? s->cut_seen[replica] : 0;
-        l->watermarks.due_cut = (struct stable_mark){ .seen = seen, .at_ms = s->cut_clock_ms };
-        l->watermarks.is_cut_due = true; /* a peer that has never written still needs the time */
+        const uint64_t seen = replica != REPLICA_NONE && replica < s->mark_count ? s->mark_seen[replica] : 0;
+        l->watermarks.due_stable = (struct stable_mark){ .seen = seen, .at_ms = s->mark_clock_ms };
+        l->watermarks.is_stable_due = true; /* a peer that has never written still needs the time */
     }
 }
 
 void watermarks_step(struct node *n)
 {
     struct stability *s = n->stability;
-    if (n->now_ms < s->next_cut_ms || s->stage == CUT_AWAITS_SYNC) return;
-    s->next_cut_ms = n->now_ms + (outage_is_hurried(n) ? GC_PASS_MS : STABLE_MARK_MS);
-    s->spread.seen = all_members_take_part(n) ? replicated_seq(n, n->own, &(bool){ true }) : 0;
-    s->spread.members = members_fingerprint(n);
-    s->stage = CUT_AWAITS_APPEND;
+    if (n->now_ms < s->next_mark_ms || s->stage == MARK_AWAITS_SYNC) return;
+    s->next_mark_ms = n->now_ms + (outage_is_hurried(n) ? GC_PASS_MS : STABLE_MARK_MS);
+    s->own_mark.seen = all_members_take_part(n) ? replicated_seq(n, n->own, &(bool){ true }) : 0;
+    s->own_mark.members = members_fingerprint(n);
+    s->stage = MARK_AWAITS_APPEND;
     if (n->commits.synced < n->commits.appended || keyspace_is_dirty(n->keyspace)) return;
-    take_cut(n, n->commits.synced);
+    take_stable_mark(n, n->commits.synced);
     watermarks_synced(n);
 }
 
 /* The peer must first know all members that this node knows, or it would not wait for their concurrent writes. An
- * idle link carries no CUT for the time alone, unless the peer waits for it. */
-static void send_cut(struct node *n, struct peer_link *l)
+ * idle link carries no STABLE for the time alone, unless the peer waits for it. */
+static void send_stable(struct node *n, struct peer_link *l)
 {
     struct watermarks_link *w = &l->watermarks;
-    const struct stable_mark cut = { w->due_cut.seen, l->cursor, w->due_cut.at_ms, n->stability->awaited_ms },
-                             *sent = &w->sent_cut;
-    if (!w->is_cut_due || l->gossip_seq_sent != n->members.gossip_seq || !node_may_answer(l)) return;
-    w->is_cut_due = false;
-    const bool is_awaited = sent->at_ms < w->awaited_ms && cut.at_ms >= w->awaited_ms;
-    if (cut.seen == sent->seen && cut.to == sent->to && cut.until_ms == sent->until_ms && !is_awaited) return;
+    const struct stable_mark mark = { w->due_stable.seen, l->cursor, w->due_stable.at_ms, n->stability->awaited_ms };
+    const struct stable_mark *sent = &w->sent_stable;
+    if (!w->is_stable_due || l->gossip_seq_sent != n->members.gossip_seq || !node_may_answer(l)) return;
+    w->is_stable_due = false;
+    const bool is_awaited = sent->at_ms < w->awaited_ms && mark.at_ms >= w->awaited_ms;
+    if (mark.seen == sent->seen && mark.to == sent->to && mark.until_ms == sent->until_ms && !is_awaited) return;
     struct buffer body = { 0 };
-    stable_mark_write(&body, &cut);
+    stable_mark_write(&body, &mark);
     node_send_body(n, l, FRAME_STABLE, &body);
-    w->sent_cut = cut;
+    w->sent_stable = mark;
 }
 
-static void apply_cuts(const struct node *n, struct peer_link *l)
+static void apply_stable(const struct node *n, struct peer_link *l)
 {
     struct watermarks_link *w = &l->watermarks;
     const uint32_t replica = link_replica(n, l);
     const uint64_t known = replica != REPLICA_NONE ? replicas_version(n->replicas, replica)->known : 0;
-    for (int i = 0; i < 2 && w->next_cut.to <= known; i++) {
-        if (w->next_cut.seen > w->stable) w->stable = w->next_cut.seen;
-        if (w->next_cut.at_ms > 0) w->delivered_ms = w->next_cut.at_ms; /* the clock may have been set back */
-        w->next_cut = w->last_cut;
-        w->last_cut = (struct stable_mark){ 0 };
+    for (int i = 0; i < 2 && w->next_stable.to <= known; i++) {
+        if (w->next_stable.seen > w->stable) w->stable = w->next_stable.seen;
+        if (w->next_stable.at_ms > 0) w->delivered_ms = w->next_stable.at_ms; /* the clock may have been set back */
+        w->next_stable = w->last_stable;
+        w->last_stable = (struct stable_mark){ 0 };
     }
 }
 
-void watermarks_receive_cut(struct node *n, struct peer_link *l, struct bytes body)
+void watermarks_receive_stable(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct watermarks_link *w = &l->watermarks;
-    struct stable_mark cut;
-    if (stable_mark_read(body, &cut) != ERR_OK) {
-        link_broken(n, l, "malformed stability watermark (CUT)");
+    struct stable_mark mark;
+    if (stable_mark_read(body, &mark) != ERR_OK) {
+        link_broken(n, l, "malformed stability watermark");
         return;
     }
-    apply_cuts(n, l);
-    w->awaited_ms = cut.until_ms;
-    if (!has_accepted(n, l, cut.to) && cut.to > 0) return;
-    *(w->next_cut.to == 0 && w->next_cut.seen == 0 ? &w->next_cut : &w->last_cut) = cut;
+    apply_stable(n, l);
+    w->awaited_ms = mark.until_ms;
+    if (!has_accepted(n, l, mark.to) && mark.to > 0) return;
+    *(w->next_stable.to == 0 && w->next_stable.seen == 0 ? &w->next_stable : &w->last_stable) = mark;
 }
 
 /* --- Both --- */
@@ -235,14 +236,14 @@ void watermarks_receive_cut(struct node *n, struct peer_link *l, struct bytes bo
 void watermarks_send(struct node *n, struct peer_link *l)
 {
     REQUIRE(link_is_present(n, l));
-    send_spread(n, l);
-    send_cut(n, l);
+    send_replicated(n, l);
+    send_stable(n, l);
 }
 
 void watermarks_link_rewound(struct peer_link *l)
 {
-    l->watermarks.sent_spread = (struct replicated_mark){ 0 };
-    l->watermarks.sent_cut = (struct stable_mark){ 0 };
+    l->watermarks.sent_replicated = (struct replicated_mark){ 0 };
+    l->watermarks.sent_stable = (struct stable_mark){ 0 };
 }
 
 void watermarks_await(struct node *n, uint64_t time_ms)
@@ -268,8 +269,7 @@ bool watermarks_find(struct node *n, struct watermarks *marks)
         s->replicated[i] = replicated_seq(n, i, &is_agreed);
         s->horizons[i] = replicas_version(n->replicas, i)->gc_horizon;
     }
-    /* A node without peers may never finalize its incarnation. It can still drop the counters without a before-image.
-     */
+    /* A node without peers may never finalize its incarnation, but can drop the counters without a before-image. */
     marks->is_alone = !membership_has_members(&n->members);
     if (marks->is_alone) s->replicated[n->own] = durable;
     for (uint32_t i = 0; i < n->syncs_count; i++)
@@ -282,7 +282,7 @@ bool watermarks_find(struct node *n, struct watermarks *marks)
     marks->delivered_ms = UINT64_MAX;
     FOR_EACH_PEER (n, l) {
         if (!link_is_present(n, l)) continue;
-        apply_cuts(n, l);
+        apply_stable(n, l);
         marks->stable = lesser(marks->stable, l->watermarks.stable);
         marks->delivered_ms = lesser(marks->delivered_ms, l->watermarks.delivered_ms);
     }
@@ -291,13 +291,14 @@ bool watermarks_find(struct node *n, struct watermarks *marks)
 
 static void release(struct node *n)
 {
-    mem_free(n->stability->cut_seen);
+    mem_free(n->stability->mark_seen);
 }
 
 static const char *check(const struct node *n)
 {
     const struct stability *s = n->stability;
-    return s->stage == CUT_AWAITS_SYNC && s->cut_append <= n->commits.synced ? "a synced cut has been released" : NULL;
+    return s->stage == MARK_AWAITS_SYNC && s->mark_append <= n->commits.synced ? "a synced mark has been released"
+                                                                               : NULL;
 }
 
 const struct node_part stability_part = { .size = sizeof(struct stability), .release = release, .check = check };

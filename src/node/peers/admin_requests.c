@@ -50,26 +50,26 @@ void admin_begin_stop(struct node *n)
 
 static void add_pending(struct node *n, const struct admin_request *request)
 {
-    struct admin_requests *o = n->admin_requests;
-    struct admin_request *items = node_grow(n, o->items, o->count, &o->cap, sizeof *items);
+    struct admin_requests *pending = n->admin_requests;
+    struct admin_request *items = node_grow(n, pending->items, pending->count, &pending->cap, sizeof *items);
     if (!items) return;
-    o->items = items;
-    o->items[o->count++] = *request;
+    pending->items = items;
+    pending->items[pending->count++] = *request;
 }
 
 /* Answers the requests of this kind whose append is at most `append`. */
 static void answer_all(struct node *n, enum admin_request_kind kind, uint64_t append, enum admin_result result)
 {
-    struct admin_requests *o = n->admin_requests;
+    struct admin_requests *pending = n->admin_requests;
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < o->count; i++) {
-        const struct admin_request *request = &o->items[i];
+    for (uint32_t i = 0; i < pending->count; i++) {
+        const struct admin_request *request = &pending->items[i];
         if (request->kind == kind && request->append <= append)
             node_admin_reply(n, request->ticket, result);
         else
-            o->items[kept++] = *request;
+            pending->items[kept++] = *request;
     }
-    o->count = kept;
+    pending->count = kept;
 }
 
 /* --- forget --- */
@@ -106,7 +106,7 @@ static enum admin_result forget_objection(const struct node *n, struct bytes nam
     if (index == MEMBER_NONE) return ADMIN_RESULT_UNKNOWN;
     /* A member that others can reach would only reconnect and rejoin. */
     enum member_state state = n->members.members[index].state;
-    if (state == MEMBER_ALIVE || state == MEMBER_INDIRECT) return ADMIN_RESULT_HEARD;
+    if (state == MEMBER_ALIVE || state == MEMBER_INDIRECT) return ADMIN_RESULT_REACHABLE;
     return n->journal_full ? ADMIN_RESULT_FULL : ADMIN_RESULT_DONE;
 }
 
@@ -268,7 +268,7 @@ static void send_goodbye(struct node *n, struct peer_link *l)
 void admin_finish_stop(struct node *n)
 {
     if (!n->stopping || n->stopped) return;
-    bool durable = commits_settled(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
+    bool durable = commits_finished(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
     bool sent = true;
     FOR_EACH_PEER (n, l) sent &= l->cursor >= n->own_seq && l->outstanding == 0;
     if (!durable || (!sent && n->now_ms < n->admin_requests->stop_by_ms)) return;

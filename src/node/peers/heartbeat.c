@@ -1,6 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* heartbeat: release 0.1.0 echoes any 8-byte PING token. Later releases put their wall clock in it (message.h), which
- * therefore needs no negotiation. */
 #include "node/peers/heartbeat.h"
 
 #include "node/context.h"

@@ -3,7 +3,7 @@
  *
  * A node is established if it holds data and has another member. When it dials a configured address, its HELLO carries
  * a cluster sample: hashes of member names and replica IDs. An established receiver that recognizes none of them
- * refuses the link before either side records the other. `join`, discovery and releases up to 0.2.0 send no sample. */
+ * refuses the link before either side records the other. `join` and discovery send no sample. */
 #ifndef QUIPU_NODE_PEERS_MERGE_GUARD_H
 #define QUIPU_NODE_PEERS_MERGE_GUARD_H
 

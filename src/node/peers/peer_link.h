@@ -35,7 +35,7 @@ struct peer_link {
     /* Written by peer_link.c, peering.c, tunnel.c. */
     link_id id;
     enum link_stage stage;
-    bool dialled, to_copy, was_refused;
+    bool dialled, to_clone, was_refused;
     uint32_t index, member;         /* in n->links and n->members */
     uint32_t replica;               /* the member's; a cache for link_replica */
     char remote[ADDRESS_BYTES_MAX]; /* the dialled or remote address */

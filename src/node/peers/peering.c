@@ -25,7 +25,7 @@
 #include "node/replication/divergence.h"
 #include "node/replication/gossip.h"
 
-#define LIVENESS_BYTES 1024u /* of a partial frame count as a sign of life */
+#define LIVENESS_BYTES 1024u /* see note_partial_frame */
 
 static void send_hello(struct node *n, struct peer_link *l)
 {
@@ -113,7 +113,7 @@ static void meet_clone(struct node *n, struct peer_link *l)
 {
     node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[OBJECTION_COPY]);
     if (!l->dialled) send_hello(n, l);
-    l->to_copy = true;
+    l->to_clone = true;
     divergence_clone_met(n, l);
 }
 
@@ -234,7 +234,7 @@ static void refused(struct node *n, struct peer_link *l, struct bytes why)
 static void receive_opening_frame(struct node *n, struct peer_link *l, const struct frame *frame)
 {
     struct hello hello;
-    if (l->to_copy) { /* any other frame means that the clone has changed its ID meanwhile */
+    if (l->to_clone) { /* any other frame means that the clone has changed its ID meanwhile */
         if (frame->kind == FRAME_HISTORY) divergence_receive_history(n, l, frame->body);
         link_close(n, l, objection_texts[OBJECTION_COPY]);
         return;
@@ -289,9 +289,9 @@ static frame_handler *handler_of(enum frame_kind kind)
     case FRAME_LEAVE:
         return roster_leave;
     case FRAME_STABLE:
-        return watermarks_receive_cut;
+        return watermarks_receive_stable;
     case FRAME_REPLICATED:
-        return watermarks_receive_spread;
+        return watermarks_receive_replicated;
     case FRAME_BARRIER:
         return barrier_receive;
     case FRAME_RECEIPTS:

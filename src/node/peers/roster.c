@@ -26,12 +26,12 @@ static void close_links(struct node *n, const struct member *m)
 
 /* Acts on a membership change, and schedules it for the journal and the peers. gossip_source is the link whose peer
  * already knows the result, or 0. */
-static void apply_change(struct node *n, uint32_t index, enum membership_change news, link_id gossip_source,
+static void apply_change(struct node *n, uint32_t index, enum membership_change change, link_id gossip_source,
                          const char *from)
 {
     struct member *m = &n->members.members[index];
-    if (news == MEMBERSHIP_JOINED) node_notice(n, NOTICE_MEMBER_NEW, m->name, 0, from);
-    if (news == MEMBERSHIP_LEFT) {
+    if (change == MEMBERSHIP_JOINED) node_notice(n, NOTICE_MEMBER_NEW, m->name, 0, from);
+    if (change == MEMBERSHIP_LEFT) {
         node_notice(n, NOTICE_PEER_LEFT, m->name, 0, from);
         close_links(n, m);
     }
@@ -41,11 +41,11 @@ static void apply_change(struct node *n, uint32_t index, enum membership_change 
 
 enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *hello, uint32_t *ret_member)
 {
-    enum membership_change news;
+    enum membership_change change;
     uint64_t before = n->members.gossip_seq;
-    enum err err = membership_admit(&n->members, hello->node, n->now_ms, ret_member, &news);
+    enum err err = membership_admit(&n->members, hello->node, n->now_ms, ret_member, &change);
     if (err != ERR_OK) return err;
-    if (n->members.gossip_seq > before) apply_change(n, *ret_member, news, 0, l->remote);
+    if (n->members.gossip_seq > before) apply_change(n, *ret_member, change, 0, l->remote);
     return ERR_OK;
 }
 
@@ -57,29 +57,29 @@ void roster_set_replica(struct node *n, const struct peer_link *l, const struct 
 
 static enum err roster_merge(struct node *n, const struct peer_link *l, const struct member_item *item)
 {
-    enum membership_change news;
+    enum membership_change change;
     uint32_t index;
     uint64_t before = n->members.gossip_seq;
-    struct membership_status said = { item->epoch, item->left };
-    enum err err = membership_merge(&n->members, item->node, said, n->now_ms, &index, &news);
+    struct membership_status reported = { item->epoch, item->left };
+    enum err err = membership_merge(&n->members, item->node, reported, n->now_ms, &index, &change);
     if (err != ERR_OK) return err;
     /* A member's own HELLO decides its replica ID; gossip only fills in an unknown one. */
     if (id128_is_zero(&n->members.members[index].replica)) membership_set_replica(&n->members, index, &item->replica);
     if (n->members.gossip_seq == before) return ERR_OK;
     const struct member *m = &n->members.members[index];
-    bool agrees = m->epoch == said.epoch && member_is_active(m) == !said.left;
-    apply_change(n, index, news, agrees ? l->id : 0, link_name(n, l));
+    bool agrees = m->epoch == reported.epoch && member_is_active(m) == !reported.left;
+    apply_change(n, index, change, agrees ? l->id : 0, link_name(n, l));
     return ERR_OK;
 }
 
 void roster_forget(struct node *n, uint32_t member, const char *source)
 {
     const struct member *m = &n->members.members[member];
-    enum membership_change news = MEMBERSHIP_UNCHANGED;
+    enum membership_change change = MEMBERSHIP_UNCHANGED;
     /* The member exists, so only memory can be short. */
     node_fail(n, membership_merge(&n->members, bytes_of_text(m->name), (struct membership_status){ m->epoch, true },
-                                  n->now_ms, &member, &news));
-    if (news == MEMBERSHIP_LEFT) apply_change(n, member, news, 0, source);
+                                  n->now_ms, &member, &change));
+    if (change == MEMBERSHIP_LEFT) apply_change(n, member, change, 0, source);
 }
 
 /* Sends the members that changed after change `since`. The peer's own item is included only if it has ever rejoined. */

@@ -78,8 +78,7 @@ static void jumped(struct node *n, uint64_t now_ms)
     skew->until_ms = now_ms + heartbeats * n->config.heartbeat_ms;
 }
 
-/* A heartbeat may predate the jump or pause, unless the link was opened since then or has answered a later
- * heartbeat. */
+/* A heartbeat may predate the jump or pause, unless the link is newer or has answered a later heartbeat. */
 static bool skew_is_old(const struct node *n, const struct peer_link *l)
 {
     const uint64_t jumped_ms = n->skew->jumped_ms;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* skew: compares the wall clock with the peers' clocks, and chooses the time by which keys expire. Private to
- * src/node. */
+/* skew: compares the wall clock with the peers', and chooses the time by which keys expire. Private to src/node. */
 #ifndef QUIPU_NODE_PEERS_SKEW_H
 #define QUIPU_NODE_PEERS_SKEW_H
 

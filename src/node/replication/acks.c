@@ -55,8 +55,8 @@ void acks_sent_all(struct node *n, struct peer_link *l)
 {
     const uint32_t last = l->acks.pending_count > 0 ? l->acks.pending_count - 1 : 0;
     if (l->cursor <= l->acks.covered || (l->acks.pending_count > 0 && l->acks.pending[last] == l->cursor)) return;
-    if (l->acks.pending_count ==
-        sizeof l->acks.pending / sizeof *l->acks.pending) { /* full: keep every other one, including the first */
+    /* When the list is full, every other seq is kept, including the first. */
+    if (l->acks.pending_count == sizeof l->acks.pending / sizeof *l->acks.pending) {
         l->acks.pending_count /= 2;
         for (uint32_t i = 0; i < l->acks.pending_count; i++) l->acks.pending[i] = l->acks.pending[2 * i];
     }

@@ -38,32 +38,32 @@ struct entry_batch {
 };
 
 /* Returns the last result of block_next. */
-static enum err entry_batch_read(struct entry_batch *a, struct node *n, struct block_reader *reader)
+static enum err entry_batch_read(struct entry_batch *batch, struct node *n, struct block_reader *reader)
 {
     enum err err = ERR_OK;
-    a->count = 0;
-    while (a->count < BATCH_ENTRIES && (a->count == 0 || reader->image_count == 0)) {
-        err = block_next(reader, n->replicas, &a->names[a->count], &a->entries[a->count]);
+    batch->count = 0;
+    while (batch->count < BATCH_ENTRIES && (batch->count == 0 || reader->image_count == 0)) {
+        err = block_next(reader, n->replicas, &batch->names[batch->count], &batch->entries[batch->count]);
         if (err != ERR_OK) break;
-        a->hashes[a->count] = keyspace_hash(n->keyspace, a->names[a->count]);
-        a->count++;
+        batch->hashes[batch->count] = keyspace_hash(n->keyspace, batch->names[batch->count]);
+        batch->count++;
     }
-    keyspace_prefetch(n->keyspace, a->hashes, a->count, a->cells);
+    keyspace_prefetch(n->keyspace, batch->hashes, batch->count, batch->cells);
     return err;
 }
 
-static void entry_batch_release(struct entry_batch *a)
+static void entry_batch_release(struct entry_batch *batch)
 {
-    for (uint32_t i = 0; i < a->count; i++)
-        if (a->entries[i].extras) extras_free(a->entries[i].extras);
+    for (uint32_t i = 0; i < batch->count; i++)
+        if (batch->entries[i].extras) extras_free(batch->entries[i].extras);
 }
 
-static enum err entry_batch_merge(struct entry_batch *a, uint32_t which, struct node *n, uint32_t replica,
+static enum err entry_batch_merge(struct entry_batch *batch, uint32_t which, struct node *n, uint32_t replica,
                                   const struct block_reader *reader)
 {
-    struct entry *entry = &a->entries[which], images[BEFORE_IMAGES_MAX];
+    struct entry *entry = &batch->entries[which], images[BEFORE_IMAGES_MAX];
     uint32_t image_count = 0;
-    const bool has_images = which + 1 == a->count && reader->image_count > 0;
+    const bool has_images = which + 1 == batch->count && reader->image_count > 0;
     enum err err = has_images ? block_before_images(reader, n->replicas, images, &image_count) : ERR_OK;
     if (err != ERR_OK) return err;
     /* The sender may not have known yet that an incarnation is finalized. During recovery the local history is
@@ -72,8 +72,8 @@ static enum err entry_batch_merge(struct entry_batch *a, uint32_t which, struct 
     if (n->started && has_images)
         kept = before_images_select(images, image_count, entry->seq, replicas_history(n->replicas, replica));
     while (image_count > kept) extras_free(images[--image_count].extras);
-    err = keyspace_merge_with_images(n->keyspace, replica, a->hashes[which], a->names[which], entry, images,
-                                     image_count, &a->cells[which]);
+    err = keyspace_merge_with_images(n->keyspace, replica, batch->hashes[which], batch->names[which], entry, images,
+                                     image_count, &batch->cells[which]);
     if (err == ERR_OK) return ERR_OK;
     for (uint32_t i = 0; i < image_count; i++) extras_free(images[i].extras);
     return err;

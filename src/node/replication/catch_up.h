@@ -8,8 +8,7 @@
  *      not wait for a member that has stopped.
  *  (3) It also fetches what peers hold from members that this node cannot reach.
  *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
- *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same rounds, with the same bound.
- */
+ *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds. */
 #ifndef QUIPU_NODE_REPLICATION_CATCH_UP_H
 #define QUIPU_NODE_REPLICATION_CATCH_UP_H
 

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* fork: separates two histories of one replica into two replicas (docs/internals/DURABILITY.md).
+/* divergence: separates two histories of one replica into two replicas (docs/internals/DURABILITY.md).
  *
  * A rolled-back or copied disk lets a second process continue a replica from an earlier state. Each incarnation has a
- * nonce, so (seq, nonce) names a history; digests, requests and blocks carry it (crdt/incarnations.h). On a mismatch,
- * both nodes exchange their histories and find the fork point, the last seq that they share. (1) A provisional
- * incarnation that began at the fork point is reassigned, with its successors: each node that holds their writes moves
- * them to IDs derived from their nonces, so all reach the same result in any order. Both branches may be reassigned.
- * That changes no value and transfers nothing. (2) A node that has reassigned an incarnation tells the peers that have
- * not, and refuses its entries (`gone`). (3) The owner continues under the new ID, and fetches the rest of its former
- * replica like any other. (4) An incarnation is provisional until all members have durably voted not to reassign it
- * (finalize.h). If neither branch is provisional, both sides report NOTICE_HISTORIES and keep what they have. The
- * owners take new IDs, so that their later writes replicate. (5) A baseline also proves a fork, even if no node has the
- * entries that it observed. (6) A reassignment is journaled while no append or snapshot is running, so a replay has the
- * same result. */
+ * random ID, so (seq, ID) names a history; digests, requests and blocks carry it (crdt/incarnations.h). On a mismatch,
+ * both nodes exchange their histories and find the divergence point, the last seq that they share.
+ *  (1) A provisional incarnation that began there is reassigned, with its successors: each node that holds their writes
+ *      moves them to replica IDs derived from the incarnation IDs, so all reach the same result in any order. Both
+ *      branches may be reassigned. That changes no value and transfers nothing.
+ *  (2) A node that has reassigned an incarnation tells the peers that have not, and refuses its entries.
+ *  (3) The owner continues under the new ID, and fetches the rest of its former replica like any other.
+ *  (4) An incarnation is provisional until all members have durably voted not to reassign it (finalize.h). If neither
+ *      branch is provisional, both sides report NOTICE_HISTORIES and keep what they have. The owners take new IDs, so
+ *      that their later writes replicate.
+ *  (5) A baseline also proves a divergence, even if no node has the entries that it observed.
+ *  (6) A reassignment is journaled while no append or snapshot is running, so a replay has the same result. */
 #include "node/replication/divergence.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -32,7 +33,7 @@ struct divergences {
 };
 
 /* How much of a replica this node can send. */
-static uint64_t shown_seq(const struct node *n, uint32_t replica)
+static uint64_t sendable_seq(const struct node *n, uint32_t replica)
 {
     const struct replica_version *version = replicas_version(n->replicas, replica);
     return replica == n->own ? version->durable : version_highest_seq(version);
@@ -44,7 +45,7 @@ static uint64_t highest_seq(const struct node *n, uint32_t replica)
 {
     if (replica == n->own) return n->own_seq;
     const uint64_t accepted = replica < n->syncs_count ? n->syncs[replica].accepted : 0;
-    return accepted > shown_seq(n, replica) ? accepted : shown_seq(n, replica);
+    return accepted > sendable_seq(n, replica) ? accepted : sendable_seq(n, replica);
 }
 
 /* Whether the incarnation has been reassigned here. */
@@ -62,12 +63,12 @@ static void send_history(struct node *n, struct peer_link *l, uint32_t replica, 
 {
     if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
-    struct history_item item = { *replicas_id(n->replicas, replica), shown_seq(n, replica), reassigned, asks };
+    struct history_item item = { *replicas_id(n->replicas, replica), sendable_seq(n, replica), reassigned, asks };
     history_item_put(&body, &item, replicas_history(n->replicas, replica));
     node_send_body(n, l, FRAME_HISTORY, &body);
 }
 
-static void schedule_split(struct node *n, uint32_t replica, uint64_t divergence)
+static void schedule_reassignment(struct node *n, uint32_t replica, uint64_t divergence)
 {
     REQUIRE(divergence != DIVERGENCE_ROTATION || replica == n->own);
     struct replica_sync *sync = sync_of(n, replica);
@@ -78,7 +79,7 @@ static void schedule_split(struct node *n, uint32_t replica, uint64_t divergence
 
 void divergence_rotate(struct node *n)
 {
-    schedule_split(n, n->own, DIVERGENCE_ROTATION);
+    schedule_reassignment(n, n->own, DIVERGENCE_ROTATION);
 }
 
 static void report_unresolvable(struct node *n, struct peer_link *l, uint32_t replica)
@@ -89,16 +90,17 @@ static void report_unresolvable(struct node *n, struct peer_link *l, uint32_t re
     if (peer) peer->is_divergence_logged = true;
     char id[33];
     id128_hex(replicas_id(n->replicas, replica), id);
-    node_notice(n, NOTICE_HISTORIES, link_name(n, l), shown_seq(n, replica), id);
+    node_notice(n, NOTICE_HISTORIES, link_name(n, l), sendable_seq(n, replica), id);
     /* Its later writes have to reach all nodes. */
-    if (replica == n->own) schedule_split(n, replica, n->own_seq);
+    if (replica == n->own) schedule_reassignment(n, replica, n->own_seq);
 }
 
 /* Another node has reassigned the incarnation. This node follows, unless it is finalized here. */
-static void follow_split(struct node *n, struct peer_link *l, uint32_t replica, const struct incarnation *incarnation)
+static void follow_reassignment(struct node *n, struct peer_link *l, uint32_t replica,
+                                const struct incarnation *incarnation)
 {
     if (incarnation->start >= replicas_history(n->replicas, replica)->finalized)
-        schedule_split(n, replica, incarnation->start);
+        schedule_reassignment(n, replica, incarnation->start);
     else
         report_unresolvable(n, l, replica);
 }
@@ -113,8 +115,7 @@ static void report_mismatch(struct node *n, struct peer_link *l, uint32_t replic
 }
 
 /* Adopts a finalization of this node's incarnations, or it would ignore the baselines that rely on it
- * (baseline_list_ignore_divergent). A clone may have obtained one, and so may peers that had removed this node
- * (finalize.h). */
+ * (baseline_list_ignore_divergent). A clone may have obtained one, and so may peers that had removed this node. */
 static void adopt_finalization(struct node *n, const struct digest_item *item)
 {
     uint64_t finalized = item->finalized < item->known ? item->finalized : item->known;
@@ -143,7 +144,7 @@ bool divergence_digest_matches(struct node *n, struct peer_link *l, const struct
 bool divergence_request_matches(struct node *n, struct peer_link *l, const struct range_request *request,
                                 uint32_t replica)
 {
-    if (request->from > shown_seq(n, replica)) return true; /* there is nothing to send */
+    if (request->from > sendable_seq(n, replica)) return true; /* there is nothing to send */
     bool matches = !incarnations_differ(incarnations_writer_at(replicas_history(n->replicas, replica), request->from),
                                         request->incarnation_id);
     if (!matches) report_mismatch(n, l, replica, 0);
@@ -172,7 +173,7 @@ static bool is_reassigned_elsewhere(struct node *n, struct peer_link *l, uint32_
     const uint32_t origin = divergence_origin_of(n, reassigned, &incarnation);
     if (origin == REPLICA_NONE) return false;
     n->syncs[reassigned].is_unmergeable = incarnation->start < replicas_history(n->replicas, origin)->finalized;
-    follow_split(n, l, origin, incarnation);
+    follow_reassignment(n, l, origin, incarnation);
     return true;
 }
 
@@ -187,7 +188,7 @@ bool divergence_block_matches(struct node *n, struct peer_link *l, const struct 
 }
 
 /* Whether the peer has finalized an incarnation that was reassigned here. */
-static bool has_finalized_gone(const struct node *n, uint32_t replica, const struct incarnation_history *theirs)
+static bool has_finalized_reassigned(const struct node *n, uint32_t replica, const struct incarnation_history *theirs)
 {
     for (uint32_t i = 0; i < theirs->count && theirs->incarnations[i].start < theirs->finalized; i++) {
         if (is_reassigned(n, replica, theirs->incarnations[i].id)) return true;
@@ -223,17 +224,17 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
     const struct incarnation_history *mine = replicas_history(n->replicas, replica);
     uint64_t known = highest_seq(n, replica), divergence;
     if (replica == n->own && n->incarnation_start >= mine->finalized && is_beyond_history(n, theirs, item->known)) {
-        schedule_split(n, replica, n->incarnation_start);
+        schedule_reassignment(n, replica, n->incarnation_start);
         return;
     }
     bool has_diverged = incarnations_diverge(mine, known, theirs, item->known, &divergence);
     if (!has_diverged && replica == n->own && item->known > known) {
-        schedule_split(n, replica, known); /* another process has continued this replica */
+        schedule_reassignment(n, replica, known); /* another process has continued this replica */
         return;
     }
     if (!has_diverged) {
         if (item->known > known) forward_to_owner(n, l, replica, item, theirs); /* the owner's disk may be older */
-        if (has_finalized_gone(n, replica, theirs)) report_unresolvable(n, l, replica);
+        if (has_finalized_reassigned(n, replica, theirs)) report_unresolvable(n, l, replica);
         return;
     }
     const struct incarnation *here = incarnations_find_start(mine, divergence),
@@ -244,7 +245,7 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
         here_moves = here_can && (!there_can || here->id > there->id);
         there_moves = there_can && !here_moves;
     }
-    if (here_moves) schedule_split(n, replica, divergence);
+    if (here_moves) schedule_reassignment(n, replica, divergence);
     if (there_moves) send_history(n, l, replica, there->id, false);
     if (here_moves || there_moves) return;
     forward_to_owner(n, l, replica, item, theirs);
@@ -255,7 +256,7 @@ static void receive_reassigned(struct node *n, struct peer_link *l, uint32_t rep
 {
     const struct incarnation_history *mine = replicas_history(n->replicas, replica);
     for (uint32_t i = 0; i < mine->count; i++) {
-        if (mine->incarnations[i].id == incarnation_id) follow_split(n, l, replica, &mine->incarnations[i]);
+        if (mine->incarnations[i].id == incarnation_id) follow_reassignment(n, l, replica, &mine->incarnations[i]);
     }
 }
 
@@ -291,7 +292,7 @@ void divergence_clone_met(struct node *n, struct peer_link *l)
 {
     send_history(n, l, n->own, 0, false);
     /* A new ID costs nothing yet, and two copies must not both start writing under the old one. */
-    if (n->own_seq == n->incarnation_start) schedule_split(n, n->own, n->incarnation_start);
+    if (n->own_seq == n->incarnation_start) schedule_reassignment(n, n->own, n->incarnation_start);
 }
 
 /* Reassigns the incarnations since the restore, even if the node took a new ID before it met a member. */
@@ -306,7 +307,7 @@ void divergence_restored(struct node *n)
         if (history->incarnations[i].start >= history->finalized) divergence = history->incarnations[i].start;
     }
     if (is_own || divergence < replicas_former_to(n->replicas, restored.replica))
-        schedule_split(n, restored.replica, divergence);
+        schedule_reassignment(n, restored.replica, divergence);
 }
 
 /* --- Reassignment --- */
@@ -339,9 +340,9 @@ static enum err reassign_last(struct node *n, uint32_t replica, struct incarnati
 /* Also used at recovery. own_incarnation_id determines this node's new ID; 0 if the replica is not its own. */
 enum err divergence_reassign(struct node *n, uint32_t replica, uint64_t divergence, uint64_t own_incarnation_id)
 {
-    REQUIRE(commits_settled(&n->commits) == n->commits.written);
-    enum err err = own_incarnation_id != 0 ? intern_reassigned(n, replica, own_incarnation_id, &n->own)
-                                           : ERR_OK; /* before sync_reset */
+    REQUIRE(commits_finished(&n->commits) == n->commits.written);
+    /* n->own has to change before sync_reset. */
+    enum err err = own_incarnation_id != 0 ? intern_reassigned(n, replica, own_incarnation_id, &n->own) : ERR_OK;
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
     while (err == ERR_OK && history->count > 0 && history->incarnations[history->count - 1].start >= divergence) {
         err = reassign_last(n, replica, history->incarnations[history->count - 1]);
@@ -370,8 +371,8 @@ static void switch_own_replica(struct node *n)
     }
 }
 
-static void log_split(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id,
-                      enum notice_kind kind)
+static void log_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id,
+                             enum notice_kind kind)
 {
     char before[33], after[33], detail[80];
     struct id128 id = incarnations_reassigned_id(replicas_id(n->replicas, replica), incarnation_id);
@@ -395,7 +396,7 @@ static enum err begin_incarnation(struct node *n)
 static void rotate(struct node *n)
 {
     const uint32_t former = n->own;
-    REQUIRE(n->fenced && n->own_seq == shown_seq(n, former)); /* rule (6) */
+    REQUIRE(n->fenced && n->own_seq == sendable_seq(n, former)); /* rule (6) */
     if (begin_incarnation(n) != ERR_OK || rotation_switch(n) != ERR_OK) {
         n->failed = true;
         return;
@@ -418,15 +419,15 @@ static void reassign(struct node *n, uint32_t replica)
     enum err err = ERR_OK;
     n->syncs[replica].reassignment_due = false;
     if (!incarnation && !is_own) return;
-    bool stays =
-        incarnation && divergence < replicas_history(n->replicas, replica)->finalized; /* it was finalized meanwhile */
+    /* It may have been finalized since this was scheduled. */
+    bool stays = incarnation && divergence < replicas_history(n->replicas, replica)->finalized;
     if (stays && !is_own) return;
     if (!incarnation || stays) {
         err = begin_incarnation(n);
         divergence = n->own_seq;
     }
-    REQUIRE(is_own ? n->fenced
-                   : divergence >= replicas_history(n->replicas, replica)->finalized); /* rules (6) and (4) */
+    /* Rules (6) and (4). */
+    REQUIRE(is_own ? n->fenced : divergence >= replicas_history(n->replicas, replica)->finalized);
     uint64_t incarnation_id = is_own ? n->incarnation_id : incarnation->id;
     if (err == ERR_OK) err = divergence_reassign(n, replica, divergence, is_own ? incarnation_id : 0);
     if (err == ERR_OK) err = commit_hold_reassignment(n, replica, divergence, is_own ? incarnation_id : 0);
@@ -438,7 +439,7 @@ static void reassign(struct node *n, uint32_t replica)
     if (is_own) switch_own_replica(n);
     const bool was_own = is_own || divergence < replicas_former_to(n->replicas, replica);
     const enum notice_kind cause = replica == rotation_restore_point(n).replica ? NOTICE_RESTORED : NOTICE_ROLLBACK;
-    log_split(n, replica, divergence, incarnation_id, was_own ? cause : NOTICE_SPLIT);
+    log_reassignment(n, replica, divergence, incarnation_id, was_own ? cause : NOTICE_SPLIT);
     /* A clone may have the same former ids, and two nodes must not drain the same entries. */
     for (uint32_t i = 1; was_own && i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
     n->view_version++;
@@ -448,8 +449,7 @@ static void reassign(struct node *n, uint32_t replica)
 static void close_links(struct node *n)
 {
     FOR_EACH_LINK (n, l) {
-        const bool has_sent_hello =
-            l->stage == LINK_OPENING && l->dialled && !l->to_copy; /* its HELLO had the former ID */
+        const bool has_sent_hello = l->stage == LINK_OPENING && l->dialled && !l->to_clone; /* with the former ID */
         if (l->stage == LINK_ESTABLISHED || l->stage == LINK_STANDBY || has_sent_hello)
             link_close(n, l, "writes were reassigned to a new replica ID");
     }
@@ -462,7 +462,7 @@ static void follow_baselines(struct node *n)
     for (uint32_t i; (i = replicas_take_divergence(n->replicas, &divergence)) != REPLICA_NONE;) {
         const struct incarnation_history *history = replicas_history(n->replicas, i);
         if (incarnations_find_start(history, divergence) && divergence >= history->finalized)
-            schedule_split(n, i, divergence);
+            schedule_reassignment(n, i, divergence);
     }
 }
 
@@ -489,22 +489,22 @@ static bool fence(struct node *n)
  * complete whole. */
 enum commit_demand divergence_step(struct node *n)
 {
-    struct divergences *f = n->divergences;
+    struct divergences *state = n->divergences;
     const struct commit_progress *c = &n->commits;
     history_step(n);
     follow_baselines(n);
     divergence_restored(n);
     if (!n->reassignments_due || snapshots_is_running(n) || c->synced < 1) return COMMIT_IF_NEEDED;
     if (n->syncs[n->own].reassignment_due && !fence(n)) return COMMIT_IF_NEEDED;
-    if (n->fenced && f->drain == 0) f->drain = c->appended + 1;
-    if (c->appended < f->drain) return COMMIT_NOW;
-    if (commits_settled(c) < c->appended) return COMMIT_PAUSED;
+    if (n->fenced && state->drain == 0) state->drain = c->appended + 1;
+    if (c->appended < state->drain) return COMMIT_NOW;
+    if (commits_finished(c) < c->appended) return COMMIT_PAUSED;
     if (n->syncs[n->own].reassignment_due && n->syncs[n->own].divergence == DIVERGENCE_ROTATION) rotate(n);
     for (uint32_t i = 1; i < n->syncs_count && !n->failed; i++) {
         if (n->syncs[i].reassignment_due) reassign(n, i);
     }
     n->reassignments_due = n->fenced = false;
-    *f = (struct divergences){ 0 };
+    *state = (struct divergences){ 0 };
     snapshots_drop_boundary(n); /* a failed snapshot's boundary precedes the reassignment */
     commit_update_write_refusal(n);
     close_links(n);

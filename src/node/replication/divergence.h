@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* fork: detects and separates two histories of one replica; divergence.c has the rules. Private to src/node. */
+/* divergence: detects and separates two histories of one replica; divergence.c has the rules. Private to src/node. */
 #ifndef QUIPU_NODE_REPLICATION_DIVERGENCE_H
 #define QUIPU_NODE_REPLICATION_DIVERGENCE_H
 
@@ -7,13 +7,13 @@
 #include "node/commit.h"
 #include "node/peers/peer_link.h"
 
-/* Whether a peer's claim, request or block belongs to the local history. If not, the peer is told. */
+/* Whether a peer's digest item, request or block belongs to the local history. If not, the peer is told. */
 bool divergence_digest_matches(struct node *n, struct peer_link *l, const struct digest_item *item, uint32_t replica);
 bool divergence_request_matches(struct node *n, struct peer_link *l, const struct range_request *request,
                                 uint32_t replica);
-bool divergence_block_matches(struct node *n, struct peer_link *l,
-                              const struct incoming *item); /* for a block without a gap */
-/* The replica with the incarnation whose reassignment would create `part`; REPLICA_NONE if there is none. */
+/* The block must leave no gap. */
+bool divergence_block_matches(struct node *n, struct peer_link *l, const struct incoming *item);
+/* The replica with the incarnation whose reassignment would create `reassigned`; REPLICA_NONE if there is none. */
 uint32_t divergence_origin_of(const struct node *n, uint32_t reassigned, const struct incarnation **ret_incarnation);
 void divergence_receive_history(struct node *n, struct peer_link *l, struct bytes body);
 /* Asks the peer for its history of the replica. */

@@ -47,10 +47,10 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
     return err == ERR_STALE ? replicas_intern(n->replicas, &item->header.replica, &item->replica) : err;
 }
 
-/* While the owner is linked it sends all that is new itself. What another was asked for before may leave out what was
- * written anew since the owner sent it: if that were here first the owner's own blocks would be passed over as known,
- * and what it says behind them (watermarks.c), or concludes from what is claimed here (acks.c), would not be true. */
-static bool is_owners_to_send(const struct node *n, struct peer_link *l, uint32_t replica)
+/* A connected owner sends all its new entries itself. Another peer's block may omit entries that were superseded after
+ * that peer got them. If it were accepted first, the owner's blocks would be skipped as duplicates, and the owner's
+ * watermarks (watermarks.c) and its count of this node's confirmations (acks.c) would be wrong. */
+static bool must_come_from_owner(const struct node *n, struct peer_link *l, uint32_t replica)
 {
     return link_replica(n, l) != replica && link_of_owner(n, replica);
 }
@@ -63,7 +63,7 @@ static bool block_is_accepted(struct node *n, struct peer_link *l, const struct 
     if (n->stopping) return false;             /* or the writes would never end */
     if (merge_queue_refuses(n)) return false;
     if (n->syncs[item->replica].reassignment_due || n->syncs[item->replica].is_unmergeable) return false;
-    if (is_owners_to_send(n, l, item->replica)) {
+    if (must_come_from_owner(n, l, item->replica)) {
         pull_cancel(n, l, item->replica);
         if (header->to > accepted) return false;
     }

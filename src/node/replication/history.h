@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* history: keeps each replica's incarnation history (crdt/incarnations.h) up to date: which incarnation wrote which
- * entries, and the votes that finalize them (finalize.h). A vote takes effect once it is on disk. Private to src/node.
- */
+ * entries, and the votes that finalize them (finalize.h). A vote takes effect once on disk. Private to src/node. */
 #ifndef QUIPU_NODE_REPLICATION_HISTORY_H
 #define QUIPU_NODE_REPLICATION_HISTORY_H
 

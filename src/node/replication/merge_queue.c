@@ -150,7 +150,7 @@ static const char *check_merge_queue(const struct node *n)
     const uint64_t merged = n->commits.merged;
     if (merged != (q->unmerged ? q->unmerged->append - 1 : n->commits.written))
         return "merge_queue.h (1): blocks are merged in journal order";
-    if (q->first && q->first->append <= commits_settled(&n->commits))
+    if (q->first && q->first->append <= commits_finished(&n->commits))
         return "merge_queue.h (2): a block that is merged and synced is durable";
     return q->merging_to > 0 && q->merging_to <= merged ? "merge_queue.h (4): the gate opens after a merge" : NULL;
 }

@@ -99,8 +99,8 @@ static bool is_time_to_ask(struct node *n, struct replica_sync *sync, bool owner
     return sync->pull.stalled_rounds >= sync->pull.ask_round;
 }
 
-/* It came to its end, or will not come any more. This cannot wait until the replica stands still, as mend does: as long
- * as old entries may be coming nothing is dropped (watermarks.c). */
+/* Ends a repair that has timed out or lost its link. This cannot wait until the replica is idle, as `repair` does,
+ * because GC drops nothing while old entries may arrive (watermarks.c). */
 static void repair_end(struct node *n, struct replica_sync *sync)
 {
     if (sync->repair_link == 0 || (n->now_ms < sync->pull.repair_ms && link_find(n, sync->repair_link))) return;
@@ -143,7 +143,7 @@ static void pull_replica(struct node *n, uint32_t replica)
     const uint32_t pause = sync->pull.asks < ASKS_COUNTED ? STALLED_ROUNDS << sync->pull.asks++ : ASK_ROUNDS_MAX;
     struct peer_link *asked = owner ? owner : source;
     sync_request_missing(n, asked, replica);
-    /* the owner may have lost entries, and has to be told */
+    /* The owner may have lost entries. The history of the source is forwarded to it (divergence.c). */
     if (asked != source) divergence_request_history(n, source, replica);
     sync->pull.asked = asked->id;
     sync->pull.ask_round = sync->pull.stalled_rounds + pause;

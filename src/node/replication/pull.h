@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pull: anti-entropy, which finds the entries that this node lacks and requests them from a peer. Private to
- * src/node. */
+/* pull: anti-entropy, which requests from a peer the entries that this node lacks. Private to src/node. */
 #ifndef QUIPU_NODE_REPLICATION_PULL_H
 #define QUIPU_NODE_REPLICATION_PULL_H
 

@@ -10,7 +10,7 @@
 
 /* The state of recovery from a corrupt journal. */
 struct salvage {
-    bool is_damaged;
+    bool is_corrupt;
     uint64_t corrupt_ranges; /* reported so far */
     uint32_t guessed;        /* replicas under rule (6) */
     char where[104];         /* the first corrupt range */
@@ -22,12 +22,12 @@ struct salvage {
 
 bool salvage_is_corrupt(const struct node *n)
 {
-    return n->salvage->is_damaged;
+    return n->salvage->is_corrupt;
 }
 
 bool salvage_is_intact(const struct node *n, uint32_t replica)
 {
-    return !n->salvage->is_damaged || (replica == n->own && n->salvage->own_is_intact);
+    return !n->salvage->is_corrupt || (replica == n->own && n->salvage->own_is_intact);
 }
 
 void salvage_note_vector(struct node *n)
@@ -43,7 +43,7 @@ void salvage_corrupt_range(struct node *n, struct bytes where)
         memcpy(s->where, where.ptr, len);
         s->where[len] = '\0';
     }
-    s->is_damaged = true;
+    s->is_corrupt = true;
     s->own_is_intact = false;
 }
 
@@ -145,8 +145,7 @@ static bool stays(void *context, uint32_t replica, uint64_t seq)
     return true;
 }
 
-/* Rule (6): finalizes the unknown incarnation and the next, whose start is unknown too, so that neither is
- * reassigned. */
+/* Rule (6): finalizes the unknown incarnation and the next, whose start is unknown, so that neither is reassigned. */
 static enum err finalize_guessed(struct node *n, uint32_t replica)
 {
     struct incarnation_history *history = replicas_history(n->replicas, replica);
@@ -161,7 +160,7 @@ static enum err finalize_guessed(struct node *n, uint32_t replica)
     return ERR_OK;
 }
 
-/* (3) */
+/* Rule (3). */
 static enum err choose_own(struct node *n)
 {
     const struct replica_version *version = n->own != REPLICA_NONE ? replicas_version(n->replicas, n->own) : NULL;
@@ -172,7 +171,7 @@ static enum err choose_own(struct node *n)
 
 enum err salvage_finish(struct node *n)
 {
-    REQUIRE(n->salvage->is_damaged);
+    REQUIRE(n->salvage->is_corrupt);
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (!is_another_members(n, i)) continue;
         replicas_set_unclaimed(n->replicas, i, 0);
@@ -186,7 +185,7 @@ enum err salvage_finish(struct node *n)
 void salvage_notice(struct node *n)
 {
     const struct salvage *s = n->salvage;
-    if (!s->is_damaged) return;
+    if (!s->is_corrupt) return;
     char before[33] = "lost", now[33];
     if (s->replica_before != REPLICA_NONE) id128_hex(replicas_id(n->replicas, s->replica_before), before);
     id128_hex(replicas_id(n->replicas, n->own), now);

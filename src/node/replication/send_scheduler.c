@@ -179,8 +179,8 @@ static void pump_own(struct node *n, struct peer_link *l)
     bool may_wait =
         n->config.durability_sync && l->cursor >= acks_wanted_to(n) && top - l->cursor < BACKLOG_OWN_BASE / 2;
     may_wait &= !barrier_is_awaited(&l->barrier);
-    if (n->now_ms / BURST_INTERVAL_MS == l->scheduler.burst_ms / BURST_INTERVAL_MS && may_wait)
-        return; /* all links at the same time */
+    /* The intervals are aligned, so that all links send at the same time. */
+    if (n->now_ms / BURST_INTERVAL_MS == l->scheduler.burst_ms / BURST_INTERVAL_MS && may_wait) return;
     while (l->cursor < top && link_has_room(l) && !n->failed) send_own(n, l);
     /* A burst ends only at the newest entry, however often it waited for room. Otherwise counters that are written
      * constantly, and come late in each commit, would never be sent. */
@@ -257,8 +257,8 @@ static void own_sent(struct node *n, struct peer_link *l)
     acks_sent_all(n, l);
     barrier_reply(n, l);
     watermarks_send(n, l);
-    if (!l->scheduler.end_due || l->cursor == 0)
-        return; /* a peer that connected before the first entry needs the end mark too */
+    /* The end mark stays due until the first entry, since a peer that connected earlier needs it too. */
+    if (!l->scheduler.end_due || l->cursor == 0) return;
     l->scheduler.end_due = false;
     send_end(n, l, n->own);
 }

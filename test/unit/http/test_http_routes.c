@@ -420,7 +420,7 @@ static void test_admin_request_reports_its_result(void **state)
         enum admin_result result;
         const char *status;
     } rows[] = {
-        { ADMIN_RESULT_UNKNOWN, "404 " }, { ADMIN_RESULT_SELF, "409 " },     { ADMIN_RESULT_HEARD, "409 " },
+        { ADMIN_RESULT_UNKNOWN, "404 " }, { ADMIN_RESULT_SELF, "409 " },     { ADMIN_RESULT_REACHABLE, "409 " },
         { ADMIN_RESULT_UNSAFE, "409 " },  { ADMIN_RESULT_STOPPING, "503 " }, { ADMIN_RESULT_FULL, "507 " },
     };
     struct world w;

@@ -174,11 +174,11 @@ static void test_reachable_member_cannot_be_forgotten(void **state)
     mesh(s);
     sim_partition(s, 0, 3);
     sim_forget(s, 1, "n3:1");
-    assert_int_equal(result_of(s, 1), ADMIN_RESULT_HEARD);
+    assert_int_equal(result_of(s, 1), ADMIN_RESULT_REACHABLE);
     sim_run_ms(s, 6000);
     assert_true(is_state(s, 0, 3, MEMBER_INDIRECT));
     sim_forget(s, 0, "n3:1"); /* reachable only through other members */
-    assert_int_equal(result_of(s, 0), ADMIN_RESULT_HEARD);
+    assert_int_equal(result_of(s, 0), ADMIN_RESULT_REACHABLE);
     sim_forget(s, 0, "n0:1");
     assert_int_equal(result_of(s, 0), ADMIN_RESULT_SELF);
     sim_forget(s, 0, "nobody:1");

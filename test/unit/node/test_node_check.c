@@ -86,7 +86,7 @@ static void test_corrupt_replicas_are_caught(void **state)
     EXPECT_CAUGHT(n, n->own, REPLICA_NONE, "has a replica id");
     EXPECT_CAUGHT(n, peer->accepted, 0, "only accepted blocks");
     EXPECT_CAUGHT(n, peer->backlog.top, 2, "backlog");
-    EXPECT_CAUGHT(n, peer->reassignment_due, true, "split");
+    EXPECT_CAUGHT(n, peer->reassignment_due, true, "pending reassignment");
     EXPECT_CAUGHT(n, peer->vote.append, 1, "vote");
     replicas_raise_known(n->replicas, n->own, n->own_seq + 1, n->incarnation_id);
     expect_violation(n, "only synced entries of this node");

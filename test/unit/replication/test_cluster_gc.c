@@ -469,7 +469,7 @@ static bool lists_member(struct bytes members, const char *name)
 }
 
 /* A new member may have received an old entry from this node alone, and reset it. Peers must know that member before
- * they collect a counter, so MEMBERS must precede the stability watermark (CUT). */
+ * they collect a counter, so MEMBERS must precede the stability watermark (STABLE). */
 static void test_new_members_are_announced_before_the_stability_watermark(void **state)
 {
     (void)state;

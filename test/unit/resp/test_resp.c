@@ -237,7 +237,7 @@ static void test_pipeline_waits_for_an_admin_request(void **state)
     assert_string_equal(t->f.stubs.name, "x:1");
     struct session_result early = feed_rest(t, &input);
     assert_true(early.wait && early.consumed == 0 && !early.close);
-    t->f.stubs.done(t->f.stubs.context, ADMIN_RESULT_HEARD);
+    t->f.stubs.done(t->f.stubs.context, ADMIN_RESULT_REACHABLE);
     assert_int_equal(woken, 1);
     assert_true(feed_rest(t, &input).wait); /* for QUIPU.LEAVE */
     expect_out(t, ":1\r\n-ERR this member is still reachable; stop it first, or use leave on it\r\n:2\r\n");
