@@ -455,7 +455,7 @@ MUTANTS = (
         "recovered_tail_is_not_synced",
         "what recovery read from the cache is on disk before it counts",
         "src/journal/recovery_begin.c",
-        "    if (err == ERR_OK) err = j->storage.ops->sync(j->active); /* (4) in journal.h */\n",
+        "    if (err == ERR_OK) err = j->storage.ops->sync(file); /* (4) in journal.h */\n",
         ""),
     Mutant(
         "snapshot_replaces_too_early",
@@ -756,7 +756,7 @@ MUTANTS = (
         "barrier_without_a_timer",
         "a round ends at its timeout, also on an idle node",
         "src/node/node.c",
-        "    wake = earlier(wake, barrier_wake_at_ms(n));\n",
+        "    wake = lesser(wake, barrier_wake_at_ms(n));\n",
         ""),
 
     # --- Increments with an id

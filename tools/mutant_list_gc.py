@@ -299,14 +299,14 @@ GC_MUTANTS = (
         scenario="SIM-70c"),
     Mutant(
         "cut_before_commit",
-        "a STABLE waits for pending commits",
+        "a stable mark waits for pending commits",
         "src/node/gc/watermarks.c",
         "n->commits.synced < n->commits.appended || keyspace_is_dirty(n->keyspace)",
         "false",
         scenario="SIM-50i"),
     Mutant(
         "extension_in_flight_ignored",
-        "during an outage, an expiry still waits for the STABLE of each connected member",
+        "during an outage, an expiry still waits for the stable mark of each connected member",
         "src/node/gc/watermarks.c",
         "        marks->delivered_ms = lesser(",
         "        if (marks->contact_ms == 0) marks->delivered_ms = lesser(",
@@ -365,7 +365,8 @@ GC_MUTANTS = (
         "a reconciliation asks about all entries of a counter",
         "src/node/gc/reconcile.c",
         "if (!is_queryable(q, stored)) continue;",
-        "if (!is_queryable(q, stored) || stored->entry.seq > q->link->digest.entries[stored->replica].collected) continue;",
+        "if (!is_queryable(q, stored) || "
+        "stored->entry.seq > q->link->digest.entries[stored->replica].collected) continue;",
         scenario="SIM-60f"),
     Mutant(
         "probation_never_grows",

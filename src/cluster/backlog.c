@@ -136,18 +136,24 @@ static void positions_prefetch(const struct backlog *b, const struct keyspace *k
     keyspace_prefetch_cells(k, cells, count);
 }
 
+struct block_header delta_header(const struct replicas *replicas, uint32_t replica, uint64_t from)
+{
+    const struct incarnation_history *history = replicas_history(replicas, replica);
+    return (struct block_header){ .kind = BLOCK_DELTA,
+                                  .replica = *replicas_id(replicas, replica),
+                                  .incarnation_id = incarnations_writer_at(history, from + 1),
+                                  .prev_incarnation_id = incarnations_writer_at(history, from),
+                                  .finalized = history->finalized,
+                                  .voted = history->voted,
+                                  .from = from };
+}
+
 enum err backlog_write_delta(const struct backlog *b, const struct backlog_request *request, struct buffer *out,
                              uint64_t *ret_to)
 {
     REQUIRE(request->from >= b->floor && request->from < b->top);
     const struct incarnation_history *history = replicas_history(request->replicas, request->replica);
-    struct block_header header = { .kind = BLOCK_DELTA,
-                                   .replica = *replicas_id(request->replicas, request->replica),
-                                   .incarnation_id = incarnations_writer_at(history, request->from + 1),
-                                   .prev_incarnation_id = incarnations_writer_at(history, request->from),
-                                   .finalized = history->finalized,
-                                   .voted = history->voted,
-                                   .from = request->from };
+    struct block_header header = delta_header(request->replicas, request->replica, request->from);
     struct block_writer writer;
     size_t start = out->len;
     block_begin(&writer, out, &header);

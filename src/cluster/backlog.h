@@ -45,6 +45,9 @@ void backlog_trim(struct backlog *b, uint64_t seq, uint32_t kept);
 /* Declares that every live entry up to top has been added. */
 void backlog_raise(struct backlog *b, uint64_t top);
 
+/* The header of a delta that starts after `from`, as the replica's history has it. */
+struct block_header delta_header(const struct replicas *replicas, uint32_t replica, uint64_t from);
+
 /* Writes a DELTA block of about bytes_goal that starts after `from` (floor <= from < top). It ends between entries, and
  * at the latest where the next incarnation begins. *ret_to is its end. */
 struct backlog_request {

@@ -9,8 +9,3 @@ uint64_t backoff_fail(struct backoff *b, struct random *random)
     if (b->failures < UINT32_MAX) b->failures++;
     return random_jitter(random, delay, BACKOFF_JITTER_PERCENT);
 }
-
-void backoff_reset(struct backoff *b)
-{
-    b->failures = 0;
-}

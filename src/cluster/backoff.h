@@ -17,6 +17,5 @@ struct backoff {
 
 /* Counts a failure and returns the milliseconds to wait. */
 uint64_t backoff_fail(struct backoff *b, struct random *random);
-void backoff_reset(struct backoff *b);
 
 #endif

@@ -2,6 +2,7 @@
 #include "cluster/full_scan.h"
 
 #include "base/alloc.h"
+#include "cluster/backlog.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/replica.h"
@@ -9,14 +10,9 @@
 #define PREFETCH_POSITIONS 16u
 #define RUN_POSITIONS 4096u /* sorted in well under a millisecond */
 
-struct position {
-    uint64_t seq;
-    cell_ref cell;
-};
-
 /* Sorted once it is full or the walk has ended; then read from `next` on. */
 struct run {
-    struct position *positions;
+    struct backlog_position *positions;
     uint32_t count, next;
     uint64_t next_seq; /* a copy of that position's seq, which saves a cache miss in heap comparisons */
 };
@@ -39,7 +35,7 @@ struct full_scan {
     uint32_t count;
     uint16_t *index; /* by replica: 1 + its index in `gathered`; 0: not requested */
     uint32_t index_count;
-    struct position spare[RUN_POSITIONS]; /* for sorting */
+    struct backlog_position spare[RUN_POSITIONS]; /* for sorting */
     struct gathered gathered[];
 };
 
@@ -109,7 +105,7 @@ bool full_scan_skip(struct full_scan *s)
 /* The walk */
 
 /* The end of the ascending stretch that starts at `from`. */
-static uint32_t ascent_end(const struct position *positions, uint32_t from, uint32_t count)
+static uint32_t ascent_end(const struct backlog_position *positions, uint32_t from, uint32_t count)
 {
     uint32_t end = from < count ? from + 1 : count;
     while (end < count && positions[end - 1].seq <= positions[end].seq) end++;
@@ -117,7 +113,7 @@ static uint32_t ascent_end(const struct position *positions, uint32_t from, uint
 }
 
 /* Merges adjacent ascending stretches. Returns an upper bound on the number that remain. */
-static uint32_t ascents_merge(const struct position *from, struct position *to, uint32_t count)
+static uint32_t ascents_merge(const struct backlog_position *from, struct backlog_position *to, uint32_t count)
 {
     uint32_t ascents = 0;
     for (uint32_t left = 0; left < count; ascents++) {
@@ -131,12 +127,12 @@ static uint32_t ascents_merge(const struct position *from, struct position *to, 
     return ascents;
 }
 
-static void reverse_descents(struct position *positions, uint32_t count)
+static void reverse_descents(struct backlog_position *positions, uint32_t count)
 {
     for (uint32_t from = 0, end = 1; from < count; from = end++) {
         while (end < count && positions[end - 1].seq > positions[end].seq) end++;
         for (uint32_t left = from, right = end - 1; left < right; left++, right--) {
-            const struct position moved = positions[left];
+            const struct backlog_position moved = positions[left];
             positions[left] = positions[right];
             positions[right] = moved;
         }
@@ -144,12 +140,12 @@ static void reverse_descents(struct position *positions, uint32_t count)
 }
 
 /* A natural merge sort (Knuth, 5.2.4). Counters that were written once appear commit by commit, each in reverse. */
-static void run_sort(struct run *r, struct position *spare)
+static void run_sort(struct run *r, struct backlog_position *spare)
 {
-    struct position *from = r->positions, *to = spare;
+    struct backlog_position *from = r->positions, *to = spare;
     reverse_descents(from, r->count);
     for (bool is_sorted = ascent_end(from, 0, r->count) == r->count; !is_sorted;) {
-        struct position *merged = to;
+        struct backlog_position *merged = to;
         is_sorted = ascents_merge(from, to, r->count) == 1;
         to = from;
         from = merged;
@@ -166,7 +162,7 @@ static enum err run_add(struct gathered *g)
         g->runs = runs;
         g->runs_cap = cap;
     }
-    struct position *positions = mem_alloc(RUN_POSITIONS * sizeof *positions);
+    struct backlog_position *positions = mem_alloc(RUN_POSITIONS * sizeof *positions);
     if (!positions) return ERR_NOMEM;
     g->runs[g->runs_count++] = (struct run){ .positions = positions };
     return ERR_OK;
@@ -182,7 +178,7 @@ static enum err gather(struct full_scan *s, struct gathered *g, uint64_t seq, ce
         if (err != ERR_OK) return err;
         last = &g->runs[g->runs_count - 1];
     }
-    last->positions[last->count++] = (struct position){ seq, cell };
+    last->positions[last->count++] = (struct backlog_position){ seq, cell };
     return ERR_OK;
 }
 
@@ -245,10 +241,10 @@ static void merge_begin(struct full_scan *s, struct gathered *g)
 }
 
 /* Takes the position with the lowest seq; there must be one. */
-static struct position merge_next(struct gathered *g)
+static struct backlog_position merge_next(struct gathered *g)
 {
     struct run *first = &g->runs[0];
-    struct position lowest = first->positions[first->next++];
+    struct backlog_position lowest = first->positions[first->next++];
     if (first->next == first->count) {
         mem_free(first->positions);
         *first = g->runs[--g->runs_count];
@@ -268,25 +264,12 @@ static void run_prefetch(const struct full_scan *s, const struct run *r)
     keyspace_prefetch_cells(s->keyspace, cells, count);
 }
 
-/* The delta starts where the previous one ended. */
-static struct block_header delta_header(const struct full_scan *s, const struct full_scan_range *range)
-{
-    const struct incarnation_history *history = replicas_history(s->replicas, range->replica);
-    return (struct block_header){ .kind = BLOCK_DELTA,
-                                  .replica = *replicas_id(s->replicas, range->replica),
-                                  .incarnation_id = incarnations_writer_at(history, range->from + 1),
-                                  .prev_incarnation_id = incarnations_writer_at(history, range->from),
-                                  .finalized = history->finalized,
-                                  .voted = history->voted,
-                                  .from = range->from };
-}
-
 enum err full_scan_write_delta(struct full_scan *s, uint32_t bytes_goal, struct buffer *out, bool *ret_done)
 {
     REQUIRE(s->is_walked && s->current < s->count);
     struct gathered *g = &s->gathered[s->current];
     if (!g->is_merging) merge_begin(s, g);
-    struct block_header header = delta_header(s, &g->range);
+    struct block_header header = delta_header(s->replicas, g->range.replica, g->range.from);
     struct block_writer writer;
     size_t start = out->len;
     block_begin(&writer, out, &header);
@@ -296,7 +279,7 @@ enum err full_scan_write_delta(struct full_scan *s, uint32_t bytes_goal, struct 
     bool is_full = false;
     while (!is_full && g->runs_count > 0 && g->runs[0].next_seq <= incarnation_end) {
         if (g->runs[0].next % PREFETCH_POSITIONS == 0) run_prefetch(s, &g->runs[0]);
-        struct position lowest = merge_next(g);
+        struct backlog_position lowest = merge_next(g);
         /* Equal seqs come from an undetected divergence or from a faulty peer. */
         if (lowest.seq > to) keyspace_put_entry(s->keyspace, lowest.cell, g->range.replica, lowest.seq, &writer);
         to = lowest.seq;

@@ -354,7 +354,7 @@ uint64_t membership_dial_ended(struct membership *m, struct contact *c, uint64_t
 {
     c->link = 0;
     if (c->is_self || (c->extra_dial == EXTRA_DIAL_RUNNING && lived_ms == 0)) return 0;
-    if (lived_ms >= HEALTHY_AFTER_MS) backoff_reset(&c->backoff);
+    if (lived_ms >= HEALTHY_AFTER_MS) c->backoff.failures = 0;
     uint64_t delay = backoff_fail(&c->backoff, m->random);
     c->next_ms = now_ms + delay;
     if (c->kind == CONTACT_CANDIDATE && c->member == MEMBER_NONE && c->backoff.failures >= CANDIDATE_ATTEMPTS_MAX &&
@@ -386,7 +386,7 @@ uint64_t membership_unlinked(struct membership *m, uint32_t member, uint64_t now
     struct contact *c = contact_find(m, bytes_of_text(m->members[member].name));
     /* The link was incoming, so no dial has failed yet: start the backoff. */
     if (!c || c->link != 0 || c->next_ms > now_ms) return 0;
-    backoff_reset(&c->backoff);
+    c->backoff.failures = 0;
     uint64_t delay = backoff_fail(&c->backoff, m->random);
     c->next_ms = now_ms + delay;
     return delay;

@@ -8,7 +8,6 @@
 #include "base/alloc.h"
 #include "base/force.h"
 #include "base/invariant.h"
-#include "journal/marker.h"
 #include "journal/recovery.h"
 #include "journal/state.h"
 
@@ -101,6 +100,26 @@ static enum err spare_make(struct journal *j, uint64_t room)
 bool journal_is_full(const struct journal *j)
 {
     return !j->spare || j->spare_room < j->room_wanted;
+}
+
+/* (7) Points the marker, an empty file, at the active segment; block numbers reveal every other missing file. It moves
+ * after a segment gets its name and before that segment takes new blocks. So it may lag (after a crash, on a full disk,
+ * or under an older release) but never leads. A full disk is no error: the next call tries again. */
+static enum err marker_update(struct journal *j)
+{
+    const uint64_t number = journal_active(j)->number;
+    if (j->marker == number) return ERR_OK;
+    char from[STORAGE_NAME_MAX], to[STORAGE_NAME_MAX];
+    name_of(NAME_MARKER, j->marker, from);
+    name_of(NAME_MARKER, number, to);
+    enum err err = j->marker > 0 ? j->storage.ops->rename(j->storage.disk, from, to) : ERR_NOT_FOUND;
+    if (err == ERR_NOT_FOUND) {
+        struct storage_file *file = NULL;
+        err = j->storage.ops->create(j->storage.disk, to, 0, &file);
+        j->storage.ops->close(file);
+    }
+    if (err == ERR_OK) j->marker = number;
+    return err == ERR_FULL || err == ERR_NOMEM ? ERR_OK : err;
 }
 
 enum err journal_reserve(struct journal *j)

@@ -15,7 +15,7 @@
  *  (5) The next segment is preallocated. If that fails the journal is full, but still accepts writes that fit.
  *  (6) Valid data on both sides of a corrupt range is kept. A corrupt file is left unchanged and reread at each
  *      startup, with the same result, until a snapshot replaces it. It is then renamed and kept for inspection.
- *  (7) A marker file names the newest segment, so a missing last segment is detected as corruption too (marker.h).
+ *  (7) A marker file names the newest segment, so a missing last segment is detected as corruption too.
  *
  * One thread at a time, usually the writer thread, except where noted. It uses no clock, and files only via
  * storage.h. */

@@ -2,7 +2,6 @@
 journal_sources = files(
   'check.c',
   'journal.c',
-  'marker.c',
   'null_storage.c',
   'recovery.c',
   'recovery_begin.c',

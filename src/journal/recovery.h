@@ -60,10 +60,6 @@ struct recovery {
 /* Records the error's location in the report. Returns err. */
 MUST_USE enum err recovery_fail_at(struct recovery *r, const char *name, uint64_t offset, enum err err);
 MUST_USE enum err recovery_deliver(struct recovery *r, uint8_t kind, struct bytes record);
-/* Warns the sink that the following snapshot is corrupt. */
-MUST_USE enum err recovery_announce_corruption(struct recovery *r);
-/* Tells the sink the size of the valid snapshot that follows. */
-MUST_USE enum err recovery_announce_size(struct recovery *r, uint64_t bytes);
 /* Reports a corrupt range to the sink and adds it to the report. */
 MUST_USE enum err recovery_report_corrupt(struct recovery *r, const char *name, uint64_t offset, uint64_t bytes);
 /* Reads up to bytes_max bytes of the file from its start into image. */

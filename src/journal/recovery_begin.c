@@ -15,6 +15,17 @@ static struct segment_header begin_header(const struct recovery *r, uint64_t num
     };
 }
 
+/* Fills the temporary file and gives it the segment's name. */
+static enum err publish_segment(const struct journal *j, struct storage_file *file, struct bytes image, uint64_t number)
+{
+    enum err err = j->storage.ops->write(file, 0, image);
+    if (err == ERR_OK) err = j->storage.ops->sync(file); /* (4) in journal.h */
+    if (err != ERR_OK) return err;
+    char name[STORAGE_NAME_MAX];
+    name_of(NAME_SEGMENT, number, name);
+    return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
+}
+
 static enum err begin_copy(struct recovery *r, uint64_t number)
 {
     struct journal *j = r->j;
@@ -24,12 +35,7 @@ static enum err begin_copy(struct recovery *r, uint64_t number)
     uint64_t next = segment_seal(blocks, r->image_valid - SEGMENT_HEADER_BYTES, &header.file_id, SEGMENT_HEADER_BYTES,
                                  r->first_block, header.synced);
     REQUIRE(next == r->expected);
-    enum err err = j->storage.ops->write(j->active, 0, bytes_of(r->image.ptr, r->image_valid));
-    if (err == ERR_OK) err = j->storage.ops->sync(j->active); /* (4) in journal.h */
-    if (err != ERR_OK) return err;
-    char name[STORAGE_NAME_MAX];
-    name_of(NAME_SEGMENT, number, name);
-    return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
+    return publish_segment(j, j->active, bytes_of(r->image.ptr, r->image_valid), number);
 }
 
 /* A full copy-on-write file system may refuse to overwrite. That is harmless when no byte changes, and the sync alone
@@ -105,16 +111,10 @@ static bool last_is_appendable(const struct recovery *r)
 /* Writes an empty segment to the preallocated file. */
 static enum err begin_empty(const struct recovery *r, uint64_t number, struct storage_file *file)
 {
-    struct journal *j = r->j;
     struct segment_header header = begin_header(r, number, 0);
     uint8_t bytes[SEGMENT_HEADER_BYTES];
     segment_put_header(bytes, &header);
-    enum err err = j->storage.ops->write(file, 0, bytes_of(bytes, sizeof bytes));
-    if (err == ERR_OK) err = j->storage.ops->sync(file);
-    if (err != ERR_OK) return err;
-    char name[STORAGE_NAME_MAX];
-    name_of(NAME_SEGMENT, number, name);
-    return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
+    return publish_segment(r->j, file, bytes_of(bytes, sizeof bytes), number);
 }
 
 /* The evidence of corruption may have been in the torn tail, and no segment will follow this one. Its header therefore

@@ -20,19 +20,6 @@ enum err recovery_deliver(struct recovery *r, uint8_t kind, struct bytes record)
     return r->sink(r->context, kind, record);
 }
 
-enum err recovery_announce_corruption(struct recovery *r)
-{
-    r->is_corrupt = true;
-    return r->sink(r->context, JOURNAL_CORRUPT_RANGE, bytes_of(NULL, 0));
-}
-
-enum err recovery_announce_size(struct recovery *r, uint64_t bytes)
-{
-    uint8_t record[sizeof bytes];
-    little_endian_store(record, bytes, sizeof bytes);
-    return r->sink(r->context, JOURNAL_SIZE_HINT, bytes_of(record, sizeof record));
-}
-
 enum err recovery_report_corrupt(struct recovery *r, const char *name, uint64_t offset, uint64_t bytes)
 {
     if (r->report->corrupt_count < JOURNAL_CORRUPT_RANGES_MAX) {

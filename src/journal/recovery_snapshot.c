@@ -121,6 +121,16 @@ static void window_rewind(struct window *w)
     w->number = 1;
 }
 
+/* Tells the sink that the snapshot which follows is corrupt, or else its size. */
+static enum err announce(struct recovery *r, bool is_corrupt, uint64_t bytes)
+{
+    r->is_corrupt |= is_corrupt;
+    if (is_corrupt) return r->sink(r->context, JOURNAL_CORRUPT_RANGE, bytes_of(NULL, 0));
+    uint8_t record[sizeof bytes];
+    little_endian_store(record, bytes, sizeof bytes);
+    return r->sink(r->context, JOURNAL_SIZE_HINT, bytes_of(record, sizeof record));
+}
+
 static enum err read_all(struct window *w)
 {
     window_rewind(w);
@@ -131,7 +141,7 @@ static enum err read_all(struct window *w)
     window_rewind(w);
     w->is_verifying = false;
     w->f->is_corrupt = is_corrupt;
-    err = is_corrupt ? recovery_announce_corruption(w->r) : recovery_announce_size(w->r, w->file_bytes);
+    err = announce(w->r, is_corrupt, w->file_bytes);
     if (err != ERR_OK) return err;
     return is_corrupt ? salvage(w) : read_run(w);
 }

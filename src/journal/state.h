@@ -12,7 +12,7 @@
 #define NAME_SNAPSHOT "snapshot-"
 #define NAME_ASIDE_SEGMENT "damaged-journal-" /* corrupt files, once a snapshot has replaced them */
 #define NAME_ASIDE_SNAPSHOT "damaged-snapshot-"
-#define NAME_MARKER "last-segment-" /* see marker.h */
+#define NAME_MARKER "last-segment-" /* (7) in journal.h */
 #define NAME_SEGMENT_NEW "journal.tmp"
 #define NAME_SNAPSHOT_NEW "snapshot.tmp"
 #define NAME_SPARE_A "spare-a"

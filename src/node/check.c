@@ -25,7 +25,7 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (link_is_tunnel(l) && l->outstanding != t->output.len) return "tunnel.h (2): unsent data is outstanding";
     if (link_is_tunnel(l) && (t->relay == t->peer || l->stage == LINK_STANDBY)) return "a tunnel has a third member";
     if (l->stage != LINK_ESTABLISHED)
-        return l->scheduler.scan || l->scheduler.serving_count > 0 || l->scheduler.ranges_count > 0
+        return l->scheduler.scan || l->scheduler.serving.count > 0 || l->scheduler.to_scan.count > 0
                    ? "only established links send entries"
                    : NULL;
     if (l->member >= n->members.members_count) return "an established link has a member";

@@ -99,15 +99,8 @@ static enum err commit_take(struct node *n, struct commit *c)
 {
     struct buffer out = { 0 };
     struct block_writer writer;
-    struct block_header header = {
-        .kind = BLOCK_DELTA,
-        .replica = *replicas_id(n->replicas, n->own),
-        .incarnation_id = n->incarnation_id,
-        .prev_incarnation_id = incarnations_writer_at(replicas_history(n->replicas, n->own), n->own_seq),
-        .finalized = replicas_history(n->replicas, n->own)->finalized,
-        .voted = replicas_history(n->replicas, n->own)->voted,
-        .from = n->own_seq,
-    };
+    struct block_header header = delta_header(n->replicas, n->own, n->own_seq);
+    header.incarnation_id = n->incarnation_id;
     static const uint8_t frame_header[FRAME_HEADER_BYTES];
     buffer_bytes(&out, bytes_of(frame_header, sizeof frame_header));
     block_begin(&writer, &out, &header);

@@ -124,10 +124,15 @@ struct node {
 #undef X
 };
 
+static inline uint64_t lesser(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
 /* The append up to which the peer blocks are both merged and synced. */
 static inline uint64_t commits_finished(const struct commit_progress *c)
 {
-    return c->merged < c->synced ? c->merged : c->synced;
+    return lesser(c->merged, c->synced);
 }
 
 static inline uint64_t view_version_of(const struct node *n)

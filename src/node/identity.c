@@ -6,7 +6,6 @@
 #include "node/gc/discards.h"
 #include "node/journal.h"
 #include "node/peers/format.h"
-#include "node/records.h"
 #include "node/replication/apply.h"
 #include "node/replication/divergence.h"
 #include "node/replication/salvage.h"

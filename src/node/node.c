@@ -357,24 +357,19 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
-{
-    return a_ms < b_ms ? a_ms : b_ms;
-}
-
 uint64_t node_wake_at_ms(const struct node *n)
 {
     if (n->wake.has_expired_keys || reconcile_can_continue(n) || merge_queue_is_merging(n)) return n->now_ms;
-    uint64_t wake = earlier(n->wake.tick_ms, earlier(n->wake.pump_ms, n->wake.relay_ms));
-    if (!n->stopping) wake = earlier(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
-    wake = earlier(wake, n->wake.gossip_ms);
-    wake = earlier(wake, corrector_wake_at_ms(n));
-    wake = earlier(wake, sweeper_wake_at_ms(n));
-    wake = earlier(wake, confirmation_wake_at_ms(n));
-    wake = earlier(wake, acks_wake_at_ms(n));
-    wake = earlier(wake, barrier_wake_at_ms(n));
-    wake = earlier(wake, sharing_deadline_ms(n));
-    if (lock_is_timed(n) || catch_up_is_timed(n)) wake = earlier(wake, n->now_ms + n->config.barrier_period_ms);
+    uint64_t wake = lesser(n->wake.tick_ms, lesser(n->wake.pump_ms, n->wake.relay_ms));
+    if (!n->stopping) wake = lesser(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
+    wake = lesser(wake, n->wake.gossip_ms);
+    wake = lesser(wake, corrector_wake_at_ms(n));
+    wake = lesser(wake, sweeper_wake_at_ms(n));
+    wake = lesser(wake, confirmation_wake_at_ms(n));
+    wake = lesser(wake, acks_wake_at_ms(n));
+    wake = lesser(wake, barrier_wake_at_ms(n));
+    wake = lesser(wake, sharing_deadline_ms(n));
+    if (lock_is_timed(n) || catch_up_is_timed(n)) wake = lesser(wake, n->now_ms + n->config.barrier_period_ms);
     return wake < n->now_ms ? n->now_ms : wake;
 }
 

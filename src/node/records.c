@@ -2,7 +2,6 @@
 #include "node/records.h"
 
 #include "node/context.h"
-#include "node/journal.h"
 #include "node/peers/format.h"
 
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/routing.h"
 
-#include "base/invariant.h"
-
 #define HEIRS_MAX 8u /* members that share a failed member's range */
 
 enum fitness { UNFIT, FIT_TO_READ, FIT_READY, FIT_CAUGHT_UP };

@@ -103,8 +103,7 @@ bool resync_peer_is_current(const struct node *n, const struct peer_link *l)
 bool resync_awaits_peer(struct node *n)
 {
     bool awaits = false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         if (!link_is_present(n, l) || l->resync.is_peer_current) continue;
         l->resync.is_peer_current = !n->resync->is_removing && has_reached_horizons(n, l);
         awaits |= !l->resync.is_peer_current;

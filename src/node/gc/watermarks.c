@@ -77,11 +77,6 @@ static uint64_t unassignable_seq(const struct incarnation_history *history, uint
     return UINT64_MAX;
 }
 
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static void apply_replicated(const struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct watermarks_link *w = &l->watermarks;

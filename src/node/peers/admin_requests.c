@@ -242,14 +242,6 @@ void admin_requests_step(struct node *n)
 
 /* --- stop --- */
 
-/* Answers the remaining requests when the node stops. */
-static void answer_remaining(struct node *n)
-{
-    enum admin_result left = n->leave == LEAVE_AGREED ? ADMIN_RESULT_DONE : ADMIN_RESULT_STOPPING;
-    answer_all(n, ADMIN_LEAVE, UINT64_MAX, left);
-    answer_all(n, ADMIN_FORGET, UINT64_MAX, ADMIN_RESULT_STOPPING);
-}
-
 /* The last frame tells a peer that has had this node's HELLO whether the node will return. */
 static void send_goodbye(struct node *n, struct peer_link *l)
 {
@@ -280,7 +272,8 @@ void admin_finish_stop(struct node *n)
     }
     tunnels_flush(n); /* while their carriers are open */
     FOR_EACH_LINK (n, l) send_goodbye(n, l);
-    answer_remaining(n);
+    answer_all(n, ADMIN_LEAVE, UINT64_MAX, n->leave == LEAVE_AGREED ? ADMIN_RESULT_DONE : ADMIN_RESULT_STOPPING);
+    answer_all(n, ADMIN_FORGET, UINT64_MAX, ADMIN_RESULT_STOPPING);
     node_act(n, ACTION_STOPPED);
 }
 

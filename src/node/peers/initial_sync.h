@@ -14,7 +14,6 @@
 #ifndef QUIPU_NODE_PEERS_INITIAL_SYNC_H
 #define QUIPU_NODE_PEERS_INITIAL_SYNC_H
 
-#include "cluster/message.h"
 #include "node/part.h"
 #include "node/view.h"
 

@@ -76,42 +76,31 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
     link_close_refused(n, l, name, why);
 }
 
-/* Reasons to refuse a link. The text goes to the peer and to the log. */
-#define OBJECTION_LIST(X)                                                                                              \
-    X(NONE, "")                                                                                                        \
-    X(SELF, "the address is this node's own")                                                                          \
-    X(CLUSTER, "it belongs to another cluster; check --cluster")                                                       \
-    X(VERSION, "incompatible peer protocol version")                                                                   \
-    X(FEATURES, "it requires features that this version lacks; upgrade this node")                                     \
-    X(FORMAT, FORMAT_REFUSAL)                                                                                          \
-    X(NAME, "another process uses the same node ID; give each node its own --node-id")                                 \
-    X(COPY, "another process runs on a copy of the same data directory")
+/* The objections that need more than a refusal. */
+static const char objection_self[] = "the address is this node's own";
+static const char objection_name[] = "another process uses the same node ID; give each node its own --node-id";
+static const char objection_copy[] = "another process runs on a copy of the same data directory";
 
-#define X(name, text) OBJECTION_##name,
-enum objection { OBJECTION_LIST(X) };
-#undef X
-
-#define X(name, text) [OBJECTION_##name] = text,
-static const char *const objection_texts[] = { OBJECTION_LIST(X) };
-#undef X
-
-static enum objection hello_objection(const struct node *n, const struct hello *hello)
+/* Why the link is refused, for the peer and the log. NULL: it is not. */
+static const char *hello_objection(const struct node *n, const struct hello *hello)
 {
     bool same_name = bytes_equal(hello->node, bytes_of_text(n->name));
-    if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster))) return OBJECTION_CLUSTER;
-    if (hello->version != PROTOCOL_VERSION) return OBJECTION_VERSION;
-    if (hello->features & ~(uint64_t)FEATURES_FORMAT_3) return OBJECTION_FEATURES;
-    if (!hello->reads_scoped) return OBJECTION_FORMAT;
-    if (hello->incarnation_id == n->incarnation_id && same_name) return OBJECTION_SELF;
-    if (same_name) return OBJECTION_NAME;
-    if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return OBJECTION_COPY;
-    return OBJECTION_NONE;
+    if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster)))
+        return "it belongs to another cluster; check --cluster";
+    if (hello->version != PROTOCOL_VERSION) return "incompatible peer protocol version";
+    if (hello->features & ~(uint64_t)FEATURES_FORMAT_3)
+        return "it requires features that this version lacks; upgrade this node";
+    if (!hello->reads_scoped) return FORMAT_REFUSAL;
+    if (hello->incarnation_id == n->incarnation_id && same_name) return objection_self;
+    if (same_name) return objection_name;
+    if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return objection_copy;
+    return NULL;
 }
 
 /* The clone has to detect the conflict too. Both sides then exchange only their histories. */
 static void meet_clone(struct node *n, struct peer_link *l)
 {
-    node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[OBJECTION_COPY]);
+    node_notice(n, NOTICE_CLONE, l->remote, 0, objection_copy);
     if (!l->dialled) send_hello(n, l);
     l->to_clone = true;
     divergence_clone_met(n, l);
@@ -120,24 +109,24 @@ static void meet_clone(struct node *n, struct peer_link *l)
 /* True if the link will not be established. */
 static bool objected(struct node *n, struct peer_link *l, const struct hello *hello)
 {
-    enum objection objection = hello_objection(n, hello);
-    if (objection == OBJECTION_NONE) return false;
-    if (objection == OBJECTION_SELF) {
+    const char *objection = hello_objection(n, hello);
+    if (!objection) return false;
+    if (objection == objection_self) {
         struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
         /* A seed may be a DNS name for several nodes, so another attempt may reach a peer. */
         if (contact) contact->is_self = contact->kind != CONTACT_SEED;
         if (contact) contact->reached_self = true;
         if (!l->dialled) send_hello(n, l); /* so that the dialling end finds out too */
         l->peering.to_self = true;
-        link_close(n, l, objection_texts[objection]);
+        link_close(n, l, objection);
         return true;
     }
-    if (objection == OBJECTION_COPY) {
+    if (objection == objection_copy) {
         meet_clone(n, l);
         return true;
     }
-    if (objection == OBJECTION_NAME) node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[objection]);
-    refuse(n, l, hello, objection_texts[objection]);
+    if (objection == objection_name) node_notice(n, NOTICE_CLONE, l->remote, 0, objection);
+    refuse(n, l, hello, objection);
     return true;
 }
 
@@ -236,7 +225,7 @@ static void receive_opening_frame(struct node *n, struct peer_link *l, const str
     struct hello hello;
     if (l->to_clone) { /* any other frame means that the clone has changed its ID meanwhile */
         if (frame->kind == FRAME_HISTORY) divergence_receive_history(n, l, frame->body);
-        link_close(n, l, objection_texts[OBJECTION_COPY]);
+        link_close(n, l, objection_copy);
         return;
     }
     if (frame->kind == FRAME_REFUSE)
@@ -260,68 +249,37 @@ static void take_relay_frame(struct node *n, struct peer_link *l, struct bytes b
 
 typedef void frame_handler(struct node *n, struct peer_link *l, struct bytes body);
 
-/* NULL for the frames of the handshake. */
-static frame_handler *handler_of(enum frame_kind kind)
-{
-    switch (kind) {
-    case FRAME_PING:
-        return heartbeat_ping;
-    case FRAME_PONG:
-        return heartbeat_pong;
-    case FRAME_DIGEST:
-        return gossip_digest;
-    case FRAME_BLOCK:
-        return gossip_block;
-    case FRAME_LZ4:
-        return gossip_compressed;
-    case FRAME_RANGE_REQUEST:
-        return gossip_range_requests;
-    case FRAME_MEMBERS:
-        return roster_members;
-    case FRAME_ASK:
-        return roster_ask;
-    case FRAME_HEARD:
-        return roster_heard;
-    case FRAME_HISTORY:
-        return divergence_receive_history;
-    case FRAME_GOODBYE:
-        return roster_goodbye;
-    case FRAME_LEAVE:
-        return roster_leave;
-    case FRAME_STABLE:
-        return watermarks_receive_stable;
-    case FRAME_REPLICATED:
-        return watermarks_receive_replicated;
-    case FRAME_BARRIER:
-        return barrier_receive;
-    case FRAME_RECEIPTS:
-        return receipt_sync_receive;
-    case FRAME_OVERDUE:
-        return outage_receive;
-    case FRAME_SCRIPTS:
-        return sharing_receive;
-    case FRAME_STATUS:
-        return readiness_receive;
-    case FRAME_HORIZONS:
-        return horizons_receive;
-    case FRAME_CHECKPOINT:
-        return checkpoint_receive;
-    case FRAME_RESYNC:
-        return reconcile_receive;
-    case FRAME_QUERY:
-        return query_receive;
-    case FRAME_RELAY:
-        return take_relay_frame;
-    case FRAME_HELLO:
-    case FRAME_REFUSE:
-        break;
-    }
-    return NULL;
-}
+/* By the kind byte. NULL for the frames of the handshake; frame_read rejects unknown kinds. */
+static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
+    [FRAME_PING] = heartbeat_ping,
+    [FRAME_PONG] = heartbeat_pong,
+    [FRAME_DIGEST] = gossip_digest,
+    [FRAME_BLOCK] = gossip_block,
+    [FRAME_LZ4] = gossip_compressed,
+    [FRAME_RANGE_REQUEST] = gossip_range_requests,
+    [FRAME_MEMBERS] = roster_members,
+    [FRAME_ASK] = roster_ask,
+    [FRAME_HEARD] = roster_heard,
+    [FRAME_HISTORY] = divergence_receive_history,
+    [FRAME_GOODBYE] = roster_goodbye,
+    [FRAME_LEAVE] = roster_leave,
+    [FRAME_STABLE] = watermarks_receive_stable,
+    [FRAME_REPLICATED] = watermarks_receive_replicated,
+    [FRAME_BARRIER] = barrier_receive,
+    [FRAME_RECEIPTS] = receipt_sync_receive,
+    [FRAME_OVERDUE] = outage_receive,
+    [FRAME_SCRIPTS] = sharing_receive,
+    [FRAME_STATUS] = readiness_receive,
+    [FRAME_HORIZONS] = horizons_receive,
+    [FRAME_CHECKPOINT] = checkpoint_receive,
+    [FRAME_RESYNC] = reconcile_receive,
+    [FRAME_QUERY] = query_receive,
+    [FRAME_RELAY] = take_relay_frame,
+};
 
 static void dispatch_frame(struct node *n, struct peer_link *l, const struct frame *frame)
 {
-    frame_handler *handler = handler_of(frame->kind);
+    frame_handler *handler = frame_handlers[frame->kind];
     if (handler)
         handler(n, l, frame->body);
     else

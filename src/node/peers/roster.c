@@ -44,9 +44,8 @@ enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *h
     enum membership_change change;
     uint64_t before = n->members.gossip_seq;
     enum err err = membership_admit(&n->members, hello->node, n->now_ms, ret_member, &change);
-    if (err != ERR_OK) return err;
-    if (n->members.gossip_seq > before) apply_change(n, *ret_member, change, 0, l->remote);
-    return ERR_OK;
+    if (err == ERR_OK && n->members.gossip_seq > before) apply_change(n, *ret_member, change, 0, l->remote);
+    return err;
 }
 
 void roster_set_replica(struct node *n, const struct peer_link *l, const struct id128 *replica)
@@ -94,12 +93,9 @@ static void send_members(struct node *n, struct peer_link *l, uint64_t since)
         member_put(&body, &item);
     }
     l->gossip_seq_sent = n->members.gossip_seq;
-    if (body.len > 0 || body.failed) {
-        l->members_ms = n->now_ms;
-        node_send_body(n, l, FRAME_MEMBERS, &body);
-    } else {
-        buffer_release(&body);
-    }
+    if (body.len == 0 && !body.failed) return;
+    l->members_ms = n->now_ms;
+    node_send_body(n, l, FRAME_MEMBERS, &body);
 }
 
 void roster_send_members(struct node *n, struct peer_link *l)

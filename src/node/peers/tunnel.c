@@ -93,18 +93,13 @@ void tunnel_receive(struct node *n, struct peer_link *carrier, uint32_t member, 
     }
 }
 
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 static void send_output(struct node *n, struct peer_link *carrier, struct peer_link *l)
 {
     struct tunnel *t = &l->tunnel;
-    const size_t total = smaller(t->output.len, TUNNEL_WINDOW_BYTES - (t->sent - t->acknowledged));
+    const size_t total = lesser(t->output.len, TUNNEL_WINDOW_BYTES - (t->sent - t->acknowledged));
     if (total == 0) return;
     for (size_t at = 0; at < total; at += RELAY_DATA_BYTES_MAX) {
-        const struct bytes data = bytes_of(t->output.ptr + at, smaller(total - at, RELAY_DATA_BYTES_MAX));
+        const struct bytes data = bytes_of(t->output.ptr + at, lesser(total - at, RELAY_DATA_BYTES_MAX));
         relay_send(n, carrier, t->peer,
                    (struct relay_message){ .type = RELAY_DATA, .id = t->id, .count = t->sent + at, .data = data });
     }

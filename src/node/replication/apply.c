@@ -105,7 +105,6 @@ static void forget_backlog_if_changed(struct node *n, uint32_t replica, uint64_t
     backlog_clear(backlog, version->known);
 }
 
-/* Also used at recovery. */
 enum err apply_block(struct node *n, struct incoming *item)
 {
     struct block_reader reader;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/barrier.h"
 
-#include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/peers/region.h"
 

@@ -89,10 +89,7 @@ static bool may_have_missed_finalization(const struct node *n)
     const bool has_rejoined = n->epoch > 0;
     if (!has_rejoined || !n->ready || !keyspace_ignores_baselines(n->keyspace)) return false;
     if (history_is_changing(n)) return false; /* the baselines will be read again */
-    FOR_EACH_MEMBER (n, m) {
-        if (member_is_active(m) && m->link == 0) return true;
-    }
-    return false;
+    return membership_has_unlinked(&n->members);
 }
 
 /* An excused member that is not verified blocks the vote, and with it garbage collection. A new id needs no check. */

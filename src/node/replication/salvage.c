@@ -2,7 +2,6 @@
 #include "node/replication/salvage.h"
 
 #include "keyspace/gc/discard.h"
-#include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/replication/apply.h"
 #include "node/replication/divergence.h"
@@ -211,13 +210,9 @@ void salvage_claim(struct node *n, uint32_t replica)
     struct replica_sync *sync = &n->syncs[replica];
     while (sync->accepted < unclaimed && !n->failed) {
         const uint64_t end = incarnations_end_after(history, sync->accepted);
-        struct incoming item = { .replica = replica,
-                                 .header = { .kind = BLOCK_DELTA,
-                                             .replica = *replicas_id(n->replicas, replica),
-                                             .incarnation_id = incarnations_writer_at(history, sync->accepted + 1),
-                                             .prev_incarnation_id = incarnations_writer_at(history, sync->accepted),
-                                             .from = sync->accepted,
-                                             .to = end < unclaimed ? end : unclaimed } };
+        struct incoming item = { .replica = replica, .header = delta_header(n->replicas, replica, sync->accepted) };
+        item.header.to = end < unclaimed ? end : unclaimed;
+        item.header.finalized = item.header.voted = 0;
         struct buffer out = { 0 };
         struct block_writer block;
         block_begin(&block, &out, &item.header);

@@ -31,39 +31,23 @@ static uint64_t own_top(const struct node *n)
 static bool is_scanning_own(const struct node *n, const struct peer_link *l)
 {
     if (l->scheduler.scan && full_scan_is_pending(l->scheduler.scan, n->own)) return true;
-    for (uint32_t i = 0; i < l->scheduler.ranges_count; i++) {
-        if (l->scheduler.scan_ranges[i].replica == n->own) return true;
+    for (uint32_t i = 0; i < l->scheduler.to_scan.count; i++) {
+        if (l->scheduler.to_scan.items[i].replica == n->own) return true;
     }
     return false;
 }
 
-static void add_scan_range(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from)
+static void set_range(struct node *n, struct range_list *list, uint32_t replica, uint64_t from)
 {
-    for (uint32_t i = 0; i < l->scheduler.ranges_count; i++) {
-        if (l->scheduler.scan_ranges[i].replica != replica) continue;
-        l->scheduler.scan_ranges[i].from = from;
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (list->items[i].replica != replica) continue;
+        list->items[i].from = from;
         return;
     }
-    struct full_scan_range *ranges =
-        node_grow(n, l->scheduler.scan_ranges, l->scheduler.ranges_count, &l->scheduler.ranges_cap, sizeof *ranges);
-    if (!ranges) return;
-    l->scheduler.scan_ranges = ranges;
-    l->scheduler.scan_ranges[l->scheduler.ranges_count++] =
-        (struct full_scan_range){ .replica = replica, .from = from };
-}
-
-static void add_serving(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from)
-{
-    for (uint32_t i = 0; i < l->scheduler.serving_count; i++) {
-        if (l->scheduler.serving[i].replica != replica) continue;
-        l->scheduler.serving[i].cursor = from;
-        return;
-    }
-    struct serving *serving =
-        node_grow(n, l->scheduler.serving, l->scheduler.serving_count, &l->scheduler.serving_cap, sizeof *serving);
-    if (!serving) return;
-    l->scheduler.serving = serving;
-    l->scheduler.serving[l->scheduler.serving_count++] = (struct serving){ replica, from };
+    struct full_scan_range *items = node_grow(n, list->items, list->count, &list->cap, sizeof *items);
+    if (!items) return;
+    list->items = items;
+    items[list->count++] = (struct full_scan_range){ .replica = replica, .from = from };
 }
 
 /* Serves `replica` to a peer that has it up to `from`, unless a full scan is already sending it. Own entries follow the
@@ -82,9 +66,9 @@ void send_scheduler_serve(struct node *n, struct peer_link *l, uint32_t replica,
     }
     if (from >= sync->backlog.top) return;
     if (from < sync->backlog.floor || FORCE(SERVE_BY_SCAN))
-        add_scan_range(n, l, replica, from);
+        set_range(n, &l->scheduler.to_scan, replica, from);
     else if (replica != n->own)
-        add_serving(n, l, replica, from);
+        set_range(n, &l->scheduler.serving, replica, from);
 }
 
 void send_scheduler_suspend(struct peer_link *l)
@@ -107,10 +91,11 @@ void send_scheduler_cancel(struct node *n, struct peer_link *l, uint32_t replica
         full_scan_skip(l->scheduler.scan))
         scan_end(l);
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < l->scheduler.serving_count; i++) {
-        if (l->scheduler.serving[i].replica != replica) l->scheduler.serving[kept++] = l->scheduler.serving[i];
+    for (uint32_t i = 0; i < l->scheduler.serving.count; i++) {
+        if (l->scheduler.serving.items[i].replica != replica)
+            l->scheduler.serving.items[kept++] = l->scheduler.serving.items[i];
     }
-    l->scheduler.serving_count = kept;
+    l->scheduler.serving.count = kept;
 }
 
 /* A DELTA from the backlog; *cursor advances to its end. NULL if the node has failed. */
@@ -172,7 +157,7 @@ static void pump_own(struct node *n, struct peer_link *l)
     if (l->cursor >= top) return;
     if (is_scanning_own(n, l)) return;
     if (l->cursor < n->syncs[n->own].backlog.floor) {
-        add_scan_range(n, l, n->own, l->cursor);
+        set_range(n, &l->scheduler.to_scan, n->own, l->cursor);
         return;
     }
     /* Under `async` the syncs already batch entries. Waiting again would only add to the delay after a slow one. */
@@ -189,18 +174,17 @@ static void pump_own(struct node *n, struct peer_link *l)
 
 static void pump_serving(struct node *n, struct peer_link *l)
 {
-    while (l->scheduler.serving_count > 0 && link_has_room(l) && !n->failed) {
-        struct serving *s = &l->scheduler.serving[l->scheduler.serving_count - 1];
+    while (l->scheduler.serving.count > 0 && link_has_room(l) && !n->failed) {
+        struct full_scan_range *s = &l->scheduler.serving.items[l->scheduler.serving.count - 1];
         const struct backlog *backlog = &sync_of(n, s->replica)->backlog;
-        if (s->cursor >= backlog->top) {
-            l->scheduler.serving_count--;
+        if (s->from >= backlog->top) {
+            l->scheduler.serving.count--;
             send_end(n, l, s->replica);
-        } else if (s->cursor < backlog->floor) {
-            struct serving behind = *s;
-            l->scheduler.serving_count--;
-            add_scan_range(n, l, behind.replica, behind.cursor);
+        } else if (s->from < backlog->floor) {
+            l->scheduler.serving.count--;
+            set_range(n, &l->scheduler.to_scan, s->replica, s->from);
         } else {
-            struct shared *frame = delta_frame(n, s->replica, &s->cursor);
+            struct shared *frame = delta_frame(n, s->replica, &s->from);
             if (frame) node_send(n, l, frame);
         }
     }
@@ -208,17 +192,17 @@ static void pump_serving(struct node *n, struct peer_link *l)
 
 static void scan_start(struct node *n, struct peer_link *l)
 {
-    for (uint32_t i = 0; i < l->scheduler.ranges_count; i++) {
-        struct full_scan_range *range = &l->scheduler.scan_ranges[i];
+    for (uint32_t i = 0; i < l->scheduler.to_scan.count; i++) {
+        struct full_scan_range *range = &l->scheduler.to_scan.items[i];
         /* Own entries are in the keyspace as far as they are durable; a peer's as far as they are known. */
         const struct replica_version *version = replicas_version(n->replicas, range->replica);
         range->to = version->known;
         range->has_horizon = l->options & OPTION_GC;
         if (range->replica == n->own) l->scheduler.scan_own_to = range->to;
     }
-    node_fail(n, full_scan_new(n->keyspace, n->replicas, l->scheduler.scan_ranges, l->scheduler.ranges_count,
+    node_fail(n, full_scan_new(n->keyspace, n->replicas, l->scheduler.to_scan.items, l->scheduler.to_scan.count,
                                &l->scheduler.scan));
-    l->scheduler.ranges_count = 0;
+    l->scheduler.to_scan.count = 0;
 }
 
 /* Sends the scan's blocks while the link has room. */
@@ -231,7 +215,8 @@ static void scan_send(struct node *n, struct peer_link *l)
         const struct full_scan_range *range = full_scan_current(l->scheduler.scan);
         node_fail(n, full_scan_write_delta(l->scheduler.scan, frame_goal(), &body, &done));
         node_send_body(n, l, FRAME_BLOCK, &body);
-        if (range->from == range->to && range->replica != n->own) add_serving(n, l, range->replica, range->to);
+        if (range->from == range->to && range->replica != n->own)
+            set_range(n, &l->scheduler.serving, range->replica, range->to);
     }
     if (had_own && !full_scan_is_pending(l->scheduler.scan, n->own)) l->cursor = l->scheduler.scan_own_to;
     if (done) scan_end(l);
@@ -239,7 +224,7 @@ static void scan_send(struct node *n, struct peer_link *l)
 
 static void pump_scan(struct node *n, struct peer_link *l)
 {
-    if (!l->scheduler.scan && l->scheduler.ranges_count > 0) scan_start(n, l);
+    if (!l->scheduler.scan && l->scheduler.to_scan.count > 0) scan_start(n, l);
     l->scheduler.scan_continues = false;
     if (!l->scheduler.scan || n->failed) return;
     bool walked = false;
@@ -283,6 +268,6 @@ uint64_t send_scheduler_wake_at_ms(const struct node *n, const struct peer_link 
     const bool has_unsent = l->cursor < own_top(n) && !is_scanning_own(n, l);
     const uint64_t burst_at_ms = (l->scheduler.burst_ms / BURST_INTERVAL_MS + 1) * BURST_INTERVAL_MS;
     if (has_unsent && burst_at_ms < wake) wake = burst_at_ms;
-    if (l->scheduler.scan_continues || (!l->scheduler.scan && l->scheduler.ranges_count > 0)) wake = n->now_ms;
+    if (l->scheduler.scan_continues || (!l->scheduler.scan && l->scheduler.to_scan.count > 0)) wake = n->now_ms;
     return wake;
 }

@@ -8,17 +8,16 @@
 
 #define BURST_INTERVAL_MS 8u /* under `sync`, a busy link gets at most one burst in this time */
 
-/* A replica that the peer has requested, served from the backlog up to the local version. */
-struct serving {
-    uint32_t replica;
-    uint64_t cursor;
+/* At most one range for each replica. */
+struct range_list {
+    struct full_scan_range *items;
+    uint32_t count, cap;
 };
 
 struct send_scheduler {
-    struct serving *serving;
+    struct range_list serving; /* requested by the peer, and sent from the backlog up to the local version */
+    struct range_list to_scan; /* for the next full scan */
     struct full_scan *scan;
-    struct full_scan_range *scan_ranges; /* for the next full scan */
-    uint32_t serving_count, serving_cap, ranges_count, ranges_cap;
     uint64_t scan_own_to; /* the cursor after a full scan of own entries has been sent */
     uint64_t burst_ms;    /* the end of the last burst of this node's entries */
     bool scan_continues;
@@ -28,8 +27,8 @@ struct send_scheduler {
 static inline void send_scheduler_release(struct send_scheduler *link)
 {
     full_scan_free(link->scan);
-    mem_free(link->serving);
-    mem_free(link->scan_ranges);
+    mem_free(link->serving.items);
+    mem_free(link->to_scan.items);
     *link = (struct send_scheduler){ 0 };
 }
 

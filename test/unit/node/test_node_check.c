@@ -114,7 +114,7 @@ static void test_corrupt_links_are_caught(void **state)
     EXPECT_CAUGHT(n, n->members.members[l->member].link, 0, "one established link");
     EXPECT_CAUGHT(n, l->scheduler.scan_own_to, n->own_seq + 1, "full sync");
     l->stage = LINK_CLOSING;
-    EXPECT_CAUGHT(n, l->scheduler.serving_count, 1, "only established links");
+    EXPECT_CAUGHT(n, l->scheduler.serving.count, 1, "only established links");
 }
 
 static void test_stale_client_state_is_caught(void **state)
