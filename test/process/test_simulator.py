@@ -51,7 +51,7 @@ def test_what_would_test_something_else_is_refused(arguments, named):
 def test_a_range_that_is_cut_short_fails_and_the_log_says_so(tmp_path, inherited):
     log = tmp_path / "log"
     run = simulate("--seeds", "1..100000", "--jobs", "1", "--log", log, before=f"ulimit -t 1; {inherited}")
-    assert run.returncode == 1 and "a signal came" in run.stderr, run
+    assert run.returncode == 1 and "died of a signal" in run.stderr, run
     assert log.read_text().endswith("; FAILED\n")
 
 
