@@ -539,8 +539,8 @@ MUTANTS = (
         "split_leaves_the_unclaimed",
         "what is unclaimed of a boot goes with its part",
         "src/crdt/replicas.c",
-        "rest->unclaimed = from->unclaimed;",
-        "rest->unclaimed = 0;",
+        "move_above(start, &from->unclaimed, &rest->unclaimed);",
+        "move_above(start, &from->unclaimed, &(uint64_t){ 0 });",
         always=DAMAGE + FORKS),
     Mutant(
         "lost_split_is_not_seen",

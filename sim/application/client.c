@@ -136,7 +136,7 @@ struct key_view client_read(struct client *c, struct request *request, const str
     int64_t found = 0;
     for (uint32_t i = 0; i < KEY_FIELDS; i++) {
         struct member_value field = { .name = field_name(i) };
-        REQUIRE(keyspace_fields_get(k, &ref, &field, 1, &reading) == ERR_OK);
+        REQUIRE(keyspace_fields_read(k, &ref, &field, 1, NULL, &reading) == ERR_OK);
         request_wait_for(request, reading.commit);
         view.has_field[i] = field.exists;
         view.values[i] = field.value;

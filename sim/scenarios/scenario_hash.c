@@ -88,7 +88,8 @@ static void expect_totals(struct hash_fixture *t, const char *what)
         const uint64_t keys = keyspace_count_keys(k, 0, &expiring);
         for (uint32_t i = 0; i < FIELDS; i++) {
             struct member_value field = { .name = field_at(i) };
-            scenario_expect(t->sim, keyspace_fields_get(k, &ref, &field, 1, &hash) == ERR_OK, "the key is no counter");
+            scenario_expect(t->sim, keyspace_fields_read(k, &ref, &field, 1, NULL, &hash) == ERR_OK,
+                            "the key is no counter");
             scenario_expect(t->sim, field.value == t->totals[i], what);
             length += field.exists;
         }
@@ -303,7 +304,7 @@ static int64_t fields_checksum(struct keyspace *k, const struct key_ref *ref)
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = field_at(i) };
         struct read_result hash;
-        REQUIRE(keyspace_fields_get(k, ref, &field, 1, &hash) == ERR_OK);
+        REQUIRE(keyspace_fields_read(k, ref, &field, 1, NULL, &hash) == ERR_OK);
         sum = (sum * 1009 + (uint64_t)field.value) % 1000000007;
     }
     return (int64_t)sum;

@@ -234,7 +234,7 @@ static enum err oracle_set_absent(struct sim *s, uint32_t node, const struct nam
     uint64_t commit;
     sim_tick_clock(s, node);
     for (uint32_t i = 0; i < count; i++) is_free &= !read_exists(s, node, items[i].name);
-    enum err err = keyspace_set_all(node_keyspace(sim_node(s, node)), items, count, true, &done, &commit);
+    enum err err = keyspace_set_all(node_keyspace(sim_node(s, node)), items, count, true, &done, &commit, NULL);
     if (err != ERR_OK) return err;
     s->tally->commands++;
     s->tally->checks[CHECK_CONDITION]++;

@@ -107,8 +107,8 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     if (err != ERR_OK) return err;
     struct named_amount *stored = with_stored_names(c->db, items, count);
     struct key_job *jobs = NULL;
-    err = stored ? keyspace_start_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit, &jobs)
-                 : ERR_NOMEM;
+    err =
+        stored ? keyspace_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit, &jobs) : ERR_NOMEM;
     mem_free(stored);
     command_depend_on(c, commit);
     return conclude_write(c, err, jobs);

@@ -199,14 +199,13 @@ struct id128 provenance_item_id(const struct id128 *replica, uint64_t incarnatio
 {
     struct id128 id = *replica;
     for (unsigned i = 8; i > 0 && ++id.bytes[i - 1] == 0; i--) continue;
-    for (unsigned i = 0; i < 8; i++) id.bytes[8 + i] = (uint8_t)(incarnation_id >> (8 * i));
+    little_endian_store(id.bytes + 8, incarnation_id, 8);
     return id;
 }
 
 uint64_t provenance_item_incarnation(const struct id128 *replica, const struct id128 *id)
 {
-    uint64_t incarnation_id = 0;
-    for (unsigned i = 0; i < 8; i++) incarnation_id |= (uint64_t)id->bytes[8 + i] << (8 * i);
+    const uint64_t incarnation_id = little_endian_load(id->bytes + 8, 8);
     const struct id128 expected = provenance_item_id(replica, incarnation_id);
     return id128_equal(&expected, id) ? incarnation_id : 0;
 }

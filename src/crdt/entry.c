@@ -4,8 +4,6 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 
-#include <stdlib.h>
-
 /* Assignments */
 
 static enum err text_copy(struct bytes text, struct assignment *a)

@@ -130,13 +130,18 @@ static inline bool extras_have_ttl(const struct extras *x)
     return x && (x->ttls.current.timestamp > 0 || x->legacy.set.time > 0);
 }
 
-/* They may make the counter's value something other than an integer. */
-static inline bool extras_have_non_integer(const struct extras *x)
+static inline bool extras_have_decimal_part(const struct extras *x)
 {
     if (!x) return false;
     bool has_decimal_part = x->is_decimal;
     for (uint32_t i = 0; i < x->parts.count; i++) has_decimal_part |= x->parts.items[i].is_decimal;
-    return has_decimal_part || x->assigned.text || x->assigned.fraction != 0;
+    return has_decimal_part;
+}
+
+/* They may make the counter's value something other than an integer. */
+static inline bool extras_have_non_integer(const struct extras *x)
+{
+    return x && (extras_have_decimal_part(x) || x->assigned.text || x->assigned.fraction != 0);
 }
 
 /* Whether `after` has a meaning. */

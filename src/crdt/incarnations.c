@@ -55,11 +55,10 @@ const struct incarnation *incarnations_find_start(const struct incarnation_histo
     return NULL;
 }
 
-static enum err incarnations_reserve(struct incarnation_history *t, uint32_t count)
+static enum err incarnations_reserve(struct incarnation_history *t)
 {
-    if (count <= t->cap) return ERR_OK;
-    uint32_t cap = t->cap > 0 ? 2 * t->cap : 2;
-    if (cap < count) cap = count;
+    if (t->count < t->cap) return ERR_OK;
+    const uint32_t cap = t->cap > 0 ? 2 * t->cap : 2;
     struct incarnation *incarnations = mem_resize(t->incarnations, cap * sizeof *incarnations);
     if (!incarnations) return ERR_NOMEM;
     t->incarnations = incarnations;
@@ -86,7 +85,7 @@ static void make_provisional_from(struct incarnation_history *t, uint64_t start)
 enum err incarnations_extend(struct incarnation_history *t, uint64_t start, uint64_t incarnation_id)
 {
     REQUIRE(t->count == 0 || start >= t->incarnations[t->count - 1].start);
-    enum err err = incarnations_reserve(t, t->count + 1);
+    enum err err = incarnations_reserve(t);
     if (err != ERR_OK) return err;
     if (t->count > 0 && t->incarnations[t->count - 1].start == start) t->count--;
     if (t->count == INCARNATIONS_MAX) forget_oldest(t);
@@ -158,14 +157,11 @@ enum err incarnations_reassign_last(struct incarnation_history *t, struct incarn
 
 struct id128 incarnations_reassigned_id(const struct id128 *replica, uint64_t incarnation_id)
 {
-    struct {
-        struct id128 replica;
-        uint8_t incarnation_id[8];
-    } bytes = { .replica = *replica };
-    for (unsigned i = 0; i < sizeof bytes.incarnation_id; i++)
-        bytes.incarnation_id[i] = (uint8_t)(incarnation_id >> (8 * i));
+    uint8_t bytes[sizeof replica->bytes + sizeof incarnation_id];
+    memcpy(bytes, replica->bytes, sizeof replica->bytes);
+    little_endian_store(bytes + sizeof replica->bytes, incarnation_id, sizeof incarnation_id);
     XXH128_canonical_t canonical;
-    XXH128_canonicalFromHash(&canonical, XXH3_128bits(&bytes, sizeof bytes));
+    XXH128_canonicalFromHash(&canonical, XXH3_128bits(bytes, sizeof bytes));
     struct id128 id;
     memcpy(id.bytes, canonical.digest, sizeof id.bytes);
     if (id128_is_zero(&id)) id.bytes[0] = 1; /* the zero ID is reserved */

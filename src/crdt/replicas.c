@@ -243,6 +243,13 @@ uint32_t replicas_take_divergence(struct replicas *r, uint64_t *ret_divergence)
     return REPLICA_NONE;
 }
 
+static void move_above(uint64_t start, uint64_t *from, uint64_t *to)
+{
+    if (*from <= start) return;
+    if (*from > *to) *to = *from;
+    *from = start;
+}
+
 enum err replicas_reassign_last(struct replicas *r, uint32_t index, uint32_t to)
 {
     struct replica_version *from = version_of(r, index), *rest = version_of(r, to);
@@ -258,18 +265,13 @@ enum err replicas_reassign_last(struct replicas *r, uint32_t index, uint32_t to)
     } else {
         incarnations_release(&reassigned);
     }
-    if (from->known > start && from->known > rest->known) rest->known = from->known;
-    if (from->durable > start && from->durable > rest->durable) rest->durable = from->durable;
-    if (from->gc_horizon > start && from->gc_horizon > rest->gc_horizon) rest->gc_horizon = from->gc_horizon;
-    if (from->gc_horizon > start) from->gc_horizon = start;
-    if (from->unclaimed > start && from->unclaimed > rest->unclaimed) rest->unclaimed = from->unclaimed;
-    if (from->unclaimed > start) from->unclaimed = start;
-    if (from->complete > start && from->complete > rest->complete) rest->complete = from->complete;
-    if (from->complete > start) from->complete = start;
+    move_above(start, &from->known, &rest->known);
+    move_above(start, &from->durable, &rest->durable);
+    move_above(start, &from->gc_horizon, &rest->gc_horizon);
+    move_above(start, &from->unclaimed, &rest->unclaimed);
+    move_above(start, &from->complete, &rest->complete);
     rest->is_tracked |= from->is_tracked;
     rest->incarnation_id = incarnations_writer_at(rest_history, rest->known);
-    if (from->known > start) from->known = start;
-    if (from->durable > start) from->durable = start;
     from->incarnation_id = incarnations_writer_at(history, from->known);
     return ERR_OK;
 }

@@ -135,9 +135,7 @@ static void parts_compact(struct extras *x)
     parts_remove(parts, 0, 1);
 }
 
-/* The view must have the entry from before the change, because legacy generations depend on it. */
-static enum err discard_parts(struct counter_view view, struct entry *own, generation_filter *selects,
-                              const void *context)
+enum err entry_discard(struct counter_view view, struct entry *own, generation_filter *selects, const void *context)
 {
     const uint32_t which = view.count - 1;
     struct extras *x = own->extras;
@@ -154,11 +152,6 @@ static enum err discard_parts(struct counter_view view, struct entry *own, gener
     }
     parts_compact(x);
     return ERR_OK;
-}
-
-enum err entry_discard(struct counter_view view, generation_filter *selects, const void *context)
-{
-    return discard_parts(view, &view.entries[view.count - 1].entry, selects, context);
 }
 
 /* Resets */
@@ -249,7 +242,7 @@ enum err entries_drain(const struct replicas *replicas, struct counter_view view
         if (entry_is_former(replicas, &view.entries[i]) && !has_only_ended_parts(view, i, l))
             err = baselines_observe(&draft.extras->baselines, &view.entries[i], 1);
     }
-    if (err == ERR_OK) err = discard_parts(view, &draft, selects_live, l);
+    if (err == ERR_OK) err = entry_discard(view, &draft, selects_live, l);
     return draft_end(own, &draft, err);
 }
 

@@ -37,9 +37,11 @@ struct contribution entries_local(const struct replicas *replicas, struct counte
 MUST_USE enum err entries_drain(const struct replicas *replicas, struct counter_view view, uint64_t pending_seq,
                                 const struct lifetime *l);
 
-/* Discards the parts of the own entry whose generation the filter selects. Call entry_renew first. */
+/* Discards the parts whose generation the filter selects. `own` is the view's own entry or a copy, after entry_renew.
+ * Legacy generations are derived from the view, which must not have been changed otherwise. */
 typedef bool generation_filter(const void *context, generation_id g);
-MUST_USE enum err entry_discard(struct counter_view view, generation_filter *selects, const void *context);
+MUST_USE enum err entry_discard(struct counter_view view, struct entry *own, generation_filter *selects,
+                                const void *context);
 
 /* Whether the self baseline already clears everything that this foreign baseline does. */
 bool entry_covers(const struct entry *own, struct baseline baseline);

@@ -239,7 +239,7 @@ enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint
     struct entry *own = &re->entry;
     const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, re);
     enum err err = entry_renew(own, pending_seq);
-    if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, selects_final, g);
+    if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, own, selects_final, g);
     if (err != ERR_OK) return err;
     struct extras *x = own->extras;
     if (plan->removals & GC_VALUE)

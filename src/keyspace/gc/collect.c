@@ -5,7 +5,6 @@
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
-#include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
 
@@ -18,12 +17,11 @@ bool keyspace_has_garbage(const struct keyspace *k)
 
 static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct replica_entry *re)
 {
-    const struct entry nothing = { 0 };
     const bool is_own = re->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
     if (re->entry.seq == 0) return;
     if (is_own && re->entry.seq > keyspace_dropped_seq(k))
         atomic_store_explicit(&k->dropped_seq, re->entry.seq, memory_order_relaxed);
-    shard_note_entry(k, re->replica, &re->entry, &nothing);
+    shard_note_entry(k, re->replica, entry_mark_of(&re->entry), (struct entry_mark){ 0 });
     replicas_raise_gc_horizon(k->replicas, re->replica, re->entry.seq);
     before_images_retain(keyspace_before_images(k, s), number, re->replica, NULL, 0);
 }
@@ -45,16 +43,8 @@ static uint32_t drop_tombstones(struct keyspace *k, struct shard *s, uint32_t nu
         shard_edit_remove(s, number, &edit, re.replica);
         extras_free(re.entry.extras);
     }
-    if (edit.view.count < count) shard_end_edit(k, s, number, by, &edit);
+    if (edit.view.count < count) shard_end_edit(s, number, by, &edit);
     return waiting;
-}
-
-/* Frees the tables of a shard without counters. It keeps its commit number. */
-static void shard_empty(const struct keyspace *k, struct shard *s)
-{
-    REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
-    shard_release_empty(k, s);
-    table_init(s);
 }
 
 /* False: the hash table cannot erase it yet. */
@@ -92,7 +82,7 @@ static enum err verify_baselines(struct keyspace *k, struct shard *s, uint32_t n
     const struct counter_edit edit = shard_begin_edit(s, number);
     const enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
     if (err == ERR_OK && view_ignore_divergent(k, edit.view, own))
-        shard_end_edit(k, s, number, keyspace_view(k, s), &edit);
+        shard_end_edit(s, number, keyspace_view(k, s), &edit);
     return err;
 }
 
@@ -221,17 +211,21 @@ static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pas
         OBSERVE(s, number, true);
         pass->dropped += outcome == OUTCOME_DROPPED;
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &queue->waiting, number);
-        if (outcome == OUTCOME_WAITS) shard_serialize(k, s, number);
+        if (outcome == OUTCOME_WAITS) shard_serialize(s, number);
         REQUIRE(outcome != OUTCOME_PARKED || pass->marks.contact_ms > 0); /* or nothing would unpark it */
         if (outcome == OUTCOME_PARKED) queue->parked_ms = pass->marks.contact_ms;
-        if (outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED) gc_queue_dismiss(k, s, number);
+        if (outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED) gc_queue_dismiss(s, number);
         if (outcome != OUTCOME_AGAIN) continue;
         gc_queue_push(s, &queue->now, number);
         pass->cells_max--; /* the attempt took as long as a visit */
         break;
     }
     queue->round = round; /* the rewrites above are no reason to visit the waiting counters again */
-    if (queue->free_count > 0 && queue->free_count == s->cells.used) shard_empty(k, s);
+    if (queue->free_count > 0 && queue->free_count == s->cells.used) { /* free its tables; it keeps its commit number */
+        REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
+        shard_release_empty(k, s);
+        table_init(s);
+    }
     queue->is_changed_next &= queue->now > 0 || queue->changed > 0;
     pass->more = queue->now > 0 || queue->is_changed_next;
     if (pass->more || queue->changed > 0 || queue->waiting > 0 || queue->parked_ms > 0)

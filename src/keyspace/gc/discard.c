@@ -34,10 +34,9 @@ static uint32_t cell_next_to_drop(const struct shard *s, const struct cell *c, e
 static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica)
 {
     struct entry dropped;
-    const struct entry nothing = { 0 };
     const enum err err = shard_remove_entry(k, s, number, replica, keyspace_view(k, s), &dropped);
     if (err != ERR_OK) return err;
-    shard_note_entry(k, replica, &dropped, &nothing);
+    shard_note_entry(k, replica, entry_mark_of(&dropped), (struct entry_mark){ 0 });
     before_images_retain(keyspace_before_images(k, s), number, replica, NULL, 0);
     extras_free(dropped.extras);
     return ERR_OK;
@@ -54,7 +53,7 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
             while (err == ERR_OK &&
                    (replica = cell_next_to_drop(s, shard_cell(s, number), stays, context)) != REPLICA_NONE) {
                 err = shard_drop(k, s, number, replica);
-                if (err == ERR_OK) shard_serialize(k, s, number);
+                if (err == ERR_OK) shard_serialize(s, number);
             }
         }
         spinlock_give(&s->lock);
@@ -116,7 +115,7 @@ static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t numb
         shard_notify_merged(k, s, number, by, &before, 0);
     else
         shard_skip_notify(s, number);
-    shard_serialize(k, s, number);
+    shard_serialize(s, number);
     return ERR_OK;
 }
 

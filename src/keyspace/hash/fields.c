@@ -5,11 +5,6 @@
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 
-static void depend_on(uint64_t *commit, const struct read_result *reading)
-{
-    if (reading->commit > *commit) *commit = reading->commit;
-}
-
 static struct key_member read_field(const struct open_key *o, struct bytes name, struct read_result *ret_reading)
 {
     const struct key_member m = key_member_find(o, KEY_HASH, name);
@@ -42,7 +37,7 @@ enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, str
         };
         if (text && reading.form != VALUE_INTEGER)
             err = copy_text(key_member_value(&o, &m, &reading), &fields[i], text);
-        depend_on(&ret_hash->commit, &reading);
+        if (reading.commit > ret_hash->commit) ret_hash->commit = reading.commit;
     }
     key_unlock(&o);
     for (uint32_t i = 0; i < count && err == ERR_OK && text && text->len > 0; at += fields[i++].text.len)
@@ -108,7 +103,7 @@ static bool select_field(struct writing *w, struct member_value *field, struct k
 {
     struct read_result before;
     *ret_member = read_field(&w->key, field->name, &before);
-    depend_on(&w->commit, &before);
+    if (before.commit > w->commit) w->commit = before.commit;
     field->exists = before.exists;
     const bool is_selected = !(w->write->conditions & (before.exists ? IF_ABSENT : IF_PRESENT));
     w->has_written |= is_selected;
@@ -130,7 +125,7 @@ static enum err write_field(struct writing *w, struct member_value *field)
     struct read_result after = { 0 };
     const enum err err = key_member_add(&w->key, &m, field->value, &after);
     field->value = after.value;
-    depend_on(&w->commit, &after);
+    if (after.commit > w->commit) w->commit = after.commit;
     return err;
 }
 
@@ -147,7 +142,7 @@ static enum err add_decimal(struct writing *w, struct key_member *m, decimal *nu
 {
     struct read_result after = { 0 };
     const enum err err = key_member_add_decimal(&w->key, m, *number, &after);
-    depend_on(&w->commit, &after);
+    if (after.commit > w->commit) w->commit = after.commit;
     if (err != ERR_OK) return err;
     const struct value sum = key_member_value(&w->key, m, &after);
     return value_number(&sum, number);

@@ -16,13 +16,6 @@
  * NULL, decimals and text show only their form. */
 MUST_USE enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, struct member_value *fields,
                                        uint32_t count, struct buffer *text, struct read_result *ret_hash);
-MUST_USE static inline enum err keyspace_fields_get(struct keyspace *k, const struct key_ref *key,
-                                                    struct member_value *fields, uint32_t count,
-                                                    struct read_result *ret_hash)
-{
-    return keyspace_fields_read(k, key, fields, count, NULL, ret_hash);
-}
-
 struct field_write {
     enum change_kind kind; /* CHANGE_ADD, which replaces each value with the sum; CHANGE_SET; CHANGE_DELETE */
     uint32_t conditions;   /* IF_ABSENT, IF_PRESENT: other fields stay as they are */

@@ -24,11 +24,16 @@ static const struct replica_entry *held_chunks_entry(const struct held_chunks *c
     return &c->contents.view.entries[c->holding.entry_index];
 }
 
+static const struct assignment *held_chunks_assignment(const struct held_chunks *c)
+{
+    return &held_chunks_entry(c)->entry.extras->assigned;
+}
+
 static bool held_chunks_next(struct held_chunks *c, struct bytes *ret_chunk)
 {
     while (contents_next(&c->contents, &c->holding)) {
         if (c->holding.kind != HOLDING_VALUE) continue;
-        *ret_chunk = assignment_value(&held_chunks_entry(c)->entry.extras->assigned).text;
+        *ret_chunk = assignment_value(held_chunks_assignment(c)).text;
         return true;
     }
     return false;
@@ -96,11 +101,6 @@ static bool next_of_generation(const struct open_key *o, generation_id generatio
             return true;
     }
     return false;
-}
-
-static const struct assignment *held_chunks_assignment(const struct held_chunks *c)
-{
-    return &held_chunks_entry(c)->entry.extras->assigned;
 }
 
 /* The timestamps in the members of one generation. */

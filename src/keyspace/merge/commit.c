@@ -196,7 +196,7 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         if (records[i]->in_flight > 0) continue;
         const uint32_t number = records[i]->cell;
         shard_end_pending(s, c);
-        shard_serialize(k, s, number);
+        shard_serialize(s, number);
     }
     return ERR_OK;
 }
@@ -324,11 +324,9 @@ static void item_publish(const struct keyspace *k, struct shard *s, struct cell 
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     const struct entry *entry = &item->entry;
     shard_notify_own(k, s, (uint32_t)item->cell, entry);
-    const bool is_tombstone = entry_is_tombstone(entry);
-    const struct replaced old = cell_publish(s, c, record, entry);
-    replicas_note_entry(k->replicas, own, old.seq, entry->seq);
-    if (old.is_tombstone) replicas_note_tombstone(k->replicas, own, old.seq);
-    if (is_tombstone) replicas_note_tombstone(k->replicas, own, entry->seq);
+    const struct entry_mark mark = entry_mark_of(entry); /* cell_publish may free the extras */
+    const struct entry_mark old = cell_publish(s, c, record, entry);
+    shard_note_entry(k, own, old, mark);
     const bool is_kept = before_images_get(keyspace_before_images(k, s), (uint32_t)item->cell, own, old.seq).seq > 0;
     if (!is_kept) item->superseded = old.seq;
     item->entry.extras = NULL; /* cell_publish took ownership */
@@ -361,7 +359,7 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         const bool is_done = is_plain && item_publish_plain(k, s, c, records[i], &items[i]);
         if (!is_done) item_publish(k, s, c, records[i], &items[i]);
         shard_end_pending(s, c);
-        if (!is_done) shard_serialize(k, s, (uint32_t)items[i].cell);
+        if (!is_done) shard_serialize(s, (uint32_t)items[i].cell);
     }
     shard_compact_arena(k, s);
     spinlock_give(&s->lock);

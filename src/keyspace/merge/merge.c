@@ -35,9 +35,9 @@ static enum err image_rows_make(const struct keyspace *k, const struct shard *s,
     ret_rows->count = 0;
     if (count == 0) return ERR_OK;
     enum err err = before_images_reserve(keyspace_before_images(k, s), number > 0 ? number : shard_next_cell(s), count);
-    for (; err == ERR_OK && ret_rows->count < count; ret_rows->count++) {
+    while (err == ERR_OK && ret_rows->count < count) {
         err = before_image_make(0, replica, &images[ret_rows->count], &ret_rows->rows[ret_rows->count]);
-        if (err != ERR_OK) break;
+        ret_rows->count += err == ERR_OK;
     }
     return err;
 }
@@ -82,7 +82,7 @@ static enum err shard_merge_general(struct keyspace *k, struct shard *s, struct 
     ret_result->has_new_timestamp = ret_result->is_new && has_new_timestamp(&old, entry);
     if (*number > 0 && notifies) shard_read(k, s, *number, by, &reading);
     const uint32_t events = notifies ? entry_events(&old, entry) : 0;
-    const bool was_tombstone = entry_is_tombstone(&old), is_tombstone = entry_is_tombstone(entry);
+    const struct entry_mark old_mark = entry_mark_of(&old), new_mark = entry_mark_of(entry);
     /* With this entry, any replica's TTL may start to apply to the counter. That is impossible for a plain entry in a
      * shard that never had a TTL. */
     const bool may_expire =
@@ -105,9 +105,7 @@ static enum err shard_merge_general(struct keyspace *k, struct shard *s, struct 
     err = *number > 0 ? shard_merge(k, s, *number, replica, by, &old, entry)
                       : shard_merge_first(k, s, hash, name, replica, by, entry, number, ret_retired);
     if (err != ERR_OK) return err;
-    replicas_note_entry(k->replicas, replica, before, seq);
-    if (was_tombstone) replicas_note_tombstone(k->replicas, replica, before);
-    if (is_tombstone) replicas_note_tombstone(k->replicas, replica, seq);
+    shard_note_entry(k, replica, old_mark, new_mark);
     if (notifies)
         shard_notify_merged(k, s, *number, by, &reading, events);
     else
@@ -160,36 +158,32 @@ static enum err shard_merge_versions(struct keyspace *k, struct shard *s, const 
         if (!result.is_new) extras_free(a->images[i].extras);
         a->images[i].extras = NULL;
     }
-    shard_serialize(k, s, *number);
+    shard_serialize(s, *number);
     if (result.has_new_timestamp) err = complete_deletion(k, s, *number, by);
     shard_compact_arena(k, s);
-    return err;
-}
-
-static enum err merge_arrival(struct keyspace *k, const struct arrival *a, cell_ref *cell)
-{
-    REQUIRE(a->name.len > 0 && a->name.len <= STORED_NAME_BYTES_MAX);
-    REQUIRE(a->replica != REPLICA_NONE && a->replica <= REPLICAS_MAX);
-    REQUIRE(a->entry->seq > 0 && a->image_count <= BEFORE_IMAGES_MAX);
-    struct shard *s = keyspace_shard(k, a->hash);
-    void *retired = NULL;
-    enum err err = ERR_OK;
-    spinlock_take(&s->lock);
-    uint32_t number = table_find_guessed(s, a->hash, a->name, (uint32_t)*cell);
-    OBSERVE(s, number, false);
-    if (number == 0 || a->image_count > 0 || !shard_merge_plain(k, s, number, a->replica, a->entry))
-        err = shard_merge_versions(k, s, a, &number, &retired);
-    OBSERVE(s, number, true);
-    spinlock_give(&s->lock);
-    if (retired) mem_free(retired);
-    if (err == ERR_OK) *cell = cell_ref_of(k, s, number);
     return err;
 }
 
 enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                                     struct entry *entry, struct entry *images, uint32_t image_count, cell_ref *cell)
 {
-    return merge_arrival(k, &(struct arrival){ replica, hash, name, entry, images, image_count }, cell);
+    REQUIRE(name.len > 0 && name.len <= STORED_NAME_BYTES_MAX);
+    REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
+    REQUIRE(entry->seq > 0 && image_count <= BEFORE_IMAGES_MAX);
+    struct shard *s = keyspace_shard(k, hash);
+    void *retired = NULL;
+    enum err err = ERR_OK;
+    spinlock_take(&s->lock);
+    uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
+    OBSERVE(s, number, false);
+    if (number == 0 || image_count > 0 || !shard_merge_plain(k, s, number, replica, entry))
+        err = shard_merge_versions(k, s, &(struct arrival){ replica, hash, name, entry, images, image_count }, &number,
+                                   &retired);
+    OBSERVE(s, number, true);
+    spinlock_give(&s->lock);
+    if (retired) mem_free(retired);
+    if (err == ERR_OK) *cell = cell_ref_of(k, s, number);
+    return err;
 }
 
 enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,

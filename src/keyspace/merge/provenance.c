@@ -118,7 +118,7 @@ void shard_resolve_provenance(struct keyspace *k, struct shard *s, uint32_t numb
     bool has_resolved = extras_resolve_provenance(k, edit.durable, divergence);
     for (uint32_t i = 0; i < edit.view.count; i++)
         has_resolved |= extras_resolve_provenance(k, edit.view.entries[i].entry.extras, divergence);
-    if (has_resolved) shard_end_edit(k, s, number, by, &edit);
+    if (has_resolved) shard_end_edit(s, number, by, &edit);
 }
 
 static bool shard_has_provenance(const struct shard *s, uint32_t number)
@@ -144,7 +144,7 @@ static enum err shard_resolve_again(struct keyspace *k, struct shard *s, uint32_
     shard_resolve_provenance(k, s, number, by, &none);
     shard_notify_merged(k, s, number, by, &reading, 0);
     *ret_has_provenance |= shard_has_provenance(s, number);
-    shard_serialize(k, s, number);
+    shard_serialize(s, number);
     return ERR_OK;
 }
 

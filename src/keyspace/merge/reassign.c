@@ -3,7 +3,6 @@
  * later writes need separate replica IDs. With before-images, any node can do that at any time, without coordination:
  * an entry (q, net) that was (p, old_net) at the divergence becomes (p, old_net) of the old replica and (q, net -
  * old_net) of the new one. Their sum is unchanged. */
-#include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
@@ -164,27 +163,20 @@ static enum err cell_reassign(const struct reassignment *reassignment, struct sh
     struct before_images *o = keyspace_before_images(reassignment->k, s);
     struct counter_room room;
     const struct entry existing = cell_entry(s, c, reassignment->to, &room);
-    const uint64_t to_before = existing.seq;
-    const bool was_tombstone = entry_is_tombstone(entry), to_was_tombstone = entry_is_tombstone(&existing);
+    const struct entry_mark from_old = entry_mark_of(entry), to_old = entry_mark_of(&existing);
     struct parts p;
     struct image_rows rows = { .count = 0 };
     enum err err = split_versions_of(reassignment, o, number, entry, &p);
     if (err == ERR_OK) err = rows_of(reassignment, o, number, &p, &rows);
-    const bool is_tombstone = err == ERR_OK && entry_is_tombstone(&p.before);
-    const bool to_is_tombstone = err == ERR_OK && entry_is_tombstone(&p.after[0]);
+    const struct entry_mark from_new = entry_mark_of(&p.before), to_new = entry_mark_of(&p.after[0]);
     if (err == ERR_OK)
         err = shard_reassign_entry(reassignment->k, s, number, reassignment->from, &p.before, reassignment->to,
                                    &p.after[0]);
     if (err == ERR_OK) {
-        struct replicas *r = reassignment->k->replicas;
-        if (was_tombstone) replicas_note_tombstone(r, reassignment->from, entry->seq);
-        if (is_tombstone) replicas_note_tombstone(r, reassignment->from, p.before.seq);
-        if (to_was_tombstone && to_before < entry->seq) replicas_note_tombstone(r, reassignment->to, to_before);
-        if (to_is_tombstone && to_before < entry->seq) replicas_note_tombstone(r, reassignment->to, entry->seq);
-        rows_put(reassignment, o, number, &rows, to_before < entry->seq);
-        replicas_note_entry(reassignment->k->replicas, reassignment->from, entry->seq, p.before.seq);
-        if (to_before < entry->seq)
-            replicas_note_entry(reassignment->k->replicas, reassignment->to, to_before, entry->seq);
+        const bool is_newer = to_old.seq < to_new.seq;
+        rows_put(reassignment, o, number, &rows, is_newer);
+        shard_note_entry(reassignment->k, reassignment->from, from_old, from_new);
+        if (is_newer) shard_note_entry(reassignment->k, reassignment->to, to_old, to_new);
     }
     for (uint32_t i = 0; i < rows.count; i++) before_image_discard(&rows.rows[i]);
     split_versions_release(&p);
@@ -214,7 +206,7 @@ static enum err shard_reassign_cell(const struct reassignment *reassignment, str
     struct counter_room room;
     const struct entry entry = cell_entry(s, c, reassignment->from, &room);
     if (entry.seq > reassignment->divergence) err = cell_reassign(reassignment, s, number, c, &entry);
-    if (err == ERR_OK) shard_serialize(reassignment->k, s, number);
+    if (err == ERR_OK) shard_serialize(s, number);
     return err;
 }
 

@@ -6,7 +6,6 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/memory_usage.h"
-#include "keyspace/store/table.h"
 
 #include <stdlib.h>
 
@@ -211,10 +210,10 @@ static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t c
     return err;
 }
 
-enum err keyspace_start_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
-                                bool *ret_done, uint64_t *ret_commit, struct key_job **ret_jobs)
+enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
+                          bool *ret_done, uint64_t *ret_commit, struct key_job **ret_jobs)
 {
-    *ret_jobs = NULL;
+    if (ret_jobs) *ret_jobs = NULL;
     struct setting *settings = mem_alloc_zero(count, sizeof *settings);
     if (!settings) return ERR_NOMEM;
     for (uint32_t i = 0; i < count; i++) {
@@ -234,18 +233,11 @@ enum err keyspace_start_set_all(struct keyspace *k, const struct named_amount *i
     for (uint32_t i = 0; i < count; i++) {
         if (i + 1 == count || settings[i].shard != settings[i + 1].shard) spinlock_give(&settings[i].shard->lock);
     }
-    for (uint32_t i = 0; i < count; i++) key_job_push(ret_jobs, settings[i].job);
+    struct key_job *jobs = NULL;
+    for (uint32_t i = 0; i < count; i++) key_job_push(ret_jobs ? ret_jobs : &jobs, settings[i].job);
     mem_free(settings);
     *ret_done = done;
     *ret_commit = commit;
-    return err;
-}
-
-enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
-                          bool *ret_done, uint64_t *ret_commit)
-{
-    struct key_job *jobs;
-    const enum err err = keyspace_start_set_all(k, items, count, if_absent, ret_done, ret_commit, &jobs);
     const enum err finished = key_job_finish(jobs, ret_commit);
     return err != ERR_OK ? err : finished;
 }

@@ -138,9 +138,11 @@ static enum err replace_key(struct changing *ch, const struct assign_request *re
 static enum err apply_set(struct changing *ch, struct value value)
 {
     const struct read_result *before = &ch->changed->before;
-    if (value.form == VALUE_TEXT && !memory_usage_has_room(ch->key.k, value.text.len) &&
-        !memory_usage_admits_text(ch->key.k, value.text.len, value_before(ch).text.len))
-        return ERR_NOMEM;
+    if (value.form == VALUE_TEXT && !memory_usage_has_room(ch->key.k, value.text.len)) {
+        const size_t len_before = value_before(ch).text.len; /* text may always be replaced by text that is no longer */
+        if (value.text.len > len_before && !memory_usage_has_room(ch->key.k, value.text.len - len_before))
+            return ERR_NOMEM;
+    }
     struct assign_request request = { .kind = ASSIGN_SET, .value = value, .ttl = ch->ttl };
     if (ch->ttl.kind == TTL_KEEP && before->expires_ms > 0) {
         request.kind = ASSIGN_KEEPING_TTL;
@@ -304,7 +306,7 @@ struct bytes reading_bytes(const struct read_result *reading, const struct buffe
     return reading->exists && text->len > 0 ? buffer_view(text) : bytes_of_text("");
 }
 
-enum err changed_finish(struct changed *changed)
+static enum err changed_finish(struct changed *changed)
 {
     struct key_job *job = changed->job;
     changed->job = NULL;

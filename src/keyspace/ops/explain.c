@@ -25,21 +25,13 @@ const char *amount_text(struct amount a, char room[AMOUNT_TEXT_BYTES])
     return room;
 }
 
-static bool has_decimal_parts(const struct extras *x)
-{
-    for (uint32_t i = 0; x && i < x->parts.count; i++) {
-        if (x->parts.items[i].is_decimal) return true;
-    }
-    return x && x->is_decimal;
-}
-
 static struct explained_part explain_entry(const struct open_key *o, struct counter_view view, uint32_t which,
                                            const struct lifetime *lifetime)
 {
     struct counter_room room;
     const struct replica_entry *re = &view.entries[which];
     const struct contribution counts = entry_contribution(view, which, lifetime);
-    const int128 cleared = has_decimal_parts(re->entry.extras) ? 0 : re->entry.net - counts.amount;
+    const int128 cleared = extras_have_decimal_part(re->entry.extras) ? 0 : re->entry.net - counts.amount;
     return (struct explained_part){
         .replica = *replicas_id(o->by.replicas, re->replica),
         .is_local = re->replica == atomic_load(&o->k->own) || entry_is_former(o->by.replicas, re),

@@ -12,9 +12,7 @@
 
 struct slot {
     struct buffer block;
-    struct block_writer writer;
-    uint64_t seq_max;
-    bool is_open;
+    struct block_writer writer; /* in use unless the block is empty */
 };
 
 struct finished_block {
@@ -48,16 +46,6 @@ static enum err slots_grow(struct snapshot_blocks *c, uint32_t count)
     return ERR_OK;
 }
 
-static enum err slot_for(struct snapshot_blocks *c, uint32_t replica, struct slot **ret_slot)
-{
-    enum err err = slots_grow(c, replica + 1);
-    if (err != ERR_OK) return err;
-    if (!c->slots[replica]) c->slots[replica] = mem_alloc_zero(1, sizeof **c->slots);
-    if (!c->slots[replica]) return ERR_NOMEM;
-    *ret_slot = c->slots[replica];
-    return ERR_OK;
-}
-
 enum err snapshot_blocks_new(struct keyspace *keyspace, const struct replicas *replicas, uint32_t block_bytes,
                              struct snapshot_blocks **ret_builder)
 {
@@ -87,7 +75,7 @@ void snapshot_blocks_free(struct snapshot_blocks *c)
 static enum err slot_finish(struct snapshot_blocks *c, uint32_t replica)
 {
     struct slot *slot = c->slots[replica];
-    block_end(&slot->writer, slot->seq_max);
+    block_end(&slot->writer, slot->writer.seq_max);
     enum err err = buffer_end(&slot->block);
     if (err != ERR_OK) return err;
     if (c->finished_count == c->finished_cap) {
@@ -100,28 +88,23 @@ static enum err slot_finish(struct snapshot_blocks *c, uint32_t replica)
     c->finished[c->finished_count++] = (struct finished_block){ replica, slot->block };
     c->finished_bytes += slot->block.len;
     slot->block = (struct buffer){ 0 };
-    slot->is_open = false;
     return ERR_OK;
-}
-
-static void slot_begin(struct snapshot_blocks *c, struct slot *slot, uint32_t replica)
-{
-    struct block_header header = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(c->replicas, replica) };
-    block_begin(&slot->writer, &slot->block, &header);
-    slot->seq_max = 0;
-    slot->is_open = true;
 }
 
 static enum err collect(struct snapshot_blocks *c, const struct visit *visit, const struct replica_entry *re)
 {
     struct entry images[BEFORE_IMAGES_MAX];
     uint32_t image_count = visit_before_images(visit, re, images);
-    struct slot *slot = NULL;
-    enum err err = slot_for(c, re->replica, &slot);
-    if (err != ERR_OK) return err;
-    if (!slot->is_open) slot_begin(c, slot, re->replica);
+    if (slots_grow(c, re->replica + 1) != ERR_OK) return ERR_NOMEM;
+    if (!c->slots[re->replica]) c->slots[re->replica] = mem_alloc_zero(1, sizeof **c->slots);
+    struct slot *slot = c->slots[re->replica];
+    if (!slot) return ERR_NOMEM;
+    if (slot->block.len == 0) {
+        const struct block_header header = { .kind = BLOCK_SNAPSHOT,
+                                             .replica = *replicas_id(c->replicas, re->replica) };
+        block_begin(&slot->writer, &slot->block, &header);
+    }
     block_put_with_images(&slot->writer, c->replicas, visit->name, &re->entry, images, image_count);
-    if (re->entry.seq > slot->seq_max) slot->seq_max = re->entry.seq;
     return slot->block.len >= c->block_bytes ? slot_finish(c, re->replica) : buffer_end(&slot->block);
 }
 
@@ -158,7 +141,7 @@ enum err snapshot_blocks_step(struct snapshot_blocks *c, uint32_t cells_max, sna
     }
     enum err err = c->has_failed ? ERR_NOMEM : ERR_OK;
     for (uint32_t i = 0; !has_more && err == ERR_OK && i < c->slots_count; i++) {
-        if (c->slots[i] && c->slots[i]->is_open) err = slot_finish(c, i);
+        if (c->slots[i] && c->slots[i]->block.len > 0) err = slot_finish(c, i);
     }
     if (err == ERR_OK) err = deliver_blocks(c, sink, context);
     if (err != ERR_OK) return err;

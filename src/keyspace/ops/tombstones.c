@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/ops/tombstones.h"
 
-#include "keyspace/store/key_index.h"
+#include "keyspace/store/collection.h"
 
 #define SAMPLE_STRIDE UINT64_C(2654435761) /* a prime: visits cells without following a pattern in their use */
 

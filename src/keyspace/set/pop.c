@@ -2,7 +2,6 @@
 /* Removing random members of a set. It takes a sample and removes those members. If another client has removed some of
  * them in between, it takes a further sample, so no two clients of this node get the same member. */
 #include "base/alloc.h"
-#include "keyspace/change.h"
 #include "keyspace/keys/admission.h"
 #include "keyspace/keys/sample.h"
 #include "keyspace/set/set.h"

@@ -14,11 +14,6 @@ MUST_USE static inline enum err sorted_set_assign(struct open_key *o, struct key
     return key_member_assign(o, m, &(struct assign_request){ .kind = kind, .value = value_of_score(score, &room) });
 }
 
-MUST_USE static inline enum err sorted_set_remove(struct open_key *o, struct key_member *m)
-{
-    return key_member_assign(o, m, &(struct assign_request){ .kind = ASSIGN_REMOVE });
-}
-
 /* The members in a range, or NULL if there are none. It keeps the lock, so it always defers. Raises *commit. */
 MUST_USE enum err sorted_set_snapshot(struct open_key *o, const struct sorted_range *range, uint64_t *commit,
                                       struct range_snapshot **ret_snapshot);

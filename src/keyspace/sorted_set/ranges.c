@@ -217,7 +217,7 @@ static enum err remove_item(const struct removal *r, struct open_key *o, struct 
     if (r->pops) page_put(r->page, o->s, item);
     if (r->page->bytes.failed) return ERR_NOMEM;
     r->page->count++;
-    return sorted_set_remove(o, &(struct key_member){ .type = KEY_SORTED_SET, .cell = item.id });
+    return key_member_delete(o, &(struct key_member){ .type = KEY_SORTED_SET, .cell = item.id });
 }
 
 static enum err remove_some(const struct removal *r, struct open_key *o, uint32_t members_max, uint64_t *commit)

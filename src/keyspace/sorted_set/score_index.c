@@ -91,10 +91,8 @@ static struct order_key key_by_cell(struct order_item item)
 
 static const struct order_item *scan_for(const struct score_index *index, uint32_t number)
 {
-    uint32_t count = 0;
-    const struct order_item *items = NULL;
-    for (uint32_t rank = 0; rank < index->by_score.count; rank += count) {
-        items = order_tree_at(&index->by_score, rank, &count);
+    for (uint32_t rank = 0, count; rank < index->by_score.count; rank += count) {
+        const struct order_item *items = order_tree_at(&index->by_score, rank, &count);
         for (const struct order_item *item = items; item < items + count; item++) {
             if (item->id == number) return item;
         }

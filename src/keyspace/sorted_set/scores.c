@@ -2,7 +2,6 @@
 /* Reading and writing single members of a sorted set. */
 #include "keyspace/keys/admission.h"
 #include "keyspace/sorted_set/open_set.h"
-#include "keyspace/store/memory_usage.h"
 
 /* Sets member->exists. */
 static struct key_member read_member(const struct open_key *o, struct scored_member *member, double *ret_score,
@@ -64,7 +63,7 @@ static enum err write_member(struct open_key *o, const struct score_write *write
     if (write->conditions & (member->exists ? IF_ABSENT : IF_PRESENT)) return ERR_OK;
     if (write->kind == CHANGE_DELETE) {
         member->is_written = member->is_changed = member->exists;
-        return member->exists ? sorted_set_remove(o, &m) : ERR_OK;
+        return member->exists ? key_member_delete(o, &m) : ERR_OK;
     }
     const double wanted = write->kind == CHANGE_ADD ? old + member->score : member->score;
     if (__builtin_isnan(wanted)) return ERR_NOT_NUMBER;

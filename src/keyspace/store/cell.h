@@ -122,11 +122,6 @@ static inline bool cell_is_sum(const struct cell *c)
     return (c->kind & (CELL_SERIALIZED | CELL_QUEUED)) == CELL_SERIALIZED && c->is_sum;
 }
 
-static inline bool cell_is_queued(const struct cell *c)
-{
-    return c->kind & CELL_QUEUED;
-}
-
 static inline bool cell_is_free(const struct cell *c)
 {
     return c->name_len == 0;

@@ -184,12 +184,19 @@ void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed)
 
 /* Reading */
 
-static void evaluate_member(const struct shard *s, const struct cell *member, struct reader_view by,
-                            struct read_result *reading)
+struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
+                                struct reader_view by)
 {
-    struct counter_room room, head_room;
-    const struct lifetime l = collection_lifetime(s, collection_of(s, member), by, &head_room);
-    const struct evaluation e = counter_evaluate(by.replicas, cell_view(s, member, &room), &l);
+    struct counter_room head_room;
+    const struct lifetime lifetime = cell_is_member(c) ? collection_lifetime(s, collection_of(s, c), by, &head_room)
+                                                       : counter_lifetime(by.replicas, view, view_ms(by));
+    return counter_evaluate(by.replicas, view, &lifetime);
+}
+
+void cell_read_uncached(const struct shard *s, const struct cell *c, struct reader_view by, struct read_result *reading)
+{
+    struct counter_room room;
+    const struct evaluation e = cell_evaluate(s, c, cell_view(s, c, &room), by);
     reading_set_value(reading, e.form, e.value);
     reading->exists = survey_has_live(&e.survey);
     reading->expires_ms = survey_expires_ms(&e.survey);
@@ -202,7 +209,7 @@ void collection_read_member(struct shard *s, const struct cell *member, struct r
     collection_update(s, h, by);
     const struct group_summary group = collection_group(h, member);
     if (h->is_ungrouped || group.state == GROUP_MIXED) {
-        evaluate_member(s, member, by, reading);
+        cell_read_uncached(s, member, by, reading);
         return;
     }
     reading->exists = group.state < GROUP_ENDED;

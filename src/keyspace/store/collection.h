@@ -131,6 +131,11 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
 struct survey collection_survey(const struct collection *h, const struct lifetime *l);
 
 struct group_summary collection_group(const struct collection *h, const struct cell *member);
+/* These two evaluate a member or a plain counter with the TTLs of its key, bypassing the cached value. */
+struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
+                                struct reader_view by);
+void cell_read_uncached(const struct shard *s, const struct cell *c, struct reader_view by,
+                        struct read_result *reading);
 /* Applies expiry to *reading, which has the member's value as if nothing had expired. Leaves `commit` unchanged. */
 void collection_read_member(struct shard *s, const struct cell *member, struct reader_view by,
                             struct read_result *reading);

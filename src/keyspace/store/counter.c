@@ -35,15 +35,6 @@ static bool cell_is_current(const struct shard *s, const struct cell *c, struct 
     return !h->is_ungrouped && collection_group(h, c).state == GROUP_CURRENT;
 }
 
-static struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
-                                       struct reader_view by)
-{
-    struct counter_room head_room;
-    const struct lifetime lifetime = cell_is_member(c) ? collection_lifetime(s, collection_of(s, c), by, &head_room)
-                                                       : counter_lifetime(by.replicas, view, view_ms(by));
-    return counter_evaluate(by.replicas, view, &lifetime);
-}
-
 struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by,
                          const struct read_result *reading)
 {
@@ -122,10 +113,9 @@ void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *ed
     edit->view = expanded_view(f);
 }
 
-void shard_end_edit(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                    const struct counter_edit *edit)
+void shard_end_edit(struct shard *s, uint32_t number, struct reader_view by, const struct counter_edit *edit)
 {
-    shard_changed(k, s, number, by, edit->before);
+    shard_changed(s, number, by, edit->before);
 }
 
 void shard_end_invisible_edit(struct shard *s, uint32_t number, const struct counter_edit *edit)
@@ -135,27 +125,19 @@ void shard_end_invisible_edit(struct shard *s, uint32_t number, const struct cou
 
 /* Durable entries */
 
-static void cell_set_inline(struct cell *c, uint32_t replica, const struct entry *entry)
-{
-    c->replica = (uint16_t)replica;
-    c->seq = entry->seq;
-    c->net = (int64_t)entry->net;
-    cell_set_position(c, entry->position);
-}
-
-static enum err shard_merge_expanded(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                                     struct reader_view by, struct entry *entry)
+static enum err shard_merge_expanded(struct shard *s, uint32_t number, uint32_t replica, struct reader_view by,
+                                     struct entry *entry)
 {
     struct cell *c = shard_cell(s, number);
     enum err err = shard_force_expand(s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary before = expanded_summary(c->expanded);
-    if (!expanded_find(c->expanded, replica)) {
+    if (!view_find(expanded_view(c->expanded), replica)) {
         err = expanded_reserve(&c->expanded);
         if (err != ERR_OK) return err;
     }
     expanded_merge(c->expanded, replica, entry);
-    shard_changed(k, s, number, by, before);
+    shard_changed(s, number, by, before);
     return ERR_OK;
 }
 
@@ -167,7 +149,7 @@ enum err shard_merge(const struct keyspace *k, struct shard *s, uint32_t number,
     REQUIRE(entry->seq > old->seq);
     uint64_t old_seq;
     enum err err = shard_merge_increments(s, number, &(struct replica_entry){ replica, *entry }, &old_seq);
-    if (err == ERR_TOO_LONG) return shard_merge_expanded(k, s, number, replica, by, entry);
+    if (err == ERR_TOO_LONG) return shard_merge_expanded(s, number, replica, by, entry);
     if (err == ERR_OK) extras_free(entry->extras);
     return err;
 }
@@ -183,8 +165,12 @@ enum err shard_merge_first(const struct keyspace *k, struct shard *s, uint64_t h
                              : shard_create_empty(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) return err;
     /* cannot fail: the new cell has room */
-    if (!is_inline) return shard_merge_expanded(k, s, *ret_number, replica, by, entry);
-    cell_set_inline(shard_cell(s, *ret_number), replica, entry);
+    if (!is_inline) return shard_merge_expanded(s, *ret_number, replica, by, entry);
+    struct cell *c = shard_cell(s, *ret_number);
+    c->replica = (uint16_t)replica;
+    c->seq = entry->seq;
+    c->net = (int64_t)entry->net;
+    cell_set_position(c, entry->position);
     shard_created_plain(s, *ret_number, entry->generation, entry->position, by);
     return ERR_OK;
 }
@@ -204,7 +190,7 @@ __attribute__((flatten)) bool shard_merge_plain(struct keyspace *k, struct shard
 }
 
 /* Expands the cell, and reserves room in the expiry index. */
-static enum err shard_promote(const struct keyspace *k, struct shard *s, struct cell *c)
+static enum err shard_prepare_edit(const struct keyspace *k, struct shard *s, struct cell *c)
 {
     const enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
     return err == ERR_OK ? shard_force_expand(s, c) : err;
@@ -218,11 +204,11 @@ enum err shard_reassign_entry(const struct keyspace *k, struct shard *s, uint32_
         c->replica = (uint16_t)to;
         return ERR_OK;
     }
-    enum err err = shard_promote(k, s, c);
+    enum err err = shard_prepare_edit(k, s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary summary = expanded_summary(c->expanded);
     err = expanded_reassign(&c->expanded, from, before, to, after);
-    shard_changed(k, s, number, keyspace_view(k, s), summary);
+    shard_changed(s, number, keyspace_view(k, s), summary);
     return err;
 }
 
@@ -230,19 +216,19 @@ enum err shard_remove_entry(const struct keyspace *k, struct shard *s, uint32_t 
                             struct reader_view by, struct entry *ret_entry)
 {
     struct cell *c = shard_cell(s, number);
-    const enum err err = shard_promote(k, s, c);
+    const enum err err = shard_prepare_edit(k, s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary before = expanded_summary(c->expanded);
     *ret_entry = expanded_take_out(c->expanded, replica);
-    shard_changed(k, s, number, by, before);
+    shard_changed(s, number, by, before);
     return ERR_OK;
 }
 
-void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before, const struct entry *after)
+void shard_note_entry(const struct keyspace *k, uint32_t replica, struct entry_mark before, struct entry_mark after)
 {
-    replicas_note_entry(k->replicas, replica, before->seq, after->seq);
-    if (entry_is_tombstone(before)) replicas_note_tombstone(k->replicas, replica, before->seq);
-    if (entry_is_tombstone(after)) replicas_note_tombstone(k->replicas, replica, after->seq);
+    replicas_note_entry(k->replicas, replica, before.seq, after.seq);
+    if (before.is_tombstone) replicas_note_tombstone(k->replicas, replica, before.seq);
+    if (after.is_tombstone) replicas_note_tombstone(k->replicas, replica, after.seq);
 }
 
 /* Memory */

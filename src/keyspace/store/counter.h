@@ -111,8 +111,7 @@ struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number);
 void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *edit, uint32_t replica);
 /* An edit that changed something ends with one of these. The first re-evaluates the counter and needs
  * expiry_index_reserve; the second is for changes that readers cannot see. */
-void shard_end_edit(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                    const struct counter_edit *edit);
+void shard_end_edit(struct shard *s, uint32_t number, struct reader_view by, const struct counter_edit *edit);
 void shard_end_invisible_edit(struct shard *s, uint32_t number, const struct counter_edit *edit);
 
 /* --- Durable entries. The caller updates fingerprints and before-images. ERR_NOMEM changes nothing. --- */
@@ -143,9 +142,19 @@ MUST_USE enum err shard_remove_entry(const struct keyspace *k, struct shard *s, 
                                      struct reader_view by, struct entry *ret_entry);
 /* The node is about to change its replica id, and nothing of the cell is pending. */
 void shard_disown(struct shard *s, struct cell *c);
-/* Updates the replica's fingerprints for a replaced entry; seq 0 means none. */
-void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before,
-                      const struct entry *after);
+/* What an entry contributes to its replica's fingerprints. */
+struct entry_mark {
+    uint64_t seq; /* 0: there is no entry */
+    bool is_tombstone;
+};
+
+static inline struct entry_mark entry_mark_of(const struct entry *entry)
+{
+    return (struct entry_mark){ entry->seq, entry_is_tombstone(entry) };
+}
+
+/* Updates the replica's fingerprints for a replaced entry. */
+void shard_note_entry(const struct keyspace *k, uint32_t replica, struct entry_mark before, struct entry_mark after);
 
 /* --- Committing the own entry (seal.c). Each fast path returns false, and does nothing, if it does not apply. --- */
 
@@ -156,12 +165,9 @@ MUST_USE enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, stru
 /* Changes nothing, so the caller may still use cell_seal. *ret_durable is the sequence number of the durable entry. */
 bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, struct entry *ret_entry,
                      uint64_t *ret_durable);
-struct replaced {
-    uint64_t seq; /* 0: there was no entry */
-    bool is_tombstone;
-};
 /* The sealed entry is on disk and replaces the durable one. Takes ownership of its extras. */
-struct replaced cell_publish(struct shard *s, struct cell *c, struct pending_record *record, const struct entry *entry);
+struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record,
+                               const struct entry *entry);
 bool cell_publish_plain(const struct shard *s, struct cell *c, struct pending_record *record, const struct entry *entry,
                         uint64_t *ret_superseded);
 
@@ -185,7 +191,7 @@ void gc_queue_add(struct shard *s, uint32_t number);
 /* The popped counter counts as queued until it is pushed again, dismissed or freed. */
 uint32_t gc_queue_pop(struct shard *s, uint32_t *list);
 void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number);
-void gc_queue_dismiss(const struct keyspace *k, struct shard *s, uint32_t number);
+void gc_queue_dismiss(struct shard *s, uint32_t number);
 
 /* --- Memory --- */
 
@@ -196,7 +202,7 @@ void shard_release(const struct keyspace *k, struct shard *s);
 /* The same without a pass over the cells, when all of them are free. */
 void shard_release_empty(const struct keyspace *k, struct shard *s);
 /* Moves the counter to the smallest encoding that holds it. Not during a change or an edit. */
-void shard_serialize(const struct keyspace *k, struct shard *s, uint32_t number);
+void shard_serialize(struct shard *s, uint32_t number);
 /* Does one step of compacting the shard's memory. Invalidates pointers to cells and names. */
 void shard_compact_arena(const struct keyspace *k, struct shard *s);
 size_t shard_counter_bytes(const struct shard *s, uint32_t number);

@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/placement.h"
@@ -191,9 +190,8 @@ static void cell_try_inline(struct shard *s, uint32_t number, struct cell *c)
     c->generation = view.entries[0].entry.generation;
 }
 
-void shard_serialize(const struct keyspace *k, struct shard *s, uint32_t number)
+void shard_serialize(struct shard *s, uint32_t number)
 {
-    (void)k;
     struct cell *c = shard_cell(s, number);
     if (!cell_is_expanded(c) || c->pending || FORCE(EXPAND)) return;
     struct expanded *f = c->expanded;
@@ -208,12 +206,12 @@ void shard_serialize(const struct keyspace *k, struct shard *s, uint32_t number)
     if (may_inline && cell_is_sum(c)) cell_try_inline(s, number, c);
 }
 
-void gc_queue_dismiss(const struct keyspace *k, struct shard *s, uint32_t number)
+void gc_queue_dismiss(struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
     c->kind &= (uint8_t)~CELL_QUEUED;
     if (cell_is_sum(c) && !c->pending) cell_try_inline(s, number, c);
-    shard_serialize(k, s, number);
+    shard_serialize(s, number);
 }
 
 void shard_disown(struct shard *s, struct cell *c)

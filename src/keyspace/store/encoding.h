@@ -6,11 +6,6 @@
 
 #include "keyspace/store/counter.h"
 
-static inline struct counter_view expanded_view(struct expanded *f)
-{
-    return (struct counter_view){ f->entries, f->count };
-}
-
 /* Serialized, with `net` and `net_durable` in the unit of a decimal. That is also the unit of the own open part, and an
  * increment only adds to both, as with is_steady. No entry has text or lists. */
 static inline bool cell_is_decimal(const struct cell *c)

@@ -43,14 +43,6 @@ enum err expanded_reserve(struct expanded **f)
     return ERR_OK;
 }
 
-struct replica_entry *expanded_find(struct expanded *f, uint32_t replica)
-{
-    for (uint32_t i = 0; i < f->count; i++) {
-        if (f->entries[i].replica == replica) return &f->entries[i];
-    }
-    return NULL;
-}
-
 struct entry expanded_durable(const struct expanded *f, uint32_t at)
 {
     return f->is_pending && f->own == at ? f->durable : f->entries[at].entry;
@@ -77,37 +69,21 @@ static struct replica_entry *expanded_append(struct expanded *f, uint32_t replic
     return re;
 }
 
-static bool expanded_has_extras(const struct expanded *f)
-{
-    for (uint32_t i = 0; i < f->count; i++) {
-        if (f->entries[i].entry.extras) return true;
-    }
-    return false;
-}
-
-static bool has_legacy_ttl(struct counter_view view)
-{
-    for (uint32_t i = 0; i < view.count; i++) {
-        if (view.entries[i].entry.extras && view.entries[i].entry.extras->legacy.set.time > 0) return true;
-    }
-    return false;
-}
-
-static bool has_non_integer(struct counter_view view)
-{
-    for (uint32_t i = 0; i < view.count; i++) {
-        if (extras_have_non_integer(view.entries[i].entry.extras)) return true;
-    }
-    return false;
-}
-
 generation_id expanded_refresh(struct expanded *f, enum cell_role role, struct reader_view by)
 {
     const struct counter_view view = { f->entries, role == ROLE_HEAD ? 0 : f->count };
     const struct lifetime lifetime =
         role == ROLE_COUNTER ? counter_lifetime(by.replicas, view, view_ms(by)) : (struct lifetime){ 0 };
     const struct evaluation e = counter_evaluate_for(by.replicas, view, &lifetime, f->own);
-    f->has_extras = expanded_has_extras(f);
+    bool has_legacy_ttl = false, has_non_integer = false;
+    f->has_extras = false;
+    for (uint32_t i = 0; i < f->count; i++) {
+        const struct extras *x = f->entries[i].entry.extras;
+        if (!x) continue;
+        f->has_extras = true;
+        has_legacy_ttl |= x->legacy.set.time > 0;
+        has_non_integer |= extras_have_non_integer(x);
+    }
     f->value = e.value;
     f->form = (uint8_t)e.form;
     f->exists = survey_has_live(&e.survey);
@@ -115,9 +91,9 @@ generation_id expanded_refresh(struct expanded *f, enum cell_role role, struct r
     const bool only_adds =
         e.open_end_ms > 0 &&
         (role == ROLE_MEMBER || survey_allows_write(&e.survey, entry_open_generation(view, f->own), e.open_end_ms)) &&
-        (f->entries[f->own].entry.generation != GENERATION_UNRECORDED || !has_legacy_ttl(view));
+        (f->entries[f->own].entry.generation != GENERATION_UNRECORDED || !has_legacy_ttl);
     const struct extras *own = only_adds ? f->entries[f->own].entry.extras : NULL;
-    f->is_steady = only_adds && !has_non_integer(view);
+    f->is_steady = only_adds && !has_non_integer;
     f->is_steady_decimal = own && own->is_decimal && e.form != VALUE_TEXT && net_is_narrow(e.value);
     f->fraction = e.fraction;
     f->until_ms = role == ROLE_COUNTER ? survey_until_ms(&e.survey) : EXPIRY_NEVER;
@@ -128,7 +104,7 @@ generation_id expanded_refresh(struct expanded *f, enum cell_role role, struct r
 
 void expanded_merge(struct expanded *f, uint32_t replica, const struct entry *entry)
 {
-    struct replica_entry *re = expanded_find(f, replica);
+    struct replica_entry *re = view_find(expanded_view(f), replica);
     if (!re) re = expanded_append(f, replica);
     REQUIRE(entry->seq > re->entry.seq);
     extras_free(re->entry.extras);
@@ -148,16 +124,16 @@ static void expanded_remove(struct expanded *f, struct replica_entry *re)
 
 enum err expanded_reassign(struct expanded **f, uint32_t from, struct entry *before, uint32_t to, struct entry *after)
 {
-    const struct replica_entry *existing = expanded_find(*f, to);
+    const struct replica_entry *existing = view_find(expanded_view(*f), to);
     enum err err = existing ? ERR_OK : expanded_reserve(f);
     if (err != ERR_OK) return err;
-    struct replica_entry *re = expanded_find(*f, from);
+    struct replica_entry *re = view_find(expanded_view(*f), from);
     REQUIRE(re && (!(*f)->is_pending || (*f)->own != (uint32_t)(re - (*f)->entries)));
     extras_free(re->entry.extras);
     re->entry = *before;
     before->extras = NULL;
     if (before->seq == 0) expanded_remove(*f, re);
-    existing = expanded_find(*f, to);
+    existing = view_find(expanded_view(*f), to);
     if (!existing || existing->entry.seq < after->seq) {
         expanded_merge(*f, to, after);
         after->extras = NULL;
@@ -167,7 +143,7 @@ enum err expanded_reassign(struct expanded **f, uint32_t from, struct entry *bef
 
 struct entry expanded_take_out(struct expanded *f, uint32_t replica)
 {
-    struct replica_entry *re = expanded_find(f, replica);
+    struct replica_entry *re = view_find(expanded_view(f), replica);
     REQUIRE(re && re->entry.seq > 0);
     REQUIRE(!f->is_pending || f->own != (uint32_t)(re - f->entries));
     const struct entry entry = re->entry;
@@ -177,8 +153,8 @@ struct entry expanded_take_out(struct expanded *f, uint32_t replica)
 
 /* The own entry */
 
-static enum err expanded_begin_own(struct expanded **f, uint32_t own, uint64_t dropped_seq,
-                                   struct replica_entry **ret_entry)
+/* Appends the own entry. */
+static enum err expanded_create_own(struct expanded **f, uint32_t own, uint64_t dropped_seq)
 {
     struct extras *extras = dropped_seq > 0 ? mem_alloc_zero(1, sizeof *extras) : NULL;
     if (dropped_seq > 0 && !extras) return ERR_NOMEM;
@@ -188,8 +164,8 @@ static enum err expanded_begin_own(struct expanded **f, uint32_t own, uint64_t d
         return err;
     }
     if (extras) extras->self_baseline.seq = dropped_seq;
-    *ret_entry = expanded_append(*f, own);
-    (*ret_entry)->entry.extras = extras;
+    (*f)->own = (*f)->count;
+    expanded_append(*f, own)->entry.extras = extras;
     (*f)->has_extras |= extras != NULL;
     return ERR_OK;
 }
@@ -197,9 +173,8 @@ static enum err expanded_begin_own(struct expanded **f, uint32_t own, uint64_t d
 static enum err expanded_make_own(struct expanded **f, uint32_t own, uint64_t dropped_seq)
 {
     if ((*f)->own != EXPANDED_OWN_UNKNOWN) return ERR_OK;
-    struct replica_entry *re = expanded_find(*f, own);
-    enum err err = re ? ERR_OK : expanded_begin_own(f, own, dropped_seq, &re);
-    if (err != ERR_OK) return err;
+    struct replica_entry *re = view_find(expanded_view(*f), own);
+    if (!re) return expanded_create_own(f, own, dropped_seq);
     (*f)->own = (uint16_t)(re - (*f)->entries);
     return ERR_OK;
 }
@@ -208,13 +183,10 @@ enum err expanded_begin_pending(struct expanded **f, uint32_t own, uint64_t drop
 {
     enum err err = expanded_make_own(f, own, dropped_seq);
     if (err != ERR_OK || (*f)->is_pending) return err;
-    const struct entry *entry = &(*f)->entries[(*f)->own].entry;
-    err = extras_copy(entry->extras, &(*f)->durable.extras);
+    struct entry durable = (*f)->entries[(*f)->own].entry;
+    err = extras_copy(durable.extras, &durable.extras);
     if (err != ERR_OK) return err;
-    (*f)->durable.seq = entry->seq;
-    (*f)->durable.net = entry->net;
-    (*f)->durable.generation = entry->generation;
-    (*f)->durable.position = entry->position;
+    (*f)->durable = durable;
     (*f)->is_pending = true;
     return ERR_OK;
 }
@@ -260,8 +232,7 @@ enum err expanded_seal(struct expanded *f, uint64_t seq, struct entry *ret_seale
      * change. */
     enum err err = ERR_OK;
     if (f->has_extras && f->count > 1)
-        err =
-            entry_adopt_foreign_baseline(own, pending_seq, f->entries[f->own].replica, f->entries, expanded_others(f));
+        err = entry_adopt_foreign_baseline(own, pending_seq, f->entries[f->own].replica, f->entries, f->count - 1u);
     struct entry sealed = *own;
     if (err == ERR_OK) err = extras_copy(own->extras, &sealed.extras);
     if (err != ERR_OK) return err;

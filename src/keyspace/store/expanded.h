@@ -75,13 +75,11 @@ MUST_USE enum err expanded_reserve(struct expanded **f);
 enum cell_role { ROLE_COUNTER, ROLE_MEMBER, ROLE_HEAD };
 /* Returns a live generation that lasts longest, or 0. */
 generation_id expanded_refresh(struct expanded *f, enum cell_role role, struct reader_view by);
-/* Whether the result of expanded_refresh holds at that time. The clock may also have been set back. */
-static inline bool expanded_is_current(const struct expanded *f, struct reader_view by)
+static inline struct counter_view expanded_view(struct expanded *f)
 {
-    return view_ms(by) >= f->since_ms && view_ms(by) < f->until_ms;
+    return (struct counter_view){ f->entries, f->count };
 }
 
-struct replica_entry *expanded_find(struct expanded *f, uint32_t replica);
 /* The durable version of entries[at]; seq 0: there is none. Its extras are borrowed. */
 struct entry expanded_durable(const struct expanded *f, uint32_t at);
 /* Swaps the pending and durable versions of the own entry; a second call undoes it. Returns the number of durable
@@ -103,12 +101,8 @@ struct entry expanded_take_out(struct expanded *f, uint32_t replica);
 MUST_USE enum err expanded_begin_pending(struct expanded **f, uint32_t own, uint64_t dropped_seq);
 /* The node is changing its replica ID. Nothing is pending. */
 void expanded_disown(struct expanded *f);
-/* Moves the own entry to the end, after expanded_others entries, and returns it. Valid until the counter changes. */
+/* Moves the own entry to the end, and returns it. Valid until the counter changes. */
 struct entry *expanded_own(struct expanded *f);
-static inline uint32_t expanded_others(const struct expanded *f)
-{
-    return f->count - 1u;
-}
 /* An increment of a steady counter, which needs no expanded_refresh. ERR_RANGE, without a change, if the value would
  * overflow 64 bits or net would exceed NET_MAX. */
 MUST_USE enum err expanded_add(struct expanded *f, uint64_t pending_seq, int64_t delta);

@@ -2,7 +2,7 @@
 #include "keyspace/store/expiry_index.h"
 
 #include "base/alloc.h"
-#include "crdt/entry.h"
+#include "crdt/generation.h"
 
 #define FANOUT 8u
 

@@ -39,7 +39,7 @@ static enum err sweep_member(struct shard *s, const struct collection *h, uint32
     if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
     if (cell_is_inline(c) && shard_force_expand(s, c) != ERR_OK) return ERR_NOMEM;
     gc_queue_add(s, number);
-    shard_serialize(s->keyspace, s, number);
+    shard_serialize(s, number);
     return ERR_OK;
 }
 

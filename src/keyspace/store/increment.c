@@ -4,10 +4,9 @@
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
+#include "keyspace/store/collection.h"
 #include "keyspace/store/in_place.h"
-#include "keyspace/store/key_index.h"
 #include "keyspace/store/memory_usage.h"
-#include "keyspace/store/table.h"
 #include "keyspace/store/write.h"
 
 enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, uint32_t position,
@@ -80,7 +79,7 @@ static enum err shard_add_expanded(struct keyspace *k, struct shard *s, uint32_t
     enum err err = is_plain ? shard_add_steady(k, s, number, delta, own)
                             : shard_add_evaluated(k, s, number, delta, by, is_admitted);
     shard_read(k, s, number, by, ret_reading);
-    if (err != ERR_OK) shard_serialize(k, s, number);
+    if (err != ERR_OK) shard_serialize(s, number);
     return err;
 }
 

@@ -45,11 +45,6 @@ static inline bool memory_usage_has_room(const struct keyspace *k, uint64_t byte
 {
     return memory_usage_is_below_limit(k, bytes) || keyspace_in_section();
 }
-/* Text may always be replaced by text that is no longer. Call memory_usage_update after storing it. */
-static inline bool memory_usage_admits_text(const struct keyspace *k, size_t len, size_t len_before)
-{
-    return len <= len_before || memory_usage_has_room(k, len - len_before);
-}
 static inline bool memory_usage_is_full(const struct keyspace *k)
 {
     return !memory_usage_has_room(k, 0);

@@ -16,11 +16,6 @@ void pending_pool_release(struct pending_pool *p, struct pending_pool_stock *sto
 }
 
 /* The array of chunks has a capacity of the next power of two, so that need not be stored. */
-static bool pool_list_is_full(const struct pending_pool *p)
-{
-    return (p->chunk_count & (p->chunk_count - 1)) == 0;
-}
-
 static size_t pool_list_bytes(const struct pending_pool *p)
 {
     size_t cap = p->chunk_count > 0 ? 1 : 0;
@@ -31,7 +26,7 @@ static size_t pool_list_bytes(const struct pending_pool *p)
 static enum err pool_grow(struct pending_pool *p, struct pending_pool_stock *stock)
 {
     if (p->chunk_count == UINT32_MAX / POOL_CHUNK_SLOTS) return ERR_NOMEM; /* numbers have 32 bits */
-    if (pool_list_is_full(p)) {
+    if ((p->chunk_count & (p->chunk_count - 1)) == 0) {                    /* the array is full */
         size_t cap = p->chunk_count > 0 ? (size_t)p->chunk_count * 2 : 1;
         union pending_slot **chunks = mem_resize(p->chunks, cap * sizeof(void *));
         if (!chunks) return ERR_NOMEM;

@@ -84,13 +84,8 @@ bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, 
     return true;
 }
 
-static struct replaced replaced_of(const struct entry *entry)
-{
-    return (struct replaced){ entry->seq, entry_is_tombstone(entry) };
-}
-
-static struct replaced serialized_publish(const struct shard *s, struct cell *c, struct pending_record *record,
-                                          const struct entry *entry)
+static struct entry_mark serialized_publish(const struct shard *s, struct cell *c, struct pending_record *record,
+                                            const struct entry *entry)
 {
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
     struct extras room;
@@ -102,7 +97,7 @@ static struct replaced serialized_publish(const struct shard *s, struct cell *c,
     serialized_splice(z, &place, bytes_of(bytes, serialized_write_entry(&place, &own, bytes)));
     record->net_durable = (int64_t)(record->net_durable + entry->net - old.net);
     c->feed_exists = true;
-    return replaced_of(&old);
+    return entry_mark_of(&old);
 }
 
 /* Returns the sequence number of the entry that it replaces. */
@@ -115,11 +110,12 @@ static uint64_t inline_publish(struct cell *c, struct pending_record *record, ui
     return old_seq;
 }
 
-struct replaced cell_publish(struct shard *s, struct cell *c, struct pending_record *record, const struct entry *entry)
+struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record,
+                               const struct entry *entry)
 {
-    struct replaced old = { 0 };
+    struct entry_mark old = { 0 };
     if (cell_is_expanded(c)) {
-        old = replaced_of(&c->expanded->durable);
+        old = entry_mark_of(&c->expanded->durable);
         s->heap_bytes += extras_bytes(entry->extras) - extras_bytes(c->expanded->durable.extras);
         expanded_publish(c->expanded, entry);
     } else if (cell_is_serialized(c)) {

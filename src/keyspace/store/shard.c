@@ -4,7 +4,6 @@
 
 #include "base/alloc.h"
 #include "base/short.h"
-#include "crdt/block.h"
 #include "crdt/gc/rules.h"
 #include "keyspace/change.h"
 #include "keyspace/store/cell_name.h"
@@ -138,24 +137,11 @@ bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number
         return false;
     }
     const struct counter_summary before = expanded_summary(c->expanded);
-    shard_changed(k, s, number, by, before);
+    shard_changed(s, number, by, before);
     if (before.exists && !c->expanded->exists) keyspace_expiry_index(k, s)->expired++;
     shard_notify_expiry(k, s, number, before.exists);
-    if (was_serialized) shard_serialize(k, s, number); /* otherwise the caller may be using the entries */
+    if (was_serialized) shard_serialize(s, number); /* otherwise the caller may be using the entries */
     return true;
-}
-
-/* Evaluates a copy of a serialized counter, so that it expires on time even without memory. */
-static void cell_read_copy(const struct shard *s, const struct cell *c, struct reader_view by,
-                           struct read_result *reading)
-{
-    struct counter_room room;
-    const struct counter_view view = cell_view(s, c, &room);
-    const struct lifetime lifetime = counter_lifetime(by.replicas, view, view_ms(by));
-    const struct evaluation e = counter_evaluate(by.replicas, view, &lifetime);
-    reading_set_value(reading, e.form, e.value);
-    reading->exists = survey_has_live(&e.survey);
-    reading->expires_ms = survey_expires_ms(&e.survey);
 }
 
 int128 cell_exact_value(const struct cell *c)
@@ -177,7 +163,7 @@ void shard_read(const struct keyspace *k, struct shard *s, uint32_t number, stru
     struct counter_times times = cell_times(s, c);
     if (!times_are_current(times, by)) {
         if (!shard_reevaluate(k, s, number, by) && cell_is_serialized(c)) {
-            cell_read_copy(s, c, by, ret_reading);
+            cell_read_uncached(s, c, by, ret_reading); /* so that it expires on time even without memory */
             return;
         }
         times = cell_times(s, c);
@@ -290,10 +276,8 @@ static bool collection_cell_refresh(struct shard *s, uint32_t number, struct rea
     return collection_group(h, c).state < GROUP_MIXED;
 }
 
-void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct counter_summary before)
+void shard_changed(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
 {
-    (void)k;
     const struct cell *c = shard_cell(s, number);
     bool is_in_use;
     if (cell_is_in_collection(c)) {
@@ -403,10 +387,10 @@ void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const s
 {
     struct cell *c = shard_cell(s, number);
     change->expanded->is_quiet = change->is_quiet;
-    shard_changed(k, s, number, change->by, change->before);
+    shard_changed(s, number, change->by, change->before);
     if (!change->has_changed) {
         shard_end_pending(s, c);
-        shard_serialize(k, s, number);
+        shard_serialize(s, number);
         return;
     }
     shard_mark_dirty(k, s, c);

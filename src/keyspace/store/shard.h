@@ -158,8 +158,7 @@ MUST_USE enum err shard_create(const struct keyspace *k, struct shard *s, uint64
                                uint32_t *ret_number, void **ret_retired);
 /* After an expanded counter has changed: evaluates it, and updates the indexes and totals. If a TTL may now apply to
  * it, call expiry_index_reserve first. */
-void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct counter_summary before);
+void shard_changed(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before);
 /* The same for a change that readers cannot see. */
 void shard_resized(struct shard *s, const struct expanded *f, struct counter_summary before);
 

@@ -21,7 +21,7 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "keyspace/store/cell_name.h"
+#include "keyspace/store/collection.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

@@ -155,7 +155,7 @@ static int64_t read_number(const struct script_runner *p, const struct node *n, 
                                       : NONE;
     assert_true(is(s->command, "get") || is(s->command, "len"));
     if (is(s->command, "len") || p->type == KEY_COUNTER) return reading.exists ? reading.value : NONE;
-    assert_ok(keyspace_fields_get(n->keyspace, &key, &field, 1, &reading));
+    assert_ok(keyspace_fields_read(n->keyspace, &key, &field, 1, NULL, &reading));
     return field.exists ? field.value : NONE;
 }
 

@@ -358,13 +358,13 @@ static void test_msetnx_sets_all_or_nothing(void **state)
                                           { .name = bytes_of_text("a"), .amount = 3 } };
     bool done = false;
     uint64_t commit = 0;
-    assert_ok(keyspace_set_all(f->keyspace, items, 3, true, &done, &commit));
+    assert_ok(keyspace_set_all(f->keyspace, items, 3, true, &done, &commit, NULL));
     assert_true(done && commit == 1);
     assert_int_equal(get(f, "a").value, 3);
     change(f, "a", DELETE);
-    assert_ok(keyspace_set_all(f->keyspace, items, 3, true, &done, &commit));
+    assert_ok(keyspace_set_all(f->keyspace, items, 3, true, &done, &commit, NULL));
     assert_false(done || get(f, "a").exists);
-    assert_ok(keyspace_set_all(f->keyspace, items, 3, false, &done, &commit));
+    assert_ok(keyspace_set_all(f->keyspace, items, 3, false, &done, &commit, NULL));
     assert_true(done && get(f, "a").value == 3 && get(f, "b").value == 2);
 }
 
@@ -383,12 +383,12 @@ static void test_an_mset_over_the_memory_limit_allocates_nothing(void **state)
     }
     const uint64_t before = keyspace_bytes(f->keyspace);
     keyspace_limit_bytes(f->keyspace, before + (1u << 20));
-    assert_err(keyspace_set_all(f->keyspace, items, COUNT, true, &done, &commit), ERR_NOMEM);
+    assert_err(keyspace_set_all(f->keyspace, items, COUNT, true, &done, &commit, NULL), ERR_NOMEM);
     assert_false(done);
-    assert_err(keyspace_set_all(f->keyspace, items, COUNT, false, &done, &commit), ERR_NOMEM);
+    assert_err(keyspace_set_all(f->keyspace, items, COUNT, false, &done, &commit, NULL), ERR_NOMEM);
     assert_false(done);
     assert_int_equal(keyspace_bytes(f->keyspace), before);
-    assert_ok(keyspace_set_all(f->keyspace, items, COUNT / 10, true, &done, &commit));
+    assert_ok(keyspace_set_all(f->keyspace, items, COUNT / 10, true, &done, &commit, NULL));
     assert_true(done);
     assert_int_equal(keyspace_count(f->keyspace), COUNT / 10);
 }
@@ -449,7 +449,7 @@ static void test_no_counter_is_created_at_the_memory_limit(void **state)
         assert_err(try_change(f, names[i], &set, &changed), ERR_NOMEM);
         assert_false(changed.done || get(f, names[i]).exists);
     }
-    assert_err(keyspace_set_all(f->keyspace, items, 1, true, &done, &commit), ERR_NOMEM);
+    assert_err(keyspace_set_all(f->keyspace, items, 1, true, &done, &commit, NULL), ERR_NOMEM);
     assert_int_equal(keyspace_count(f->keyspace), 1);
     assert_int_equal(add(f, "old", 1).value, 2); /* existing counters stay writable */
     assert_true(change(f, "old", set).done);

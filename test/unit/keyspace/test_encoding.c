@@ -39,7 +39,7 @@ static void assert_same_reading(struct read_result one, struct read_result other
 
 static void check_expanded(struct expanded *f, struct reader_view by)
 {
-    if (!expanded_is_current(f, by)) return;
+    if (view_ms(by) < f->since_ms || view_ms(by) >= f->until_ms) return;
     const struct expanded kept = *f;
     (void)expanded_refresh(f, ROLE_COUNTER, by);
     assert_true(kept.value == f->value && kept.exists == f->exists);

@@ -39,7 +39,7 @@ static int64_t hget(struct fixture *f, const char *name, uint32_t field)
     const struct key_ref key = key_of(f, name);
     struct member_value member = { .name = bytes_of(&field, sizeof field) };
     struct read_result reading;
-    assert_ok(keyspace_fields_get(f->keyspace, &key, &member, 1, &reading));
+    assert_ok(keyspace_fields_read(f->keyspace, &key, &member, 1, NULL, &reading));
     return member.value;
 }
 

@@ -74,7 +74,7 @@ static enum err set_several(void *context)
     err = try_add(&f, "deleted", 1, &reading);
     if (err == ERR_OK) err = keyspace_change(f.keyspace, hash_of(&f, items[1].name), items[1].name, &delete, &changed);
     const bool is_ready = err == ERR_OK;
-    if (is_ready) err = keyspace_set_all(f.keyspace, items, 4, true, &done, &commit);
+    if (is_ready) err = keyspace_set_all(f.keyspace, items, 4, true, &done, &commit, NULL);
     if (is_ready) {
         assert_int_equal(done, err == ERR_OK);
         assert_int_equal(keyspace_count(f.keyspace), done ? 3 : 0);

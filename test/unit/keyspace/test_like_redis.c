@@ -184,7 +184,7 @@ static void compare_fields(const struct history *h, struct keyspace *k, uint32_t
     struct read_result reading;
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = bytes_of_text(field_names[i]) };
-        assert_ok(keyspace_fields_get(k, &key, &field, 1, &reading));
+        assert_ok(keyspace_fields_read(k, &key, &field, 1, NULL, &reading));
         expect(h, field.exists, model->has[i]);
         expect(h, field.value, model->values[i]);
     }

@@ -54,7 +54,7 @@ static struct key_state read_key(const struct cluster *c, const struct node *n)
     int64_t length = 0;
     (void)cluster_advance_clock(c, n);
     for (uint32_t i = 0; i < FIELDS; i++) fields[i] = (struct member_value){ .name = bytes_of("fff", i) };
-    const enum err err = keyspace_fields_get(n->keyspace, &key, fields, FIELDS, &reading);
+    const enum err err = keyspace_fields_read(n->keyspace, &key, fields, FIELDS, NULL, &reading);
     struct key_state r = { reading.exists, reading.value, (int64_t)reading.expires_ms, { 0 } };
     if (err == ERR_WRONG_TYPE) return r;
     for (uint32_t i = 0; i < FIELDS; i++) {
