@@ -62,8 +62,8 @@ MUTANTS = (
         "short_way_takes_any_entry",
         "the short way of a plain entry is for newer ones alone",
         "src/keyspace/store/in_place.c",
-        "    if (re->entry.seq <= old.seq || ",
-        "    if (re->entry.seq == old.seq || "),
+        "    if (writer->entry.seq <= old.seq || ",
+        "    if (writer->entry.seq == old.seq || "),
     Mutant(
         "short_way_forgets_older_versions",
         "the short way of a commit is not for an entry that stood when a loose boot began",
@@ -82,22 +82,23 @@ MUTANTS = (
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
         "src/keyspace/store/shard.c",
-        "    const generation_id longest = expanded_refresh(f, ROLE_COUNTER, by);\n",
-        "    const generation_id longest = f->has_extras || f->count < 2 ? expanded_refresh(f, ROLE_COUNTER, by) "
+        "    const generation_id longest = expanded_refresh(copy, ROLE_COUNTER, by);\n",
+        "    const generation_id longest = copy->has_extras || copy->count < 2 ? "
+        "expanded_refresh(copy, ROLE_COUNTER, by) "
         ": 0;\n"),
     Mutant(
         "spill_publishes_pending",
         "what is pending is not in the durable entry, also when a cell becomes a full one",
         "src/keyspace/store/encoding.c",
-        "    f->value = cell_whole(c);\n",
-        "    f->value = cell_whole(c);\n"
-        "    if (c->pending) f->durable.net += cell_pending(s, c);\n"),
+        "    copy->value = cell_whole(c);\n",
+        "    copy->value = cell_whole(c);\n"
+        "    if (c->pending) copy->durable.net += cell_pending(s, c);\n"),
     Mutant(
         "sum_forgets_what_was_there",
         "a peer's newer entry takes the place of its older one, and adds only what is more",
         "src/keyspace/store/in_place.c",
-        "entry_sum(&re->entry) - entry_sum(&old);",
-        "entry_sum(&re->entry);",
+        "entry_sum(&writer->entry) - entry_sum(&old);",
+        "entry_sum(&writer->entry);",
         quick=True),
     Mutant(
         "serialized_seals_what_is_durable",
@@ -149,8 +150,8 @@ MUTANTS = (
         "exists_while_not_zero",
         "a counter exists while something counts in it, also if that adds up to 0",
         "src/keyspace/store/expanded.c",
-        "    f->exists = survey_has_live(&e.survey);\n",
-        "    f->exists = e.value != 0 || e.assigned;\n"),
+        "    copy->exists = survey_has_live(&e.survey);\n",
+        "    copy->exists = e.value != 0 || e.assigned;\n"),
     Mutant(
         "taken_over_base_forgets_what_came_after",
         "a counter that was incremented after a reset exists, also when its owner has taken the reset's base over",
@@ -251,8 +252,8 @@ MUTANTS = (
         "begins_without_a_word",
         "an entry that may have been dropped says that it begins anew, so that older resets take nothing off it",
         "src/keyspace/gc/collect.c",
-        "    if (is_own && re->entry.seq > keyspace_dropped_seq(k))\n",
-        "    if (is_own && re->entry.seq == UINT64_MAX)\n",
+        "    if (is_own && writer->entry.seq > keyspace_dropped_seq(k))\n",
+        "    if (is_own && writer->entry.seq == UINT64_MAX)\n",
         always=("FORGET", "KILL", "START"),
         nodes=2),
 
@@ -598,8 +599,8 @@ MUTANTS = (
         "snapshot_forgets_older_versions",
         "a snapshot holds the superseded versions too",
         "src/keyspace/ops/snapshot_blocks.c",
-        "    block_put_with_images(&slot->writer, c->replicas, visit->name, &re->entry, images, image_count);\n",
-        "    block_put_with_images(&slot->writer, c->replicas, visit->name, &re->entry, images, 0 * image_count);"
+        "&writer->entry, images, image_count);\n",
+        "&writer->entry, images, 0 * image_count);"
         "\n",
         always=FORKS),
 

@@ -141,7 +141,7 @@ EXPIRY_MUTANTS = (
         "members_are_not_swept",
         "the members of an expired collection are handed to garbage collection",
         "src/keyspace/store/collection.c",
-        "        h->is_sweeping = true;\n",
+        "        coll->is_sweeping = true;\n",
         "",
         scenario="SIM-28"),
     Mutant(

@@ -102,7 +102,7 @@ TYPE_MUTANTS = (
         "score_index_misses_expiry",
         "a sorted set is ranked again when a part of it expires or returns",
         "src/keyspace/store/collection.c",
-        "    if (events.changes_liveness) invalidate_indexes(s, h);\n",
+        "    if (events.changes_liveness) invalidate_indexes(s, coll);\n",
         "",
         scenario="SIM-81"),
     Mutant(

@@ -16,7 +16,7 @@ bool command_would_create_scored(const struct command_context *c, struct key key
 
 MUST_USE enum err command_range_locate(struct command_context *c, struct key key, const struct sorted_range *range,
                                        struct rank_span *ret_span, struct read_result *ret_set);
-/* Further pages come from scored_page_turn. */
+/* Further pages come from scored_page_advance. */
 MUST_USE enum err command_range_read(struct command_context *c, struct key key, const struct sorted_range *range,
                                      struct scored_page *page, struct read_result *ret_set);
 /* Sorts one slice, after a range with `defers` has failed with ERR_PARTIAL. True once the range can be retried. */

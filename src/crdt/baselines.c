@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-_Static_assert(PROVENANCE_ITEMS_MAX == INCARNATIONS_MAX, "one for each boot");
+_Static_assert(PROVENANCE_ITEMS_MAX == INCARNATIONS_MAX, "one for each incarnation");
 
 static bool is_provenance(const struct replica_baseline *item)
 {
@@ -124,8 +124,7 @@ struct baseline baseline_list_effective(const struct baseline_list *list, uint32
     return observed;
 }
 
-/* Appends a range of items to a list that has room. */
-/* If `to` has no array, it only counts them. */
+/* Appends a range of items to a list that has room. If `to` has no array, it only counts them. */
 static void group_put(struct baseline_list *to, const struct baseline_list *from, uint32_t at, uint32_t end)
 {
     if (to->items) memcpy(to->items + to->count, from->items + at, (end - at) * sizeof *from->items);

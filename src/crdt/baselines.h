@@ -61,8 +61,7 @@ struct baseline baseline_list_effective(const struct baseline_list *list, uint32
 
 /* For each replica, keeps the higher baseline of the two lists. ERR_NOMEM changes nothing. */
 MUST_USE enum err baseline_list_raise(struct baseline_list *list, const struct baseline_list *observed);
-/* The same with another owner's list, provenance included, except for what it says of `own`. ERR_NOMEM: a part is done.
- */
+/* The same with another owner's list and its provenance, except the items for `own`. ERR_NOMEM: may be partial. */
 MUST_USE enum err baseline_list_copy_from(struct baseline_list *list, const struct baseline_list *other, uint32_t own);
 /* Turns the provenance of reassigned incarnations into baselines for their new replicas. Only for a list that its owner
  * is about to change. */

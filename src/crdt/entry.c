@@ -158,20 +158,20 @@ bool assignment_hides(const struct replicas *replicas, const struct assignment *
 }
 
 static struct baseline baseline_raised(struct baseline baseline, const struct baseline_list *list,
-                                       const struct replica_entry *re)
+                                       const struct replica_entry *writer)
 {
     if (list->count == 0) return baseline;
-    const struct baseline observed = baseline_list_effective(list, re->replica, re->entry.seq);
+    const struct baseline observed = baseline_list_effective(list, writer->replica, writer->entry.seq);
     return observed.seq > baseline.seq ? observed : baseline;
 }
 
 struct baseline entries_foreign_baseline(const struct replica_entry *entries, uint32_t count,
-                                         const struct replica_entry *re)
+                                         const struct replica_entry *writer)
 {
     struct baseline best = { 0 };
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *extras = entries[i].entry.extras;
-        if (extras && entries[i].replica != re->replica) best = baseline_raised(best, &extras->baselines, re);
+        if (extras && entries[i].replica != writer->replica) best = baseline_raised(best, &extras->baselines, writer);
     }
     return best;
 }

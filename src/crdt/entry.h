@@ -158,7 +158,7 @@ static inline bool entry_has_open_part(const struct entry *entry)
     return extras_have_boundary(x) ? x->after : x->add_seq > 0;
 }
 
-/* A tombstone: it adds nothing, says so itself as of its own seq, and says nothing else (gc/rules.h). */
+/* A tombstone has net 0, a self baseline at its own seq, and no other state (gc/rules.h). */
 bool entry_is_tombstone(const struct entry *entry);
 
 /* --- All entries of one counter, in any order and with each replica at most once --- */
@@ -169,9 +169,9 @@ bool timestamp_is_later(const struct replicas *replicas, struct timestamp a, str
 /* Whether the SET or DEL in `reset` keeps the value of another entry from counting. */
 bool assignment_hides(const struct replicas *replicas, const struct assignment *reset, const struct assignment *value);
 
-/* The highest baseline that other replicas hold for `re`, which may be in the array; seq 0 if there is none. */
+/* The highest baseline that other replicas hold for `writer`, which may be in the array; seq 0 if there is none. */
 struct baseline entries_foreign_baseline(const struct replica_entry *entries, uint32_t count,
-                                         const struct replica_entry *re);
+                                         const struct replica_entry *writer);
 /* The baseline that applies to entries[which]: the highest of its self baseline and the foreign ones. On a tie the
  * foreign one wins, since its replica observed the whole commit. */
 struct baseline entries_baseline(const struct replica_entry *entries, uint32_t count, uint32_t which,

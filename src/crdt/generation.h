@@ -43,7 +43,7 @@ static inline bool generation_is_legacy(generation_id g)
 }
 
 /* Every other generation needs a TTL record to end. */
-static inline bool generation_ends_by_itself(generation_id g)
+static inline bool generation_has_expiry(generation_id g)
 {
     return g >= GENERATION_LEGACY_FIRST && g < GENERATION_LEGACY_PERSISTENT;
 }

@@ -6,123 +6,124 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-void incarnations_release(struct incarnation_history *t)
+void incarnations_release(struct incarnation_history *history)
 {
-    mem_free(t->incarnations);
-    *t = (struct incarnation_history){ 0 };
+    mem_free(history->incarnations);
+    *history = (struct incarnation_history){ 0 };
 }
 
 /* The number of incarnations that start below seq. */
-static uint32_t incarnations_below(const struct incarnation_history *t, uint64_t seq)
+static uint32_t incarnations_below(const struct incarnation_history *history, uint64_t seq)
 {
-    uint32_t count = t->count;
-    while (count > 0 && t->incarnations[count - 1].start >= seq) count--;
+    uint32_t count = history->count;
+    while (count > 0 && history->incarnations[count - 1].start >= seq) count--;
     return count;
 }
 
-uint64_t incarnations_writer_at(const struct incarnation_history *t, uint64_t seq)
+uint64_t incarnations_writer_at(const struct incarnation_history *history, uint64_t seq)
 {
-    uint32_t count = incarnations_below(t, seq);
-    return count > 0 ? t->incarnations[count - 1].id : 0;
+    uint32_t count = incarnations_below(history, seq);
+    return count > 0 ? history->incarnations[count - 1].id : 0;
 }
 
-bool incarnations_conflict(const struct incarnation_history *t, uint64_t from, uint64_t to, uint64_t incarnation_id)
+bool incarnations_conflict(const struct incarnation_history *history, uint64_t from, uint64_t to,
+                           uint64_t incarnation_id)
 {
-    for (uint32_t i = incarnations_below(t, to); i > 0; i--) {
-        if (incarnations_differ(t->incarnations[i - 1].id, incarnation_id)) return true;
-        if (t->incarnations[i - 1].start <= from) break;
+    for (uint32_t i = incarnations_below(history, to); i > 0; i--) {
+        if (incarnations_differ(history->incarnations[i - 1].id, incarnation_id)) return true;
+        if (history->incarnations[i - 1].start <= from) break;
     }
     return false;
 }
 
-bool incarnations_are_finalized_at(const struct incarnation_history *t, uint64_t seq)
+bool incarnations_are_finalized_at(const struct incarnation_history *history, uint64_t seq)
 {
-    uint32_t count = incarnations_below(t, seq);
-    return count > 0 && t->incarnations[count - 1].start < t->finalized;
+    uint32_t count = incarnations_below(history, seq);
+    return count > 0 && history->incarnations[count - 1].start < history->finalized;
 }
 
-uint64_t incarnations_end_after(const struct incarnation_history *t, uint64_t seq)
+uint64_t incarnations_end_after(const struct incarnation_history *history, uint64_t seq)
 {
-    uint32_t count = seq < UINT64_MAX ? incarnations_below(t, seq + 1) : t->count;
-    return count < t->count ? t->incarnations[count].start : UINT64_MAX;
+    uint32_t count = seq < UINT64_MAX ? incarnations_below(history, seq + 1) : history->count;
+    return count < history->count ? history->incarnations[count].start : UINT64_MAX;
 }
 
-const struct incarnation *incarnations_find_start(const struct incarnation_history *t, uint64_t start)
+const struct incarnation *incarnations_find_start(const struct incarnation_history *history, uint64_t start)
 {
-    for (uint32_t i = 0; i < t->count; i++) {
-        if (t->incarnations[i].start == start) return &t->incarnations[i];
+    for (uint32_t i = 0; i < history->count; i++) {
+        if (history->incarnations[i].start == start) return &history->incarnations[i];
     }
     return NULL;
 }
 
-static enum err incarnations_reserve(struct incarnation_history *t)
+static enum err incarnations_reserve(struct incarnation_history *history)
 {
-    if (t->count < t->cap) return ERR_OK;
-    const uint32_t cap = t->cap > 0 ? 2 * t->cap : 2;
-    struct incarnation *incarnations = mem_resize(t->incarnations, cap * sizeof *incarnations);
+    if (history->count < history->cap) return ERR_OK;
+    const uint32_t cap = history->cap > 0 ? 2 * history->cap : 2;
+    struct incarnation *incarnations = mem_resize(history->incarnations, cap * sizeof *incarnations);
     if (!incarnations) return ERR_NOMEM;
-    t->incarnations = incarnations;
-    t->cap = cap;
+    history->incarnations = incarnations;
+    history->cap = cap;
     return ERR_OK;
 }
 
 /* Merges the two oldest incarnations into one with an unknown ID. */
-static void forget_oldest(struct incarnation_history *t)
+static void forget_oldest(struct incarnation_history *history)
 {
-    t->incarnations[0].id = 0;
-    memmove(t->incarnations + 1, t->incarnations + 2, (t->count - 2) * sizeof *t->incarnations);
-    t->count--;
+    history->incarnations[0].id = 0;
+    memmove(history->incarnations + 1, history->incarnations + 2, (history->count - 2) * sizeof *history->incarnations);
+    history->count--;
 }
 
-static void make_provisional_from(struct incarnation_history *t, uint64_t start)
+static void make_provisional_from(struct incarnation_history *history, uint64_t start)
 {
-    if (t->finalized > start) t->finalized = start;
-    if (t->voted > start) t->voted = start;
-    if (t->finalized_durable > start) t->finalized_durable = start;
-    if (t->voted_durable > start) t->voted_durable = start;
+    if (history->finalized > start) history->finalized = start;
+    if (history->voted > start) history->voted = start;
+    if (history->finalized_durable > start) history->finalized_durable = start;
+    if (history->voted_durable > start) history->voted_durable = start;
 }
 
-enum err incarnations_extend(struct incarnation_history *t, uint64_t start, uint64_t incarnation_id)
+enum err incarnations_extend(struct incarnation_history *history, uint64_t start, uint64_t incarnation_id)
 {
-    REQUIRE(t->count == 0 || start >= t->incarnations[t->count - 1].start);
-    enum err err = incarnations_reserve(t);
+    REQUIRE(history->count == 0 || start >= history->incarnations[history->count - 1].start);
+    enum err err = incarnations_reserve(history);
     if (err != ERR_OK) return err;
-    if (t->count > 0 && t->incarnations[t->count - 1].start == start) t->count--;
-    if (t->count == INCARNATIONS_MAX) forget_oldest(t);
-    t->incarnations[t->count++] = (struct incarnation){ start, incarnation_id };
-    make_provisional_from(t, start);
+    if (history->count > 0 && history->incarnations[history->count - 1].start == start) history->count--;
+    if (history->count == INCARNATIONS_MAX) forget_oldest(history);
+    history->incarnations[history->count++] = (struct incarnation){ start, incarnation_id };
+    make_provisional_from(history, start);
     return ERR_OK;
 }
 
-void incarnations_truncate(struct incarnation_history *t, uint64_t end)
+void incarnations_truncate(struct incarnation_history *history, uint64_t end)
 {
-    t->count = incarnations_below(t, end);
-    make_provisional_from(t, end);
+    history->count = incarnations_below(history, end);
+    make_provisional_from(history, end);
 }
 
-void incarnations_set_finalized(struct incarnation_history *t, uint64_t finalized)
+void incarnations_set_finalized(struct incarnation_history *history, uint64_t finalized)
 {
-    if (finalized > t->finalized) t->finalized = finalized;
-    incarnations_set_voted(t, finalized);
+    if (finalized > history->finalized) history->finalized = finalized;
+    incarnations_set_voted(history, finalized);
 }
 
-void incarnations_set_voted(struct incarnation_history *t, uint64_t voted)
+void incarnations_set_voted(struct incarnation_history *history, uint64_t voted)
 {
-    if (voted > t->voted) t->voted = voted;
+    if (voted > history->voted) history->voted = voted;
 }
 
-void incarnations_set_durable(struct incarnation_history *t, uint64_t finalized, uint64_t voted)
+void incarnations_set_durable(struct incarnation_history *history, uint64_t finalized, uint64_t voted)
 {
-    if (finalized > t->finalized_durable) t->finalized_durable = finalized;
+    if (finalized > history->finalized_durable) history->finalized_durable = finalized;
     if (voted < finalized) voted = finalized;
-    if (voted > t->voted_durable) t->voted_durable = voted;
+    if (voted > history->voted_durable) history->voted_durable = voted;
 }
 
-bool incarnations_have_provisional(const struct incarnation_history *t, uint64_t from, uint64_t to)
+bool incarnations_have_provisional(const struct incarnation_history *history, uint64_t from, uint64_t to)
 {
-    if (from < t->finalized) from = t->finalized;
-    for (uint32_t i = t->count; i > 0 && t->incarnations[i - 1].start >= from; i--) {
-        if (t->incarnations[i - 1].start < to) return true;
+    if (from < history->finalized) from = history->finalized;
+    for (uint32_t i = history->count; i > 0 && history->incarnations[i - 1].start >= from; i--) {
+        if (history->incarnations[i - 1].start < to) return true;
     }
     return false;
 }
@@ -142,15 +143,15 @@ bool incarnations_diverge(const struct incarnation_history *a, uint64_t a_known,
     return at < common;
 }
 
-enum err incarnations_reassign_last(struct incarnation_history *t, struct incarnation_history *ret_rest)
+enum err incarnations_reassign_last(struct incarnation_history *history, struct incarnation_history *ret_rest)
 {
     struct incarnation_history rest = { 0 };
-    REQUIRE(t->count > 0);
-    enum err err = incarnations_extend(&rest, 0, t->incarnations[t->count - 1].id);
+    REQUIRE(history->count > 0);
+    enum err err = incarnations_extend(&rest, 0, history->incarnations[history->count - 1].id);
     if (err != ERR_OK) return err;
     incarnations_set_finalized(&rest, 1); /* no other incarnation can start this replica */
     incarnations_set_durable(&rest, 1, 1);
-    t->count--;
+    history->count--;
     *ret_rest = rest;
     return ERR_OK;
 }

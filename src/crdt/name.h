@@ -59,8 +59,7 @@ static inline bool name_is_scoped(struct bytes stored)
     return name_is_encoded(stored) && stored.ptr[0] & NAME_TAG;
 }
 
-/* The result is a view of the key, or of `room`, which needs NAME_OVERHEAD_MAX bytes more than the key and the field.
- */
+/* The result is a view of the key, or of `room`, which must hold the key, the field and NAME_OVERHEAD_MAX. */
 struct bytes name_encode(const struct name_parts *parts, uint8_t *room);
 /* False if name_encode cannot have produced it. The parts are views of the name. */
 MUST_USE bool name_parse(struct bytes stored, struct name_parts *ret_parts);

@@ -27,8 +27,7 @@
 
 struct replica_version {
     uint64_t known, durable, incarnation_id, fingerprint, unclaimed;
-    uint64_t tombstone_fingerprint; /* as print, of bare entries (gc/rules.h). These are not in print, since they go
-                                       sooner or later */
+    uint64_t tombstone_fingerprint; /* of tombstones, kept apart since nodes drop them at different times */
     uint64_t gc_horizon;            /* entries up to here may have been collected (node/gc/horizon.h) */
     uint64_t complete;              /* up to here, an absent entry is a collected one (node/gc/checkpoint.h) */
     bool is_tracked;         /* false while all entries stem from releases without `complete` (node/gc/checkpoint.c) */

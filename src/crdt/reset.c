@@ -204,9 +204,9 @@ enum err entry_observe_reset(struct entry *own, uint64_t pending_seq, const stru
 
 /* Drains */
 
-bool entry_is_former(const struct replicas *replicas, const struct replica_entry *re)
+bool entry_is_former(const struct replicas *replicas, const struct replica_entry *writer)
 {
-    return re->entry.seq > 0 && re->entry.seq <= replicas_former_to(replicas, re->replica);
+    return writer->entry.seq > 0 && writer->entry.seq <= replicas_former_to(replicas, writer->replica);
 }
 
 struct contribution entries_local(const struct replicas *replicas, struct counter_view view, uint32_t own,

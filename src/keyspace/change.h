@@ -107,15 +107,15 @@ MUST_USE enum err keyspace_read(struct keyspace *k, const struct key_ref *key, s
 /* The bytes of the value that was read; empty if there is none. */
 struct bytes reading_bytes(const struct read_result *reading, const struct buffer *text, struct decimal_text *room);
 
-/* MSET, or with if_absent MSETNX, atomically on this node. If a name is repeated, the last value wins. *ret_done: the
- * counters were set. The reply waits for *ret_commit. Fails like keyspace_change, and then changes nothing. */
 struct named_amount {
     struct bytes name;
     int64_t amount;
     enum value_form form;
     struct bytes text; /* the value, unless it is an integer */
 };
-/* Unless ret_jobs is NULL, deleting the large collections that it replaces is left to that list, even on error. */
+/* MSET, or with if_absent MSETNX, atomically on this node. If a name is repeated, the last value wins. *ret_done: the
+ * counters were set. The reply waits for *ret_commit. Fails like keyspace_change, and then changes nothing. Unless
+ * ret_jobs is NULL, deleting the large collections that it replaces is left to that list, also after an error. */
 MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
                                    bool *ret_done, uint64_t *ret_commit, struct key_job **ret_jobs);
 

@@ -3,7 +3,7 @@
 
 #include "base/alloc.h"
 
-_Static_assert((FEED_RECORDS & (FEED_RECORDS - 1)) == 0, "a number's place is its low bits");
+_Static_assert((FEED_RECORDS & (FEED_RECORDS - 1)) == 0, "a record's index is the low bits of its number");
 
 void feed_release(struct feed *f)
 {

@@ -121,7 +121,7 @@ MUST_USE bool keyspace_visit_any(struct keyspace *k, struct walk *walk, uint32_t
 
 /* During a visit: returns the number of the entry's before-images (before_image.h), newest first. Their extras are
  * borrowed. */
-uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *re,
+uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *writer,
                              struct entry ret_images[BEFORE_IMAGES_MAX]);
 
 /* NULL, or the first shard invariant that does not hold (base/invariant.h). Visits every counter, and must not run

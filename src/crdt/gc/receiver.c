@@ -12,10 +12,10 @@ bool gc_may_lose_reset(const struct entry *before, const struct entry *after)
            (old->baselines.count > 0 && !baseline_list_equal(&old->baselines, &new->baselines));
 }
 
-static const struct entry *entry_after(const struct replica_entry *re, struct counter_view changes)
+static const struct entry *entry_after(const struct replica_entry *writer, struct counter_view changes)
 {
-    const struct replica_entry *change = view_find(changes, re->replica);
-    return change ? &change->entry : &re->entry;
+    const struct replica_entry *change = view_find(changes, writer->replica);
+    return change ? &change->entry : &writer->entry;
 }
 
 static uint64_t baseline_seq(const struct entry *holder, uint32_t replica, const struct entry *target)
@@ -28,14 +28,14 @@ static bool loses_baseline(struct counter_view view, const struct replica_entry 
                            struct counter_view changes)
 {
     if (!holder->entry.extras || !view_find(changes, holder->replica)) return false;
-    for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
-        const struct entry *target = entry_after(re, changes);
+    for (const struct replica_entry *writer = view.entries; writer < view.entries + view.count; writer++) {
+        const struct entry *target = entry_after(writer, changes);
         const struct baseline baseline =
-            baseline_list_effective(&holder->entry.extras->baselines, re->replica, target->seq);
+            baseline_list_effective(&holder->entry.extras->baselines, writer->replica, target->seq);
         bool is_lost =
-            re->replica != own && baseline.seq > 0 && target->seq > 0 && !entry_records_reset(target, baseline);
+            writer->replica != own && baseline.seq > 0 && target->seq > 0 && !entry_records_reset(target, baseline);
         for (uint32_t i = 0; i < view.count && is_lost; i++)
-            is_lost = baseline_seq(entry_after(&view.entries[i], changes), re->replica, target) < baseline.seq;
+            is_lost = baseline_seq(entry_after(&view.entries[i], changes), writer->replica, target) < baseline.seq;
         if (is_lost) return true;
     }
     return false;
@@ -47,17 +47,18 @@ static struct timestamp exposed_timestamp(const struct replicas *replicas, struc
                                           struct counter_view changes)
 {
     struct timestamp latest = { 0 };
-    for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
-        const struct extras *x = entry_after(re, changes)->extras;
+    for (const struct replica_entry *writer = view.entries; writer < view.entries + view.count; writer++) {
+        const struct extras *x = entry_after(writer, changes)->extras;
         if (!x || !x->assigned.has_value) continue;
         bool was_hidden = false, stays_hidden = false;
         for (const struct replica_entry *other = view.entries; other < view.entries + view.count; other++) {
             const struct extras *old = other->entry.extras, *new = entry_after(other, changes)->extras;
-            was_hidden |= other != re && old && assignment_hides(replicas, &old->assigned, &x->assigned);
-            stays_hidden |= other != re && new &&assignment_hides(replicas, &new->assigned, &x->assigned);
+            was_hidden |= other != writer && old && assignment_hides(replicas, &old->assigned, &x->assigned);
+            stays_hidden |= other != writer && new &&assignment_hides(replicas, &new->assigned, &x->assigned);
         }
-        const struct timestamp timestamp =
-            x->assigned.created > 0 ? (struct timestamp){ x->assigned.created, re->replica } : x->assigned.timestamp;
+        const struct timestamp timestamp = x->assigned.created > 0
+                                               ? (struct timestamp){ x->assigned.created, writer->replica }
+                                               : x->assigned.timestamp;
         if (was_hidden && !stays_hidden && timestamp_is_later(replicas, timestamp, latest)) latest = timestamp;
     }
     return latest;
@@ -66,8 +67,8 @@ static struct timestamp exposed_timestamp(const struct replicas *replicas, struc
 bool gc_loses_needed_reset(const struct replicas *replicas, struct counter_view view, uint32_t own,
                            struct counter_view changes)
 {
-    for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
-        if (loses_baseline(view, re, own, changes)) return true;
+    for (const struct replica_entry *writer = view.entries; writer < view.entries + view.count; writer++) {
+        if (loses_baseline(view, writer, own, changes)) return true;
     }
     return exposed_timestamp(replicas, view, changes).time > 0;
 }
@@ -76,9 +77,9 @@ enum err gc_copy_needed_resets(const struct replicas *replicas, struct counter_v
 {
     const struct replica_entry *last = &view.entries[view.count - 1];
     struct extras *own = last->entry.extras;
-    for (const struct replica_entry *re = view.entries; re < last; re++) {
-        if (!loses_baseline(view, re, last->replica, changes)) continue;
-        if (baseline_list_copy_from(&own->baselines, &re->entry.extras->baselines, last->replica) != ERR_OK)
+    for (const struct replica_entry *writer = view.entries; writer < last; writer++) {
+        if (!loses_baseline(view, writer, last->replica, changes)) continue;
+        if (baseline_list_copy_from(&own->baselines, &writer->entry.extras->baselines, last->replica) != ERR_OK)
             return ERR_NOMEM;
     }
     const struct assignment none = { .timestamp = exposed_timestamp(replicas, view, changes) };

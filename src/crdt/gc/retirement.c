@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "crdt/gc/retirement.h"
 
-bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *re)
+bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *writer)
 {
-    return re->replica < rules->marks.count && rules->ownerless_since_ms[re->replica] > 0 && re->entry.seq > 0 &&
-           !entry_is_tombstone(&re->entry);
+    return writer->replica < rules->marks.count && rules->ownerless_since_ms[writer->replica] > 0 &&
+           writer->entry.seq > 0 && !entry_is_tombstone(&writer->entry);
 }
 
 /* Rule (1). */

@@ -24,7 +24,7 @@ enum retirement_verdict {
 };
 
 /* Whether retirement removes this entry. Tombstones are collected as usual. */
-bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *re);
+bool retirement_covers(const struct retirement_rules *rules, const struct replica_entry *writer);
 /* The subject's watermarks are those of the rules. */
 enum retirement_verdict retirement_evaluate(const struct gc_subject *g, uint32_t own,
                                             const struct retirement_rules *rules);

@@ -5,9 +5,9 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
-bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *re)
+bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *writer)
 {
-    return re->replica < marks->count && re->entry.seq <= marks->replicated[re->replica];
+    return writer->replica < marks->count && writer->entry.seq <= marks->replicated[writer->replica];
 }
 
 /* An excused member may have seen what happened at this HLC time. */
@@ -29,7 +29,7 @@ enum age { AGE_LIVE = 1, AGE_ENDED = 2, AGE_FINAL = 4, AGE_NOT_FINAL = AGE_LIVE 
 
 /* What the counter holds, from the view of one entry. */
 struct census {
-    unsigned parts, value, others; /* sets of enum age: the share's increments and value, and all of other shares */
+    unsigned parts, value, others; /* sets of enum age: the entry's increments and value, and those of other entries */
     bool exists;
     uint64_t until_ms; /* as in struct gc_plan */
 };
@@ -59,18 +59,17 @@ static struct census census_of(const struct gc_subject *g, uint32_t which)
 
 /* Rule (2): baselines and hidden values */
 
-/* The target's owner has recorded it on all members, and no incarnation that was observed can be reassigned any more.
- */
+/* The target's owner has recorded it on all members, and no observed incarnation can still be reassigned. */
 static bool is_spare_baseline(const struct gc_subject *g, const struct baseline_list *baselines, uint32_t at)
 {
     const struct replica_baseline *item = &baselines->items[at];
     const struct watermarks *marks = g->marks;
     if (!baseline_list_lacks_provenance(baselines, at)) return false;
-    const struct replica_entry *re = view_find(g->view, item->replica);
-    if (!re && marks->horizons && item->replica < marks->count)
+    const struct replica_entry *writer = view_find(g->view, item->replica);
+    if (!writer && marks->horizons && item->replica < marks->count)
         return item->baseline.seq <= marks->horizons[item->replica] &&
                item->baseline.seq <= marks->replicated[item->replica];
-    return re && gc_is_replicated(marks, re) && entry_records_reset(&re->entry, item->baseline);
+    return writer && gc_is_replicated(marks, writer) && entry_records_reset(&writer->entry, item->baseline);
 }
 
 /* A baseline's provenance names a reassigned incarnation. Any rewrite makes it a plain baseline, which can be
@@ -89,7 +88,7 @@ static bool is_none(const struct assignment *a)
     return a->timestamp.time > 0 && (!a->has_value || a->created > 0);
 }
 
-/* What the other entries mean for a share's assignment. */
+/* What the other entries mean for one entry's assignment. */
 struct rivals {
     bool hide_value, supersede_timestamp; /* by an entry that all members have */
     bool have_hidden_value;               /* which this entry's timestamp hides */
@@ -134,8 +133,7 @@ static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 static bool is_spare_none(const struct gc_subject *g, const struct census *c, const struct rivals *r)
 {
     if (r->supersede_timestamp) return true;
-    /* An excused member may yet bring a value that this has to hide. Keeping it for live counters takes bounded
-     * memory. */
+    /* An excused member may still bring a value that this must hide. For live counters the memory is bounded. */
     if (g->marks->contact_ms > 0 && c->exists) return false;
     return r->are_stable && !r->have_hidden_value;
 }
@@ -164,7 +162,7 @@ static bool plan_reset(struct gc_plan *p, const struct gc_subject *g, const stru
     const bool leaves_none = is_none(a) || (a->timestamp.time > 0 && p->removals & GC_VALUE);
     /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
     const bool dates_baselines = spare_baselines < x->baselines.count && !c->exists && !r->hide_value;
-    if (leaves_none && !is_kept && !dates_baselines && is_spare_none(g, c, r)) p->removals |= GC_STAMP;
+    if (leaves_none && !is_kept && !dates_baselines && is_spare_none(g, c, r)) p->removals |= GC_TIMESTAMP;
     return x->baselines.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->value);
 }
 
@@ -174,28 +172,28 @@ static bool plan_ttls(struct gc_plan *p, const struct gc_subject *g, const struc
 {
     if (!extras_have_ttl(x) || c->exists || c->others || c->parts & AGE_NOT_FINAL || r->assign) return false;
     const bool keeps_assignment = (x->assigned.has_value && !(p->removals & GC_VALUE)) ||
-                                  (x->assigned.timestamp.time > 0 && !(p->removals & GC_STAMP));
+                                  (x->assigned.timestamp.time > 0 && !(p->removals & GC_TIMESTAMP));
     if (!keeps_assignment && r->are_stable && !ttls_predate_outage(g->marks, x)) p->removals |= GC_TTL_RECORD;
     return true;
 }
 
 /* Whether the entry has yet to record that other replicas' resets cleared its increments, or that it has none left. */
-static bool is_outdated(struct counter_view view, const struct replica_entry *re, bool is_empty)
+static bool is_outdated(struct counter_view view, const struct replica_entry *writer, bool is_empty)
 {
-    const struct extras *x = re->entry.extras;
-    const struct baseline foreign = entries_foreign_baseline(view.entries, view.count, re);
-    if (!is_empty) return foreign.seq > 0 && !entry_covers(&re->entry, foreign);
-    const bool is_zeroed = x && re->entry.net == 0 && x->self_baseline.net == 0 &&
+    const struct extras *x = writer->entry.extras;
+    const struct baseline foreign = entries_foreign_baseline(view.entries, view.count, writer);
+    if (!is_empty) return foreign.seq > 0 && !entry_covers(&writer->entry, foreign);
+    const bool is_zeroed = x && writer->entry.net == 0 && x->self_baseline.net == 0 &&
                            x->self_baseline.seq >= foreign.seq && x->parts.count == 0 && !x->after;
     const bool has_metadata = x && (x->baselines.count > 0 || extras_have_assignment(x) || extras_have_ttl(x));
-    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&re->entry));
+    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&writer->entry));
 }
 
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
 {
     REQUIRE(which < g->view.count);
-    const struct replica_entry *re = &g->view.entries[which];
-    const struct extras *x = re->entry.extras;
+    const struct replica_entry *writer = &g->view.entries[which];
+    const struct extras *x = writer->entry.extras;
     const struct census c = census_of(g, which);
     const bool is_empty = !(c.parts & AGE_NOT_FINAL);
     struct gc_plan p = { .until_ms = c.until_ms };
@@ -208,7 +206,7 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
                         (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x));
     }
     if (waits) p.verdict = awaits_member ? GC_AWAITS_MEMBER : GC_WAITS;
-    if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, re, is_empty) ||
+    if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, writer, is_empty) ||
         (x && has_reassigned_provenance(g->marks, &x->baselines)))
         p.verdict = GC_REWRITE;
     p.removals |= is_empty ? GC_ALL_INCREMENTS : c.parts & AGE_FINAL ? GC_FINAL_PARTS : 0;
@@ -235,16 +233,16 @@ static void drop_spare_baselines(const struct gc_subject *g, struct baseline_lis
 enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t pending_seq)
 {
     REQUIRE(plan->verdict == GC_REWRITE);
-    struct replica_entry *re = &g->view.entries[g->view.count - 1];
-    struct entry *own = &re->entry;
-    const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, re);
+    struct replica_entry *writer = &g->view.entries[g->view.count - 1];
+    struct entry *own = &writer->entry;
+    const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, writer);
     enum err err = entry_renew(own, pending_seq);
     if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, own, selects_final, g);
     if (err != ERR_OK) return err;
     struct extras *x = own->extras;
     if (plan->removals & GC_VALUE)
         assignment_replace(&x->assigned, (struct assignment){ .timestamp = x->assigned.timestamp });
-    if (plan->removals & GC_STAMP) x->assigned.timestamp = (struct timestamp){ 0 };
+    if (plan->removals & GC_TIMESTAMP) x->assigned.timestamp = (struct timestamp){ 0 };
     if (plan->removals & GC_ALL_INCREMENTS) entry_zero(own);
     if (plan->removals & GC_ALL_INCREMENTS && !x->assigned.has_value) own->position = 0;
     if (foreign.seq > 0 && !entry_covers(own, foreign)) entry_adopt_baseline(own, foreign);
@@ -274,10 +272,10 @@ bool gc_is_idle(struct counter_view view)
 
 bool gc_may_drop_entry(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks)
 {
-    const struct replica_entry *re = &view.entries[which], *own_share = view_find(view, own);
-    const struct extras *x = own_share ? own_share->entry.extras : NULL;
-    return entry_is_tombstone(&re->entry) && gc_is_replicated(marks, re) &&
-           !(x && baseline_list_find(&x->baselines, re->replica));
+    const struct replica_entry *writer = &view.entries[which], *own_entry = view_find(view, own);
+    const struct extras *x = own_entry ? own_entry->entry.extras : NULL;
+    return entry_is_tombstone(&writer->entry) && gc_is_replicated(marks, writer) &&
+           !(x && baseline_list_find(&x->baselines, writer->replica));
 }
 
 bool gc_has_only_tombstones(const struct replica_entry *entries, uint32_t count)
@@ -291,9 +289,9 @@ bool gc_has_only_tombstones(const struct replica_entry *entries, uint32_t count)
 bool gc_may_drop_counter(struct counter_view view, uint32_t own, const struct watermarks *marks)
 {
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct replica_entry *re = &view.entries[i];
-        if (re->entry.seq > 0 && !gc_is_replicated(marks, re)) return false;
-        if (re->replica == own && re->entry.seq > marks->stable) return false;
+        const struct replica_entry *writer = &view.entries[i];
+        if (writer->entry.seq > 0 && !gc_is_replicated(marks, writer)) return false;
+        if (writer->replica == own && writer->entry.seq > marks->stable) return false;
     }
     return gc_has_only_tombstones(view.entries, view.count);
 }

@@ -43,7 +43,7 @@ struct gc_subject {
     bool may_be_reverted; /* a reassignment could restore an own assignment or TTL, which the entry has to outlast */
 };
 
-bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *re);
+bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *writer);
 /* Rule (1). */
 bool gc_is_final(const struct gc_subject *g, generation_id generation);
 
@@ -59,7 +59,7 @@ enum gc_removal {
     GC_ALL_INCREMENTS = 2,
     GC_BASELINES = 4,
     GC_VALUE = 8,
-    GC_STAMP = 16,
+    GC_TIMESTAMP = 16,
     GC_TTL_RECORD = 32,
 };
 
@@ -69,7 +69,7 @@ struct gc_plan {
     uint64_t until_ms; /* it waits for marks->delivered_ms to reach this; 0: it does not */
 };
 
-/* What the owner of view.shares[which] can do. */
+/* What the owner of view.entries[which] can do. */
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which);
 /* The own entry must be the last of the view; pending_seq as in reset.h. After ERR_NOMEM the rewrite may be partial. */
 MUST_USE enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t pending_seq);

@@ -9,18 +9,18 @@ static generation_id generation_ending(uint64_t at_ms)
 }
 
 /* The TTL that the entry carries, or NULL. */
-static const struct legacy_ttl *carried(const struct replica_entry *re)
+static const struct legacy_ttl *carried(const struct replica_entry *writer)
 {
-    const struct extras *x = re->entry.extras;
+    const struct extras *x = writer->entry.extras;
     return x && x->legacy.set.time > 0 ? &x->legacy : NULL;
 }
 
 /* The same, if the entry's increments expire with it. "None" at the TTL's timestamp says that they came later. */
-static const struct legacy_ttl *adopted(const struct replica_entry *re)
+static const struct legacy_ttl *adopted(const struct replica_entry *writer)
 {
-    const struct legacy_ttl *ttl = carried(re);
+    const struct legacy_ttl *ttl = carried(writer);
     if (!ttl || ttl->is_exempt) return NULL;
-    const struct assignment *assigned = &re->entry.extras->assigned;
+    const struct assignment *assigned = &writer->entry.extras->assigned;
     return !assigned->has_value && timestamp_equal(assigned->timestamp, ttl->set) ? NULL : ttl;
 }
 
@@ -38,26 +38,26 @@ static const struct legacy_ttl *latest_ttl(const struct replica_entry *entries, 
 }
 
 /* Whether the TTL's setter observed increments of the entry that its owner has not reset or given a later TTL since. */
-static bool has_observed(const struct legacy_ttl *ttl, const struct replica_entry *re)
+static bool has_observed(const struct legacy_ttl *ttl, const struct replica_entry *writer)
 {
-    const struct replica_baseline *item = baseline_list_find(&ttl->observed, re->replica);
-    const struct extras *x = re->entry.extras;
-    if (!item || item->baseline.seq > re->entry.seq) return false;
+    const struct replica_baseline *item = baseline_list_find(&ttl->observed, writer->replica);
+    const struct extras *x = writer->entry.extras;
+    if (!item || item->baseline.seq > writer->entry.seq) return false;
     if (!x) return true;
     const bool is_superseded = x->legacy.set.time >= ttl->set.time + !x->legacy.is_exempt;
     return x->self_baseline.seq <= item->baseline.seq && !is_superseded;
 }
 
 /* When the TTL that the entry carries passes, after extensions. */
-static uint64_t carried_end_ms(const struct replica_entry *entries, uint32_t count, const struct replica_entry *re)
+static uint64_t carried_end_ms(const struct replica_entry *entries, uint32_t count, const struct replica_entry *writer)
 {
-    const struct legacy_ttl *own = carried(re), *latest = latest_ttl(entries, count);
+    const struct legacy_ttl *own = carried(writer), *latest = latest_ttl(entries, count);
     if (!latest || latest->set.time < own->set.time) return own->at_ms;
     bool is_extended = own->at_ms > latest->set.time / 1000 || own->set.time == latest->set.time;
     for (uint32_t i = 0; i < count && !is_extended; i++) {
         const struct legacy_ttl *copy = carried(&entries[i]);
         const bool is_setter = copy && copy->set.time == latest->set.time && copy->set.replica == entries[i].replica;
-        is_extended = is_setter && has_observed(copy, re);
+        is_extended = is_setter && has_observed(copy, writer);
     }
     return is_extended ? latest->at_ms : own->at_ms;
 }
@@ -109,9 +109,9 @@ static void add_ttl(struct lifetime *l, generation_id since, uint64_t timestamp,
 /* The latest SET, if it is a legacy one; or NULL. */
 static const struct replica_entry *legacy_setter(const struct replicas *replicas, const struct lifetime *l)
 {
-    const struct replica_entry *re = entries_latest_reset(replicas, l->holders, l->holders_count);
-    const struct assignment *a = re ? &re->entry.extras->assigned : NULL;
-    return a && a->has_value && a->generation == GENERATION_UNRECORDED ? re : NULL;
+    const struct replica_entry *writer = entries_latest_reset(replicas, l->holders, l->holders_count);
+    const struct assignment *a = writer ? &writer->entry.extras->assigned : NULL;
+    return a && a->has_value && a->generation == GENERATION_UNRECORDED ? writer : NULL;
 }
 
 /* The last time before `latest` was set at which the counter expired, as far as the entries show; or 0. "None" has
@@ -121,9 +121,9 @@ static uint64_t last_expiry_ms(const struct lifetime *l, const struct legacy_ttl
     const uint64_t set_ms = latest->set.time / 1000, length_ms = latest->at_ms > set_ms ? latest->at_ms - set_ms : 0;
     uint64_t last_ms = 0;
     for (uint32_t i = 0; i < l->holders_count; i++) {
-        const struct replica_entry *re = &l->holders[i];
-        const struct extras *x = re->entry.extras;
-        const uint64_t end_ms = carried(re) ? carried_end_ms(l->holders, l->holders_count, re) : 0;
+        const struct replica_entry *writer = &l->holders[i];
+        const struct extras *x = writer->entry.extras;
+        const uint64_t end_ms = carried(writer) ? carried_end_ms(l->holders, l->holders_count, writer) : 0;
         if (end_ms <= set_ms && end_ms > last_ms) last_ms = end_ms;
         if (!x || x->assigned.has_value || x->assigned.timestamp.time == 0) continue;
         const uint64_t none_ms = length_ms < set_ms ? x->assigned.timestamp.time / 1000 + length_ms : set_ms;

@@ -86,7 +86,7 @@ static enum err add_scored_members(struct buffer *body, struct scored_page *memb
             add_member(body, member.name, &score);
         }
         if (!members->rest) return ERR_OK;
-        const enum err err = scored_page_turn(members);
+        const enum err err = scored_page_advance(members);
         if (err != ERR_OK) return err;
     }
 }

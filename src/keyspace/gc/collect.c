@@ -15,15 +15,15 @@ bool keyspace_has_garbage(const struct keyspace *k)
 
 /* Dropping */
 
-static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct replica_entry *re)
+static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct replica_entry *writer)
 {
-    const bool is_own = re->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (re->entry.seq == 0) return;
-    if (is_own && re->entry.seq > keyspace_dropped_seq(k))
-        atomic_store_explicit(&k->dropped_seq, re->entry.seq, memory_order_relaxed);
-    shard_note_entry(k, re->replica, entry_mark_of(&re->entry), (struct entry_mark){ 0 });
-    replicas_raise_gc_horizon(k->replicas, re->replica, re->entry.seq);
-    before_images_retain(keyspace_before_images(k, s), number, re->replica, NULL, 0);
+    const bool is_own = writer->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
+    if (writer->entry.seq == 0) return;
+    if (is_own && writer->entry.seq > keyspace_dropped_seq(k))
+        atomic_store_explicit(&k->dropped_seq, writer->entry.seq, memory_order_relaxed);
+    shard_note_entry(k, writer->replica, entry_mark_of(&writer->entry), (struct entry_mark){ 0 });
+    replicas_raise_gc_horizon(k->replicas, writer->replica, writer->entry.seq);
+    before_images_retain(keyspace_before_images(k, s), number, writer->replica, NULL, 0);
 }
 
 /* Drops other replicas' tombstones from a counter that stays. Returns how many have to wait. */
@@ -34,14 +34,14 @@ static uint32_t drop_tombstones(struct keyspace *k, struct shard *s, uint32_t nu
     const uint32_t count = edit.view.count;
     uint32_t waiting = 0;
     for (uint32_t i = edit.view.count; i-- > 0;) {
-        const struct replica_entry re = edit.view.entries[i];
-        if (re.replica == own || !entry_is_tombstone(&re.entry)) continue;
+        const struct replica_entry writer = edit.view.entries[i];
+        if (writer.replica == own || !entry_is_tombstone(&writer.entry)) continue;
         const bool is_dropped = pass->may_drop && gc_may_drop_entry(edit.view, i, own, &pass->marks);
         waiting += !is_dropped;
         if (!is_dropped) continue;
-        note_dropped(k, s, number, &re);
-        shard_edit_remove(s, number, &edit, re.replica);
-        extras_free(re.entry.extras);
+        note_dropped(k, s, number, &writer);
+        shard_edit_remove(s, number, &edit, writer.replica);
+        extras_free(writer.entry.extras);
     }
     if (edit.view.count < count) shard_end_edit(s, number, by, &edit);
     return waiting;
@@ -135,10 +135,10 @@ static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, stru
     struct gc_subject subject = shard_gc_subject(s, number, by, &pass->marks, &room);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (gc_has_only_tombstones(subject.view.entries, subject.view.count)) {
-        struct entry older[BEFORE_IMAGES_MAX]; /* a reassignment would restore the counter from these */
+        struct entry images[BEFORE_IMAGES_MAX]; /* a reassignment would restore the counter from these */
         const bool is_droppable = pass->may_drop && gc_may_drop_counter(subject.view, own, &pass->marks) &&
                                   !(pass->marks.is_alone && before_images_find(keyspace_before_images(k, s), number,
-                                                                               own, UINT64_MAX, older) > 0);
+                                                                               own, UINT64_MAX, images) > 0);
         if (is_droppable) *ret_outcome = drop_counter(k, s, number, ret_retired) ? OUTCOME_DROPPED : OUTCOME_AGAIN;
         return ERR_OK;
     }
@@ -148,12 +148,12 @@ static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, stru
         waiting = drop_tombstones(k, s, number, own, by, pass);
         subject = shard_gc_subject(s, number, by, &pass->marks, &room);
     }
-    const struct replica_entry *re = view_find(subject.view, own);
+    const struct replica_entry *writer = view_find(subject.view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
-    if (!re || re->entry.seq == 0) return ERR_OK;
-    subject.may_be_reverted = may_be_reverted(k, s, number, re);
+    if (!writer || writer->entry.seq == 0) return ERR_OK;
+    subject.may_be_reverted = may_be_reverted(k, s, number, writer);
     subject.is_pinned = is_chunk_from_before(c, pass->marks.contact_ms);
-    const struct gc_plan plan = gc_plan(&subject, (uint32_t)(re - subject.view.entries));
+    const struct gc_plan plan = gc_plan(&subject, (uint32_t)(writer - subject.view.entries));
     if (plan.until_ms > pass->until_ms) pass->until_ms = plan.until_ms;
     if (plan.verdict != GC_DONE) *ret_outcome = OUTCOME_WAITS;
     if (plan.verdict == GC_AWAITS_MEMBER && !cell_exists(c) && !view_has_ignored_baseline(subject.view))

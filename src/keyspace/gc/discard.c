@@ -17,9 +17,9 @@ static void search_visit(void *context, const struct visit *visit)
 {
     struct search *search = context;
     for (uint32_t i = 0; i < visit->count && search->found == REPLICA_NONE; i++) {
-        const struct replica_entry *re = &visit->entries[i];
-        if (re->entry.seq > 0 && !search->stays(search->context, re->replica, re->entry.seq))
-            search->found = re->replica;
+        const struct replica_entry *writer = &visit->entries[i];
+        if (writer->entry.seq > 0 && !search->stays(search->context, writer->replica, writer->entry.seq))
+            search->found = writer->replica;
     }
 }
 

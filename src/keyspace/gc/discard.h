@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* discard: removes entries without a tombstone: after a hole in the journal, or because peers have collected them. */
+/* discard: removes entries without a tombstone: after journal corruption, or because peers have collected them. */
 #ifndef QUIPU_KEYSPACE_GC_DISCARD_H
 #define QUIPU_KEYSPACE_GC_DISCARD_H
 
@@ -8,8 +8,8 @@
 /* Whether the replica's entry of this seq stays. It may be asked repeatedly, and must not call the keyspace. */
 typedef bool entry_stays(void *context, uint32_t replica, uint64_t seq);
 
-/* Removes every entry that does not stay, with its before-images. None of them may be the own replica's. ERR_NOMEM: a
- * part is done. */
+/* Removes every entry that does not stay, with its before-images. None of them may be the own replica's. ERR_NOMEM: may
+ * be partial. */
 MUST_USE enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context);
 
 #define COUNTER_VERSIONS_MAX 255u

@@ -32,12 +32,12 @@ static void report(const struct keyspace *k, const struct shard *s, uint32_t num
     counter.name = cell_name(s, shard_cell(s, number), &name);
     counter.count = 0;
     for (uint32_t i = 0; i < view.count; i++) {
-        const struct replica_entry *re = &view.entries[i];
+        const struct replica_entry *writer = &view.entries[i];
         /* A reassignment would restore the before-image, which may need a removed baseline. */
-        if (before_images_find(keyspace_before_images(k, s), number, re->replica, UINT64_MAX, images) > 0) return;
-        if (!retirement_covers(&scan->rules, re)) continue;
+        if (before_images_find(keyspace_before_images(k, s), number, writer->replica, UINT64_MAX, images) > 0) return;
+        if (!retirement_covers(&scan->rules, writer)) continue;
         if (counter.count == COUNTER_VERSIONS_MAX) return;
-        counter.versions[counter.count++] = (struct entry_version){ re->replica, re->entry.seq };
+        counter.versions[counter.count++] = (struct entry_version){ writer->replica, writer->entry.seq };
     }
     scan->found(scan->context, &counter);
 }

@@ -170,8 +170,8 @@ enum err keyspace_field_add(struct keyspace *k, const struct key_ref *key, struc
     *ret_field = (struct read_result){ 0 };
     spinlock_take(&s->lock);
     const uint32_t number = table_find_member(s, hash, &(struct name_parts){ NAME_FIELD, key->db, key->name, field });
-    const struct collection *h = number > 0 ? collection_of(s, shard_cell(s, number)) : NULL;
-    const bool is_fast = h && !h->is_shadowed && h->type == KEY_HASH;
+    const struct collection *coll = number > 0 ? collection_of(s, shard_cell(s, number)) : NULL;
+    const bool is_fast = coll && !coll->is_shadowed && coll->type == KEY_HASH;
     if (is_fast) err = shard_add_at(k, s, number, 0, (struct bytes){ 0 }, delta, keyspace_view(k, s), ret_field, NULL);
     spinlock_give(&s->lock);
     if (is_fast) return err;

@@ -201,9 +201,9 @@ static enum err start(struct progress *p, struct open_key *from, struct open_key
 
 enum err key_delete_members(struct open_key *o, struct key_slice *slice, struct key_job **ret_job)
 {
-    const struct collection *h = key_collection(o);
+    const struct collection *coll = key_collection(o);
     *ret_job = NULL;
-    if (!h || (!h->groups.first && !h->is_ungrouped)) return ERR_OK; /* at most tombstones */
+    if (!coll || (!coll->groups.first && !coll->is_ungrouped)) return ERR_OK; /* at most tombstones */
     return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, slice_takes(slice, o), ret_job);
 }
 

@@ -10,11 +10,11 @@ struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct r
 {
     struct open_key o = { .k = k, .s = keyspace_shard(k, key->hash), .by = by, .key = *key };
     struct key_index *x = shard_index(k, o.s);
-    struct collection *h = x->count > 0 ? index_find(o.s, key) : NULL;
+    struct collection *coll = x->count > 0 ? index_find(o.s, key) : NULL;
     o.counter = key_find_counter(o.s, key);
-    if (h) {
-        o.collection = collection_number(x, h);
-        collection_update(o.s, h, by);
+    if (coll) {
+        o.collection = collection_number(x, coll);
+        collection_update(o.s, coll, by);
     }
     return o;
 }
@@ -58,15 +58,15 @@ void key_read(const struct open_key *o, struct read_result *ret_reading)
 {
     *ret_reading = (struct read_result){ 0 };
     if (o->counter > 0) shard_read(o->k, o->s, o->counter, o->by, ret_reading);
-    struct collection *h = key_collection(o);
-    if (!h || ret_reading->exists) return;
-    collection_update(o->s, h, o->by); /* a write may have left it ungrouped */
-    if (h->commit > ret_reading->commit) ret_reading->commit = h->commit;
-    if (h->length == 0) return;
+    struct collection *coll = key_collection(o);
+    if (!coll || ret_reading->exists) return;
+    collection_update(o->s, coll, o->by); /* a write may have left it ungrouped */
+    if (coll->commit > ret_reading->commit) ret_reading->commit = coll->commit;
+    if (coll->length == 0) return;
     ret_reading->exists = true;
-    ret_reading->type = (enum key_type)h->type;
-    ret_reading->value = h->length;
-    ret_reading->expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
+    ret_reading->type = (enum key_type)coll->type;
+    ret_reading->value = coll->length;
+    ret_reading->expires_ms = coll->end_ms < EXPIRY_NEVER ? coll->end_ms : 0;
 }
 
 struct value key_value(const struct open_key *o, const struct read_result *reading)

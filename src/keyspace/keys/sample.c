@@ -5,9 +5,8 @@
 #include "keyspace/keys/field_order.h"
 
 #define DRAWS_PER_MEMBER 16u /* a draw may hit a deleted member, or one that was drawn before */
-#define MEMBERS_PER_DRAW                                                                                               \
-    8u                      /* further draws, for a set that SPOP has left mostly deleted; still cheaper than a pass   \
-                             */
+/* Further draws, for a set that SPOP has left mostly deleted; still cheaper than a pass. */
+#define MEMBERS_PER_DRAW 8u
 #define RUNS_PER_MEMBER 32u /* skipping so many runs of a cell set takes as long as reading a member */
 
 /* One slice. The functions that fill it return whether the sample is complete. */

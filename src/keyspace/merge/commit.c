@@ -64,29 +64,29 @@ static bool block_reserve(struct buffer *out, size_t len)
 
 /* Returns the before-images that version `seq` of the own entry must carry. Stores the durable version as one if it was
  * current when a provisional incarnation began. */
-static enum err cell_keep_before_images(struct before_images *o, const struct encoder *encoder, uint32_t cell,
+static enum err cell_keep_before_images(struct before_images *store, const struct encoder *encoder, uint32_t cell,
                                         uint32_t own, const struct entry *durable, uint64_t seq,
                                         struct entry ret_images[BEFORE_IMAGES_MAX], uint32_t *ret_count)
 {
     struct entry versions[BEFORE_IMAGES_MAX + 1];
     versions[0] = *durable;
-    uint32_t count = before_images_find(o, cell, own, seq, versions + 1);
+    uint32_t count = before_images_find(store, cell, own, seq, versions + 1);
     bool is_new = durable->seq > 0 && (count == 0 || versions[1].seq < durable->seq);
     struct entry *first = is_new ? versions : versions + 1;
     count = before_images_select(first, count + is_new, seq, encoder->provisional);
     if (is_new && count > 0 && first[0].seq == durable->seq) {
         struct before_image row;
         struct entry copy = *durable;
-        enum err err = before_images_reserve(o, cell, 1);
+        enum err err = before_images_reserve(store, cell, 1);
         if (err == ERR_OK) err = extras_copy(durable->extras, &copy.extras);
         if (err == ERR_OK) err = before_image_make(cell, own, &copy, &row);
         if (err != ERR_OK) {
             if (copy.extras != durable->extras) extras_free(copy.extras);
             return err;
         }
-        before_images_add(o, &row);
+        before_images_add(store, &row);
     }
-    before_images_retain(o, cell, own, first, count);
+    before_images_retain(store, cell, own, first, count);
     REQUIRE(count <= BEFORE_IMAGES_MAX);
     memcpy(ret_images, first, count * sizeof *first);
     *ret_count = count;
@@ -226,7 +226,7 @@ static void shard_drain(struct keyspace *k, uint32_t shard, const struct encoder
 }
 
 /* Ends a block that is long enough, and begins the next. */
-static enum err batch_cut_block(struct batch *b, struct block_writer *block)
+static enum err batch_split_block(struct batch *b, struct block_writer *block)
 {
     struct buffer *out = block->out;
     const bool is_long = b->block_bytes_max > 0 && out->len - block->at >= b->block_bytes_max;
@@ -253,7 +253,7 @@ static enum err shard_take(struct keyspace *k, uint32_t shard, const struct enco
     struct shard *s = &k->shards[shard];
     enum err err = ERR_OK;
     while (err == ERR_OK && s->taken > 0) { /* only this thread changes `taken` */
-        err = batch_cut_block(encoder->batch, encoder->block);
+        err = batch_split_block(encoder->batch, encoder->block);
         if (err != ERR_OK) break;
         spinlock_take(&s->lock);
         const uint32_t first = encoder->batch->count;

@@ -43,12 +43,12 @@ static enum err image_rows_make(const struct keyspace *k, const struct shard *s,
 }
 
 /* After the entry was merged: its before-images replace the stored ones. */
-static void image_rows_install(struct before_images *o, uint32_t cell, uint32_t replica, struct image_rows *rows)
+static void image_rows_install(struct before_images *store, uint32_t cell, uint32_t replica, struct image_rows *rows)
 {
-    before_images_retain(o, cell, replica, NULL, 0);
+    before_images_retain(store, cell, replica, NULL, 0);
     for (uint32_t i = 0; i < rows->count; i++) {
         rows->rows[i].cell = cell;
-        before_images_add(o, &rows->rows[i]);
+        before_images_add(store, &rows->rows[i]);
     }
     rows->count = 0;
 }
@@ -86,7 +86,7 @@ static enum err shard_merge_general(struct keyspace *k, struct shard *s, struct 
     /* With this entry, any replica's TTL may start to apply to the counter. That is impossible for a plain entry in a
      * shard that never had a TTL. */
     const bool may_expire =
-        entry->extras || generation_ends_by_itself(entry->generation) || keyspace_expiry_index(k, s)->cap > 0;
+        entry->extras || generation_has_expiry(entry->generation) || keyspace_expiry_index(k, s)->cap > 0;
     enum err err = may_expire ? expiry_index_reserve(keyspace_expiry_index(k, s)) : ERR_OK;
     if (err != ERR_OK) return err;
     static const struct divergence none;

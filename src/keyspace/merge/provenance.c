@@ -22,9 +22,10 @@ struct writing {
 static enum err find_provenance(struct writing *w, const struct replica_baseline *item)
 {
     const struct incarnation_history *history = replicas_history(w->k->replicas, item->replica);
-    const struct replica_entry *re = view_find(w->view, item->replica);
+    const struct replica_entry *writer = view_find(w->view, item->replica);
     struct entry versions[BEFORE_IMAGES_MAX];
-    if (!re || re->entry.seq < item->baseline.seq || !incarnations_have_provisional(history, 0, item->baseline.seq))
+    if (!writer || writer->entry.seq < item->baseline.seq ||
+        !incarnations_have_provisional(history, 0, item->baseline.seq))
         return ERR_OK;
     if (w->cap < w->count + PROVENANCE_ITEMS_MAX) {
         const uint32_t cap = 2 * w->cap + PROVENANCE_ITEMS_MAX;

@@ -83,12 +83,12 @@ static enum err version_rebase(const struct reassignment *reassignment, const st
     return is_recorded ? ERR_OK : version_add_baseline(reassignment, p, &x->baselines, is_since ? before : self);
 }
 
-static enum err split_versions_of(const struct reassignment *reassignment, const struct before_images *o, uint32_t cell,
-                                  const struct entry *entry, struct parts *p)
+static enum err split_versions_of(const struct reassignment *reassignment, const struct before_images *store,
+                                  uint32_t cell, const struct entry *entry, struct parts *p)
 {
     struct entry versions[BEFORE_IMAGES_MAX + 1];
     versions[0] = *entry;
-    uint32_t count = 1 + before_images_find(o, cell, reassignment->from, entry->seq, versions + 1);
+    uint32_t count = 1 + before_images_find(store, cell, reassignment->from, entry->seq, versions + 1);
     *p = (struct parts){ .before = { 0 } };
     for (uint32_t i = 0; i < count; i++) {
         struct entry copy = versions[i];
@@ -133,24 +133,24 @@ static enum err rows_make(struct image_rows *rows, uint32_t cell, uint32_t repli
     return ERR_OK;
 }
 
-static enum err rows_of(const struct reassignment *reassignment, struct before_images *o, uint32_t cell,
+static enum err rows_of(const struct reassignment *reassignment, struct before_images *store, uint32_t cell,
                         struct parts *p, struct image_rows *rows)
 {
     rows->count = 0;
     enum err err = rows_make(rows, cell, reassignment->from, p->kept, p->kept_count);
     if (err == ERR_OK) err = rows_make(rows, cell, reassignment->to, p->after + 1, p->after_count - 1);
-    if (err == ERR_OK && rows->count > 0) err = before_images_reserve(o, cell, rows->count);
+    if (err == ERR_OK && rows->count > 0) err = before_images_reserve(store, cell, rows->count);
     return err;
 }
 
-static void rows_put(const struct reassignment *reassignment, struct before_images *o, uint32_t cell,
+static void rows_put(const struct reassignment *reassignment, struct before_images *store, uint32_t cell,
                      struct image_rows *rows, bool is_newer)
 {
-    before_images_retain(o, cell, reassignment->from, NULL, 0);
-    if (is_newer) before_images_retain(o, cell, reassignment->to, NULL, 0);
+    before_images_retain(store, cell, reassignment->from, NULL, 0);
+    if (is_newer) before_images_retain(store, cell, reassignment->to, NULL, 0);
     for (uint32_t i = 0; i < rows->count; i++) {
         if (is_newer || rows->rows[i].replica == reassignment->from)
-            before_images_add(o, &rows->rows[i]);
+            before_images_add(store, &rows->rows[i]);
         else
             before_image_discard(&rows->rows[i]);
     }
@@ -160,21 +160,21 @@ static void rows_put(const struct reassignment *reassignment, struct before_imag
 static enum err cell_reassign(const struct reassignment *reassignment, struct shard *s, uint32_t number, struct cell *c,
                               const struct entry *entry)
 {
-    struct before_images *o = keyspace_before_images(reassignment->k, s);
+    struct before_images *store = keyspace_before_images(reassignment->k, s);
     struct counter_room room;
     const struct entry existing = cell_entry(s, c, reassignment->to, &room);
     const struct entry_mark from_old = entry_mark_of(entry), to_old = entry_mark_of(&existing);
     struct parts p;
     struct image_rows rows = { .count = 0 };
-    enum err err = split_versions_of(reassignment, o, number, entry, &p);
-    if (err == ERR_OK) err = rows_of(reassignment, o, number, &p, &rows);
+    enum err err = split_versions_of(reassignment, store, number, entry, &p);
+    if (err == ERR_OK) err = rows_of(reassignment, store, number, &p, &rows);
     const struct entry_mark from_new = entry_mark_of(&p.before), to_new = entry_mark_of(&p.after[0]);
     if (err == ERR_OK)
         err = shard_reassign_entry(reassignment->k, s, number, reassignment->from, &p.before, reassignment->to,
                                    &p.after[0]);
     if (err == ERR_OK) {
         const bool is_newer = to_old.seq < to_new.seq;
-        rows_put(reassignment, o, number, &rows, is_newer);
+        rows_put(reassignment, store, number, &rows, is_newer);
         shard_note_entry(reassignment->k, reassignment->from, from_old, from_new);
         if (is_newer) shard_note_entry(reassignment->k, reassignment->to, to_old, to_new);
     }

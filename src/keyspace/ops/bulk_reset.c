@@ -92,8 +92,8 @@ struct setting {
     struct open_key key;
     size_t text_before;    /* the length of the text that it replaces */
     struct key_job *job;   /* for a large collection of that name */
-    struct own_change own; /* the new version of the own entry */
-    struct entry entry;    /* as the own one is to be */
+    struct own_change own; /* the open change of the own entry */
+    struct entry entry;    /* the new version, which replaces it once nothing can fail */
 };
 
 /* By shard, which is the lock order; then by name, so that duplicates are adjacent. */

@@ -29,13 +29,13 @@ static struct explained_part explain_entry(const struct open_key *o, struct coun
                                            const struct lifetime *lifetime)
 {
     struct counter_room room;
-    const struct replica_entry *re = &view.entries[which];
+    const struct replica_entry *writer = &view.entries[which];
     const struct contribution counts = entry_contribution(view, which, lifetime);
-    const int128 cleared = extras_have_decimal_part(re->entry.extras) ? 0 : re->entry.net - counts.amount;
+    const int128 cleared = extras_have_decimal_part(writer->entry.extras) ? 0 : writer->entry.net - counts.amount;
     return (struct explained_part){
-        .replica = *replicas_id(o->by.replicas, re->replica),
-        .is_local = re->replica == atomic_load(&o->k->own) || entry_is_former(o->by.replicas, re),
-        .seq = cell_entry(o->s, shard_cell(o->s, o->counter), re->replica, &room).seq,
+        .replica = *replicas_id(o->by.replicas, writer->replica),
+        .is_local = writer->replica == atomic_load(&o->k->own) || entry_is_former(o->by.replicas, writer),
+        .seq = cell_entry(o->s, shard_cell(o->s, o->counter), writer->replica, &room).seq,
         .cleared = cleared,
         .counts = { counts.amount, counts.fraction },
         .net = { cleared + counts.amount, counts.fraction },
@@ -66,14 +66,14 @@ static enum err explain_counter(const struct open_key *o, struct explanation *e)
 /* A collection has a size, but no parts. That of a large one is estimated from its first members. */
 static uint64_t collection_bytes(const struct open_key *o)
 {
-    const struct collection *h = key_collection(o);
+    const struct collection *coll = key_collection(o);
     uint64_t bytes = 0;
     uint32_t cursor = 0, count = 0;
     for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
         bytes += sizeof m.cell + shard_counter_bytes(o->s, m.cell);
-    if (count > 0) bytes = bytes * h->members.count / count;
-    bytes += derived_index_bytes(o->s, h);
-    return bytes + sizeof *h + h->key_len + (h->head > 0 ? shard_counter_bytes(o->s, h->head) : 0);
+    if (count > 0) bytes = bytes * coll->members.count / count;
+    bytes += derived_index_bytes(o->s, coll);
+    return bytes + sizeof *coll + coll->key_len + (coll->head > 0 ? shard_counter_bytes(o->s, coll->head) : 0);
 }
 
 enum err keyspace_explain(struct keyspace *k, const struct key_ref *key, struct explanation *ret_explanation)

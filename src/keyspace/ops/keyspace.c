@@ -78,8 +78,7 @@ void keyspace_set_own(struct keyspace *k, uint32_t replica)
     const struct replica_version *version = replicas_version(k->replicas, replica);
     atomic_store_explicit(&k->own, replica, memory_order_relaxed);
     atomic_store_explicit(&k->published_seq, version->known, memory_order_relaxed);
-    /* The GC horizon may come from peers, from before this node took the ID. Seqs that were never written were not
-     * dropped. */
+    /* The GC horizon may come from peers, from before this node took the ID. Unwritten seqs were not dropped. */
     atomic_store_explicit(&k->dropped_seq, version->gc_horizon < version->known ? version->gc_horizon : version->known,
                           memory_order_relaxed);
 }
@@ -94,8 +93,7 @@ void keyspace_size_hint(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
 void keyspace_refuse_writes(struct keyspace *k, enum err reason)
 {
     atomic_store_explicit(&k->refused, (int)reason, memory_order_relaxed);
-    /* A writer checks for refusal under a shard's lock, so taking each lock waits for the writes that passed the
-     * check. */
+    /* Writers check for refusal under a shard's lock, so taking each lock waits for those that passed the check. */
     for (uint32_t i = 0; reason != ERR_OK && i < k->count; i++) {
         spinlock_take(&k->shards[i].lock);
         spinlock_give(&k->shards[i].lock);
@@ -263,10 +261,10 @@ static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t numb
     cell_visit_durable(s, c, &visit, visitor, context);
 }
 
-uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *re,
+uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *writer,
                              struct entry ret_images[BEFORE_IMAGES_MAX])
 {
-    return before_images_find(visit->images, (uint32_t)visit->cell, re->replica, re->entry.seq, ret_images);
+    return before_images_find(visit->images, (uint32_t)visit->cell, writer->replica, writer->entry.seq, ret_images);
 }
 
 /* A reused cell holds a counter that was created after the walk began, which need not be visited. */
@@ -291,11 +289,11 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
 bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor, void *context)
 {
     while (cells_max > 0 && walk->shard < k->count) {
-        uint32_t want = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
-        uint32_t got = shard_walk(k, &k->shards[walk->shard], walk->cell, want, visitor, context);
-        cells_max -= got;
-        walk->cell += got;
-        if (got == want) continue;
+        uint32_t wanted = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
+        uint32_t visited = shard_walk(k, &k->shards[walk->shard], walk->cell, wanted, visitor, context);
+        cells_max -= visited;
+        walk->cell += visited;
+        if (visited == wanted) continue;
         *walk = (struct walk){ .shard = walk->shard + 1 };
         cells_max--; /* many shards may be empty, and a slice must stay short */
     }

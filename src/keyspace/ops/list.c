@@ -38,15 +38,15 @@ static void list_counter(void *context, const struct visit *visit)
 /* These two return false if the number is unused. */
 static bool read_collection(struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
 {
-    const struct collection *h = index_at(shard_index(k, s), number & ~CELL_IS_COLLECTION);
-    if (!h) return false;
-    const struct key_ref key = collection_key(h);
+    const struct collection *coll = index_at(shard_index(k, s), number & ~CELL_IS_COLLECTION);
+    if (!coll) return false;
+    const struct key_ref key = collection_key(coll);
     const struct open_key o = key_open(k, &key, keyspace_view(k, s));
     struct read_result reading;
     key_read(&o, &reading);
     if (reading.type == KEY_COUNTER) reading = (struct read_result){ .commit = reading.commit };
     listed_set(ret_listed, cell_ref_of(k, s, number), &(struct name_parts){ .db = key.db, .key = key.name }, &reading);
-    ret_listed->type = (enum key_type)h->type;
+    ret_listed->type = (enum key_type)coll->type;
     return true;
 }
 

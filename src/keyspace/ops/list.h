@@ -29,8 +29,7 @@ struct key_list {
  * database and prefix. Counters come first, then collections. Otherwise as keyspace_walk. */
 MUST_USE bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, struct key_list *list);
 
-/* The counter that a record of the feed is about; it may not exist any more. False: it was dropped since (gc/rules.h),
- * and its place may be another's. */
+/* The key of a feed record; it may no longer exist. False: GC has dropped it, and its cell may have been reused. */
 struct feed_record;
 MUST_USE bool keyspace_read_feed_key(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed);
 

@@ -16,10 +16,10 @@ struct snapshot_blocks;
 /* A block goes to the sink when it reaches block_bytes, or when the walk ends. */
 MUST_USE enum err snapshot_blocks_new(struct keyspace *keyspace, const struct replicas *replicas, uint32_t block_bytes,
                                       struct snapshot_blocks **ret_builder);
-void snapshot_blocks_free(struct snapshot_blocks *c);
+void snapshot_blocks_free(struct snapshot_blocks *builder);
 /* Walks at most cells_max more cells, and passes the finished blocks to the sink. Sets *ret_done after the last. After
  * an error from the sink, or ERR_NOMEM, only snapshot_blocks_free is allowed. */
-MUST_USE enum err snapshot_blocks_step(struct snapshot_blocks *c, uint32_t cells_max, snapshot_blocks_sink *sink,
+MUST_USE enum err snapshot_blocks_step(struct snapshot_blocks *builder, uint32_t cells_max, snapshot_blocks_sink *sink,
                                        void *context, bool *ret_done);
 
 #endif

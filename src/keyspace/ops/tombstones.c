@@ -8,8 +8,8 @@
 static bool is_garbage(const struct shard *s, const struct cell *c)
 {
     if (!cell_is_in_collection(c)) return !cell_exists(c);
-    const struct collection *h = collection_of(s, c);
-    return cell_is_member(c) ? collection_group(h, c).state >= GROUP_ENDED : h->length == 0;
+    const struct collection *coll = collection_of(s, c);
+    return cell_is_member(c) ? collection_group(coll, c).state >= GROUP_ENDED : coll->length == 0;
 }
 
 static void sample_shard(const struct shard *s, struct tombstones *sample)

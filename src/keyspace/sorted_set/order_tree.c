@@ -5,9 +5,7 @@
 
 #include <string.h>
 
-#define HEIGHT_MAX                                                                                                     \
-    8u /* a root splits only when it is full, and each level fills 32 times slower than the one below                  \
-        */
+#define HEIGHT_MAX 8u /* only a full root splits, and each level fills 32 times slower than the one below */
 #define GROWTH 8u
 #define SPARSE_ITEMS (ORDER_NODE_ITEMS / 4)
 #define MERGED_ITEMS_MAX (ORDER_NODE_ITEMS - SPARSE_ITEMS)

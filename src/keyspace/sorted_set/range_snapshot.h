@@ -36,6 +36,6 @@ static inline bool range_snapshot_has_more(const struct range_snapshot *snapshot
 bool range_snapshot_take(struct range_snapshot *snapshot, struct order_item *ret_item);
 
 /* For the key layer, before it frees a member's cell. */
-void range_snapshots_forget(const struct key_index *x, const struct collection *h, uint32_t number);
+void range_snapshots_forget(const struct key_index *x, const struct collection *coll, uint32_t number);
 
 #endif

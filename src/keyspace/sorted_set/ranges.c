@@ -192,7 +192,7 @@ enum err keyspace_range_read(struct keyspace *k, const struct key_ref *key, cons
     return err;
 }
 
-enum err scored_page_turn(struct scored_page *page)
+enum err scored_page_advance(struct scored_page *page)
 {
     struct shard *s = keyspace_shard(page->rest->k, page->rest->key.hash);
     page->read = page->bytes.len = 0;

@@ -13,9 +13,9 @@ struct score_index {
     uint32_t repaired; /* the member after which a repair continues */
 };
 
-static struct score_index *score_index_of(const struct key_index *x, const struct collection *h)
+static struct score_index *score_index_of(const struct key_index *x, const struct collection *coll)
 {
-    const uint32_t at = collection_number(x, h) - 1;
+    const uint32_t at = collection_number(x, coll) - 1;
     return at < x->score_indexes_cap ? x->score_indexes[at] : NULL;
 }
 
@@ -25,9 +25,9 @@ static size_t bytes_of_index(const struct score_index *index)
 }
 
 /* NULL without memory. */
-static struct score_index *score_index_create(struct key_index *x, const struct collection *h)
+static struct score_index *score_index_create(struct key_index *x, const struct collection *coll)
 {
-    if (collection_number(x, h) > x->score_indexes_cap) {
+    if (collection_number(x, coll) > x->score_indexes_cap) {
         struct score_index **score_indexes = mem_resize(x->score_indexes, x->cap * sizeof(struct score_index *));
         if (!score_indexes) return NULL;
         x->score_indexes = score_indexes;
@@ -35,30 +35,30 @@ static struct score_index *score_index_create(struct key_index *x, const struct 
     }
     struct score_index *index = mem_alloc_zero(1, sizeof *index);
     if (index) x->heap_bytes += bytes_of_index(index);
-    return x->score_indexes[collection_number(x, h) - 1] = index;
+    return x->score_indexes[collection_number(x, coll) - 1] = index;
 }
 
-static void score_index_release(struct key_index *x, const struct collection *h)
+static void score_index_release(struct key_index *x, const struct collection *coll)
 {
-    struct score_index *index = score_index_of(x, h);
+    struct score_index *index = score_index_of(x, coll);
     if (!index) return;
     x->heap_bytes -= bytes_of_index(index);
     order_tree_release(&index->by_score);
     order_tree_release(&index->by_cell);
     mem_free(index);
-    x->score_indexes[collection_number(x, h) - 1] = NULL;
+    x->score_indexes[collection_number(x, coll) - 1] = NULL;
 }
 
-const struct order_tree *score_index_tree(const struct shard *s, const struct collection *h)
+const struct order_tree *score_index_tree(const struct shard *s, const struct collection *coll)
 {
     static const struct order_tree empty;
-    const struct score_index *index = score_index_of(shard_index(s->keyspace, s), h);
+    const struct score_index *index = score_index_of(shard_index(s->keyspace, s), coll);
     return index ? &index->by_score : &empty;
 }
 
-static size_t score_index_bytes(const struct shard *s, const struct collection *h)
+static size_t score_index_bytes(const struct shard *s, const struct collection *coll)
 {
-    const struct score_index *index = score_index_of(shard_index(s->keyspace, s), h);
+    const struct score_index *index = score_index_of(shard_index(s->keyspace, s), coll);
     return index ? bytes_of_index(index) : 0;
 }
 
@@ -168,24 +168,24 @@ void member_refine_value(const struct open_key *o, const struct key_member *m, s
     if (value->form == VALUE_TEXT) value->text.ptr = memcpy(room->bytes, value->text.ptr, value->text.len);
 }
 
-static enum err follow(struct shard *s, struct collection *h, uint32_t number, struct reader_view by)
+static enum err follow(struct shard *s, struct collection *coll, uint32_t number, struct reader_view by)
 {
     struct key_index *x = shard_index(s->keyspace, s);
     uint64_t commit = 0;
     double score;
     const bool exists = member_score(s, number, by, &score, &commit);
-    struct score_index *index = score_index_of(x, h);
-    if (commit > h->commit) h->commit = commit; /* every range depends on every score */
+    struct score_index *index = score_index_of(x, coll);
+    if (commit > coll->commit) coll->commit = commit; /* every range depends on every score */
     if (!index && !exists) return ERR_OK;
-    if (!index) index = score_index_create(x, h);
+    if (!index) index = score_index_create(x, coll);
     enum err err = ERR_NOMEM;
     if (index) {
         x->heap_bytes -= bytes_of_index(index);
         err = place(s, index, (struct order_item){ score, number }, exists);
         x->heap_bytes += bytes_of_index(index);
     }
-    if (err != ERR_OK || (index->by_score.count == 0 && !h->is_unranked)) score_index_release(x, h);
-    if (err != ERR_OK) h->is_unranked = true;
+    if (err != ERR_OK || (index->by_score.count == 0 && !coll->is_unranked)) score_index_release(x, coll);
+    if (err != ERR_OK) coll->is_unranked = true;
     return err;
 }
 
@@ -194,49 +194,50 @@ static void score_index_follow(struct shard *s, uint32_t number, struct reader_v
     if (follow(s, collection_of(s, shard_cell(s, number)), number, by) != ERR_OK) mem_tolerate_failure();
 }
 
-static void score_index_invalidate(struct shard *s, struct collection *h)
+static void score_index_invalidate(struct shard *s, struct collection *coll)
 {
     struct key_index *x = shard_index(s->keyspace, s);
-    struct score_index *index = score_index_of(x, h);
-    h->is_unranked = h->is_ungrouped || groups_count_live(&h->groups, KEY_SORTED_SET) > 0;
-    if (!h->is_unranked)
-        score_index_release(x, h);
+    struct score_index *index = score_index_of(x, coll);
+    coll->is_unranked = coll->is_ungrouped || groups_count_live(&coll->groups, KEY_SORTED_SET) > 0;
+    if (!coll->is_unranked)
+        score_index_release(x, coll);
     else if (index)
         index->repaired = 0;
 }
 
-enum err score_index_repair(struct shard *s, struct collection *h, struct reader_view by, uint32_t members_max)
+enum err score_index_repair(struct shard *s, struct collection *coll, struct reader_view by, uint32_t members_max)
 {
     struct key_index *x = shard_index(s->keyspace, s);
-    collection_update(s, h, by);
-    if (!h->is_unranked) return ERR_OK;
-    struct score_index *index = score_index_of(x, h);
-    if (h->is_ungrouped || (!index && !(index = score_index_create(x, h)))) return ERR_NOMEM;
-    for (uint32_t number; (number = cell_set_next(&h->members, index->repaired)) > 0; index->repaired = number) {
+    collection_update(s, coll, by);
+    if (!coll->is_unranked) return ERR_OK;
+    struct score_index *index = score_index_of(x, coll);
+    if (coll->is_ungrouped || (!index && !(index = score_index_create(x, coll)))) return ERR_NOMEM;
+    for (uint32_t number; (number = cell_set_next(&coll->members, index->repaired)) > 0; index->repaired = number) {
         if (members_max-- == 0) return ERR_PARTIAL;
-        if (cell_is_ranked(shard_cell(s, number)) && follow(s, h, number, by) != ERR_OK) return ERR_NOMEM;
+        if (cell_is_ranked(shard_cell(s, number)) && follow(s, coll, number, by) != ERR_OK) return ERR_NOMEM;
     }
-    h->is_unranked = false;
+    coll->is_unranked = false;
     index->repaired = 0;
     return ERR_OK;
 }
 
 /* Invariants */
 
-static const char *check_member(const struct shard *s, const struct collection *h, const struct score_index *index,
+static const char *check_member(const struct shard *s, const struct collection *coll, const struct score_index *index,
                                 uint32_t number)
 {
     const struct cell *member = shard_cell(s, number);
     const struct order_item *item = index->by_cell.count > 0 ? look_up(index, number) : scan_for(index, number);
-    if ((item != NULL) != (collection_group(h, member).state < GROUP_ENDED))
+    if ((item != NULL) != (collection_group(coll, member).state < GROUP_ENDED))
         return "a sorted set ranks other members than those that exist";
     if (!item) return NULL;
     const struct order_key key = key_by_score(s, *item);
     if (!order_tree_find(&index->by_score, &key)) return "the two trees of a sorted set disagree";
     struct counter_room room, head_room;
     const struct counter_view view = cell_view(s, member, &room);
-    const struct reader_view by = { s->keyspace->replicas, h->since_ms * 1000 };
-    const struct lifetime l = h->since_ms > 0 ? collection_lifetime(s, h, by, &head_room) : (struct lifetime){ 0 };
+    const struct reader_view by = { s->keyspace->replicas, coll->since_ms * 1000 };
+    const struct lifetime l =
+        coll->since_ms > 0 ? collection_lifetime(s, coll, by, &head_room) : (struct lifetime){ 0 };
     const struct evaluation e = counter_evaluate(by.replicas, view, &l);
     const struct value value = evaluation_value(&e);
     const struct bytes assigned = e.assigned ? assignment_value(e.assigned).text : (struct bytes){ 0 };
@@ -244,19 +245,20 @@ static const char *check_member(const struct shard *s, const struct collection *
     return is_right ? NULL : "a member of a sorted set is ranked by another score than its own";
 }
 
-static const char *score_index_check(const struct shard *s, const struct collection *h)
+static const char *score_index_check(const struct shard *s, const struct collection *coll)
 {
     static const struct score_index empty;
-    const struct score_index *found = score_index_of(shard_index(s->keyspace, s), h), *index = found ? found : &empty;
+    const struct score_index *found = score_index_of(shard_index(s->keyspace, s), coll),
+                             *index = found ? found : &empty;
     const struct order_key by_score = score_index_key(s, ORDER_BY_SCORE_AND_NAME, 0, (struct bytes){ 0 });
     const char *violation = order_tree_check(&index->by_score, &by_score);
     if (!violation) violation = order_tree_check(&index->by_cell, &(struct order_key){ .by = ORDER_BY_ID });
-    if (violation || h->is_unranked) return violation;
-    if (index->by_score.count != groups_count_live(&h->groups, KEY_SORTED_SET) ||
+    if (violation || coll->is_unranked) return violation;
+    if (index->by_score.count != groups_count_live(&coll->groups, KEY_SORTED_SET) ||
         (index->by_cell.count > 0 && index->by_cell.count != index->by_score.count))
         return "the score index of a sorted set has the wrong length";
-    for (uint32_t number = 0; !violation && (number = cell_set_next(&h->members, number)) > 0;) {
-        if (cell_is_ranked(shard_cell(s, number))) violation = check_member(s, h, index, number);
+    for (uint32_t number = 0; !violation && (number = cell_set_next(&coll->members, number)) > 0;) {
+        if (cell_is_ranked(shard_cell(s, number))) violation = check_member(s, coll, index, number);
     }
     return violation;
 }

@@ -12,7 +12,7 @@
 #include "keyspace/sorted_set/order_tree.h"
 
 /* Its items are scores and cell numbers. */
-const struct order_tree *score_index_tree(const struct shard *s, const struct collection *h);
+const struct order_tree *score_index_tree(const struct shard *s, const struct collection *coll);
 /* For searching that tree. */
 struct order_key score_index_key(const struct shard *s, enum order_by by, double score, struct bytes name);
 /* False if the member does not exist. Raises *commit to cover that result. */
@@ -22,7 +22,7 @@ void member_refine_value(const struct open_key *o, const struct key_member *m, s
                          struct decimal_text *room);
 
 /* Looks at up to members_max members. ERR_OK: (1) holds. ERR_PARTIAL: call again. ERR_NOMEM. */
-MUST_USE enum err score_index_repair(struct shard *s, struct collection *h, struct reader_view by,
+MUST_USE enum err score_index_repair(struct shard *s, struct collection *coll, struct reader_view by,
                                      uint32_t members_max);
 
 extern const struct derived_index score_index_hooks;

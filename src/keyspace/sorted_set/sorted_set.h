@@ -91,7 +91,7 @@ void scored_page_release(struct scored_page *page);
 MUST_USE enum err keyspace_range_read(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
                                       struct scored_page *page, struct read_result *ret_set);
 /* Replaces the page with the next one. ERR_NOMEM. */
-MUST_USE enum err scored_page_turn(struct scored_page *page);
+MUST_USE enum err scored_page_advance(struct scored_page *page);
 
 /* Atomic on this node, except with thousands of members. It then leaves a job (keys/key_job.h), which goes on writing
  * to *page. With ret_job NULL it finishes that itself. With `pops`, it also puts the members on the page. A job spares

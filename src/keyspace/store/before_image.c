@@ -39,14 +39,14 @@ static size_t row_heap_bytes(const struct before_image *row)
 }
 
 /* Without memory the row stays wide. */
-static void row_serialize(struct before_images *o, struct before_image *row)
+static void row_serialize(struct before_images *store, struct before_image *row)
 {
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
     if (!entry_fits_in_place(row->wide)) return;
     const struct entry_place place = entry_place_untimed(row->generation);
     const uint32_t len = serialized_write_entry(&place, &(struct replica_entry){ row->replica, *row->wide }, bytes);
-    if (!o->room) o->room = mem_alloc(sizeof *o->room);
-    uint8_t *copy = o->room ? mem_alloc(len) : NULL;
+    if (!store->room) store->room = mem_alloc(sizeof *store->room);
+    uint8_t *copy = store->room ? mem_alloc(len) : NULL;
     if (!copy) {
         mem_tolerate_failure();
         return;
@@ -57,49 +57,49 @@ static void row_serialize(struct before_images *o, struct before_image *row)
     row->serialized_len = (uint8_t)len;
 }
 
-static void row_release(struct before_images *o, struct before_image *row)
+static void row_release(struct before_images *store, struct before_image *row)
 {
     if (row->kind != BEFORE_IMAGE_INLINE) {
         struct extras room;
         const struct entry entry = row_entry(row, &room);
-        o->wide_block_bytes -= wide_block_bytes(&entry);
-        o->wide_bytes -= row_heap_bytes(row);
+        store->wide_block_bytes -= wide_block_bytes(&entry);
+        store->wide_bytes -= row_heap_bytes(row);
         before_image_discard(row);
     }
     row->kind = BEFORE_IMAGE_RELEASED;
-    o->live--;
+    store->live--;
 }
 
 /* Closes the gaps that released rows left. The capacity stays, since it may be reserved. */
-static void bucket_close_gaps(struct before_image_bucket *p)
+static void bucket_close_gaps(struct before_image_bucket *bucket)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < p->count; i++) {
-        if (p->rows[i].kind != BEFORE_IMAGE_RELEASED) p->rows[count++] = p->rows[i];
+    for (uint32_t i = 0; i < bucket->count; i++) {
+        if (bucket->rows[i].kind != BEFORE_IMAGE_RELEASED) bucket->rows[count++] = bucket->rows[i];
     }
-    p->count = count;
+    bucket->count = count;
 }
 
-void before_images_release(struct before_images *o)
+void before_images_release(struct before_images *store)
 {
-    for (uint32_t i = 0; i < o->bucket_count; i++) {
-        struct before_image_bucket *p = &o->buckets[i];
-        for (uint32_t k = 0; k < p->count; k++) row_release(o, &p->rows[k]);
-        mem_free(p->rows);
+    for (uint32_t i = 0; i < store->bucket_count; i++) {
+        struct before_image_bucket *bucket = &store->buckets[i];
+        for (uint32_t k = 0; k < bucket->count; k++) row_release(store, &bucket->rows[k]);
+        mem_free(bucket->rows);
     }
-    mem_free(o->buckets);
-    mem_free(o->room);
-    *o = (struct before_images){ 0 };
+    mem_free(store->buckets);
+    mem_free(store->room);
+    *store = (struct before_images){ 0 };
 }
 
-size_t before_images_bytes(const struct before_images *o)
+size_t before_images_bytes(const struct before_images *store)
 {
-    return o->bucket_count * sizeof *o->buckets + o->cap * sizeof(struct before_image) + o->wide_bytes;
+    return store->bucket_count * sizeof *store->buckets + store->cap * sizeof(struct before_image) + store->wide_bytes;
 }
 
-size_t before_images_block_bytes(const struct before_images *o)
+size_t before_images_block_bytes(const struct before_images *store)
 {
-    return o->live * block_version_bytes(&(struct entry){ .extras = NULL }) + o->wide_block_bytes;
+    return store->live * block_version_bytes(&(struct entry){ .extras = NULL }) + store->wide_block_bytes;
 }
 
 static bool row_is_of(const struct before_image *row, uint32_t cell, uint32_t replica)
@@ -108,13 +108,13 @@ static bool row_is_of(const struct before_image *row, uint32_t cell, uint32_t re
 }
 
 /* The index of the entry's first before-image below that seq, or where it would be inserted. */
-static uint32_t bucket_search(const struct before_image_bucket *p, uint32_t cell, uint32_t replica, uint64_t below)
+static uint32_t bucket_search(const struct before_image_bucket *bucket, uint32_t cell, uint32_t replica, uint64_t below)
 {
     const uint64_t key = (uint64_t)cell << 16 | replica;
-    uint32_t from = 0, end = p->count;
+    uint32_t from = 0, end = bucket->count;
     while (from < end) {
         const uint32_t at = from + (end - from) / 2;
-        const struct before_image *row = &p->rows[at];
+        const struct before_image *row = &bucket->rows[at];
         const uint64_t row_key = (uint64_t)row->cell << 16 | row->replica;
         if (row_key < key || (row_key == key && row->seq >= below))
             from = at + 1;
@@ -125,59 +125,61 @@ static uint32_t bucket_search(const struct before_image_bucket *p, uint32_t cell
 }
 
 /* NULL if the table has not grown to that cell. */
-static struct before_image_bucket *before_image_bucket(const struct before_images *o, uint32_t cell)
+static struct before_image_bucket *before_image_bucket(const struct before_images *store, uint32_t cell)
 {
-    return cell / BUCKET_CELLS < o->bucket_count ? &o->buckets[cell / BUCKET_CELLS] : NULL;
+    return cell / BUCKET_CELLS < store->bucket_count ? &store->buckets[cell / BUCKET_CELLS] : NULL;
 }
 
-static enum err before_images_grow(struct before_images *o, uint32_t cell)
+static enum err before_images_grow(struct before_images *store, uint32_t cell)
 {
     uint32_t count = 1;
     while (count <= cell / BUCKET_CELLS) count *= 2;
-    struct before_image_bucket *buckets = mem_resize(o->buckets, count * sizeof *buckets);
+    struct before_image_bucket *buckets = mem_resize(store->buckets, count * sizeof *buckets);
     if (!buckets) return ERR_NOMEM;
-    memset(buckets + o->bucket_count, 0, (count - o->bucket_count) * sizeof *buckets);
-    o->buckets = buckets;
-    o->bucket_count = count;
+    memset(buckets + store->bucket_count, 0, (count - store->bucket_count) * sizeof *buckets);
+    store->buckets = buckets;
+    store->bucket_count = count;
     return ERR_OK;
 }
 
-enum err before_images_reserve(struct before_images *o, uint32_t cell, uint32_t more)
+enum err before_images_reserve(struct before_images *store, uint32_t cell, uint32_t more)
 {
-    if (!before_image_bucket(o, cell) && before_images_grow(o, cell) != ERR_OK) return ERR_NOMEM;
-    struct before_image_bucket *p = before_image_bucket(o, cell);
-    const uint32_t needed = p->count + more, cap = needed + needed / 2;
-    if (needed <= p->cap) return ERR_OK;
-    struct before_image *rows = mem_resize(p->rows, cap * sizeof *rows);
+    if (!before_image_bucket(store, cell) && before_images_grow(store, cell) != ERR_OK) return ERR_NOMEM;
+    struct before_image_bucket *bucket = before_image_bucket(store, cell);
+    const uint32_t needed = bucket->count + more, cap = needed + needed / 2;
+    if (needed <= bucket->cap) return ERR_OK;
+    struct before_image *rows = mem_resize(bucket->rows, cap * sizeof *rows);
     if (!rows) return ERR_NOMEM;
-    o->cap += cap - p->cap;
-    p->rows = rows;
-    p->cap = cap;
+    store->cap += cap - bucket->cap;
+    bucket->rows = rows;
+    bucket->cap = cap;
     return ERR_OK;
 }
 
-uint32_t before_images_find(const struct before_images *o, uint32_t cell, uint32_t replica, uint64_t below,
+uint32_t before_images_find(const struct before_images *store, uint32_t cell, uint32_t replica, uint64_t below,
                             struct entry ret_images[BEFORE_IMAGES_MAX])
 {
-    const struct before_image_bucket *p = before_image_bucket(o, cell);
+    const struct before_image_bucket *bucket = before_image_bucket(store, cell);
     uint32_t count = 0;
-    if (!p) return 0;
-    for (uint32_t at = bucket_search(p, cell, replica, below); at < p->count; at++) {
-        const struct before_image *row = &p->rows[at];
+    if (!bucket) return 0;
+    for (uint32_t at = bucket_search(bucket, cell, replica, below); at < bucket->count; at++) {
+        const struct before_image *row = &bucket->rows[at];
         if (!row_is_of(row, cell, replica)) break;
         REQUIRE(count < BEFORE_IMAGES_MAX);
-        ret_images[count] = row_entry(row, o->room ? &o->room->found[count] : NULL);
+        ret_images[count] = row_entry(row, store->room ? &store->room->found[count] : NULL);
         count++;
     }
     return count;
 }
 
-struct entry before_images_get(const struct before_images *o, uint32_t cell, uint32_t replica, uint64_t seq)
+struct entry before_images_get(const struct before_images *store, uint32_t cell, uint32_t replica, uint64_t seq)
 {
-    const struct before_image_bucket *p = before_image_bucket(o, cell);
-    const uint32_t at = p ? bucket_search(p, cell, replica, seq + 1) : 0;
-    const bool is_kept = p && at < p->count && row_is_of(&p->rows[at], cell, replica) && p->rows[at].seq == seq;
-    return is_kept ? row_entry(&p->rows[at], o->room ? &o->room->version : NULL) : (struct entry){ .seq = 0 };
+    const struct before_image_bucket *bucket = before_image_bucket(store, cell);
+    const uint32_t at = bucket ? bucket_search(bucket, cell, replica, seq + 1) : 0;
+    const bool is_kept =
+        bucket && at < bucket->count && row_is_of(&bucket->rows[at], cell, replica) && bucket->rows[at].seq == seq;
+    return is_kept ? row_entry(&bucket->rows[at], store->room ? &store->room->version : NULL)
+                   : (struct entry){ .seq = 0 };
 }
 
 enum err before_image_make(uint32_t cell, uint32_t replica, const struct entry *version, struct before_image *ret_row)
@@ -208,19 +210,19 @@ void before_image_discard(struct before_image *row)
     mem_free(row->wide);
 }
 
-void before_images_add(struct before_images *o, const struct before_image *row)
+void before_images_add(struct before_images *store, const struct before_image *row)
 {
-    struct before_image_bucket *p = before_image_bucket(o, row->cell);
-    REQUIRE(p && p->count < p->cap);
-    const uint32_t at = bucket_search(p, row->cell, row->replica, row->seq);
-    memmove(&p->rows[at + 1], &p->rows[at], (p->count - at) * sizeof *row);
-    p->rows[at] = *row;
-    p->count++;
-    o->live++;
+    struct before_image_bucket *bucket = before_image_bucket(store, row->cell);
+    REQUIRE(bucket && bucket->count < bucket->cap);
+    const uint32_t at = bucket_search(bucket, row->cell, row->replica, row->seq);
+    memmove(&bucket->rows[at + 1], &bucket->rows[at], (bucket->count - at) * sizeof *row);
+    bucket->rows[at] = *row;
+    bucket->count++;
+    store->live++;
     if (row->kind != BEFORE_IMAGE_WIDE) return;
-    o->wide_block_bytes += wide_block_bytes(row->wide);
-    row_serialize(o, &p->rows[at]);
-    o->wide_bytes += row_heap_bytes(&p->rows[at]);
+    store->wide_block_bytes += wide_block_bytes(row->wide);
+    row_serialize(store, &bucket->rows[at]);
+    store->wide_bytes += row_heap_bytes(&bucket->rows[at]);
 }
 
 static bool is_among(const struct entry *versions, uint32_t count, uint64_t seq)
@@ -231,17 +233,17 @@ static bool is_among(const struct entry *versions, uint32_t count, uint64_t seq)
     return false;
 }
 
-void before_images_retain(struct before_images *o, uint32_t cell, uint32_t replica, const struct entry *versions,
+void before_images_retain(struct before_images *store, uint32_t cell, uint32_t replica, const struct entry *versions,
                           uint32_t count)
 {
-    struct before_image_bucket *p = before_image_bucket(o, cell);
-    if (!p) return;
-    const uint32_t live = o->live;
-    for (uint32_t at = bucket_search(p, cell, replica, UINT64_MAX); at < p->count; at++) {
-        if (!row_is_of(&p->rows[at], cell, replica)) break;
-        if (!is_among(versions, count, p->rows[at].seq)) row_release(o, &p->rows[at]);
+    struct before_image_bucket *bucket = before_image_bucket(store, cell);
+    if (!bucket) return;
+    const uint32_t live = store->live;
+    for (uint32_t at = bucket_search(bucket, cell, replica, UINT64_MAX); at < bucket->count; at++) {
+        if (!row_is_of(&bucket->rows[at], cell, replica)) break;
+        if (!is_among(versions, count, bucket->rows[at].seq)) row_release(store, &bucket->rows[at]);
     }
-    if (o->live < live) bucket_close_gaps(p);
+    if (store->live < live) bucket_close_gaps(bucket);
 }
 
 /* An incarnation that began after a version was superseded does not need it. Keeping it would be harmful: it would be
@@ -258,31 +260,31 @@ static bool row_is_needed(const struct before_image *row, const struct before_im
     return seq <= row->seq || incarnations_have_provisional(history, row->seq, seq);
 }
 
-static void bucket_prune(struct before_images *o, struct before_image_bucket *p, uint32_t replica,
+static void bucket_prune(struct before_images *store, struct before_image_bucket *bucket, uint32_t replica,
                          const struct incarnation_history *history, durable_seq_lookup *entry_seq, const void *context)
 {
     const struct before_image *newer = NULL;
-    for (uint32_t i = 0; i < p->count; i++) {
-        struct before_image *row = &p->rows[i];
+    for (uint32_t i = 0; i < bucket->count; i++) {
+        struct before_image *row = &bucket->rows[i];
         if (row->replica != replica) continue;
         if (row_is_needed(row, newer, history, entry_seq, context))
             newer = row;
         else
-            row_release(o, row);
+            row_release(store, row);
     }
-    bucket_close_gaps(p);
-    if (p->count > 0) return;
-    o->cap -= p->cap;
-    mem_free(p->rows);
-    *p = (struct before_image_bucket){ 0 };
+    bucket_close_gaps(bucket);
+    if (bucket->count > 0) return;
+    store->cap -= bucket->cap;
+    mem_free(bucket->rows);
+    *bucket = (struct before_image_bucket){ 0 };
 }
 
-bool before_images_prune(struct before_images *o, uint32_t *bucket, uint32_t replica,
+bool before_images_prune(struct before_images *store, uint32_t *bucket, uint32_t replica,
                          const struct incarnation_history *history, durable_seq_lookup *entry_seq, const void *context)
 {
-    for (uint32_t i = 0; i < SLICE_BUCKETS && *bucket < o->bucket_count; i++)
-        bucket_prune(o, &o->buckets[(*bucket)++], replica, history, entry_seq, context);
-    if (*bucket < o->bucket_count) return true;
-    if (o->live == 0) before_images_release(o);
+    for (uint32_t i = 0; i < SLICE_BUCKETS && *bucket < store->bucket_count; i++)
+        bucket_prune(store, &store->buckets[(*bucket)++], replica, history, entry_seq, context);
+    if (*bucket < store->bucket_count) return true;
+    if (store->live == 0) before_images_release(store);
     return false;
 }

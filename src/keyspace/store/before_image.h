@@ -47,32 +47,32 @@ struct before_images {
     struct before_image_room *room;      /* where serialized rows are decoded */
 };
 
-void before_images_release(struct before_images *o);
-size_t before_images_bytes(const struct before_images *o); /* in memory */
+void before_images_release(struct before_images *store);
+size_t before_images_bytes(const struct before_images *store); /* in memory */
 /* An upper bound for the encoded size of all before-images. */
-size_t before_images_block_bytes(const struct before_images *o);
+size_t before_images_block_bytes(const struct before_images *store);
 /* Finds the entry's before-images below a seq, newest first, and returns their number. Their extras are borrowed until
  * the next call. While a commit is in flight, they can include the durable version. */
-uint32_t before_images_find(const struct before_images *o, uint32_t cell, uint32_t replica, uint64_t below,
+uint32_t before_images_find(const struct before_images *store, uint32_t cell, uint32_t replica, uint64_t below,
                             struct entry ret_images[BEFORE_IMAGES_MAX]);
 /* The before-image with that seq; its seq is 0 if there is none. before_images_find does not invalidate its extras. */
-struct entry before_images_get(const struct before_images *o, uint32_t cell, uint32_t replica, uint64_t seq);
+struct entry before_images_get(const struct before_images *store, uint32_t cell, uint32_t replica, uint64_t seq);
 /* Making a row is separate from adding it, so that nothing can fail after the first change. Takes ownership of the
  * version's extras, except after ERR_NOMEM. */
 MUST_USE enum err before_image_make(uint32_t cell, uint32_t replica, const struct entry *version,
                                     struct before_image *ret_row);
 void before_image_discard(struct before_image *row); /* for a row that was not added */
 /* After ERR_OK, that many rows can be added for the cell. */
-MUST_USE enum err before_images_reserve(struct before_images *o, uint32_t cell, uint32_t more);
-void before_images_add(struct before_images *o, const struct before_image *row); /* it must be new */
+MUST_USE enum err before_images_reserve(struct before_images *store, uint32_t cell, uint32_t more);
+void before_images_add(struct before_images *store, const struct before_image *row); /* it must be new */
 /* Drops the entry's before-images, except those in `versions`. */
-void before_images_retain(struct before_images *o, uint32_t cell, uint32_t replica, const struct entry *versions,
+void before_images_retain(struct before_images *store, uint32_t cell, uint32_t replica, const struct entry *versions,
                           uint32_t count);
 /* Returns the seq of the replica's durable entry in the cell. */
 typedef uint64_t durable_seq_lookup(const void *context, uint32_t cell, uint32_t replica);
 /* Drops the replica's before-images that (1) no longer requires, after incarnations were finalized. It works in slices:
  * *bucket starts at 0, and it returns false after the last. */
-MUST_USE bool before_images_prune(struct before_images *o, uint32_t *bucket, uint32_t replica,
+MUST_USE bool before_images_prune(struct before_images *store, uint32_t *bucket, uint32_t replica,
                                   const struct incarnation_history *history, durable_seq_lookup *entry_seq,
                                   const void *context);
 

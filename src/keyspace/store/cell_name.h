@@ -9,8 +9,8 @@
 static inline struct name_parts cell_name_parts(const struct shard *s, const struct cell *c)
 {
     if (!cell_is_in_collection(c)) return name_decode(cell_stored_bytes(c));
-    const struct collection *h = collection_of(s, c);
-    return (struct name_parts){ cell_name_kind(c), h->db, collection_key(h).name, cell_stored_bytes(c) };
+    const struct collection *coll = collection_of(s, c);
+    return (struct name_parts){ cell_name_kind(c), coll->db, collection_key(coll).name, cell_stored_bytes(c) };
 }
 
 /* A view of the cell or of *room. */

@@ -27,9 +27,9 @@ static const char *check_entries(const struct keyspace *k, const struct replica_
 {
     for (uint32_t i = 0; i < count; i++) {
         if (entries[i].replica == REPLICA_NONE || entries[i].replica >= replicas_count(k->replicas))
-            return "a share names an unknown replica";
+            return "an entry names an unknown replica";
         for (uint32_t j = 0; j < i; j++) {
-            if (entries[j].replica == entries[i].replica) return "a replica has two shares of one counter";
+            if (entries[j].replica == entries[i].replica) return "a replica has two entries in one counter";
         }
     }
     return NULL;
@@ -38,10 +38,10 @@ static const char *check_entries(const struct keyspace *k, const struct replica_
 static const char *check_counter(const struct keyspace *k, const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    const struct expanded *f = cell_is_expanded(c) ? c->expanded : NULL;
-    if (f && (cell_is_serialized(c) || f->count > f->cap)) return "a counter's encoding is malformed";
-    if (f ? f->is_pending != (c->pending > 0) || (f->is_pending && f->own >= f->count)
-          : c->pending && !c->is_steady && !cell_is_decimal(c))
+    const struct expanded *copy = cell_is_expanded(c) ? c->expanded : NULL;
+    if (copy && (cell_is_serialized(c) || copy->count > copy->cap)) return "a counter's encoding is malformed";
+    if (copy ? copy->is_pending != (c->pending > 0) || (copy->is_pending && copy->own >= copy->count)
+             : c->pending && !c->is_steady && !cell_is_decimal(c))
         return "a counter and its cell disagree on pending writes";
     const uint64_t until_ms = cell_times(s, c).until_ms;
     if (until_ms < EXPIRY_NEVER && !expiry_index_covers(keyspace_expiry_index(k, s), number, until_ms))
@@ -53,13 +53,13 @@ static const char *check_counter(const struct keyspace *k, const struct shard *s
     const struct lifetime lifetime =
         cell_is_member(c) ? (struct lifetime){ 0 } : counter_lifetime(k->replicas, view, cell_times(s, c).since_ms);
     const struct evaluation e = counter_evaluate(k->replicas, view, &lifetime);
-    if (survey_has_live(&e.survey) != cell_exists(c)) return "a counter's cached existence differs from the shares";
+    if (survey_has_live(&e.survey) != cell_exists(c)) return "a counter's cached existence differs from the entries";
     decimal cached;
     if (cell_get_decimal(c, &cached) && cached != e.value * DECIMAL_ONE + e.fraction)
         return "a cached decimal is not the value";
     return cell_form(c) == e.form && (e.form != VALUE_INTEGER || cell_exact_value(c) == e.value)
                ? NULL
-               : "a cached value differs from the shares";
+               : "a cached value differs from the entries";
 }
 
 static const char *check_pending(const struct shard *s, uint32_t number)

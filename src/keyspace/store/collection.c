@@ -6,14 +6,14 @@
 
 /* The lifetime */
 
-struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
+struct lifetime collection_lifetime(const struct shard *s, const struct collection *coll, struct reader_view by,
                                     struct counter_room *room)
 {
-    const struct counter_view head = h->head > 0 ? shard_view(s, h->head, room) : (struct counter_view){ 0 };
+    const struct counter_view head = coll->head > 0 ? shard_view(s, coll->head, room) : (struct counter_view){ 0 };
     struct lifetime l = {
         .holders = head.entries, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
     };
-    for (const struct group *g = h->groups.first; g; g = g->next) lifetime_note_birth(&l, g->generation);
+    for (const struct group *g = coll->groups.first; g; g = g->next) lifetime_note_birth(&l, g->generation);
     for (uint32_t i = 0; i < head.count; i++) {
         if (head.entries[i].entry.extras) lifetime_note_record(&l, &head.entries[i].entry.extras->ttls);
     }
@@ -21,26 +21,26 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
     return l;
 }
 
-struct survey collection_survey(const struct collection *h, const struct lifetime *l)
+struct survey collection_survey(const struct collection *coll, const struct lifetime *l)
 {
     struct survey survey = { 0 };
-    for (const struct group *g = h->groups.first; g; g = g->next) (void)survey_add(&survey, l, g->generation);
+    for (const struct group *g = coll->groups.first; g; g = g->next) (void)survey_add(&survey, l, g->generation);
     return survey;
 }
 
 /* Derived indexes */
 
-static void invalidate_indexes(struct shard *s, struct collection *h)
+static void invalidate_indexes(struct shard *s, struct collection *coll)
 {
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
-        if (row->index) row->index->invalidate(s, h);
+        if (row->index) row->index->invalidate(s, coll);
 }
 
-size_t derived_index_bytes(const struct shard *s, const struct collection *h)
+size_t derived_index_bytes(const struct shard *s, const struct collection *coll)
 {
     size_t bytes = 0;
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
-        if (row->index) bytes += row->index->bytes(s, h);
+        if (row->index) bytes += row->index->bytes(s, coll);
     return bytes;
 }
 
@@ -51,135 +51,135 @@ static enum key_type member_type(const struct cell *member)
     return key_type_of_member(cell_name_kind(member));
 }
 
-struct group_summary collection_group(const struct collection *h, const struct cell *member)
+struct group_summary collection_group(const struct collection *coll, const struct cell *member)
 {
-    return groups_summarize(&h->groups, member_type(member), cell_generation(member));
+    return groups_summarize(&coll->groups, member_type(member), cell_generation(member));
 }
 
-void collection_release(struct key_index *x, struct collection *h)
+void collection_release(struct key_index *x, struct collection *coll)
 {
-    groups_release(&h->groups, &x->heap_bytes);
+    groups_release(&coll->groups, &x->heap_bytes);
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
-        if (row->index) row->index->release(x, h);
+        if (row->index) row->index->release(x, coll);
 }
 
-static void enter_groups(const struct shard *s, struct collection *h, struct cell *member, struct counter_view view,
+static void enter_groups(const struct shard *s, struct collection *coll, struct cell *member, struct counter_view view,
                          struct groups_change *change)
 {
-    cell_set_generation(member, groups_enter(&h->groups, member_type(member), s->keyspace->replicas, view, change));
+    cell_set_generation(member, groups_enter(&coll->groups, member_type(member), s->keyspace->replicas, view, change));
     if (!change->is_out_of_memory) return;
     mem_tolerate_failure();
-    h->is_ungrouped = true;
+    coll->is_ungrouped = true;
 }
 
 /* Only the ids of overlaps change in the cells, whose serialized entries are relative to any other mark. */
-static void regroup_all(struct shard *s, struct collection *h)
+static void regroup_all(struct shard *s, struct collection *coll)
 {
     struct groups_change change = { .heap_bytes = &shard_index(s->keyspace, s)->heap_bytes };
-    groups_release(&h->groups, change.heap_bytes);
-    h->is_ungrouped = false;
-    for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+    groups_release(&coll->groups, change.heap_bytes);
+    coll->is_ungrouped = false;
+    for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
         struct cell *member = shard_cell(s, number);
         struct counter_room room;
         const struct cell_generation mark = cell_generation(member);
         struct replica_entry only = { .entry = { .seq = 1, .generation = mark.only } };
-        if (mark.kind == HOLDS_ONE) enter_groups(s, h, member, (struct counter_view){ &only, 1 }, &change);
-        if (mark.kind == HOLDS_SEVERAL) enter_groups(s, h, member, cell_view(s, member, &room), &change);
+        if (mark.kind == HOLDS_ONE) enter_groups(s, coll, member, (struct counter_view){ &only, 1 }, &change);
+        if (mark.kind == HOLDS_SEVERAL) enter_groups(s, coll, member, cell_view(s, member, &room), &change);
     }
 }
 
 /* Evaluating */
 
 /* Adds the collection to its shard's totals, or with a sign of -1 takes it out. */
-static void update_totals(struct shard *s, struct collection *h, int sign)
+static void update_totals(struct shard *s, struct collection *coll, int sign)
 {
     struct key_index *x = shard_index(s->keyspace, s);
-    s->existing += (uint64_t)(sign * (int64_t)h->length);
-    if (sign > 0) h->has_live_head = h->head > 0 && h->length > 0;
-    if (h->has_live_head) x->live_heads += (uint32_t)sign;
-    if (collection_is_visible(h)) x->keys[h->db] += (uint32_t)sign;
-    if (collection_is_visible(h) && h->end_ms < EXPIRY_NEVER) x->volatile_keys[h->db] += (uint32_t)sign;
+    s->existing += (uint64_t)(sign * (int64_t)coll->length);
+    if (sign > 0) coll->has_live_head = coll->head > 0 && coll->length > 0;
+    if (coll->has_live_head) x->live_heads += (uint32_t)sign;
+    if (collection_is_visible(coll)) x->keys[coll->db] += (uint32_t)sign;
+    if (collection_is_visible(coll) && coll->end_ms < EXPIRY_NEVER) x->volatile_keys[coll->db] += (uint32_t)sign;
 }
 
-static void evaluate(struct shard *s, struct collection *h, struct reader_view by)
+static void evaluate(struct shard *s, struct collection *coll, struct reader_view by)
 {
     struct key_index *x = shard_index(s->keyspace, s);
     struct counter_room room;
-    const struct lifetime l = collection_lifetime(s, h, by, &room);
-    const struct survey survey = collection_survey(h, &l);
-    const struct groups_events events = groups_evaluate(&h->groups, &l, &survey);
-    if (events.changes_liveness) invalidate_indexes(s, h);
+    const struct lifetime l = collection_lifetime(s, coll, by, &room);
+    const struct survey survey = collection_survey(coll, &l);
+    const struct groups_events events = groups_evaluate(&coll->groups, &l, &survey);
+    if (events.changes_liveness) invalidate_indexes(s, coll);
     if (events.has_ended) {
-        h->is_sweeping = true;
-        h->sweep = 0;
-        h->estimate = 0;
+        coll->is_sweeping = true;
+        coll->sweep = 0;
+        coll->estimate = 0;
     }
-    const uint32_t length = h->length;
-    update_totals(s, h, -1);
-    h->length = 0;
-    for (uint8_t type = 0; type < KEY_TYPES && h->length == 0; type++) {
-        h->length = groups_count_live(&h->groups, (enum key_type)type);
-        if (h->length > 0) h->type = type;
+    const uint32_t length = coll->length;
+    update_totals(s, coll, -1);
+    coll->length = 0;
+    for (uint8_t type = 0; type < KEY_TYPES && coll->length == 0; type++) {
+        coll->length = groups_count_live(&coll->groups, (enum key_type)type);
+        if (coll->length > 0) coll->type = type;
     }
-    if (h->length != length) h->estimate = 0;
-    h->end_ms = survey.last_end_ms;
-    h->since_ms = survey.has_ended ? view_ms(by) : 0;
-    h->until_ms = h->is_ungrouped ? 0 : survey_until_ms(&survey);
-    update_totals(s, h, 1);
-    expiry_index_schedule(&x->timers, collection_number(x, h), collection_due_ms(h));
+    if (coll->length != length) coll->estimate = 0;
+    coll->end_ms = survey.last_end_ms;
+    coll->since_ms = survey.has_ended ? view_ms(by) : 0;
+    coll->until_ms = coll->is_ungrouped ? 0 : survey_until_ms(&survey);
+    update_totals(s, coll, 1);
+    expiry_index_schedule(&x->timers, collection_number(x, coll), collection_due_ms(coll));
 }
 
-void collection_refresh(struct shard *s, struct collection *h, struct reader_view by)
+void collection_refresh(struct shard *s, struct collection *coll, struct reader_view by)
 {
     const struct keyspace *k = s->keyspace;
     struct key_index *x = shard_index(k, s);
-    const uint32_t length = h->length;
-    const bool was_ungrouped = h->is_ungrouped;
-    if (was_ungrouped) regroup_all(s, h);
-    evaluate(s, h, by);
-    if (was_ungrouped) invalidate_indexes(s, h);
-    if (h->length == length || h->is_shadowed) return;
-    x->timers.expired += h->length == 0;
-    const uint32_t events = h->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
-    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | collection_number(x, h));
-    if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)h->hash, events });
+    const uint32_t length = coll->length;
+    const bool was_ungrouped = coll->is_ungrouped;
+    if (was_ungrouped) regroup_all(s, coll);
+    evaluate(s, coll, by);
+    if (was_ungrouped) invalidate_indexes(s, coll);
+    if (coll->length == length || coll->is_shadowed) return;
+    x->timers.expired += coll->length == 0;
+    const uint32_t events = coll->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
+    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | collection_number(x, coll));
+    if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)coll->hash, events });
 }
 
-static bool is_counted(const struct collection *h, const struct cell *member)
+static bool is_counted(const struct collection *coll, const struct cell *member)
 {
-    return member_type(member) == h->type && collection_group(h, member).state < GROUP_ENDED;
+    return member_type(member) == coll->type && collection_group(coll, member).state < GROUP_ENDED;
 }
 
 void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by)
 {
-    struct collection *h = collection_of(s, member);
-    collection_update(s, h, by);
-    h->estimate = 0;
-    const uint32_t length = h->length;
+    struct collection *coll = collection_of(s, member);
+    collection_update(s, coll, by);
+    coll->estimate = 0;
+    const uint32_t length = coll->length;
     const struct cell_generation old_mark = cell_generation(member);
-    const bool was_grouped = !h->is_ungrouped, was_counted = is_counted(h, member);
+    const bool was_grouped = !coll->is_ungrouped, was_counted = is_counted(coll, member);
     struct groups_change change = { .heap_bytes = &shard_index(s->keyspace, s)->heap_bytes };
-    enter_groups(s, h, member, view, &change);
-    if (was_grouped) groups_leave(&h->groups, member_type(member), old_mark, &change);
-    if (change.needs_evaluation || h->is_ungrouped) {
-        evaluate(s, h, by);
-    } else if (was_counted != is_counted(h, member)) {
-        update_totals(s, h, -1);
-        h->length = was_counted ? length - 1 : length + 1;
-        update_totals(s, h, 1);
+    enter_groups(s, coll, member, view, &change);
+    if (was_grouped) groups_leave(&coll->groups, member_type(member), old_mark, &change);
+    if (change.needs_evaluation || coll->is_ungrouped) {
+        evaluate(s, coll, by);
+    } else if (was_counted != is_counted(coll, member)) {
+        update_totals(s, coll, -1);
+        coll->length = was_counted ? length - 1 : length + 1;
+        update_totals(s, coll, 1);
     }
     for (uint32_t i = 0; i < view.count; i++) {
-        if (view.entries[i].entry.position > h->position_max) h->position_max = view.entries[i].entry.position;
+        if (view.entries[i].entry.position > coll->position_max) coll->position_max = view.entries[i].entry.position;
     }
-    if (length == 0 && h->length > 0) h->is_new = feed_is_on(s->keyspace->feed);
-    if (length != h->length) h->was_emptied = h->length == 0;
+    if (length == 0 && coll->length > 0) coll->is_new = feed_is_on(s->keyspace->feed);
+    if (length != coll->length) coll->was_emptied = coll->length == 0;
 }
 
-void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed)
+void collection_shadow(struct shard *s, struct collection *coll, bool is_shadowed)
 {
-    update_totals(s, h, -1);
-    h->is_shadowed = is_shadowed;
-    update_totals(s, h, 1);
+    update_totals(s, coll, -1);
+    coll->is_shadowed = is_shadowed;
+    update_totals(s, coll, 1);
 }
 
 /* Reading */
@@ -205,10 +205,10 @@ void cell_read_uncached(const struct shard *s, const struct cell *c, struct read
 void collection_read_member(struct shard *s, const struct cell *member, struct reader_view by,
                             struct read_result *reading)
 {
-    struct collection *h = collection_of(s, member);
-    collection_update(s, h, by);
-    const struct group_summary group = collection_group(h, member);
-    if (h->is_ungrouped || group.state == GROUP_MIXED) {
+    struct collection *coll = collection_of(s, member);
+    collection_update(s, coll, by);
+    const struct group_summary group = collection_group(coll, member);
+    if (coll->is_ungrouped || group.state == GROUP_MIXED) {
         cell_read_uncached(s, member, by, reading);
         return;
     }
@@ -219,32 +219,32 @@ void collection_read_member(struct shard *s, const struct cell *member, struct r
 
 /* Invariants */
 
-static bool member_is_grouped(const struct shard *s, const struct collection *h, const struct cell *member)
+static bool member_is_grouped(const struct shard *s, const struct collection *coll, const struct cell *member)
 {
     struct counter_room room;
     const struct counter_view view = cell_view(s, member, &room);
-    return groups_match(&h->groups, member_type(member), cell_generation(member), s->keyspace->replicas, view) ||
+    return groups_match(&coll->groups, member_type(member), cell_generation(member), s->keyspace->replicas, view) ||
            view_has_ignored_baseline(view);
 }
 
-const char *collection_check(const struct shard *s, const struct collection *h)
+const char *collection_check(const struct shard *s, const struct collection *coll)
 {
     const struct key_index *x = shard_index(s->keyspace, s);
-    if (collection_due_ms(h) < EXPIRY_NEVER &&
-        !expiry_index_covers(&x->timers, collection_number(x, h), collection_due_ms(h)))
+    if (collection_due_ms(coll) < EXPIRY_NEVER &&
+        !expiry_index_covers(&x->timers, collection_number(x, coll), collection_due_ms(coll)))
         return "the expiry timer would miss a collection";
     uint32_t length = 0, grouped = 0;
-    for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+    for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
         const struct cell *member = shard_cell(s, number);
-        if (!cell_is_member(member) || collection_of(s, member) != h) return "a collection lists a foreign cell";
-        if (!h->is_ungrouped && !member_is_grouped(s, h, member)) return "a member is in the wrong group";
+        if (!cell_is_member(member) || collection_of(s, member) != coll) return "a collection lists a foreign cell";
+        if (!coll->is_ungrouped && !member_is_grouped(s, coll, member)) return "a member is in the wrong group";
         grouped += cell_generation(member).kind != HOLDS_NOTHING;
-        length += is_counted(h, member);
+        length += is_counted(coll, member);
     }
-    if (h->is_ungrouped) return NULL;
-    if (length != h->length) return "the length of a collection is not the number of its members";
-    const char *violation = groups_check(&h->groups, grouped);
+    if (coll->is_ungrouped) return NULL;
+    if (length != coll->length) return "the length of a collection is not the number of its members";
+    const char *violation = groups_check(&coll->groups, grouped);
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES && !violation; row++)
-        if (row->index) violation = row->index->check(s, h);
+        if (row->index) violation = row->index->check(s, coll);
     return violation;
 }

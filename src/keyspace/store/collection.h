@@ -66,25 +66,25 @@ static inline struct collection *collection_of(const struct shard *s, const stru
     return &shard_index(s->keyspace, s)->collections[cell_collection(c) - 1];
 }
 
-static inline uint32_t collection_number(const struct key_index *x, const struct collection *h)
+static inline uint32_t collection_number(const struct key_index *x, const struct collection *coll)
 {
-    return (uint32_t)(h - x->collections) + 1;
+    return (uint32_t)(coll - x->collections) + 1;
 }
 
-static inline struct key_ref collection_key(const struct collection *h)
+static inline struct key_ref collection_key(const struct collection *coll)
 {
-    return (struct key_ref){ bytes_of(h->key, h->key_len), h->hash, h->db };
+    return (struct key_ref){ bytes_of(coll->key, coll->key_len), coll->hash, coll->db };
 }
 
-static inline bool collection_is_visible(const struct collection *h)
+static inline bool collection_is_visible(const struct collection *coll)
 {
-    return h->length > 0 && !h->is_shadowed;
+    return coll->length > 0 && !coll->is_shadowed;
 }
 
 /* When the expiry timer must next visit it. */
-static inline uint64_t collection_due_ms(const struct collection *h)
+static inline uint64_t collection_due_ms(const struct collection *coll)
 {
-    return h->is_sweeping ? 0 : h->until_ms;
+    return coll->is_sweeping ? 0 : coll->until_ms;
 }
 
 /* An in-memory index that a type derives from its members, such as the order of a sorted set. The store maintains it
@@ -93,13 +93,13 @@ struct derived_index {
     /* After the value or the existence of a member may have changed. */
     void (*follow)(struct shard *s, uint32_t number, struct reader_view by);
     /* Before a member's cell is freed. */
-    void (*forget)(const struct key_index *x, const struct collection *h, uint32_t number);
+    void (*forget)(const struct key_index *x, const struct collection *coll, uint32_t number);
     /* After a generation has ended or returned. */
-    void (*invalidate)(struct shard *s, struct collection *h);
-    void (*release)(struct key_index *x, const struct collection *h);
-    size_t (*bytes)(const struct shard *s, const struct collection *h);
+    void (*invalidate)(struct shard *s, struct collection *coll);
+    void (*release)(struct key_index *x, const struct collection *coll);
+    size_t (*bytes)(const struct shard *s, const struct collection *coll);
     /* NULL, or the invariant that is violated. */
-    const char *(*check)(const struct shard *s, const struct collection *h);
+    const char *(*check)(const struct shard *s, const struct collection *coll);
 };
 
 static inline const struct key_type_row *member_row(const struct cell *member)
@@ -114,23 +114,23 @@ static inline void derived_index_update(struct shard *s, const struct cell *c, u
     if (index) index->follow(s, number, by);
 }
 
-size_t derived_index_bytes(const struct shard *s, const struct collection *h);
+size_t derived_index_bytes(const struct shard *s, const struct collection *coll);
 
 /* Evaluates it again, after its head has changed or time has passed. Reports an expiry or a return to the feed. */
-void collection_refresh(struct shard *s, struct collection *h, struct reader_view by);
+void collection_refresh(struct shard *s, struct collection *coll, struct reader_view by);
 
 /* Restores (1) and (2). Call it before reading anything but the key and the cells. */
-static inline void collection_update(struct shard *s, struct collection *h, struct reader_view by)
+static inline void collection_update(struct shard *s, struct collection *coll, struct reader_view by)
 {
-    if (view_ms(by) < h->since_ms || view_ms(by) >= h->until_ms) collection_refresh(s, h, by);
+    if (view_ms(by) < coll->since_ms || view_ms(by) >= coll->until_ms) collection_refresh(s, coll, by);
 }
 
 /* It borrows from *room, or from the head. */
-struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
+struct lifetime collection_lifetime(const struct shard *s, const struct collection *coll, struct reader_view by,
                                     struct counter_room *room);
-struct survey collection_survey(const struct collection *h, const struct lifetime *l);
+struct survey collection_survey(const struct collection *coll, const struct lifetime *l);
 
-struct group_summary collection_group(const struct collection *h, const struct cell *member);
+struct group_summary collection_group(const struct collection *coll, const struct cell *member);
 /* These two evaluate a member or a plain counter with the TTLs of its key, bypassing the cached value. */
 struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
                                 struct reader_view by);
@@ -142,11 +142,11 @@ void collection_read_member(struct shard *s, const struct cell *member, struct r
 /* Moves the member to the groups for its new entries, and records that in its cell. */
 void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
 /* A counter of the same name has come to exist, or ceased to. */
-void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed);
+void collection_shadow(struct shard *s, struct collection *coll, bool is_shadowed);
 /* Frees its groups and its derived indexes. */
-void collection_release(struct key_index *x, struct collection *h);
+void collection_release(struct key_index *x, struct collection *coll);
 
 /* NULL, or the invariant that is violated. */
-const char *collection_check(const struct shard *s, const struct collection *h);
+const char *collection_check(const struct shard *s, const struct collection *coll);
 
 #endif

@@ -31,8 +31,8 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
 static bool cell_is_current(const struct shard *s, const struct cell *c, struct reader_view by)
 {
     if (!cell_is_member(c)) return times_are_current(cell_times(s, c), by);
-    const struct collection *h = collection_of(s, c);
-    return !h->is_ungrouped && collection_group(h, c).state == GROUP_CURRENT;
+    const struct collection *coll = collection_of(s, c);
+    return !coll->is_ungrouped && collection_group(coll, c).state == GROUP_CURRENT;
 }
 
 struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by,
@@ -53,8 +53,8 @@ struct bytes shard_assigned_text(const struct shard *s, uint32_t number, struct 
     if (cell_is_inline(c) || cell_is_sum(c)) return (struct bytes){ 0 };
     struct counter_room room;
     const struct counter_view view = cell_view(s, c, &room);
-    for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
-        if (!re->entry.extras || !re->entry.extras->assigned.text) continue;
+    for (const struct replica_entry *writer = view.entries; writer < view.entries + view.count; writer++) {
+        if (!writer->entry.extras || !writer->entry.extras->assigned.text) continue;
         const struct assignment *assigned = cell_evaluate(s, c, view, by).assigned;
         return assigned ? assignment_value(assigned).text : (struct bytes){ 0 };
     }
@@ -108,9 +108,9 @@ struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number)
 
 void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *edit, uint32_t replica)
 {
-    struct expanded *f = shard_cell(s, number)->expanded;
-    (void)expanded_take_out(f, replica);
-    edit->view = expanded_view(f);
+    struct expanded *copy = shard_cell(s, number)->expanded;
+    (void)expanded_take_out(copy, replica);
+    edit->view = expanded_view(copy);
 }
 
 void shard_end_edit(struct shard *s, uint32_t number, struct reader_view by, const struct counter_edit *edit)
@@ -159,7 +159,7 @@ enum err shard_merge_first(const struct keyspace *k, struct shard *s, uint64_t h
                            void **ret_retired)
 {
     const bool is_head = name_decode(name).kind == NAME_HEAD;
-    const bool is_inline = entry_is_plain(entry) && !generation_ends_by_itself(entry->generation) && !is_head &&
+    const bool is_inline = entry_is_plain(entry) && !generation_has_expiry(entry->generation) && !is_head &&
                            position_fits_name(entry->position, name);
     enum err err = is_inline ? shard_create(k, s, hash, name, ret_number, ret_retired)
                              : shard_create_empty(k, s, hash, name, ret_number, ret_retired);

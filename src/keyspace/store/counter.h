@@ -35,8 +35,7 @@ void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct co
 /* Sets the durable entries in *visit and calls the visitor. */
 void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context);
-/* The durable own entry of a cell with a pending write; seq 0: there is none. Its extras are the counter's, or in
- * *room. */
+/* The durable own entry of a cell with a pending write; seq 0: none. Its extras are the counter's, or in *room. */
 struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room);
 /* The same for any cell and replica. */
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room);
@@ -48,8 +47,7 @@ static inline void reading_set_value(struct read_result *reading, enum value_for
     reading->value = form != VALUE_INTEGER ? 0 : net_is_narrow(value) ? (int64_t)value : value_clamped(value);
 }
 
-/* The whole value, after shard_read has returned `reading`. Text is valid until the counter changes or the lock is
- * released. */
+/* The whole value, after shard_read has returned `reading`. Text is valid until the next change or unlock. */
 struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by,
                          const struct read_result *reading);
 /* The text of the assignment that counts, also if increments have been added to it; or a NULL pointer. */

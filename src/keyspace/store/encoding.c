@@ -47,9 +47,9 @@ struct entry cell_durable(const struct shard *s, const struct cell *c, struct ex
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room)
 {
     const struct counter_view view = cell_is_expanded(c) ? expanded_view(c->expanded) : cell_decode(s, c, room);
-    const struct replica_entry *re = view_find(view, replica);
-    if (!re) return (struct entry){ 0 };
-    return cell_is_expanded(c) ? expanded_durable(c->expanded, (uint32_t)(re - view.entries)) : re->entry;
+    const struct replica_entry *writer = view_find(view, replica);
+    if (!writer) return (struct entry){ 0 };
+    return cell_is_expanded(c) ? expanded_durable(c->expanded, (uint32_t)(writer - view.entries)) : writer->entry;
 }
 
 /* The highest seq that a commit has assigned to the own entry, whose durable version is `seq`. That may be old, so the
@@ -80,24 +80,24 @@ struct counter_view cell_view(const struct shard *s, const struct cell *c, struc
 
 /* Expanding */
 
-static enum err expanded_copy_entries(struct expanded *f, struct counter_view view)
+static enum err expanded_copy_entries(struct expanded *copy, struct counter_view view)
 {
-    for (; f->count < view.count; f->count++) {
-        struct replica_entry *re = &f->entries[f->count];
-        *re = view.entries[f->count];
-        f->has_extras |= re->entry.extras != NULL;
-        if (extras_copy(re->entry.extras, &re->entry.extras) != ERR_OK) return ERR_NOMEM;
+    for (; copy->count < view.count; copy->count++) {
+        struct replica_entry *writer = &copy->entries[copy->count];
+        *writer = view.entries[copy->count];
+        copy->has_extras |= writer->entry.extras != NULL;
+        if (extras_copy(writer->entry.extras, &writer->entry.extras) != ERR_OK) return ERR_NOMEM;
     }
     return ERR_OK;
 }
 
-void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *f)
+void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *copy)
 {
     REQUIRE(!cell_is_expanded(c));
     if (!cell_is_serialized(c)) c->serialized_len = 0;
-    c->expanded = f;
+    c->expanded = copy;
     c->kind = (uint8_t)((c->kind & ~(CELL_SERIALIZED | CELL_NOT_INTEGER)) | CELL_EXPANDED);
-    s->heap_bytes += expanded_bytes(f);
+    s->heap_bytes += expanded_bytes(copy);
 }
 
 enum err shard_force_expand(struct shard *s, struct cell *c)
@@ -105,26 +105,26 @@ enum err shard_force_expand(struct shard *s, struct cell *c)
     if (cell_is_expanded(c)) return ERR_OK;
     struct counter_room room;
     const struct counter_view view = cell_decode(s, c, &room);
-    struct expanded *f = expanded_new(view.count);
-    if (!f || expanded_copy_entries(f, view) != ERR_OK ||
-        (c->pending && expanded_begin_pending(&f, shard_own(s), 0) != ERR_OK)) {
-        expanded_free(f);
+    struct expanded *copy = expanded_new(view.count);
+    if (!copy || expanded_copy_entries(copy, view) != ERR_OK ||
+        (c->pending && expanded_begin_pending(&copy, shard_own(s), 0) != ERR_OK)) {
+        expanded_free(copy);
         return ERR_NOMEM;
     }
-    if (c->pending) entry_apply_pending(s, c, &f->entries[f->own].entry);
+    if (c->pending) entry_apply_pending(s, c, &copy->entries[copy->own].entry);
     const struct counter_times times = cell_times(s, c);
-    f->since_ms = times.since_ms;
-    f->until_ms = times.until_ms;
-    f->expires_ms = times.expires_ms;
-    f->is_scheduled = times.until_ms < EXPIRY_NEVER;
-    f->value = cell_whole(c);
-    f->is_steady_decimal = cell_is_decimal(c);
-    f->fraction = cell_is_decimal(c) ? c->net % DECIMAL_ONE : 0;
-    f->form = (uint8_t)cell_form(c);
-    f->exists = cell_exists(c);
-    f->feed_exists = cell_is_serialized(c) ? c->feed_exists : c->seq > 0;
-    f->is_steady = cell_is_serialized(c) ? c->is_steady : c->replica == shard_own(s) && c->pending;
-    shard_set_expanded(s, c, f);
+    copy->since_ms = times.since_ms;
+    copy->until_ms = times.until_ms;
+    copy->expires_ms = times.expires_ms;
+    copy->is_scheduled = times.until_ms < EXPIRY_NEVER;
+    copy->value = cell_whole(c);
+    copy->is_steady_decimal = cell_is_decimal(c);
+    copy->fraction = cell_is_decimal(c) ? c->net % DECIMAL_ONE : 0;
+    copy->form = (uint8_t)cell_form(c);
+    copy->exists = cell_exists(c);
+    copy->feed_exists = cell_is_serialized(c) ? c->feed_exists : c->seq > 0;
+    copy->is_steady = cell_is_serialized(c) ? c->is_steady : c->replica == shard_own(s) && c->pending;
+    shard_set_expanded(s, c, copy);
     return ERR_OK;
 }
 
@@ -143,33 +143,33 @@ static void cell_set_net(struct cell *c, enum value_form form, int64_t integer)
 }
 
 /* Text gets more padding, since it costs more to move and a rewrite lengthens its timestamps. */
-static uint32_t padding_max(const struct expanded *f, uint32_t len)
+static uint32_t padding_max(const struct expanded *copy, uint32_t len)
 {
-    return f->form == VALUE_TEXT && len + TEXT_PADDING_BYTES <= SERIALIZED_BYTES_MAX ? TEXT_PADDING_BYTES
-                                                                                     : PADDING_BYTES_MAX;
+    return copy->form == VALUE_TEXT && len + TEXT_PADDING_BYTES <= SERIALIZED_BYTES_MAX ? TEXT_PADDING_BYTES
+                                                                                        : PADDING_BYTES_MAX;
 }
 
 static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
 {
-    const struct expanded *f = c->expanded;
+    const struct expanded *copy = c->expanded;
     struct serialized_draft draft;
-    enum err err = serialized_write(f, cell_base_generation(c), &draft);
+    enum err err = serialized_write(copy, cell_base_generation(c), &draft);
     if (err != ERR_OK) return err;
-    const uint32_t padding = padding_max(f, draft.len);
+    const uint32_t padding = padding_max(copy, draft.len);
     if (draft.len > c->serialized_len) err = cell_relocate(s, number, c, draft.len + padding - PADDING_BYTES_MAX);
     if (err != ERR_OK) return err;
     if (c->serialized_len > draft.len + padding) cell_truncate(s, number, c, draft.len);
     memset(draft.bytes + draft.len, 0, TEXT_PADDING_BYTES);
     memcpy(cell_serialized(s, c).bytes, draft.bytes, c->serialized_len);
-    c->exists = f->exists;
-    c->feed_exists = f->feed_exists;
-    c->is_steady = f->is_steady && !draft.has_lists;
+    c->exists = copy->exists;
+    c->feed_exists = copy->feed_exists;
+    c->is_steady = copy->is_steady && !draft.has_lists;
     c->is_timed = draft.is_timed;
-    c->is_sum = draft.is_sum && f->exists && f->feed_exists;
+    c->is_sum = draft.is_sum && copy->exists && copy->feed_exists;
     c->kind ^= CELL_EXPANDED | CELL_SERIALIZED;
-    cell_set_net(c, (enum value_form)f->form, (int64_t)f->value);
-    if (f->is_steady_decimal && !draft.has_lists && value_is_small(expanded_decimal(f))) {
-        c->net = (int64_t)expanded_decimal(f);
+    cell_set_net(c, (enum value_form)copy->form, (int64_t)copy->value);
+    if (copy->is_steady_decimal && !draft.has_lists && value_is_small(expanded_decimal(copy))) {
+        c->net = (int64_t)expanded_decimal(copy);
         c->kind |= CELL_NOT_INTEGER;
     }
     return ERR_OK;
@@ -194,15 +194,15 @@ void shard_serialize(struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
     if (!cell_is_expanded(c) || c->pending || FORCE(EXPAND)) return;
-    struct expanded *f = c->expanded;
-    if (f->own != EXPANDED_OWN_UNKNOWN && f->entries[f->own].entry.seq == 0)
+    struct expanded *copy = c->expanded;
+    if (copy->own != EXPANDED_OWN_UNKNOWN && copy->entries[copy->own].entry.seq == 0)
         shard_disown(s, c); /* it was never written */
     const enum err err = cell_serialize(s, number, c);
     if (err == ERR_NOMEM) mem_tolerate_failure();
     if (err != ERR_OK) return;
-    const bool may_inline = f->count == 1 && !f->entries[0].entry.extras;
-    s->heap_bytes -= expanded_bytes(f);
-    expanded_free(f);
+    const bool may_inline = copy->count == 1 && !copy->entries[0].entry.extras;
+    s->heap_bytes -= expanded_bytes(copy);
+    expanded_free(copy);
     if (may_inline && cell_is_sum(c)) cell_try_inline(s, number, c);
 }
 

@@ -30,9 +30,9 @@ static inline int128 cell_whole(const struct cell *c)
 }
 
 /* With is_steady_decimal. */
-static inline decimal expanded_decimal(const struct expanded *f)
+static inline decimal expanded_decimal(const struct expanded *copy)
 {
-    return decimal_make((int64_t)f->value, f->fraction);
+    return decimal_make((int64_t)copy->value, copy->fraction);
 }
 
 /* Whether the cell has its value as a decimal, as of its last evaluation. */
@@ -124,6 +124,6 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
 /* Expands a cell of any encoding. ERR_NOMEM changes nothing. */
 MUST_USE enum err shard_force_expand(struct shard *s, struct cell *c);
 /* Makes the cell an expanded one with this working copy. */
-void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *f);
+void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *copy);
 
 #endif

@@ -5,33 +5,33 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
-_Static_assert(REPLICAS_MAX <= UINT16_MAX, "shares are counted by 16 bits");
+_Static_assert(REPLICAS_MAX <= UINT16_MAX, "the count of entries has 16 bits");
 
 struct expanded *expanded_new(uint32_t cap)
 {
-    struct expanded *f = mem_alloc(sizeof *f + cap * sizeof f->entries[0]);
-    if (f) *f = (struct expanded){ .cap = (uint16_t)cap, .own = EXPANDED_OWN_UNKNOWN, .until_ms = EXPIRY_NEVER };
-    return f;
+    struct expanded *copy = mem_alloc(sizeof *copy + cap * sizeof copy->entries[0]);
+    if (copy) *copy = (struct expanded){ .cap = (uint16_t)cap, .own = EXPANDED_OWN_UNKNOWN, .until_ms = EXPIRY_NEVER };
+    return copy;
 }
 
-void expanded_free(struct expanded *f)
+void expanded_free(struct expanded *copy)
 {
-    if (!f) return;
-    for (uint32_t i = 0; i < f->count; i++) extras_free(f->entries[i].entry.extras);
-    extras_free(f->durable.extras);
-    mem_free(f);
+    if (!copy) return;
+    for (uint32_t i = 0; i < copy->count; i++) extras_free(copy->entries[i].entry.extras);
+    extras_free(copy->durable.extras);
+    mem_free(copy);
 }
 
-size_t expanded_bytes(const struct expanded *f)
+size_t expanded_bytes(const struct expanded *copy)
 {
-    size_t bytes = sizeof *f + f->cap * sizeof f->entries[0] + extras_bytes(f->durable.extras);
-    for (uint32_t i = 0; f->has_extras && i < f->count; i++) bytes += extras_bytes(f->entries[i].entry.extras);
+    size_t bytes = sizeof *copy + copy->cap * sizeof copy->entries[0] + extras_bytes(copy->durable.extras);
+    for (uint32_t i = 0; copy->has_extras && i < copy->count; i++) bytes += extras_bytes(copy->entries[i].entry.extras);
     return bytes;
 }
 
-enum err expanded_reserve(struct expanded **f)
+enum err expanded_reserve(struct expanded **copy)
 {
-    struct expanded *old = *f;
+    struct expanded *old = *copy;
     if (old->count < old->cap) return ERR_OK;
     uint32_t cap = old->cap < 4 ? old->cap + 1u : old->cap + old->cap / 2u; /* three nodes are the common cluster */
     if (cap > REPLICAS_MAX) cap = REPLICAS_MAX;
@@ -39,221 +39,223 @@ enum err expanded_reserve(struct expanded **f)
     struct expanded *grown = mem_resize(old, sizeof *old + cap * sizeof old->entries[0]);
     if (!grown) return ERR_NOMEM;
     grown->cap = (uint16_t)cap;
-    *f = grown;
+    *copy = grown;
     return ERR_OK;
 }
 
-struct entry expanded_durable(const struct expanded *f, uint32_t at)
+struct entry expanded_durable(const struct expanded *copy, uint32_t at)
 {
-    return f->is_pending && f->own == at ? f->durable : f->entries[at].entry;
+    return copy->is_pending && copy->own == at ? copy->durable : copy->entries[at].entry;
 }
 
-uint32_t expanded_swap_durable(struct expanded *f)
+uint32_t expanded_swap_durable(struct expanded *copy)
 {
-    if (f->own == EXPANDED_OWN_UNKNOWN) return f->count;
-    struct entry *own = expanded_own(f);
-    if (f->is_pending) {
+    if (copy->own == EXPANDED_OWN_UNKNOWN) return copy->count;
+    struct entry *own = expanded_own(copy);
+    if (copy->is_pending) {
         const struct entry other = *own;
-        *own = f->durable;
-        f->durable = other;
+        *own = copy->durable;
+        copy->durable = other;
     }
-    return own->seq > 0 ? f->count : f->count - 1u;
+    return own->seq > 0 ? copy->count : copy->count - 1u;
 }
 
 /* Appends an entry. The caller has reserved room. */
-static struct replica_entry *expanded_append(struct expanded *f, uint32_t replica)
+static struct replica_entry *expanded_append(struct expanded *copy, uint32_t replica)
 {
-    REQUIRE(f->count < f->cap);
-    struct replica_entry *re = &f->entries[f->count++];
-    *re = (struct replica_entry){ .replica = replica };
-    return re;
+    REQUIRE(copy->count < copy->cap);
+    struct replica_entry *writer = &copy->entries[copy->count++];
+    *writer = (struct replica_entry){ .replica = replica };
+    return writer;
 }
 
-generation_id expanded_refresh(struct expanded *f, enum cell_role role, struct reader_view by)
+generation_id expanded_refresh(struct expanded *copy, enum cell_role role, struct reader_view by)
 {
-    const struct counter_view view = { f->entries, role == ROLE_HEAD ? 0 : f->count };
+    const struct counter_view view = { copy->entries, role == ROLE_HEAD ? 0 : copy->count };
     const struct lifetime lifetime =
         role == ROLE_COUNTER ? counter_lifetime(by.replicas, view, view_ms(by)) : (struct lifetime){ 0 };
-    const struct evaluation e = counter_evaluate_for(by.replicas, view, &lifetime, f->own);
+    const struct evaluation e = counter_evaluate_for(by.replicas, view, &lifetime, copy->own);
     bool has_legacy_ttl = false, has_non_integer = false;
-    f->has_extras = false;
-    for (uint32_t i = 0; i < f->count; i++) {
-        const struct extras *x = f->entries[i].entry.extras;
+    copy->has_extras = false;
+    for (uint32_t i = 0; i < copy->count; i++) {
+        const struct extras *x = copy->entries[i].entry.extras;
         if (!x) continue;
-        f->has_extras = true;
+        copy->has_extras = true;
         has_legacy_ttl |= x->legacy.set.time > 0;
         has_non_integer |= extras_have_non_integer(x);
     }
-    f->value = e.value;
-    f->form = (uint8_t)e.form;
-    f->exists = survey_has_live(&e.survey);
-    f->has_ended = e.survey.has_ended;
-    const bool only_adds =
-        e.open_end_ms > 0 &&
-        (role == ROLE_MEMBER || survey_allows_write(&e.survey, entry_open_generation(view, f->own), e.open_end_ms)) &&
-        (f->entries[f->own].entry.generation != GENERATION_UNRECORDED || !has_legacy_ttl);
-    const struct extras *own = only_adds ? f->entries[f->own].entry.extras : NULL;
-    f->is_steady = only_adds && !has_non_integer;
-    f->is_steady_decimal = own && own->is_decimal && e.form != VALUE_TEXT && net_is_narrow(e.value);
-    f->fraction = e.fraction;
-    f->until_ms = role == ROLE_COUNTER ? survey_until_ms(&e.survey) : EXPIRY_NEVER;
-    f->expires_ms = role == ROLE_COUNTER ? survey_expires_ms(&e.survey) : 0;
-    f->since_ms = f->has_ended || f->until_ms < EXPIRY_NEVER ? view_ms(by) : 0;
+    copy->value = e.value;
+    copy->form = (uint8_t)e.form;
+    copy->exists = survey_has_live(&e.survey);
+    copy->has_ended = e.survey.has_ended;
+    const bool only_adds = e.open_end_ms > 0 &&
+                           (role == ROLE_MEMBER ||
+                            survey_allows_write(&e.survey, entry_open_generation(view, copy->own), e.open_end_ms)) &&
+                           (copy->entries[copy->own].entry.generation != GENERATION_UNRECORDED || !has_legacy_ttl);
+    const struct extras *own = only_adds ? copy->entries[copy->own].entry.extras : NULL;
+    copy->is_steady = only_adds && !has_non_integer;
+    copy->is_steady_decimal = own && own->is_decimal && e.form != VALUE_TEXT && net_is_narrow(e.value);
+    copy->fraction = e.fraction;
+    copy->until_ms = role == ROLE_COUNTER ? survey_until_ms(&e.survey) : EXPIRY_NEVER;
+    copy->expires_ms = role == ROLE_COUNTER ? survey_expires_ms(&e.survey) : 0;
+    copy->since_ms = copy->has_ended || copy->until_ms < EXPIRY_NEVER ? view_ms(by) : 0;
     return e.survey.longest;
 }
 
-void expanded_merge(struct expanded *f, uint32_t replica, const struct entry *entry)
+void expanded_merge(struct expanded *copy, uint32_t replica, const struct entry *entry)
 {
-    struct replica_entry *re = view_find(expanded_view(f), replica);
-    if (!re) re = expanded_append(f, replica);
-    REQUIRE(entry->seq > re->entry.seq);
-    extras_free(re->entry.extras);
-    re->entry = *entry;
+    struct replica_entry *writer = view_find(expanded_view(copy), replica);
+    if (!writer) writer = expanded_append(copy, replica);
+    REQUIRE(entry->seq > writer->entry.seq);
+    extras_free(writer->entry.extras);
+    writer->entry = *entry;
 }
 
-static void expanded_remove(struct expanded *f, struct replica_entry *re)
+static void expanded_remove(struct expanded *copy, struct replica_entry *writer)
 {
-    uint32_t at = (uint32_t)(re - f->entries);
-    memmove(re, re + 1, (f->count - at - 1) * sizeof *re);
-    f->count--;
-    if (f->own == at)
-        f->own = EXPANDED_OWN_UNKNOWN;
-    else if (f->own != EXPANDED_OWN_UNKNOWN && f->own > at)
-        f->own--;
+    uint32_t at = (uint32_t)(writer - copy->entries);
+    memmove(writer, writer + 1, (copy->count - at - 1) * sizeof *writer);
+    copy->count--;
+    if (copy->own == at)
+        copy->own = EXPANDED_OWN_UNKNOWN;
+    else if (copy->own != EXPANDED_OWN_UNKNOWN && copy->own > at)
+        copy->own--;
 }
 
-enum err expanded_reassign(struct expanded **f, uint32_t from, struct entry *before, uint32_t to, struct entry *after)
+enum err expanded_reassign(struct expanded **copy, uint32_t from, struct entry *before, uint32_t to,
+                           struct entry *after)
 {
-    const struct replica_entry *existing = view_find(expanded_view(*f), to);
-    enum err err = existing ? ERR_OK : expanded_reserve(f);
+    const struct replica_entry *existing = view_find(expanded_view(*copy), to);
+    enum err err = existing ? ERR_OK : expanded_reserve(copy);
     if (err != ERR_OK) return err;
-    struct replica_entry *re = view_find(expanded_view(*f), from);
-    REQUIRE(re && (!(*f)->is_pending || (*f)->own != (uint32_t)(re - (*f)->entries)));
-    extras_free(re->entry.extras);
-    re->entry = *before;
+    struct replica_entry *writer = view_find(expanded_view(*copy), from);
+    REQUIRE(writer && (!(*copy)->is_pending || (*copy)->own != (uint32_t)(writer - (*copy)->entries)));
+    extras_free(writer->entry.extras);
+    writer->entry = *before;
     before->extras = NULL;
-    if (before->seq == 0) expanded_remove(*f, re);
-    existing = view_find(expanded_view(*f), to);
+    if (before->seq == 0) expanded_remove(*copy, writer);
+    existing = view_find(expanded_view(*copy), to);
     if (!existing || existing->entry.seq < after->seq) {
-        expanded_merge(*f, to, after);
+        expanded_merge(*copy, to, after);
         after->extras = NULL;
     }
     return ERR_OK;
 }
 
-struct entry expanded_take_out(struct expanded *f, uint32_t replica)
+struct entry expanded_take_out(struct expanded *copy, uint32_t replica)
 {
-    struct replica_entry *re = view_find(expanded_view(f), replica);
-    REQUIRE(re && re->entry.seq > 0);
-    REQUIRE(!f->is_pending || f->own != (uint32_t)(re - f->entries));
-    const struct entry entry = re->entry;
-    expanded_remove(f, re);
+    struct replica_entry *writer = view_find(expanded_view(copy), replica);
+    REQUIRE(writer && writer->entry.seq > 0);
+    REQUIRE(!copy->is_pending || copy->own != (uint32_t)(writer - copy->entries));
+    const struct entry entry = writer->entry;
+    expanded_remove(copy, writer);
     return entry;
 }
 
 /* The own entry */
 
 /* Appends the own entry. */
-static enum err expanded_create_own(struct expanded **f, uint32_t own, uint64_t dropped_seq)
+static enum err expanded_create_own(struct expanded **copy, uint32_t own, uint64_t dropped_seq)
 {
     struct extras *extras = dropped_seq > 0 ? mem_alloc_zero(1, sizeof *extras) : NULL;
     if (dropped_seq > 0 && !extras) return ERR_NOMEM;
-    enum err err = expanded_reserve(f);
+    enum err err = expanded_reserve(copy);
     if (err != ERR_OK) {
         mem_free(extras);
         return err;
     }
     if (extras) extras->self_baseline.seq = dropped_seq;
-    (*f)->own = (*f)->count;
-    expanded_append(*f, own)->entry.extras = extras;
-    (*f)->has_extras |= extras != NULL;
+    (*copy)->own = (*copy)->count;
+    expanded_append(*copy, own)->entry.extras = extras;
+    (*copy)->has_extras |= extras != NULL;
     return ERR_OK;
 }
 
-static enum err expanded_make_own(struct expanded **f, uint32_t own, uint64_t dropped_seq)
+static enum err expanded_make_own(struct expanded **copy, uint32_t own, uint64_t dropped_seq)
 {
-    if ((*f)->own != EXPANDED_OWN_UNKNOWN) return ERR_OK;
-    struct replica_entry *re = view_find(expanded_view(*f), own);
-    if (!re) return expanded_create_own(f, own, dropped_seq);
-    (*f)->own = (uint16_t)(re - (*f)->entries);
+    if ((*copy)->own != EXPANDED_OWN_UNKNOWN) return ERR_OK;
+    struct replica_entry *writer = view_find(expanded_view(*copy), own);
+    if (!writer) return expanded_create_own(copy, own, dropped_seq);
+    (*copy)->own = (uint16_t)(writer - (*copy)->entries);
     return ERR_OK;
 }
 
-enum err expanded_begin_pending(struct expanded **f, uint32_t own, uint64_t dropped_seq)
+enum err expanded_begin_pending(struct expanded **copy, uint32_t own, uint64_t dropped_seq)
 {
-    enum err err = expanded_make_own(f, own, dropped_seq);
-    if (err != ERR_OK || (*f)->is_pending) return err;
-    struct entry durable = (*f)->entries[(*f)->own].entry;
+    enum err err = expanded_make_own(copy, own, dropped_seq);
+    if (err != ERR_OK || (*copy)->is_pending) return err;
+    struct entry durable = (*copy)->entries[(*copy)->own].entry;
     err = extras_copy(durable.extras, &durable.extras);
     if (err != ERR_OK) return err;
-    (*f)->durable = durable;
-    (*f)->is_pending = true;
+    (*copy)->durable = durable;
+    (*copy)->is_pending = true;
     return ERR_OK;
 }
 
-void expanded_disown(struct expanded *f)
+void expanded_disown(struct expanded *copy)
 {
-    REQUIRE(!f->is_pending);
-    f->is_steady = f->is_steady_decimal = false;
-    if (f->own == EXPANDED_OWN_UNKNOWN) return;
-    if (expanded_own(f)->seq == 0) extras_free(f->entries[--f->count].entry.extras); /* its first change was refused */
-    f->own = EXPANDED_OWN_UNKNOWN;
+    REQUIRE(!copy->is_pending);
+    copy->is_steady = copy->is_steady_decimal = false;
+    if (copy->own == EXPANDED_OWN_UNKNOWN) return;
+    if (expanded_own(copy)->seq == 0)
+        extras_free(copy->entries[--copy->count].entry.extras); /* its first change was refused */
+    copy->own = EXPANDED_OWN_UNKNOWN;
 }
 
-struct entry *expanded_own(struct expanded *f)
+struct entry *expanded_own(struct expanded *copy)
 {
-    REQUIRE(f->own < f->count);
-    const uint16_t last = f->count - 1;
-    if (f->own != last) {
-        const struct replica_entry own = f->entries[f->own];
-        memmove(&f->entries[f->own], &f->entries[f->own + 1], (size_t)(last - f->own) * sizeof own);
-        f->entries[last] = own;
-        f->own = last;
+    REQUIRE(copy->own < copy->count);
+    const uint16_t last = copy->count - 1;
+    if (copy->own != last) {
+        const struct replica_entry own = copy->entries[copy->own];
+        memmove(&copy->entries[copy->own], &copy->entries[copy->own + 1], (size_t)(last - copy->own) * sizeof own);
+        copy->entries[last] = own;
+        copy->own = last;
     }
-    return &f->entries[last].entry;
+    return &copy->entries[last].entry;
 }
 
-enum err expanded_add(struct expanded *f, uint64_t pending_seq, int64_t delta)
+enum err expanded_add(struct expanded *copy, uint64_t pending_seq, int64_t delta)
 {
-    REQUIRE(f->is_steady);
-    const int128 sum = f->value + delta;
+    REQUIRE(copy->is_steady);
+    const int128 sum = copy->value + delta;
     /* Concurrent increments can push the value out of range, so allow those that move it back. */
     if ((sum > INT64_MAX && delta > 0) || (sum < INT64_MIN && delta < 0)) return ERR_RANGE;
-    const enum err err = entry_add(&f->entries[f->own].entry, pending_seq, delta);
-    if (err == ERR_OK) f->value = sum;
+    const enum err err = entry_add(&copy->entries[copy->own].entry, pending_seq, delta);
+    if (err == ERR_OK) copy->value = sum;
     return err;
 }
 
-enum err expanded_seal(struct expanded *f, uint64_t seq, struct entry *ret_sealed)
+enum err expanded_seal(struct expanded *copy, uint64_t seq, struct entry *ret_sealed)
 {
-    struct entry *own = expanded_own(f);
+    struct entry *own = expanded_own(copy);
     const uint64_t pending_seq = own->seq;
-    /* An entry that is written after its owner learned of a reset records that reset itself. The value does not
-     * change. */
+    /* An entry written after its owner learned of a reset records that reset itself. The value stays the same. */
     enum err err = ERR_OK;
-    if (f->has_extras && f->count > 1)
-        err = entry_adopt_foreign_baseline(own, pending_seq, f->entries[f->own].replica, f->entries, f->count - 1u);
+    if (copy->has_extras && copy->count > 1)
+        err = entry_adopt_foreign_baseline(own, pending_seq, copy->entries[copy->own].replica, copy->entries,
+                                           copy->count - 1u);
     struct entry sealed = *own;
     if (err == ERR_OK) err = extras_copy(own->extras, &sealed.extras);
     if (err != ERR_OK) return err;
     entry_seal(&sealed, pending_seq, seq);
     entry_seal(own, pending_seq, seq);
-    if (f->is_quiet) f->quiet_seq = seq;
+    if (copy->is_quiet) copy->quiet_seq = seq;
     *ret_sealed = sealed;
     return ERR_OK;
 }
 
-void expanded_publish(struct expanded *f, const struct entry *sealed)
+void expanded_publish(struct expanded *copy, const struct entry *sealed)
 {
-    REQUIRE(f->is_pending && sealed->seq > f->durable.seq);
-    extras_free(f->durable.extras);
-    f->durable = *sealed;
+    REQUIRE(copy->is_pending && sealed->seq > copy->durable.seq);
+    extras_free(copy->durable.extras);
+    copy->durable = *sealed;
 }
 
-void expanded_end_pending(struct expanded *f)
+void expanded_end_pending(struct expanded *copy)
 {
-    REQUIRE(f->is_pending && f->entries[f->own].entry.seq == f->durable.seq);
-    extras_free(f->durable.extras);
-    f->durable = (struct entry){ 0 };
-    f->is_pending = false;
+    REQUIRE(copy->is_pending && copy->entries[copy->own].entry.seq == copy->durable.seq);
+    extras_free(copy->durable.extras);
+    copy->durable = (struct entry){ 0 };
+    copy->is_pending = false;
 }

@@ -57,62 +57,62 @@ static inline uint64_t view_ms(struct reader_view by)
 
 /* Empty, with room for cap entries; NULL without memory. */
 MUST_USE struct expanded *expanded_new(uint32_t cap);
-void expanded_free(struct expanded *f); /* including all extras; accepts NULL */
+void expanded_free(struct expanded *copy); /* including all extras; accepts NULL */
 /* As requested from the allocator, including extras. */
-size_t expanded_bytes(const struct expanded *f);
+size_t expanded_bytes(const struct expanded *copy);
 /* A counter's state before a change, for updating the shard's totals afterwards. */
 struct counter_summary {
     size_t bytes;
     bool exists;
     uint64_t expires_ms;
 };
-static inline struct counter_summary expanded_summary(const struct expanded *f)
+static inline struct counter_summary expanded_summary(const struct expanded *copy)
 {
-    return (struct counter_summary){ expanded_bytes(f), f->exists, f->expires_ms };
+    return (struct counter_summary){ expanded_bytes(copy), copy->exists, copy->expires_ms };
 }
 /* Makes room for one more entry. May move the counter; ERR_NOMEM changes nothing. */
-MUST_USE enum err expanded_reserve(struct expanded **f);
+MUST_USE enum err expanded_reserve(struct expanded **copy);
 enum cell_role { ROLE_COUNTER, ROLE_MEMBER, ROLE_HEAD };
 /* Returns a live generation that lasts longest, or 0. */
-generation_id expanded_refresh(struct expanded *f, enum cell_role role, struct reader_view by);
-static inline struct counter_view expanded_view(struct expanded *f)
+generation_id expanded_refresh(struct expanded *copy, enum cell_role role, struct reader_view by);
+static inline struct counter_view expanded_view(struct expanded *copy)
 {
-    return (struct counter_view){ f->entries, f->count };
+    return (struct counter_view){ copy->entries, copy->count };
 }
 
 /* The durable version of entries[at]; seq 0: there is none. Its extras are borrowed. */
-struct entry expanded_durable(const struct expanded *f, uint32_t at);
+struct entry expanded_durable(const struct expanded *copy, uint32_t at);
 /* Swaps the pending and durable versions of the own entry; a second call undoes it. Returns the number of durable
  * entries, which come first. */
-uint32_t expanded_swap_durable(struct expanded *f);
+uint32_t expanded_swap_durable(struct expanded *copy);
 /* Stores a newer entry, and takes ownership of its extras. The caller has reserved room. */
-void expanded_merge(struct expanded *f, uint32_t replica, const struct entry *entry);
+void expanded_merge(struct expanded *copy, uint32_t replica, const struct entry *entry);
 /* The existing entry of `from` becomes `before` (seq 0: it is removed), and `after` is merged as that of `to`. Zeroes
  * the extras that it takes ownership of. May move the counter; ERR_NOMEM changes nothing. */
-MUST_USE enum err expanded_reassign(struct expanded **f, uint32_t from, struct entry *before, uint32_t to,
+MUST_USE enum err expanded_reassign(struct expanded **copy, uint32_t from, struct entry *before, uint32_t to,
                                     struct entry *after);
 /* Removes a durable entry. The caller owns its extras. */
-struct entry expanded_take_out(struct expanded *f, uint32_t replica);
+struct entry expanded_take_out(struct expanded *copy, uint32_t replica);
 
 /* Before a local write: creates the own entry if needed, and establishes (2). May move the counter.
  * dropped_seq is the highest seq of an own entry that GC has dropped, or 0. This counter may have had one, and a stale
  * node may still send a baseline for it. So a new entry starts with the self baseline (dropped_seq, 0), which keeps
  * baselines for the old entry from subtracting anything. */
-MUST_USE enum err expanded_begin_pending(struct expanded **f, uint32_t own, uint64_t dropped_seq);
+MUST_USE enum err expanded_begin_pending(struct expanded **copy, uint32_t own, uint64_t dropped_seq);
 /* The node is changing its replica ID. Nothing is pending. */
-void expanded_disown(struct expanded *f);
+void expanded_disown(struct expanded *copy);
 /* Moves the own entry to the end, and returns it. Valid until the counter changes. */
-struct entry *expanded_own(struct expanded *f);
+struct entry *expanded_own(struct expanded *copy);
 /* An increment of a steady counter, which needs no expanded_refresh. ERR_RANGE, without a change, if the value would
  * overflow 64 bits or net would exceed NET_MAX. */
-MUST_USE enum err expanded_add(struct expanded *f, uint64_t pending_seq, int64_t delta);
+MUST_USE enum err expanded_add(struct expanded *copy, uint64_t pending_seq, int64_t delta);
 
 /* Adopts any newer foreign baseline into the own entry, assigns the seq, and returns a copy. After ERR_NOMEM the seq is
  * not assigned. */
-MUST_USE enum err expanded_seal(struct expanded *f, uint64_t seq, struct entry *ret_sealed);
+MUST_USE enum err expanded_seal(struct expanded *copy, uint64_t seq, struct entry *ret_sealed);
 /* The sealed copy is now durable. Takes ownership of its extras. */
-void expanded_publish(struct expanded *f, const struct entry *sealed);
+void expanded_publish(struct expanded *copy, const struct entry *sealed);
 /* Call it once all changes are durable. */
-void expanded_end_pending(struct expanded *f);
+void expanded_end_pending(struct expanded *copy);
 
 #endif

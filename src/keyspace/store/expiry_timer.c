@@ -31,10 +31,10 @@ static uint64_t collection_due(const struct shard *s, uint32_t number)
 }
 
 /* Only an owner can discard a part; other members are queued when their owner's entry arrives. */
-static enum err sweep_member(struct shard *s, const struct collection *h, uint32_t number)
+static enum err sweep_member(struct shard *s, const struct collection *coll, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    const enum group_state state = collection_group(h, c).state;
+    const enum group_state state = collection_group(coll, c).state;
     struct counter_room room;
     if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
     if (cell_is_inline(c) && shard_force_expand(s, c) != ERR_OK) return ERR_NOMEM;
@@ -45,18 +45,18 @@ static enum err sweep_member(struct shard *s, const struct collection *h, uint32
 
 static bool collection_expire(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget)
 {
-    struct collection *h = index_at(shard_index(s->keyspace, s), number);
-    collection_update(s, h, by);
-    for (--*budget; h->is_sweeping && *budget > 0; --*budget) {
-        const uint32_t member = cell_set_next(&h->members, h->sweep);
-        if (member > 0 && sweep_member(s, h, member) != ERR_OK) {
+    struct collection *coll = index_at(shard_index(s->keyspace, s), number);
+    collection_update(s, coll, by);
+    for (--*budget; coll->is_sweeping && *budget > 0; --*budget) {
+        const uint32_t member = cell_set_next(&coll->members, coll->sweep);
+        if (member > 0 && sweep_member(s, coll, member) != ERR_OK) {
             mem_tolerate_failure();
             return false;
         }
-        h->sweep = member;
-        h->is_sweeping = member > 0;
+        coll->sweep = member;
+        coll->is_sweeping = member > 0;
     }
-    return collection_due_ms(h) > view_ms(by);
+    return collection_due_ms(coll) > view_ms(by);
 }
 
 /* False: it ran out of *budget or of memory. */

@@ -14,12 +14,12 @@ enum err shard_reserve_entry(struct shard *s, uint32_t number, const struct entr
 }
 
 static enum err shard_put_entry(struct shard *s, uint32_t number, const struct entry_place *place,
-                                const struct replica_entry *re)
+                                const struct replica_entry *writer)
 {
     const struct cell *c = shard_cell(s, number);
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
     if (place->index == SERIALIZED_ENTRIES_MAX) return ERR_TOO_LONG;
-    const uint32_t len = serialized_write_entry(place, re, bytes);
+    const uint32_t len = serialized_write_entry(place, writer, bytes);
     if (place->from + len > place->to) {
         /* The padding may be reserved for an own entry that is being committed. */
         uint32_t reserved = c->pending ? c->serialized_len - serialized_used(cell_serialized(s, c), place) : 0;
@@ -56,10 +56,10 @@ static void cell_adopt_sum(struct cell *c, const struct cell *sum)
 }
 
 /* Adds a second entry to an inline cell with nothing pending. */
-static enum err inline_add_entry(struct shard *s, uint32_t number, const struct replica_entry *re)
+static enum err inline_add_entry(struct shard *s, uint32_t number, const struct replica_entry *writer)
 {
     struct cell sum, *c = shard_cell(s, number);
-    struct replica_entry entries[] = { { c->replica, inline_entry(c, c->seq, c->net) }, *re };
+    struct replica_entry entries[] = { { c->replica, inline_entry(c, c->seq, c->net) }, *writer };
     const enum err err = sum_store(s, number, (struct counter_view){ entries, 2 }, c->generation, &sum);
     if (err == ERR_OK) cell_adopt_sum(c, &sum);
     return err;
@@ -138,18 +138,19 @@ static bool keeps_generations(const struct cell *c, const struct entry *old, con
     return plain_generation(entry->generation) == plain_generation(c->generation);
 }
 
-static enum err inline_merge(struct shard *s, uint32_t number, const struct replica_entry *re, uint64_t *ret_old_seq)
+static enum err inline_merge(struct shard *s, uint32_t number, const struct replica_entry *writer,
+                             uint64_t *ret_old_seq)
 {
     struct cell *c = shard_cell(s, number);
-    const struct entry *entry = &re->entry;
-    const bool is_same = c->replica == re->replica;
+    const struct entry *entry = &writer->entry;
+    const bool is_same = c->replica == writer->replica;
     const int128 value = entry_sum(entry) + (is_same ? 0 : c->net);
     if (c->pending || !net_is_narrow(value) || (is_same && (entry->extras || entry->seq <= c->seq)))
         return ERR_TOO_LONG;
     if (!keeps_generations(c, &(struct entry){ .seq = is_same, .generation = c->generation }, entry) ||
         entry->position != (is_same ? cell_position(c) : 0))
         return ERR_TOO_LONG;
-    const enum err err = is_same ? ERR_OK : inline_add_entry(s, number, re);
+    const enum err err = is_same ? ERR_OK : inline_add_entry(s, number, writer);
     if (err != ERR_OK) return err;
     *ret_old_seq = is_same ? c->seq : 0;
     if (is_same) c->seq = entry->seq;
@@ -157,20 +158,21 @@ static enum err inline_merge(struct shard *s, uint32_t number, const struct repl
     return ERR_OK;
 }
 
-static enum err sum_merge(struct shard *s, uint32_t number, const struct replica_entry *re, uint64_t *ret_old_seq)
+static enum err sum_merge(struct shard *s, uint32_t number, const struct replica_entry *writer, uint64_t *ret_old_seq)
 {
     struct cell *c = shard_cell(s, number);
     struct extras room;
     struct entry_place place;
-    const struct entry old = serialized_find(cell_serialized(s, c), re->replica, &room, &place);
-    const int128 added = entry_sum(&re->entry) - entry_sum(&old);
+    const struct entry old = serialized_find(cell_serialized(s, c), writer->replica, &room, &place);
+    const int128 added = entry_sum(&writer->entry) - entry_sum(&old);
     struct pending_record *record = c->pending ? shard_pending_record(s, c->pending) : NULL;
-    if (re->entry.seq <= old.seq || extras_have_assignment(old.extras) || !value_is_small(c->net + added))
+    if (writer->entry.seq <= old.seq || extras_have_assignment(old.extras) || !value_is_small(c->net + added))
         return ERR_TOO_LONG;
-    if (!keeps_generations(c, &old, &re->entry) || re->entry.position != old.position) return ERR_TOO_LONG;
-    if (old.extras && !re->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
-    if (record && (re->replica == shard_own(s) || !value_is_small(record->net_durable + added))) return ERR_TOO_LONG;
-    const enum err err = shard_put_entry(s, number, &place, re);
+    if (!keeps_generations(c, &old, &writer->entry) || writer->entry.position != old.position) return ERR_TOO_LONG;
+    if (old.extras && !writer->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
+    if (record && (writer->replica == shard_own(s) || !value_is_small(record->net_durable + added)))
+        return ERR_TOO_LONG;
+    const enum err err = shard_put_entry(s, number, &place, writer);
     if (err != ERR_OK) return err;
     c->net = (int64_t)(c->net + added);
     if (record) record->net_durable = (int64_t)(record->net_durable + added);
@@ -178,17 +180,18 @@ static enum err sum_merge(struct shard *s, uint32_t number, const struct replica
     return ERR_OK;
 }
 
-enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *re, uint64_t *ret_old_seq)
+enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *writer,
+                                uint64_t *ret_old_seq)
 {
     const struct cell *c = shard_cell(s, number);
-    const struct entry *entry = &re->entry;
+    const struct entry *entry = &writer->entry;
     /* Assignments compete, and an entry without an increment after its self baseline may delete the counter. */
     if (!entry_is_summand(entry) || extras_have_assignment(entry->extras) || !entry_has_open_part(entry) ||
         FORCE(EXPAND))
         return ERR_TOO_LONG;
     if (!cell_is_inline(c) && !(cell_is_sum(c) && c->feed_exists)) return ERR_TOO_LONG;
     const enum err err =
-        cell_is_inline(c) ? inline_merge(s, number, re, ret_old_seq) : sum_merge(s, number, re, ret_old_seq);
+        cell_is_inline(c) ? inline_merge(s, number, writer, ret_old_seq) : sum_merge(s, number, writer, ret_old_seq);
     if (cell_is_member(c)) derived_index_update(s, c, number, keyspace_view(s->keyspace, s));
     return err;
 }

@@ -14,7 +14,7 @@ MUST_USE enum err shard_create_own(const struct keyspace *k, struct shard *s, ui
 /* Makes a sum, or another replica's inline cell, steady, for an increment that the caller then makes. */
 MUST_USE enum err shard_prepare_increment(struct shard *s, uint32_t number);
 /* Merges a newer entry that differs only by increments. Its extras stay the caller's. */
-MUST_USE enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *re,
+MUST_USE enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *writer,
                                          uint64_t *ret_old_seq);
 
 #endif

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* increment: adding to a counter, with a fast path for each encoding. Whatever can fail comes before the first change.
- */
+/* increment: adding to a counter, with a fast path for each encoding. Nothing can fail after the first change. */
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
@@ -44,9 +43,9 @@ static enum err shard_add_steady(struct keyspace *k, struct shard *s, uint32_t n
     struct cell *c = shard_cell(s, number);
     enum err err = c->pending && cell_is_expanded(c) ? ERR_OK : shard_begin_pending_expanded(k, s, number, c, own);
     if (err != ERR_OK) return err;
-    struct expanded *f = c->expanded;
-    f->is_quiet = false;
-    err = expanded_add(f, shard_pending_seq(k, c, &f->entries[f->own].entry), delta);
+    struct expanded *copy = c->expanded;
+    copy->is_quiet = false;
+    err = expanded_add(copy, shard_pending_seq(k, c, &copy->entries[copy->own].entry), delta);
     if (err == ERR_OK)
         shard_mark_dirty(k, s, c);
     else
@@ -64,10 +63,10 @@ static inline bool shard_is_current(struct shard *s, const struct cell *c, struc
         *ret_expires_ms = times.expires_ms;
         return times_are_current(times, by);
     }
-    struct collection *h = collection_of(s, c);
-    collection_update(s, h, by);
-    *ret_expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
-    return collection_group(h, c).state == GROUP_CURRENT && !h->is_ungrouped;
+    struct collection *coll = collection_of(s, c);
+    collection_update(s, coll, by);
+    *ret_expires_ms = coll->end_ms < EXPIRY_NEVER ? coll->end_ms : 0;
+    return collection_group(coll, c).state == GROUP_CURRENT && !coll->is_ungrouped;
 }
 
 static enum err shard_add_expanded(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
@@ -165,14 +164,14 @@ static bool expanded_add_decimal(struct keyspace *k, struct shard *s, uint32_t n
 {
     struct cell *c = shard_cell(s, number);
     if (sum > DECIMAL_MAX || sum < DECIMAL_MIN || !c->pending) return false;
-    struct expanded *f = c->expanded;
-    struct entry *own = &f->entries[f->own].entry;
+    struct expanded *copy = c->expanded;
+    struct entry *own = &copy->entries[copy->own].entry;
     if (entry_add(own, shard_pending_seq(k, c, own), amount) != ERR_OK) return false;
     const struct value value = value_of_decimal(sum);
-    f->value = value.integer;
-    f->fraction = value.fraction;
-    f->form = (uint8_t)value.form;
-    f->is_quiet = false;
+    copy->value = value.integer;
+    copy->fraction = value.fraction;
+    copy->form = (uint8_t)value.form;
+    copy->is_quiet = false;
     shard_mark_dirty(k, s, c);
     return true;
 }

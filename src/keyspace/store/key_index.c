@@ -28,10 +28,10 @@ static uint32_t *bucket_of(const struct key_index *x, uint64_t hash)
     return &x->buckets[table_home(x->cap, hash)];
 }
 
-static void list_push(const struct key_index *x, uint32_t *list, struct collection *h)
+static void list_push(const struct key_index *x, uint32_t *list, struct collection *coll)
 {
-    h->next = *list;
-    *list = collection_number(x, h);
+    coll->next = *list;
+    *list = collection_number(x, coll);
 }
 
 struct collection *index_find(const struct shard *s, const struct key_ref *key)
@@ -39,8 +39,9 @@ struct collection *index_find(const struct shard *s, const struct key_ref *key)
     const struct key_index *x = shard_index(s->keyspace, s);
     if (x->count == 0) return NULL;
     for (uint32_t number = *bucket_of(x, key->hash); number > 0; number = x->collections[number - 1].next) {
-        struct collection *h = &x->collections[number - 1];
-        if (h->hash == key->hash && h->db == key->db && bytes_equal(collection_key(h).name, key->name)) return h;
+        struct collection *coll = &x->collections[number - 1];
+        if (coll->hash == key->hash && coll->db == key->db && bytes_equal(collection_key(coll).name, key->name))
+            return coll;
     }
     return NULL;
 }
@@ -76,38 +77,38 @@ static struct collection *index_insert(struct shard *s, const struct key_ref *ke
     struct key_index *x = shard_index(s->keyspace, s);
     uint8_t *name = index_reserve(x) == ERR_OK ? mem_alloc(key->name.len) : NULL;
     if (!name) return NULL;
-    struct collection *h = &x->collections[x->free > 0 ? x->free - 1 : x->used++];
-    if (x->free > 0) x->free = h->next;
-    *h = (struct collection){ .key = memcpy(name, key->name.ptr, key->name.len),
-                              .key_len = (uint16_t)key->name.len,
-                              .hash = key->hash,
-                              .db = (uint8_t)key->db,
-                              .type = KEY_HASH,
-                              .until_ms = EXPIRY_NEVER,
-                              .is_shadowed = counter_exists(s, key) };
-    list_push(x, bucket_of(x, h->hash), h);
+    struct collection *coll = &x->collections[x->free > 0 ? x->free - 1 : x->used++];
+    if (x->free > 0) x->free = coll->next;
+    *coll = (struct collection){ .key = memcpy(name, key->name.ptr, key->name.len),
+                                 .key_len = (uint16_t)key->name.len,
+                                 .hash = key->hash,
+                                 .db = (uint8_t)key->db,
+                                 .type = KEY_HASH,
+                                 .until_ms = EXPIRY_NEVER,
+                                 .is_shadowed = counter_exists(s, key) };
+    list_push(x, bucket_of(x, coll->hash), coll);
     x->count++;
-    x->heap_bytes += h->key_len;
-    return h;
+    x->heap_bytes += coll->key_len;
+    return coll;
 }
 
-static void collection_free(struct key_index *x, struct collection *h)
+static void collection_free(struct key_index *x, struct collection *coll)
 {
-    collection_release(x, h);
-    cell_set_release(&h->members);
-    x->heap_bytes -= h->key_len;
-    mem_free(h->key);
-    *h = (struct collection){ .until_ms = EXPIRY_NEVER };
+    collection_release(x, coll);
+    cell_set_release(&coll->members);
+    x->heap_bytes -= coll->key_len;
+    mem_free(coll->key);
+    *coll = (struct collection){ .until_ms = EXPIRY_NEVER };
 }
 
-static void index_erase_if_unused(struct key_index *x, struct collection *h)
+static void index_erase_if_unused(struct key_index *x, struct collection *coll)
 {
-    if (h->members.count > 0 || h->head > 0) return;
-    uint32_t *link = bucket_of(x, h->hash);
-    while (*link != collection_number(x, h)) link = &x->collections[*link - 1].next;
-    *link = h->next;
-    collection_free(x, h);
-    list_push(x, &x->free, h);
+    if (coll->members.count > 0 || coll->head > 0) return;
+    uint32_t *link = bucket_of(x, coll->hash);
+    while (*link != collection_number(x, coll)) link = &x->collections[*link - 1].next;
+    *link = coll->next;
+    collection_free(x, coll);
+    list_push(x, &x->free, coll);
     if (--x->count == 0) index_release(x);
 }
 
@@ -127,37 +128,37 @@ enum err index_add_cell(struct shard *s, uint32_t number, const struct name_part
 {
     struct key_index *x = shard_index(s->keyspace, s);
     const struct key_ref key = key_of_parts(s, name);
-    struct collection *h = index_find(s, &key);
-    if (!h) h = index_insert(s, &key);
-    if (!h) return ERR_NOMEM;
+    struct collection *coll = index_find(s, &key);
+    if (!coll) coll = index_insert(s, &key);
+    if (!coll) return ERR_NOMEM;
     if (name->kind == NAME_HEAD) {
-        h->head = number;
-    } else if (cell_set_add(&h->members, number) == ERR_OK) {
+        coll->head = number;
+    } else if (cell_set_add(&coll->members, number) == ERR_OK) {
         x->members++;
     } else {
-        index_erase_if_unused(x, h);
+        index_erase_if_unused(x, coll);
         return ERR_NOMEM;
     }
-    *ret_collection = collection_number(x, h);
+    *ret_collection = collection_number(x, coll);
     return ERR_OK;
 }
 
 void index_remove_cell(struct shard *s, uint32_t number)
 {
     struct key_index *x = shard_index(s->keyspace, s);
-    struct collection *h = collection_of(s, shard_cell(s, number));
-    if (number == h->head) {
-        h->head = 0;
-        x->live_heads -= h->has_live_head;
-        h->has_live_head = false;
+    struct collection *coll = collection_of(s, shard_cell(s, number));
+    if (number == coll->head) {
+        coll->head = 0;
+        x->live_heads -= coll->has_live_head;
+        coll->has_live_head = false;
     } else {
         const struct derived_index *index = member_row(shard_cell(s, number))->index;
-        if (index) index->forget(x, h, number);
-        cell_set_remove(&h->members, number);
+        if (index) index->forget(x, coll, number);
+        cell_set_remove(&coll->members, number);
         x->members--;
-        if (h->members.count == 0 && h->head > 0) gc_queue_add(s, h->head);
+        if (coll->members.count == 0 && coll->head > 0) gc_queue_add(s, coll->head);
     }
-    index_erase_if_unused(x, h);
+    index_erase_if_unused(x, coll);
 }
 
 void index_counter_changed(struct shard *s, const struct cell *c, struct counter_transition t)
@@ -171,23 +172,23 @@ void index_counter_changed(struct shard *s, const struct cell *c, struct counter
     x->volatile_keys[parts.db] += (uint32_t)is_volatile - was_volatile;
     if (t.exists == t.existed || x->count == 0) return;
     const struct key_ref key = key_of_parts(s, &parts);
-    struct collection *h = index_find(s, &key);
-    if (h) collection_shadow(s, h, t.exists);
+    struct collection *coll = index_find(s, &key);
+    if (coll) collection_shadow(s, coll, t.exists);
 }
 
 /* The change feed */
 
-static uint32_t member_events(struct collection *h, const struct cell *member, uint32_t events)
+static uint32_t member_events(struct collection *coll, const struct cell *member, uint32_t events)
 {
     const struct key_type_row *type = member_row(member);
     uint32_t result = (events & FEED_SET ? type->set_event : 0u) |
                       (events & FEED_INCRBY ? type->add_event | (events & FEED_FRACTION) : 0u);
-    if (result && h->is_new) result |= FEED_NEW;
-    if (result) h->is_new = false;
+    if (result && coll->is_new) result |= FEED_NEW;
+    if (result) coll->is_new = false;
     if (!(events & FEED_DEL)) return result;
-    if (h->length > 0) return result | type->delete_event;
-    if (h->was_emptied) result |= FEED_DEL;
-    h->was_emptied = false;
+    if (coll->length > 0) return result | type->delete_event;
+    if (coll->was_emptied) result |= FEED_DEL;
+    coll->was_emptied = false;
     return result;
 }
 
@@ -200,11 +201,12 @@ void index_notify(const struct shard *s, uint32_t number, uint32_t events)
         feed_note(k->feed, &(struct feed_record){ cell_ref_of(k, s, number), hash, events });
         return;
     }
-    struct collection *h = collection_of(s, c);
-    const uint32_t ttl_events = h->length > 0 ? events & (FEED_EXPIRE | FEED_PERSIST) : 0;
-    events = cell_is_member(c) ? member_events(h, c, events) : ttl_events;
+    struct collection *coll = collection_of(s, c);
+    const uint32_t ttl_events = coll->length > 0 ? events & (FEED_EXPIRE | FEED_PERSIST) : 0;
+    events = cell_is_member(c) ? member_events(coll, c, events) : ttl_events;
     const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | cell_collection(c));
-    if (events != 0 && !h->is_shadowed) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)h->hash, events });
+    if (events != 0 && !coll->is_shadowed)
+        feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)coll->hash, events });
 }
 
 /* Invariants */
@@ -223,14 +225,14 @@ const char *index_check(const struct shard *s)
     }
     if (members != x->members) return "a member is in no collection";
     for (uint32_t number = 1; number <= x->used; number++) {
-        const struct collection *h = index_at(x, number);
-        if (!h) continue;
-        const struct key_ref key = collection_key(h);
-        const char *violation = collection_check(s, h);
+        const struct collection *coll = index_at(x, number);
+        if (!coll) continue;
+        const struct key_ref key = collection_key(coll);
+        const char *violation = collection_check(s, coll);
         if (violation) return violation;
-        if (h->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
-        keys[h->db] += collection_is_visible(h);
-        existing += h->length;
+        if (coll->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
+        keys[coll->db] += collection_is_visible(coll);
+        existing += coll->length;
     }
     if (existing != s->existing) return "the number of counters is wrong";
     return memcmp(keys, x->keys, sizeof keys) == 0 ? NULL : "the size of a database is not the number of its keys";

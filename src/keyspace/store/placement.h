@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* placement: keeps a cell's serialized bytes in the arena or in its tail. Private to the store; under the shard's lock.
- */
+/* placement: keeps a cell's serialized bytes in the arena or its tail. Private to the store; needs the shard lock. */
 #ifndef QUIPU_KEYSPACE_STORE_PLACEMENT_H
 #define QUIPU_KEYSPACE_STORE_PLACEMENT_H
 

@@ -20,11 +20,11 @@ static struct live_entries live_entries(const struct shard *s, struct counter_vi
     return live;
 }
 
-uint32_t position_of_new_field(struct collection *h)
+uint32_t position_of_new_field(struct collection *coll)
 {
-    if (h->length == 0) h->position_max = 0;
-    if (h->length == 0 || h->length >= ORDERED_FIELDS_MAX) return 0;
-    return h->position_max < UINT32_MAX ? h->position_max + 1 : UINT32_MAX;
+    if (coll->length == 0) coll->position_max = 0;
+    if (coll->length == 0 || coll->length >= ORDERED_FIELDS_MAX) return 0;
+    return coll->position_max < UINT32_MAX ? coll->position_max + 1 : UINT32_MAX;
 }
 
 uint32_t position_of_field(const struct shard *s, const struct cell *field, struct reader_view by)

@@ -18,7 +18,7 @@ static inline bool cell_is_field(const struct cell *c)
 }
 
 /* Rule (2), after collection_update. */
-uint32_t position_of_new_field(struct collection *h);
+uint32_t position_of_new_field(struct collection *coll);
 /* Rule (1) for a field that exists. */
 uint32_t position_of_field(const struct shard *s, const struct cell *field, struct reader_view by);
 

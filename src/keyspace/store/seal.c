@@ -16,7 +16,7 @@ size_t cell_sealed_bytes(const struct shard *s, const struct cell *c)
 
 /* The own entry of a serialized counter, as a commit would write it. */
 struct sealed_entry {
-    struct replica_entry re;
+    struct replica_entry writer;
     struct extras extras;
     struct entry_place place;
     uint64_t seq_durable;
@@ -28,14 +28,14 @@ static inline bool sealed_entry_init(struct sealed_entry *sealed, const struct s
                                      uint64_t seq, bool is_plain)
 {
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
-    struct entry *entry = &sealed->re.entry;
+    struct entry *entry = &sealed->writer.entry;
     if (!value_is_small(c->net) || !value_is_small(shard_pending_record(s, c->pending)->net_durable)) return false;
-    sealed->re.replica = shard_own(s);
-    *entry = serialized_find(cell_serialized(s, c), sealed->re.replica, &sealed->extras, &sealed->place);
+    sealed->writer.replica = shard_own(s);
+    *entry = serialized_find(cell_serialized(s, c), sealed->writer.replica, &sealed->extras, &sealed->place);
     if (is_plain && entry->extras) return false;
     sealed->seq_durable = entry->seq;
     if (entry_add(entry, seq, cell_pending(s, c)) != ERR_OK || !net_is_narrow(entry->net)) return false;
-    sealed->len = serialized_write_entry(&sealed->place, &sealed->re, bytes);
+    sealed->len = serialized_write_entry(&sealed->place, &sealed->writer, bytes);
     return true;
 }
 
@@ -46,8 +46,8 @@ static enum err serialized_seal(struct shard *s, uint32_t number, uint64_t seq, 
     if (!sealed_entry_init(&sealed, s, shard_cell(s, number), seq, false)) return ERR_TOO_LONG;
     const enum err err = shard_reserve_entry(s, number, &sealed.place, sealed.len);
     if (err != ERR_OK) return err;
-    *ret_entry = sealed.re.entry;
-    return extras_copy(sealed.re.entry.extras, &ret_entry->extras);
+    *ret_entry = sealed.writer.entry;
+    return extras_copy(sealed.writer.entry.extras, &ret_entry->extras);
 }
 
 enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry)
@@ -79,7 +79,7 @@ bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, 
     struct sealed_entry sealed;
     if (!cell_is_sum(c) || !sealed_entry_init(&sealed, s, c, seq, true)) return false;
     if (sealed.place.from + sealed.len > sealed.place.to) return false;
-    *ret_entry = sealed.re.entry;
+    *ret_entry = sealed.writer.entry;
     *ret_durable = sealed.seq_durable;
     return true;
 }
@@ -91,10 +91,10 @@ static struct entry_mark serialized_publish(const struct shard *s, struct cell *
     struct extras room;
     struct entry_place place;
     const struct replica_entry own = { shard_own(s), *entry };
-    const struct serialized z = cell_serialized(s, c);
-    const struct entry old = serialized_find(z, own.replica, &room, &place);
+    const struct serialized data = cell_serialized(s, c);
+    const struct entry old = serialized_find(data, own.replica, &room, &place);
     REQUIRE(entry->seq > old.seq);
-    serialized_splice(z, &place, bytes_of(bytes, serialized_write_entry(&place, &own, bytes)));
+    serialized_splice(data, &place, bytes_of(bytes, serialized_write_entry(&place, &own, bytes)));
     record->net_durable = (int64_t)(record->net_durable + entry->net - old.net);
     c->feed_exists = true;
     return entry_mark_of(&old);

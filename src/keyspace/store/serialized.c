@@ -76,12 +76,12 @@ static bool list_is_narrow(const struct baseline_list *list)
     return true;
 }
 
-static bool expanded_fits(const struct expanded *f)
+static bool expanded_fits(const struct expanded *copy)
 {
     uint64_t baselines = 0, parts = 0, text = 0;
-    if (f->count > SERIALIZED_ENTRIES_MAX || !net_is_narrow(f->value)) return false;
-    for (uint32_t i = 0; i < f->count; i++) {
-        const struct entry *entry = &f->entries[i].entry;
+    if (copy->count > SERIALIZED_ENTRIES_MAX || !net_is_narrow(copy->value)) return false;
+    for (uint32_t i = 0; i < copy->count; i++) {
+        const struct entry *entry = &copy->entries[i].entry;
         const struct extras *x = entry->extras;
         if (entry->seq == 0 || !net_is_narrow(entry->net)) return false;
         if (!x) continue;
@@ -126,29 +126,29 @@ static uint8_t *put_times(uint8_t *to, const struct counter_times *t, generation
     return varint_put(to, ttl_ms % 1000 == 0 ? ttl_ms / 1000 * 4 + TTL_SECONDS : ttl_ms * 4 + TTL_MILLISECONDS);
 }
 
-static uint32_t assignment_fields(const struct replica_entry *re)
+static uint32_t assignment_fields(const struct replica_entry *writer)
 {
-    const struct assignment *a = &re->entry.extras->assigned;
+    const struct assignment *a = &writer->entry.extras->assigned;
     uint32_t fields = 0;
     if (a->timestamp.time > 0)
-        fields |= a->timestamp.replica == re->replica ? HAS_TIMESTAMP : HAS_TIMESTAMP | HAS_OTHER_ASSIGNER;
+        fields |= a->timestamp.replica == writer->replica ? HAS_TIMESTAMP : HAS_TIMESTAMP | HAS_OTHER_ASSIGNER;
     if (!a->has_value) return fields;
-    if (a->generation != re->entry.generation) fields |= HAS_OTHER_GENERATION;
+    if (a->generation != writer->entry.generation) fields |= HAS_OTHER_GENERATION;
     if (a->fraction != 0) fields |= HAS_FRACTION;
     if (a->text) fields |= HAS_TEXT;
     return fields | HAS_VALUE | (a->created > 0 ? HAS_CREATED : 0);
 }
 
-static uint32_t fields_of(const struct entry_place *p, const struct replica_entry *re)
+static uint32_t fields_of(const struct entry_place *p, const struct replica_entry *writer)
 {
-    const struct extras *x = re->entry.extras;
+    const struct extras *x = writer->entry.extras;
     const struct ttl *ttl = &x->ttls.current;
-    uint32_t fields = assignment_fields(re) | (x->after ? IS_AFTER : 0);
+    uint32_t fields = assignment_fields(writer) | (x->after ? IS_AFTER : 0);
     if (ttl->timestamp > 0)
         fields |= ttl->since == p->base && ttl->at_ms == p->times.until_ms ? HAS_TTL : HAS_OTHER_TTL;
     if (x->ttls.ended.timestamp > 0) fields |= HAS_ENDED_TTL;
-    if (x->add_seq != re->entry.seq) fields |= HAS_ADD_SEQ;
-    const bool is_cleared = x->self_baseline.seq == re->entry.seq && x->self_baseline.net == re->entry.net;
+    if (x->add_seq != writer->entry.seq) fields |= HAS_ADD_SEQ;
+    const bool is_cleared = x->self_baseline.seq == writer->entry.seq && x->self_baseline.net == writer->entry.net;
     if (x->self_baseline.seq || x->self_baseline.net) fields |= is_cleared ? IS_CLEARED : HAS_SELF_BASELINE;
     if (x->parts.count > 0) fields |= HAS_PARTS;
     if (list_header(&x->baselines)) fields |= HAS_BASELINES;
@@ -199,30 +199,30 @@ static uint8_t *put_rare_fields(uint8_t *to, const struct entry_place *p, const 
     return fields & HAS_OBSERVED ? put_list(to, &x->legacy.observed) : to;
 }
 
-static uint8_t *put_extras(uint8_t *to, const struct entry_place *p, const struct replica_entry *re)
+static uint8_t *put_extras(uint8_t *to, const struct entry_place *p, const struct replica_entry *writer)
 {
-    const struct extras *x = re->entry.extras;
-    const uint32_t fields = fields_of(p, re);
+    const struct extras *x = writer->entry.extras;
+    const uint32_t fields = fields_of(p, writer);
     to = varint_put(to, fields);
     if (fields & HAS_TTL) to = put_near(to, x->ttls.current.timestamp, near_timestamp(p));
-    if (fields & HAS_ADD_SEQ) to = varint_put(to, seq_mirror(x->add_seq, re->entry.seq));
+    if (fields & HAS_ADD_SEQ) to = varint_put(to, seq_mirror(x->add_seq, writer->entry.seq));
     if (fields & HAS_SELF_BASELINE) to = put_net(varint_put(to, x->self_baseline.seq), x->self_baseline.net);
     if (fields & HAS_TIMESTAMP) to = put_near(to, x->assigned.timestamp.time, near_timestamp(p));
     if (fields & HAS_VALUE) to = put_net(to, x->assigned.value);
     if (fields & HAS_CREATED) to = put_near(to, x->assigned.created, near_timestamp(p));
-    return fields >= HAS_OTHER_TTL ? put_rare_fields(to, p, &re->entry, fields) : to;
+    return fields >= HAS_OTHER_TTL ? put_rare_fields(to, p, &writer->entry, fields) : to;
 }
 
-static inline uint8_t *put_entry(uint8_t *to, const struct entry_place *p, const struct replica_entry *re)
+static inline uint8_t *put_entry(uint8_t *to, const struct entry_place *p, const struct replica_entry *writer)
 {
-    const generation_id g = re->entry.generation;
+    const generation_id g = writer->entry.generation;
     const uint64_t form = g == p->base ? FORM_BASE : g == GENERATION_UNRECORDED ? FORM_UNRECORDED : FORM_EXPLICIT;
-    const uint64_t position = re->entry.position, tag_form = position > 0 ? FORM_WITH_POSITION : form;
-    to = varint_put(to, (uint64_t)re->replica << 3 | tag_form << 1 | (re->entry.extras != NULL));
-    to = put_net(varint_put(to, re->entry.seq), re->entry.net);
+    const uint64_t position = writer->entry.position, tag_form = position > 0 ? FORM_WITH_POSITION : form;
+    to = varint_put(to, (uint64_t)writer->replica << 3 | tag_form << 1 | (writer->entry.extras != NULL));
+    to = put_net(varint_put(to, writer->entry.seq), writer->entry.net);
     if (position > 0) to = varint_put(to, position << 2 | form);
     if (form == FORM_EXPLICIT) to = put_near(to, g, p->base);
-    return re->entry.extras ? put_extras(to, p, re) : to;
+    return writer->entry.extras ? put_extras(to, p, writer) : to;
 }
 
 static bool extras_have_lists(const struct extras *x)
@@ -240,28 +240,28 @@ bool entry_fits_in_place(const struct entry *entry)
 bool entry_is_summand(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    if (!entry_fits_in_place(entry) || extras_have_ttl(x) || generation_ends_by_itself(entry->generation)) return false;
+    if (!entry_fits_in_place(entry) || extras_have_ttl(x) || generation_has_expiry(entry->generation)) return false;
     if (!x) return true;
-    return extras_have_assignment(x) ? x->assigned.has_value && !generation_ends_by_itself(x->assigned.generation)
+    return extras_have_assignment(x) ? x->assigned.has_value && !generation_has_expiry(x->assigned.generation)
                                      : x->self_baseline.seq > 0;
 }
 
-enum err serialized_write(const struct expanded *f, generation_id base, struct serialized_draft *ret_draft)
+enum err serialized_write(const struct expanded *copy, generation_id base, struct serialized_draft *ret_draft)
 {
-    REQUIRE(!f->is_pending);
-    if (!expanded_fits(f)) return ERR_TOO_LONG;
+    REQUIRE(!copy->is_pending);
+    if (!expanded_fits(copy)) return ERR_TOO_LONG;
     struct serialized_draft *d = ret_draft;
-    const struct entry_place place = { .times = { f->since_ms, f->until_ms, f->expires_ms }, .base = base };
-    d->is_timed = f->since_ms > 0 || f->until_ms < EXPIRY_NEVER || f->expires_ms > 0;
+    const struct entry_place place = { .times = { copy->since_ms, copy->until_ms, copy->expires_ms }, .base = base };
+    d->is_timed = copy->since_ms > 0 || copy->until_ms < EXPIRY_NEVER || copy->expires_ms > 0;
     d->is_sum = !d->is_timed;
     d->has_lists = false;
     uint8_t *to = d->is_timed ? put_times(d->bytes, &place.times, base) : d->bytes;
-    for (uint32_t i = 0, assigned = 0; i < f->count; i++) {
-        const struct entry *entry = &f->entries[i].entry;
+    for (uint32_t i = 0, assigned = 0; i < copy->count; i++) {
+        const struct entry *entry = &copy->entries[i].entry;
         assigned += extras_have_assignment(entry->extras);
         d->is_sum = d->is_sum && assigned <= 1 && entry_is_summand(entry);
         d->has_lists |= extras_have_lists(entry->extras);
-        to = put_entry(to, &place, &f->entries[i]);
+        to = put_entry(to, &place, &copy->entries[i]);
         if (to > d->bytes + SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
     }
     if (to == d->bytes) *to++ = 0; /* padding, since a length of 0 means that a cell has no room */
@@ -276,12 +276,12 @@ static inline uint64_t get_near(const uint8_t **at, uint64_t near)
     return near + (uint64_t)unzigzag(varint_get_trusted(at));
 }
 
-static inline const uint8_t *get_times(struct serialized z, struct counter_times *t)
+static inline const uint8_t *get_times(struct serialized data, struct counter_times *t)
 {
-    const uint8_t *at = z.bytes;
+    const uint8_t *at = data.bytes;
     *t = (struct counter_times){ .until_ms = EXPIRY_NEVER };
-    if (!z.is_timed) return at;
-    t->since_ms = get_near(&at, generation_born(z.base) / 1000);
+    if (!data.is_timed) return at;
+    t->since_ms = get_near(&at, generation_born(data.base) / 1000);
     const uint64_t ttl = varint_get_trusted(&at);
     if (ttl == TTL_EXPLICIT) {
         t->until_ms = varint_get_trusted(&at);
@@ -359,11 +359,11 @@ static const uint8_t *get_rare_fields(const uint8_t *at, const struct entry_plac
     return fields & HAS_OBSERVED ? get_list(at, &x->legacy.observed, room) : at;
 }
 
-static const uint8_t *get_extras(const uint8_t *at, const struct entry_place *p, const struct replica_entry *re,
+static const uint8_t *get_extras(const uint8_t *at, const struct entry_place *p, const struct replica_entry *writer,
                                  struct list_room *room)
 {
     static const struct extras none;
-    const struct entry *entry = &re->entry;
+    const struct entry *entry = &writer->entry;
     struct extras *x = entry->extras;
     const uint64_t fields = varint_get_trusted(&at);
     *x = none;
@@ -377,7 +377,7 @@ static const uint8_t *get_extras(const uint8_t *at, const struct entry_place *p,
         x->self_baseline.net = unzigzag(varint_get_trusted(&at));
     }
     if (fields & HAS_TIMESTAMP)
-        x->assigned.timestamp = (struct timestamp){ get_near(&at, near_timestamp(p)), re->replica };
+        x->assigned.timestamp = (struct timestamp){ get_near(&at, near_timestamp(p)), writer->replica };
     if (fields & HAS_VALUE) {
         x->assigned.has_value = true;
         x->assigned.value = unzigzag(varint_get_trusted(&at));
@@ -387,53 +387,53 @@ static const uint8_t *get_extras(const uint8_t *at, const struct entry_place *p,
     return fields >= HAS_OTHER_TTL ? get_rare_fields(at, p, entry, fields, room) : at;
 }
 
-static inline const uint8_t *get_entry(const uint8_t *at, const struct entry_place *p, struct replica_entry *re,
+static inline const uint8_t *get_entry(const uint8_t *at, const struct entry_place *p, struct replica_entry *writer,
                                        struct extras *x, struct list_room *room)
 {
     const uint64_t tag = varint_get_trusted(&at);
     uint64_t form = tag >> 1 & 3;
-    re->replica = (uint32_t)(tag >> 3);
-    re->entry.seq = varint_get_trusted(&at);
-    re->entry.net = unzigzag(varint_get_trusted(&at));
-    re->entry.position = 0;
+    writer->replica = (uint32_t)(tag >> 3);
+    writer->entry.seq = varint_get_trusted(&at);
+    writer->entry.net = unzigzag(varint_get_trusted(&at));
+    writer->entry.position = 0;
     if (form == FORM_WITH_POSITION) {
         const uint64_t both = varint_get_trusted(&at);
-        re->entry.position = (uint32_t)(both >> 2);
+        writer->entry.position = (uint32_t)(both >> 2);
         form = both & 3;
     }
-    re->entry.generation = form == FORM_BASE ? p->base : GENERATION_UNRECORDED;
-    if (form == FORM_EXPLICIT) re->entry.generation = get_near(&at, p->base);
-    re->entry.extras = tag & 1 ? x : NULL;
-    return tag & 1 ? get_extras(at, p, re, room) : at;
+    writer->entry.generation = form == FORM_BASE ? p->base : GENERATION_UNRECORDED;
+    if (form == FORM_EXPLICIT) writer->entry.generation = get_near(&at, p->base);
+    writer->entry.extras = tag & 1 ? x : NULL;
+    return tag & 1 ? get_extras(at, p, writer, room) : at;
 }
 
-static inline bool is_entry_at(struct serialized z, const uint8_t *at)
+static inline bool is_entry_at(struct serialized data, const uint8_t *at)
 {
-    return at < z.bytes + z.len && *at != 0;
+    return at < data.bytes + data.len && *at != 0;
 }
 
-struct counter_times serialized_times(struct serialized z)
+struct counter_times serialized_times(struct serialized data)
 {
     struct counter_times times;
-    (void)get_times(z, &times);
+    (void)get_times(data, &times);
     return times;
 }
 
-bool serialized_is_shared_plain(struct serialized z)
+bool serialized_is_shared_plain(struct serialized data)
 {
-    if (z.is_timed || z.bytes[0] & 1 || !is_entry_at(z, z.bytes)) return false;
-    const struct entry_place place = entry_place_untimed(z.base);
+    if (data.is_timed || data.bytes[0] & 1 || !is_entry_at(data, data.bytes)) return false;
+    const struct entry_place place = entry_place_untimed(data.base);
     struct replica_entry first;
     struct extras room;
-    return is_entry_at(z, get_entry(z.bytes, &place, &first, &room, NULL));
+    return is_entry_at(data, get_entry(data.bytes, &place, &first, &room, NULL));
 }
 
-void serialized_read(struct serialized z, struct decoded_entries *ret_decoded)
+void serialized_read(struct serialized data, struct decoded_entries *ret_decoded)
 {
-    struct entry_place place = { .base = z.base };
+    struct entry_place place = { .base = data.base };
     struct list_room room = { ret_decoded->baselines, ret_decoded->parts };
     uint32_t count = 0;
-    for (const uint8_t *at = get_times(z, &place.times); is_entry_at(z, at); count++)
+    for (const uint8_t *at = get_times(data, &place.times); is_entry_at(data, at); count++)
         at = get_entry(at, &place, &ret_decoded->entries[count], &ret_decoded->extras[count], &room);
     ret_decoded->count = count;
 }
@@ -446,49 +446,50 @@ static inline const uint8_t *skip_varint(const uint8_t *at)
     return at;
 }
 
-struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct entry_place *ret_place)
+struct entry serialized_find(struct serialized data, uint32_t replica, struct extras *room,
+                             struct entry_place *ret_place)
 {
-    struct replica_entry re;
-    const uint8_t *at = get_times(z, &ret_place->times);
+    struct replica_entry writer;
+    const uint8_t *at = get_times(data, &ret_place->times);
     uint32_t index = 0;
-    ret_place->base = z.base;
-    for (; is_entry_at(z, at); index++) {
+    ret_place->base = data.base;
+    for (; is_entry_at(data, at); index++) {
         const uint8_t *seq = at;
         const uint64_t tag = varint_get_trusted(&seq);
         if (tag >> 3 == replica) break;
-        at = tag & 7 ? get_entry(at, ret_place, &re, room, NULL) : skip_varint(skip_varint(seq));
+        at = tag & 7 ? get_entry(at, ret_place, &writer, room, NULL) : skip_varint(skip_varint(seq));
     }
     ret_place->index = index;
-    ret_place->from = ret_place->to = (uint32_t)(at - z.bytes);
-    if (!is_entry_at(z, at)) return (struct entry){ 0 };
-    ret_place->to = (uint32_t)(get_entry(at, ret_place, &re, room, NULL) - z.bytes);
-    return re.entry;
+    ret_place->from = ret_place->to = (uint32_t)(at - data.bytes);
+    if (!is_entry_at(data, at)) return (struct entry){ 0 };
+    ret_place->to = (uint32_t)(get_entry(at, ret_place, &writer, room, NULL) - data.bytes);
+    return writer.entry;
 }
 
-uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *re,
+uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *writer,
                                 uint8_t ret_bytes[SERIALIZED_ENTRY_BYTES_MAX])
 {
-    REQUIRE(!extras_have_lists(re->entry.extras));
-    return (uint32_t)(put_entry(ret_bytes, place, re) - ret_bytes);
+    REQUIRE(!extras_have_lists(writer->entry.extras));
+    return (uint32_t)(put_entry(ret_bytes, place, writer) - ret_bytes);
 }
 
-uint32_t serialized_used(struct serialized z, const struct entry_place *place)
+uint32_t serialized_used(struct serialized data, const struct entry_place *place)
 {
-    if (!is_entry_at(z, z.bytes + place->to)) return place->to;
+    if (!is_entry_at(data, data.bytes + place->to)) return place->to;
     struct extras room;
     struct entry_place end;
-    (void)serialized_find(z, 0, &room, &end); /* no replica has that index */
+    (void)serialized_find(data, 0, &room, &end); /* no replica has that index */
     return end.to;
 }
 
-void serialized_splice(struct serialized z, const struct entry_place *place, struct bytes encoded)
+void serialized_splice(struct serialized data, const struct entry_place *place, struct bytes encoded)
 {
     const size_t to = place->from + encoded.len;
     if (to != place->to) {
-        const size_t rest = serialized_used(z, place) - place->to;
-        REQUIRE(to + rest <= z.len);
-        memmove(z.bytes + to, z.bytes + place->to, rest);
-        memset(z.bytes + to + rest, 0, z.len - to - rest);
+        const size_t rest = serialized_used(data, place) - place->to;
+        REQUIRE(to + rest <= data.len);
+        memmove(data.bytes + to, data.bytes + place->to, rest);
+        memset(data.bytes + to + rest, 0, data.len - to - rest);
     }
-    memcpy(z.bytes + place->from, encoded.ptr, encoded.len);
+    memcpy(data.bytes + place->from, encoded.ptr, encoded.len);
 }

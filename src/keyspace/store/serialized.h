@@ -49,11 +49,11 @@ struct decoded_entries {
 
 /* Encodes the times and entries. ERR_TOO_LONG if the counter has an uncommitted entry or a number beyond 64 bits, or
  * exceeds a limit above. */
-MUST_USE enum err serialized_write(const struct expanded *f, generation_id base, struct serialized_draft *ret_draft);
-struct counter_times serialized_times(struct serialized z);
+MUST_USE enum err serialized_write(const struct expanded *copy, generation_id base, struct serialized_draft *ret_draft);
+struct counter_times serialized_times(struct serialized data);
 /* Whether there are several entries and no times, and the first entry has no extras. */
-bool serialized_is_shared_plain(struct serialized z);
-void serialized_read(struct serialized z, struct decoded_entries *ret_decoded);
+bool serialized_is_shared_plain(struct serialized data);
+void serialized_read(struct serialized data, struct decoded_entries *ret_decoded);
 
 /* --- Single entries, of a counter without lists --- */
 
@@ -73,14 +73,15 @@ static inline struct entry_place entry_place_untimed(generation_id base)
 /* Whether serialized_write_entry accepts it. */
 bool entry_fits_in_place(const struct entry *entry);
 /* The replica's entry, with its extras in *room; or zeroes. */
-struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct entry_place *ret_place);
+struct entry serialized_find(struct serialized data, uint32_t replica, struct extras *room,
+                             struct entry_place *ret_place);
 /* Encodes an entry for that place, and returns the length. */
-uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *re,
+uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *writer,
                                 uint8_t ret_bytes[SERIALIZED_ENTRY_BYTES_MAX]);
 /* The length without padding. `place` may be that of any entry; the last one's saves a scan. */
-uint32_t serialized_used(struct serialized z, const struct entry_place *place);
+uint32_t serialized_used(struct serialized data, const struct entry_place *place);
 /* Replaces the entry at that place. If the new one is longer, there must be that much padding. */
-void serialized_splice(struct serialized z, const struct entry_place *place, struct bytes encoded);
+void serialized_splice(struct serialized data, const struct entry_place *place, struct bytes encoded);
 
 /* Whether the entry's part of the value depends neither on the clock nor on other entries. Besides its net it may have
  * a self baseline and an assigned value. */

@@ -61,14 +61,14 @@ void shard_notify_own(const struct keyspace *k, const struct shard *s, uint32_t 
         return;
     }
     /* The cached value may include later changes, which are reported with their own commits. */
-    struct expanded *f = c->expanded;
-    if (entry->seq == f->quiet_seq) return;
-    uint32_t events = entry_events(&f->durable, entry);
+    struct expanded *copy = c->expanded;
+    if (entry->seq == copy->quiet_seq) return;
+    uint32_t events = entry_events(&copy->durable, entry);
     if (cell_is_member(c) && entry_holds_nothing(entry)) /* members are not drained, so it was removed */
-        events = (add_seq(entry) > add_seq(&f->durable) ? FEED_INCRBY : 0) | FEED_DEL;
+        events = (add_seq(entry) > add_seq(&copy->durable) ? FEED_INCRBY : 0) | FEED_DEL;
     const bool creates = events & (FEED_SET | FEED_INCRBY), deletes = events & FEED_DEL;
-    if (creates && !f->feed_exists) events |= FEED_NEW;
-    if (creates || deletes) f->feed_exists = creates && deletes ? f->exists : creates;
+    if (creates && !copy->feed_exists) events |= FEED_NEW;
+    if (creates || deletes) copy->feed_exists = creates && deletes ? copy->exists : creates;
     shard_note(k, s, number, events);
 }
 
@@ -104,9 +104,9 @@ void shard_skip_notify(const struct shard *s, uint32_t number)
 
 static void shard_notify_expiry(const struct keyspace *k, const struct shard *s, uint32_t number, bool existed)
 {
-    struct expanded *f = shard_cell(s, number)->expanded;
-    const bool has_expired = existed && !f->exists;
-    if (has_expired) f->feed_exists = false;
+    struct expanded *copy = shard_cell(s, number)->expanded;
+    const bool has_expired = existed && !copy->exists;
+    if (has_expired) copy->feed_exists = false;
     shard_note(k, s, number, has_expired ? FEED_EXPIRED : 0);
 }
 
@@ -240,40 +240,40 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
     return ERR_OK;
 }
 
-void shard_resized(struct shard *s, const struct expanded *f, struct counter_summary before)
+void shard_resized(struct shard *s, const struct expanded *copy, struct counter_summary before)
 {
-    s->heap_bytes += expanded_bytes(f) - before.bytes;
+    s->heap_bytes += expanded_bytes(copy) - before.bytes;
 }
 
 static void counter_refresh(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
 {
     struct cell *c = shard_cell(s, number);
-    struct expanded *f = c->expanded;
+    struct expanded *copy = c->expanded;
     struct expiry_index *index = keyspace_expiry_index(s->keyspace, s);
-    const uint64_t scheduled_ms = f->until_ms;
-    const generation_id longest = expanded_refresh(f, ROLE_COUNTER, by);
+    const uint64_t scheduled_ms = copy->until_ms;
+    const generation_id longest = expanded_refresh(copy, ROLE_COUNTER, by);
     if (longest != 0) c->generation = longest;
-    const bool is_scheduled = f->until_ms < EXPIRY_NEVER;
-    if (f->until_ms < scheduled_ms) expiry_index_schedule(index, number, f->until_ms);
-    if (is_scheduled != f->is_scheduled) index->count += (uint32_t)is_scheduled - f->is_scheduled;
-    f->is_scheduled = is_scheduled;
-    index_counter_changed(s, c,
-                          (struct counter_transition){ before.exists, f->exists, before.expires_ms, f->expires_ms });
+    const bool is_scheduled = copy->until_ms < EXPIRY_NEVER;
+    if (copy->until_ms < scheduled_ms) expiry_index_schedule(index, number, copy->until_ms);
+    if (is_scheduled != copy->is_scheduled) index->count += (uint32_t)is_scheduled - copy->is_scheduled;
+    copy->is_scheduled = is_scheduled;
+    index_counter_changed(
+        s, c, (struct counter_transition){ before.exists, copy->exists, before.expires_ms, copy->expires_ms });
 }
 
 /* Returns whether all that the cell holds is in use. */
 static bool collection_cell_refresh(struct shard *s, uint32_t number, struct reader_view by)
 {
     struct cell *c = shard_cell(s, number);
-    struct collection *h = collection_of(s, c);
+    struct collection *coll = collection_of(s, c);
     if (!cell_is_member(c)) {
         (void)expanded_refresh(c->expanded, ROLE_HEAD, by);
-        collection_refresh(s, h, by);
-        return h->members.count > 0;
+        collection_refresh(s, coll, by);
+        return coll->members.count > 0;
     }
     (void)expanded_refresh(c->expanded, ROLE_MEMBER, by);
     collection_regroup(s, c, expanded_view(c->expanded), by);
-    return collection_group(h, c).state < GROUP_MIXED;
+    return collection_group(coll, c).state < GROUP_MIXED;
 }
 
 void shard_changed(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
@@ -296,8 +296,8 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
 {
     struct cell *c = shard_cell(s, number);
     if (cell_is_in_collection(c)) {
-        struct replica_entry re = { .entry = { .seq = 1, .generation = generation, .position = position } };
-        collection_regroup(s, c, (struct counter_view){ &re, 1 }, by);
+        struct replica_entry writer = { .entry = { .seq = 1, .generation = generation, .position = position } };
+        collection_regroup(s, c, (struct counter_view){ &writer, 1 }, by);
     } else {
         index_counter_changed(s, c, (struct counter_transition){ .exists = true });
     }
@@ -308,14 +308,14 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
 enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                             uint32_t *ret_number, void **ret_retired)
 {
-    struct expanded *f = expanded_new(1);
-    if (!f) return ERR_NOMEM;
+    struct expanded *copy = expanded_new(1);
+    if (!copy) return ERR_NOMEM;
     enum err err = shard_create(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) {
-        expanded_free(f);
+        expanded_free(copy);
         return err;
     }
-    shard_set_expanded(s, shard_cell(s, *ret_number), f);
+    shard_set_expanded(s, shard_cell(s, *ret_number), copy);
     gc_queue_add(s, *ret_number); /* so that it is freed if it gets no entry */
     return ERR_OK;
 }
@@ -372,14 +372,14 @@ enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t num
     if (err == ERR_OK)
         err = shard_begin_pending_expanded(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
     if (err != ERR_OK) return err;
-    struct expanded *f = c->expanded;
-    struct entry *entry = expanded_own(f);
+    struct expanded *copy = c->expanded;
+    struct entry *entry = expanded_own(copy);
     *ret_change = (struct own_change){ .by = by,
-                                       .view = expanded_view(f),
+                                       .view = expanded_view(copy),
                                        .entry = entry,
-                                       .expanded = f,
+                                       .expanded = copy,
                                        .pending_seq = shard_pending_seq(k, c, entry),
-                                       .before = expanded_summary(f) };
+                                       .before = expanded_summary(copy) };
     return ERR_OK;
 }
 

@@ -77,7 +77,7 @@ struct keyspace {
     struct expiry_index *expiry_indexes; /* by shard */
     struct key_index *indexes;           /* by shard */
     struct gc_queue *gc_queues;          /* by shard */
-    uint32_t gc_shard;                   /* where keyspace_collect goes on */
+    uint32_t gc_shard;                   /* where keyspace_collect continues */
     atomic_bool has_garbage;             /* some GC queue may not be empty */
     atomic_uint growth_hint;    /* a shard's expected final size, in sixteenths of its current one; 0: unknown */
     bool has_provenance;        /* some baseline may have provenance; only for the node thread */
@@ -160,7 +160,7 @@ MUST_USE enum err shard_create(const struct keyspace *k, struct shard *s, uint64
  * it, call expiry_index_reserve first. */
 void shard_changed(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before);
 /* The same for a change that readers cannot see. */
-void shard_resized(struct shard *s, const struct expanded *f, struct counter_summary before);
+void shard_resized(struct shard *s, const struct expanded *copy, struct counter_summary before);
 
 /* Evaluates a counter whose cached times no longer hold. Returns false, without a change, if there is no memory. */
 bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);
@@ -189,8 +189,8 @@ MUST_USE enum err shard_create_empty(const struct keyspace *k, struct shard *s, 
  * or with shard_end_pending if nothing changed. */
 MUST_USE enum err shard_begin_pending_expanded(const struct keyspace *k, struct shard *s, uint32_t number,
                                                struct cell *c, uint32_t own);
-/* The seq that an own entry begins at. Others may still speak of one that was dropped (gc/rules.h), and what is pending
- * is later than that. */
+/* `seq`, or for a new own entry the last published seq. Peers may still hold baselines for an earlier entry that GC
+ * dropped (gc/rules.h), and pending changes must be newer than those. */
 static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)
 {
     return seq > 0 ? seq : atomic_load_explicit(&k->published_seq, memory_order_relaxed);

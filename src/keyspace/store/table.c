@@ -91,8 +91,8 @@ static inline uint32_t slot_number(const struct table *t, uint32_t slot)
 static inline bool cell_has_parts(const struct shard *s, const struct cell *c, const struct name_parts *name)
 {
     if (cell_name_kind(c) != name->kind || !bytes_equal(cell_stored_bytes(c), name->field)) return false;
-    const struct collection *h = collection_of(s, c);
-    return h->db == name->db && bytes_equal(collection_key(h).name, name->key);
+    const struct collection *coll = collection_of(s, c);
+    return coll->db == name->db && bytes_equal(collection_key(coll).name, name->key);
 }
 
 static bool cell_has_name(const struct shard *s, const struct cell *c, struct bytes name)

@@ -20,10 +20,10 @@ static uint64_t timestamp_after(struct reader_view by, uint64_t latest)
     return latest < UINT64_MAX ? latest + 1 : latest;
 }
 
-static uint64_t collection_latest_timestamp(const struct collection *h, const struct lifetime *l)
+static uint64_t collection_latest_timestamp(const struct collection *coll, const struct lifetime *l)
 {
     uint64_t latest = entries_latest_timestamp(l->holders, l->holders_count);
-    for (const struct group *group = h->groups.first; group; group = group->next) {
+    for (const struct group *group = coll->groups.first; group; group = group->next) {
         const uint64_t born = generation_born(group->generation);
         if (born > latest) latest = born;
     }
@@ -36,10 +36,10 @@ static void key_state_begin(struct key_state *state, const struct shard *s, cons
 {
     uint64_t latest = entries_latest_timestamp(view.entries, view.count);
     if (cell_is_in_collection(c)) {
-        const struct collection *h = collection_of(s, c);
-        state->lifetime = collection_lifetime(s, h, by, &state->room);
-        state->survey = collection_survey(h, &state->lifetime);
-        const uint64_t of_key = collection_latest_timestamp(h, &state->lifetime);
+        const struct collection *coll = collection_of(s, c);
+        state->lifetime = collection_lifetime(s, coll, by, &state->room);
+        state->survey = collection_survey(coll, &state->lifetime);
+        const uint64_t of_key = collection_latest_timestamp(coll, &state->lifetime);
         if (of_key > latest) latest = of_key;
     } else {
         state->lifetime = counter_lifetime(by.replicas, view, view_ms(by));
@@ -70,20 +70,20 @@ static generation_id join_generation(struct key_state *state, bool sets_ttl)
     return sets_ttl ? state->survey.longest : state->survey.joined;
 }
 
-generation_id shard_next_generation(const struct shard *s, const struct collection *h, struct reader_view by)
+generation_id shard_next_generation(const struct shard *s, const struct collection *coll, struct reader_view by)
 {
-    if (!h) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
+    if (!coll) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
     struct counter_room room;
-    const struct lifetime l = collection_lifetime(s, h, by, &room);
-    return lifetime_start(&l, timestamp_after(by, collection_latest_timestamp(h, &l)));
+    const struct lifetime l = collection_lifetime(s, coll, by, &room);
+    return lifetime_start(&l, timestamp_after(by, collection_latest_timestamp(coll, &l)));
 }
 
-generation_id shard_joined_generation(const struct shard *s, const struct collection *h, generation_id g,
+generation_id shard_joined_generation(const struct shard *s, const struct collection *coll, generation_id g,
                                       struct reader_view by)
 {
     struct counter_room room;
-    const struct lifetime l = collection_lifetime(s, h, by, &room);
-    const struct survey survey = collection_survey(h, &l);
+    const struct lifetime l = collection_lifetime(s, coll, by, &room);
+    const struct survey survey = collection_survey(coll, &l);
     return survey.longest == g ? survey.joined : g;
 }
 

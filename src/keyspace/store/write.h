@@ -66,9 +66,9 @@ MUST_USE enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_
                                     bool subtracts, int64_t *ret_amount);
 struct collection;
 /* The generation that a write to this collection, or to a key without one, starts if none lives. */
-generation_id shard_next_generation(const struct shard *s, const struct collection *h, struct reader_view by);
+generation_id shard_next_generation(const struct shard *s, const struct collection *coll, struct reader_view by);
 /* The generation that a write enters instead of `g`, the longest of its type in the collection; usually `g`. */
-generation_id shard_joined_generation(const struct shard *s, const struct collection *h, generation_id g,
+generation_id shard_joined_generation(const struct shard *s, const struct collection *coll, generation_id g,
                                       struct reader_view by);
 /* Rule (1) for a cell that was created just now. */
 generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by);

@@ -110,7 +110,7 @@ static bool scored_slice(struct resp_session *s)
     write_page(&(struct reply){ .out = &c->reply, .version = s->reply.version }, c->layout, &c->scored);
     if (c->scored.rest && !succeeded(s, buffer_end(&c->reply))) return true; /* an error would hide a removal */
     if (s->context.jobs || c->scored.rest) {
-        const enum err err = s->context.jobs ? command_step_jobs(&s->context) : scored_page_turn(&c->scored);
+        const enum err err = s->context.jobs ? command_step_jobs(&s->context) : scored_page_advance(&c->scored);
         return err != ERR_PARTIAL && !succeeded(s, err);
     }
     write_header(&s->reply, c->layout, c->scored.count);

@@ -130,7 +130,7 @@ static void test_an_expired_value_hides_an_older_one_until_that_has_gone(void **
     set(c, A, SEES_OWN, 10, 7);
     expire(c, A, born_at(10), 11, 100);
     const struct gc_plan plan = collect(c, A, 100, delivered_to(100));
-    assert_true((plan.removals & (GC_VALUE | GC_STAMP)) == GC_VALUE);
+    assert_true((plan.removals & (GC_VALUE | GC_TIMESTAMP)) == GC_VALUE);
     collect_all(c, 100, delivered_to(100));
     assert_true(is_collected(c));
 }

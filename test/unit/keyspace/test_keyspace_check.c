@@ -56,7 +56,7 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->cell, 1, "another counter");
     EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->next[0], pending->pending, "dirty list is broken");
     EXPECT_CAUGHT(k, expanded->value, 1, "cached value");
-    EXPECT_CAUGHT(k, expanded->entries[0].replica, to_same_replica, "two shares");
+    EXPECT_CAUGHT(k, expanded->entries[0].replica, to_same_replica, "two entries");
     EXPECT_CAUGHT(k, expanded->is_pending, true, "pending writes");
     EXPECT_CAUGHT(k, k->expiry_indexes->count, 1, "number of expiring");
     EXPECT_CAUGHT(k, expanded->until_ms, 8, "expiry index");

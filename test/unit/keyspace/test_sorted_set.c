@@ -72,7 +72,7 @@ static struct summary summarize(struct scored_page *page)
             s.sum += m.score;
         }
         if (!page->rest) break;
-        assert_ok(scored_page_turn(page));
+        assert_ok(scored_page_advance(page));
     }
     assert_int_equal(page->count, s.count);
     scored_page_release(page);
