@@ -16,9 +16,9 @@ static bool find_meter(struct receipts *r, struct handover *h, int64_t *work)
 {
     struct trailer_list *list = NULL;
     spinlock_take(&r->lock);
-    for (; !list && h->bucket < r->by_name.used && *work < STEP_WORK; ++*work) {
-        list = trailers_find_unvisited(r, h->bucket, h->number);
-        h->bucket += !list;
+    for (; !list && h->chain < r->by_name.used && *work < STEP_WORK; ++*work) {
+        list = trailers_find_unvisited(r, h->chain, h->number);
+        h->chain += !list;
     }
     if (list) {
         const struct bytes name = receipt_name(r, list->oldest);
@@ -26,7 +26,7 @@ static bool find_meter(struct receipts *r, struct handover *h, int64_t *work)
         h->name_len = name.len;
         list->pass = h->number;
     }
-    const bool has_more = h->bucket < r->by_name.used;
+    const bool has_more = h->chain < r->by_name.used;
     spinlock_give(&r->lock);
     return has_more;
 }

@@ -18,8 +18,9 @@ struct handover {
     uint32_t number;             /* above 0, and not that of the previous pass */
 
     uint64_t stored_ms; /* at the end: the ids of all receipts up to this date are in blocks */
-    bool has_begun, has_written;
-    uint32_t bucket; /* in the receipts' index of names */
+    bool has_begun;
+    bool has_written; /* in the latest step */
+    uint32_t chain;   /* the next to search in receipts.by_name */
 
     /* The meter that it is visiting. */
     size_t name_len; /* 0: none */

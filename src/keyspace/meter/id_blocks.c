@@ -131,7 +131,7 @@ enum err anchor_create(struct open_key *o, uint64_t epoch)
 /* Copies */
 
 struct block_copy {
-    const struct replica_entry *re;
+    const struct replica_entry *source;
     uint64_t epoch;
     const uint8_t *hashes; /* rising */
     size_t count;
@@ -254,7 +254,8 @@ static size_t drop_known(const struct open_key *o, struct id_write *w, struct id
     values_init(&v, o, m.cell);
     w->work++;
     for (struct block_copy copy; copies_next(&v, &copy);) {
-        const bool is_trusted = !w->settled || copy.re->replica == own || entry_is_settled(copy.re, *w->settled);
+        const bool is_trusted =
+            !w->settled || copy.source->replica == own || entry_is_settled(copy.source, *w->settled);
         if (!is_trusted || !copy_is_valid(&v, &copy)) continue;
         size_t left = 0;
         for (size_t i = 0; i < count; i++) {
@@ -299,7 +300,7 @@ static enum err fill_block(struct open_key *o, struct id_write *w, struct id_blo
     for (struct block_copy copy; copies_next(&v, &copy);) {
         if (!copy_is_valid(&v, &copy)) continue;
         capacity -= copy.count < capacity ? copy.count : capacity;
-        if (copy.re->replica == replica) own = copy;
+        if (copy.source->replica == replica) own = copy;
     }
     if (*count > capacity) *count = capacity;
     if (*count == 0) return ERR_OK;
@@ -351,7 +352,7 @@ static size_t run_length(const struct event_hash *events, size_t count)
     return length;
 }
 
-/* These two remove events, and keep the order of the rest. */
+/* This and fill_level remove the events that they have dealt with, and keep the order of the rest. */
 static void drop_known_on_level(const struct open_key *o, struct id_write *w, enum id_level level,
                                 struct event_hash *events, size_t *count)
 {

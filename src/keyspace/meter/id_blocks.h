@@ -39,11 +39,11 @@ bool id_blocks_have(const struct open_key *o, struct event_hash event, uint64_t 
 /* Appends a struct event_hash for each id of the member, with the first minute of its period. May set `failed`. */
 void id_block_read(const struct open_key *o, const struct key_member *m, struct buffer *events);
 
-/* How ids are added, and what that has done so far. */
+/* The parameters and running totals of adding ids to blocks. */
 struct id_write {
     uint64_t epoch;
     const struct settled_seqs *settled; /* unless NULL, other replicas' copies beyond these do not count */
-    uint64_t added, commit;             /* that also covers the ids that were there */
+    uint64_t added, commit;             /* new ids; the commit also covers those that the meter already had */
     int64_t work;                       /* in the units of a sweep: members visited */
 };
 /* Groups the events by block. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* periods: a meter's hours beside their minutes, or its days beside their hours. Private to the keyspace. */
+/* periods: compares a meter's hours with their minutes, or its days with their hours. Private to the keyspace. */
 #ifndef QUIPU_KEYSPACE_METER_PERIODS_H
 #define QUIPU_KEYSPACE_METER_PERIODS_H
 

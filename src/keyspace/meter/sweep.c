@@ -225,9 +225,9 @@ static enum err visit_meter(struct meter_visit *v)
 /* False if it has to be visited again. */
 static bool visit_collection(struct keyspace *k, struct shard *s, struct meter_sweep *sweep, int64_t *work)
 {
-    const struct collection *h = index_at(shard_index(k, s), sweep->collection + 1);
-    if (!h || h->type != KEY_METER) return true;
-    const struct key_ref key = collection_key(h);
+    const struct collection *meter = index_at(shard_index(k, s), sweep->collection + 1);
+    if (!meter || meter->type != KEY_METER) return true;
+    const struct key_ref key = collection_key(meter);
     struct meter_visit v = { .sweep = sweep, .progress = &sweep->meter, .key = key_open(k, &key, keyspace_view(k, s)) };
     struct read_result reading;
     if (meter_read(&v.key, &reading) != ERR_OK || !reading.exists) return true;

@@ -18,7 +18,7 @@ struct reading {
     uint32_t work;
 };
 
-/* The scan is at its start, also again, if its cursor is 0. */
+/* Restarts the scan, with a cursor of 0, if the leaves may have changed since the last slice. */
 static enum err reading_begin(struct reading *r, const struct meter_times *retention)
 {
     struct meter_scan *scan = r->scan;
@@ -108,8 +108,7 @@ static uint32_t period_index(const struct usage_query *q, uint64_t ms)
     return low;
 }
 
-/* Where this node's retention is shorter than the floors say, it reads coarser buckets than the leaves, and compares.
- */
+/* Past this node's retention it sums coarser buckets than the leaves, and checks that the two agree. */
 static void sum_buckets(struct reading *r, const struct usage_query *q, struct usage *usage)
 {
     const uint64_t from_ms = q->bounds_ms[0], to_ms = q->bounds_ms[q->count];

@@ -26,8 +26,8 @@ struct duplicate_pass {
     uint64_t waiting;
 };
 
-/* Examines at most suspects_max. At the end it updates the statistics and, if it corrects, the horizon. */
-/* True once the pass has ended. */
+/* Examines at most suspects_max. True once the pass has ended, which updates the statistics and, if the pass corrects,
+ * the horizon. */
 bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max);
 
 struct open_key;

@@ -7,9 +7,9 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#define CHUNK_BYTES (sizeof(struct receipt_chunk) + CHUNK_RECEIPTS * sizeof(uint32_t)) /* with its buckets */
+#define CHUNK_BYTES (sizeof(struct receipt_chunk) + CHUNK_RECEIPTS * sizeof(uint32_t)) /* with its share of by_id */
 #define FRACTIONS_BYTES (CHUNK_RECEIPTS * sizeof(int64_t))
-#define COUNTER_BYTES (sizeof(struct receipt_counter) + 24) /* with its handle, bucket and allocator overhead */
+#define COUNTER_BYTES (sizeof(struct receipt_counter) + 24) /* with its handle, index and allocator overhead */
 
 static struct receipt_counter *counter_at(const struct receipts *r, uint32_t counter)
 {
@@ -122,7 +122,7 @@ uint32_t receipts_find_scope(const struct receipts *r, struct counter_name name)
     return meter.name.len > 0 ? receipts_find_counter(r, meter) : counter;
 }
 
-/* It is its own scope. 0 without memory. */
+/* The new counter is its own scope. 0 without memory. */
 static uint32_t counter_create(struct receipts *r, struct counter_name name)
 {
     const uint32_t counter = handle_alloc(&r->counters, sizeof(struct receipt_counter) + name.name.len);
@@ -209,7 +209,7 @@ static struct meter_receipts *reserve_meter_receipts(struct receipts *r, uint32_
 
 /* The index */
 
-/* Keeps clients from choosing ids that share a bucket. */
+/* Keeps clients from choosing ids that share a hash chain. */
 static uint32_t id_mask(const struct receipts *r, uint32_t counter, uint64_t id_low)
 {
     return (uint32_t)(id_low * r->secret >> 32) ^ counter_at(r, counter)->scope;
@@ -290,10 +290,10 @@ struct bytes receipt_name(const struct receipts *r, uint32_t ref)
 bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
 {
     const struct receipt_data a = receipt_read(r, ref), b = receipt_read(r, other);
-    const uint64_t a_nonce = receipt_chunk_of(r, ref)->log->incarnation_id,
-                   b_nonce = receipt_chunk_of(r, other)->log->incarnation_id;
+    const uint64_t a_incarnation = receipt_chunk_of(r, ref)->log->incarnation_id,
+                   b_incarnation = receipt_chunk_of(r, other)->log->incarnation_id;
     if (a.time_ms != b.time_ms) return a.time_ms < b.time_ms;
-    return a_nonce != b_nonce ? a_nonce < b_nonce : a.seq < b.seq;
+    return a_incarnation != b_incarnation ? a_incarnation < b_incarnation : a.seq < b.seq;
 }
 
 static bool is_contested(const struct receipts *r, uint32_t scope, struct request_id id)

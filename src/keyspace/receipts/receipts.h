@@ -56,7 +56,7 @@ struct receipt {
     };
     uint32_t tag : 30, is_correction : 1, is_suspect : 1; /* both: it is a trailer */
 };
-_Static_assert(sizeof(struct receipt) == 40, "with its bucket, a receipt takes 44 bytes");
+_Static_assert(sizeof(struct receipt) == 40, "with its slot in by_id, a receipt takes 44 bytes");
 
 /* Consecutive receipts of a log, which are dropped together; or slots for pending receipts. */
 struct receipt_chunk {
@@ -75,14 +75,14 @@ struct receipt_chunk {
 /* A counter that has receipts. It has a copy of the name, so that receipts do not hold up garbage collection. */
 struct receipt_counter {
     struct chain_link link;
-    uint32_t receipts; /* of a meter's scope, its buckets */
+    uint32_t receipts; /* reference count; a meter's scope counts its buckets */
     uint32_t scope;    /* within which ids are unique: the counter itself, or for a bucket an item for its meter */
     union {
         uint32_t first_pending;
         uint32_t meter; /* of a meter's scope: handle of its meter_receipts, or 0 */
     };
     uint16_t name_len;
-    bool is_meter : 1;         /* it is the scope of one */
+    bool is_meter : 1;         /* it is a meter's scope */
     bool is_coarse_bucket : 1; /* an hour or a day */
     bool is_kept : 1;          /* it counts in receipts.kept_bytes */
     uint8_t name[];

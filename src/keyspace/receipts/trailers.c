@@ -36,9 +36,9 @@ void pending_events_visit(const struct receipts *r, uint32_t scope, void (*visit
     }
 }
 
-struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t bucket, uint32_t pass)
+struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t chain, uint32_t pass)
 {
-    for (uint32_t counter = r->by_name.buckets[bucket]; counter > 0;) {
+    for (uint32_t counter = r->by_name.buckets[chain]; counter > 0;) {
         const struct receipt_counter *c = handle_item(&r->counters, counter);
         struct meter_receipts *m = c->is_meter ? meter_receipts_of(r, counter) : NULL;
         if (m && m->trailers.count > 0 && m->trailers.pass != pass) return &m->trailers;

@@ -42,7 +42,7 @@ static inline uint64_t event_hash_of(struct request_id id, uint64_t at_ms)
     return request_id_derive(id, at_ms % DAY_MS).low;
 }
 
-/* The trailer for a receipt. The amount is the event's minute of the day, from 1. */
+/* The trailer for a receipt. Its amount is 1 + the event's minute of the day. */
 static inline struct receipt_data trailer_data(struct receipt_data receipt, uint64_t at_ms)
 {
     return (struct receipt_data){ .id = { event_hash_of(receipt.id, at_ms), TRAILER_MARK },
@@ -79,7 +79,7 @@ void trailer_unlink(struct receipts *r, struct trailer_list *list, uint32_t ref)
 /* Calls back with each pending receipt of the scope that will get a trailer. */
 void pending_events_visit(const struct receipts *r, uint32_t scope, void (*visit)(void *context, uint32_t ref),
                           void *context);
-/* A meter with trailers whose `pass` differs, in this bucket of the index of names; NULL if there is none. */
-struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t bucket, uint32_t pass);
+/* A meter with trailers whose `pass` differs, in this chain of receipts.by_name; NULL if there is none. */
+struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t chain, uint32_t pass);
 
 #endif

@@ -15,8 +15,8 @@ struct handover_round {
     struct barrier_poll poll;
     uint64_t due_ms, earliest_ms; /* for the next pass: as planned, and if the horizon waits for it */
     uint64_t step_at_ms;
-    uint64_t append; /* that holds the latest writes */
-    uint64_t seq;    /* that covers them once that is synced */
+    uint64_t append; /* the journal append that holds the latest writes */
+    uint64_t seq;    /* the own seq that covers them, set once that append is synced */
     uint32_t replica;
     uint64_t stored_ms; /* rule (2) */
 };
