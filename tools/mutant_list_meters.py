@@ -36,7 +36,8 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     ("meter_keeps_ids", "ids are freed after their retention", SWEEP,
      "(written_ms >= v->sweep->ids_from_ms && !is_void)", "!is_void"),
     ("meter_overwrites_ids", "a handover keeps the ids of its node's copy", ID_BLOCKS,
-     "if (copy.re->replica == replica) own = copy;", "if (copy.re->replica == replica) own.epoch = copy.epoch;"),
+     "if (copy.source->replica == replica) own = copy;",
+     "if (copy.source->replica == replica) own.epoch = copy.epoch;"),
 )) + tuple(Mutant(*fields, scenario="SIM-25h") for fields in (
     ("meter_ids_without_anchor", "a deletion voids the ids that a concurrent handover stores", ID_BLOCKS,
      "copy->epoch == NO_EPOCH || anchor_holds(", "copy->epoch != NO_EPOCH + 1 || anchor_holds("),
