@@ -8,11 +8,6 @@
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/memory_usage.h"
 
-static void depend_on(uint64_t *commit, uint64_t other)
-{
-    if (other > *commit) *commit = other;
-}
-
 static enum err begin_write(const struct open_key *o, struct recorded *ret_recorded)
 {
     struct read_result reading;
@@ -60,10 +55,8 @@ static void depend_on_first_attempt(const struct open_key *o, struct counter_nam
         REQUIRE(meter_bucket_of_name(receipt_name(r, ref), &leaf));
         for (enum resolution at = leaf.resolution; at < RESOLUTIONS; at++) {
             struct bucket_name room;
-            struct read_result reading;
             const struct key_member m = meter_find(o, bucket_at(at, bucket_start_ms(leaf)), &room);
-            key_member_read(o, &m, &reading);
-            depend_on(commit, reading.commit);
+            member_raise_commit(o, &m, commit);
         }
     }
     spinlock_give(&r->lock);
