@@ -71,6 +71,7 @@ class RecordRemembered(Workload):
     expiry of their receipts. Quipu first gets `remembered` events for each meter, on the same day. Redis starts
     empty, which can only favour it."""
     remembered: int = 0
+    events: int = 20  # for each meter in a run
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         server, = servers
@@ -78,12 +79,12 @@ class RecordRemembered(Workload):
         record_timed(servers, meters, range(self.remembered * server.product.is_quipu), start_ms)
         await_handover(servers)
         cpu = server.cpu_seconds()
-        for first in itertools.count(self.remembered, 20):
-            record_timed(servers, meters, range(first, first + 20), start_ms)
+        for first in itertools.count(self.remembered, self.events):
+            record_timed(servers, meters, range(first, first + self.events), start_ms)
             if self.config.id_window_s:
                 await_handover(servers)
             before, cpu = cpu, server.cpu_seconds()
-            yield {CPU: (cpu - before) * 1e6 / (20 * len(meters))}
+            yield {CPU: (cpu - before) * 1e6 / (self.events * len(meters))}
 
 
 class IdMemory(Workload):
@@ -200,6 +201,9 @@ METER_ROWS: list[Workload] = [
     RecordRemembered("record-handover", "the same including the handover", Config(sync=True, id_window_s=3)),
     RecordRemembered("record-handover-10m", "the same once 10 M ids are remembered", Config(sync=True, id_window_s=3),
                      remembered=1000),
+    # With the default window, a handover runs every 200 s. A meter with 1,000 events a day has about two by then.
+    RecordRemembered("record-handover-sparse", "including the handover, with two ids for each meter",
+                     Config(sync=True, id_window_s=3), events=2),
     IdMemory("memory-meter-ids", "ids that meters remember, on 2 nodes", Config(nodes=2, id_window_s=1)),
     MonthlyReport("usage-report", "a month's totals of all meters (Redis: HGETALL)"),
     BucketMemory("memory-buckets-new", "buckets of meters, before the first GC", setup="1", after_gc=False),
