@@ -111,11 +111,14 @@ static bool put_login(struct client *c)
     return colon != NULL;
 }
 
+static void advance(struct client *c);
+
 static void on_written(uv_write_t *write, int status)
 {
     struct client *c = write->data;
     c->is_writing = false;
     if (status < 0) fail(c->load, "cannot send to", loop_strerror(status));
+    advance(c);
 }
 
 static void send_request(struct client *c)
@@ -157,6 +160,12 @@ static void send_batch(struct client *c)
     } else if (--l->working == 0) {
         end(l);
     }
+}
+
+/* The last reply and the write's callback may come in either order. */
+static void advance(struct client *c)
+{
+    if (!c->load->has_ended && c->waiting == 0 && !c->logs_in && !c->is_writing) send_batch(c);
 }
 
 /* Replies */
@@ -218,7 +227,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         replies_take(&c->replies, bytes_of(buf->base, (size_t)got));
     else if (llhttp_execute(&c->parser, buf->base, (size_t)got) != HPE_OK)
         fail(l, "no response from", "the data received is not HTTP");
-    if (!l->has_ended && c->waiting == 0 && !c->is_writing) send_batch(c);
+    advance(c);
 }
 
 static void give_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
