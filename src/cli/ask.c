@@ -9,6 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+const char *ask_path(struct buffer *path)
+{
+    buffer_u8(path, '\0');
+    return path->failed ? NULL : (const char *)path->ptr;
+}
+
 static json_t *parse(const struct answer *answer)
 {
     return json_loadb((const char *)answer->body.ptr, answer->body.len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
@@ -32,21 +38,21 @@ static void report_status(const struct output *out, const struct question *q, co
     json_decref(problem);
 }
 
-static json_t *take_answer(const struct output *out, const struct question *q, const struct answer *answer,
-                           bool *ret_missing)
+/* False after a message, or after setting a flag of the question. */
+static bool has_status(const struct output *out, const struct question *q, const struct answer *answer, unsigned wanted)
 {
-    if (answer->status == 404 && q->may_be_missing) {
-        *ret_missing = true;
-        return NULL;
-    }
-    if (q->refused && (answer->status == 400 || answer->status == 409)) {
+    if (answer->status == wanted) return true;
+    if (q->missing && answer->status == 404)
+        *q->missing = true;
+    else if (q->refused && (answer->status == 400 || answer->status == 409))
         *q->refused = true;
-        return NULL;
-    }
-    if (answer->status != 200) {
+    else
         report_status(out, q, answer);
-        return NULL;
-    }
+    return false;
+}
+
+static json_t *read_body(const struct output *out, const struct question *q, const struct answer *answer)
+{
     json_t *value = parse(answer);
     if (!value) {
         output_error(out, "the response from %s is not JSON%s%s", q->node->text, q->unsure_text ? "; " : "",
@@ -71,23 +77,23 @@ static bool show_waiting(void *context, uint32_t waited_s)
 }
 
 /* False after a message. */
-static bool call_node(const struct output *out, const struct question *q, struct answer *ret_answer)
+static bool call_node(const struct options *o, const struct output *out, const struct question *q,
+                      struct answer *ret_answer)
 {
     struct failure failure;
     char *body = q->body ? json_dumps(q->body, JSON_COMPACT) : NULL;
     struct buffer path = { 0 };
-    buffer_text(&path, q->path);
-    if (q->db > 0) buffer_printf(&path, "%cdb=%" PRIu32, strchr(q->path, '?') ? '&' : '?', q->db);
-    buffer_u8(&path, '\0');
-    if (path.failed || (q->body && !body)) {
+    if (q->path) buffer_text(&path, q->path);
+    if (q->path && q->db > 0) buffer_printf(&path, "%cdb=%" PRIu32, strchr(q->path, '?') ? '&' : '?', q->db);
+    if (!q->path || !ask_path(&path) || (q->body && !body)) {
         buffer_release(&path);
         free(body);
         output_error(out, "%s", err_text(ERR_NOMEM));
         return false;
     }
     struct call call = { .node = q->node,
-                         .caller = q->caller,
-                         .method = q->method,
+                         .caller = &o->caller,
+                         .method = q->method ? q->method : "GET",
                          .path = (const char *)path.ptr,
                          .body = bytes_of_text(body ? body : ""),
                          .timeout_ms = q->timeout_ms > 0 ? q->timeout_ms : CLIENT_TIMEOUT_MS,
@@ -111,13 +117,23 @@ static bool call_node(const struct output *out, const struct question *q, struct
     return false;
 }
 
-json_t *ask(const struct output *out, const struct question *question, bool *ret_missing)
+/* False after a message, or after setting a flag of the question. *ret_json: the body, unless ret_json is NULL. */
+static bool ask_for_status(const struct options *o, const struct output *out, struct question q, unsigned wanted,
+                           json_t **ret_json)
 {
     struct answer answer = { 0 };
-    if (!call_node(out, question, &answer)) return NULL;
-    json_t *value = take_answer(out, question, &answer, ret_missing);
+    if (!q.node) q.node = &o->node;
+    if (!call_node(o, out, &q, &answer)) return false;
+    const bool is_wanted = has_status(out, &q, &answer, wanted);
+    if (is_wanted && ret_json) *ret_json = read_body(out, &q, &answer);
     buffer_release(&answer.body);
-    return value;
+    return is_wanted;
+}
+
+json_t *ask(const struct options *o, const struct output *out, const struct question *question)
+{
+    json_t *value = NULL;
+    return ask_for_status(o, out, *question, 200, &value) ? value : NULL;
 }
 
 json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path, uint32_t timeout_ms)
@@ -136,26 +152,14 @@ json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, co
     return value;
 }
 
-bool ask_done(const struct output *out, const struct question *question, bool *ret_missing)
+bool ask_done(const struct options *o, const struct output *out, const struct question *question)
 {
-    struct answer answer = { 0 };
-    if (!call_node(out, question, &answer)) return false;
-    bool done = answer.status == 204;
-    if (answer.status == 404 && question->may_be_missing)
-        *ret_missing = true;
-    else if (!done)
-        report_status(out, question, &answer);
-    buffer_release(&answer.body);
-    return done;
+    return ask_for_status(o, out, *question, 204, NULL);
 }
 
-bool ask_streamed(const struct output *out, const struct question *question)
+bool ask_streamed(const struct options *o, const struct output *out, const struct question *question)
 {
-    struct answer answer = { 0 };
-    if (!call_node(out, question, &answer)) return false;
-    if (answer.status != 200) report_status(out, question, &answer);
-    buffer_release(&answer.body);
-    return answer.status == 200;
+    return ask_for_status(o, out, *question, 200, NULL);
 }
 
 const char *ask_text(const json_t *object, const char *member)
@@ -177,27 +181,34 @@ bool ask_integer(const json_t *object, const char *member, int64_t *ret_value)
     return true;
 }
 
-static bool named_read(const json_t *counter, const char *member, struct counter_shown *ret_counter)
+bool ask_bytes(const json_t *object, const char *member, uint8_t room[NAME_BYTES_MAX], struct bytes *ret_bytes)
 {
-    const json_t *name = json_object_get(counter, "name");
-    const char *encoded = ask_text(counter, "name_base64");
-    uint8_t *decoded = ret_counter->decoded;
-    size_t len = 0;
-    if (!ask_integer(counter, member, &ret_counter->value)) return false;
-    if (name ? !json_is_string(name) : !encoded) return false;
-    if (!name && base64_read(bytes_of_text(encoded), decoded, NAME_BYTES_MAX, &len) != ERR_OK) return false;
-    ret_counter->name = name ? bytes_of(json_string_value(name), json_string_length(name)) : bytes_of(decoded, len);
-    return true;
+    const json_t *text = json_object_get(object, member);
+    *ret_bytes = json_is_string(text) ? bytes_of(json_string_value(text), json_string_length(text)) : bytes_of(room, 0);
+    if (text) return json_is_string(text);
+    char encoded_member[32];
+    snprintf(encoded_member, sizeof encoded_member, "%s_base64", member);
+    const char *encoded = ask_text(object, encoded_member);
+    return encoded && base64_read(bytes_of_text(encoded), room, NAME_BYTES_MAX, &ret_bytes->len) == ERR_OK;
+}
+
+bool name_is_valid(const struct output *out, const char *name)
+{
+    const size_t len = strlen(name);
+    if (len >= 1 && len <= NAME_BYTES_MAX) return true;
+    output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
+    return false;
 }
 
 bool counter_read(const json_t *counter, struct counter_shown *ret_counter)
 {
-    return named_read(counter, "value", ret_counter);
+    return ask_integer(counter, "value", &ret_counter->value) &&
+           ask_bytes(counter, "name", ret_counter->decoded, &ret_counter->name);
 }
 
 bool hash_read(const json_t *hash, struct counter_shown *ret_hash)
 {
-    return named_read(hash, "length", ret_hash);
+    return ask_integer(hash, "length", &ret_hash->value) && ask_bytes(hash, "name", ret_hash->decoded, &ret_hash->name);
 }
 
 int ask_report_unexpected(const struct output *out, const struct endpoint *node)

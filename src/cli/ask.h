@@ -4,38 +4,42 @@
 #define QUIPU_CLI_ASK_H
 
 #include "cli/client.h"
+#include "cli/options.h"
 #include "cli/output.h"
 #include "node/counters.h"
 
 #define TYPES_HINT "for other types than integers, pass --types all"
 
 struct question {
-    const struct endpoint *node;
-    const struct caller *caller;
-    const char *method, *path; /* the body below is JSON, or NULL */
-    const json_t *body;
-    uint32_t db;             /* added to the query, unless it is 0 */
-    uint32_t timeout_ms;     /* 0: CLIENT_TIMEOUT_MS */
-    const char *unsure_text; /* added to the message if the request may have been applied; or NULL */
-    const char *type_hint;   /* added to the message if the key has another type; or NULL */
-    bool may_be_missing;     /* a 404 is not reported */
-    bool *refused;           /* if not NULL, ask sets it on a 400 or 409 instead of printing a message */
-    bool *not_integer;       /* if not NULL, set instead of a message if the value is a decimal or a string */
-    client_waiting *waiting; /* as in struct call */
+    const struct endpoint *node; /* NULL: that of the options */
+    const char *method;          /* NULL: GET */
+    const char *path;            /* NULL is reported as a lack of memory; see ask_path */
+    const json_t *body;          /* or NULL */
+    uint32_t db;                 /* added to the query, unless it is 0 */
+    uint32_t timeout_ms;         /* 0: CLIENT_TIMEOUT_MS */
+    const char *unsure_text;     /* added to the message if the request may have been applied; or NULL */
+    const char *type_hint;       /* added to the message if the key has another type; or NULL */
+    bool *missing;               /* if not NULL, ask sets it on a 404 instead of printing a message */
+    bool *refused;               /* the same for a 400 or 409 */
+    bool *not_integer;           /* the same if the value is a decimal or a string */
+    client_waiting *waiting;     /* as in struct call */
     void *context;
     client_part *part; /* as in struct call */
     uint64_t *part_bytes;
     const char *event_id;
 };
 
-/* Whether the status was 204. False after a message, or with *ret_missing set after a tolerated 404. */
-MUST_USE bool ask_done(const struct output *out, const struct question *question, bool *ret_missing);
+/* Terminates the path that was built in the buffer, and returns it. NULL without memory. */
+const char *ask_path(struct buffer *path);
 
-/* The body of a 200 response. NULL after a message, or with *ret_missing set after a tolerated 404. */
-MUST_USE json_t *ask(const struct output *out, const struct question *question, bool *ret_missing);
+/* Whether the status was 204. False after a message, or after setting a flag of the question. */
+MUST_USE bool ask_done(const struct options *o, const struct output *out, const struct question *question);
+
+/* The body of a 200 response. NULL after a message, or after setting a flag of the question. */
+MUST_USE json_t *ask(const struct options *o, const struct output *out, const struct question *question);
 
 /* Streams the body of a 200 to question->part until the callback or the node ends it. False after a message. */
-MUST_USE bool ask_streamed(const struct output *out, const struct question *question);
+MUST_USE bool ask_streamed(const struct options *o, const struct output *out, const struct question *question);
 
 /* A GET that reports no failure. Returns the body of a 200, or NULL. */
 MUST_USE json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path,
@@ -45,6 +49,12 @@ MUST_USE json_t *ask_quietly(const struct endpoint *node, const struct caller *c
 const char *ask_text(const json_t *object, const char *member);
 bool ask_text_is(const json_t *object, const char *member, const char *text);
 bool ask_integer(const json_t *object, const char *member, int64_t *ret_value);
+
+/* A member that is a string, or else `member`_base64, which is decoded into `room`. */
+bool ask_bytes(const json_t *object, const char *member, uint8_t room[NAME_BYTES_MAX], struct bytes *ret_bytes);
+
+/* Whether a name from the command line has a valid length. False after a message. */
+bool name_is_valid(const struct output *out, const char *name);
 
 /* A counter from a list or an event; the name may point into the JSON object. The readers reject other objects. */
 struct counter_shown {

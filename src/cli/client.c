@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "cli/response.h"
 #include "net/tls.h"
+#include "os/clock.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -15,7 +16,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -44,20 +44,11 @@ static enum err fail(struct exchange *x, const char *format, ...)
     return ERR_IO;
 }
 
-/* Time */
-
-static uint64_t now_ms(void)
-{
-    struct timespec now = { 0 };
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 /* Whether fd became ready for `events` before until_ms. */
 static bool wait_until(int fd, short events, uint64_t until_ms)
 {
     for (;;) {
-        uint64_t now = now_ms();
+        uint64_t now = clock_ms();
         struct pollfd p = { .fd = fd, .events = events };
         int ready = poll(&p, 1, now < until_ms ? (int)(until_ms - now) : 0);
         if (ready > 0) return true;
@@ -90,7 +81,7 @@ static enum err connect_any(struct exchange *x, const struct addrinfo *addresses
     for (const struct addrinfo *a = addresses; a; a = a->ai_next) left++;
     errno = 0;
     for (const struct addrinfo *a = addresses; a; a = a->ai_next, left--) {
-        uint64_t now = now_ms();
+        uint64_t now = clock_ms();
         if (now >= x->deadline_ms) break;
         x->fd = connect_one(a, now + (x->deadline_ms - now) / left);
         if (x->fd >= 0) return ERR_OK;
@@ -118,7 +109,7 @@ enum err client_connect(const struct endpoint *node, uint32_t timeout_ms, int *r
 {
     const struct call call = { .node = node };
     *ret_failure = (struct failure){ 0 };
-    struct exchange x = { .call = &call, .failure = ret_failure, .deadline_ms = now_ms() + timeout_ms, .fd = -1 };
+    struct exchange x = { .call = &call, .failure = ret_failure, .deadline_ms = clock_ms() + timeout_ms, .fd = -1 };
     enum err err = exchange_connect(&x);
     if (err == ERR_OK) *ret_fd = x.fd;
     return err;
@@ -192,7 +183,7 @@ static enum err exchange_send(struct exchange *x)
 static bool on_part(void *context, struct bytes part)
 {
     struct exchange *x = context;
-    x->deadline_ms = now_ms() + CLIENT_SILENCE_MS;
+    x->deadline_ms = clock_ms() + CLIENT_SILENCE_MS;
     return x->call->part(x->call->context, part);
 }
 
@@ -211,7 +202,7 @@ static enum err parse_received(struct exchange *x, struct bytes received)
 static bool wait_for_answer(struct exchange *x)
 {
     for (uint32_t waited_s = 1;; waited_s++) {
-        uint64_t now = now_ms();
+        uint64_t now = clock_ms();
         bool is_last = !x->call->waiting || x->deadline_ms <= now + 1000;
         if (wait_until(x->fd, POLLIN, is_last ? x->deadline_ms : now + 1000)) return true;
         if (is_last) return false;
@@ -228,7 +219,7 @@ static enum err receive(struct exchange *x, uint8_t input[READ_BYTES], struct by
     const char *node = x->call->node->text;
     for (;;) {
         /* Check the deadline even if data is always available. */
-        if (now_ms() >= x->deadline_ms || !wait_for_answer(x)) {
+        if (clock_ms() >= x->deadline_ms || !wait_for_answer(x)) {
             return fail(x, "no complete response from %s within %" PRIu32 " s", node, x->call->timeout_ms / 1000);
         }
         if (x->response.complete) return ERR_OK;
@@ -298,7 +289,9 @@ static enum err exchange_secure(struct exchange *x)
 static enum err call_once(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
 {
     *ret_failure = (struct failure){ 0 };
-    struct exchange x = { .call = call, .failure = ret_failure, .deadline_ms = now_ms() + call->timeout_ms, .fd = -1 };
+    struct exchange x = {
+        .call = call, .failure = ret_failure, .deadline_ms = clock_ms() + call->timeout_ms, .fd = -1
+    };
     response_init(&x.response, call->part ? on_part : NULL, &x, call->part_bytes);
     enum err err = exchange_connect(&x);
     if (err == ERR_OK) err = exchange_secure(&x);
@@ -325,10 +318,10 @@ static bool is_loading(const struct answer *answer)
 /* Scripts run commands right after they start a node. A loading node has applied nothing, so a retry is safe. */
 enum err client_call(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
 {
-    const uint64_t began_ms = now_ms();
+    const uint64_t began_ms = clock_ms();
     for (;;) {
         const enum err err = call_once(call, ret_answer, ret_failure);
-        const uint64_t waited_ms = now_ms() - began_ms;
+        const uint64_t waited_ms = clock_ms() - began_ms;
         if (err != ERR_OK || !is_loading(ret_answer) || waited_ms >= call->timeout_ms) return err;
         if (waited_ms >= 1000 && call->waiting && !call->waiting(call->context, (uint32_t)(waited_ms / 1000)))
             return ERR_OK;
@@ -365,7 +358,7 @@ enum err client_stream_open(const struct endpoint *node, const struct caller *ca
     struct exchange *x = &s->exchange;
     s->call = (struct call){ .node = node, .caller = caller, .timeout_ms = CLIENT_TIMEOUT_MS };
     *x = (struct exchange){
-        .call = &s->call, .failure = failure, .deadline_ms = now_ms() + CLIENT_TIMEOUT_MS, .fd = -1
+        .call = &s->call, .failure = failure, .deadline_ms = clock_ms() + CLIENT_TIMEOUT_MS, .fd = -1
     };
     enum err err = exchange_connect(x);
     if (err == ERR_OK && setsockopt(x->fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int)) != 0)
@@ -380,7 +373,7 @@ enum err client_stream_open(const struct endpoint *node, const struct caller *ca
 
 enum err client_stream_send(struct client_stream *s, struct bytes bytes)
 {
-    s->exchange.deadline_ms = now_ms() + CLIENT_SILENCE_MS;
+    s->exchange.deadline_ms = clock_ms() + CLIENT_SILENCE_MS;
     return send_request(&s->exchange, bytes);
 }
 
@@ -388,7 +381,7 @@ enum err client_stream_receive(struct client_stream *s, uint32_t timeout_ms, str
 {
     struct bytes received = { 0 };
     s->call.timeout_ms = timeout_ms;
-    s->exchange.deadline_ms = now_ms() + timeout_ms;
+    s->exchange.deadline_ms = clock_ms() + timeout_ms;
     for (bool is_end = false; received.len == 0;) {
         if (is_end) return fail(&s->exchange, "%s closed the connection", s->call.node->text);
         enum err err = receive(&s->exchange, s->input, &received);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/dispatch.h"
 
-#include "access/password.h"
 #include "cli/commands/bench.h"
 #include "cli/connection.h"
 #include "cli/help.h"
@@ -303,10 +302,7 @@ static int run(const struct options *o, struct output *out)
         output_error(out, "missing subcommand; see quipu --help");
         return EXIT_USAGE;
     }
-    if (!o->subcommand) {
-        help_overview(&out->text, subcommands, SUBCOMMANDS_COUNT);
-        return EXIT_OK;
-    }
+    if (!o->subcommand) return subcommand_help(o, out);
     if (!subcommand) {
         out->subcommand = NULL;
         return report_unknown(out, o->subcommand);

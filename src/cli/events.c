@@ -65,7 +65,7 @@ bool events_take(struct events *e, struct bytes part)
     return true;
 }
 
-enum err events_path(const struct options *o, struct buffer *ret_path)
+const char *events_path(const struct options *o, struct buffer *ret_path)
 {
     buffer_text(ret_path, "/v1/watch");
     for (int i = 0; i < selection_count(o); i++) {
@@ -76,6 +76,5 @@ enum err events_path(const struct options *o, struct buffer *ret_path)
     }
     if (o->types) buffer_text(ret_path, "&types=");
     data_types_write(ret_path, o->types);
-    buffer_u8(ret_path, '\0');
-    return buffer_end(ret_path);
+    return ask_path(ret_path);
 }

@@ -9,6 +9,9 @@
 #include <string.h>
 
 #define VALUE_SHOWN_BYTES 72
+#define DB_ALLOWED "0 to 15"
+#define HASH_ALLOWED "a name of 1 to 1024 bytes"
+#define TYPES_ALLOWED "all, or a comma-separated list of " DATA_TYPE_NAMES
 
 enum err options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
 {
@@ -30,58 +33,47 @@ bool options_is_option(const struct options *o, int at)
     return at < o->words_count - o->literal_count && looks_like_option(o->words[at]);
 }
 
-/* Options with a value. */
-enum {
-    VALUE_NODE,
-    VALUE_PORT,
-    VALUE_CONFIG,
-    VALUE_USER,
-    VALUE_PASSWORD_FILE,
-    VALUE_TOKEN_FILE,
-    VALUE_TLS_CA,
-    VALUE_TLS_CERT,
-    VALUE_TLS_KEY,
-    VALUE_DB,
-    VALUE_HASH,
-    VALUE_ID,
-    VALUE_TTL,
-    VALUE_MATCH,
-    VALUE_TYPES,
-    VALUE_SORT,
-    VALUES_COUNT
-};
+/* Options with a value, and where in struct options its text goes. */
 static const struct {
     const char *name, *allowed;
-} valued[VALUES_COUNT] = {
-    [VALUE_NODE] = { "--node", ENDPOINT_ALLOWED },
-    [VALUE_PORT] = { "--port", "1 to 65535" },
-    [VALUE_CONFIG] = { "--config", "a path" },
-    [VALUE_USER] = { "--user", "a user name" },
-    [VALUE_PASSWORD_FILE] = { "--password-file", "a path" },
-    [VALUE_TOKEN_FILE] = { "--token-file", "a path" },
-    [VALUE_TLS_CA] = { "--tls-ca", "a path" },
-    [VALUE_TLS_CERT] = { "--tls-cert", "a path" },
-    [VALUE_TLS_KEY] = { "--tls-key", "a path" },
-    [VALUE_DB] = { "--db", "0 to 15" },
-    [VALUE_HASH] = { "--hash", "a name of 1 to 1024 bytes" },
-    [VALUE_ID] = { "--id", "1 to 255 bytes" },
-    [VALUE_TTL] = { "--ttl", "a duration such as 60s" },
-    [VALUE_SORT] = { "--sort", TOP_SORTS },
-    [VALUE_MATCH] = { "--match", "a glob pattern" },
-    [VALUE_TYPES] = { "--types", "all, or a comma-separated list of " DATA_TYPE_NAMES },
+    size_t offset;
+} valued[] = {
+    { "--node", ENDPOINT_ALLOWED, offsetof(struct options, flags.node) },
+    { "--port", "1 to 65535", offsetof(struct options, flags.port) },
+    { "--config", "a path", offsetof(struct options, flags.config) },
+    { "--user", "a user name", offsetof(struct options, flags.user) },
+    { "--password-file", "a path", offsetof(struct options, flags.password_file) },
+    { "--token-file", "a path", offsetof(struct options, flags.token_file) },
+    { "--tls-ca", "a path", offsetof(struct options, flags.tls_ca) },
+    { "--tls-cert", "a path", offsetof(struct options, flags.tls_cert) },
+    { "--tls-key", "a path", offsetof(struct options, flags.tls_key) },
+    { "--db", DB_ALLOWED, offsetof(struct options, db_text) },
+    { "--hash", HASH_ALLOWED, offsetof(struct options, hash) },
+    { "--id", "1 to 255 bytes", offsetof(struct options, id) },
+    { "--ttl", "a duration such as 60s", offsetof(struct options, ttl) },
+    { "--match", "a glob pattern", offsetof(struct options, match) },
+    { "--types", TYPES_ALLOWED, offsetof(struct options, types_text) },
+    { "--sort", TOP_SORTS, offsetof(struct options, sort) },
 };
+#define VALUES_COUNT (sizeof valued / sizeof *valued)
+
+static const char **value_at(struct options *o, size_t index)
+{
+    return (const char **)(void *)((char *)o + valued[index].offset);
+}
 
 /* Parses "--node x" and "--node=x". ERR_NOT_FOUND: argv[*at] is not an option with a value. */
-static enum err take_value(char **argv, int *at, const char *values[VALUES_COUNT], bool has_own_match,
+static enum err take_value(char **argv, int *at, struct options *o, bool has_own_match,
                            char ret_error[OPTIONS_ERROR_BYTES])
 {
     const char *word = argv[*at];
     for (size_t i = 0; i < VALUES_COUNT; i++) {
         const size_t len = strlen(valued[i].name);
-        if (i == VALUE_MATCH && has_own_match) continue;
+        const char **value = value_at(o, i);
+        if (value == &o->match && has_own_match) continue;
         if (strncmp(word, valued[i].name, len) != 0 || (word[len] != '\0' && word[len] != '=')) continue;
-        values[i] = word[len] == '=' ? word + len + 1 : argv[++*at];
-        if (values[i]) return ERR_OK;
+        *value = word[len] == '=' ? word + len + 1 : argv[++*at];
+        if (*value) return ERR_OK;
         return options_fail(ret_error, "%s: a value is missing; allowed: %s", valued[i].name, valued[i].allowed);
     }
     return ERR_NOT_FOUND;
@@ -103,27 +95,22 @@ static enum err fail_unknown(const char *word, char ret_error[OPTIONS_ERROR_BYTE
                         nearest ? nearest : "quipu --help");
 }
 
-static enum err resolve_keys(struct options *o, const char *const values[VALUES_COUNT],
-                             char ret_error[OPTIONS_ERROR_BYTES])
+static enum err resolve_keys(struct options *o, char ret_error[OPTIONS_ERROR_BYTES])
 {
-    const char *db_text = values[VALUE_DB] ? values[VALUE_DB] : "0";
-    int64_t db;
-    if (bytes_to_int64(bytes_of_text(db_text), &db) != ERR_OK || db < 0 || db >= DATABASES) {
-        char shown[VALUE_SHOWN_BYTES];
-        text_show(bytes_of_text(db_text), shown, sizeof shown);
-        return options_fail(ret_error, "--db: \"%s\" is not a database; allowed: %s", shown, valued[VALUE_DB].allowed);
+    char shown[VALUE_SHOWN_BYTES];
+    int64_t db = 0;
+    o->has_db = o->db_text != NULL;
+    if (o->has_db && (bytes_to_int64(bytes_of_text(o->db_text), &db) != ERR_OK || db < 0 || db >= DATABASES)) {
+        text_show(bytes_of_text(o->db_text), shown, sizeof shown);
+        return options_fail(ret_error, "--db: \"%s\" is not a database; allowed: " DB_ALLOWED, shown);
     }
     o->db = (uint32_t)db;
-    o->has_db = values[VALUE_DB] != NULL;
-    if (values[VALUE_TYPES] && !data_types_parse(bytes_of_text(values[VALUE_TYPES]), &o->types)) {
-        char shown[VALUE_SHOWN_BYTES];
-        text_show(bytes_of_text(values[VALUE_TYPES]), shown, sizeof shown);
-        return options_fail(ret_error, "--types: \"%s\" is invalid; allowed: %s", shown, valued[VALUE_TYPES].allowed);
+    if (o->types_text && !data_types_parse(bytes_of_text(o->types_text), &o->types)) {
+        text_show(bytes_of_text(o->types_text), shown, sizeof shown);
+        return options_fail(ret_error, "--types: \"%s\" is invalid; allowed: " TYPES_ALLOWED, shown);
     }
-    o->hash = values[VALUE_HASH];
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
-    return options_fail(ret_error, "--hash: the name is %zu bytes long; allowed: %s", strlen(o->hash),
-                        valued[VALUE_HASH].allowed);
+    return options_fail(ret_error, "--hash: the name is %zu bytes long; allowed: " HASH_ALLOWED, strlen(o->hash));
 }
 
 /* The words of serve are not options but settings, which it parses itself. */
@@ -153,27 +140,10 @@ static bool take_switch(struct options *o, const char *word)
     return value != NULL;
 }
 
-static void store_values(struct options *o, const char *const values[VALUES_COUNT])
-{
-    o->flags = (struct connection_flags){ .node = values[VALUE_NODE],
-                                          .port = values[VALUE_PORT],
-                                          .config = values[VALUE_CONFIG],
-                                          .user = values[VALUE_USER],
-                                          .password_file = values[VALUE_PASSWORD_FILE],
-                                          .token_file = values[VALUE_TOKEN_FILE],
-                                          .tls_ca = values[VALUE_TLS_CA],
-                                          .tls_cert = values[VALUE_TLS_CERT],
-                                          .tls_key = values[VALUE_TLS_KEY] };
-    o->id = values[VALUE_ID];
-    o->ttl = values[VALUE_TTL];
-    o->match = values[VALUE_MATCH];
-    o->sort = values[VALUE_SORT];
-}
-
 enum err options_parse(int argc, char **argv, struct options *ret_options, char ret_error[OPTIONS_ERROR_BYTES])
 {
     struct options o = { .words = argv };
-    const char *values[VALUES_COUNT] = { 0 }, *misplaced = NULL;
+    const char *misplaced = NULL;
     bool options_ended = false;
     int at = 1;
     for (; at < argc && !subcommand_parses_itself(&o); at++) {
@@ -187,7 +157,7 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
         } else if (strcmp(word, "--") == 0) {
             options_ended = true;
         } else if (!take_switch(&o, word)) {
-            const enum err err = take_value(argv, &at, values, subcommand_has_options(&o), ret_error);
+            const enum err err = take_value(argv, &at, &o, subcommand_has_options(&o), ret_error);
             if (err == ERR_NOT_FOUND && subcommand_has_options(&o))
                 argv[o.words_count++] = word;
             else if (err != ERR_OK)
@@ -196,14 +166,13 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     }
     if (o.json || o.tls) misplaced = o.json ? "--json" : "--tls";
     for (size_t i = VALUES_COUNT; i > 0; i--)
-        if (values[i - 1]) misplaced = valued[i - 1].name;
+        if (*value_at(&o, i - 1)) misplaced = valued[i - 1].name;
     if (subcommand_parses_itself(&o) && misplaced)
         return options_fail(ret_error, "%s: client options do not apply to serve; put its settings after \"serve\"",
                             misplaced);
     for (; at < argc; at++) argv[o.words_count++] = argv[at];
     if (argc > 0) argv[o.words_count] = NULL;
-    if (o.subcommand && !o.help && !o.version && resolve_keys(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
-    store_values(&o, values);
+    if (o.subcommand && !o.help && !o.version && resolve_keys(&o, ret_error) != ERR_OK) return ERR_INVALID;
     *ret_options = o;
     return ERR_OK;
 }

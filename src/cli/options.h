@@ -24,8 +24,9 @@ struct options {
     bool check;   /* status, verify and join: a warning is a failure */
     bool replace; /* create-token */
     struct connection_flags flags;
-    struct endpoint node; /* from here to tls_files: set by connection_resolve */
-    const char *nodes;    /* the list that `node` is chosen from: see nodes.h */
+    const char *db_text, *types_text; /* as given, or NULL */
+    struct endpoint node;             /* from here to tls_files: set by connection_resolve */
+    const char *nodes;                /* the list that `node` is chosen from: see nodes.h */
     uint32_t nodes_count;
     uint16_t port;                    /* for hosts in the list that have none */
     const char *token_file;           /* or NULL */

@@ -121,12 +121,18 @@ void output_shown(struct output *out, struct bytes text)
 
 void output_json(struct output *out, const json_t *value)
 {
-    char *text = json_dumps(value, JSON_COMPACT | JSON_ENSURE_ASCII | JSON_ENCODE_ANY);
+    char *text = value ? json_dumps(value, JSON_COMPACT | JSON_ENSURE_ASCII | JSON_ENCODE_ANY) : NULL;
     if (text)
         buffer_printf(&out->text, "%s\n", text);
     else
         out->text.failed = true;
     free(text);
+}
+
+void output_json_new(struct output *out, json_t *value)
+{
+    output_json(out, value);
+    json_decref(value);
 }
 
 /* Tables */

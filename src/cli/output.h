@@ -42,6 +42,8 @@ static inline const char *output_plural(uint64_t count)
 /* Appends untrusted bytes, escaped for display. */
 void output_shown(struct output *out, struct bytes text);
 void output_json(struct output *out, const json_t *value); /* and a line feed */
+/* The same, and releases the value. NULL makes the output fail, as a lack of memory does. */
+void output_json_new(struct output *out, json_t *value);
 
 /* Rows of cells; each row has as many as there are titles. */
 struct sheet {

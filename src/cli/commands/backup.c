@@ -54,15 +54,12 @@ static bool take_part(void *context, struct bytes part)
 /* False after a message, or silently if the output pipe was closed. */
 static bool download_backup(const struct options *o, const struct output *out, struct download *t)
 {
-    const struct question q = { .node = &o->node,
-                                .caller = &o->caller,
-                                .method = "GET",
-                                .path = "/v1/backup",
+    const struct question q = { .path = "/v1/backup",
                                 .timeout_ms = BEGIN_TIMEOUT_MS,
                                 .part = take_part,
                                 .part_bytes = &t->progress.total,
                                 .context = t };
-    const bool is_received = ask_streamed(out, &q);
+    const bool is_received = ask_streamed(o, out, &q);
     output_progress(NULL);
     if (!is_received && t->longest_ms >= NODE_TIMEOUT_MS)
         output_error(out, "the output blocked for %" PRIu64 " s, and the node times out after 10 s; use a file",
@@ -88,9 +85,7 @@ static int save(const struct options *o, struct output *out, const char *name)
     char size[SIZE_TEXT_BYTES];
     size_text(t.progress.done, size);
     if (o->json) {
-        json_t *saved = json_pack("{s:s,s:I}", "file", name, "bytes", (json_int_t)t.progress.done);
-        output_json(out, saved);
-        json_decref(saved);
+        output_json_new(out, json_pack("{s:s,s:I}", "file", name, "bytes", (json_int_t)t.progress.done));
     } else {
         output_shown(out, bytes_of_text(name));
         buffer_printf(&out->text, ": %s; restore it with quipu restore\n", size);

@@ -121,11 +121,10 @@ static bool ask_value(struct bench *b, const struct endpoint *node, bool counts,
 {
     bool missing = false;
     const struct question q = { .node = node,
-                                .caller = &b->o->caller,
                                 .method = counts ? "POST" : "GET",
                                 .path = counts ? "/v1/counters/" LAG_COUNTER "/increment" : "/v1/counters/" LAG_COUNTER,
-                                .may_be_missing = !counts };
-    json_t *answer = ask(b->out, &q, &missing);
+                                .missing = counts ? NULL : &missing };
+    json_t *answer = ask(b->o, b->out, &q);
     const bool is_there = answer && ask_integer(answer, "value", ret_value);
     json_decref(answer);
     if (missing) *ret_value = INT64_MIN;
@@ -173,15 +172,14 @@ static bool probe_member(struct bench *b, const char *node)
 
 static bool probe_members(struct bench *b)
 {
-    bool missing = false, ok = true;
-    const struct question q = { .node = &b->o->node, .caller = &b->o->caller, .method = "GET", .path = "/v1/cluster" };
-    json_t *cluster = ask(b->out, &q, &missing);
+    bool ok = true;
+    json_t *cluster = ask(b->o, b->out, &(struct question){ .path = "/v1/cluster" });
     const char *self = ask_text(cluster, "node");
     const json_t *members = json_object_get(cluster, "members");
     for (size_t i = 0; ok && self && i < json_array_size(members); i++) {
         const char *node = ask_text(json_array_get(members, i), "node");
-        const char *state = ask_text(json_array_get(members, i), "state");
-        if (node && state && strcmp(node, self) != 0 && strcmp(state, "alive") == 0) ok = probe_member(b, node);
+        if (node && strcmp(node, self) != 0 && ask_text_is(json_array_get(members, i), "state", "alive"))
+            ok = probe_member(b, node);
     }
     if (cluster && !self) (void)ask_report_unexpected(b->out, &b->o->node);
     ok &= self != NULL;
@@ -208,11 +206,7 @@ static void show_json(struct bench *b)
     json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:o,s:O}", "protocol", b->load.protocol == LOAD_HTTP ? "http" : "resp",
                             "increments", (json_int_t)r->counted, "refused", (json_int_t)r->refused, "per_second",
                             (json_int_t)per_second(r), "latency_us", latency, "members", b->members_json);
-    if (all)
-        output_json(b->out, all);
-    else
-        b->out->text.failed = true;
-    json_decref(all);
+    output_json_new(b->out, all);
 }
 
 static void show_table(struct bench *b)
@@ -245,14 +239,10 @@ static bool delete_all(struct bench *b)
 {
     struct load_result deleted;
     bool missing = false;
-    const struct question q = { .node = &b->o->node,
-                                .caller = &b->o->caller,
-                                .method = "DELETE",
-                                .path = "/v1/counters/" LAG_COUNTER,
-                                .may_be_missing = true };
+    const struct question q = { .method = "DELETE", .path = "/v1/counters/" LAG_COUNTER, .missing = &missing };
     b->load.deletes = true;
     b->load.tick = NULL;
-    return run_load(b, &deleted) && (ask_done(b->out, &q, &missing) || missing);
+    return run_load(b, &deleted) && (ask_done(b->o, b->out, &q) || missing);
 }
 
 int subcommand_bench(const struct options *o, struct output *out)

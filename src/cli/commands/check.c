@@ -60,11 +60,7 @@ void contents_put_json(struct output *out, const struct contents *contents, cons
                             (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
                             (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
                             (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning);
-    if (all)
-        output_json(out, all);
-    else
-        out->text.failed = true;
-    json_decref(all);
+    output_json_new(out, all);
     json_decref(ranges);
 }
 

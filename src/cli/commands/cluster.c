@@ -31,19 +31,12 @@ static int show_nodes(const struct options *o, struct output *out, const json_t 
     return EXIT_OK;
 }
 
-static int ask_nodes(const struct options *o, struct output *out, const struct question *q)
-{
-    bool missing = false;
-    json_t *nodes = ask(out, q, &missing);
-    int status = nodes ? show_nodes(o, out, nodes) : EXIT_FAILED;
-    json_decref(nodes);
-    return status;
-}
-
 int subcommand_peers(const struct options *o, struct output *out)
 {
-    return ask_nodes(o, out,
-                     &(struct question){ .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers" });
+    json_t *nodes = ask(o, out, &(struct question){ .path = "/peers" });
+    const int status = nodes ? show_nodes(o, out, nodes) : EXIT_FAILED;
+    json_decref(nodes);
+    return status;
 }
 
 static const json_t *find_contact(const json_t *contacts, const char *address)
@@ -71,13 +64,11 @@ static int report_join(const struct options *o, const struct output *out, const 
 /* Waits for the outcome of the node's first attempt. Releases up to 0.2.0 do not report it. */
 static int await_join(const struct options *o, const struct output *out, const char *address)
 {
-    const struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
     const uint64_t until_ms = clock_ms() + JOIN_WAIT_MS;
     int status = EXIT_OK;
     for (bool waits = true; waits;) {
-        bool missing = false;
         uv_sleep(JOIN_POLL_MS);
-        json_t *cluster = ask(out, &q, &missing);
+        json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
         if (!cluster) return EXIT_FAILED;
         const json_t *contacts = json_object_get(cluster, "contacts"), *contact = find_contact(contacts, address);
         const bool is_reported = contacts && !ask_text_is(cluster, "node", address);
@@ -102,11 +93,8 @@ int subcommand_join(const struct options *o, struct output *out)
         output_error(out, "%s", err_text(ERR_NOMEM));
         return EXIT_FAILED;
     }
-    bool missing = false;
-    const struct question q = {
-        .node = &o->node, .caller = &o->caller, .method = "POST", .path = "/join", .body = body
-    };
-    json_t *peers = ask(out, &q, &missing);
+    const struct question q = { .method = "POST", .path = "/join", .body = body };
+    json_t *peers = ask(o, out, &q);
     json_decref(body);
     if (!peers) return EXIT_FAILED;
     const int status =
@@ -122,10 +110,7 @@ int subcommand_join(const struct options *o, struct output *out)
 static int show_gone(const struct options *o, struct output *out, const char *node)
 {
     if (o->json) {
-        json_t *gone = json_pack("{s:s,s:s}", "node", node, "state", "left");
-        if (!gone) return EXIT_FAILED;
-        output_json(out, gone);
-        json_decref(gone);
+        output_json_new(out, json_pack("{s:s,s:s}", "node", node, "state", "left"));
     } else {
         output_shown(out, bytes_of_text(node));
         buffer_text(&out->text, " is no longer a member\n");
@@ -135,24 +120,16 @@ static int show_gone(const struct options *o, struct output *out, const char *no
 
 int subcommand_forget(const struct options *o, struct output *out)
 {
+    if (o->words[0][0] == '\0') {
+        output_error(out, "NODE is empty; give a node ID from quipu status");
+        return EXIT_USAGE;
+    }
     struct buffer path = { 0 };
     buffer_text(&path, "/v1/cluster/members/");
     client_escape(&path, bytes_of_text(o->words[0]));
-    buffer_u8(&path, '\0');
-    int status = EXIT_FAILED;
-    if (o->words[0][0] == '\0') {
-        output_error(out, "NODE is empty; give a node ID from quipu status");
-        status = EXIT_USAGE;
-    } else if (buffer_end(&path) != ERR_OK) {
-        output_error(out, "%s", err_text(ERR_NOMEM));
-    } else {
-        struct question q = {
-            .node = &o->node, .caller = &o->caller, .method = "DELETE", .path = (const char *)path.ptr
-        };
-        if (ask_done(out, &q, NULL)) status = show_gone(o, out, o->words[0]);
-    }
+    const bool is_done = ask_done(o, out, &(struct question){ .method = "DELETE", .path = ask_path(&path) });
     buffer_release(&path);
-    return status;
+    return is_done ? show_gone(o, out, o->words[0]) : EXIT_FAILED;
 }
 
 #define UNDRAINED_UNKNOWN (-1) /* the node did not report it, or timed out */
@@ -187,14 +164,12 @@ static void warn_of_undrained(const struct output *out, int64_t count)
 
 int subcommand_leave(const struct options *o, struct output *out)
 {
-    struct question q = { .node = &o->node,
-                          .caller = &o->caller,
-                          .method = "POST",
+    struct question q = { .method = "POST",
                           .path = "/v1/cluster/leave",
                           .timeout_ms = LEAVE_TIMEOUT_MS,
                           .unsure_text = "the node may or may not have left; check quipu status on another node" };
     const int64_t undrained = count_undrained(o);
-    if (!ask_done(out, &q, NULL)) return EXIT_FAILED;
+    if (!ask_done(o, out, &q)) return EXIT_FAILED;
     warn_of_undrained(out, undrained);
     return show_gone(o, out, o->node.text);
 }

@@ -9,30 +9,16 @@
 
 #define NUMBER_BYTES 24
 
-/* False after a message. */
-static bool check_name(const struct options *o, const struct output *out)
-{
-    const size_t len = strlen(o->words[0]);
-    if (len >= 1 && len <= NAME_BYTES_MAX) return true;
-    output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
-    return false;
-}
-
 /* As ask, with the key between the two parts of the path. */
-static json_t *ask_about_key(const struct options *o, const struct output *out, struct question q, const char *after,
-                             bool *ret_missing)
+static json_t *ask_about_key(const struct options *o, const struct output *out, struct question q, const char *after)
 {
     struct buffer path = { 0 };
     buffer_text(&path, q.path);
     client_escape(&path, bytes_of_text(o->words[0]));
     buffer_text(&path, after);
-    buffer_u8(&path, '\0');
-    q.node = &o->node;
-    q.caller = &o->caller;
     q.db = o->db;
-    q.path = (const char *)path.ptr;
-    if (path.failed) output_error(out, "%s", err_text(ERR_NOMEM));
-    json_t *answer = path.failed ? NULL : ask(out, &q, ret_missing);
+    q.path = ask_path(&path);
+    json_t *answer = ask(o, out, &q);
     buffer_release(&path);
     return answer;
 }
@@ -48,11 +34,11 @@ static const char *number_text(const json_t *object, const char *member, char ro
 
 int subcommand_drain(const struct options *o, struct output *out)
 {
-    if (!check_name(o, out)) return EXIT_USAGE;
+    if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
     const struct question q = { .method = "POST",
                                 .path = "/v1/counters/",
                                 .unsure_text = "the counter may or may not have been drained" };
-    json_t *answer = ask_about_key(o, out, q, "/drain", NULL);
+    json_t *answer = ask_about_key(o, out, q, "/drain");
     if (!answer) return EXIT_FAILED;
     int64_t drained = 0;
     char room[NUMBER_BYTES];
@@ -135,11 +121,11 @@ static void put_explanation(struct output *out, const json_t *key)
 int subcommand_explain(const struct options *o, struct output *out)
 {
     bool is_missing = false, is_other_type = false;
-    if (!check_name(o, out)) return EXIT_USAGE;
-    struct question q = { .method = "GET", .path = "/v1/counters/", .may_be_missing = true, .refused = &is_other_type };
-    json_t *key = ask_about_key(o, out, q, "/explain", &is_missing);
+    if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
+    struct question q = { .path = "/v1/counters/", .missing = &is_missing, .refused = &is_other_type };
+    json_t *key = ask_about_key(o, out, q, "/explain");
     if (is_other_type) {
-        key = ask_about_key(o, out, (struct question){ .method = "GET", .path = "/v1/keys/" }, "?limit=1", NULL);
+        key = ask_about_key(o, out, (struct question){ .path = "/v1/keys/" }, "?limit=1");
         json_object_del(key, "members");
         json_object_del(key, "cursor");
     }

@@ -23,15 +23,6 @@ struct ttl_option {
     int64_t ms;
 };
 
-/* False after a message. */
-static bool name_is_valid(const struct output *out, const char *name)
-{
-    size_t len = strlen(name);
-    if (len >= 1 && len <= NAME_BYTES_MAX) return true;
-    output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
-    return false;
-}
-
 /* The kind of object that the arguments name. */
 static const char *noun_of(const struct options *o)
 {
@@ -40,9 +31,8 @@ static const char *noun_of(const struct options *o)
     return strcmp(o->subcommand, "del-hash") == 0 ? "hash" : "counter";
 }
 
-/* Builds the path of a counter, hash or field, followed by `rest`. ERR_NOMEM after a message. */
-static enum err counter_path(const struct options *o, const struct output *out, const char *name, const char *rest,
-                             struct buffer *ret_path)
+/* Builds the path of a counter, hash or field, followed by `rest`. As ask_path. */
+static const char *counter_path(const struct options *o, const char *name, const char *rest, struct buffer *ret_path)
 {
     buffer_text(ret_path, o->types                             ? "/v1/keys/"
                           : strcmp(noun_of(o), "counter") == 0 ? "/v1/counters/"
@@ -53,10 +43,7 @@ static enum err counter_path(const struct options *o, const struct output *out, 
     }
     client_escape(ret_path, bytes_of_text(name));
     buffer_text(ret_path, rest);
-    buffer_u8(ret_path, '\0');
-    enum err err = buffer_end(ret_path);
-    if (err != ERR_OK) output_error(out, "%s", err_text(err));
-    return err;
+    return ask_path(ret_path);
 }
 
 static void show_missing(const struct options *o, struct output *out, const char *name)
@@ -70,15 +57,8 @@ static void show_missing(const struct options *o, struct output *out, const char
 static bool switch_to_decimal(struct options *o, const struct output *out, const char *name)
 {
     struct buffer path = { 0 };
-    bool missing = false;
-    json_t *key = NULL;
     o->types = DATA_TYPES_ALL;
-    if (counter_path(o, out, name, "", &path) == ERR_OK) {
-        const struct question q = {
-            .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
-        };
-        key = ask(out, &q, &missing);
-    }
+    json_t *key = ask(o, out, &(struct question){ .db = o->db, .path = counter_path(o, name, "", &path) });
     const char *value = ask_text(key, "value");
     const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
     if (key && !is_decimal) output_error(out, "the value is a string, not a number; " TYPES_HINT);
@@ -87,16 +67,15 @@ static bool switch_to_decimal(struct options *o, const struct output *out, const
     return is_decimal;
 }
 
-/* Shows a key or a member from /v1/keys, or else the integer in `member`. With a NULL sheet, prints only the value. */
-static int show_value(const struct options *o, struct output *out, struct sheet *sheet, const json_t *object,
-                      const char *member)
+/* Shows a key or a member from /v1/keys, or else a counter. With a NULL sheet, prints only the value. */
+static int show_value(const struct options *o, struct output *out, struct sheet *sheet, const json_t *object)
 {
     struct key_shown key = { 0 };
     char digits[INT128_TEXT_BYTES];
     int64_t value = 0;
     const bool is_valid = o->types
                               ? key_shown_read(object, &key)
-                              : ask_integer(object, member, &value) && (!sheet || key_shown_read_name(object, &key));
+                              : ask_integer(object, "value", &value) && (!sheet || key_shown_read_name(object, &key));
     if (!o->types) key.value = bytes_of_text(int128_text(value, digits));
     if (is_valid && o->json) {
         output_json(out, object);
@@ -127,7 +106,7 @@ static int show_read(const struct options *o, struct output *out, const char *na
     }
     (void)json_object_del(object, "members"); /* these fail only if the member is absent */
     (void)json_object_del(object, "cursor");
-    return show_value(o, out, sheet, object, "value");
+    return show_value(o, out, sheet, object);
 }
 
 /* With a NULL sheet, prints only the value. */
@@ -135,24 +114,14 @@ static int get_one(const struct options *o, struct output *out, const char *name
 {
     struct buffer path = { 0 };
     bool missing = false, not_integer = false;
-    int status = EXIT_FAILED;
-    json_t *counter = NULL;
-    if (counter_path(o, out, name, o->types && !o->hash ? "?limit=1" : "", &path) == ERR_OK) {
-        struct question q = { .node = &o->node,
-                              .caller = &o->caller,
-                              .method = "GET",
-                              .db = o->db,
-                              .path = (const char *)path.ptr,
-                              .type_hint = o->types ? NULL : TYPES_HINT,
-                              .not_integer = o->types ? NULL : &not_integer,
-                              .may_be_missing = true };
-        counter = ask(out, &q, &missing);
-    }
-    if (missing) {
-        show_missing(o, out, name);
-    } else if (counter) {
-        status = show_read(o, out, name, sheet, counter);
-    }
+    const struct question q = { .db = o->db,
+                                .path = counter_path(o, name, o->types && !o->hash ? "?limit=1" : "", &path),
+                                .type_hint = o->types ? NULL : TYPES_HINT,
+                                .not_integer = o->types ? NULL : &not_integer,
+                                .missing = &missing };
+    json_t *counter = ask(o, out, &q);
+    if (missing) show_missing(o, out, name);
+    const int status = counter ? show_read(o, out, name, sheet, counter) : EXIT_FAILED;
     json_decref(counter);
     buffer_release(&path);
     return not_integer ? NOT_INTEGER : status;
@@ -242,28 +211,18 @@ static bool read_ttl(const struct options *o, const struct output *out, const ch
     return false;
 }
 
-/* Sends a write to the counter named by the first word and shows `member` of the response. A NULL body means that
- * memory ran out. */
-static int change_one(const struct options *o, struct output *out, const struct question *change, const char *rest,
-                      const char *member)
+/* Sends a write to the counter named by the first word and shows its new value. A NULL body means out of memory. */
+static int change_one(const struct options *o, struct output *out, const struct question *change, const char *rest)
 {
     struct buffer path = { 0 };
     struct question q = *change;
-    int status = EXIT_FAILED;
-    bool missing = false, not_integer = false;
-    json_t *counter = NULL;
-    if (!q.body) {
-        output_error(out, "%s", err_text(ERR_NOMEM));
-    } else if (counter_path(o, out, o->words[0], rest, &path) == ERR_OK) {
-        q.node = &o->node;
-        q.caller = &o->caller;
-        q.db = o->db;
-        q.type_hint = o->types ? NULL : TYPES_HINT;
-        q.not_integer = o->types || strcmp(q.method, "PUT") == 0 ? NULL : &not_integer; /* PUT replaces any value */
-        q.path = (const char *)path.ptr;
-        counter = ask(out, &q, &missing);
-    }
-    if (counter) status = show_value(o, out, NULL, counter, member);
+    bool not_integer = false;
+    q.db = o->db;
+    q.type_hint = o->types ? NULL : TYPES_HINT;
+    q.not_integer = o->types || strcmp(q.method, "PUT") == 0 ? NULL : &not_integer; /* PUT replaces any value */
+    q.path = q.body ? counter_path(o, o->words[0], rest, &path) : NULL;
+    json_t *counter = ask(o, out, &q);
+    const int status = counter ? show_value(o, out, NULL, counter) : EXIT_FAILED;
     json_decref(counter);
     buffer_release(&path);
     return not_integer ? NOT_INTEGER : status;
@@ -279,7 +238,7 @@ static int show_result(const struct options *o, struct output *out, json_t *resp
         return EXIT_FAILED;
     }
     if (json_is_true(json_object_get(result, "replayed"))) output_error(out, "already counted");
-    return show_value(o, out, NULL, result, "value");
+    return show_value(o, out, NULL, result);
 }
 
 static int incr_without_id(const struct options *o, struct output *out, const json_t *body)
@@ -287,7 +246,7 @@ static int incr_without_id(const struct options *o, struct output *out, const js
     const struct question q = { .method = "POST",
                                 .body = body,
                                 .unsure_text = "the increment may or may not have been applied" };
-    return change_one(o, out, &q, "/increment", "value");
+    return change_one(o, out, &q, "/increment");
 }
 
 /* An integer goes in a batch of one: 0.2.0 refuses its "id", but would ignore an Idempotency-Key header and count each
@@ -315,24 +274,23 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
     }
     char id_shown[NAME_SHOWN_BYTES];
     text_show(bytes_of_text(id), id_shown, sizeof id_shown);
-    bool missing = false, refused = false;
+    bool refused = false;
     struct options asked = *o;
     struct question q = { .node = &asked.node,
-                          .caller = &o->caller,
                           .method = "POST",
                           .path = path,
                           .body = body,
                           .db = o->db,
                           .refused = o->id ? NULL : &refused,
                           .unsure_text = "the increment may or may not have been applied" };
-    json_t *response = ask(out, &q, &missing);
+    json_t *response = ask(o, out, &q);
     const bool is_retry = !response;
     q.refused = NULL;
     for (uint32_t i = 0; !response && !refused && i < o->nodes_count; i++) {
         asked.node = nodes_at(o, i);
         if (strcmp(asked.node.text, o->node.text) == 0) continue;
         output_error(out, "retrying on %s with --id %s", asked.node.text, id_shown);
-        response = ask(out, &q, &missing);
+        response = ask(o, out, &q);
     }
     json_decref(body);
     if (!response) return refused ? incr_without_id(o, out, plain) : EXIT_FAILED;
@@ -348,9 +306,8 @@ static int incr(const struct options *o, struct output *out, json_t *body)
     char id[33];
     snprintf(id, sizeof id, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
     struct buffer path = { 0 };
-    int status = EXIT_FAILED;
-    if (counter_path(o, out, o->words[0], "/increment", &path) == ERR_OK)
-        status = incr_with_id(o, out, body, o->id ? o->id : id, o->types ? (const char *)path.ptr : "/v1/increments");
+    const char *target = o->types ? counter_path(o, o->words[0], "/increment", &path) : "/v1/increments";
+    const int status = incr_with_id(o, out, body, o->id ? o->id : id, target);
     buffer_release(&path);
     return status;
 }
@@ -398,7 +355,7 @@ int subcommand_set(const struct options *given, struct output *out)
     const struct question q = { .method = "PUT",
                                 .body = body,
                                 .unsure_text = "the value may or may not have been set" };
-    const int status = change_one(&o, out, &q, "", "value");
+    const int status = change_one(&o, out, &q, "");
     json_decref(body);
     return status;
 }
@@ -415,20 +372,15 @@ int subcommand_del(const struct options *o, struct output *out)
     }
     for (int i = 0; i < o->words_count; i++) {
         struct buffer path = { 0 };
-        bool missing = false, is_done = false;
-        if (counter_path(o, out, o->words[i], "", &path) == ERR_OK) {
-            const struct question q = { .node = &o->node,
-                                        .caller = &o->caller,
-                                        .method = "DELETE",
-                                        .db = o->db,
-                                        .path = (const char *)path.ptr,
-                                        .type_hint = o->types ? NULL : TYPES_HINT,
-                                        .may_be_missing = true,
-                                        .unsure_text = "the deletion may or may not have been applied" };
-            is_done = ask_done(out, &q, &missing);
-        }
+        bool missing = false;
+        const struct question q = { .method = "DELETE",
+                                    .db = o->db,
+                                    .path = counter_path(o, o->words[i], "", &path),
+                                    .type_hint = o->types ? NULL : TYPES_HINT,
+                                    .missing = &missing,
+                                    .unsure_text = "the deletion may or may not have been applied" };
+        if (!ask_done(o, out, &q)) status = EXIT_FAILED;
         if (missing) show_missing(o, out, o->words[i]);
-        if (!is_done) status = EXIT_FAILED;
         buffer_release(&path);
     }
     return status;

@@ -29,7 +29,6 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
 {
     const struct options *o = l->options;
     struct buffer path = { 0 };
-    json_t *page = NULL;
     buffer_text(&path, o->types ? "/v1/keys" : o->hash || l->lists_hashes ? "/v1/hashes" : "/v1/counters");
     buffer_text(&path, o->hash ? "/" : "?limit=1000&prefix=");
     client_escape(&path, o->hash ? bytes_of_text(o->hash) : selector_prefix(&l->selector));
@@ -40,19 +39,10 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
     }
     if (l->cursor[0] != '\0') buffer_text(&path, "&cursor=");
     client_escape(&path, bytes_of_text(l->cursor));
-    buffer_u8(&path, '\0');
-    if (buffer_end(&path) == ERR_OK) {
-        const struct question q = { .node = &o->node,
-                                    .caller = &o->caller,
-                                    .method = "GET",
-                                    .db = o->db,
-                                    .path = (const char *)path.ptr,
-                                    .type_hint = o->types ? NULL : TYPES_HINT,
-                                    .may_be_missing = ret_missing != NULL };
-        page = ask(l->out, &q, ret_missing);
-    } else {
-        output_error(l->out, "%s", err_text(ERR_NOMEM));
-    }
+    const struct question q = {
+        .db = o->db, .path = ask_path(&path), .type_hint = o->types ? NULL : TYPES_HINT, .missing = ret_missing
+    };
+    json_t *page = ask(o, l->out, &q);
     buffer_release(&path);
     return page;
 }

@@ -9,7 +9,6 @@
 #include "os/clock.h"
 #include "os/loop.h"
 
-#include <inttypes.h>
 #include <llhttp.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -18,8 +17,6 @@
 #define READ_BYTES (64u << 10)
 #define LOGIN_BYTES_MAX 8192u
 #define SILENCE_S 10 /* seconds without any reply before giving up */
-
-struct load;
 
 struct client {
     uv_tcp_t tcp;
@@ -179,10 +176,11 @@ static void note_refusal(struct load *l, struct bytes text)
     r->refusal[len] = '\0';
 }
 
-static void note_reply(struct client *c, uint64_t now, bool is_refusal, struct bytes text)
+static void take_reply(void *context, bool is_refusal, struct bytes text)
 {
+    struct client *c = context;
     struct load_result *r = c->load->result;
-    const uint64_t us = now - c->sent_us;
+    const uint64_t us = clock_us() - c->sent_us;
     if (c->logs_in) {
         char reason[160];
         c->logs_in = false;
@@ -199,18 +197,13 @@ static void note_reply(struct client *c, uint64_t now, bool is_refusal, struct b
     if (c->waiting > 0) c->waiting--;
 }
 
-static void take_reply(void *context, bool is_error, struct bytes text)
-{
-    note_reply(context, clock_us(), is_error, text);
-}
-
 static int on_message(llhttp_t *parser)
 {
     struct client *c = parser->data;
     char text[24];
     const unsigned status = parser->status_code;
     const int len = snprintf(text, sizeof text, "status %u", status);
-    note_reply(c, clock_us(), status >= 300, bytes_of(text, (size_t)len));
+    take_reply(c, status >= 300, bytes_of(text, (size_t)len));
     return 0;
 }
 

@@ -8,6 +8,8 @@
 #include "cli/client.h"
 #include "os/histogram.h"
 
+#include <inttypes.h>
+
 enum load_protocol { LOAD_RESP, LOAD_HTTP };
 
 struct load_result {

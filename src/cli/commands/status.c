@@ -239,10 +239,8 @@ static int show_status(const struct options *o, struct output *out, const json_t
 
 int subcommand_status(const struct options *o, struct output *out)
 {
-    bool missing = false;
     int status = EXIT_FAILED;
-    struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
-    json_t *cluster = ask(out, &q, &missing);
+    json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
     if (cluster && o->json && !json_is_object(cluster)) {
         status = ask_report_unexpected(out, &o->node);
     } else if (cluster && o->json) {

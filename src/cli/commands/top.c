@@ -7,7 +7,6 @@
 #include "cli/dispatch.h"
 #include "cli/selection.h"
 #include "command/glob.h"
-#include "http/json.h"
 #include "os/clock.h"
 #include "os/text.h"
 
@@ -64,22 +63,9 @@ static void write_path(const struct options *o, const char *sort, struct buffer 
     const bool fits = globs <= GLOB_SET_MAX && path->len <= QUERY_BYTES_FILTERED_MAX;
     if (!fits) path->len = unfiltered;
     buffer_printf(path, "&limit=%u", fits ? ROWS_ASKED : ROWS_ASKED_UNFILTERED);
-    buffer_u8(path, '\0');
 }
 
 /* The response */
-
-/* A member that is text, or else base64. Empty if it is neither. */
-static struct bytes bytes_member(const json_t *key, const char *member, const char *encoded,
-                                 uint8_t room[NAME_BYTES_MAX])
-{
-    const json_t *text = json_object_get(key, member);
-    size_t len = 0;
-    if (json_is_string(text)) return bytes_of(json_string_value(text), json_string_length(text));
-    const bool is_read = ask_text(key, encoded) &&
-                         base64_read(bytes_of_text(ask_text(key, encoded)), room, NAME_BYTES_MAX, &len) == ERR_OK;
-    return bytes_of(room, is_read ? len : 0);
-}
 
 static bool is_number(const json_t *key)
 {
@@ -119,10 +105,12 @@ static double change_of(const struct top *t, const json_t *key)
 static bool row_read(const struct top *t, const json_t *key, struct row *row)
 {
     uint8_t room[NAME_BYTES_MAX];
-    const struct bytes name = bytes_member(key, "name", "name_base64", room);
+    struct bytes name, value;
+    (void)ask_bytes(key, "name", room, &name); /* empty if it is missing, like the value */
     if (!selection_matches(t->options, name)) return false;
     text_show(name, row->name, sizeof row->name);
-    text_show(bytes_member(key, "value", "value_base64", room), row->value, sizeof row->value);
+    (void)ask_bytes(key, "value", room, &value);
+    text_show(value, row->value, sizeof row->value);
     row->type = ask_text(key, "type") ? ask_text(key, "type") : "none";
     row->whole = is_number(key) ? strtoll(row->value, NULL, 10) : json_integer_value(json_object_get(key, "length"));
     if (!row->value[0]) snprintf(row->value, sizeof row->value, "%" PRId64, row->whole);
@@ -194,7 +182,7 @@ static int follow(struct top *t, const struct question *q)
 {
     const bool is_screen = t->out->table && !t->out->json;
     for (uint64_t received_ms = clock_ms(), responses = 1; t->latest; responses++) {
-        if (!json_is_array(json_object_get(t->latest, "keys"))) return ask_report_unexpected(t->out, q->node);
+        if (!json_is_array(json_object_get(t->latest, "keys"))) return ask_report_unexpected(t->out, &t->options->node);
         if (is_screen || responses > 2 || (responses == 2 && !has_new_numbers(t))) {
             put_missing_nodes(t, is_screen);
             put_rows(t);
@@ -203,7 +191,7 @@ static int follow(struct top *t, const struct question *q)
         uv_sleep(TOP_PERIOD_MS);
         json_decref(t->previous);
         t->previous = t->latest;
-        t->latest = ask(t->out, q, NULL);
+        t->latest = ask(t->options, t->out, q);
         t->seconds = (double)(clock_ms() - received_ms) / 1000;
         received_ms = clock_ms();
     }
@@ -221,11 +209,8 @@ int subcommand_top(const struct options *o, struct output *out)
     struct buffer path = { 0 };
     struct top t = { .options = o, .out = out, .seconds = 1 };
     write_path(o, sort, &path);
-    struct question q = {
-        .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
-    };
-    if (path.failed) output_error(out, "%s", err_text(ERR_NOMEM));
-    if (!path.failed) t.latest = ask(out, &q, NULL);
+    struct question q = { .db = o->db, .path = ask_path(&path) };
+    t.latest = ask(o, out, &q);
     const int status = follow(&t, &q);
     json_decref(t.latest);
     json_decref(t.previous);

@@ -98,13 +98,10 @@ uint32_t top_rows_wanted(const struct output *out)
 static void put_members(struct top *t)
 {
     uint32_t up = 0;
-    const struct question q = { .node = &t->o->node, .caller = &t->o->caller, .method = "GET", .path = "/v1/cluster" };
-    json_t *cluster = ask(t->out, &q, NULL);
+    json_t *cluster = ask(t->o, t->out, &(struct question){ .path = "/v1/cluster" });
     const json_t *members = json_object_get(cluster, "members");
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        const char *state = ask_text(json_array_get(members, i), "state");
-        up += state && strcmp(state, "alive") == 0;
-    }
+    for (size_t i = 0; i < json_array_size(members); i++)
+        up += ask_text_is(json_array_get(members, i), "state", "alive");
     output_shown(t->out, bytes_of_text(t->o->node.text));
     buffer_printf(&t->out->text, ": %" PRIu32 " of %zu member%s up; %" PRIu32 " counter%s changed\n%s\n", up,
                   json_array_size(members), output_plural(json_array_size(members)), t->count, output_plural(t->count),
@@ -124,8 +121,7 @@ static void put_json(struct top *t, uint32_t lines, double seconds)
             json_pack("{s:s,s:I,s:I}", "name", row->name, "value", (json_int_t)row->value, "per_second", speed);
         if (json_array_append_new(rows, one) != 0) t->out->text.failed = true;
     }
-    output_json(t->out, rows);
-    json_decref(rows);
+    output_json_new(t->out, rows);
 }
 
 static void put_rows(struct top *t, uint32_t lines, double seconds)
@@ -194,22 +190,14 @@ int top_show_changes(const struct options *o, struct output *out)
         .o = o, .out = out, .events = { .value = take_counter, .selection = o }, .row_indexes = json_object()
     };
     struct buffer path = { 0 };
-    bool ok = t.row_indexes && events_path(o, &path) == ERR_OK;
     t.events.context = &t;
     t.shown_ms = clock_ms();
-    if (ok) {
-        const struct question q = { .node = &o->node,
-                                    .caller = &o->caller,
-                                    .method = "GET",
-                                    .db = o->db,
-                                    .path = (const char *)path.ptr,
-                                    .waiting = on_idle,
-                                    .context = &t,
-                                    .part = take_part };
-        ok = ask_streamed(out, &q);
-    } else {
-        output_error(out, "%s", err_text(ERR_NOMEM));
-    }
+    const struct question q = { .db = o->db,
+                                .path = t.row_indexes ? events_path(o, &path) : NULL,
+                                .waiting = on_idle,
+                                .context = &t,
+                                .part = take_part };
+    const bool ok = ask_streamed(o, out, &q);
     if (t.events.skipped_hash) output_error(out, SKIPPED_HASH_TEXT);
     if (t.events.skipped_other) output_error(out, SKIPPED_OTHER_TEXT);
     if (t.is_malformed) (void)ask_report_unexpected(out, &o->node);

@@ -3,16 +3,16 @@
 #include "cli/ask.h"
 #include "cli/commands/status.h"
 #include "cli/dispatch.h"
+#include "os/clock.h"
 #include "os/text.h"
 
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 #define DIGEST_TIMEOUT_MS 60000 /* a node scans all its counters to compute it */
 #define PROBE_TIMEOUT_MS 1000
 #define MEMBERS_COUNT_MAX 1024
-#define PROGRESS_AFTER_S 1
+#define PROGRESS_AFTER_MS 1000
 #define PROGRESS_BYTES 160
 #define NODE_SHOWN_BYTES 72
 
@@ -79,7 +79,6 @@ static bool needs_given_address(const struct verify *v, const char *node, const 
 static void ask_digest(struct verify *v, const char *node)
 {
     struct endpoint endpoint;
-    bool missing = false;
     int64_t counters = 0;
     json_t *answer = NULL;
     if (endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
@@ -87,14 +86,12 @@ static void ask_digest(struct verify *v, const char *node)
     } else {
         if (needs_given_address(v, node, &endpoint)) endpoint = v->o->node;
         struct question q = { .node = &endpoint,
-                              .caller = &v->o->caller,
-                              .method = "GET",
                               .path = "/v1/verify",
                               .timeout_ms = DIGEST_TIMEOUT_MS,
                               .waiting = show_waiting,
                               .context = v };
         v->node = node;
-        answer = ask(v->out, &q, &missing);
+        answer = ask(v->o, v->out, &q);
     }
     const char *digest = ask_text(answer, "digest");
     bool valid = digest_is_valid(digest) && ask_integer(answer, "counters", &counters);
@@ -103,31 +100,23 @@ static void ask_digest(struct verify *v, const char *node)
     json_decref(answer);
 }
 
-static bool member_is_asked(const json_t *member)
+static void show_progress(const struct verify *v, uint64_t began_ms)
 {
-    const char *state = ask_text(member, "state");
-    return ask_text(member, "node") && !(state && strcmp(state, "left") == 0);
-}
-
-static void show_progress(const struct verify *v, const struct timespec *began)
-{
-    struct timespec now = { 0 };
     char text[PROGRESS_BYTES];
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    if (now.tv_sec - began->tv_sec <= PROGRESS_AFTER_S) return;
+    if (clock_ms() - began_ms <= PROGRESS_AFTER_MS) return;
     snprintf(text, sizeof text, "queried %zu of %zu members", v->members_done, v->members_count);
     output_progress(text);
 }
 
 static void ask_all(struct verify *v, const json_t *members)
 {
-    struct timespec began = { 0 };
-    clock_gettime(CLOCK_MONOTONIC, &began);
+    const uint64_t began_ms = clock_ms();
     v->members_count = json_array_size(members);
     for (; v->members_done < v->members_count; v->members_done++) {
         const json_t *member = json_array_get(members, v->members_done);
-        show_progress(v, &began);
-        if (member_is_asked(member)) ask_digest(v, ask_text(member, "node"));
+        show_progress(v, began_ms);
+        const char *node = ask_text(member, "node");
+        if (node && !ask_text_is(member, "state", "left")) ask_digest(v, node);
     }
     output_progress(NULL);
 }
@@ -137,12 +126,7 @@ static int show_verdict(struct verify *v)
     bool equal = v->asked > 0 && v->answered == v->asked && v->different == 0;
     if (v->o->json) {
         sheet_release(&v->sheet);
-        json_t *verdict = json_pack("{s:b,s:O}", "equal", equal, "members", v->members);
-        if (verdict)
-            output_json(v->out, verdict);
-        else
-            v->out->text.failed = true;
-        json_decref(verdict);
+        output_json_new(v->out, json_pack("{s:b,s:O}", "equal", equal, "members", v->members));
         return equal ? EXIT_OK : EXIT_FAILED;
     }
     sheet_end(&v->sheet, v->out);
@@ -162,10 +146,8 @@ static int show_verdict(struct verify *v)
 int subcommand_verify(const struct options *o, struct output *out)
 {
     static const char *const titles[] = { "NODE", "DIGEST", "COUNTERS" };
-    bool missing = false;
     int status = EXIT_FAILED;
-    struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
-    json_t *cluster = ask(out, &q, &missing);
+    json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
     const json_t *members = json_object_get(cluster, "members");
     struct verify v = { .o = o, .out = out, .cluster = cluster };
     if (cluster && (!json_is_array(members) || json_array_size(members) > MEMBERS_COUNT_MAX)) {

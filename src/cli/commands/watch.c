@@ -79,22 +79,15 @@ int subcommand_watch(const struct options *o, struct output *out)
                            .value = o->types ? put_key : put_counter, .resync = warn_of_missed, .selection = o } };
     struct buffer path = { 0 };
     w.events.context = &w;
-    if (events_path(o, &path) != ERR_OK) {
-        output_error(out, "%s", err_text(ERR_NOMEM));
-        buffer_release(&path);
-        return EXIT_FAILED;
-    }
+    const char *target = events_path(o, &path);
     for (bool reconnects = true; reconnects;) {
-        const struct question q = { .node = &o->node,
-                                    .caller = &o->caller,
-                                    .method = "GET",
-                                    .db = o->db,
-                                    .path = (const char *)path.ptr,
+        const struct question q = { .db = o->db,
+                                    .path = target,
                                     .context = &w,
                                     .part = take_part,
                                     .event_id = w.events.id[0] ? w.events.id : NULL };
         buffer_clear(&w.events.line);
-        const bool was_accepted = ask_streamed(out, &q);
+        const bool was_accepted = ask_streamed(o, out, &q);
         w.is_malformed |= was_accepted && w.events.id[0] == '\0'; /* a node's stream always has an event ID */
         reconnects = w.events.id[0] != '\0' && !w.is_malformed && !w.is_over;
         if (was_accepted) pause.tv_sec = RETRY_S;

@@ -17,20 +17,18 @@
 static json_t *ask_nodes(const struct options *o, const struct output *out, const char *path, const json_t *body)
 {
     struct endpoint node = o->node;
-    bool is_missing = false;
     const struct question q = { .node = &node,
-                                .caller = &o->caller,
                                 .method = "POST",
                                 .path = path,
                                 .body = body,
                                 .db = o->db,
                                 .unsure_text = "the event may or may not have been recorded" };
-    json_t *result = ask(out, &q, &is_missing);
+    json_t *result = ask(o, out, &q);
     for (uint32_t i = 0; !result && i < o->nodes_count; i++) {
         node = nodes_at(o, i);
         if (strcmp(node.text, o->node.text) == 0) continue;
         output_error(out, "retrying on %s with --id %s", node.text, ask_text(body, "id"));
-        result = ask(out, &q, &is_missing);
+        result = ask(o, out, &q);
     }
     return result;
 }
@@ -40,9 +38,8 @@ static int send_event(const struct options *o, struct output *out, const char *n
     struct buffer path = { 0 };
     buffer_text(&path, "/v1/meters/");
     client_escape(&path, bytes_of_text(name));
-    buffer_bytes(&path, bytes_of("/record", sizeof "/record"));
-    if (path.failed) output_error(out, "%s", err_text(ERR_NOMEM));
-    json_t *result = path.failed ? NULL : ask_nodes(o, out, (const char *)path.ptr, body);
+    buffer_text(&path, "/record");
+    json_t *result = ask_nodes(o, out, ask_path(&path), body);
     buffer_release(&path);
     if (!result) return EXIT_FAILED;
     const json_t *replayed = json_object_get(result, "replayed");

@@ -6,7 +6,6 @@
 #include "cli/transfer/row_writer.h"
 #include "command/meter/calendar.h"
 #include "command/meter/meters.h"
-#include "http/json.h"
 #include "os/text.h"
 
 #include <stdlib.h>
@@ -30,14 +29,9 @@ void report_release(struct report *r)
 
 static bool add_name(struct report *r, const json_t *meter)
 {
-    const json_t *name = json_object_get(meter, "name");
-    const char *encoded = ask_text(meter, "name_base64");
     uint8_t decoded[NAME_BYTES_MAX];
-    struct bytes bytes =
-        bytes_of(json_is_string(name) ? (const void *)json_string_value(name) : decoded, json_string_length(name));
-    if (!json_is_string(name) &&
-        (!encoded || base64_read(bytes_of_text(encoded), decoded, sizeof decoded, &bytes.len) != ERR_OK))
-        return false;
+    struct bytes bytes;
+    if (!ask_bytes(meter, "name", decoded, &bytes)) return false;
     const struct listed_meter listed = { r->text.len, { .len = bytes.len } };
     buffer_bytes(&r->meters, bytes_of(&listed, sizeof listed));
     buffer_bytes(&r->text, bytes);

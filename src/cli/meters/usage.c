@@ -158,13 +158,7 @@ static json_t *ask_page(const struct usage_command *u, const char *cursor)
     add_parameter(&path, "tz", u->zone);
     add_parameter(&path, "round", u->round);
     add_parameter(&path, "cursor", cursor);
-    buffer_u8(&path, '\0');
-    const struct question q = {
-        .node = &u->o->node, .caller = &u->o->caller, .method = "GET", .db = u->o->db, .path = (const char *)path.ptr
-    };
-    bool is_missing = false;
-    if (path.failed) output_error(u->out, "%s", err_text(ERR_NOMEM));
-    json_t *page = path.failed ? NULL : ask(u->out, &q, &is_missing);
+    json_t *page = ask(u->o, u->out, &(struct question){ .db = u->o->db, .path = ask_path(&path) });
     buffer_release(&path);
     return page;
 }

@@ -60,18 +60,6 @@ bool transfer_arguments_read_layout(const struct output *out, const char *format
     return true;
 }
 
-static bool convert(const struct output *out, const char *const *values, struct transfer_arguments *a)
-{
-    a->match = values[MATCH];
-    a->encoding = values[ENCODING];
-    a->password_file = values[PASSWORD_FILE];
-    a->tls_ca = values[TLS_CA];
-    a->is_single_shard = values[SINGLE_SHARD] != NULL;
-    a->sets = values[SET] != NULL;
-    a->is_dry_run = values[DRY_RUN] != NULL;
-    return transfer_arguments_read_layout(out, values[FORMAT], values[SKIP], a);
-}
-
 bool transfer_arguments_parse(const struct options *o, const struct output *out, struct transfer_arguments *a)
 {
     const char *values[OPTIONS_COUNT] = { 0 };
@@ -97,6 +85,12 @@ bool transfer_arguments_parse(const struct options *o, const struct output *out,
                                    : "a file");
         return false;
     }
-    if (o->types) values[SET] = known[SET].name; /* most types cannot be added to */
-    return convert(out, values, a);
+    a->match = values[MATCH];
+    a->encoding = values[ENCODING];
+    a->password_file = values[PASSWORD_FILE];
+    a->tls_ca = values[TLS_CA];
+    a->is_single_shard = values[SINGLE_SHARD] != NULL;
+    a->sets = values[SET] || o->types; /* most types cannot be added to */
+    a->is_dry_run = values[DRY_RUN] != NULL;
+    return transfer_arguments_read_layout(out, values[FORMAT], values[SKIP], a);
 }

@@ -4,8 +4,6 @@
 #include "cli/transfer/cell.h"
 #include "http/json.h"
 
-#include <stdio.h>
-
 #define EXACT_DOUBLE_MAX 9007199254740991.0
 #define NOT_EXACT "must be a string or an exact integer"
 #define ONE_PER_LINE "write one object per line, or an array of objects"

@@ -235,18 +235,14 @@ static json_t *increments_of(const struct row_batch *batch)
 static bool post_increments(struct loader *l)
 {
     json_t *items = increments_of(&l->sent);
-    const struct question q = { .node = &l->options->node,
-                                .caller = &l->options->caller,
-                                .method = "POST",
-                                .path = "/v1/increments",
-                                .db = l->sent.rows[0].db,
-                                .body = items,
-                                .unsure_text = UNSURE };
+    const struct question q = {
+        .method = "POST", .path = "/v1/increments", .db = l->sent.rows[0].db, .body = items, .unsure_text = UNSURE
+    };
     if (!items) output_error(l->out, "%s", err_text(ERR_NOMEM));
-    json_t *answer = items ? ask(l->out, &q, NULL) : NULL;
+    json_t *answer = items ? ask(l->options, l->out, &q) : NULL;
     const json_t *results = json_object_get(answer, "results");
     const bool ok = json_array_size(results) == l->sent.count;
-    if (answer && !ok) (void)ask_report_unexpected(l->out, q.node);
+    if (answer && !ok) (void)ask_report_unexpected(l->out, &l->options->node);
     for (size_t i = 0; ok && i < l->sent.count; i++) {
         const char *error = ask_text(json_array_get(results, i), "error");
         if (error) refuse(l, &l->sent.rows[i], error);

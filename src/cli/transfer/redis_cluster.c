@@ -86,10 +86,7 @@ static bool collect_redirects(struct redis_cluster *c, struct pipeline *p, const
 static bool discover_by_probes(struct redis_cluster *c, struct pipeline *p, const struct pipeline_target *seed)
 {
     if (!collect_redirects(c, p, seed->server)) return false;
-    if (c->map.count == 0) {
-        for (uint32_t slot = 0; slot < ROUTING_SLOTS; slot++)
-            if (!accept_reason(p, shard_map_assign(&c->map, slot, seed->server))) return false;
-    }
+    if (c->map.count == 0) return accept_reason(p, shard_map_assign(&c->map, 0, ROUTING_SLOTS - 1, seed->server));
     if (shard_map_first_gap(&c->map) == ROUTING_SLOTS) return true;
     const struct endpoint address = c->map.primaries[0];
     struct pipeline_target target = *seed;

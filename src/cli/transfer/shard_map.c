@@ -21,7 +21,7 @@ static bool make_endpoint(struct bytes host, int64_t port, const struct endpoint
     return endpoint_parse(bytes_of_text(text), ret_endpoint) == ERR_OK;
 }
 
-static const char *assign_range(struct shard_map *map, int64_t first, int64_t last, const struct endpoint *primary)
+const char *shard_map_assign(struct shard_map *map, int64_t first, int64_t last, const struct endpoint *primary)
 {
     size_t at = 0;
     if (first < 0 || first > last || last >= ROUTING_SLOTS) return MALFORMED;
@@ -36,11 +36,6 @@ static const char *assign_range(struct shard_map *map, int64_t first, int64_t la
     }
     for (int64_t slot = first; slot <= last; slot++) map->owners[slot] = (uint16_t)(at + 1);
     return NULL;
-}
-
-const char *shard_map_assign(struct shard_map *map, uint32_t slot, const struct endpoint *primary)
-{
-    return assign_range(map, slot, slot, primary);
 }
 
 static bool is_array(const redisReply *reply, size_t elements_min)
@@ -59,7 +54,7 @@ static const char *read_range(struct shard_map *map, const redisReply *range, co
         (host->type != REDIS_REPLY_STRING && host->type != REDIS_REPLY_NIL))
         return MALFORMED;
     if (!make_endpoint(bytes_of(host->str, host->len), port->integer, asked, &primary)) return BAD_ADDRESS;
-    return assign_range(map, first->integer, last->integer, &primary);
+    return shard_map_assign(map, first->integer, last->integer, &primary);
 }
 
 const char *shard_map_read_slots(struct shard_map *map, const redisReply *cluster_slots, const struct endpoint *asked)
@@ -87,7 +82,7 @@ const char *shard_map_read_redirect(struct shard_map *map, struct bytes error, c
         bytes_to_int64(between(colon + 1, end), &port) != ERR_OK)
         return MALFORMED;
     if (!make_endpoint(between(space + 1, colon), port, asked, &primary)) return BAD_ADDRESS;
-    return assign_range(map, slot, slot, &primary);
+    return shard_map_assign(map, slot, slot, &primary);
 }
 
 uint32_t shard_map_first_gap(const struct shard_map *map)

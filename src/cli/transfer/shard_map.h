@@ -19,7 +19,7 @@ struct shard_map {
 };
 
 /* These return NULL or the reason for failure. */
-const char *shard_map_assign(struct shard_map *map, uint32_t slot, const struct endpoint *primary);
+const char *shard_map_assign(struct shard_map *map, int64_t first, int64_t last, const struct endpoint *primary);
 const char *shard_map_read_slots(struct shard_map *map, const redisReply *cluster_slots, const struct endpoint *asked);
 /* `error` is "MOVED slot host:port". */
 const char *shard_map_read_redirect(struct shard_map *map, struct bytes error, const struct endpoint *asked);
