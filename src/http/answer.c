@@ -4,7 +4,6 @@
 #include "http/json.h"
 #include "http/routes/pages.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -131,58 +130,38 @@ void date_set(struct date *d, uint64_t wall_us)
     d->typical_head_len = (uint8_t)len;
 }
 
-static const char *reason_of(unsigned status)
+const struct http_status http_statuses[HTTP_STATUSES] = {
+    { 200, "OK" },
+    { 202, "Accepted" },
+    { 204, "No Content" },
+    { 304, "Not Modified" },
+    { 400, "Bad Request" },
+    { 401, "Unauthorized" },
+    { 403, "Forbidden" },
+    { 404, "Not Found" },
+    { 405, "Method Not Allowed" },
+    { 409, "Conflict" },
+    { 411, "Length Required" },
+    { 412, "Precondition Failed" },
+    { 413, "Content Too Large" },
+    { 414, "URI Too Long" },
+    { 415, "Unsupported Media Type" },
+    { 417, "Expectation Failed" },
+    { 422, "Unprocessable Content" },
+    { 429, "Too Many Requests" },
+    { 431, "Request Header Fields Too Large" },
+    { 501, "Not Implemented" },
+    { 503, "Service Unavailable" },
+    { 505, "HTTP Version Not Supported" },
+    { 507, "Insufficient Storage" },
+    { 0, "Unknown" },
+};
+
+uint32_t http_status_index(unsigned code)
 {
-    switch (status) {
-    case 200:
-        return "OK";
-    case 202:
-        return "Accepted";
-    case 204:
-        return "No Content";
-    case 304:
-        return "Not Modified";
-    case 400:
-        return "Bad Request";
-    case 401:
-        return "Unauthorized";
-    case 403:
-        return "Forbidden";
-    case 404:
-        return "Not Found";
-    case 405:
-        return "Method Not Allowed";
-    case 409:
-        return "Conflict";
-    case 411:
-        return "Length Required";
-    case 412:
-        return "Precondition Failed";
-    case 413:
-        return "Content Too Large";
-    case 414:
-        return "URI Too Long";
-    case 415:
-        return "Unsupported Media Type";
-    case 417:
-        return "Expectation Failed";
-    case 422:
-        return "Unprocessable Content";
-    case 429:
-        return "Too Many Requests";
-    case 431:
-        return "Request Header Fields Too Large";
-    case 501:
-        return "Not Implemented";
-    case 503:
-        return "Service Unavailable";
-    case 505:
-        return "HTTP Version Not Supported";
-    case 507:
-        return "Insufficient Storage";
-    default:
-        return "Unknown";
-    }
+    uint32_t at = 0;
+    while (at < HTTP_STATUSES - 1 && http_statuses[at].code != code) at++;
+    return at;
 }
 
 static void field_write(struct buffer *out, const char *name, const char *value)
@@ -241,7 +220,7 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
     buffer_text(out, "HTTP/1.1 ");
     buffer_decimal(out, a->status);
     buffer_u8(out, ' ');
-    buffer_text(out, reason_of(a->status));
+    buffer_text(out, http_statuses[http_status_index(a->status)].reason);
     buffer_text(out, "\r\n");
     if (a->status != 204 && a->status != 304) { /* no body, so no Content-Length: RFC 9110, 8.6 */
         if (a->media) field_write(out, "Content-Type", a->media);

@@ -39,6 +39,14 @@ void answer_release(struct answer *a);
 /* Turns it into an error response. `detail` is for humans, and NULL if the title is enough. */
 void answer_fail(struct answer *a, enum fault fault, const char *detail);
 
+/* The statuses that the node sends. The last entry, with code 0, is for any other. */
+#define HTTP_STATUSES 24
+extern const struct http_status {
+    unsigned code;
+    const char *reason;
+} http_statuses[HTTP_STATUSES];
+uint32_t http_status_index(unsigned code);
+
 /* Header text that is cached for one second. Zero-initialize it, and call date_set before use. */
 struct date {
     uint64_t second;

@@ -59,6 +59,16 @@ void exchange_block(struct exchange *x, enum err started, handler *finish)
     if (exchange_succeeded(x, started)) x->finish = finish;
 }
 
+static void keep_answer(struct exchange *x)
+{
+    (void)x;
+}
+
+void exchange_yield(struct exchange *x, handler *next)
+{
+    exchange_block(x, blocked_yield(&x->context->blocked, x->service), next ? next : keep_answer);
+}
+
 enum err name_set(struct name *name, struct bytes bytes)
 {
     if (bytes.len > NAME_BYTES_MAX) return ERR_TOO_LONG;
@@ -140,9 +150,18 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
     return false;
 }
 
-void exchange_write_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
+json_t *exchange_read_tree(struct exchange *x, struct bytes body, bool quotes_reals)
 {
-    counter_write(&x->answer->body, name, reading);
+    struct buffer quoted = { 0 };
+    const char *detail = NULL;
+    json_t *root = NULL;
+    char room[JSON_DETAIL_BYTES];
+    if (quotes_reals) json_quote_reals(body, &quoted);
+    enum err err = buffer_end(&quoted);
+    if (err == ERR_OK) err = json_read_tree(quotes_reals ? buffer_view(&quoted) : body, &root, &detail);
+    buffer_release(&quoted);
+    if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), json_locate_error(body, detail, room));
+    return root;
 }
 
 void expiry_write(struct buffer *out, const struct read_result *reading)

@@ -79,6 +79,8 @@ void ack_begin(struct exchange *x);
 /* `started` is the result of a blocking call (command/blocked.h). Answers with its error, or has the session call
  * finish once the result is ready. That may block again. */
 void exchange_block(struct exchange *x, enum err started, handler *finish);
+/* Lets other clients run before `next`, which is NULL if the response is already complete. */
+void exchange_yield(struct exchange *x, handler *next);
 /* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
 bool exchange_is_current(struct exchange *x);
 /* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
@@ -105,8 +107,9 @@ bool exchange_permits(struct exchange *x, struct bytes name);
 /* Parses the body as an object. False: the exchange was answered. *ret_root is NULL, or the tree that the object's
  * views point into, for json_decref. */
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root);
-/* Writes a counter's JSON members, without the braces. */
-void exchange_write_counter(struct exchange *x, struct bytes name, const struct read_result *reading);
+/* For json_decref. quotes_reals keeps decimals exact, as strings. NULL: the exchange was answered. */
+json_t *exchange_read_tree(struct exchange *x, struct bytes body, bool quotes_reals);
+/* These write JSON members, without the braces. */
 void expiry_write(struct buffer *out, const struct read_result *reading);                  /* nothing without a TTL */
 void hash_write(struct buffer *out, struct bytes name, const struct read_result *reading); /* without its fields */
 void counter_write(struct buffer *out, struct bytes name, const struct read_result *reading);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/grammar.h"
 
+#include <ctype.h>
+
 enum state {
     STATE_METHOD,
     STATE_TARGET,
@@ -172,18 +174,14 @@ struct bytes bytes_trim(struct bytes text)
     return text;
 }
 
-static bool is_hex(uint8_t byte)
-{
-    return (byte >= '0' && byte <= '9') || (byte >= 'a' && byte <= 'f') || (byte >= 'A' && byte <= 'F');
-}
-
 /* The length of the name before the port, or 0 if there is none. Stricter than RFC 3986: no escapes, and no comma or
  * semicolon, which would look like a list. */
 static size_t host_name_len(struct bytes host)
 {
     size_t len = 0;
     if (host.len > 0 && host.ptr[0] == '[') {
-        for (len = 1; len < host.len && (is_hex(host.ptr[len]) || host.ptr[len] == ':' || host.ptr[len] == '.');) len++;
+        for (len = 1; len < host.len && (isxdigit(host.ptr[len]) || host.ptr[len] == ':' || host.ptr[len] == '.');)
+            len++;
         return len > 1 && len < host.len && host.ptr[len] == ']' ? len + 1 : 0;
     }
     while (len < host.len && is_host[host.ptr[len]]) len++;

@@ -41,11 +41,8 @@ bool name_is_listed(struct bytes name, const char *names)
 {
     struct bytes rest = bytes_of_text(names ? names : "");
     while (rest.len > 0) {
-        size_t len = 0;
-        while (len < rest.len && rest.ptr[len] != ',') len++;
-        if (bytes_equal(bytes_of(rest.ptr, len), name)) return true;
-        const size_t step = len < rest.len ? len + 2 : len;
-        rest = bytes_of(rest.ptr + step, rest.len - step);
+        if (bytes_equal(take_until(&rest, ','), name)) return true;
+        (void)take_until(&rest, ' ');
     }
     return false;
 }

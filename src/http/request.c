@@ -324,11 +324,6 @@ static const llhttp_settings_t callbacks = {
 
 /* Requests */
 
-void request_init(struct request *r)
-{
-    *r = (struct request){ 0 };
-}
-
 static void store_clear(struct buffer *store)
 {
     if (store->cap > STORE_BYTES_KEPT) buffer_release(store);

@@ -30,6 +30,7 @@ enum method {
 enum media { MEDIA_NONE, MEDIA_JSON, MEDIA_FORM, MEDIA_OTHER };
 enum match { MATCH_NOT_GIVEN, MATCH_TAGS, MATCH_ANY }; /* a list of entity tags, or "*" */
 
+/* Zero-initialized is ready for use. */
 struct request {
     enum method method; /* OTHER: known, but no route takes it */
     enum media media;
@@ -59,7 +60,6 @@ struct request {
     llhttp_t parser;
 };
 
-void request_init(struct request *r);
 void request_release(struct request *r);
 /* Resets it for the next request, and frees oversized buffers. */
 void request_clear(struct request *r);

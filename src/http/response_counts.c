@@ -6,23 +6,18 @@
 #include <inttypes.h>
 
 #define METHODS (METHOD_OTHER + 1u)
-#define SERIES (ROUTES_MAX * METHODS * COUNTED_STATUSES)
+#define SERIES (ROUTES_MAX * METHODS * HTTP_STATUSES)
 
 static const char *const methods[METHODS] = {
     [METHOD_GET] = "GET",       [METHOD_HEAD] = "HEAD",       [METHOD_POST] = "POST",   [METHOD_PUT] = "PUT",
     [METHOD_DELETE] = "DELETE", [METHOD_OPTIONS] = "OPTIONS", [METHOD_OTHER] = "other",
 };
 
-/* The last entry counts all statuses that are not listed. */
-static const unsigned statuses[COUNTED_STATUSES] = { 200, 202, 204, 304, 400, 401, 403, 404, 405, 409, 411, 412,
-                                                     413, 414, 415, 417, 422, 429, 431, 501, 503, 505, 507, 0 };
-
 void response_counts_add(struct response_counts *r, enum method method, const struct answer *answer)
 {
-    uint32_t status = 0;
-    while (status < COUNTED_STATUSES - 1 && statuses[status] != answer->status) status++;
+    const uint32_t status = http_status_index(answer->status);
     if (method > METHOD_OTHER || answer->route == 0) method = METHOD_OTHER; /* a malformed request has none */
-    count_add(&r->counts[(answer->route * METHODS + method) * COUNTED_STATUSES + status], 1);
+    count_add(&r->counts[(answer->route * METHODS + method) * HTTP_STATUSES + status], 1);
 }
 
 void response_counts_merge(struct response_counts *sum, const struct response_counts *part)
@@ -36,9 +31,9 @@ void response_counts_write(const struct response_counts *r, struct buffer *out)
     for (uint32_t i = 0; i < SERIES; i++) {
         const uint64_t count = atomic_load(&r->counts[i]);
         if (count == 0) continue;
-        const uint32_t endpoint = i / COUNTED_STATUSES;
+        const uint32_t endpoint = i / HTTP_STATUSES;
         buffer_printf(out, "quipu_http_responses_total{route=\"%s\",method=\"%s\",code=\"%u\"} %" PRIu64 "\n",
-                      router_path(endpoint / METHODS), methods[endpoint % METHODS], statuses[i % COUNTED_STATUSES],
-                      count);
+                      router_path(endpoint / METHODS), methods[endpoint % METHODS],
+                      http_statuses[i % HTTP_STATUSES].code, count);
     }
 }

@@ -6,11 +6,9 @@
 
 #include "http/router.h"
 
-#define COUNTED_STATUSES 24
-
 /* Zero-initialized is empty. */
 struct response_counts {
-    atomic_uint_fast64_t counts[ROUTES_MAX * (METHOD_OTHER + 1) * COUNTED_STATUSES];
+    atomic_uint_fast64_t counts[ROUTES_MAX * (METHOD_OTHER + 1) * HTTP_STATUSES];
 };
 
 void response_counts_add(struct response_counts *r, enum method method, const struct answer *answer);

@@ -16,7 +16,6 @@
 #include "http/exchange.h"
 #include "http/grammar.h"
 #include "http/header_cache.h"
-#include "http/precondition.h"
 #include "http/response_counts.h"
 #include "http/router.h"
 #include "http/routes/backup.h"
@@ -75,7 +74,6 @@ struct http_session *http_session_new(const struct service *service, const struc
                                            .blocked = { .wake = wake, .wake_context = context } };
     command_seed_tickets(&s->context);
     if (!service->site->access) command_set_user(&s->context, &user_default);
-    request_init(&s->request);
     head_scan_init(&s->scan);
     return s;
 }

@@ -3,15 +3,12 @@
 
 #include "http/grammar.h"
 
-static uint8_t lower(uint8_t byte)
-{
-    return byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
-}
+#include <ctype.h>
 
 static bool is_same(struct bytes a, struct bytes b)
 {
     size_t at = 0;
-    while (at < a.len && at < b.len && lower(a.ptr[at]) == lower(b.ptr[at])) at++;
+    while (at < a.len && at < b.len && tolower(a.ptr[at]) == tolower(b.ptr[at])) at++;
     return at == a.len && at == b.len;
 }
 
@@ -105,7 +102,7 @@ bool site_origin_is_valid(struct bytes origin)
     if (!host_is_valid(host)) return false;
     const struct bytes scheme = bytes_of(origin.ptr, origin.len - host.len - 3);
     for (size_t i = 0; i < scheme.len; i++) {
-        const uint8_t byte = lower(scheme.ptr[i]);
+        const int byte = tolower(scheme.ptr[i]);
         if ((byte < 'a' || byte > 'z') && (i == 0 || !memchr("0123456789+-.", byte, 13))) return false;
     }
     const bool is_default = (is_same(scheme, bytes_of_text("http")) && is_below(host, ":80")) ||

@@ -50,10 +50,9 @@ static void reply_http(struct startup_session *s)
     bool is_complete = false;
     enum fault fault = head_scan(&s->head, buffer_view(&s->in), &is_complete);
     if (fault == FAULT_NONE && !is_complete) return;
-    struct request request;
+    struct request request = { 0 };
     struct answer answer = { 0 };
     struct date date = { 0 };
-    request_init(&request);
     if (fault == FAULT_NONE) fault = request_read_head(&request, bytes_of(s->in.ptr, s->head.scanned));
     if (fault == FAULT_NONE)
         answer_request(&request, &answer);

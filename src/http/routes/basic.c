@@ -12,7 +12,7 @@ void basic_ping(struct exchange *x)
     x->answer->media = NULL;
 }
 
-static void write_peers(struct exchange *x)
+void basic_peers(struct exchange *x)
 {
     struct buffer *body = &x->answer->body;
     const struct view *view = x->service->ops->view(x->service->server);
@@ -29,11 +29,6 @@ static void write_peers(struct exchange *x)
     view_drop(view);
 }
 
-void basic_peers(struct exchange *x)
-{
-    write_peers(x);
-}
-
 static bool key_is(const struct json_field *field, const char *key)
 {
     return bytes_equal(field->key, bytes_of_text(key));
@@ -47,7 +42,7 @@ static const char *join(struct exchange *x, const struct json_object *object)
     enum err err = command_join(x->context, object->fields[0].text);
     if (err == ERR_INVALID) return "id must be host:port";
     if (err == ERR_OK) {
-        write_peers(x);
+        basic_peers(x);
     } else {
         answer_fail(x->answer, fault_of_err(err), NULL);
     }

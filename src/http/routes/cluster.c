@@ -9,9 +9,7 @@ static void write_id(struct buffer *out, const struct id128 *id)
 {
     char hex[33];
     id128_hex(id, hex);
-    buffer_u8(out, '"');
-    buffer_text(out, hex);
-    buffer_u8(out, '"');
+    buffer_printf(out, "\"%s\"", hex);
 }
 
 static void write_status(struct buffer *out, const struct member_status *status, bool is_primary)

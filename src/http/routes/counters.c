@@ -31,7 +31,7 @@ static void refuse(struct exchange *x, enum fault fault)
 static void write_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
 {
     buffer_u8(&x->answer->body, '{');
-    exchange_write_counter(x, name, reading);
+    counter_write(&x->answer->body, name, reading);
     buffer_u8(&x->answer->body, '}');
 }
 
@@ -144,7 +144,7 @@ static enum fault increment(struct exchange *x, struct request_body *args, struc
     if (fault != FAULT_NONE) return fault;
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
-    exchange_write_counter(x, name, &changed.after);
+    counter_write(body, name, &changed.after);
     buffer_text(body, ",\"applied\":");
     buffer_decimal(body, changed.applied);
     if (id->use != ID_NONE) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
@@ -304,14 +304,8 @@ static void batch_apply_conditionally(struct batch *batch)
 
 void route_increments(struct exchange *x)
 {
-    const char *detail = NULL;
-    json_t *items = NULL;
-    enum err err = json_read_tree(x->request->body, &items, &detail);
-    if (err != ERR_OK) {
-        char room[JSON_DETAIL_BYTES];
-        answer_fail(x->answer, fault_of_err(err), json_locate_error(x->request->body, detail, room));
-        return;
-    }
+    json_t *items = exchange_read_tree(x, x->request->body, false);
+    if (!items) return;
     struct batch batch = { .exchange = x, .items = items };
     if (exchange_check_key(x) && batch_check(&batch)) {
         if (request_is_conditional(x->request))

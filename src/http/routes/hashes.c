@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Hashes: /v1/hashes/{name} and its fields. A field is represented like a counter, with the TTL of its hash. */
 #include "command/fields.h"
-#include "command/loading.h"
 #include "http/precondition.h"
 #include "http/routes/change.h"
 
@@ -54,8 +53,8 @@ static bool target_write(struct exchange *x, struct target *t, struct field_writ
 static void answer_field(struct exchange *x, const struct target *t)
 {
     buffer_u8(&x->answer->body, '{');
-    exchange_write_counter(x, t->field.name,
-                           &(struct read_result){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
+    counter_write(&x->answer->body, t->field.name,
+                  &(struct read_result){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
     buffer_u8(&x->answer->body, '}');
 }
 

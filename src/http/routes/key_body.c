@@ -34,16 +34,10 @@ static bool parse(struct key_body *b)
 {
     struct exchange *x = b->exchange;
     const struct bytes body = x->request->body.len > 0 ? x->request->body : bytes_of_text("{}");
-    const char *detail = NULL;
-    struct buffer quoted = { 0 };
-    json_quote_reals(body, &quoted);
     /* Nothing that is copied is longer than its JSON. */
-    enum err err = !quoted.failed && buffer_reserve(&b->copies, body.len) ? ERR_OK : ERR_NOMEM;
-    if (err == ERR_OK) err = json_read_tree(buffer_view(&quoted), &b->root, &detail);
-    buffer_release(&quoted);
-    char room[JSON_DETAIL_BYTES];
-    if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), json_locate_error(body, detail, room));
-    return err == ERR_OK && (json_is_object(b->root) || key_body_fail(b, "the body must be a JSON object"));
+    if (!exchange_succeeded(x, buffer_reserve(&b->copies, body.len) ? ERR_OK : ERR_NOMEM)) return false;
+    b->root = exchange_read_tree(x, body, true);
+    return b->root && (json_is_object(b->root) || key_body_fail(b, "the body must be a JSON object"));
 }
 
 /* Undoes the quoting of a whole number such as 6e4, which the counter routes accept. */

@@ -10,9 +10,6 @@
 #include "http/query.h"
 #include "http/routes/paging.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #define PAGE_CELLS_MAX 16384u          /* a few milliseconds if each is a cache miss */
 #define PAGE_CELLS_LONG 1024u          /* after this many, yield to other clients */
 #define PAGE_BYTES_MAX (256u << 10)    /* approximate; names can be long */
@@ -74,11 +71,6 @@ static void page_end(const struct page *page, bool has_more)
     buffer_u8(body, '}');
 }
 
-static void finish_list(struct exchange *x)
-{
-    (void)x; /* the page was written before the yield */
-}
-
 static void list_keys(struct exchange *x, enum list_kind kind, data_types types)
 {
     static const char *const openings[] = {
@@ -93,7 +85,7 @@ static void list_keys(struct exchange *x, enum list_kind kind, data_types types)
     page_end(&page, has_more);
     /* One page is short work, but a pipeline may be full of them. */
     if (PAGE_CELLS_MAX - page.scan.cells_left >= PAGE_CELLS_LONG || page.read_bytes >= PAGE_BYTES_MAX)
-        exchange_block(x, blocked_yield(&x->context->blocked, x->service), finish_list);
+        exchange_yield(x, NULL);
 }
 
 void route_list(struct exchange *x)
@@ -151,7 +143,7 @@ static void continue_listing(struct exchange *x, bool is_read)
 {
     if (is_read) x->listing->skipped += write_fields(&x->answer->body, &x->listing->page);
     if (is_read && listing_has_more(x->listing))
-        exchange_block(x, blocked_yield(&x->context->blocked, x->service), read_next_fields);
+        exchange_yield(x, read_next_fields);
     else if (is_read)
         page_end(&(struct page){ .exchange = x, .skipped = x->listing->skipped }, false);
     if (!x->finish) listing_release(x->listing);

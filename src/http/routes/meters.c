@@ -152,7 +152,7 @@ static void answer_usage(struct exchange *x)
     struct meter_task *r = x->task->state;
     struct meter_query *q = &r->query;
     const enum err err = read_slice(x, r);
-    if (err == ERR_PARTIAL) exchange_block(x, blocked_yield(&x->context->blocked, x->service), answer_usage);
+    if (err == ERR_PARTIAL) exchange_yield(x, answer_usage);
     if (err == ERR_PARTIAL || !query_succeeded(x, err, q)) return;
     const struct meter_scan *scan = &q->usage.scan;
     buffer_u8(out, '{');
@@ -224,11 +224,6 @@ static bool add_meter(void *context, struct bytes name, const struct read_result
     return true;
 }
 
-static void finish_page(struct exchange *x)
-{
-    (void)x; /* the page was written before the yield */
-}
-
 static void continue_page(struct exchange *x);
 
 /* `err` is the result of the latest slice. */
@@ -236,7 +231,7 @@ static void end_page(struct exchange *x, enum err err)
 {
     struct meter_task *r = x->task->state;
     struct buffer *out = &x->answer->body;
-    if (err == ERR_PARTIAL) exchange_block(x, blocked_yield(&x->context->blocked, x->service), continue_page);
+    if (err == ERR_PARTIAL) exchange_yield(x, continue_page);
     if (err == ERR_PARTIAL || !query_succeeded(x, err, &r->query)) return;
     buffer_u8(out, ']');
     if (r->query.range.count > 0) {
@@ -245,7 +240,7 @@ static void end_page(struct exchange *x, enum err err)
     }
     if (r->has_more) paging_write_cursor(x, r->scan.cursor);
     buffer_u8(out, '}');
-    exchange_block(x, blocked_yield(&x->context->blocked, x->service), finish_page);
+    exchange_yield(x, NULL);
 }
 
 static void continue_page(struct exchange *x)

@@ -111,83 +111,68 @@ static void write_service(struct buffer *out, const struct service *service)
 /* One metric with a line for each other member. */
 struct peer_metric {
     const char *name, *help;
-    struct fraction (*read)(const struct view_member *member);
+    struct fraction value;
 };
 
-static struct fraction read_up(const struct view_member *m)
+enum { PEER_UP, PEER_RELAYED, PEER_METRICS = 8 };
+
+static struct peer_metric peer_metric_of(const struct view_member *m, size_t index)
 {
-    return (struct fraction){ m->heard, 1 };
-}
-static struct fraction read_relayed(const struct view_member *m)
-{
-    return (struct fraction){ m->relay[0] != '\0', 1 };
-}
-static struct fraction read_excused(const struct view_member *m)
-{
-    return (struct fraction){ m->is_excused, 1 };
-}
-static struct fraction read_differing_settings(const struct view_member *m)
-{
-    return (struct fraction){ (uint64_t)__builtin_popcount(m->differing_settings), 1 };
-}
-static struct fraction read_lag_entries(const struct view_member *m)
-{
-    return (struct fraction){ m->lag_entries, 1 };
-}
-static struct fraction read_lag(const struct view_member *m)
-{
-    return (struct fraction){ m->lag_ms, 1000 };
-}
-static struct fraction read_rtt(const struct view_member *m)
-{
-    return (struct fraction){ m->rtt_us, 1000000 };
-}
-static struct fraction read_silence(const struct view_member *m)
-{
-    return (struct fraction){ m->last_heard_ms, 1000 };
+    const struct peer_metric metrics[] = {
+        [PEER_UP] = { "quipu_peer_up", "Whether the peer is connected, directly or through a relay.", { m->heard, 1 } },
+        [PEER_RELAYED] = { "quipu_peer_relayed",
+                           "Whether another member relays the link to the peer; if none does, the label is empty.",
+                           { m->relay[0] != '\0', 1 } },
+        { "quipu_peer_excused",
+          "Whether garbage collection has stopped waiting for the absent peer.",
+          { m->is_excused, 1 } },
+        { "quipu_peer_differing_settings",
+          "Settings that must match but differ on the peer.",
+          { (uint64_t)__builtin_popcount(m->differing_settings), 1 } },
+        { "quipu_replication_lag_entries",
+          "Local entries that the peer has not acknowledged as durable.",
+          { m->lag_entries, 1 } },
+        { "quipu_replication_lag_seconds",
+          "Age of the oldest entry that the peer has not acknowledged.",
+          { m->lag_ms, 1000 } },
+        { "quipu_peer_round_trip_seconds",
+          "Last measured round-trip time to the peer, 0 if unknown.",
+          { m->rtt_us, 1000000 } },
+        { "quipu_peer_silence_seconds", "Time since the last message from the peer.", { m->last_heard_ms, 1000 } },
+    };
+    _Static_assert(sizeof metrics / sizeof *metrics == PEER_METRICS, "update PEER_METRICS");
+    return metrics[index];
 }
 
-static const struct peer_metric peer_metrics[] = {
-    { "quipu_peer_up", "Whether the peer is connected, directly or through a relay.", read_up },
-    { "quipu_peer_relayed", "Whether another member relays the link to the peer; if none does, the label is empty.",
-      read_relayed },
-    { "quipu_peer_excused", "Whether garbage collection has stopped waiting for the absent peer.", read_excused },
-    { "quipu_peer_differing_settings", "Settings that must match but differ on the peer.", read_differing_settings },
-    { "quipu_replication_lag_entries", "Local entries that the peer has not acknowledged as durable.",
-      read_lag_entries },
-    { "quipu_replication_lag_seconds", "Age of the oldest entry that the peer has not acknowledged.", read_lag },
-    { "quipu_peer_round_trip_seconds", "Last measured round-trip time to the peer, 0 if unknown.", read_rtt },
-    { "quipu_peer_silence_seconds", "Time since the last message from the peer.", read_silence },
-};
-
-static void write_peer_metric(struct buffer *out, const struct view *view, const struct peer_metric *metric)
+static void write_peer_metric(struct buffer *out, const struct view *view, size_t index)
 {
+    const struct peer_metric metric = peer_metric_of(&(struct view_member){ 0 }, index);
     bool begun = false;
     for (uint32_t i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
         if (member->is_self || member->state == MEMBER_LEFT) continue;
-        if (!begun) metric_header(out, metric->name, "gauge", metric->help);
+        if (!begun) metric_header(out, metric.name, "gauge", metric.help);
         begun = true;
-        buffer_text(out, metric->name);
+        buffer_text(out, metric.name);
         buffer_text(out, "{peer=");
         write_label(out, member->node);
-        if (metric->read == read_relayed) {
+        if (index == PEER_RELAYED) {
             buffer_text(out, ",relay=");
             write_label(out, member->relay);
         }
         buffer_u8(out, '}');
-        struct fraction value = metric->read(member);
+        struct fraction value = peer_metric_of(member, index).value;
         if (value.per_one == 1) {
             buffer_printf(out, " %" PRIu64 "\n", value.value);
         } else {
             write_fraction(out, value);
         }
     }
-    for (uint32_t i = 0; metric->read == read_up && i < view->contacts_count; i++) {
+    for (uint32_t i = 0; index == PEER_UP && i < view->contacts_count; i++) {
         if (!view->contacts[i].is_unreached) continue;
-        if (!begun) metric_header(out, metric->name, "gauge", metric->help);
+        if (!begun) metric_header(out, metric.name, "gauge", metric.help);
         begun = true;
-        buffer_printf(out, "%s{peer=", metric->name);
+        buffer_printf(out, "%s{peer=", metric.name);
         write_label(out, view->contacts[i].address);
         buffer_text(out, "} 0\n");
     }
@@ -216,9 +201,7 @@ static void write_cluster(struct buffer *out, const struct service *service)
                  "How long a member is down before it is removed automatically, 0 for never.");
     metric_gauge(out, "quipu_peers_up", up, "Peers that are connected, directly or through a relay.");
     metric_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
-    for (size_t i = 0; i < sizeof peer_metrics / sizeof peer_metrics[0]; i++) {
-        write_peer_metric(out, view, &peer_metrics[i]);
-    }
+    for (size_t i = 0; i < PEER_METRICS; i++) write_peer_metric(out, view, i);
     view_drop(view);
 }
 

@@ -90,23 +90,6 @@ static const char *read_tree_item(json_t *value, bool is_named, struct item *ite
     return "an event must be a JSON object";
 }
 
-/* With decimals as strings, which keeps them exact. NULL: the exchange was answered. */
-static json_t *read_tree(struct exchange *x)
-{
-    struct buffer quoted = { 0 };
-    const char *detail = NULL;
-    json_t *root = NULL;
-    char room[JSON_DETAIL_BYTES];
-    json_quote_reals(x->request->body, &quoted);
-    enum err err = buffer_end(&quoted);
-    if (err == ERR_OK) err = json_read_tree(buffer_view(&quoted), &root, &detail);
-    buffer_release(&quoted);
-    if (err != ERR_OK)
-        answer_fail(x->answer, fault_of_err(err),
-                    err == ERR_NOMEM ? NULL : json_locate_error(x->request->body, detail, room));
-    return root;
-}
-
 /* Recording */
 
 static bool uses_header_id(const struct exchange *x, const struct item *item)
@@ -146,7 +129,7 @@ static bool read_body(struct exchange *x, struct item *item)
     struct json_object object = { 0 };
     const bool is_plain = x->request->body.len == 0 || json_read_plain(x->request->body, &object);
     if (is_plain && !read_item(&object, false, item)) return true;
-    json_t *root = read_tree(x);
+    json_t *root = exchange_read_tree(x, x->request->body, true);
     const char *error = json_is_array(root) ? "this route takes one event; send a batch to POST /v1/records"
                         : root              ? read_tree_item(root, false, item)
                                             : NULL;
@@ -240,7 +223,7 @@ static void apply_batch(struct exchange *x, json_t *items, const struct batch_id
 void route_records(struct exchange *x)
 {
     struct batch_ids ids = { 0 };
-    json_t *items = read_tree(x);
+    json_t *items = exchange_read_tree(x, x->request->body, true);
     if (items && exchange_check_key(x) && check_batch(x, items, &ids)) apply_batch(x, items, &ids);
     batch_ids_release(&ids);
     json_decref(items);

@@ -147,7 +147,7 @@ static void write_rows(struct exchange *x)
     struct top *t = x->task->state;
     for (size_t bytes = 0; t->next_row < t->ranking.count && t->rows_written < t->limit; t->next_row++) {
         if (bytes >= SLICE_BYTES) {
-            exchange_block(x, blocked_yield(&x->context->blocked, x->service), write_rows);
+            exchange_yield(x, write_rows);
             return;
         }
         bytes += write_row(x, t, t->ranking.rows[t->next_row]);
@@ -177,7 +177,7 @@ static void scan_slice(struct exchange *x)
     if (err == ERR_PARTIAL && ++t->slices % SLICES_PER_CHECK == 0 && command_client_has_closed(x->context)) {
         answer_fail(x->answer, FAULT_CLOSING, "the scan was cancelled, because the client closed the connection");
     } else if (err == ERR_PARTIAL) {
-        exchange_block(x, blocked_yield(&x->context->blocked, x->service), scan_slice);
+        exchange_yield(x, scan_slice);
     } else if (exchange_succeeded(x, err) && exchange_succeeded(x, ranking_sort(&t->ranking))) {
         buffer_printf(&x->answer->body, "{\"matched\":%" PRIu64 ",", t->ranking.offered);
         if (t->counts_prefixes) write_prefixes(&x->answer->body, &t->prefixes);
@@ -191,7 +191,7 @@ static void begin_scan(struct exchange *x, struct top *t)
     t->ranking.limit = t->limit;
     t->scan = (struct key_ranking){ t->sort->order, t->types, &t->match,
                                     &t->ranking,    { 0 },    t->counts_prefixes ? &t->prefixes : NULL };
-    exchange_block(x, blocked_yield(&x->context->blocked, x->service), scan_slice);
+    exchange_yield(x, scan_slice);
 }
 
 /* From the samples */

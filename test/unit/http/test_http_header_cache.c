@@ -79,9 +79,8 @@ static void test_cache_holds_no_credentials(void **state)
 {
     (void)state;
     struct header_cache header_cache = { .line_len = 0 };
-    struct request request;
+    struct request request = { 0 };
     const struct bytes head = bytes_of_text("GET / HTTP/1.1\r\n" HOST "Authorization: Basic YTpi\r\n\r\n");
-    request_init(&request);
     assert_int_equal(request_read_head(&request, head), FAULT_NONE);
     header_cache_store(&header_cache, head, &request, &(struct caller){ .host_is_known = true });
     assert_int_equal(header_cache.head.cap, 0);
