@@ -53,7 +53,7 @@ struct discovery {
     char node[ADDRESS_BYTES_MAX];
     char *cluster;
     const struct secrets *secrets; /* NULL: none */
-    uint64_t incarnation_id, announced_at_ms, announced_count, bad_count;
+    uint64_t incarnation_id, announced_at_ms, announced_count;
     uint64_t reports_second; /* the second that reports_count covers */
     uint32_t reports_count;
     struct buffer announcement; /* ours; with secrets it ends in a signature */
@@ -64,13 +64,13 @@ struct discovery {
     char input[BEACON_BYTES_MAX];
 };
 
-static void announce_due(uv_timer_t *timer);
+static void announce(uv_timer_t *timer);
 
 /* Sets the timer unless it fires before that anyway. */
 static void announce_within(struct discovery *d, uint64_t delay_ms)
 {
     if (uv_is_active((uv_handle_t *)&d->timer) && uv_timer_get_due_in(&d->timer) <= delay_ms) return;
-    int set = uv_timer_start(&d->timer, announce_due, delay_ms, 0);
+    int set = uv_timer_start(&d->timer, announce, delay_ms, 0);
     REQUIRE(set == 0); /* fails only for a closing timer, and nothing is received by then */
 }
 
@@ -124,8 +124,9 @@ static void send_to_networks(struct discovery *d)
     uv_free_interface_addresses(networks, count);
 }
 
-static void announce(struct discovery *d)
+static void announce(uv_timer_t *timer)
 {
+    struct discovery *d = timer->data;
     if (d->is_lan)
         send_to_networks(d);
     else
@@ -133,11 +134,6 @@ static void announce(struct discovery *d)
     d->announced_at_ms = uv_now(d->loop);
     d->announced_count++;
     announce_within(d, gap_after_ms(d));
-}
-
-static void announce_due(uv_timer_t *timer)
-{
-    announce(timer->data);
 }
 
 static void announce_to_newcomer(struct discovery *d)
@@ -219,9 +215,8 @@ static enum err read_datagram(const struct discovery *d, struct bytes datagram, 
     return secrets_have_signed(d->secrets, payload, datagram.ptr + len) ? ERR_OK : ERR_INVALID;
 }
 
-static void refuse(struct discovery *d, enum err err, struct bytes datagram, const struct beacon *beacon)
+static void refuse(const struct discovery *d, enum err err, struct bytes datagram, const struct beacon *beacon)
 {
-    d->bad_count++;
     if (err != ERR_INVALID)
         log_line(LOG_DEBUG, "discovery: dropped a datagram of %zu bytes that is not an announcement", datagram.len);
     else if (bytes_equal(beacon->cluster, bytes_of_text(d->cluster)))
@@ -251,11 +246,6 @@ static void on_receive(uv_udp_t *socket, ssize_t len, const uv_buf_t *buf, const
         handle_beacon(d, &beacon);
     else
         refuse(d, err, datagram, &beacon);
-}
-
-uint64_t discovery_bad_count(const struct discovery *d)
-{
-    return d ? d->bad_count : 0;
 }
 
 /* Starting and stopping */
@@ -331,20 +321,18 @@ enum err discovery_start(uv_loop_t *loop, const struct discovery_options *option
     *ret_discovery = NULL;
     struct discovery *d = discovery_new(loop, options, found, context);
     if (!d) return ERR_NOMEM;
-    int err = uv_udp_init(loop, &d->socket);
-    REQUIRE(err == 0); /* no socket is made yet */
-    err = uv_timer_init(loop, &d->timer);
-    REQUIRE(err == 0);
+    REQUIRE(uv_udp_init(loop, &d->socket) == 0); /* no socket is made yet */
+    REQUIRE(uv_timer_init(loop, &d->timer) == 0);
     d->socket.data = d->timer.data = d;
     d->handles = 2;
-    err = socket_open(d, options->lan, options->port);
+    const int err = socket_open(d, options->lan, options->port);
     if (err) {
         log_line(LOG_WARN, "discovery: cannot use UDP port %" PRIu16 " on %s: %s; continuing without discovery",
                  options->port, options->lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, loop_strerror(err));
         discovery_stop(d);
         return ERR_IO;
     }
-    announce(d);
+    announce(&d->timer);
     *ret_discovery = d;
     return ERR_OK;
 }

@@ -35,7 +35,4 @@ MUST_USE enum err discovery_start(uv_loop_t *loop, const struct discovery_option
 /* No more calls of `found`. The loop frees d when its handles have closed. NULL is fine. */
 void discovery_stop(struct discovery *d);
 
-/* The number of rejected datagrams since startup. */
-uint64_t discovery_bad_count(const struct discovery *d);
-
 #endif

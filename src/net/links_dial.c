@@ -3,7 +3,6 @@
  * socket. The greeting follows, after the TLS handshake if there is one. */
 #include "net/links_private.h"
 
-#include "base/alloc.h"
 #include "node/peers/refusal.h"
 #include "os/endpoint.h"
 #include "os/entropy.h"

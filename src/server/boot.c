@@ -65,7 +65,8 @@ static uint32_t shards_for(uint32_t workers)
     return shards;
 }
 
-static enum err make_node(const struct settings *s, struct stats *stats, struct boot *b)
+static enum err make_node(const struct settings *s, struct stats *stats, struct boot *b,
+                          char ret_error[BOOT_ERROR_BYTES])
 {
     b->incarnation_id = entropy_u64();
     struct node_options options = {
@@ -97,6 +98,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
     enum err err = node_new(&options, &b->node);
     if (err == ERR_OK) keyspace_limit_bytes(node_keyspace(b->node), s->max_memory);
     if (err == ERR_OK) keyspace_limit_ids(node_keyspace(b->node), s->id_window_ms, s->id_memory);
+    if (err != ERR_OK) (void)snprintf(ret_error, BOOT_ERROR_BYTES, "cannot start: %s", err_text(err));
     return err;
 }
 
@@ -154,11 +156,6 @@ static void find_restore_marker(void *node, const char *name, uint64_t bytes)
     node_was_restored(node, &replica, strtoull(at + 1, NULL, 10));
 }
 
-static enum err detect_restore(const struct boot *b)
-{
-    return b->storage.ops->list(b->storage.disk, find_restore_marker, b->node);
-}
-
 static enum err detect_copy(const struct settings *s, const struct boot *b, char ret_error[BOOT_ERROR_BYTES])
 {
     const struct view *view;
@@ -189,20 +186,11 @@ enum err boot_open(const struct settings *settings, struct stats *stats, struct 
 {
     struct boot b = { 0 };
     enum err err = open_directory(settings, &b, ret_error);
-    if (err != ERR_OK) return err;
-    err = refuse_unfinished(settings, &b, ret_error);
-    if (err != ERR_OK) {
-        boot_release(&b);
-        return err;
-    }
-    err = make_node(settings, stats, &b);
-    if (err != ERR_OK) {
-        (void)snprintf(ret_error, BOOT_ERROR_BYTES, "cannot start: %s", err_text(err));
-    } else {
-        err = recover(settings, &b, ret_error);
-        if (err == ERR_OK && b.files) err = detect_restore(&b);
-        if (err == ERR_OK && b.files) err = detect_copy(settings, &b, ret_error);
-    }
+    if (err == ERR_OK) err = refuse_unfinished(settings, &b, ret_error);
+    if (err == ERR_OK) err = make_node(settings, stats, &b, ret_error);
+    if (err == ERR_OK) err = recover(settings, &b, ret_error);
+    if (err == ERR_OK && b.files) err = b.storage.ops->list(b.storage.disk, find_restore_marker, b.node);
+    if (err == ERR_OK && b.files) err = detect_copy(settings, &b, ret_error);
     if (err != ERR_OK) {
         boot_release(&b);
         return err;

@@ -51,7 +51,7 @@ struct node_thread {
     uv_async_t async;
     uv_timer_t wake, view_timer;
     uv_thread_t thread;
-    bool is_started, is_joined;
+    bool is_started;
     /* The node thread only. */
     struct links *links;
     struct names names;
@@ -94,18 +94,6 @@ static void complete_request(const struct action *a)
     request->done(request, a);
 }
 
-static enum err carry_out_link(struct node_thread *nt, struct action *a)
-{
-    if (a->kind == ACTION_CONNECT) return links_connect(nt->links, a->as.link.link, a->as.link.address);
-    if (a->kind == ACTION_CLOSE) {
-        links_close(nt->links, a->as.link.link);
-        return ERR_OK;
-    }
-    struct shared *bytes = a->as.link.bytes;
-    a->as.link.bytes = NULL;
-    return links_send(nt->links, a->as.link.link, bytes);
-}
-
 static enum err carry_out(struct node_thread *nt, struct action *a)
 {
     switch (a->kind) {
@@ -117,9 +105,15 @@ static enum err carry_out(struct node_thread *nt, struct action *a)
         if (!nt->is_inline) writer_wake(nt->writer); /* (3) */
         return ERR_OK;
     case ACTION_CONNECT:
-    case ACTION_SEND:
+        return links_connect(nt->links, a->as.link.link, a->as.link.address);
+    case ACTION_SEND: {
+        struct shared *bytes = a->as.link.bytes;
+        a->as.link.bytes = NULL;
+        return links_send(nt->links, a->as.link.link, bytes);
+    }
     case ACTION_CLOSE:
-        return carry_out_link(nt, a);
+        links_close(nt->links, a->as.link.link);
+        return ERR_OK;
     case ACTION_NOTICE:
         notice_log(&a->as.notice);
         return ERR_OK;
@@ -630,7 +624,6 @@ void node_thread_quit(struct node_thread *nt)
 
 void node_thread_join(struct node_thread *nt)
 {
-    if (!nt->is_started || nt->is_joined) return;
-    nt->is_joined = true;
+    REQUIRE(nt->is_started);
     (void)uv_thread_join(&nt->thread);
 }

@@ -154,12 +154,6 @@ static void on_found(void *context, const char *node)
 
 /* Shutdown */
 
-static _Noreturn void exit_without_cleanup(int status)
-{
-    log_report_suppressed();
-    _exit(status);
-}
-
 static _Noreturn void serve_die(const char *why)
 {
     log_report_suppressed();
@@ -171,8 +165,9 @@ static _Noreturn void serve_die(const char *why)
 static void on_deadline(uv_timer_t *timer)
 {
     struct serve *s = timer->data;
-    if (s->phase == SERVE_ENDING) exit_without_cleanup(s->status); /* all is durable; a DNS lookup hangs */
-    serve_die("shutdown timed out before all writes were durable");
+    if (s->phase != SERVE_ENDING) serve_die("shutdown timed out before all writes were durable");
+    log_report_suppressed();
+    _exit(s->status); /* all is durable; a DNS lookup hangs */
 }
 
 static void deadline_set(struct serve *s, uint64_t ms)
@@ -441,7 +436,6 @@ static enum err make_worker(struct serve *s, uint32_t number)
 {
     struct server *server = &s->server;
     struct worker_options options = {
-        .ops = &server_service_ops,
         .server = server,
         .number = number,
         .random_seed = entropy_u64(),
@@ -583,7 +577,6 @@ static void release(struct serve *s)
 /* Runs the server, once the port is bound and the node is recovered. */
 static void run(struct serve *s)
 {
-    s->status = 1;
     if (loop_init(s) != ERR_OK) {
         log_event(LOG_ERROR, "cannot start: {detail}", log_kind("fatal"), log_text("detail", err_text(ERR_NOMEM)));
         return;

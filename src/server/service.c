@@ -126,9 +126,7 @@ static uint64_t service_stat(void *server, enum stats_item stat)
 
 static void *service_verify(void *worker, verify_done *done, void *context)
 {
-    struct verify_request *request = NULL;
-    if (verifier_request(worker_verifier(worker), done, context, &request) != ERR_OK) return NULL;
-    return request;
+    return verifier_request(worker_verifier(worker), done, context);
 }
 
 static uint64_t service_wall_us(void *server)

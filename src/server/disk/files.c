@@ -37,6 +37,15 @@ struct storage_file {
     uint64_t bytes; /* its length */
 };
 
+/* For a failure that errno describes. Returns -1. */
+static int close_after_error(int fd)
+{
+    const int error = errno;
+    close(fd);
+    errno = error;
+    return -1;
+}
+
 /* Opening */
 
 static enum err err_of_open(int error)
@@ -63,11 +72,9 @@ static int sync_parent(int directory)
 {
     int parent = openat(directory, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (parent < 0) return errno == EACCES ? 0 : -1; /* an unreadable parent cannot be synced */
-    int result = fsync(parent);
-    int error = errno;
+    if (fsync(parent) != 0) return close_after_error(parent);
     close(parent);
-    errno = error;
-    return result;
+    return 0;
 }
 
 static int open_directory(const char *path)
@@ -76,10 +83,7 @@ static int open_directory(const char *path)
     if (!is_new && errno != EEXIST) return -1;
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0 || !is_new || sync_parent(directory) == 0) return directory;
-    int error = errno;
-    close(directory);
-    errno = error;
-    return -1;
+    return close_after_error(directory);
 }
 
 /* Files that root creates in a service's directory (by a restore or a manual start) must be usable by that service. A
@@ -89,8 +93,7 @@ void files_give_to_owner(int directory, int fd)
     struct stat folder, file;
     if (geteuid() != 0 || fstat(directory, &folder) != 0 || fstat(fd, &file) != 0) return;
     if (file.st_uid != 0 || folder.st_uid == 0 || file.st_nlink != 1) return;
-    const int result = fchown(fd, folder.st_uid, folder.st_gid);
-    (void)result;
+    (void)!fchown(fd, folder.st_uid, folder.st_gid);
 }
 
 /* Returns -1 with errno. ENOENT: there is no lock file, and flags lack O_CREAT. */
@@ -102,11 +105,7 @@ static int take_lock(int directory, int flags, int how)
     int result;
     do result = flock(lock, how | LOCK_NB);
     while (result < 0 && errno == EINTR);
-    if (result == 0) return lock;
-    int error = errno;
-    close(lock);
-    errno = error;
-    return -1;
+    return result == 0 ? lock : close_after_error(lock);
 }
 
 /* Takes over the directory. */
@@ -214,9 +213,8 @@ static enum err files_list(void *disk, storage_name_visitor *visitor, void *cont
     if (fd < 0) return files_fail_hard(f, errno);
     DIR *directory = fdopendir(fd);
     if (!directory) {
-        int error = errno;
-        close(fd);
-        return files_fail_hard(f, error);
+        (void)close_after_error(fd);
+        return files_fail_hard(f, errno);
     }
     enum err err = ERR_OK;
     for (;;) {
@@ -438,7 +436,6 @@ int files_descriptor(const struct files *f, const char *name, uint64_t *ret_byte
         *ret_bytes = (uint64_t)about.st_size;
         return fd;
     }
-    int error = errno;
-    close(fd);
-    return -error;
+    (void)close_after_error(fd);
+    return -errno;
 }

@@ -92,8 +92,7 @@ void connection_abandon(struct connection *c)
 /* Closing with unread input would make the kernel discard replies that are still in flight. */
 static void connection_linger(struct connection *c)
 {
-    uv_os_fd_t fd = -1;
-    bool can_wait = !c->has_ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && shutdown(fd, SHUT_WR) == 0;
+    bool can_wait = !c->has_ended && shutdown(connection_fd(c), SHUT_WR) == 0;
     if (!can_wait) {
         connection_close(c);
         return;
@@ -153,9 +152,8 @@ static void begin_session(struct connection *c, enum sniff kind)
 /* The socket moves to the node thread as a duplicate descriptor; this loop closes the original. */
 static void hand_over_peer(struct connection *c, struct bytes first)
 {
-    uv_os_fd_t fd = -1;
-    int moved = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
-    if (moved < 0) { /* errno is fcntl's: the handle is open */
+    int moved = fcntl(connection_fd(c), F_DUPFD_CLOEXEC, 0);
+    if (moved < 0) {
         log_event(LOG_WARN, "connection of the peer at {peer} closed: {detail}", log_kind("link_refused"),
                   log_text("peer", c->peer.address), log_text("detail", loop_strerror(-errno)));
     } else {
@@ -429,7 +427,7 @@ uint8_t *connection_input_room(struct connection *c, size_t len)
     return room;
 }
 
-void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     (void)suggested;
     struct connection *c = handle->data;
@@ -475,7 +473,7 @@ static bool starts_tls(const struct connection *c, struct bytes received)
     return c->set->options.tls && !c->tls && c->in.len == 0 && sniff_protocol(received) == SNIFF_TLS;
 }
 
-void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
+static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 {
     struct connection *c = stream->data;
     if (got == 0) return;
@@ -505,7 +503,7 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct connections *set = c->set;
     if (set->options.has_users) secret_wipe(set->read_buffer, (size_t)got); /* there may be a password in it */
     if (c->phase != PHASE_CLOSED) connection_advance(c);
-    if (set->fed_bytes >= FED_BYTES_MUCH && set->options.fed_much) set->options.fed_much(set->options.fed_context);
+    if (set->fed_bytes >= FED_BYTES_MUCH && set->options.fed_much) set->options.fed_much(set->options.context);
 }
 
 static void set_reading(struct connection *c)
@@ -518,7 +516,7 @@ static void set_reading(struct connection *c)
         (void)uv_read_stop((uv_stream_t *)&c->tcp); /* always 0 */
         return;
     }
-    if (uv_read_start((uv_stream_t *)&c->tcp, connection_alloc, connection_on_read) != 0) connection_close(c);
+    if (uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) connection_close(c);
 }
 
 /* Whether enough output has drained to feed the session again. */

@@ -71,13 +71,12 @@ struct connections_options {
     struct watermark_waiter *waiter;
     struct traffic *traffic;
     void (*fed_much)(void *context); /* after a read, at FED_BYTES_MUCH; may release replies */
-    void *fed_context;
     connections_peer *peer;
     void *peer_context;
     const struct balance *balance; /* NULL: connections stay with the worker that got them */
     bool (*can_take)(void *context, uint32_t worker);
     void (*move)(void *context, uint32_t worker, struct connection *c); /* that worker has to adopt it */
-    void *move_context;
+    void *context;                                                      /* for fed_much, can_take and move */
 };
 
 #define SPARE_BUFFERS_MAX 256

@@ -22,7 +22,7 @@ static void on_left(uv_handle_t *handle)
     struct connection *c = handle->data;
     struct connections *set = c->set;
     set->count--;
-    set->options.move(set->options.move_context, c->move.worker, c);
+    set->options.move(set->options.context, c->move.worker, c);
 }
 
 bool connection_try_move(struct connection *c)
@@ -30,10 +30,9 @@ bool connection_try_move(struct connection *c)
     struct connections *set = c->set;
     if (!set->options.balance || c->reads < MOVE_AFTER_READS) return false;
     const uint32_t home = balance_home(set->options.balance, c->peer.id);
-    if (home == set->options.worker || !is_idle(c) || !set->options.can_take(set->options.move_context, home))
-        return false;
-    uv_os_fd_t fd = -1;
-    if (uv_fileno((uv_handle_t *)&c->tcp, &fd) != 0 || (fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)) < 0) return false;
+    if (home == set->options.worker || !is_idle(c) || !set->options.can_take(set->options.context, home)) return false;
+    const int fd = fcntl(connection_fd(c), F_DUPFD_CLOEXEC, 0);
+    if (fd < 0) return false;
     connections_charge(c, 0);
     connections_unlink(c);
     c->phase = PHASE_MOVING;

@@ -61,8 +61,8 @@ static bool write_ready_later(struct connection *c)
  * through the kernel's file layer and adds 1% to the cost of a request. */
 static bool try_write(struct connection *c, struct bytes ready, size_t *ret_wrote)
 {
-    uv_os_fd_t fd = -1;
-    REQUIRE(uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && !c->is_writing);
+    const int fd = connection_fd(c);
+    REQUIRE(fd >= 0 && !c->is_writing);
     ssize_t wrote = send(fd, ready.ptr, ready.len, MSG_NOSIGNAL);
     if (wrote < 0 && (errno == EAGAIN || errno == EINTR || errno == ENOBUFS)) wrote = 0;
     if (wrote < 0) {

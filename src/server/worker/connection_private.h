@@ -67,13 +67,18 @@ struct connection {
     struct peer_info peer;
 };
 
+/* -1 once the handle is closing, for which any system call fails. */
+static inline int connection_fd(const struct connection *c)
+{
+    uv_os_fd_t fd = -1;
+    return uv_fileno((const uv_handle_t *)&c->tcp, &fd) == 0 ? fd : -1;
+}
+
 /* A macro, so that each call site has its own rate limit. */
 #define log_closed(level, c, reason)                                                                                   \
     log_event(level, "connection from {address} closed: {detail}", log_kind("connection_closed"),                      \
               log_text("address", (c)->peer.address), log_text("detail", reason))
 
-void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf);
-void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf);
 /* Makes progress after any change: writes, resumes feeding or closes. The connection may be gone afterwards. */
 void connection_advance(struct connection *c);
 void connection_close(struct connection *c);

@@ -18,9 +18,7 @@ static uint64_t waited_ms_of(const struct connection *c)
 {
     struct tcp_info info;
     socklen_t bytes = sizeof info;
-    uv_os_fd_t fd = -1;
-    if (!outbox_is_empty(&c->out) || uv_fileno((const uv_handle_t *)&c->tcp, &fd) != 0) return 0;
-    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) != 0) return 0;
+    if (!outbox_is_empty(&c->out) || getsockopt(connection_fd(c), IPPROTO_TCP, TCP_INFO, &info, &bytes) != 0) return 0;
     return info.tcpi_last_data_recv < info.tcpi_last_data_sent ? info.tcpi_last_data_recv : info.tcpi_last_data_sent;
 }
 
@@ -40,8 +38,8 @@ static void await_backlog(struct connection *c, size_t read_bytes)
     const int large = BACKLOG_BYTES_MAX, usual = 1;
     int unread = 0;
     uint8_t byte;
-    uv_os_fd_t fd = -1;
-    if (uv_fileno((uv_handle_t *)&c->tcp, &fd) != 0 || ioctl(fd, FIONREAD, &unread) != 0) return;
+    const int fd = connection_fd(c);
+    if (ioctl(fd, FIONREAD, &unread) != 0) return;
     if (read_bytes + (size_t)unread < BACKLOG_BYTES_MIN) return;
     if (setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, &large, sizeof large) != 0) return;
     REQUIRE(setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, &usual, sizeof usual) == 0);

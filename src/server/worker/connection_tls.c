@@ -35,9 +35,7 @@ static void abort_tls(struct connection *c)
 static void acknowledge(struct connection *c)
 {
     const int on = 1;
-    uv_os_fd_t fd = -1;
-    if (uv_fileno((uv_handle_t *)&c->tcp, &fd) != 0) return;
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on); /* a failure only costs that delay */
+    (void)setsockopt(connection_fd(c), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on); /* a failure only costs that delay */
 }
 
 /* Reserves enough that the buffer is not reallocated during decryption, which would leave a copy behind. */

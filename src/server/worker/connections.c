@@ -84,17 +84,10 @@ void connections_give_input(struct connections *set, struct buffer *buffer)
 static void address_text(const struct sockaddr_storage *address, char *ret_text, size_t cap)
 {
     char host[INET6_ADDRSTRLEN] = "?";
-    unsigned port = 0;
-    bool is_v6 = address->ss_family == AF_INET6;
-    if (is_v6) {
-        const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
-        (void)uv_ip6_name(v6, host, sizeof host);
-        port = ntohs(v6->sin6_port);
-    } else if (address->ss_family == AF_INET) {
-        const struct sockaddr_in *v4 = (const struct sockaddr_in *)address;
-        (void)uv_ip4_name(v4, host, sizeof host);
-        port = ntohs(v4->sin_port);
-    }
+    const bool is_v6 = address->ss_family == AF_INET6;
+    const unsigned port = ntohs(is_v6 ? ((const struct sockaddr_in6 *)address)->sin6_port
+                                      : ((const struct sockaddr_in *)address)->sin_port);
+    (void)uv_ip_name((const struct sockaddr *)address, host, sizeof host); /* leaves "?" for an unknown family */
     (void)snprintf(ret_text, cap, is_v6 ? "[%s]:%u" : "%s:%u", host, port);
 }
 
@@ -277,8 +270,7 @@ void connections_release_replies(struct connections *set)
 static size_t unacknowledged(const struct connection *c)
 {
     int bytes = 0;
-    uv_os_fd_t fd = -1;
-    if (uv_fileno((const uv_handle_t *)&c->tcp, &fd) != 0 || ioctl(fd, SIOCOUTQ, &bytes) != 0 || bytes < 0) return 0;
+    if (ioctl(connection_fd(c), SIOCOUTQ, &bytes) != 0 || bytes < 0) return 0;
     return (size_t)bytes;
 }
 
@@ -300,8 +292,7 @@ static bool is_stalled(struct connection *c, uint64_t now_ms)
 
 static int hangup_events(const struct connection *c)
 {
-    struct pollfd polled = { .events = POLLRDHUP };
-    if (uv_fileno((const uv_handle_t *)&c->tcp, &polled.fd) != 0) return 0;
+    struct pollfd polled = { .fd = connection_fd(c), .events = POLLRDHUP };
     (void)poll(&polled, 1, 0); /* a failure reports no events */
     return polled.revents;
 }

@@ -43,10 +43,7 @@ enum err logins_new(const struct users *users, struct logins **ret_logins)
 {
     struct logins *all = mem_alloc_zero(1, sizeof *all);
     if (!all) return ERR_NOMEM;
-    if (uv_mutex_init(&all->lock) != 0) {
-        mem_free(all);
-        return ERR_NOMEM;
-    }
+    REQUIRE(uv_mutex_init(&all->lock) == 0);
     all->users = users;
     all->incoming.end = &all->incoming.first;
     all->uncached.end = &all->uncached.first;

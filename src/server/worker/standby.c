@@ -65,17 +65,14 @@ enum err standby_new(struct standby **ret_standby)
     if (!s) return ERR_NOMEM;
     s->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     if (s->timer < 0) goto failed;
-    if (uv_mutex_init(&s->lock) != 0) goto failed_timer;
-    if (uv_cond_init(&s->handed_back) != 0) goto failed_lock;
+    REQUIRE(uv_mutex_init(&s->lock) == 0 && uv_cond_init(&s->handed_back) == 0);
     const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, WORKER_STACK_BYTES };
-    if (uv_thread_create_ex(&s->thread, &options, run, s) != 0) goto failed_cond;
+    if (uv_thread_create_ex(&s->thread, &options, run, s) != 0) goto failed_thread;
     *ret_standby = s;
     return ERR_OK;
-failed_cond:
+failed_thread:
     uv_cond_destroy(&s->handed_back);
-failed_lock:
     uv_mutex_destroy(&s->lock);
-failed_timer:
     (void)close(s->timer);
 failed:
     mem_free(s);

@@ -123,16 +123,15 @@ void verifier_release(struct verifier *v)
     REQUIRE(!v->is_walking && !v->waiting && !v->served);
 }
 
-enum err verifier_request(struct verifier *v, verify_done *done, void *context, struct verify_request **ret_request)
+struct verify_request *verifier_request(struct verifier *v, verify_done *done, void *context)
 {
     struct verify_request *r = mem_alloc_zero(1, sizeof *r);
-    if (!r) return ERR_NOMEM;
+    if (!r) return NULL;
     *r = (struct verify_request){ v->waiting, &v->waiting, done, context };
     if (r->next) r->next->pointer_to_this = &r->next;
     v->waiting = r;
-    *ret_request = r;
     if (!v->is_walking) begin_walk(v);
-    return ERR_OK;
+    return r;
 }
 
 void verifier_cancel(void *request)

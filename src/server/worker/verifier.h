@@ -37,9 +37,8 @@ void verifier_init(struct verifier *v, uv_loop_t *loop, struct server *server);
 /* Call after its loop has ended, with no request pending. */
 void verifier_release(struct verifier *v);
 
-/* done is called from the loop, when the view from service_ops is at least as new as the digest. ERR_NOMEM. */
-MUST_USE enum err verifier_request(struct verifier *v, verify_done *done, void *context,
-                                   struct verify_request **ret_request);
+/* done is called from the loop, when the view from service_ops is at least as new as the digest. NULL: no memory. */
+MUST_USE struct verify_request *verifier_request(struct verifier *v, verify_done *done, void *context);
 /* done is then never called. A scan with no requests left is abandoned. */
 void verifier_cancel(void *request);
 

@@ -7,7 +7,6 @@
 #include "command/dispatcher.h"
 #include "command/key_locks.h"
 #include "os/clock.h"
-#include "os/log.h"
 #include "os/loop.h"
 #include "resp/shared.h"
 #include "server/service.h"
@@ -336,7 +335,7 @@ static enum err connections_open(struct worker *w)
     struct server *server = w->server;
     struct connections_options options = {
         .loop = &w->loop,
-        .service = { .ops = w->options.ops,
+        .service = { .ops = &server_service_ops,
                      .server = server,
                      .worker = w,
                      .keyspace = server->keyspace,
@@ -368,13 +367,12 @@ static enum err connections_open(struct worker *w)
         .waiter = w->waiter,
         .traffic = &server->traffic,
         .fed_much = on_fed_much,
-        .fed_context = w,
         .peer = node_thread_take_peer,
         .peer_context = server->node_thread,
         .balance = server->settings->balances_workers ? &server->balance : NULL,
         .can_take = can_take,
         .move = move_connection,
-        .move_context = w,
+        .context = w,
     };
     return connections_init(&w->connections, &options);
 }

@@ -18,7 +18,6 @@ struct verifier;
 struct worker;
 
 struct worker_options {
-    const struct service_ops *ops;
     struct server *server; /* initialized, except for its workers */
     uint32_t number;       /* this worker's index */
     uint64_t random_seed;

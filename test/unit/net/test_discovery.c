@@ -232,7 +232,6 @@ static void test_own_beacons_foreign_clusters_and_noise_are_ignored(void **state
     assert_string_equal(w.found[0].first, "localhost:8003");
     assert_int_equal(w.found[0].calls, 1);
     assert_int_equal(w.found[1].calls, 0);
-    assert_int_equal(discovery_bad_count(w.nodes[0]), 3);
     world_end(&w);
 }
 
