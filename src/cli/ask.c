@@ -27,9 +27,9 @@ static void report_status(const struct output *out, const struct question *q, co
     const char *detail = ask_text(problem, "detail");
     if (!detail) detail = ask_text(problem, "error");
     if (!detail) detail = ask_text(problem, "title");
-    bool unsure = q->unsure_text && json_is_true(json_object_get(problem, "indeterminate"));
+    bool unsure = q->indeterminate_hint && json_is_true(json_object_get(problem, "indeterminate"));
     const bool is_wrong_type = ask_text_is(problem, "type", "urn:quipu:problem:wrong-type");
-    const char *advice = unsure ? q->unsure_text : is_wrong_type ? q->type_hint : NULL;
+    const char *advice = unsure ? q->indeterminate_hint : is_wrong_type ? q->type_hint : NULL;
     if (q->not_integer && ask_text_is(problem, "title", fault_title(FAULT_NOT_INTEGER)))
         *q->not_integer = true;
     else
@@ -55,8 +55,8 @@ static json_t *read_body(const struct output *out, const struct question *q, con
 {
     json_t *value = parse(answer);
     if (!value) {
-        output_error(out, "the response from %s is not JSON%s%s", q->node->text, q->unsure_text ? "; " : "",
-                     q->unsure_text ? q->unsure_text : "");
+        output_error(out, "the response from %s is not JSON%s%s", q->node->text, q->indeterminate_hint ? "; " : "",
+                     q->indeterminate_hint ? q->indeterminate_hint : "");
     }
     return value;
 }
@@ -112,8 +112,8 @@ static bool call_node(const struct options *o, const struct output *out, const s
     buffer_release(&path);
     free(body);
     if (err == ERR_OK) return true;
-    bool unsure = failure.maybe_done && q->unsure_text;
-    output_error(out, "%s%s%s", failure.text, unsure ? "; " : "", unsure ? q->unsure_text : "");
+    bool unsure = failure.maybe_done && q->indeterminate_hint;
+    output_error(out, "%s%s%s", failure.text, unsure ? "; " : "", unsure ? q->indeterminate_hint : "");
     return false;
 }
 

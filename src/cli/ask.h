@@ -11,18 +11,18 @@
 #define TYPES_HINT "for other types than integers, pass --types all"
 
 struct question {
-    const struct endpoint *node; /* NULL: that of the options */
-    const char *method;          /* NULL: GET */
-    const char *path;            /* NULL is reported as a lack of memory; see ask_path */
-    const json_t *body;          /* or NULL */
-    uint32_t db;                 /* added to the query, unless it is 0 */
-    uint32_t timeout_ms;         /* 0: CLIENT_TIMEOUT_MS */
-    const char *unsure_text;     /* added to the message if the request may have been applied; or NULL */
-    const char *type_hint;       /* added to the message if the key has another type; or NULL */
-    bool *missing;               /* if not NULL, ask sets it on a 404 instead of printing a message */
-    bool *refused;               /* the same for a 400 or 409 */
-    bool *not_integer;           /* the same if the value is a decimal or a string */
-    client_waiting *waiting;     /* as in struct call */
+    const struct endpoint *node;    /* NULL: that of the options */
+    const char *method;             /* NULL: GET */
+    const char *path;               /* NULL is reported as a lack of memory; see ask_path */
+    const json_t *body;             /* or NULL */
+    uint32_t db;                    /* added to the query, unless it is 0 */
+    uint32_t timeout_ms;            /* 0: CLIENT_TIMEOUT_MS */
+    const char *indeterminate_hint; /* added to the message if the request may have been applied; or NULL */
+    const char *type_hint;          /* added to the message if the key has another type; or NULL */
+    bool *missing;                  /* if not NULL, ask sets it on a 404 instead of printing a message */
+    bool *refused;                  /* the same for a 400 or 409 */
+    bool *not_integer;              /* the same if the value is a decimal or a string */
+    client_waiting *waiting;        /* as in struct call */
     void *context;
     client_part *part; /* as in struct call */
     uint64_t *part_bytes;

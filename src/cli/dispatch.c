@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #ifndef QUIPU_VERSION
-#error "the build says which version this is"
+#error "the build must define QUIPU_VERSION"
 #endif
 
 static int subcommand_serve(const struct options *o, struct output *out);

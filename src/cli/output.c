@@ -142,42 +142,42 @@ struct cell {
     enum colour colour;
 };
 
-void sheet_init(struct sheet *t, const char *const *titles, size_t columns)
+void sheet_init(struct sheet *s, const char *const *titles, size_t columns)
 {
-    *t = (struct sheet){ .titles = titles, .columns = columns };
+    *s = (struct sheet){ .titles = titles, .columns = columns };
 }
 
-void sheet_cell(struct sheet *t, struct bytes text, enum colour colour)
+void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
 {
-    struct cell cell = { .at = t->text.len, .colour = colour };
-    buffer_shown(&t->text, text);
-    cell.len = t->text.len - cell.at;
-    for (size_t i = cell.at; i < t->text.len; i++) cell.width += (t->text.ptr[i] & 0xc0) != 0x80;
-    buffer_bytes(&t->cells, bytes_of(&cell, sizeof cell));
+    struct cell cell = { .at = s->text.len, .colour = colour };
+    buffer_shown(&s->text, text);
+    cell.len = s->text.len - cell.at;
+    for (size_t i = cell.at; i < s->text.len; i++) cell.width += (s->text.ptr[i] & 0xc0) != 0x80;
+    buffer_bytes(&s->cells, bytes_of(&cell, sizeof cell));
 }
 
-void sheet_printf(struct sheet *t, enum colour colour, const char *format, ...)
+void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...)
 {
     char text[256];
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    sheet_cell(t, bytes_of_text(text), colour);
+    sheet_cell(s, bytes_of_text(text), colour);
 }
 
-static struct cell sheet_at(const struct sheet *t, size_t index)
+static struct cell sheet_at(const struct sheet *s, size_t index)
 {
     struct cell cell;
-    memcpy(&cell, t->cells.ptr + index * sizeof cell, sizeof cell);
+    memcpy(&cell, s->cells.ptr + index * sizeof cell, sizeof cell);
     return cell;
 }
 
-static size_t column_width(const struct sheet *t, size_t column, size_t cells)
+static size_t column_width(const struct sheet *s, size_t column, size_t cells)
 {
-    size_t width = strlen(t->titles[column]);
-    for (size_t i = column; i < cells; i += t->columns) {
-        struct cell cell = sheet_at(t, i);
+    size_t width = strlen(s->titles[column]);
+    for (size_t i = column; i < cells; i += s->columns) {
+        struct cell cell = sheet_at(s, i);
         if (cell.width > width) width = cell.width;
     }
     return width;
@@ -193,43 +193,43 @@ static void put_cell(struct output *out, struct bytes text, size_t shown, size_t
     for (size_t i = shown; i < width; i++) buffer_u8(&out->text, ' ');
 }
 
-static void put_header(const struct sheet *t, struct output *out, size_t cells)
+static void put_header(const struct sheet *s, struct output *out, size_t cells)
 {
-    for (size_t column = 0; column < t->columns; column++) {
-        struct bytes title = bytes_of_text(t->titles[column]);
-        bool last = column + 1 == t->columns;
-        put_cell(out, title, title.len, last ? 0 : column_width(t, column, cells) + COLUMN_GAP, COLOUR_STRONG);
+    for (size_t column = 0; column < s->columns; column++) {
+        struct bytes title = bytes_of_text(s->titles[column]);
+        bool last = column + 1 == s->columns;
+        put_cell(out, title, title.len, last ? 0 : column_width(s, column, cells) + COLUMN_GAP, COLOUR_STRONG);
     }
     buffer_text(&out->text, "\n");
 }
 
-static void put_row(const struct sheet *t, struct output *out, size_t cells, size_t first)
+static void put_row(const struct sheet *s, struct output *out, size_t cells, size_t first)
 {
-    for (size_t column = 0; column < t->columns; column++) {
-        struct cell cell = sheet_at(t, first + column);
-        bool last = column + 1 == t->columns;
-        size_t width = last || !out->table ? 0 : column_width(t, column, cells) + COLUMN_GAP;
-        put_cell(out, bytes_of(t->text.ptr + cell.at, cell.len), cell.width, width, cell.colour);
+    for (size_t column = 0; column < s->columns; column++) {
+        struct cell cell = sheet_at(s, first + column);
+        bool last = column + 1 == s->columns;
+        size_t width = last || !out->table ? 0 : column_width(s, column, cells) + COLUMN_GAP;
+        put_cell(out, bytes_of(s->text.ptr + cell.at, cell.len), cell.width, width, cell.colour);
         if (!last && !out->table) buffer_u8(&out->text, '\t');
     }
     buffer_text(&out->text, "\n");
 }
 
-void sheet_end(struct sheet *t, struct output *out)
+void sheet_end(struct sheet *s, struct output *out)
 {
-    size_t cells = t->cells.len / sizeof(struct cell);
-    if (t->text.failed || t->cells.failed) {
+    size_t cells = s->cells.len / sizeof(struct cell);
+    if (s->text.failed || s->cells.failed) {
         out->text.failed = true;
     } else {
-        REQUIRE(cells % t->columns == 0);
-        if (out->table) put_header(t, out, cells);
-        for (size_t first = 0; first < cells; first += t->columns) put_row(t, out, cells, first);
+        REQUIRE(cells % s->columns == 0);
+        if (out->table) put_header(s, out, cells);
+        for (size_t first = 0; first < cells; first += s->columns) put_row(s, out, cells, first);
     }
-    sheet_release(t);
+    sheet_release(s);
 }
 
-void sheet_release(struct sheet *t)
+void sheet_release(struct sheet *s)
 {
-    buffer_release(&t->text);
-    buffer_release(&t->cells);
+    buffer_release(&s->text);
+    buffer_release(&s->cells);
 }

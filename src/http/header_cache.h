@@ -19,21 +19,22 @@ struct header_cache {
     struct caller caller;
 };
 
-void header_cache_release(struct header_cache *h);
+void header_cache_release(struct header_cache *cache);
 /* Call after a valid head has been parsed. */
-void header_cache_store(struct header_cache *h, struct bytes head, const struct request *request,
+void header_cache_store(struct header_cache *cache, struct bytes head, const struct request *request,
                         const struct caller *caller);
 /* `input` starts with a request. Returns its request line if its fields equal the cached ones, or else empty. */
-struct bytes header_cache_match(const struct header_cache *h, struct bytes input);
+struct bytes header_cache_match(const struct header_cache *cache, struct bytes input);
 
-static inline struct bytes header_cache_line(const struct header_cache *h)
+static inline struct bytes header_cache_line(const struct header_cache *cache)
 {
-    return bytes_of(h->head.ptr, h->line_len);
+    return bytes_of(cache->head.ptr, cache->line_len);
 }
 
-static inline struct bytes header_cache_fields(const struct header_cache *h)
+static inline struct bytes header_cache_fields(const struct header_cache *cache)
 {
-    return h->head.len > 0 ? bytes_of(h->head.ptr + h->line_len, h->head.len - h->line_len) : bytes_of(NULL, 0);
+    return cache->head.len > 0 ? bytes_of(cache->head.ptr + cache->line_len, cache->head.len - cache->line_len)
+                               : bytes_of(NULL, 0);
 }
 
 #endif

@@ -11,8 +11,8 @@ struct idempotency_key {
     enum { KEY_ABSENT, KEY_VALID, KEY_INVALID } state;
 };
 
-/* The header's id is optional unless --idempotency-key is strict. An increment that cannot
- * use an optional id still counts. */
+/* The header's id is optional unless --idempotency-key is strict. An increment that cannot use an optional id still
+ * counts. */
 struct increment_id {
     struct request_id value;
     enum { ID_NONE, ID_OPTIONAL, ID_REQUIRED } use;

@@ -130,7 +130,7 @@ static enum fault take_if_match(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
-static enum fault take_tags(struct request *r, struct bytes value)
+static enum fault take_if_none_match(struct request *r, struct bytes value)
 {
     if (r->if_none_match != MATCH_ANY) r->if_none_match = match_of(value);
     r->tags_len = (uint8_t)(value.len < TAGS_BYTES_MAX ? value.len : TAGS_BYTES_MAX);
@@ -164,7 +164,7 @@ static enum fault take_field(struct request *r)
         { "expect", take_expectation },
         { "last-event-id", take_event_id },
         { "if-match", take_if_match },
-        { "if-none-match", take_tags },
+        { "if-none-match", take_if_none_match },
         { "authorization", take_authorization },
         { "idempotency-key", take_idempotency_key },
     };

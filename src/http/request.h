@@ -76,7 +76,7 @@ bool request_has_tag(const struct request *r, const char *tag);
 enum fault request_read_head(struct request *r, struct bytes head);
 /* Copies a parsed head that has no credentials, and rebases its views from `from` to `to`. */
 struct request request_moved(const struct request *r, const uint8_t *from, const uint8_t *to);
-/* Reuses the parsed head of `like`, whose views must outlive this request. */
+/* Reuses the parsed head of `cached`, whose views must outlive this request. */
 enum fault request_repeat(struct request *r, const struct request *cached);
 /* The same with another request line. Both must be HTTP/1.1. */
 enum fault request_read_line(struct request *r, struct bytes line, const struct request *cached);

@@ -126,13 +126,13 @@ static bool path_matches(struct bytes path, const char *pattern, struct exchange
     struct bytes wanted = bytes_of_text(pattern);
     if (bytes_equal(path, wanted) && !memchr(path.ptr, '{', path.len)) return true; /* most paths have no {} */
     while (path.len > 0 && wanted.len > 0) {
-        struct bytes segment = segment_take(&path), model = segment_take(&wanted);
-        bool is_name = bytes_equal(model, bytes_of_text("{}"));
+        struct bytes segment = segment_take(&path), expected = segment_take(&wanted);
+        bool is_name = bytes_equal(expected, bytes_of_text("{}"));
         if (is_name) {
             *name = segment;
             name = &x->field_segment;
         }
-        if (is_name ? segment.len == 0 : !bytes_equal(segment, model)) return false;
+        if (is_name ? segment.len == 0 : !bytes_equal(segment, expected)) return false;
     }
     return path.len == 0 && wanted.len == 0;
 }

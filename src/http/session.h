@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http: a client's HTTP/1.1 session. It turns input bytes into output bytes, and has no socket or clock of its own. */
+/* session: a client's HTTP/1.1 session. It turns input bytes into output bytes, and has no socket or clock of its own.
+ */
 #ifndef QUIPU_HTTP_SESSION_H
 #define QUIPU_HTTP_SESSION_H
 

@@ -26,7 +26,7 @@
 #define PERIOD_MS 2000
 #define PERIOD_JITTER_PERCENT 20
 #define ANSWER_MS_MIN 5 /* jitter, since several nodes answer the same newcomer */
-#define ANSWER_MS_SPREAD 45
+#define ANSWER_JITTER_MS 45
 #define ANNOUNCE_GAP_MS 100
 #define REPORT_AGAIN_MS 5000
 #define REPORTS_PER_S 100
@@ -46,7 +46,7 @@ struct discovery {
     uv_udp_t socket;
     uv_timer_t timer;
     uint32_t handles;               /* on the loop */
-    struct sockaddr_in destination; /* destination of announcements */
+    struct sockaddr_in destination; /* of announcements */
     bool is_lan;
     struct in_addr only; /* use only this address's network; 0.0.0.0: all */
     struct random random;
@@ -138,7 +138,7 @@ static void announce(uv_timer_t *timer)
 
 static void announce_to_newcomer(struct discovery *d)
 {
-    uint64_t delay_ms = ANSWER_MS_MIN + random_below(&d->random, ANSWER_MS_SPREAD);
+    uint64_t delay_ms = ANSWER_MS_MIN + random_below(&d->random, ANSWER_JITTER_MS);
     uint64_t since_ms = uv_now(d->loop) - d->announced_at_ms;
     if (since_ms + delay_ms < ANNOUNCE_GAP_MS) delay_ms = ANNOUNCE_GAP_MS - since_ms;
     announce_within(d, delay_ms);
@@ -155,19 +155,19 @@ static struct sender *sender_find(struct discovery *d, struct bytes node)
 /* Adds a sender. If the table is full, evicts the one silent for longest, or returns NULL if none has timed out. */
 static struct sender *sender_add(struct discovery *d, struct bytes node, uint64_t now_ms)
 {
-    struct sender *h = &d->senders[0];
+    struct sender *sender = &d->senders[0];
     if (d->senders_count < SENDERS_MAX) {
-        h = &d->senders[d->senders_count++];
+        sender = &d->senders[d->senders_count++];
     } else {
         for (uint32_t i = 1; i < SENDERS_MAX; i++) {
-            if (d->senders[i].received_at_ms < h->received_at_ms) h = &d->senders[i];
+            if (d->senders[i].received_at_ms < sender->received_at_ms) sender = &d->senders[i];
         }
-        if (now_ms - h->received_at_ms < FORGET_MS) return NULL;
+        if (now_ms - sender->received_at_ms < FORGET_MS) return NULL;
     }
-    REQUIRE(node.len < sizeof h->node);
-    *h = (struct sender){ 0 };
-    memcpy(h->node, node.ptr, node.len);
-    return h;
+    REQUIRE(node.len < sizeof sender->node);
+    *sender = (struct sender){ 0 };
+    memcpy(sender->node, node.ptr, node.len);
+    return sender;
 }
 
 static bool report_is_allowed(struct discovery *d, uint64_t now_ms)
@@ -188,20 +188,20 @@ static void handle_beacon(struct discovery *d, const struct beacon *beacon)
         return;
     }
     uint64_t now_ms = uv_now(d->loop);
-    struct sender *h = sender_find(d, beacon->node);
-    if (!h) h = sender_add(d, beacon->node, now_ms);
-    if (!h) {
+    struct sender *sender = sender_find(d, beacon->node);
+    if (!sender) sender = sender_add(d, beacon->node, now_ms);
+    if (!sender) {
         log_line(LOG_WARN, "discovery: more than %d nodes announce themselves; ignoring %.*s", SENDERS_MAX,
                  (int)beacon->node.len, (const char *)beacon->node.ptr);
         return;
     }
-    if (h->incarnation_id != beacon->incarnation_id) announce_to_newcomer(d);
-    h->incarnation_id = beacon->incarnation_id;
-    h->received_at_ms = now_ms;
-    if (h->reported_at_ms > 0 && now_ms - h->reported_at_ms < REPORT_AGAIN_MS) return;
+    if (sender->incarnation_id != beacon->incarnation_id) announce_to_newcomer(d);
+    sender->incarnation_id = beacon->incarnation_id;
+    sender->received_at_ms = now_ms;
+    if (sender->reported_at_ms > 0 && now_ms - sender->reported_at_ms < REPORT_AGAIN_MS) return;
     if (!report_is_allowed(d, now_ms)) return;
-    h->reported_at_ms = now_ms > 0 ? now_ms : 1;
-    d->found(d->context, h->node);
+    sender->reported_at_ms = now_ms > 0 ? now_ms : 1;
+    d->found(d->context, sender->node);
 }
 
 /* ERR_INVALID: well-formed, but not signed with a known secret. */

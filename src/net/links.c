@@ -110,7 +110,7 @@ static void set_unauthenticated(struct tcp_link *k, bool is_unauthenticated)
             (l->unauthenticated_count - at) * sizeof *l->unauthenticated);
 }
 
-static void unflush(struct tcp_link *k)
+static void remove_from_unflushed(struct tcp_link *k)
 {
     if (!k->is_unflushed) return;
     struct tcp_link **at = &k->links->unflushed;
@@ -127,7 +127,7 @@ void tcp_link_end(struct tcp_link *k, const char *reason)
     set_unauthenticated(k, false);
     k->has_reason = reason != NULL;
     if (reason) (void)snprintf(k->reason, sizeof k->reason, "%s", reason);
-    unflush(k);
+    remove_from_unflushed(k);
     if (k->addresses) uv_freeaddrinfo(k->addresses);
     k->addresses = NULL;
     if (k->is_looking_up) (void)uv_cancel((uv_req_t *)&k->lookup); /* a running lookup must be awaited */

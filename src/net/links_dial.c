@@ -14,7 +14,7 @@
 static void try_address(struct tcp_link *k);
 
 /* Tries the next address, or ends the link if none is left. */
-static void give_up_address(struct tcp_link *k, int error)
+static void try_next_address(struct tcp_link *k, int error)
 {
     k->last_error = error;
     if (k->addresses_tried < k->addresses_count) {
@@ -34,7 +34,7 @@ static void on_attempt_closed(uv_handle_t *handle)
     }
     k->handles--;
     k->state = LINK_RESOLVING; /* no socket */
-    give_up_address(k, k->last_error);
+    try_next_address(k, k->last_error);
 }
 
 static void drop_attempt(struct tcp_link *k, int error)
@@ -91,7 +91,7 @@ static void greet(struct tcp_link *k)
 
 /* Authentication */
 
-static void come_up(struct tcp_link *k)
+static void finish_connecting(struct tcp_link *k)
 {
     (void)uv_timer_stop(&k->timer);
     uv_freeaddrinfo(k->addresses); /* NULL is fine */
@@ -119,11 +119,11 @@ void tcp_link_begin_auth(struct tcp_link *k)
     uint8_t random[PEER_AUTH_RANDOM_BYTES], binding[TLS_BINDING_BYTES];
     struct buffer message = { 0 };
     if (!l->options.secrets) {
-        come_up(k);
+        finish_connecting(k);
         return;
     }
-    _Static_assert(sizeof halves == sizeof random, "two ids are as much as a proof wants");
-    _Static_assert(TLS_BINDING_BYTES == PEER_AUTH_RANDOM_BYTES, "a binding is as much as a proof takes");
+    _Static_assert(sizeof halves == sizeof random, "two ids fill the challenge");
+    _Static_assert(TLS_BINDING_BYTES == PEER_AUTH_RANDOM_BYTES, "a binding has the size of a challenge");
     if (k->tls && tls_binding(k->tls, binding) != ERR_OK) {
         tcp_link_end(k, "TLS: channel binding is unavailable");
         return;
@@ -157,7 +157,7 @@ struct bytes tcp_link_receive_auth(struct tcp_link *k, struct bytes input)
         k->failure = LINK_FAILURE_REJECTED;
         tcp_link_end(k, SECRET_MISMATCH);
     }
-    if (err == ERR_OK && k->state == LINK_AUTHENTICATING) come_up(k);
+    if (err == ERR_OK && k->state == LINK_AUTHENTICATING) finish_connecting(k);
     return input;
 }
 

@@ -104,8 +104,8 @@ static enum err encrypt_buffers(struct tcp_link *k, uv_buf_t *bufs, uint32_t *co
 
 void tcp_link_write_start(struct tcp_link *k)
 {
-    const bool has_something = k->queue.count > 0 || (k->tls && tls_output(k->tls)->len > 0);
-    if (k->is_writing || !has_something) return;
+    const bool has_output = k->queue.count > 0 || (k->tls && tls_output(k->tls)->len > 0);
+    if (k->is_writing || !has_output) return;
     uv_buf_t bufs[LINK_WRITE_BUFS_MAX];
     uint32_t count = 0;
     size_t total = 0, skip = k->queue.sent;
@@ -206,8 +206,8 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     if (got < 0) {
         if (tcp_link_retry_auth(k)) return;
         if (k->state == LINK_AUTHENTICATING && k->auth.step > 0) k->failure = LINK_FAILURE_REJECTED;
-        bool was_asked = k->state == LINK_CLOSING;
-        tcp_link_end(k, was_asked       ? NULL
+        bool was_closing = k->state == LINK_CLOSING;
+        tcp_link_end(k, was_closing     ? NULL
                         : got == UV_EOF ? "closed by the peer; see its log for the reason"
                                         : loop_strerror((int)got));
         return;

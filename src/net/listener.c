@@ -78,14 +78,14 @@ static bool is_absent(int error)
 /* Returns 0, or the errno that prevents startup. */
 static int bind_all(struct listener *l, const struct addrinfo *addresses)
 {
-    int passed_over = EADDRNOTAVAIL;
+    int skipped_error = EADDRNOTAVAIL;
     for (const struct addrinfo *a = addresses; a && l->count < LISTENER_SOCKETS_MAX; a = a->ai_next) {
         if (is_bound_already(l, a)) continue;
         struct listening *s = &l->sockets[l->count];
         int error = bind_one(a, &s->fd);
         if (error != 0 && !is_absent(error)) return error;
         if (error != 0) {
-            passed_over = error;
+            skipped_error = error;
             continue;
         }
         memcpy(&s->address, a->ai_addr, a->ai_addrlen);
@@ -93,7 +93,7 @@ static int bind_all(struct listener *l, const struct addrinfo *addresses)
         s->listener = l;
         l->count++;
     }
-    return l->count > 0 ? 0 : passed_over;
+    return l->count > 0 ? 0 : skipped_error;
 }
 
 /* A separate socket, so that IPv4 clients do not appear under IPv4-mapped IPv6 addresses. */

@@ -24,39 +24,39 @@ enum err tls_context_open(const struct settings *settings, struct tls_context **
 {
     *ret_context = NULL;
     if (settings->tls_cert[0] == '\0') return ERR_OK;
-    struct tls_context *d = mem_alloc_zero(1, sizeof *d);
-    if (!d) {
+    struct tls_context *c = mem_alloc_zero(1, sizeof *c);
+    if (!c) {
         (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "%s", err_text(ERR_NOMEM));
         return ERR_NOMEM;
     }
-    d->files = (struct tls_files){ .cert = settings->tls_cert, .key = settings->tls_key, .ca = settings->tls_ca };
-    d->is_tls_only = settings->tls_only;
-    d->demand = settings->tls_clients;
-    enum err err = tls_keys_read(&d->files, &d->keys, ret_error);
+    c->files = (struct tls_files){ .cert = settings->tls_cert, .key = settings->tls_key, .ca = settings->tls_ca };
+    c->is_tls_only = settings->tls_only;
+    c->demand = settings->tls_clients;
+    enum err err = tls_keys_read(&c->files, &c->keys, ret_error);
     if (err == ERR_OK)
-        *ret_context = d;
+        *ret_context = c;
     else
-        tls_context_close(d);
+        tls_context_close(c);
     return err;
 }
 
-void tls_context_close(struct tls_context *d)
+void tls_context_close(struct tls_context *c)
 {
-    if (!d) return;
-    tls_keys_drop(d->keys);
-    mem_free(d);
+    if (!c) return;
+    tls_keys_drop(c->keys);
+    mem_free(c);
 }
 
-enum err tls_context_reload(struct tls_context *d, char ret_error[TLS_KEYS_ERROR_BYTES])
+enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct tls_keys *keys = NULL;
-    const enum err err = tls_keys_read(&d->files, &keys, ret_error);
+    const enum err err = tls_keys_read(&c->files, &keys, ret_error);
     if (err != ERR_OK) return err;
-    spinlock_take(&d->lock);
-    struct tls_keys *old = d->keys;
-    d->keys = keys;
-    d->remind_at = 0;
-    spinlock_give(&d->lock);
+    spinlock_take(&c->lock);
+    struct tls_keys *old = c->keys;
+    c->keys = keys;
+    c->remind_at = 0;
+    spinlock_give(&c->lock);
     tls_keys_drop(old);
     return ERR_OK;
 }
@@ -75,43 +75,43 @@ static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
                   log_number("days", (int)((expiry - now) / DAY_S)));
 }
 
-void tls_context_warn_expiry(struct tls_context *d, time_t now)
+void tls_context_warn_expiry(struct tls_context *c, time_t now)
 {
-    spinlock_take(&d->lock);
-    struct tls_keys *keys = now < d->remind_at ? NULL : tls_keys_hold(d->keys);
-    if (keys) d->remind_at = now + DAY_S;
-    spinlock_give(&d->lock);
+    spinlock_take(&c->lock);
+    struct tls_keys *keys = now < c->remind_at ? NULL : tls_keys_hold(c->keys);
+    if (keys) c->remind_at = now + DAY_S;
+    spinlock_give(&c->lock);
     if (!keys) return;
     const time_t end = tls_keys_expiry(keys);
-    warn_ca_expiry(d->files.ca, tls_keys_ca_expiry(keys), now);
+    warn_ca_expiry(c->files.ca, tls_keys_ca_expiry(keys), now);
     tls_keys_drop(keys);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
     if (end <= now)
         log_event(
             LOG_ERROR,
             "TLS certificate {path} has expired, so peers and clients refuse this node: replace it and send SIGHUP",
-            log_kind("certificate_expired"), log_text("path", d->files.cert));
+            log_kind("certificate_expired"), log_text("path", c->files.cert));
     else
         log_event(LOG_WARN, "TLS certificate {path} expires in {days} days: replace it and send SIGHUP",
-                  log_kind("certificate_expiring"), log_text("path", d->files.cert),
+                  log_kind("certificate_expiring"), log_text("path", c->files.cert),
                   log_number("days", (int)((end - now) / DAY_S)));
 }
 
-struct tls_expiry tls_context_expiry(struct tls_context *d)
+struct tls_expiry tls_context_expiry(struct tls_context *c)
 {
-    spinlock_take(&d->lock);
-    struct tls_keys *keys = tls_keys_hold(d->keys);
-    spinlock_give(&d->lock);
+    spinlock_take(&c->lock);
+    struct tls_keys *keys = tls_keys_hold(c->keys);
+    spinlock_give(&c->lock);
     const struct tls_expiry expiry = { tls_keys_expiry(keys), tls_keys_ca_expiry(keys) };
     tls_keys_drop(keys);
     return expiry;
 }
 
-static enum err begin(struct tls_context *d, struct tls_options *options, struct tls **ret_tls)
+static enum err begin(struct tls_context *c, struct tls_options *options, struct tls **ret_tls)
 {
-    spinlock_take(&d->lock);
-    options->keys = tls_keys_hold(d->keys);
-    spinlock_give(&d->lock);
+    spinlock_take(&c->lock);
+    options->keys = tls_keys_hold(c->keys);
+    spinlock_give(&c->lock);
     const enum err err = tls_new(options, ret_tls);
     tls_keys_drop(options->keys);
     return err;
@@ -119,38 +119,38 @@ static enum err begin(struct tls_context *d, struct tls_options *options, struct
 
 /* Without CAs no certificate can be verified, so none is requested. With CAs one always is, since the connection may be
  * from a peer. */
-enum err tls_context_accept(struct tls_context *d, struct tls **ret_tls)
+enum err tls_context_accept(struct tls_context *c, struct tls **ret_tls)
 {
-    struct tls_options options = { .requests_certificate = d->files.ca[0] != '\0', .demand = d->demand };
-    return begin(d, &options, ret_tls);
+    struct tls_options options = { .requests_certificate = c->files.ca[0] != '\0', .demand = c->demand };
+    return begin(c, &options, ret_tls);
 }
 
 /* The host name is not checked: a name may cover several nodes, and discovery yields addresses. */
-enum err tls_context_dial(struct tls_context *d, struct tls **ret_tls)
+enum err tls_context_dial(struct tls_context *c, struct tls **ret_tls)
 {
     struct tls_options options = { .is_client = true,
-                                   .demand = d->files.ca[0] ? TLS_VERIFY_REQUIRED : TLS_VERIFY_NONE };
-    return begin(d, &options, ret_tls);
+                                   .demand = c->files.ca[0] ? TLS_VERIFY_REQUIRED : TLS_VERIFY_NONE };
+    return begin(c, &options, ret_tls);
 }
 
-bool tls_context_admits_client(const struct tls_context *d, const struct tls *tls)
+bool tls_context_admits_client(const struct tls_context *c, const struct tls *tls)
 {
-    return !d || tls || (d->demand != TLS_VERIFY_REQUIRED && !d->is_tls_only);
+    return !c || tls || (c->demand != TLS_VERIFY_REQUIRED && !c->is_tls_only);
 }
 
-bool tls_context_admits_peer(const struct tls_context *d, struct tls *tls)
+bool tls_context_admits_peer(const struct tls_context *c, struct tls *tls)
 {
-    return !d || d->files.ca[0] == '\0' || (tls && tls_is_server(tls));
+    return !c || c->files.ca[0] == '\0' || (tls && tls_is_server(tls));
 }
 
-bool tls_context_is_tls_only(const struct tls_context *d)
+bool tls_context_is_tls_only(const struct tls_context *c)
 {
-    return d && d->is_tls_only;
+    return c && c->is_tls_only;
 }
 
-void tls_context_warn_key_usage(const struct tls_context *d, const struct tls *tls, const char *address)
+void tls_context_warn_key_usage(const struct tls_context *c, const struct tls *tls, const char *address)
 {
-    if (!tls || d->files.ca[0] == '\0' || !tls_lacks_key_usage(tls)) return;
+    if (!tls || c->files.ca[0] == '\0' || !tls_lacks_key_usage(tls)) return;
     log_event(LOG_WARN,
               "the certificate of the peer at {peer} has no extendedKeyUsage, so a client with such a certificate can "
               "pass as a peer: issue node certificates with serverAuth and client certificates with clientAuth only",

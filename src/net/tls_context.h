@@ -12,32 +12,32 @@ struct tls_context;
 /* *ret_context is NULL if no certificate is configured. On error, ret_error holds one line that names the file. */
 MUST_USE enum err tls_context_open(const struct settings *settings, struct tls_context **ret_context,
                                    char ret_error[TLS_KEYS_ERROR_BYTES]);
-void tls_context_close(struct tls_context *d); /* NULL is fine */
+void tls_context_close(struct tls_context *c); /* NULL is fine */
 
 /* Rereads the files. After an error the old keys stay in use. */
-MUST_USE enum err tls_context_reload(struct tls_context *d, char ret_error[TLS_KEYS_ERROR_BYTES]);
+MUST_USE enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES]);
 
 /* Logs once a day if the certificate or a CA certificate expires soon. */
-void tls_context_warn_expiry(struct tls_context *d, time_t now);
+void tls_context_warn_expiry(struct tls_context *c, time_t now);
 
 /* For the current keys; see tls_keys_expiry and tls_keys_ca_expiry. */
 struct tls_expiry {
     time_t certificate, ca;
 };
-struct tls_expiry tls_context_expiry(struct tls_context *d);
+struct tls_expiry tls_context_expiry(struct tls_context *c);
 
 /* A server session for an incoming connection. ERR_NOMEM. */
-MUST_USE enum err tls_context_accept(struct tls_context *d, struct tls **ret_tls);
+MUST_USE enum err tls_context_accept(struct tls_context *c, struct tls **ret_tls);
 /* A client session for a link to another node. ERR_NOMEM. */
-MUST_USE enum err tls_context_dial(struct tls_context *d, struct tls **ret_tls);
+MUST_USE enum err tls_context_dial(struct tls_context *c, struct tls **ret_tls);
 
 /* tls is NULL for a plaintext client. A TLS client is always admitted, since the handshake has verified it. */
-bool tls_context_admits_client(const struct tls_context *d, const struct tls *tls);
+bool tls_context_admits_client(const struct tls_context *c, const struct tls *tls);
 /* With --tls-ca, a peer needs a server certificate issued by one of those CAs. */
-bool tls_context_admits_peer(const struct tls_context *d, struct tls *tls);
-/* Whether --tls-only is set; d may be NULL. */
-bool tls_context_is_tls_only(const struct tls_context *d);
+bool tls_context_admits_peer(const struct tls_context *c, struct tls *tls);
+/* Whether --tls-only is set; the context may be NULL. */
+bool tls_context_is_tls_only(const struct tls_context *c);
 /* Warns if an admitted peer's certificate could just as well be a client's. */
-void tls_context_warn_key_usage(const struct tls_context *d, const struct tls *tls, const char *address);
+void tls_context_warn_key_usage(const struct tls_context *c, const struct tls *tls, const char *address);
 
 #endif

@@ -38,7 +38,7 @@
 #define STOP_MS 10000
 #define END_MS 2000
 #define HOUSEKEEPING_MS 5000
-#define HOLD_MS 200 /* a live peer reports its clock within tens of ms */
+#define ACCEPT_DELAY_MS 200 /* a live peer reports its clock within tens of ms */
 /* libuv's default of 4 is too few: hanging DNS lookups can take half and logins two (LOGINS_AT_ONCE), and other work
  * must always find a free thread. */
 #define POOL_THREADS "16"
@@ -64,7 +64,7 @@ struct serve {
     enum serve_phase phase;
     bool handles_sighup;
     uint32_t worker_next;
-    uint64_t hold_until_ms; /* accepting may be delayed until then */
+    uint64_t delay_until_ms; /* accepting may be delayed until then */
     int status;
     /* Reported by other threads. */
     atomic_uint workers_finished;
@@ -95,7 +95,7 @@ static void report_node_ended(void *context)
 }
 
 /* Called by any thread that has added to the change feed. */
-static void report_changed(void *context)
+static void wake_subscribers(void *context)
 {
     struct serve *s = context;
     for (uint32_t i = 0; i < s->server.workers_count; i++) worker_notify(s->server.workers[i]);
@@ -120,11 +120,11 @@ static bool has_room(void *context)
 {
     struct serve *s = context;
     /* EXPIRE is refused until a peer has confirmed the clock, so INCR then EXPIRE would leave a key without TTL. */
-    if (uv_now(&s->loop) < s->hold_until_ms && keyspace_ttls_refused(s->server.keyspace)) return false;
+    if (uv_now(&s->loop) < s->delay_until_ms && keyspace_ttls_refused(s->server.keyspace)) return false;
     return atomic_load(&s->server.traffic.open) < s->server.traffic.open_max;
 }
 
-/* Round robin, but past workers in a long script: the connection may be a health probe or bring SCRIPT KILL. */
+/* Round robin, skipping workers in a long script: the client may be a health probe or send SCRIPT KILL. */
 static struct worker *next_worker(struct serve *s)
 {
     const struct server *server = &s->server;
@@ -400,7 +400,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .ended = report_node_ended,
         .measure = measure_usage,
         .published = report_view,
-        .changed = report_changed,
+        .changed = wake_subscribers,
         .context = s,
     };
     enum err err = node_thread_new(&node_thread, &server->node_thread);
@@ -439,7 +439,7 @@ static enum err make_worker(struct serve *s, uint32_t number)
         .server = server,
         .number = number,
         .random_seed = entropy_u64(),
-        .changed = report_changed,
+        .changed = wake_subscribers,
         .finished = report_worker_finished,
         .context = s,
     };
@@ -497,7 +497,7 @@ static void apply_address_space_cap(struct keyspace *keyspace)
              (unsigned long long)mib);
 }
 
-/* Nothing was accepted yet, so a failure among these may simply end the process. */
+/* Nothing was accepted yet, so a failure here may simply end the process. */
 static enum err start_threads(struct serve *s)
 {
     struct server *server = &s->server;
@@ -545,7 +545,7 @@ static enum err start(struct serve *s)
     REQUIRE(uv_timer_start(&s->housekeeping, on_housekeeping, 0, HOUSEKEEPING_MS) == 0);
     enum err err = start_threads(s);
     uv_update_time(&s->loop);
-    s->hold_until_ms = uv_now(&s->loop) + HOLD_MS;
+    s->delay_until_ms = uv_now(&s->loop) + ACCEPT_DELAY_MS;
     if (err == ERR_OK) err = listener_start(s->listener, &s->loop, has_room, on_accepted, s);
     if (err != ERR_OK) return err;
     start_discovery(s);

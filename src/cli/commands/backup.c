@@ -26,48 +26,48 @@ struct download {
 };
 
 /* Whether the bytes received so far can be the start of a backup. */
-static bool may_be_backup(struct download *t, struct bytes part)
+static bool may_be_backup(struct download *d, struct bytes part)
 {
-    const size_t wanted = sizeof t->header - t->header_bytes, len = part.len < wanted ? part.len : wanted;
+    const size_t wanted = sizeof d->header - d->header_bytes, len = part.len < wanted ? part.len : wanted;
     struct tar_file file;
-    if (t->progress.total == 0) return false; /* without a length, truncation would go unnoticed */
+    if (d->progress.total == 0) return false; /* without a length, truncation would go unnoticed */
     if (len == 0) return true;
-    memcpy(t->header + t->header_bytes, part.ptr, len);
-    t->header_bytes += len;
-    return t->header_bytes < sizeof t->header ||
-           (tar_get_header(t->header, &file) == ERR_OK && journal_reads(file.name));
+    memcpy(d->header + d->header_bytes, part.ptr, len);
+    d->header_bytes += len;
+    return d->header_bytes < sizeof d->header ||
+           (tar_get_header(d->header, &file) == ERR_OK && journal_reads(file.name));
 }
 
 static bool take_part(void *context, struct bytes part)
 {
-    struct download *t = context;
-    t->is_invalid = !may_be_backup(t, part);
-    if (t->is_invalid) return false;
+    struct download *d = context;
+    d->is_invalid = !may_be_backup(d, part);
+    if (d->is_invalid) return false;
     const uint64_t began_ms = clock_ms();
-    if (output_write(t->fd, part) != ERR_OK) t->error = errno;
+    if (output_write(d->fd, part) != ERR_OK) d->error = errno;
     const uint64_t took_ms = clock_ms() - began_ms;
-    if (took_ms > t->longest_ms) t->longest_ms = took_ms;
-    if (t->error == 0) progress_add(&t->progress, part.len);
-    return t->error == 0;
+    if (took_ms > d->longest_ms) d->longest_ms = took_ms;
+    if (d->error == 0) progress_add(&d->progress, part.len);
+    return d->error == 0;
 }
 
 /* False after a message, or silently if the output pipe was closed. */
-static bool download_backup(const struct options *o, const struct output *out, struct download *t)
+static bool download_backup(const struct options *o, const struct output *out, struct download *d)
 {
     const struct question q = { .path = "/v1/backup",
                                 .timeout_ms = BEGIN_TIMEOUT_MS,
                                 .part = take_part,
-                                .part_bytes = &t->progress.total,
-                                .context = t };
+                                .part_bytes = &d->progress.total,
+                                .context = d };
     const bool is_received = ask_streamed(o, out, &q);
     output_progress(NULL);
-    if (!is_received && t->longest_ms >= NODE_TIMEOUT_MS)
+    if (!is_received && d->longest_ms >= NODE_TIMEOUT_MS)
         output_error(out, "the output blocked for %" PRIu64 " s, and the node times out after 10 s; use a file",
-                     t->longest_ms / 1000);
+                     d->longest_ms / 1000);
     if (!is_received) return false;
-    if (t->error != 0 && t->error != EPIPE) output_error(out, "cannot write the backup: %s", strerror(t->error));
-    if (t->error != 0) return false;
-    if (!t->is_invalid && t->header_bytes == sizeof t->header && t->progress.done == t->progress.total) return true;
+    if (d->error != 0 && d->error != EPIPE) output_error(out, "cannot write the backup: %s", strerror(d->error));
+    if (d->error != 0) return false;
+    if (!d->is_invalid && d->header_bytes == sizeof d->header && d->progress.done == d->progress.total) return true;
     (void)ask_report_unexpected(out, &o->node);
     return false;
 }
@@ -76,16 +76,16 @@ static int save(const struct options *o, struct output *out, const char *name)
 {
     struct saved_file file;
     if (!saved_file_open(out, name, &file)) return EXIT_FAILED;
-    struct download t = { .progress = { .action = "saved", .began_ms = clock_ms() }, .fd = file.fd };
-    if (!download_backup(o, out, &t)) {
+    struct download d = { .progress = { .action = "saved", .began_ms = clock_ms() }, .fd = file.fd };
+    if (!download_backup(o, out, &d)) {
         saved_file_drop(&file);
         return EXIT_FAILED;
     }
     if (!saved_file_keep(out, &file)) return EXIT_FAILED;
     char size[SIZE_TEXT_BYTES];
-    size_text(t.progress.done, size);
+    size_text(d.progress.done, size);
     if (o->json) {
-        output_json_new(out, json_pack("{s:s,s:I}", "file", name, "bytes", (json_int_t)t.progress.done));
+        output_json_new(out, json_pack("{s:s,s:I}", "file", name, "bytes", (json_int_t)d.progress.done));
     } else {
         output_shown(out, bytes_of_text(name));
         buffer_printf(&out->text, ": %s; restore it with quipu restore\n", size);
@@ -100,6 +100,6 @@ int subcommand_backup(const struct options *o, struct output *out)
         output_error(out, "cannot write a backup to a terminal; name a file, or redirect the output");
         return EXIT_USAGE;
     }
-    struct download t = { .progress = { .action = "saved", .began_ms = clock_ms() }, .fd = STDOUT_FILENO };
-    return download_backup(o, out, &t) ? EXIT_OK : EXIT_FAILED;
+    struct download d = { .progress = { .action = "saved", .began_ms = clock_ms() }, .fd = STDOUT_FILENO };
+    return download_backup(o, out, &d) ? EXIT_OK : EXIT_FAILED;
 }

@@ -125,10 +125,10 @@ static bool ask_value(struct bench *b, const struct endpoint *node, bool counts,
                                 .path = counts ? "/v1/counters/" LAG_COUNTER "/increment" : "/v1/counters/" LAG_COUNTER,
                                 .missing = counts ? NULL : &missing };
     json_t *answer = ask(b->o, b->out, &q);
-    const bool is_there = answer && ask_integer(answer, "value", ret_value);
+    const bool has_value = answer && ask_integer(answer, "value", ret_value);
     json_decref(answer);
     if (missing) *ret_value = INT64_MIN;
-    return is_there || missing;
+    return has_value || missing;
 }
 
 /* Increments on the node under test and polls the member until it shows the value. The time is an upper bound, since it

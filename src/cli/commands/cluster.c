@@ -107,7 +107,7 @@ int subcommand_join(const struct options *o, struct output *out)
 
 #define LEAVE_TIMEOUT_MS 15000 /* the node itself gives its peers ten seconds */
 
-static int show_gone(const struct options *o, struct output *out, const char *node)
+static int show_removed(const struct options *o, struct output *out, const char *node)
 {
     if (o->json) {
         output_json_new(out, json_pack("{s:s,s:s}", "node", node, "state", "left"));
@@ -129,7 +129,7 @@ int subcommand_forget(const struct options *o, struct output *out)
     client_escape(&path, bytes_of_text(o->words[0]));
     const bool is_done = ask_done(o, out, &(struct question){ .method = "DELETE", .path = ask_path(&path) });
     buffer_release(&path);
-    return is_done ? show_gone(o, out, o->words[0]) : EXIT_FAILED;
+    return is_done ? show_removed(o, out, o->words[0]) : EXIT_FAILED;
 }
 
 #define UNDRAINED_UNKNOWN (-1) /* the node did not report it, or timed out */
@@ -167,9 +167,10 @@ int subcommand_leave(const struct options *o, struct output *out)
     struct question q = { .method = "POST",
                           .path = "/v1/cluster/leave",
                           .timeout_ms = LEAVE_TIMEOUT_MS,
-                          .unsure_text = "the node may or may not have left; check quipu status on another node" };
+                          .indeterminate_hint =
+                              "the node may or may not have left; check quipu status on another node" };
     const int64_t undrained = count_undrained(o);
     if (!ask_done(o, out, &q)) return EXIT_FAILED;
     warn_of_undrained(out, undrained);
-    return show_gone(o, out, o->node.text);
+    return show_removed(o, out, o->node.text);
 }

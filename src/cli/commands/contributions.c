@@ -37,7 +37,7 @@ int subcommand_drain(const struct options *o, struct output *out)
     if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
     const struct question q = { .method = "POST",
                                 .path = "/v1/counters/",
-                                .unsure_text = "the counter may or may not have been drained" };
+                                .indeterminate_hint = "the counter may or may not have been drained" };
     json_t *answer = ask_about_key(o, out, q, "/drain");
     if (!answer) return EXIT_FAILED;
     int64_t drained = 0;
@@ -117,7 +117,7 @@ static void put_explanation(struct output *out, const json_t *key)
     if (parts) put_parts(out, parts);
 }
 
-/* Only numbers have contributions. Of another key it prints the type, size and TTL. */
+/* Only numbers have contributions. For other keys it prints the type, size and TTL. */
 int subcommand_explain(const struct options *o, struct output *out)
 {
     bool is_missing = false, is_other_type = false;

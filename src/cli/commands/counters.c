@@ -245,7 +245,7 @@ static int incr_without_id(const struct options *o, struct output *out, const js
 {
     const struct question q = { .method = "POST",
                                 .body = body,
-                                .unsure_text = "the increment may or may not have been applied" };
+                                .indeterminate_hint = "the increment may or may not have been applied" };
     return change_one(o, out, &q, "/increment");
 }
 
@@ -282,7 +282,7 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
                           .body = body,
                           .db = o->db,
                           .refused = o->id ? NULL : &refused,
-                          .unsure_text = "the increment may or may not have been applied" };
+                          .indeterminate_hint = "the increment may or may not have been applied" };
     json_t *response = ask(o, out, &q);
     const bool is_retry = !response;
     q.refused = NULL;
@@ -354,7 +354,7 @@ int subcommand_set(const struct options *given, struct output *out)
     json_t *body = body_of(&o, "value", value, ttl);
     const struct question q = { .method = "PUT",
                                 .body = body,
-                                .unsure_text = "the value may or may not have been set" };
+                                .indeterminate_hint = "the value may or may not have been set" };
     const int status = change_one(&o, out, &q, "");
     json_decref(body);
     return status;
@@ -378,7 +378,7 @@ int subcommand_del(const struct options *o, struct output *out)
                                     .path = counter_path(o, o->words[i], "", &path),
                                     .type_hint = o->types ? NULL : TYPES_HINT,
                                     .missing = &missing,
-                                    .unsure_text = "the deletion may or may not have been applied" };
+                                    .indeterminate_hint = "the deletion may or may not have been applied" };
         if (!ask_done(o, out, &q)) status = EXIT_FAILED;
         if (missing) show_missing(o, out, o->words[i]);
         buffer_release(&path);

@@ -48,15 +48,15 @@ static bool fail(const struct output *out, const char *path, enum err err)
 static struct users *parse(const struct output *out, const char *path, const struct buffer *text, bool warns)
 {
     struct users *users = NULL;
-    struct users_diagnostic complaint = { 0 };
-    const enum err err = text->failed ? ERR_NOMEM : users_parse(buffer_view(text), &users, &complaint);
+    struct users_diagnostic diagnostic = { 0 };
+    const enum err err = text->failed ? ERR_NOMEM : users_parse(buffer_view(text), &users, &diagnostic);
     if (err == ERR_INVALID)
-        output_error(out, "%s is unchanged; line %u: %s", path, complaint.line > 0 ? complaint.line : 1,
-                     complaint.reason);
+        output_error(out, "%s is unchanged; line %u: %s", path, diagnostic.line > 0 ? diagnostic.line : 1,
+                     diagnostic.reason);
     else if (err != ERR_OK)
         (void)fail(out, path, err);
-    else if (warns && complaint.reason)
-        output_error(out, "warning: %s, line %u: %s", path, complaint.line, complaint.reason);
+    else if (warns && diagnostic.reason)
+        output_error(out, "warning: %s, line %u: %s", path, diagnostic.line, diagnostic.reason);
     return users;
 }
 

@@ -28,7 +28,7 @@ struct import {
     uint64_t size;  /* for the progress display; 0: unknown */
     uint64_t limit; /* bytes to read: the second pass stops where the first did */
     bool is_validated, needs_resp;
-    bool loads, writes; /* this pass gives its rows to the loader; ... which is not a dry run */
+    bool loads, writes; /* this pass feeds the loader; the loader is not in a dry run */
     uint32_t databases; /* a bit for each that the file names */
     uint64_t rows, expired, zeros, unselected;
     struct input input;
@@ -38,167 +38,173 @@ struct import {
 
 static void warn(void *context, uint64_t line, const char *text)
 {
-    const struct import *m = context;
-    output_error(m->out, "warning: %s, %s %" PRIu64 ": %s", m->name, row_unit(m->input.has_items), line, text);
+    const struct import *import = context;
+    output_error(import->out, "warning: %s, %s %" PRIu64 ": %s", import->name, row_unit(import->input.has_items), line,
+                 text);
 }
 
 static bool take_row(void *context, const struct row *parsed)
 {
-    struct import *m = context;
+    struct import *import = context;
     struct row row = *parsed;
-    if (m->arguments.match && !glob_match_exactly(bytes_of_text(m->arguments.match), row.name)) return true;
-    if (m->options->types && !data_types_have(m->options->types, row.type)) {
-        m->unselected++;
+    if (import->arguments.match && !glob_match_exactly(bytes_of_text(import->arguments.match), row.name)) return true;
+    if (import->options->types && !data_types_have(import->options->types, row.type)) {
+        import->unselected++;
         return true;
     }
-    if (m->input.is_list && row.value == 0 && !m->arguments.sets) { /* as in release 0.2.0 */
-        m->zeros++;
+    if (import->input.is_list && row.value == 0 && !import->arguments.sets) { /* as in release 0.2.0 */
+        import->zeros++;
         return true;
     }
-    if (row.has_db) m->databases |= 1U << row.db;
-    if (m->options->has_db && (m->databases & (m->databases - 1)))
-        return input_fail(&m->input,
+    if (row.has_db) import->databases |= 1U << row.db;
+    if (import->options->has_db && (import->databases & (import->databases - 1)))
+        return input_fail(&import->input,
                           "the file has several databases, which would be merged; omit --db and any /N in --node");
-    if (m->options->has_db) row.db = m->options->db;
+    if (import->options->has_db) row.db = import->options->db;
     if (row.expires_at_ms > 0 && (uint64_t)row.expires_at_ms <= clock_wall_us() / 1000) {
-        m->expired++;
+        import->expired++;
         return true;
     }
-    const bool may_conflict = m->arguments.sets || m->arguments.is_dry_run; /* the node refuses a wrong increment */
-    if (may_conflict && !m->is_validated && !row_history_add(&m->history, &m->input, &row)) return false;
-    m->rows++;
-    m->needs_resp |= !loader_is_plain(&m->loader, &row);
-    return !m->loads || loader_add(&m->loader, &row);
+    const bool may_conflict =
+        import->arguments.sets || import->arguments.is_dry_run; /* the node refuses a wrong increment */
+    if (may_conflict && !import->is_validated && !row_history_add(&import->history, &import->input, &row)) return false;
+    import->rows++;
+    import->needs_resp |= !loader_is_plain(&import->loader, &row);
+    return !import->loads || loader_add(&import->loader, &row);
 }
 
-static bool fail_io(const struct import *m)
+static bool fail_io(const struct import *import)
 {
-    const bool may_be_address = errno == ENOENT && strchr(m->name, ':');
-    output_error(m->out, "%s: %s%s", m->name, strerror(errno),
+    const bool may_be_address = errno == ENOENT && strchr(import->name, ':');
+    output_error(import->out, "%s: %s%s", import->name, strerror(errno),
                  may_be_address ? "; to copy from Redis, write redis://HOST:PORT" : "");
     return false;
 }
 
-static bool feed(struct import *m, struct row_reader *reader)
+static bool feed(struct import *import, struct row_reader *reader)
 {
-    struct progress progress = { .action = m->writes ? "imported" : "checked",
+    struct progress progress = { .action = import->writes ? "imported" : "checked",
                                  .began_ms = clock_ms(),
-                                 .total = m->size };
+                                 .total = import->size };
     uint8_t chunk[CHUNK_BYTES];
     for (;;) {
-        const uint64_t left = m->limit - progress.done;
-        const ssize_t len = interruptions_pending() ? 0 : read(m->fd, chunk, left < sizeof chunk ? left : sizeof chunk);
+        const uint64_t left = import->limit - progress.done;
+        const ssize_t len =
+            interruptions_pending() ? 0 : read(import->fd, chunk, left < sizeof chunk ? left : sizeof chunk);
         if (interruptions_pending()) return false;
-        if (len < 0) return fail_io(m);
-        if (len == 0 && left > 0 && m->is_validated) return input_fail(&m->input, "the file shrank during the import");
+        if (len < 0) return fail_io(import);
+        if (len == 0 && left > 0 && import->is_validated)
+            return input_fail(&import->input, "the file shrank during the import");
         if (!row_reader_feed(reader, bytes_of(chunk, (size_t)len))) return false;
         if (len == 0) break;
         progress_add(&progress, (uint64_t)len);
     }
-    m->limit = progress.done;
+    import->limit = progress.done;
     return true;
 }
 
-static bool read_pass(struct import *m)
+static bool read_pass(struct import *import)
 {
     struct row_reader reader;
-    m->input = (struct input){ .consume = take_row,
-                               .warn = m->is_validated ? NULL : warn,
-                               .context = m,
-                               .format = m->arguments.format,
-                               .skip = m->arguments.skip,
-                               .reads_all_types = m->options->types != 0 };
-    m->rows = m->expired = m->zeros = m->unselected = 0;
-    row_reader_init(&reader, &m->input, m->arguments.encoding);
-    const bool ok = feed(m, &reader);
+    import->input = (struct input){ .consume = take_row,
+                                    .warn = import->is_validated ? NULL : warn,
+                                    .context = import,
+                                    .format = import->arguments.format,
+                                    .skip = import->arguments.skip,
+                                    .reads_all_types = import->options->types != 0 };
+    import->rows = import->expired = import->zeros = import->unselected = 0;
+    row_reader_init(&reader, &import->input, import->arguments.encoding);
+    const bool ok = feed(import, &reader);
     row_reader_release(&reader);
-    row_history_release(&m->history);
+    row_history_release(&import->history);
     output_progress(NULL);
-    if (m->input.error[0])
-        output_error(m->out, "%s, %s %" PRIu64 ": %s%s", m->name, row_unit(m->input.has_items), m->input.line,
-                     m->input.error, m->writes ? "" : " (nothing was imported)");
+    if (import->input.error[0])
+        output_error(import->out, "%s, %s %" PRIu64 ": %s%s", import->name, row_unit(import->input.has_items),
+                     import->input.line, import->input.error, import->writes ? "" : " (nothing was imported)");
     return ok;
 }
 
-static struct loader loader_of(const struct import *m, enum loader_mode mode)
+static struct loader loader_of(const struct import *import, enum loader_mode mode)
 {
-    return (struct loader){ .options = m->options, .out = m->out, .mode = mode, .sets = m->arguments.sets };
+    return (
+        struct loader){ .options = import->options, .out = import->out, .mode = mode, .sets = import->arguments.sets };
 }
 
 /* Checks the rows against each other and against the node. */
-static bool check_pass(struct import *m, enum loader_mode mode)
+static bool check_pass(struct import *import, enum loader_mode mode)
 {
-    m->loader = loader_of(m, mode);
-    m->loads = true;
-    bool ok = loader_open(&m->loader);
-    if (m->loader.is_offline && mode == LOADER_DRY_RUN)
-        output_error(m->out, "warning: " LOADER_OFFLINE_WARNING ": %s", m->loader.node.failure.text);
-    ok = loader_close(&m->loader, ok && read_pass(m));
-    if (m->loader.refused > 0 && mode == LOADER_VALIDATE) output_error(m->out, "nothing was imported");
+    import->loader = loader_of(import, mode);
+    import->loads = true;
+    bool ok = loader_open(&import->loader);
+    if (import->loader.is_offline && mode == LOADER_DRY_RUN)
+        output_error(import->out, "warning: " LOADER_OFFLINE_WARNING ": %s", import->loader.node.failure.text);
+    ok = loader_close(&import->loader, ok && read_pass(import));
+    if (import->loader.refused > 0 && mode == LOADER_VALIDATE) output_error(import->out, "nothing was imported");
     return ok;
 }
 
-static bool import_file(struct import *m)
+static bool import_file(struct import *import)
 {
     struct stat about;
-    if (m->fd < 0 || fstat(m->fd, &about) != 0) return fail_io(m);
-    const off_t start = S_ISREG(about.st_mode) ? lseek(m->fd, 0, SEEK_CUR) : -1;
-    if (start >= 0 && about.st_size > start) m->size = (uint64_t)(about.st_size - start);
-    if (m->arguments.is_dry_run) return check_pass(m, LOADER_DRY_RUN);
+    if (import->fd < 0 || fstat(import->fd, &about) != 0) return fail_io(import);
+    const off_t start = S_ISREG(about.st_mode) ? lseek(import->fd, 0, SEEK_CUR) : -1;
+    if (start >= 0 && about.st_size > start) import->size = (uint64_t)(about.st_size - start);
+    if (import->arguments.is_dry_run) return check_pass(import, LOADER_DRY_RUN);
     if (start >= 0) {
-        if (!(m->arguments.sets ? check_pass(m, LOADER_VALIDATE) : read_pass(m))) return false;
-        if (m->rows == 0) return true;
-        if (lseek(m->fd, start, SEEK_SET) < 0) return fail_io(m);
-        m->is_validated = true;
+        if (!(import->arguments.sets ? check_pass(import, LOADER_VALIDATE) : read_pass(import))) return false;
+        if (import->rows == 0) return true;
+        if (lseek(import->fd, start, SEEK_SET) < 0) return fail_io(import);
+        import->is_validated = true;
     }
-    m->loader = loader_of(m, LOADER_WRITE);
-    if (!m->is_validated) m->loader.batch_rows = LOADER_SMALL_BATCH_ROWS;
-    m->loads = m->writes = loader_open(&m->loader) && (!m->needs_resp || loader_require_resp(&m->loader));
+    import->loader = loader_of(import, LOADER_WRITE);
+    if (!import->is_validated) import->loader.batch_rows = LOADER_SMALL_BATCH_ROWS;
+    import->loads = import->writes =
+        loader_open(&import->loader) && (!import->needs_resp || loader_require_resp(&import->loader));
     interruptions_defer();
-    return loader_close(&m->loader, m->writes && read_pass(m));
+    return loader_close(&import->loader, import->writes && read_pass(import));
 }
 
-static void report(const struct import *m)
+static void report(const struct import *import)
 {
-    struct buffer *text = &m->out->text;
-    const char *action = m->arguments.sets ? "set" : "added";
-    const uint64_t overwritten = m->history.overwritten;
-    if (m->out->json) {
-        buffer_printf(text, "{\"%s\":%" PRIu64, action, m->rows);
-        if (m->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, m->expired);
-        if (m->zeros > 0) buffer_printf(text, ",\"zeros\":%" PRIu64, m->zeros);
-        if (m->unselected > 0) buffer_printf(text, ",\"other_types\":%" PRIu64, m->unselected);
+    struct buffer *text = &import->out->text;
+    const char *action = import->arguments.sets ? "set" : "added";
+    const uint64_t overwritten = import->history.overwritten;
+    if (import->out->json) {
+        buffer_printf(text, "{\"%s\":%" PRIu64, action, import->rows);
+        if (import->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, import->expired);
+        if (import->zeros > 0) buffer_printf(text, ",\"zeros\":%" PRIu64, import->zeros);
+        if (import->unselected > 0) buffer_printf(text, ",\"other_types\":%" PRIu64, import->unselected);
         if (overwritten > 0) buffer_printf(text, ",\"overwritten\":%" PRIu64, overwritten);
-        buffer_text(text, m->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
+        buffer_text(text, import->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
     } else {
-        const char *verb = m->arguments.is_dry_run ? "would be" : m->rows == 1 ? "was" : "were";
-        buffer_printf(text, "%" PRIu64 " %s %s\n", m->rows, verb, action);
-        if (m->zeros > 0)
-            buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", m->zeros);
-        if (m->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", m->expired);
-        if (m->unselected > 0) buffer_printf(text, "skipped %" PRIu64 ": not among --types\n", m->unselected);
+        const char *verb = import->arguments.is_dry_run ? "would be" : import->rows == 1 ? "was" : "were";
+        buffer_printf(text, "%" PRIu64 " %s %s\n", import->rows, verb, action);
+        if (import->zeros > 0)
+            buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", import->zeros);
+        if (import->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", import->expired);
+        if (import->unselected > 0) buffer_printf(text, "skipped %" PRIu64 ": not among --types\n", import->unselected);
         if (overwritten > 0) buffer_printf(text, "overwritten by a later row: %" PRIu64 "\n", overwritten);
     }
 }
 
 int subcommand_import(const struct options *o, struct output *out)
 {
-    struct import m = { .options = o, .out = out, .limit = UINT64_MAX };
-    if (!transfer_arguments_parse(o, out, &m.arguments)) return EXIT_USAGE;
-    if (m.arguments.is_redis) return import_redis(o, &m.arguments, out);
-    const bool is_stdin = !m.arguments.source || strcmp(m.arguments.source, "-") == 0;
-    m.name = is_stdin ? "standard input" : m.arguments.source;
-    m.fd = is_stdin ? STDIN_FILENO : open(m.name, O_RDONLY | O_CLOEXEC);
-    if (m.fd < 0 && strstr(m.name, "://")) { /* not quoted, since it may contain a password */
+    struct import import = { .options = o, .out = out, .limit = UINT64_MAX };
+    if (!transfer_arguments_parse(o, out, &import.arguments)) return EXIT_USAGE;
+    if (import.arguments.is_redis) return import_redis(o, &import.arguments, out);
+    const bool is_stdin = !import.arguments.source || strcmp(import.arguments.source, "-") == 0;
+    import.name = is_stdin ? "standard input" : import.arguments.source;
+    import.fd = is_stdin ? STDIN_FILENO : open(import.name, O_RDONLY | O_CLOEXEC);
+    if (import.fd < 0 && strstr(import.name, "://")) { /* not quoted, since it may contain a password */
         output_error(out, "the URL must start with redis:// or rediss://");
         return EXIT_FAILED;
     }
-    m.loader = loader_of(&m, LOADER_WRITE);
-    m.history = (struct row_history){ .seed = entropy_u64(), .sets = m.arguments.sets };
-    const bool ok = import_file(&m);
-    if (!is_stdin && m.fd >= 0) (void)close(m.fd); /* it was only read */
+    import.loader = loader_of(&import, LOADER_WRITE);
+    import.history = (struct row_history){ .seed = entropy_u64(), .sets = import.arguments.sets };
+    const bool ok = import_file(&import);
+    if (!is_stdin && import.fd >= 0) (void)close(import.fd); /* it was only read */
     if (ok)
-        report(&m);
+        report(&import);
     else
         interruptions_raise();
     return ok ? EXIT_OK : EXIT_FAILED;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* list, hashes: all counters, fields, hashes or keys, page by page; each page is written before the next is asked for.
- */
+/* list, hashes: all counters, fields, hashes or keys. Each page is printed before the next is requested. */
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/events.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The status subcommand: the members as one node sees them, with the figures that each reports of itself. */
+/* The status subcommand: the members as one node sees them, with the statistics that each one reports. */
 #include "cli/commands/status.h"
 
 #include "cli/ask.h"
@@ -18,48 +18,48 @@ static enum colour state_colour(const char *state)
     return strcmp(state, "down") == 0 || strcmp(state, "left") == 0 ? COLOUR_BAD : COLOUR_WARN;
 }
 
-static void put_text(struct sheet *t, const json_t *member, const char *name)
+static void put_text(struct sheet *sheet, const json_t *member, const char *name)
 {
     const char *text = ask_text(member, name);
-    sheet_cell(t, bytes_of_text(text ? text : "-"), COLOUR_NONE);
+    sheet_cell(sheet, bytes_of_text(text ? text : "-"), COLOUR_NONE);
 }
 
 /* Milliseconds may come with a fraction; 0 means that it is not known. */
-static void put_rtt(struct sheet *t, const json_t *member)
+static void put_rtt(struct sheet *sheet, const json_t *member)
 {
     const json_t *rtt = json_object_get(member, "rtt_ms");
     double rtt_ms = json_number_value(rtt);
     if (!json_is_number(rtt) || !(rtt_ms > 0))
-        sheet_printf(t, COLOUR_NONE, "-");
+        sheet_printf(sheet, COLOUR_NONE, "-");
     else
-        sheet_printf(t, COLOUR_NONE, "%.*f ms", rtt_ms < 10 ? 2 : 0, rtt_ms);
+        sheet_printf(sheet, COLOUR_NONE, "%.*f ms", rtt_ms < 10 ? 2 : 0, rtt_ms);
 }
 
-static void put_last_contact(struct sheet *t, const json_t *member, bool is_self)
+static void put_last_contact(struct sheet *sheet, const json_t *member, bool is_self)
 {
     int64_t contact_ms = 0;
     if (is_self || json_is_false(json_object_get(member, "ever_heard")) ||
         !ask_integer(member, "last_heard_ms", &contact_ms))
-        sheet_printf(t, COLOUR_NONE, "-");
+        sheet_printf(sheet, COLOUR_NONE, "-");
     else if (contact_ms < 10000)
-        sheet_printf(t, COLOUR_NONE, "%" PRId64 " ms ago", contact_ms);
+        sheet_printf(sheet, COLOUR_NONE, "%" PRId64 " ms ago", contact_ms);
     else
-        sheet_printf(t, COLOUR_NONE, "%" PRId64 " s ago", contact_ms / 1000);
+        sheet_printf(sheet, COLOUR_NONE, "%" PRId64 " s ago", contact_ms / 1000);
 }
 
-static void put_lag(struct sheet *t, const json_t *member, bool is_terminal)
+static void put_lag(struct sheet *sheet, const json_t *member, bool is_terminal)
 {
     int64_t entries = 0, lag_ms = 0;
     if (!ask_integer(member, "lag_entries", &entries))
-        sheet_printf(t, COLOUR_NONE, "-");
+        sheet_printf(sheet, COLOUR_NONE, "-");
     else if (!ask_integer(member, "lag_ms", &lag_ms) || entries == 0)
-        sheet_printf(t, COLOUR_NONE, "%" PRId64, entries);
+        sheet_printf(sheet, COLOUR_NONE, "%" PRId64, entries);
     else if (is_terminal && lag_ms < 10000)
-        sheet_printf(t, COLOUR_WARN, "%" PRId64 " ms", lag_ms);
+        sheet_printf(sheet, COLOUR_WARN, "%" PRId64 " ms", lag_ms);
     else if (is_terminal)
-        sheet_printf(t, COLOUR_WARN, "%" PRId64 " s", lag_ms / 1000);
+        sheet_printf(sheet, COLOUR_WARN, "%" PRId64 " s", lag_ms / 1000);
     else
-        sheet_printf(t, COLOUR_WARN, "%" PRId64 " for %" PRId64 " ms", entries, lag_ms);
+        sheet_printf(sheet, COLOUR_WARN, "%" PRId64 " for %" PRId64 " ms", entries, lag_ms);
 }
 
 /* A terminal gets the routing state in place of "alive", and no ADDRESS, which repeats NODE. */
@@ -70,32 +70,32 @@ static const char *state_for_terminal(const json_t *member, const char *state)
     return json_is_true(json_object_get(member, "primary")) ? "primary" : state;
 }
 
-static void put_member(struct sheet *t, const json_t *member, bool is_self, bool is_terminal)
+static void put_member(struct sheet *sheet, const json_t *member, bool is_self, bool is_terminal)
 {
     const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
     if (!state) state = "-";
     if (is_terminal) state = state_for_terminal(member, state);
-    sheet_cell(t, bytes_of_text(node ? node : "-"), is_self ? COLOUR_STRONG : COLOUR_NONE);
-    sheet_cell(t, bytes_of_text(state), state_colour(state));
-    if (!is_terminal) put_text(t, member, "address");
-    if (!is_terminal || ask_text_is(member, "state", "alive")) put_rtt(t, member);
-    if (!is_terminal || !ask_text_is(member, "state", "alive")) put_last_contact(t, member, is_self);
-    put_lag(t, member, is_terminal);
+    sheet_cell(sheet, bytes_of_text(node ? node : "-"), is_self ? COLOUR_STRONG : COLOUR_NONE);
+    sheet_cell(sheet, bytes_of_text(state), state_colour(state));
+    if (!is_terminal) put_text(sheet, member, "address");
+    if (!is_terminal || ask_text_is(member, "state", "alive")) put_rtt(sheet, member);
+    if (!is_terminal || !ask_text_is(member, "state", "alive")) put_last_contact(sheet, member, is_self);
+    put_lag(sheet, member, is_terminal);
 }
 
 /* report: a member's own /v1/cluster, or NULL. Piped output keeps the count of stored values, for compatibility. */
-static void put_figures(struct sheet *t, const json_t *report, bool is_terminal)
+static void put_figures(struct sheet *sheet, const json_t *report, bool is_terminal)
 {
     int64_t number = 0;
-    put_text(t, report, "version");
+    put_text(sheet, report, "version");
     if (ask_integer(report, is_terminal ? "keys" : "counters", &number))
-        sheet_printf(t, COLOUR_NONE, "%" PRId64, number);
+        sheet_printf(sheet, COLOUR_NONE, "%" PRId64, number);
     else
-        sheet_printf(t, COLOUR_NONE, "-");
+        sheet_printf(sheet, COLOUR_NONE, "-");
     if (ask_integer(report, "memory_bytes", &number))
-        sheet_printf(t, COLOUR_NONE, "%.0f MiB", (double)number / (1 << 20));
+        sheet_printf(sheet, COLOUR_NONE, "%.0f MiB", (double)number / (1 << 20));
     else
-        sheet_printf(t, COLOUR_NONE, "-");
+        sheet_printf(sheet, COLOUR_NONE, "-");
 }
 
 static bool field_is_equal(const json_t *a, const json_t *b, const char *name)

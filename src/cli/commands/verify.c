@@ -71,9 +71,9 @@ static bool needs_given_address(const struct verify *v, const char *node, const 
 {
     if (!ask_text_is(v->cluster, "node", node) || strcmp(advertised->text, v->o->node.text) == 0) return false;
     json_t *report = ask_quietly(advertised, &v->o->caller, "/v1/cluster", PROBE_TIMEOUT_MS);
-    const bool misses = !report || (ask_text(report, "node") && !ask_text_is(report, "node", node));
+    const bool is_unreachable = !report || (ask_text(report, "node") && !ask_text_is(report, "node", node));
     json_decref(report);
-    return misses;
+    return is_unreachable;
 }
 
 static void ask_digest(struct verify *v, const char *node)

@@ -195,8 +195,8 @@ static void read_replies(struct event_sender *s)
 /* Retrying */
 
 struct retry {
-    size_t due_min;                   /* the fewest events that an attempt has left */
-    uint64_t progress_ms, failure_ms; /* when that was, and when the present run of failures began, or 0 */
+    size_t due_min;                   /* the fewest events still due after any attempt */
+    uint64_t progress_ms, failure_ms; /* when due_min last fell; when the current failures began, or 0 */
     uint32_t pause_ms;
 };
 

@@ -22,7 +22,7 @@ static json_t *ask_nodes(const struct options *o, const struct output *out, cons
                                 .path = path,
                                 .body = body,
                                 .db = o->db,
-                                .unsure_text = "the event may or may not have been recorded" };
+                                .indeterminate_hint = "the event may or may not have been recorded" };
     json_t *result = ask(o, out, &q);
     for (uint32_t i = 0; !result && i < o->nodes_count; i++) {
         node = nodes_at(o, i);

@@ -189,7 +189,7 @@ static bool take_page(struct usage_command *u, const json_t *page, const char *c
     return err == ERR_OK;
 }
 
-/* With --complete, it stops at the first page that is not. False after a message. */
+/* With --complete, it stops at the first incomplete page. False after a message. */
 static bool read_report(struct usage_command *u)
 {
     json_t *page = NULL;
@@ -221,7 +221,7 @@ static bool await_report(struct usage_command *u)
         output_progress(NULL);
         if (!u->incomplete[0]) return true;
         if (!u->complete && ends_in_ms > 0) {
-            if (!u->last) /* which asks for the present */
+            if (!u->last) /* --last includes the present on purpose */
                 output_error(u->out, "warning: the range has not ended, so its sums can grow until %s",
                              local_time(u, u->to_ms).text);
             return true;

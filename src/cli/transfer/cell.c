@@ -158,7 +158,7 @@ static bool may_group(const char *digits, const char *separator)
 }
 
 /* Copies a number with an ASCII sign and a decimal point. */
-static const char *spell_plainly(struct bytes text, bool groups_by_points, struct cell_number *room)
+static const char *normalize_number(struct bytes text, bool groups_by_points, struct cell_number *room)
 {
     text = cell_trim(text);
     const struct bytes magnitude = without_sign(text);
@@ -183,7 +183,7 @@ const char *cell_read_decimal(struct bytes text, bool groups_by_points, struct c
     int64_t integer = 0;
     decimal number = 0;
     if (cell_read_integer(text, &integer)) {
-        const char *reason = spell_plainly(text, groups_by_points, room);
+        const char *reason = normalize_number(text, groups_by_points, room);
         if (reason) return reason;
         const enum err err = decimal_parse(bytes_of_text(room->text), &number);
         if (err != ERR_OK) return err == ERR_RANGE ? "does not fit a signed 64-bit integer" : NOT_A_NUMBER;
@@ -236,7 +236,7 @@ const char *cell_read_grouped(struct bytes text, uint8_t mark, struct cell_numbe
 /* Redis writes large scores as 1e+20. Spreadsheets round them, and write 1E+20. */
 const char *cell_read_score(struct bytes text, bool groups_by_points, struct cell_number *room, struct bytes *ret_text)
 {
-    const char *reason = spell_plainly(text, groups_by_points, room);
+    const char *reason = normalize_number(text, groups_by_points, room);
     if (reason) return reason;
     if (strstr(room->text, "E+")) return cell_read_decimal(text, groups_by_points, room, ret_text);
     char *end;

@@ -169,7 +169,7 @@ static void request_page(const struct collection_reader *r, const struct group *
 }
 
 /* NULL if the value can be copied. */
-static const char *value_objection(const struct collection_reader *r, struct bytes value)
+static const char *value_skip_reason(const struct collection_reader *r, struct bytes value)
 {
     int64_t integer;
     if (r->takes_text) return value.len > TEXT_BYTES_MAX ? SKIP_LONG_VALUE : NULL;
@@ -196,10 +196,9 @@ static bool read_page(struct collection_reader *r, const struct group *g, struct
         return pipeline_reject(r->server, commands[r->type].scan, key->reply);
     const redisReply *items = items_of(key);
     for (size_t i = 0; i < items->elements && key->state == COLLECTION_READING; i += step) {
-        const char *objection = step > 1 ? value_objection(r, redis_reply_bytes(items->element[i + 1])) : NULL;
-        if (items->element[i]->len > NAME_BYTES_MAX)
-            objection = r->type == DATA_HASH ? SKIP_LONG_FIELD : SKIP_LONG_MEMBER;
-        if (objection) skip(key, objection);
+        const char *reason = step > 1 ? value_skip_reason(r, redis_reply_bytes(items->element[i + 1])) : NULL;
+        if (items->element[i]->len > NAME_BYTES_MAX) reason = r->type == DATA_HASH ? SKIP_LONG_FIELD : SKIP_LONG_MEMBER;
+        if (reason) skip(key, reason);
     }
     return true;
 }

@@ -39,8 +39,8 @@ struct scanned_collection {
 
 struct collection_reader {
     struct pipeline *server;
-    bool (*consume)(void *context,
-                    const struct scanned_collection *key); /* complete or skipped; false stops the reader */
+    /* Receives each complete or skipped collection. False stops the reader. */
+    bool (*consume)(void *context, const struct scanned_collection *key);
     void *context;
     enum data_type type; /* of all the collections */
     bool takes_text;     /* otherwise a hash is skipped unless all its values are integers */

@@ -43,9 +43,9 @@ void input_warn(struct input *in, enum input_warning kind, const char *what, str
 bool input_skip_row(struct input *in)
 {
     if (!in->events || !in->error[0]) return false;
-    const bool goes_on = in->events->refuse(in);
+    const bool continues = in->events->refuse(in);
     in->error[0] = '\0';
-    return goes_on;
+    return continues;
 }
 
 /* Titles */
@@ -260,7 +260,7 @@ static enum column text_column(const struct input *in, const struct bytes *cells
     if (cells[COLUMN_VALUE].len > 0) return row->type == DATA_STRING ? COLUMN_VALUE : COLUMN_IGNORED;
     const bool may_be_empty = row->type == DATA_STRING || row->type == DATA_HASH || in->format == FILE_JSONL;
     if (may_be_empty && cells[COLUMN_TEXT].ptr && cells[COLUMN_VALUE_STRING].len == 0) return COLUMN_TEXT;
-    /* JSON tells an empty value from a missing one. In a table, the text may have been in a column that is gone. */
+    /* Only JSON distinguishes empty from missing. In a table, the text column may have been deleted. */
     const bool has_empty_value = in->format == FILE_JSONL && cells[COLUMN_VALUE].ptr;
     return row->type == DATA_STRING && has_empty_value ? COLUMN_VALUE : COLUMN_IGNORED;
 }

@@ -322,7 +322,7 @@ static bool looks_like_event(const struct delimited *d)
     return filled >= 3 && numbers > 0;
 }
 
-static bool pass_title(struct delimited *d, struct bytes line)
+static bool skip_title(struct delimited *d, struct bytes line)
 {
     const bool is_excel_hint = cell_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
     if (d->in->line <= d->in->skip || is_excel_hint) return true;
@@ -348,7 +348,7 @@ static bool detect_event_header(struct delimited *d, struct bytes line)
         }
         may_be_event |= looks_like_event(d);
     }
-    if (!may_be_event || in->line <= in->skip) return pass_title(d, line);
+    if (!may_be_event || in->line <= in->skip) return skip_title(d, line);
     return input_reject(in, "the row", line,
                         "has no known header above it; " ADD_EVENT_HEADER ", or omit a title with --skip");
 }
@@ -382,7 +382,7 @@ static bool detect(struct delimited *d, struct bytes line)
         restart(d, ',');
         return start_without_header(d, ',', line);
     }
-    return pass_title(d, line);
+    return skip_title(d, line);
 }
 
 /* A name may start with # too, so a comment has no delimiter. */

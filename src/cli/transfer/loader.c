@@ -68,10 +68,10 @@ static void refuse_after_check(void *context, struct row *row, const char *reaso
 
 static bool check_batch(struct loader *l, struct row_batch *batch)
 {
-    const struct row_objector objector = { refuse_after_check, l };
+    const struct row_rejecter rejecter = { refuse_after_check, l };
     if (l->mode == LOADER_WRITE && !l->sets) return true;
-    const bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, objector) &&
-                    meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, objector);
+    const bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, rejecter) &&
+                    meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, rejecter);
     report_refusal(l);
     if (!ok) output_error(l->out, "%s", l->node.failure.text);
     return ok;
@@ -235,9 +235,11 @@ static json_t *increments_of(const struct row_batch *batch)
 static bool post_increments(struct loader *l)
 {
     json_t *items = increments_of(&l->sent);
-    const struct question q = {
-        .method = "POST", .path = "/v1/increments", .db = l->sent.rows[0].db, .body = items, .unsure_text = UNSURE
-    };
+    const struct question q = { .method = "POST",
+                                .path = "/v1/increments",
+                                .db = l->sent.rows[0].db,
+                                .body = items,
+                                .indeterminate_hint = UNSURE };
     if (!items) output_error(l->out, "%s", err_text(ERR_NOMEM));
     json_t *answer = items ? ask(l->options, l->out, &q) : NULL;
     const json_t *results = json_object_get(answer, "results");
@@ -372,7 +374,7 @@ bool loader_close(struct loader *l, bool is_complete)
 {
     is_complete = is_complete && send_batch(l);
     is_complete = complete_sent(l) && is_complete;
-    if (is_complete) meter_check_finish(&l->meters, (struct row_objector){ refuse_after_check, l });
+    if (is_complete) meter_check_finish(&l->meters, (struct row_rejecter){ refuse_after_check, l });
     report_refusal(l);
     is_complete &= l->refused == 0;
     const uint64_t old_buckets = l->mode == LOADER_DRY_RUN ? l->meters.expired : l->old_buckets;

@@ -13,13 +13,13 @@ struct bucket_row {
     struct row *row;
     struct bucket bucket;
     bool is_dropped; /* the node would not set it */
-    bool is_expired; /* ... nor its day */
+    bool is_expired; /* the node would not set its day either */
 };
 
 struct meter_batch {
     struct meter_check *check;
     struct pipeline *node;
-    struct row_objector objector;
+    struct row_rejecter rejecter;
     struct bucket_row *rows, *end;
 };
 
@@ -40,7 +40,7 @@ static bool read_is_dropped(const struct meter_batch *b, struct row *row)
     redisReply *reply = pipeline_read(b->node);
     const bool is_dropped = reply && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0;
     if (redis_reply_is_error(reply, "") && !redis_reply_is_error(reply, "ERR wrong number of arguments"))
-        b->objector.refuse(b->objector.context, row, reply->str);
+        b->rejecter.refuse(b->rejecter.context, row, reply->str);
     freeReplyObject(reply);
     return is_dropped;
 }
@@ -81,7 +81,7 @@ static bool read_leaves(struct pipeline *node, struct bytes name, struct buffer 
 
 /* Buckets that the meter has merged */
 
-void meter_check_finish(struct meter_check *m, struct row_objector objector)
+void meter_check_finish(struct meter_check *m, struct row_rejecter rejecter)
 {
     char reason[256];
     if (!m->merged.is_open) return;
@@ -89,7 +89,7 @@ void meter_check_finish(struct meter_check *m, struct row_objector objector)
     if (m->merged.sum == m->merged.target.amount) return;
     snprintf(reason, sizeof reason, "the meter keeps that time only as %s, and the rows for it have another sum; %s",
              bucket_text_of(m->merged.target.bucket).text, RECORD_HINT);
-    objector.refuse(objector.context, &m->merged.first, reason);
+    rejecter.refuse(rejecter.context, &m->merged.first, reason);
 }
 
 static void add_merged(const struct meter_batch *b, struct row *row, struct bucket_amount target)
@@ -100,7 +100,7 @@ static void add_merged(const struct meter_batch *b, struct row *row, struct buck
                            m->merged.target.bucket.resolution == target.bucket.resolution &&
                            m->merged.target.bucket.number == target.bucket.number;
     if (!continues) {
-        meter_check_finish(m, b->objector);
+        meter_check_finish(m, b->rejecter);
         m->merged.is_open = true;
         m->merged.first =
             (struct row){ .name = bytes_of(memcpy(m->merged.name, row->name.ptr, row->name.len), row->name.len),
@@ -131,12 +131,12 @@ static void check_bucket(const struct meter_batch *b, const struct bucket_row *r
     if (r->is_dropped && leaves->next < leaves->end && bucket_start_ms(leaves->next->bucket) <= start_ms) {
         add_merged(b, r->row, *leaves->next);
     } else if (r->is_dropped) {
-        b->objector.refuse(b->objector.context, r->row,
+        b->rejecter.refuse(b->rejecter.context, r->row,
                            "the meter keeps only longer buckets of that time; " RECORD_HINT);
     } else if (shorter && bucket_start_ms(shorter->bucket) < bucket_end_ms(r->bucket)) {
         snprintf(reason, sizeof reason, "the meter would lose its shorter buckets from %s on; " RECORD_HINT,
                  bucket_text_of(shorter->bucket).text);
-        b->objector.refuse(b->objector.context, r->row, reason);
+        b->rejecter.refuse(b->rejecter.context, r->row, reason);
     }
 }
 
@@ -167,9 +167,9 @@ static int by_meter_and_time(const void *left, const void *right)
 }
 
 bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *rows, size_t count,
-                      struct row_objector objector)
+                      struct row_rejecter rejecter)
 {
-    struct meter_batch b = { m, node, objector, .rows = mem_alloc_zero(count, sizeof *b.rows) };
+    struct meter_batch b = { m, node, rejecter, .rows = mem_alloc_zero(count, sizeof *b.rows) };
     if (!b.rows) return pipeline_fail(node, "%s", err_text(ERR_NOMEM));
     b.end = b.rows;
     for (struct row *row = rows; row < rows + count; row++) {
@@ -177,7 +177,7 @@ bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *
         if (bucket_text_parse(row->field, &b.end->bucket))
             (b.end++)->row = row;
         else
-            objector.refuse(objector.context, row, "the source gave an invalid bucket");
+            rejecter.refuse(rejecter.context, row, "the source gave an invalid bucket");
     }
     qsort(b.rows, (size_t)(b.end - b.rows), sizeof *b.rows, by_meter_and_time);
     bool ok = find_dropped(&b);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* meter_check: refuses the buckets that would cost a meter on the node some of its data, or that it would drop. It
- * changes nothing.
+/* meter_check: refuses the buckets whose import would lose data of a meter on the node, or that the node would drop.
+ * It only reads.
  *
  *  (1) Setting a bucket merges all shorter buckets up to its end, so the meter must have none.
  *  (2) Buckets that the meter has already merged into a longer one cannot be set. They are accepted, and omitted, if
@@ -24,11 +24,11 @@ struct meter_check {
     } merged; /* the rows of (2) for one bucket, which may continue in the next batch */
 };
 
-/* Passes over the rows that are omitted or of other types. No reply may be outstanding. False if the connection has
+/* Skips the rows that are omitted or of other types. No reply may be outstanding. False if the connection has
  * failed. */
 MUST_USE bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *rows, size_t count,
-                               struct row_objector objector);
+                               struct row_rejecter rejecter);
 /* After the last batch. */
-void meter_check_finish(struct meter_check *m, struct row_objector objector);
+void meter_check_finish(struct meter_check *m, struct row_rejecter rejecter);
 
 #endif

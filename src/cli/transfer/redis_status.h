@@ -7,7 +7,7 @@
 #include "cli/transfer/pipeline.h"
 
 enum redis_role {
-    ROLE_UNKNOWN, /* nor is the mode known */
+    ROLE_UNKNOWN, /* the mode is then unknown too */
     ROLE_PRIMARY,
     ROLE_REPLICA_LINK_UP,
     ROLE_REPLICA_LINK_DOWN,

@@ -46,8 +46,8 @@ static inline const char *row_unit(bool is_item)
     return is_item ? "item" : "line";
 }
 
-/* Where the checks of a batch report. The callback sets is_omitted. */
-struct row_objector {
+/* Receives the rows that fail a check. The callback sets is_omitted. */
+struct row_rejecter {
     void (*refuse)(void *context, struct row *row, const char *reason);
     void *context;
 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* row_table: what earlier rows of a file said, by a 64-bit hash. An entry takes at most 64 bytes, also while the table
+/* row_table: facts about earlier rows of a file, by 64-bit hash. An entry takes at most 64 bytes, also while the table
  * grows. Zero-initialized, it is empty. */
 #ifndef QUIPU_CLI_TRANSFER_ROW_TABLE_H
 #define QUIPU_CLI_TRANSFER_ROW_TABLE_H

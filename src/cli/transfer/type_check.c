@@ -18,13 +18,13 @@ struct target_key {
 
 struct type_check {
     struct pipeline *node;
-    struct row_objector objector;
+    struct row_rejecter rejecter;
     struct target_key *keys, *end;
 };
 
 static void refuse_key(const struct type_check *c, const struct target_key *key, const char *reason)
 {
-    for (struct row *row = key->begin; row < key->end; row++) c->objector.refuse(c->objector.context, row, reason);
+    for (struct row *row = key->begin; row < key->end; row++) c->rejecter.refuse(c->rejecter.context, row, reason);
 }
 
 static bool read_types(const struct type_check *c)
@@ -87,18 +87,18 @@ static void check_row(const struct type_check *c, struct target_key *key, struct
         snprintf(reason, sizeof reason, "the key is a %s, not a %s; %sto replace the key, delete it first",
                  data_type_name(key->type), data_type_name(row->type),
                  key->type == DATA_METER ? "to add events, use quipu record --file; " : "");
-        c->objector.refuse(c->objector.context, row, reason);
+        c->rejecter.refuse(c->rejecter.context, row, reason);
     } else if (!sets && row->type == DATA_COUNTER) {
         if (__builtin_add_overflow(key->value, row->value, &sum))
-            c->objector.refuse(c->objector.context, row, "the value would overflow");
+            c->rejecter.refuse(c->rejecter.context, row, "the value would overflow");
         else
             key->value = sum;
     }
 }
 
-bool type_check_rows(struct pipeline *node, struct row *rows, size_t count, bool sets, struct row_objector objector)
+bool type_check_rows(struct pipeline *node, struct row *rows, size_t count, bool sets, struct row_rejecter rejecter)
 {
-    struct type_check c = { .node = node, .objector = objector, .keys = mem_alloc_zero(count, sizeof *c.keys) };
+    struct type_check c = { .node = node, .rejecter = rejecter, .keys = mem_alloc_zero(count, sizeof *c.keys) };
     if (!c.keys) return pipeline_fail(node, "%s", err_text(ERR_NOMEM));
     c.end = c.keys;
     for (struct row *row = rows; row < rows + count; row++) {

@@ -10,6 +10,6 @@
 /* Unless `sets`, the rows are increments, and also need a counter that can take them. No reply may be outstanding.
  * False if the connection has failed. */
 MUST_USE bool type_check_rows(struct pipeline *node, struct row *rows, size_t count, bool sets,
-                              struct row_objector objector);
+                              struct row_rejecter rejecter);
 
 #endif

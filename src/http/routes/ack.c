@@ -57,8 +57,7 @@ void ack_begin(struct exchange *x)
         x->finish = ack_finish;
         return;
     }
-    /* There is no memory to wait. Report no acks rather than a failure, or the client would repeat the applied
-     * write. */
+    /* Out of memory. Report no acks rather than a failure, or the client would repeat the applied write. */
     x->context->blocked.result.acked = (struct acked){ 0 };
     ack_finish(x);
 }

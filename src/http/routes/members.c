@@ -35,7 +35,7 @@ struct member_request {
     struct read_result reading; /* a result: the key */
 };
 
-/* The four types. Each gets zeroed room for its own form of the items. */
+/* One writer per type. `room` is a zeroed array for the items in that type's own struct. */
 
 static enum err write_hash(struct member_request *r, void *room)
 {
@@ -137,8 +137,8 @@ static bool find_type(struct member_request *r)
 {
     struct exchange *x = r->exchange;
     if (!exchange_succeeded(x, command_stat(x->context, r->key, &r->reading))) return false;
-    r->type =
-        r->reading.exists ? data_type_of_key(&r->reading) : DATA_HASH; /* any type finds nothing in a missing key */
+    /* In a missing key, a lookup of any type finds nothing. */
+    r->type = r->reading.exists ? data_type_of_key(&r->reading) : DATA_HASH;
     if (data_types_have(TYPES_WITH_MEMBERS, r->type)) return true;
     answer_fail(x->answer, FAULT_WRONG_TYPE, "the key is not a hash, sorted set or set");
     return false;

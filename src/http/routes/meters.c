@@ -37,9 +37,9 @@ struct meter_task {
 
 static void meter_task_free(void *state)
 {
-    struct meter_task *r = state;
-    usage_range_release(&r->query.range);
-    mem_free(r);
+    struct meter_task *task = state;
+    usage_range_release(&task->query.range);
+    mem_free(task);
 }
 
 /* NULL: the exchange was answered. */
@@ -50,12 +50,13 @@ static struct meter_task *meter_task_new(struct exchange *x)
     return exchange_succeeded(x, x->task->state ? ERR_OK : ERR_NOMEM) ? x->task->state : NULL;
 }
 
-static enum err read_slice(struct exchange *x, struct meter_task *r)
+static enum err read_slice(struct exchange *x, struct meter_task *task)
 {
-    return command_usage(x->context, command_lock_key(x->context, bytes_of(r->name.ptr, r->name.len)), &r->query);
+    return command_usage(x->context, command_lock_key(x->context, bytes_of(task->name.ptr, task->name.len)),
+                         &task->query);
 }
 
-/* The functions that return bool have answered or deferred the exchange if that is false. */
+/* Functions that return false have answered or deferred the exchange. */
 
 /* An empty parameter counts as absent, and leaves *ret_value unchanged. */
 static bool read_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *ret_value)
@@ -149,14 +150,14 @@ static void write_completeness(struct exchange *x, struct meter_query *q)
 static void answer_usage(struct exchange *x)
 {
     struct buffer *out = &x->answer->body;
-    struct meter_task *r = x->task->state;
-    struct meter_query *q = &r->query;
-    const enum err err = read_slice(x, r);
+    struct meter_task *task = x->task->state;
+    struct meter_query *q = &task->query;
+    const enum err err = read_slice(x, task);
     if (err == ERR_PARTIAL) exchange_yield(x, answer_usage);
     if (err == ERR_PARTIAL || !query_succeeded(x, err, q)) return;
     const struct meter_scan *scan = &q->usage.scan;
     buffer_u8(out, '{');
-    json_write_name(out, bytes_of(r->name.ptr, r->name.len));
+    json_write_name(out, bytes_of(task->name.ptr, task->name.len));
     buffer_text(out, scan->exists ? ",\"exists\":true" : ",\"exists\":false");
     write_range(out, &q->range);
     write_sum(out, ",\"total", q->usage.total);
@@ -170,8 +171,9 @@ static void answer_usage(struct exchange *x)
 
 void route_meter_get(struct exchange *x)
 {
-    struct meter_task *r = meter_task_new(x);
-    if (r && exchange_counter(x, x->segment, false, &r->name) && query_begin(x, false, &r->query)) answer_usage(x);
+    struct meter_task *task = meter_task_new(x);
+    if (task && exchange_counter(x, x->segment, false, &task->name) && query_begin(x, false, &task->query))
+        answer_usage(x);
 }
 
 /* Listings. A page ends with the first meter that takes several slices. */
@@ -184,15 +186,15 @@ struct meter_page {
 };
 
 /* One slice. After the last, it completes the meter's item. */
-static enum err add_usage(struct exchange *x, struct meter_task *r)
+static enum err add_usage(struct exchange *x, struct meter_task *task)
 {
     struct buffer *out = &x->answer->body;
-    struct meter_query *q = &r->query;
-    const enum err err = read_slice(x, r);
+    struct meter_query *q = &task->query;
+    const enum err err = read_slice(x, task);
     if (err == ERR_STALE) {
         const size_t len = strlen(q->detail);
-        snprintf(q->detail + len, sizeof q->detail - len, " (meter %.*s)", r->name.len < 100 ? (int)r->name.len : 100,
-                 (const char *)r->name.ptr);
+        snprintf(q->detail + len, sizeof q->detail - len, " (meter %.*s)",
+                 task->name.len < 100 ? (int)task->name.len : 100, (const char *)task->name.ptr);
     }
     if (err != ERR_OK) return err;
     write_sum(out, ",\"total", q->usage.total);
@@ -204,23 +206,23 @@ static enum err add_usage(struct exchange *x, struct meter_task *r)
 static bool add_meter(void *context, struct bytes name, const struct read_result *reading)
 {
     struct meter_page *page = context;
-    struct meter_task *r = page->x->task->state;
+    struct meter_task *task = page->x->task->state;
     struct buffer *out = &page->x->answer->body;
     if (page->err != ERR_OK) return false;
     if (reading->type != KEY_METER) return true;
-    if (r->count == r->limit || out->len >= PAGE_BYTES_MAX || page->work >= PAGE_WORK_MAX) return false;
+    if (task->count == task->limit || out->len >= PAGE_BYTES_MAX || page->work >= PAGE_WORK_MAX) return false;
     if (page->pattern.ptr && !glob_match_measured(page->pattern, name, &page->work)) return true;
-    buffer_text(out, r->count++ > 0 ? ",{" : "{");
+    buffer_text(out, task->count++ > 0 ? ",{" : "{");
     json_write_name(out, name);
     command_depend_on(page->x->context, reading->commit);
-    if (r->query.range.count == 0) {
+    if (task->query.range.count == 0) {
         buffer_u8(out, '}');
         return true;
     }
     page->work += (uint64_t)reading->value;
-    r->query.usage = (struct usage){ 0 };
-    page->err = name_set(&r->name, name);
-    if (page->err == ERR_OK) page->err = add_usage(page->x, r);
+    task->query.usage = (struct usage){ 0 };
+    page->err = name_set(&task->name, name);
+    if (page->err == ERR_OK) page->err = add_usage(page->x, task);
     return true;
 }
 
@@ -229,16 +231,16 @@ static void continue_page(struct exchange *x);
 /* `err` is the result of the latest slice. */
 static void end_page(struct exchange *x, enum err err)
 {
-    struct meter_task *r = x->task->state;
+    struct meter_task *task = x->task->state;
     struct buffer *out = &x->answer->body;
     if (err == ERR_PARTIAL) exchange_yield(x, continue_page);
-    if (err == ERR_PARTIAL || !query_succeeded(x, err, &r->query)) return;
+    if (err == ERR_PARTIAL || !query_succeeded(x, err, &task->query)) return;
     buffer_u8(out, ']');
-    if (r->query.range.count > 0) {
-        write_range(out, &r->query.range);
-        write_completeness(x, &r->query);
+    if (task->query.range.count > 0) {
+        write_range(out, &task->query.range);
+        write_completeness(x, &task->query);
     }
-    if (r->has_more) paging_write_cursor(x, r->scan.cursor);
+    if (task->has_more) paging_write_cursor(x, task->scan.cursor);
     buffer_u8(out, '}');
     exchange_yield(x, NULL);
 }
@@ -269,14 +271,14 @@ void route_list_meters(struct exchange *x)
 {
     struct name pattern;
     struct meter_page page = { .x = x };
-    struct meter_task *r = meter_task_new(x);
-    if (!r) return;
-    r->limit = 100;
-    r->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };
-    if (!read_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &r->limit, &r->scan.cursor) ||
-        !query_begin(x, true, &r->query))
+    struct meter_task *task = meter_task_new(x);
+    if (!task) return;
+    task->limit = 100;
+    task->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };
+    if (!read_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &task->limit, &task->scan.cursor) ||
+        !query_begin(x, true, &task->query))
         return;
     buffer_text(&x->answer->body, "{\"meters\":[");
-    r->has_more = !add_named_meter(&page) && command_scan(x->context, &r->scan, add_meter, &page);
+    task->has_more = !add_named_meter(&page) && command_scan(x->context, &task->scan, add_meter, &page);
     end_page(x, page.err);
 }

@@ -232,7 +232,7 @@ static void merge_answers(struct exchange *x)
     write_rows(x);
 }
 
-/* The samples know no types, so a filter by type needs as many rows as there can be. */
+/* The samples do not record types, so a filter by type requests the maximum number of rows. */
 static void begin_query(struct exchange *x, struct top *t)
 {
     struct buffer question = { 0 }, answer = { 0 };

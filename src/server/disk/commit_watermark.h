@@ -49,21 +49,21 @@ static inline void watermark_waiter_release(struct watermark_waiter *w)
     uv_mutex_destroy(&w->lock);
 }
 
-static inline uint64_t watermark_released(const struct commit_watermark *g)
+static inline uint64_t watermark_released(const struct commit_watermark *mark)
 {
-    return atomic_load_explicit(&g->released, memory_order_acquire);
+    return atomic_load_explicit(&mark->released, memory_order_acquire);
 }
 
 /* Wakes only the workers whose commit is now released. */
-static inline void watermark_advance(struct commit_watermark *g, uint64_t commit)
+static inline void watermark_advance(struct commit_watermark *mark, uint64_t commit)
 {
-    atomic_store(&g->released, commit);
-    for (uint32_t i = 0; i < g->waiters_count; i++) {
-        if (atomic_load(&g->waiters[i].wanted) <= commit) loop_wake(g->waiters[i].wake);
-        if (!atomic_load(&g->waiters[i].is_blocked)) continue;
-        uv_mutex_lock(&g->waiters[i].lock); /* ensures that the waiter is in its wait */
-        uv_mutex_unlock(&g->waiters[i].lock);
-        uv_cond_signal(&g->waiters[i].advanced);
+    atomic_store(&mark->released, commit);
+    for (uint32_t i = 0; i < mark->waiters_count; i++) {
+        if (atomic_load(&mark->waiters[i].wanted) <= commit) loop_wake(mark->waiters[i].wake);
+        if (!atomic_load(&mark->waiters[i].is_blocked)) continue;
+        uv_mutex_lock(&mark->waiters[i].lock); /* ensures that the waiter is in its wait */
+        uv_mutex_unlock(&mark->waiters[i].lock);
+        uv_cond_signal(&mark->waiters[i].advanced);
     }
 }
 
@@ -74,20 +74,20 @@ static inline uint64_t watermark_unregister(struct watermark_waiter *w)
 }
 
 /* Worker. True: it will be woken when the commit is released. False: the commit is already released. */
-static inline bool watermark_wait(const struct commit_watermark *g, struct watermark_waiter *w, uint64_t commit)
+static inline bool watermark_wait(const struct commit_watermark *mark, struct watermark_waiter *w, uint64_t commit)
 {
     if (commit < atomic_load_explicit(&w->wanted, memory_order_relaxed)) atomic_store(&w->wanted, commit);
-    return atomic_load(&g->released) < commit;
+    return atomic_load(&mark->released) < commit;
 }
 
 /* Worker, while unregistered. Blocks until the commit is released, or for about timeout_ns. */
-static inline void watermark_block(const struct commit_watermark *g, struct watermark_waiter *w, uint64_t commit,
+static inline void watermark_block(const struct commit_watermark *mark, struct watermark_waiter *w, uint64_t commit,
                                    uint64_t timeout_ns)
 {
     const uint64_t until_ns = uv_hrtime() + timeout_ns;
     uv_mutex_lock(&w->lock);
     atomic_store(&w->is_blocked, true);
-    for (uint64_t now_ns = 0; atomic_load(&g->released) < commit && now_ns < until_ns; now_ns = uv_hrtime())
+    for (uint64_t now_ns = 0; atomic_load(&mark->released) < commit && now_ns < until_ns; now_ns = uv_hrtime())
         (void)uv_cond_timedwait(&w->advanced, &w->lock, now_ns > 0 ? until_ns - now_ns : timeout_ns);
     atomic_store(&w->is_blocked, false);
     uv_mutex_unlock(&w->lock);
@@ -95,10 +95,10 @@ static inline void watermark_block(const struct commit_watermark *g, struct wate
 
 /* Like watermark_wait, but replaces the wanted commit. A worker passes the lowest one that its replies still wait
  * for. */
-static inline bool watermark_rearm(const struct commit_watermark *g, struct watermark_waiter *w, uint64_t commit)
+static inline bool watermark_rearm(const struct commit_watermark *mark, struct watermark_waiter *w, uint64_t commit)
 {
     atomic_store(&w->wanted, commit);
-    return atomic_load(&g->released) < commit;
+    return atomic_load(&mark->released) < commit;
 }
 
 #endif

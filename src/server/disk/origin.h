@@ -14,7 +14,7 @@ struct origin_position {
     uint64_t seq;
 };
 
-/* True from the first start in a copy until the position changes, so that a crash cannot lose the finding. */
+/* True from the first start in a copy until the position changes, so that a crash cannot hide the copy. */
 bool origin_is_copy(int directory, const struct origin_position *now);
 /* Replaces the file. `copied_at` is NULL unless origin_is_copy was true. Returns 0 or an errno. */
 int origin_record(int directory, const struct origin_position *copied_at);

@@ -22,16 +22,16 @@ static bool is_only_opener(int fd)
            fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
 }
 
-bool slow_delete_shrink(const struct slow_delete *r)
+bool slow_delete_shrink(const struct slow_delete *d)
 {
     struct stat about;
-    if (r->fd < 0 || fstat(r->fd, &about) != 0 || about.st_nlink > 0 || about.st_size <= SLOW_DELETE_STEP_BYTES)
+    if (d->fd < 0 || fstat(d->fd, &about) != 0 || about.st_nlink > 0 || about.st_size <= SLOW_DELETE_STEP_BYTES)
         return false;
-    return is_only_opener(r->fd) && ftruncate(r->fd, about.st_size - SLOW_DELETE_STEP_BYTES) == 0;
+    return is_only_opener(d->fd) && ftruncate(d->fd, about.st_size - SLOW_DELETE_STEP_BYTES) == 0;
 }
 
-void slow_delete_close(struct slow_delete *r)
+void slow_delete_close(struct slow_delete *d)
 {
-    if (r->fd >= 0) (void)close(r->fd); /* nothing was written */
-    r->fd = -1;
+    if (d->fd >= 0) (void)close(d->fd); /* nothing was written */
+    d->fd = -1;
 }

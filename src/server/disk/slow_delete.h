@@ -20,7 +20,7 @@ struct slow_delete {
 
 struct slow_delete slow_delete_open(int directory, const char *name);
 /* Truncates the file by one step, but never to empty. False: nothing was done; do not call again. */
-bool slow_delete_shrink(const struct slow_delete *r);
-void slow_delete_close(struct slow_delete *r);
+bool slow_delete_shrink(const struct slow_delete *d);
+void slow_delete_close(struct slow_delete *d);
 
 #endif

@@ -16,13 +16,14 @@ static uint64_t journal_total(const struct snapshotter *s)
     return stats_get(s->flush->options.stats, STAT_journal_bytes);
 }
 
-static void sleep_after_slice(const struct snapshotter *s, struct throttle *p, uint64_t done_bytes)
+static void sleep_after_slice(const struct snapshotter *s, struct throttle *throttle, uint64_t done_bytes)
 {
-    p->done_bytes += done_bytes;
+    throttle->done_bytes += done_bytes;
     const bool is_urgent = atomic_load(&s->is_awaited) || flush_state(s->flush).is_full;
-    const struct timespec delay = { .tv_nsec = (long)throttle_sleep_ns(p, uv_hrtime(), journal_total(s), is_urgent) };
+    const struct timespec delay = { .tv_nsec =
+                                        (long)throttle_sleep_ns(throttle, uv_hrtime(), journal_total(s), is_urgent) };
     if (!atomic_load(&s->is_cancelled)) (void)nanosleep(&delay, NULL); /* a signal may cut it short */
-    p->began_ns = uv_hrtime();
+    throttle->began_ns = uv_hrtime();
 }
 
 enum err snapshotter_write(const struct snapshotter *s)

@@ -21,6 +21,6 @@ struct throttle {
 };
 
 /* The sleep after a slice that ends now. journal_bytes: the total written to the journal. */
-uint64_t throttle_sleep_ns(const struct throttle *p, uint64_t now_ns, uint64_t journal_bytes, bool is_awaited);
+uint64_t throttle_sleep_ns(const struct throttle *t, uint64_t now_ns, uint64_t journal_bytes, bool is_awaited);
 
 #endif

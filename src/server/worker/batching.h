@@ -28,27 +28,27 @@ struct batching {
 };
 
 /* Records a read. *last_window is per-client state, initially 0. */
-static inline void batching_note_read(struct batching *m, uint64_t *last_window)
+static inline void batching_note_read(struct batching *b, uint64_t *last_window)
 {
-    m->clients += *last_window != m->windows + 1;
-    *last_window = m->windows + 1;
-    m->iteration_reads++;
+    b->clients += *last_window != b->windows + 1;
+    *last_window = b->windows + 1;
+    b->iteration_reads++;
 }
 
 /* Call at the end of a loop iteration. Returns the pause, or 0 for none. */
-static inline uint32_t batching_pause_us(struct batching *m, uint64_t now_us)
+static inline uint32_t batching_pause_us(struct batching *b, uint64_t now_us)
 {
-    const uint32_t reads = m->iteration_reads;
-    const uint64_t window_us = now_us - m->window_began_us;
-    m->iteration_reads = 0;
+    const uint32_t reads = b->iteration_reads;
+    const uint64_t window_us = now_us - b->window_began_us;
+    b->iteration_reads = 0;
     if (window_us >= BATCHING_WINDOW_US) {
-        const uint64_t clients = (uint64_t)m->clients * BATCHING_WINDOW_US / window_us;
-        m->pause_us = clients >= BATCHING_CLIENTS_MIN ? BATCHING_PAUSE_US : 0;
-        m->clients = 0;
-        m->windows++;
-        m->window_began_us = now_us;
+        const uint64_t clients = (uint64_t)b->clients * BATCHING_WINDOW_US / window_us;
+        b->pause_us = clients >= BATCHING_CLIENTS_MIN ? BATCHING_PAUSE_US : 0;
+        b->clients = 0;
+        b->windows++;
+        b->window_began_us = now_us;
     }
-    return reads > 0 && reads < BATCHING_ITERATION_READS ? m->pause_us : 0;
+    return reads > 0 && reads < BATCHING_ITERATION_READS ? b->pause_us : 0;
 }
 
 static inline void batching_pause(uint32_t us)

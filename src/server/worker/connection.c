@@ -55,12 +55,12 @@ static void session_free(struct connection *c)
 static void on_closed(uv_handle_t *handle)
 {
     struct connection *c = handle->data;
-    c->is_shut = true;
+    c->is_handle_closed = true;
     if (c->protocol == PROTOCOL_UNKNOWN) connections_forget(c);
 }
 
 /* A command that has started runs to completion, even if its client is gone. */
-static bool has_begun(const struct connection *c)
+static bool must_finish(const struct connection *c)
 {
     if (c->protocol == PROTOCOL_HTTP) return http_session_must_finish(c->session.http);
     return c->protocol == PROTOCOL_RESP && resp_session_must_finish(c->session.resp);
@@ -73,9 +73,9 @@ void connection_close(struct connection *c)
     c->phase = PHASE_CLOSED;
     if (c->timer.weight > 0) request_timer_stop(&c->timer, clock_us()); /* the client may have timed out */
     connections_charge(c, 0);
-    connections_unwait(c);
-    connections_unsilence(c);
-    if (!has_begun(c))
+    connections_remove_waiting(c);
+    connections_remove_silent(c);
+    if (!must_finish(c))
         session_free(c);
     else if (c->protocol == PROTOCOL_RESP)
         resp_session_abandon(c->session.resp);
@@ -86,7 +86,7 @@ void connection_abandon(struct connection *c)
 {
     if (c->protocol == PROTOCOL_UNKNOWN) return;
     session_free(c);
-    if (c->is_shut) connections_forget(c);
+    if (c->is_handle_closed) connections_forget(c);
 }
 
 /* Closing with unread input would make the kernel discard replies that are still in flight. */
@@ -138,7 +138,7 @@ static void begin_session(struct connection *c, enum sniff kind)
         if (is_made) resp_session_set_wake(c->session.resp, connection_wake, c);
     }
     if (is_made) {
-        connections_unsilence(c);
+        connections_remove_silent(c);
         c->protocol = kind == SNIFF_HTTP ? PROTOCOL_HTTP : PROTOCOL_RESP;
         c->timer.sampler = kind == SNIFF_HTTP ? &set->http_times : &set->resp_times;
         c->unauth_since_ms = c->since_ms;
@@ -386,7 +386,7 @@ static void resume_after_close(struct connection *c)
     c->out = (struct outbox){ 0 };
     (void)begin_feed(c->set);
     feed_once(c, bytes_of(NULL, 0), &result);
-    if (!has_begun(c)) connection_abandon(c);
+    if (!must_finish(c)) connection_abandon(c);
 }
 
 /* The result that the session waited for is ready, or it has a notification to deliver. */
@@ -503,12 +503,13 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct connections *set = c->set;
     if (set->options.has_users) secret_wipe(set->read_buffer, (size_t)got); /* there may be a password in it */
     if (c->phase != PHASE_CLOSED) connection_advance(c);
-    if (set->fed_bytes >= FED_BYTES_MUCH && set->options.fed_much) set->options.fed_much(set->options.context);
+    if (set->fed_bytes >= EARLY_COMMIT_BYTES && set->options.commit_early)
+        set->options.commit_early(set->options.context);
 }
 
 static void set_reading(struct connection *c)
 {
-    const bool waits = c->has_ended || c->is_dismissed || c->is_held || c->streams || c->is_paused;
+    const bool waits = c->has_ended || c->ignores_input || c->is_held || c->streams || c->is_paused;
     const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits);
     if (wants == c->is_reading) return;
     c->is_reading = wants;
@@ -537,7 +538,7 @@ void connection_advance(struct connection *c)
     }
     if (c->phase == PHASE_CLOSED) return;
     bool is_drained = outbox_is_empty(&c->out) && !c->is_writing && !c->is_held && !c->streams;
-    const bool was_last = (c->has_ended || c->is_dismissed) && c->phase != PHASE_LINGERING && !c->is_paused;
+    const bool was_last = (c->has_ended || c->ignores_input) && c->phase != PHASE_LINGERING && !c->is_paused;
     bool ends = is_drained && (c->phase == PHASE_FLUSHING || was_last);
     if (ends && !connection_end_tls(c)) return;
     if (ends) connection_linger(c);

@@ -37,7 +37,7 @@
 #define PIPELINE_MEMORY_DIVISOR 8u  /* other Redis clients may leave this fraction of --max-client-memory unread */
 #define CONNECTION_TIMEOUT_MS 10000 /* for the first bytes, a request head, or reading a reply */
 #define LINGER_MS 2000
-#define FED_BYTES_MUCH (32u << 10) /* about 1,000 commands, whose counters fit in a core's cache */
+#define EARLY_COMMIT_BYTES (32u << 10) /* about 1,000 commands, whose counters fit in a core's cache */
 
 /* Process-wide. */
 struct traffic {
@@ -70,13 +70,13 @@ struct connections_options {
     const struct commit_watermark *watermark;
     struct watermark_waiter *waiter;
     struct traffic *traffic;
-    void (*fed_much)(void *context); /* after a read, at FED_BYTES_MUCH; may release replies */
+    void (*commit_early)(void *context); /* after a read, at EARLY_COMMIT_BYTES; may release replies */
     connections_peer *peer;
     void *peer_context;
     const struct balance *balance; /* NULL: connections stay with the worker that got them */
     bool (*can_take)(void *context, uint32_t worker);
     void (*move)(void *context, uint32_t worker, struct connection *c); /* that worker has to adopt it */
-    void *context;                                                      /* for fed_much, can_take and move */
+    void *context;                                                      /* for commit_early, can_take and move */
 };
 
 #define SPARE_BUFFERS_MAX 256

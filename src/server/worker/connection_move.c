@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Moving an idle connection to the worker that balance.h chooses. It keeps its memory, session and TLS state. The
- * socket changes loops as a second descriptor, and what the client sends meanwhile waits in the kernel. */
+ * socket changes loops as a second descriptor, and new input meanwhile waits in the kernel. */
 #include "server/worker/connection_private.h"
 
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 
 static bool is_idle(const struct connection *c)
 {
-    if (c->phase != PHASE_OPEN || c->has_ended || c->is_dismissed || c->is_paused || c->listens) return false;
+    if (c->phase != PHASE_OPEN || c->has_ended || c->ignores_input || c->is_paused || c->listens) return false;
     if (c->in.len > 0 || c->timer.weight > 0 || c->is_waiting) return false;
     if (c->protocol == PROTOCOL_RESP) return resp_session_can_move(c->session.resp);
     return c->protocol == PROTOCOL_HTTP && http_session_can_move(c->session.http);
@@ -54,7 +54,7 @@ static void adopt(struct connections *set, struct connection *c, bool is_input_o
     c->set = set;
     c->phase = PHASE_OPEN;
     c->is_reading = false;
-    c->is_dismissed = is_input_over;
+    c->ignores_input = is_input_over;
     c->timer.sampler = is_resp ? &set->resp_times : &set->http_times;
     if (is_resp)
         resp_session_move(c->session.resp, &set->options.service);

@@ -128,12 +128,12 @@ static bool wait_for_commit(struct connection *c)
     uint64_t commit = outbox_waits_for(&c->out);
     if (commit == 0) {
         c->uncommitted_bytes = 0;
-        connections_unwait(c);
+        connections_remove_waiting(c);
         return true;
     }
     if (c->is_waiting) return true; /* the worker's wake-up is for this commit or an earlier one */
     if (!watermark_wait(c->set->options.watermark, c->set->options.waiter, commit)) return false;
-    connections_wait(c);
+    connections_add_waiting(c);
     return true;
 }
 

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by connections.c (the set, and timeouts), connection.c (input), connection_output.c (output) and
- * connection_tls.c (the TLS filter). */
+/* Shared by connections.c (the set, and timeouts), connection.c (input) and the connection_*.c files. */
 #ifndef QUIPU_SERVER_WORKER_CONNECTION_PRIVATE_H
 #define QUIPU_SERVER_WORKER_CONNECTION_PRIVATE_H
 
@@ -43,10 +42,10 @@ struct connection {
     bool streams;    /* a streamed response: fed whenever the output drains */
     bool is_paused;  /* too many unread replies, or uncommitted requests */
     bool is_reading, is_writing;
-    bool has_ended;    /* no more input will come */
-    bool is_dismissed; /* input is ignored because the node is stopping */
-    bool is_shut;      /* its handle is closed */
-    struct buffer in;  /* unconsumed input, from in_at on */
+    bool has_ended;        /* no more input will come */
+    bool ignores_input;    /* input is ignored because the node is stopping */
+    bool is_handle_closed; /* its handle is closed */
+    struct buffer in;      /* unconsumed input, from in_at on */
     size_t in_at;
     size_t uncommitted_bytes;            /* of requests, since no reply last waited for a commit */
     size_t session_bytes, charged_bytes; /* session memory; total memory as last charged */
@@ -107,7 +106,7 @@ MUST_USE bool connection_end_tls(struct connection *c);
 /* connection_output.c: writes the released replies. False: the connection was closed. */
 MUST_USE bool connection_flush(struct connection *c);
 size_t connection_unread_bytes(const struct connection *c);
-/* connection_move.c: for one that has nothing left to send. True: it belongs to this worker no longer. */
+/* connection_move.c: call when no output is pending. True: the connection has left this worker. */
 MUST_USE bool connection_try_move(struct connection *c);
 /* connections.c */
 void connections_link(struct connections *set, struct connection *c); /* also counts it */
@@ -118,8 +117,8 @@ void connections_give_input(struct connections *set, struct buffer *buffer); /* 
 void connections_forget(struct connection *c); /* its handle is closed and its session gone */
 /* Records the connection's new size (client_memory.h). May close this connection, but no other. */
 void connections_charge(struct connection *c, size_t bytes);
-void connections_wait(struct connection *c);
-void connections_unwait(struct connection *c);
-void connections_unsilence(struct connection *c); /* its protocol is known, or it is closed */
+void connections_add_waiting(struct connection *c);
+void connections_remove_waiting(struct connection *c);
+void connections_remove_silent(struct connection *c); /* its protocol is known, or it is closed */
 
 #endif

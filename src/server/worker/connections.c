@@ -141,7 +141,7 @@ static void silent_add(struct connections *set, struct connection *c)
     set->silent_last = c;
 }
 
-void connections_unsilence(struct connection *c)
+void connections_remove_silent(struct connection *c)
 {
     struct connections *set = c->set;
     if (!c->is_silent) return;
@@ -220,7 +220,7 @@ void connections_forget(struct connection *c)
 
 /* Waiting for commits */
 
-void connections_wait(struct connection *c)
+void connections_add_waiting(struct connection *c)
 {
     struct connections *set = c->set;
     if (c->is_waiting) return;
@@ -231,7 +231,7 @@ void connections_wait(struct connection *c)
     set->waiting = c;
 }
 
-void connections_unwait(struct connection *c)
+void connections_remove_waiting(struct connection *c)
 {
     if (!c->is_waiting) return;
     c->is_waiting = false;
@@ -277,7 +277,7 @@ static size_t unacknowledged(const struct connection *c)
 /* Whether the client has stopped reading replies that block its connection. */
 static bool is_stalled(struct connection *c, uint64_t now_ms)
 {
-    const bool is_last = c->has_ended || c->is_dismissed || c->phase == PHASE_FLUSHING;
+    const bool is_last = c->has_ended || c->ignores_input || c->phase == PHASE_FLUSHING;
     bool matters = c->is_writing && (c->is_paused || c->streams || is_last);
     /* With TLS the queue holds only one fixed-size step, so its length shows no progress. */
     size_t left = c->tls ? connection_unread_bytes(c) : uv_stream_get_write_queue_size((uv_stream_t *)&c->tcp);
@@ -329,7 +329,7 @@ static bool is_late_to_log_in(struct connection *c, uint64_t now_ms)
  * this waits until TCP has acknowledged them. The FIN counts as one byte and is not awaited. */
 static bool has_lingered(const struct connection *c, uint64_t now_ms)
 {
-    return c->is_dismissed ? unacknowledged(c) <= 1 : now_ms - c->since_ms >= LINGER_MS;
+    return c->ignores_input ? unacknowledged(c) <= 1 : now_ms - c->since_ms >= LINGER_MS;
 }
 
 static bool is_revoked(const struct connection *c)
@@ -339,7 +339,7 @@ static bool is_revoked(const struct connection *c)
                                         : http_session_is_revoked(c->session.http);
 }
 
-/* Pools open connections long before they use them. That is allowed where the client has nothing left to prove;
+/* Pools open connections long before they use them. That is allowed if no login or handshake is pending;
  * make_room still closes these first when descriptors run short. */
 static bool may_stay_silent(const struct connection *c)
 {
@@ -428,7 +428,7 @@ void connections_finish(struct connections *set)
 {
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;
-        c->is_dismissed = true;
+        c->ignores_input = true;
         if (c->streams) { /* it could outlast the shutdown timeout */
             connection_close(c);
         } else if (c->phase != PHASE_LINGERING) {

@@ -12,51 +12,51 @@ struct scheduler_task {
 
 static void put_last(struct scheduler_task *task)
 {
-    struct scheduler *t = task->scheduler;
+    struct scheduler *s = task->scheduler;
     task->next = NULL;
-    *t->last = task;
-    t->last = &task->next;
+    *s->last = task;
+    s->last = &task->next;
 }
 
 static void take_out(struct scheduler_task *task)
 {
-    struct scheduler *t = task->scheduler;
-    struct scheduler_task **at = &t->first;
+    struct scheduler *s = task->scheduler;
+    struct scheduler_task **at = &s->first;
     while (*at != task) at = &(*at)->next;
     *at = task->next;
-    if (!*at) t->last = at;
+    if (!*at) s->last = at;
 }
 
 static void on_idle(uv_idle_t *idle)
 {
-    const struct scheduler *t = idle->data;
-    struct scheduler_task *task = t->first;
+    const struct scheduler *s = idle->data;
+    struct scheduler_task *task = s->first;
     take_out(task);
     put_last(task);
     task->run_slice(task->context); /* may remove the task */
 }
 
-void scheduler_init(struct scheduler *t, uv_loop_t *loop)
+void scheduler_init(struct scheduler *s, uv_loop_t *loop)
 {
-    *t = (struct scheduler){ .last = &t->first };
-    REQUIRE(uv_idle_init(loop, &t->idle) == 0);
-    t->idle.data = t;
+    *s = (struct scheduler){ .last = &s->first };
+    REQUIRE(uv_idle_init(loop, &s->idle) == 0);
+    s->idle.data = s;
 }
 
-void scheduler_close(struct scheduler *t)
+void scheduler_close(struct scheduler *s)
 {
-    REQUIRE(!t->first);
-    uv_close((uv_handle_t *)&t->idle, NULL);
+    REQUIRE(!s->first);
+    uv_close((uv_handle_t *)&s->idle, NULL);
 }
 
-enum err scheduler_add(struct scheduler *t, void (*run_slice)(void *context), void *context,
+enum err scheduler_add(struct scheduler *s, void (*run_slice)(void *context), void *context,
                        struct scheduler_task **ret_task)
 {
     struct scheduler_task *task = mem_alloc(sizeof *task);
     if (!task) return ERR_NOMEM;
-    *task = (struct scheduler_task){ .scheduler = t, .run_slice = run_slice, .context = context };
+    *task = (struct scheduler_task){ .scheduler = s, .run_slice = run_slice, .context = context };
     put_last(task);
-    REQUIRE(uv_idle_start(&t->idle, on_idle) == 0); /* a no-op if already active */
+    REQUIRE(uv_idle_start(&s->idle, on_idle) == 0); /* a no-op if already active */
     *ret_task = task;
     return ERR_OK;
 }
@@ -64,8 +64,8 @@ enum err scheduler_add(struct scheduler *t, void (*run_slice)(void *context), vo
 void scheduler_remove(void *handle)
 {
     struct scheduler_task *task = handle;
-    struct scheduler *t = task->scheduler;
+    struct scheduler *s = task->scheduler;
     take_out(task);
     mem_free(task);
-    if (!t->first) (void)uv_idle_stop(&t->idle); /* always 0 */
+    if (!s->first) (void)uv_idle_stop(&s->idle); /* always 0 */
 }

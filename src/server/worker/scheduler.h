@@ -15,12 +15,12 @@ struct scheduler {
     struct scheduler_task *first, **last;
 };
 
-void scheduler_init(struct scheduler *t, uv_loop_t *loop);
+void scheduler_init(struct scheduler *s, uv_loop_t *loop);
 /* All tasks must have been removed. */
-void scheduler_close(struct scheduler *t);
+void scheduler_close(struct scheduler *s);
 
 /* The first slice runs later, from the loop. ERR_NOMEM. */
-MUST_USE enum err scheduler_add(struct scheduler *t, void (*run_slice)(void *context), void *context,
+MUST_USE enum err scheduler_add(struct scheduler *s, void (*run_slice)(void *context), void *context,
                                 struct scheduler_task **ret_task);
 /* May be called from within a slice. */
 void scheduler_remove(void *handle);

@@ -22,9 +22,9 @@
 #define FINISH_SWEEP_MS 20
 #define REPORT_BUSY_US 1000u
 #define VALUES_PERIOD_MS 50 /* API guarantee: at most one event per counter in this period */
-#define VALUES_ALIVE_MS 15000
-#define COMMIT_HERE_BYTES (256u << 10) /* of commands; a larger inline commit would take milliseconds */
-#define AWAIT_BYTES_MAX (16u << 10)    /* of commands per iteration; more suggests that more are coming */
+#define VALUES_KEEPALIVE_MS 15000
+#define INLINE_COMMIT_BYTES_MAX (256u << 10) /* of commands; a larger inline commit would take milliseconds */
+#define AWAIT_BYTES_MAX (16u << 10)          /* of commands per iteration; more suggests that more are coming */
 
 struct arrival {
     struct arrival *next;
@@ -65,7 +65,7 @@ struct worker {
     uint64_t busy_us;                   /* not yet reported to the balance */
     uint64_t counted_until_us;          /* earlier time is in busy_us, or was spent on a sync */
     struct random random;
-    struct command_stats *command_stats;          /* command statistics */
+    struct command_stats *command_stats;
     uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
     bool is_input_over, is_finish_reported;
     atomic_bool listens; /* wants a wake-up for feed changes; cleared by the waker */
@@ -139,7 +139,7 @@ static bool can_take(void *context, uint32_t number)
     return w->finish_deadline_ms == 0 && !scripting_is_busy(&w->server->resp->scripting, w->server->workers[number]);
 }
 
-/* The sender is not finished before this, and no worker quits until all are. */
+/* The target is still running: no worker quits until all have finished, and the sender has not. */
 static void move_connection(void *context, uint32_t number, struct connection *c)
 {
     struct worker *to = ((struct worker *)context)->server->workers[number];
@@ -218,7 +218,7 @@ static void sync_fed(struct worker *w)
 static void commit_fed(struct worker *w, bool is_iteration_over)
 {
     struct connections *set = &w->connections;
-    const bool is_small = set->fed_bytes <= COMMIT_HERE_BYTES;
+    const bool is_small = set->fed_bytes <= INLINE_COMMIT_BYTES_MAX;
     const bool may_block = is_iteration_over && may_await_sync(w);
     w->iteration_bytes += set->fed_bytes;
     set->fed_bytes = 0;
@@ -239,9 +239,8 @@ static void commit_fed(struct worker *w, bool is_iteration_over)
     if (!watermark_rearm(&w->server->watermark, w->waiter, wanted)) send_replies(w);
 }
 
-/* In a long iteration, lets the first clients get their replies and continue while later ones are still being
- * served. */
-static void on_fed_much(void *context)
+/* In a long iteration, replies to the first clients while later ones are still being served. */
+static void on_commit_early(void *context)
 {
     commit_fed(context, false);
 }
@@ -366,7 +365,7 @@ static enum err connections_open(struct worker *w)
         .watermark = &server->watermark,
         .waiter = w->waiter,
         .traffic = &server->traffic,
-        .fed_much = on_fed_much,
+        .commit_early = on_commit_early,
         .peer = node_thread_take_peer,
         .peer_context = server->node_thread,
         .balance = server->settings->balances_workers ? &server->balance : NULL,
@@ -382,7 +381,7 @@ static enum err dispatchers_new(struct worker *w)
     const struct dispatcher_options values = {
         .keyspace = w->server->keyspace,
         .period_ms = VALUES_PERIOD_MS,
-        .keepalive_ms = VALUES_ALIVE_MS,
+        .keepalive_ms = VALUES_KEEPALIVE_MS,
         .is_latest = true,
     };
     const struct dispatcher_options events = { .keyspace = w->server->keyspace };
