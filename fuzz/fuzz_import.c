@@ -53,7 +53,7 @@ static void check_printable(struct bytes text)
 {
     for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
         len = text.ptr[0] == '\t' || text.ptr[0] == '\n' ? 1 : text_shown_bytes(text);
-        if (cell_starts_with(text, "\u200c") || cell_starts_with(text, "\u200d")) len = strlen("\u200c");
+        if (bytes_starts_with(text, "\u200c") || bytes_starts_with(text, "\u200d")) len = strlen("\u200c");
         REQUIRE(len > 0);
     }
 }

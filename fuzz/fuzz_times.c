@@ -22,7 +22,7 @@ static struct bytes take_line(struct bytes *input)
     while (len < input->len && input->ptr[len] != '\n') len++;
     const struct bytes line = bytes_of(input->ptr, len);
     *input = bytes_of(input->ptr + len, input->len - len);
-    (void)text_take_byte(input, '\n');
+    (void)bytes_take_byte(input, '\n');
     return line;
 }
 

@@ -49,7 +49,7 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "e->has_trailer ? receipt_counts_in_meter(e->key, ref) : is_in_force(e, ref)", "is_in_force(e, ref)"),
     ("meter_stores_deleted_ids", "only the ids of events that count are stored", RECENT_IDS,
      "&& receipt_counts(e->key->k, ref, e->view, &e->lifetime);", ";"),
-    ("meter_rename_drops_recent_ids", "RENAME moves the ids that only receipts have", "src/keyspace/meter/id_copy.c",
+    ("meter_rename_drops_recent_ids", "RENAME moves the ids that only receipts have", "src/keyspace/meter/copy.c",
      "t->left = UINT32_MAX;", "t->left = 0;"),
 )) + tuple(Mutant(*fields, scenario="SIM-25g") for fields in (
     ("meter_rename_leaves_winner", "an event that RENAME has moved does not count in the old meter", DUPLICATES,

@@ -5,16 +5,6 @@
 
 #define UTF8_BOM "\xef\xbb\xbf"
 
-static bool starts_with(struct bytes text, const char *prefix)
-{
-    return text.len >= strlen(prefix) && memcmp(text.ptr, prefix, strlen(prefix)) == 0;
-}
-
-static struct bytes skip(struct bytes text, size_t count)
-{
-    return bytes_of(text.ptr + count, text.len - count);
-}
-
 static bool is_blank(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\r';
@@ -25,12 +15,12 @@ bool lines_next(struct bytes *rest, struct line *ret_line)
     if (rest->len == 0) return false;
     const uint8_t *end = memchr(rest->ptr, '\n', rest->len);
     struct bytes text = bytes_of(rest->ptr, end ? (size_t)(end - rest->ptr) : rest->len);
-    *rest = skip(*rest, end ? text.len + 1 : text.len);
+    *rest = bytes_after(*rest, end ? text.len + 1 : text.len);
     if (text.len > 0 && text.ptr[text.len - 1] == '\r') text.len--;
     ret_line->verbatim = text;
-    while (starts_with(text, UTF8_BOM)) text = skip(text, strlen(UTF8_BOM));
+    while (bytes_starts_with(text, UTF8_BOM)) text = bytes_after(text, strlen(UTF8_BOM));
     ret_line->padded = text;
-    while (text.len > 0 && is_blank(text.ptr[0])) text = skip(text, 1);
+    while (text.len > 0 && is_blank(text.ptr[0])) text = bytes_after(text, 1);
     while (text.len > 0 && is_blank(text.ptr[text.len - 1])) text.len--;
     ret_line->text = text;
     ret_line->kind = text.len == 0 ? LINE_BLANK : text.ptr[0] == '#' ? LINE_COMMENT : LINE_VALUE;
@@ -47,12 +37,13 @@ bool line_is_one_word(const struct line *line)
 
 bool lines_start_foreign_comment(struct bytes text)
 {
-    return starts_with(text, ";") || starts_with(text, "//");
+    return bytes_starts_with(text, ";") || bytes_starts_with(text, "//");
 }
 
 bool lines_are_utf16(struct bytes text)
 {
-    return (starts_with(text, "\xff\xfe") || starts_with(text, "\xfe\xff")) && memchr(text.ptr, 0, text.len);
+    return (bytes_starts_with(text, "\xff\xfe") || bytes_starts_with(text, "\xfe\xff")) &&
+           memchr(text.ptr, 0, text.len);
 }
 
 bool lines_are_cr_only(struct bytes text)

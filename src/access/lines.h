@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #define LINES_UTF16_ERROR "the file is encoded as UTF-16; save it as UTF-8"
 #define LINES_CR_ERROR "the file has CR-only line endings and is read as one line; save it with LF or CRLF"

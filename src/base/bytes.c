@@ -299,3 +299,10 @@ enum err bytes_to_int64(struct bytes text, int64_t *ret_value)
     *ret_value = (int64_t)(negative ? 0 - value : value);
     return ERR_OK;
 }
+
+int hex_digit_value(uint8_t byte)
+{
+    if (byte >= '0' && byte <= '9') return byte - '0';
+    const uint8_t lower = byte | 0x20;
+    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
+}

@@ -18,6 +18,11 @@
 __extension__ typedef __int128 int128;
 __extension__ typedef unsigned __int128 uint128;
 
+static inline uint64_t lesser(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
 /* Borrowed: the holder never frees it. */
 struct bytes {
     const uint8_t *ptr;
@@ -36,8 +41,34 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
 {
     return a.len == b.len && (a.len == 0 || memcmp(a.ptr, b.ptr, a.len) == 0);
 }
+static inline bool bytes_starts_with(struct bytes text, const char *prefix)
+{
+    return text.len >= strlen(prefix) && bytes_equal(bytes_of(text.ptr, strlen(prefix)), bytes_of_text(prefix));
+}
+/* Orders like memcmp, with a prefix first. */
+static inline int bytes_compare(struct bytes a, struct bytes b)
+{
+    const size_t common = a.len < b.len ? a.len : b.len;
+    const int order = common > 0 ? memcmp(a.ptr, b.ptr, common) : 0;
+    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}
+/* What follows the first len bytes, which must exist. */
+static inline struct bytes bytes_after(struct bytes text, size_t len)
+{
+    return bytes_of(text.ptr + len, text.len - len);
+}
+/* Consumes the first byte if it is this one. */
+static inline bool bytes_take_byte(struct bytes *text, uint8_t byte)
+{
+    if (text->len == 0 || text->ptr[0] != byte) return false;
+    *text = bytes_after(*text, 1);
+    return true;
+}
 /* Compares ignoring ASCII case; `lower` must be in lower case. */
 bool bytes_equal_folded(struct bytes text, const char *lower);
+
+/* The value of a hex digit in either case, or -1. */
+int hex_digit_value(uint8_t byte);
 
 /* Formats a 128-bit integer in decimal, and returns the start of the number within text. */
 #define INT128_TEXT_BYTES 41

@@ -2,8 +2,6 @@
 /* Compiled only into the simulator's build of the core. */
 #include "base/force.h"
 
-#include <stddef.h>
-
 force_observer *force_observes;
 static force_decider *installed_decider;
 

@@ -6,7 +6,6 @@
 #include "cli/client.h"
 #include "cli/options.h"
 #include "cli/output.h"
-#include "node/counters.h"
 
 #define TYPES_HINT "for other types than integers, pass --types all"
 

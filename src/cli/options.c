@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/options.h"
 
-#include "node/counters.h"
 #include "os/text.h"
 
 #include <stdarg.h>

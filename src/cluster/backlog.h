@@ -10,7 +10,6 @@
 #include "base/err.h"
 #include "keyspace/keyspace.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct backlog_position {

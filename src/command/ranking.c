@@ -6,8 +6,7 @@
 static bool precedes(const struct ranked *a, const struct ranked *b)
 {
     if (a->score != b->score) return a->score > b->score;
-    const int order = memcmp(a->name.ptr, b->name.ptr, a->name.len < b->name.len ? a->name.len : b->name.len);
-    return order != 0 ? order < 0 : a->name.len < b->name.len;
+    return bytes_compare(a->name, b->name) < 0;
 }
 
 /* Both put the row where it belongs in the heap, which has a gap at its end or at its root. */

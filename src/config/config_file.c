@@ -6,11 +6,6 @@
 
 #include <ctype.h>
 
-static struct bytes after(struct bytes text, size_t len)
-{
-    return bytes_of(text.ptr + len, text.len - len);
-}
-
 static struct bytes without_comment(struct bytes text)
 {
     for (size_t i = 1; i < text.len; i++) {
@@ -26,7 +21,7 @@ static bool has_foreign_comment(struct bytes value)
         const bool starts_word = i == 0 || isblank(value.ptr[i - 1]);
         const bool ends_word = i + 1 == value.len || isblank(value.ptr[i + 1]);
         if (value.ptr[i] == ';' && (starts_word || ends_word)) return true;
-        if (i > 0 && starts_word && lines_start_foreign_comment(after(value, i))) return true;
+        if (i > 0 && starts_word && lines_start_foreign_comment(bytes_after(value, i))) return true;
     }
     return false;
 }
@@ -43,7 +38,7 @@ static const char *read_value(struct config_reader *r, struct bytes text)
     const uint8_t *end = memchr(text.ptr + 1, text.ptr[0], text.len - 1);
     if (!end) return "the closing quote is missing";
     r->value = bytes_of(text.ptr + 1, (size_t)(end - text.ptr) - 1);
-    return without_comment(after(text, r->value.len + 2)).len > 0 ? "text follows the closing quote" : NULL;
+    return without_comment(bytes_after(text, r->value.len + 2)).len > 0 ? "text follows the closing quote" : NULL;
 }
 
 static const char *read_line(struct config_reader *r, struct bytes text)
@@ -55,12 +50,12 @@ static const char *read_line(struct config_reader *r, struct bytes text)
     size_t len = 0;
     while (len < text.len && !strchr(" \t=:", text.ptr[len])) len++;
     r->name = bytes_of(text.ptr, len);
-    const struct bytes rest = after(text, len), next = spelling_trim(rest);
+    const struct bytes rest = bytes_after(text, len), next = spelling_trim(rest);
     /* After a blank, a colon may begin the value: "listen :8000". */
     const bool is_colon =
         next.len > 0 && next.ptr[0] == ':' && (next.ptr == rest.ptr || next.len == 1 || isblank(next.ptr[1]));
     r->is_name_only = without_comment(rest).len == 0;
-    return read_value(r, is_colon || (next.len > 0 && next.ptr[0] == '=') ? after(next, 1) : rest);
+    return read_value(r, is_colon || (next.len > 0 && next.ptr[0] == '=') ? bytes_after(next, 1) : rest);
 }
 
 enum err config_next(struct config_reader *r)

@@ -11,17 +11,10 @@ struct numeral {
     int32_t exponent;
 };
 
-static bool take_byte(struct bytes *rest, uint8_t byte)
-{
-    if (rest->len == 0 || rest->ptr[0] != byte) return false;
-    *rest = bytes_of(rest->ptr + 1, rest->len - 1);
-    return true;
-}
-
 /* True for a minus. */
 static bool take_sign(struct bytes *rest)
 {
-    return !take_byte(rest, '+') && take_byte(rest, '-');
+    return !bytes_take_byte(rest, '+') && bytes_take_byte(rest, '-');
 }
 
 static struct bytes take_digits(struct bytes *rest)
@@ -47,8 +40,9 @@ static bool numeral_read(struct bytes rest, struct numeral *ret_numeral)
     if (rest.len == 0 || rest.len > DECIMAL_INPUT_BYTES_MAX) return false;
     struct numeral n = { .is_negative = take_sign(&rest) };
     n.whole = take_digits(&rest);
-    if (take_byte(&rest, '.')) n.fraction = take_digits(&rest);
-    if ((take_byte(&rest, 'e') || take_byte(&rest, 'E')) && !take_exponent(&rest, &n.exponent)) return false;
+    if (bytes_take_byte(&rest, '.')) n.fraction = take_digits(&rest);
+    if ((bytes_take_byte(&rest, 'e') || bytes_take_byte(&rest, 'E')) && !take_exponent(&rest, &n.exponent))
+        return false;
     *ret_numeral = n;
     return rest.len == 0 && n.whole.len + n.fraction.len > 0;
 }

@@ -77,13 +77,6 @@ enum err name_set(struct name *name, struct bytes bytes)
     return ERR_OK;
 }
 
-static int hex_value(uint8_t byte)
-{
-    if (byte >= '0' && byte <= '9') return byte - '0';
-    byte = (uint8_t)(byte | 0x20);
-    return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : -1;
-}
-
 /* The next decoded byte, or -1 for an invalid escape. */
 static int decode_byte(struct reader *r, bool plus_is_space)
 {
@@ -92,7 +85,7 @@ static int decode_byte(struct reader *r, bool plus_is_space)
     if (byte != '%') return byte;
     struct bytes digits = reader_bytes(r, 2);
     if (digits.len != 2) return -1;
-    int high = hex_value(digits.ptr[0]), low = hex_value(digits.ptr[1]);
+    int high = hex_digit_value(digits.ptr[0]), low = hex_digit_value(digits.ptr[1]);
     return high < 0 || low < 0 ? -1 : high * 16 + low;
 }
 

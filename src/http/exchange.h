@@ -9,7 +9,6 @@
 #include "http/answer.h"
 #include "http/json.h"
 #include "http/request.h"
-#include "http/session.h"
 #include "http/site.h"
 
 #include <stdbool.h>

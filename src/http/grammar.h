@@ -12,7 +12,6 @@
 #include "http/fault.h"
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
 #define HEAD_BYTES_MAX (16u << 10)

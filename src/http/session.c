@@ -10,7 +10,6 @@
 #include "base/buffer_move.h"
 #include "command/audit.h"
 #include "command/jobs.h"
-#include "command/loading.h"
 #include "command/memory.h"
 #include "http/credentials.h"
 #include "http/exchange.h"

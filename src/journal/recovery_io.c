@@ -2,8 +2,6 @@
 /* Input and output of every recovery stage: file images in, records and the report out. */
 #include "journal/recovery.h"
 
-#include "base/little_endian.h"
-
 #include <inttypes.h>
 
 enum err recovery_fail_at(struct recovery *r, const char *name, uint64_t offset, enum err err)

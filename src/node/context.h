@@ -124,11 +124,6 @@ struct node {
 #undef X
 };
 
-static inline uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* The append up to which the peer blocks are both merged and synced. */
 static inline uint64_t commits_finished(const struct commit_progress *c)
 {

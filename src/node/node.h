@@ -16,7 +16,6 @@
 #include "base/consistency.h"
 #include "base/err.h"
 #include "base/stats.h"
-#include "cluster/link.h"
 #include "node/action.h"
 #include "node/counters.h"
 #include "node/event.h"

@@ -79,17 +79,11 @@ void text_show(struct bytes text, char *ret_shown, size_t cap)
     ret_shown[len] = '\0';
 }
 
-static int hex_of(uint8_t byte)
-{
-    if (byte >= '0' && byte <= '9') return byte - '0';
-    return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : byte >= 'A' && byte <= 'F' ? byte - 'A' + 10 : -1;
-}
-
 /* Consumes the escape sequence after a backslash and returns its byte; -1 if it is invalid. */
 static int escaped_take(struct bytes *rest)
 {
     const bool is_backslash = rest->len >= 1 && rest->ptr[0] == '\\', is_hex = rest->len >= 3 && rest->ptr[0] == 'x';
-    const int high = is_hex ? hex_of(rest->ptr[1]) : -1, low = is_hex ? hex_of(rest->ptr[2]) : -1;
+    const int high = is_hex ? hex_digit_value(rest->ptr[1]) : -1, low = is_hex ? hex_digit_value(rest->ptr[2]) : -1;
     if (!is_backslash && (high < 0 || low < 0)) return -1;
     const size_t taken = is_backslash ? 1 : 3;
     *rest = bytes_of(rest->ptr + taken, rest->len - taken);
@@ -110,11 +104,6 @@ bool text_read_shown(struct bytes shown, uint8_t *ret_text, size_t cap, size_t *
     return true;
 }
 
-static size_t least(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Levenshtein distance, computed one row at a time. */
 static size_t edit_distance(const char *a, size_t a_len, const char *b, size_t b_len)
 {
@@ -125,7 +114,7 @@ static size_t edit_distance(const char *a, size_t a_len, const char *b, size_t b
         row[0] = i;
         for (size_t j = 1; j <= b_len; j++) {
             size_t above = row[j];
-            row[j] = least(diagonal + (a[i - 1] != b[j - 1]), least(above, row[j - 1]) + 1);
+            row[j] = lesser(diagonal + (a[i - 1] != b[j - 1]), lesser(above, row[j - 1]) + 1);
             diagonal = above;
         }
     }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/loading.h"
 
-#include "resp/commands/counter.h"
 #include "resp/consistency.h"
 #include "resp/transaction.h"
 

@@ -187,13 +187,6 @@ static enum parsed parse_array(struct parser *p, struct bytes input, struct pars
 
 /* --- Inline commands: words separated by whitespace, with shell-style quotes --- */
 
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9') return c - '0';
-    uint8_t lower = c | 0x20;
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 static uint8_t unescape(uint8_t c)
 {
     switch (c) {
@@ -217,9 +210,10 @@ static uint8_t read_quoted(struct reader *r)
 {
     uint8_t c = reader_u8(r);
     if (c != '\\' || reader_left(r) == 0) return c;
-    bool is_hex = reader_left(r) >= 3 && r->ptr[0] == 'x' && hex_digit(r->ptr[1]) >= 0 && hex_digit(r->ptr[2]) >= 0;
+    bool is_hex =
+        reader_left(r) >= 3 && r->ptr[0] == 'x' && hex_digit_value(r->ptr[1]) >= 0 && hex_digit_value(r->ptr[2]) >= 0;
     if (!is_hex) return unescape(reader_u8(r));
-    uint8_t value = (uint8_t)(hex_digit(r->ptr[1]) * 16 + hex_digit(r->ptr[2]));
+    uint8_t value = (uint8_t)(hex_digit_value(r->ptr[1]) * 16 + hex_digit_value(r->ptr[2]));
     r->ptr += 3;
     return value;
 }

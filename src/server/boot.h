@@ -4,7 +4,6 @@
 #define QUIPU_SERVER_BOOT_H
 
 #include "config/settings.h"
-#include "node/journal.h"
 #include "node/node.h"
 #include "server/disk/files.h"
 

@@ -4,7 +4,6 @@
 #ifndef QUIPU_SERVER_VIEWS_H
 #define QUIPU_SERVER_VIEWS_H
 
-#include "base/err.h"
 #include "node/view.h"
 
 #include <uv.h>

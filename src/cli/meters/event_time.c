@@ -16,11 +16,6 @@
 
 /* Tokens. Each take_ function consumes what it accepts. */
 
-static struct bytes after(struct bytes text, size_t len)
-{
-    return bytes_of(text.ptr + len, text.len - len);
-}
-
 static size_t count_digits(struct bytes text)
 {
     size_t len = 0;
@@ -39,14 +34,14 @@ static bool take_word(struct bytes *text, const char *lower)
 {
     const struct bytes word = first_word(*text);
     if (!bytes_equal_folded(word, lower)) return false;
-    *text = cell_trim(after(*text, word.len));
+    *text = cell_trim(bytes_after(*text, word.len));
     return true;
 }
 
 static bool take_separators(struct bytes *text, const char *set)
 {
     const size_t len = text->len;
-    while (text->len > 0 && text->ptr[0] != '\0' && strchr(set, text->ptr[0])) *text = after(*text, 1);
+    while (text->len > 0 && text->ptr[0] != '\0' && strchr(set, text->ptr[0])) *text = bytes_after(*text, 1);
     return text->len < len;
 }
 
@@ -56,7 +51,7 @@ static int take_name(struct bytes *text, const char *const *names)
     const struct bytes word = first_word(*text);
     for (int i = 0; word.len >= 3 && names[i]; i++) {
         if (strncasecmp(names[i], (const char *)word.ptr, word.len) != 0) continue;
-        *text = after(*text, word.len);
+        *text = bytes_after(*text, word.len);
         return i + 1;
     }
     return 0;
@@ -67,7 +62,7 @@ static int take_fraction(struct bytes *text)
 {
     int ms = 0, digit;
     if (text->len < 2 || (text->ptr[0] != '.' && text->ptr[0] != ',') || !isdigit(text->ptr[1])) return 0;
-    *text = after(*text, 1);
+    *text = bytes_after(*text, 1);
     for (int scale = 100; text_take_digits(text, 1, 1, &digit); scale /= 10) ms += digit * scale;
     return ms;
 }
@@ -79,7 +74,7 @@ static bool read_unix_time(struct bytes text, int64_t *ret_ms)
 {
     const size_t digits = count_digits(text);
     if (digits < SECONDS_DIGITS || digits > SECONDS_DIGITS + 9 || digits % 3 != 1 || text.ptr[0] == '0') return false;
-    struct bytes rest = after(text, digits);
+    struct bytes rest = bytes_after(text, digits);
     const int fraction_ms = take_fraction(&rest);
     int64_t ms = 0;
     for (size_t i = 0; i < SECONDS_DIGITS + 3; i++) ms = ms * 10 + (i < digits ? text.ptr[i] - '0' : 0);
@@ -158,10 +153,10 @@ static bool take_clock(struct bytes *text, struct event_time *time)
 {
     int hour, minute, second = 0, ms = 0;
     const bool is_compact = count_digits(*text) == strlen("HHMMSS");
-    if (!text_take_digits(text, 1, 2, &hour) || !(is_compact || text_take_byte(text, ':')) ||
+    if (!text_take_digits(text, 1, 2, &hour) || !(is_compact || bytes_take_byte(text, ':')) ||
         !text_take_digits(text, 2, 2, &minute))
         return false;
-    time->lacks_seconds = !is_compact && !text_take_byte(text, ':');
+    time->lacks_seconds = !is_compact && !bytes_take_byte(text, ':');
     if (!time->lacks_seconds) {
         if (!text_take_digits(text, 2, 2, &second)) return false;
         ms = take_fraction(text);
@@ -186,7 +181,7 @@ static const char *read_offset(struct bytes text, int32_t *ret_offset_s)
         return "has a zone abbreviation, which may be ambiguous; write an offset, or remove it and pass --tz";
     size_t len = 1;
     while (len < text.len && (isdigit(text.ptr[len]) || text.ptr[len] == ':')) len++;
-    struct bytes name = after(text, len);
+    struct bytes name = bytes_after(text, len);
     const bool ends = name.len == 0 || (take_separators(&name, " ([") && first_word(name).len >= 3);
     return ends && calendar_parse_offset(bytes_of(text.ptr, len), ret_offset_s) ? NULL : INVALID;
 }

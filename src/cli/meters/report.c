@@ -133,9 +133,7 @@ static void add_table_row(struct sheet *sheet, const struct report_row *row, boo
 
 static int by_name(const void *a, const void *b)
 {
-    const struct bytes x = ((const struct listed_meter *)a)->name, y = ((const struct listed_meter *)b)->name;
-    const int order = memcmp(x.ptr, y.ptr, x.len < y.len ? x.len : y.len);
-    return order != 0 ? order : (x.len > y.len) - (x.len < y.len);
+    return bytes_compare(((const struct listed_meter *)a)->name, ((const struct listed_meter *)b)->name);
 }
 
 static void print_meter(const struct report *r, const struct listed_meter *meter, bool is_complete, struct sheet *sheet,

@@ -47,15 +47,10 @@ struct bytes cell_trim(struct bytes text)
     return text;
 }
 
-bool cell_starts_with(struct bytes text, const char *prefix)
-{
-    return text.len >= strlen(prefix) && bytes_equal(bytes_of(text.ptr, strlen(prefix)), bytes_of_text(prefix));
-}
-
 static struct bytes without_sign(struct bytes text)
 {
     const size_t len =
-        cell_starts_with(text, MINUS_SIGN) ? strlen(MINUS_SIGN) : text.len > 0 && is_one_of(text.ptr[0], "+-");
+        bytes_starts_with(text, MINUS_SIGN) ? strlen(MINUS_SIGN) : text.len > 0 && is_one_of(text.ptr[0], "+-");
     return len > 0 ? bytes_of(text.ptr + len, text.len - len) : text;
 }
 
@@ -89,7 +84,7 @@ bool cell_is_formula(struct bytes text)
 bool cell_is_binary(struct bytes text)
 {
     for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
-        const bool is_joiner = cell_starts_with(text, "\u200c") || cell_starts_with(text, "\u200d");
+        const bool is_joiner = bytes_starts_with(text, "\u200c") || bytes_starts_with(text, "\u200d");
         len = is_joiner ? strlen("\u200c") : text_shown_bytes(text);
         if (len == 0) return true;
     }
@@ -129,7 +124,7 @@ const char *cell_read_integer(struct bytes text, int64_t *ret_value)
 {
     text = cell_trim(text);
     if (text.len == 0) return "is empty; write an integer";
-    const bool is_negative = text.ptr[0] == '-' || cell_starts_with(text, MINUS_SIGN);
+    const bool is_negative = text.ptr[0] == '-' || bytes_starts_with(text, MINUS_SIGN);
     const size_t first = text.len - without_sign(text).len;
     int128 magnitude = 0;
     size_t at = first;
@@ -202,7 +197,7 @@ static size_t separator_bytes(struct bytes text, uint8_t mark)
 {
     static const char *const separators[] = { ",", ".", " ", "'", "\u00a0", "\u202f", "\u2019" };
     for (size_t i = 0; i < sizeof separators / sizeof *separators; i++)
-        if (text.ptr[0] != mark && cell_starts_with(text, separators[i])) return strlen(separators[i]);
+        if (text.ptr[0] != mark && bytes_starts_with(text, separators[i])) return strlen(separators[i]);
     return 0;
 }
 

@@ -7,7 +7,6 @@
 
 /* Also removes the no-break and other Unicode spaces that come with text copied from web pages. */
 struct bytes cell_trim(struct bytes text);
-bool cell_starts_with(struct bytes text, const char *prefix);
 /* Whether the text is meant as a number, even if cell_read_integer rejects it. */
 bool cell_is_numeric(struct bytes text);
 /* Whether it has the form 1.23457E+17, which a spreadsheet gives to a long run of digits. */

@@ -3,7 +3,6 @@
 
 #include "cli/transfer/cell.h"
 #include "command/bucket_text.h"
-#include "command/hyperloglog.h"
 #include "http/json.h"
 #include "os/text.h"
 

@@ -324,7 +324,7 @@ static bool looks_like_event(const struct delimited *d)
 
 static bool skip_title(struct delimited *d, struct bytes line)
 {
-    const bool is_excel_hint = cell_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
+    const bool is_excel_hint = bytes_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
     if (d->in->line <= d->in->skip || is_excel_hint) return true;
     if (d->title_line == 0) {
         d->title_line = d->in->line;
@@ -388,7 +388,7 @@ static bool detect(struct delimited *d, struct bytes line)
 /* A name may start with # too, so a comment has no delimiter. */
 static bool is_comment(const struct delimited *d, struct bytes line)
 {
-    if (!cell_starts_with(line, "# ")) return false;
+    if (!bytes_starts_with(line, "# ")) return false;
     for (size_t i = 0; i < line.len; i++)
         if (d->delimiter ? line.ptr[i] == d->delimiter : strchr("\t;|,", line.ptr[i]) != NULL) return false;
     return true;

@@ -26,10 +26,10 @@ static struct input *next_line(struct row_reader *r)
 
 static const char *detect_encoding(struct bytes head, const char *fallback)
 {
-    if (cell_starts_with(head, UTF8_BOM)) return NULL;
+    if (bytes_starts_with(head, UTF8_BOM)) return NULL;
     if (head.len >= 4 && (memcmp(head.ptr, "\xff\xfe\0\0", 4) == 0 || memcmp(head.ptr, "\0\0\xfe\xff", 4) == 0))
         return "UTF-32";
-    if (cell_starts_with(head, "\xff\xfe") || cell_starts_with(head, "\xfe\xff")) return "UTF-16";
+    if (bytes_starts_with(head, "\xff\xfe") || bytes_starts_with(head, "\xfe\xff")) return "UTF-16";
     if (fallback || head.len < 4) return fallback;
     if (head.ptr[0] && !head.ptr[1] && head.ptr[2] && !head.ptr[3]) return "UTF-16LE";
     return !head.ptr[0] && head.ptr[1] && !head.ptr[2] && head.ptr[3] ? "UTF-16BE" : NULL;
@@ -39,8 +39,9 @@ static bool start(struct row_reader *r)
 {
     const struct bytes head = buffer_view(&r->raw);
     r->has_started = true;
-    if (cell_starts_with(head, "\x1f\x8b")) return input_fail(next_line(r), "the file is compressed; run gunzip first");
-    if (cell_starts_with(head, "PK\x03\x04") || cell_starts_with(head, "\xd0\xcf\x11\xe0"))
+    if (bytes_starts_with(head, "\x1f\x8b"))
+        return input_fail(next_line(r), "the file is compressed; run gunzip first");
+    if (bytes_starts_with(head, "PK\x03\x04") || bytes_starts_with(head, "\xd0\xcf\x11\xe0"))
         return input_fail(next_line(r), "the file is a workbook or a zip archive; save the sheet as CSV");
     r->encoding = detect_encoding(head, r->encoding);
     if (!r->encoding) return true;
@@ -73,7 +74,7 @@ static bool convert(struct row_reader *r)
 /* Advice for a binary file of counters, or NULL. Text may begin with the same letters. */
 static const char *detect_dump(struct bytes line)
 {
-    if ((cell_starts_with(line, "REDIS0") || cell_starts_with(line, "VALKEY")) && line.len > RDB_HEADER_BYTES &&
+    if ((bytes_starts_with(line, "REDIS0") || bytes_starts_with(line, "VALKEY")) && line.len > RDB_HEADER_BYTES &&
         line.ptr[RDB_HEADER_BYTES] == RDB_METADATA)
         return "the file is a Redis dump; load it into Redis and import from redis://HOST:PORT";
     if (line.len > TAR_MAGIC_OFFSET + 5 && memcmp(line.ptr + TAR_MAGIC_OFFSET - 1, "\0ustar", 6) == 0)
@@ -84,7 +85,7 @@ static const char *detect_dump(struct bytes line)
 /* Concatenated files have byte order marks on later lines too. */
 static struct bytes without_bom(struct bytes line)
 {
-    return cell_starts_with(line, UTF8_BOM) ? bytes_of(line.ptr + 3, line.len - 3) : line;
+    return bytes_starts_with(line, UTF8_BOM) ? bytes_of(line.ptr + 3, line.len - 3) : line;
 }
 
 /* Only the first line that is not blank decides. It may be longer than a row, and then has arrived only in part. */

@@ -2,7 +2,6 @@
 #include "cli/transfer/shard_map.h"
 
 #include "base/alloc.h"
-#include "cli/transfer/cell.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -74,7 +73,7 @@ const char *shard_map_read_redirect(struct shard_map *map, struct bytes error, c
 {
     struct endpoint primary;
     int64_t slot, port;
-    if (!cell_starts_with(error, MOVED)) return MALFORMED;
+    if (!bytes_starts_with(error, MOVED)) return MALFORMED;
     const uint8_t *begin = error.ptr + strlen(MOVED), *end = error.ptr + error.len;
     const uint8_t *space = memchr(begin, ' ', (size_t)(end - begin));
     const uint8_t *colon = space ? memrchr(space, ':', (size_t)(end - space)) : NULL;

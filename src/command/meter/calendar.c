@@ -21,13 +21,6 @@ struct date_parts calendar_date(int64_t days)
     return (struct date_parts){ parts.tm_year + 1900, parts.tm_mon + 1, parts.tm_mday };
 }
 
-bool text_take_byte(struct bytes *text, uint8_t byte)
-{
-    if (text->len == 0 || text->ptr[0] != byte) return false;
-    *text = bytes_of(text->ptr + 1, text->len - 1);
-    return true;
-}
-
 bool text_take_digits(struct bytes *text, size_t count_min, size_t count_max, int *ret_number)
 {
     size_t count = 0;
@@ -43,10 +36,10 @@ bool text_take_digits(struct bytes *text, size_t count_min, size_t count_max, in
 bool calendar_parse_offset(struct bytes text, int32_t *ret_offset_s)
 {
     int hours, minutes = 0;
-    const bool is_negative = text_take_byte(&text, '-');
-    if (!is_negative && !text_take_byte(&text, '+') && !text_take_byte(&text, ' ')) return false;
+    const bool is_negative = bytes_take_byte(&text, '-');
+    if (!is_negative && !bytes_take_byte(&text, '+') && !bytes_take_byte(&text, ' ')) return false;
     if (!text_take_digits(&text, 2, 2, &hours) || hours > 23) return false;
-    if ((text_take_byte(&text, ':') || text.len > 0) && (!text_take_digits(&text, 2, 2, &minutes) || minutes > 59))
+    if ((bytes_take_byte(&text, ':') || text.len > 0) && (!text_take_digits(&text, 2, 2, &minutes) || minutes > 59))
         return false;
     *ret_offset_s = (is_negative ? -60 : 60) * (hours * 60 + minutes);
     return text.len == 0;
@@ -55,8 +48,8 @@ bool calendar_parse_offset(struct bytes text, int32_t *ret_offset_s)
 static bool take_date(struct bytes *text, int64_t *ret_days)
 {
     struct date_parts date;
-    if (!text_take_digits(text, 4, 4, &date.year) || !text_take_byte(text, '-') ||
-        !text_take_digits(text, 2, 2, &date.month) || !text_take_byte(text, '-') ||
+    if (!text_take_digits(text, 4, 4, &date.year) || !bytes_take_byte(text, '-') ||
+        !text_take_digits(text, 2, 2, &date.month) || !bytes_take_byte(text, '-') ||
         !text_take_digits(text, 2, 2, &date.day))
         return false;
     *ret_days = calendar_days(date);
@@ -76,10 +69,10 @@ static bool take_fraction(struct bytes *text, int *ret_ms)
 static bool take_time_of_day(struct bytes *text, int64_t *ret_ms)
 {
     int hour, minute, second = 0, ms = 0;
-    if (!text_take_digits(text, 2, 2, &hour) || !text_take_byte(text, ':') || !text_take_digits(text, 2, 2, &minute))
+    if (!text_take_digits(text, 2, 2, &hour) || !bytes_take_byte(text, ':') || !text_take_digits(text, 2, 2, &minute))
         return false;
-    if (text_take_byte(text, ':')) {
-        if (!text_take_digits(text, 2, 2, &second) || (text_take_byte(text, '.') && !take_fraction(text, &ms)))
+    if (bytes_take_byte(text, ':')) {
+        if (!text_take_digits(text, 2, 2, &second) || (bytes_take_byte(text, '.') && !take_fraction(text, &ms)))
             return false;
     }
     *ret_ms = ((hour * 60 + minute) * 60 + (second < 60 ? second : 59)) * 1000 + ms;
@@ -91,7 +84,7 @@ static bool parse_text(struct bytes text, struct parsed_time *ret_time)
     int64_t days, time_ms = 0;
     int32_t offset_s = 0;
     if (!take_date(&text, &days)) return false;
-    const bool has_time = text_take_byte(&text, 'T') || text_take_byte(&text, 't') || text_take_byte(&text, ' ');
+    const bool has_time = bytes_take_byte(&text, 'T') || bytes_take_byte(&text, 't') || bytes_take_byte(&text, ' ');
     if (has_time ? !take_time_of_day(&text, &time_ms) : text.len > 0) return false;
     if (text.len > 0 && !bytes_equal_folded(text, "z") && !calendar_parse_offset(text, &offset_s)) return false;
     *ret_time = (struct parsed_time){ (days * SECONDS_PER_DAY - offset_s) * 1000 + time_ms, text.len == 0 };

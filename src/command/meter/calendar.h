@@ -31,8 +31,7 @@ struct time_text {
 /* RFC 3339, with ms only if there are any. */
 struct time_text calendar_format(int64_t ms, int32_t offset_s);
 
-/* Helpers for this and other small parsers. Each consumes what it accepts. */
-bool text_take_byte(struct bytes *text, uint8_t byte);
+/* For this and other small parsers. Consumes what it accepts. */
 bool text_take_digits(struct bytes *text, size_t count_min, size_t count_max, int *ret_number);
 
 #endif

@@ -25,19 +25,19 @@ static int32_t type_offset_s(const struct time_zone *zone, size_t type)
 static bool take_name(struct bytes *text)
 {
     const size_t len = text->len;
-    const bool is_quoted = text_take_byte(text, '<');
+    const bool is_quoted = bytes_take_byte(text, '<');
     while (text->len > 0 && (is_quoted ? text->ptr[0] != '>' : isalpha(text->ptr[0])))
-        (void)text_take_byte(text, text->ptr[0]);
-    return is_quoted ? text_take_byte(text, '>') : text->len < len;
+        (void)bytes_take_byte(text, text->ptr[0]);
+    return is_quoted ? bytes_take_byte(text, '>') : text->len < len;
 }
 
 static bool take_seconds(struct bytes *text, int32_t *ret_s)
 {
     int hours, minutes = 0, seconds = 0;
-    const bool is_negative = !text_take_byte(text, '+') && text_take_byte(text, '-');
+    const bool is_negative = !bytes_take_byte(text, '+') && bytes_take_byte(text, '-');
     if (!text_take_digits(text, 1, 3, &hours)) return false;
-    if (text_take_byte(text, ':') && !text_take_digits(text, 2, 2, &minutes)) return false;
-    if (text_take_byte(text, ':') && !text_take_digits(text, 2, 2, &seconds)) return false;
+    if (bytes_take_byte(text, ':') && !text_take_digits(text, 2, 2, &minutes)) return false;
+    if (bytes_take_byte(text, ':') && !text_take_digits(text, 2, 2, &seconds)) return false;
     *ret_s = (is_negative ? -1 : 1) * (hours * 3600 + minutes * 60 + seconds);
     return true;
 }
@@ -53,13 +53,13 @@ static bool take_offset(struct bytes *text, int32_t *ret_offset_s)
 
 static bool take_change(struct bytes *text, struct zone_change *c)
 {
-    if (!text_take_byte(text, ',')) return false;
-    c->kind = text_take_byte(text, 'M') ? ON_WEEKDAY : text_take_byte(text, 'J') ? ON_JULIAN_DAY : ON_DAY;
+    if (!bytes_take_byte(text, ',')) return false;
+    c->kind = bytes_take_byte(text, 'M') ? ON_WEEKDAY : bytes_take_byte(text, 'J') ? ON_JULIAN_DAY : ON_DAY;
     c->time_s = 2 * 3600;
-    if (c->kind == ON_WEEKDAY && !(text_take_digits(text, 1, 2, &c->month) && text_take_byte(text, '.') &&
-                                   text_take_digits(text, 1, 1, &c->week) && text_take_byte(text, '.')))
+    if (c->kind == ON_WEEKDAY && !(text_take_digits(text, 1, 2, &c->month) && bytes_take_byte(text, '.') &&
+                                   text_take_digits(text, 1, 1, &c->week) && bytes_take_byte(text, '.')))
         return false;
-    return text_take_digits(text, 1, 3, &c->day) && (!text_take_byte(text, '/') || take_seconds(text, &c->time_s));
+    return text_take_digits(text, 1, 3, &c->day) && (!bytes_take_byte(text, '/') || take_seconds(text, &c->time_s));
 }
 
 static bool parse_rule(struct bytes text, struct time_zone *zone)
@@ -130,7 +130,7 @@ bool time_zone_parse(struct bytes file, struct time_zone *ret_zone)
     reader_init(&in, file);
     if (!read_block(&in, 4, &zone) || !read_block(&in, 8, &zone) || !types_are_valid(&zone)) return false;
     struct bytes rule = reader_bytes(&in, reader_left(&in));
-    if (!text_take_byte(&rule, '\n') || rule.len == 0 || rule.ptr[--rule.len] != '\n') return false;
+    if (!bytes_take_byte(&rule, '\n') || rule.len == 0 || rule.ptr[--rule.len] != '\n') return false;
     zone.standard_s =
         type_offset_s(&zone, zone.type_numbers.len > 0 ? zone.type_numbers.ptr[zone.type_numbers.len - 1] : 0);
     if (rule.len > 0 && !parse_rule(rule, &zone)) return false;

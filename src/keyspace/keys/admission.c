@@ -45,15 +45,10 @@ struct write_cost key_copy_cost(const struct open_key *from, size_t key_len)
     return cost_of_members(length, key_len, bytes * length / sampled);
 }
 
-static uint64_t at_most(uint64_t bytes, uint64_t max)
-{
-    return bytes < max ? bytes : max;
-}
-
 /* A job waits for commits, so it needs little more than it stores. Twice that covers the tombstones. */
 static uint64_t job_working_bytes(struct write_cost cost)
 {
-    return at_most(cost.working, 2 * cost.stored + JOB_WORKING_BYTES);
+    return lesser(cost.working, 2 * cost.stored + JOB_WORKING_BYTES);
 }
 
 struct write_cost keyspace_write_cost(struct keyspace *k, const struct key_ref *key, const struct planned_write *write)
@@ -65,7 +60,7 @@ struct write_cost keyspace_write_cost(struct keyspace *k, const struct key_ref *
         write->type == KEY_COUNTER ? cost_in_cell(&o, write, o.counter, reading.exists) : member_cost(&o, write);
     if (write->copies || write->deletes) {
         const struct write_cost all = key_copy_cost(&o, key->name.len);
-        cost.working += write->copies ? job_working_bytes(all) : at_most(all.working, JOB_WORKING_BYTES);
+        cost.working += write->copies ? job_working_bytes(all) : lesser(all.working, JOB_WORKING_BYTES);
     }
     key_unlock(&o);
     return cost;
@@ -96,7 +91,7 @@ enum err key_admit_members(const struct open_key *o, const struct member_writes 
 
 enum err key_admit_removal(const struct open_key *o, uint64_t count)
 {
-    const struct write_cost cost = cost_of_members(at_most(count, KEY_ATOMIC_MEMBERS_MAX), o->key.name.len, 0);
+    const struct write_cost cost = cost_of_members(lesser(count, KEY_ATOMIC_MEMBERS_MAX), o->key.name.len, 0);
     return memory_usage_reserve(o->k, cost.working) ? ERR_OK : ERR_NOMEM;
 }
 
@@ -104,7 +99,7 @@ enum err key_admit_pop(struct keyspace *k, struct buffer *page, uint64_t count, 
 {
     if (count == 0) return ERR_OK;
     if (!buffer_reserve(page, bytes)) return ERR_NOMEM;
-    const uint64_t uncommitted = at_most(count, KEY_ATOMIC_MEMBERS_MAX);
+    const uint64_t uncommitted = lesser(count, KEY_ATOMIC_MEMBERS_MAX);
     const uint64_t working_bytes = cost_of_members(uncommitted, 0, bytes / count * uncommitted).working;
     const uint64_t reply_bytes = bytes + 32 * count; /* a buffer that doubles takes up to three times its length */
     return memory_usage_reserve(k, working_bytes + 3 * reply_bytes) ? ERR_OK : ERR_NOMEM;

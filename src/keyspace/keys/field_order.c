@@ -12,9 +12,7 @@ bool hash_is_ordered(const struct open_key *o, const struct read_result *key)
 static bool precedes(const struct ordered_field *a, const struct ordered_field *b)
 {
     if (a->position != b->position) return a->position < b->position;
-    const struct bytes x = a->member.name, y = b->member.name;
-    const int order = memcmp(x.ptr, y.ptr, x.len < y.len ? x.len : y.len);
-    return order != 0 ? order < 0 : x.len < y.len;
+    return bytes_compare(a->member.name, b->member.name) < 0;
 }
 
 /* An insertion sort: on the node that created them, cells are mostly in order already. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/meter/id_export.h"
 
+#include "keyspace/meter/open_meter.h"
 #include "keyspace/meter/recent_ids.h"
-#include "keyspace/meter/reserve.h"
 
 #define PAGE_IDS 4096u
 #define LOG_BITS 16u

@@ -1,9 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/meter/open_meter.h"
 
+#include "keyspace/meter_reserve.h"
+#include "keyspace/store/memory_usage.h"
+
 enum err meter_read(const struct open_key *o, struct read_result *ret_reading)
 {
     return key_read_as(o, KEY_METER, ret_reading);
+}
+
+enum err meter_admit(const struct open_key *o, uint64_t bytes)
+{
+    if (memory_usage_has_room(o->k, bytes)) return ERR_OK;
+    const struct collection *meter = key_collection(o);
+    const bool exists = meter && collection_is_visible(meter);
+    const bool has_reserve = exists && meter_reserve_state(o->k, bytes) != RESERVE_EXHAUSTED;
+    return has_reserve && keyspace_may_grow(o->k, bytes) ? ERR_OK : ERR_NOMEM;
 }
 
 /* Buckets */
@@ -52,7 +64,7 @@ struct bytes meter_stored_name(const struct open_key *o, const struct key_member
 
 /* Floors */
 
-struct key_member meter_find_floor(const struct open_key *o, enum resolution r)
+static struct key_member meter_find_floor(const struct open_key *o, enum resolution r)
 {
     static const uint8_t names[RESOLUTIONS] = { RESOLUTION_MINUTE, RESOLUTION_HOUR, RESOLUTION_DAY };
     return key_member_find(o, KEY_METER, bytes_of(&names[r], 1));

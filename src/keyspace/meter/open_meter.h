@@ -15,6 +15,10 @@
 
 /* ERR_WRONG_TYPE. */
 MUST_USE enum err meter_read(const struct open_key *o, struct read_result *ret_reading);
+/* Call after meter_read and before the first change, for an event that makes the meter store more. `bytes` is the size
+ * of that, or 0 for a few small members. ERR_NOMEM for a new meter at the limit, and for any beyond the reserve. An
+ * atomic section has been admitted as a whole, and is not refused. */
+MUST_USE enum err meter_admit(const struct open_key *o, uint64_t bytes);
 
 /* The member's name is a view of *room. */
 struct key_member meter_find(const struct open_key *o, struct bucket bucket, struct bucket_name *room);
@@ -25,7 +29,6 @@ decimal meter_amount(const struct open_key *o, const struct key_member *m, bool 
 /* Adds to one bucket, and raises *commit. Fails like key_member_add_decimal. */
 MUST_USE enum err meter_add(struct open_key *o, struct bucket bucket, decimal amount, uint64_t *commit);
 
-struct key_member meter_find_floor(const struct open_key *o, enum resolution r);
 /* Rounded and nested. */
 struct meter_times meter_floors(const struct open_key *o);
 /* Raises it if it is lower, and holds it in any case. */

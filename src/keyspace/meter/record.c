@@ -3,7 +3,7 @@
 #include "keyspace/meter/meter.h"
 
 #include "keyspace/meter/id_blocks.h"
-#include "keyspace/meter/reserve.h"
+#include "keyspace/meter/open_meter.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/memory_usage.h"

@@ -3,8 +3,7 @@
 
 #include "keyspace/feed.h"
 #include "keyspace/hyperloglog/sketch.h"
-#include "keyspace/meter/copy_check.h"
-#include "keyspace/meter/id_copy.h"
+#include "keyspace/meter/copy.h"
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/sorted_set/score_index.h"
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/receipts/request_id.h"
+/* request_id: the hash under which a client's id is stored. */
+#include "keyspace/receipts/ids.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

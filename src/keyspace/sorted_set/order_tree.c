@@ -113,19 +113,12 @@ static struct branch branch_to(struct order_node *n)
 
 /* Searching */
 
-static int compare_names(struct bytes a, struct bytes b)
-{
-    const size_t common = a.len < b.len ? a.len : b.len;
-    const int order = common > 0 ? memcmp(a.ptr, b.ptr, common) : 0;
-    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
-}
-
 static inline int compare(const struct order_item *item, const struct order_key *key)
 {
     if (key->by == ORDER_BY_ID) return (item->id > key->item.id) - (item->id < key->item.id);
     if (key->by != ORDER_BY_NAME && item->score < key->item.score) return -1;
     if (key->by != ORDER_BY_NAME && item->score > key->item.score) return 1;
-    return key->by == ORDER_BY_SCORE ? 0 : compare_names(key->name_of(key->context, item->id), key->name);
+    return key->by == ORDER_BY_SCORE ? 0 : bytes_compare(key->name_of(key->context, item->id), key->name);
 }
 
 /* As order_tree_rank, for the entries of one node. */

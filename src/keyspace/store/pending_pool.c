@@ -3,8 +3,6 @@
 
 #include "base/alloc.h"
 
-#include <stdbool.h>
-
 #define CHUNK_BYTES (POOL_CHUNK_SLOTS * sizeof(union pending_slot))
 
 void pending_pool_release(struct pending_pool *p, struct pending_pool_stock *stock)

@@ -20,7 +20,6 @@
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 
-#include "node/admission.h"
 #include "node/part.h"
 
 /* Call after catch_up_step. */

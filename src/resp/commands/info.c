@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* INFO, with Redis's field names for clients and monitoring tools. Fields that Redis lacks start with quipu_. */
-#include "node/counters.h"
 #include "node/view.h"
 #include "resp/call.h"
 #include "resp/handler.h"

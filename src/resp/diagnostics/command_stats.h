@@ -7,7 +7,6 @@
 #ifndef QUIPU_RESP_DIAGNOSTICS_COMMAND_STATS_H
 #define QUIPU_RESP_DIAGNOSTICS_COMMAND_STATS_H
 
-#include "base/err.h"
 #include "base/lock.h"
 #include "base/stats.h"
 #include "resp/reply.h"

@@ -10,7 +10,6 @@
 #define QUIPU_SERVER_DISK_SLOW_DELETE_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #define SLOW_DELETE_STEP_BYTES (1u << 20) /* smaller steps are hardly faster */
 

@@ -9,7 +9,6 @@
 #ifndef QUIPU_SERVER_WORKER_BATCHING_H
 #define QUIPU_SERVER_WORKER_BATCHING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 

@@ -21,7 +21,6 @@
 #include "server/worker/batching.h"
 #include "server/worker/big_reader_lock.h"
 #include "server/worker/client_memory.h"
-#include "server/worker/outbox.h"
 #include "server/worker/request_timer.h"
 
 #include <sys/socket.h>

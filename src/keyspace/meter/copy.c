@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/meter/id_copy.h"
+#include "keyspace/meter/copy.h"
 
 #include "base/alloc.h"
+#include "keyspace/meter/open_meter.h"
 #include "keyspace/meter/recent_ids.h"
+#include "keyspace/receipts/duplicates.h"
 
 #define STEP_WORK 32768
 
@@ -41,3 +43,21 @@ static enum err copy_block(const struct open_key *from, const struct key_member 
 
 const struct metadata_hooks meter_id_hooks = { ANCHOR_NAME, recent_ids_count, copy_recent_ids, free_transfer,
                                                copy_block };
+
+static bool adds_up(const struct open_key *o, const struct meter_times *floors)
+{
+    struct key_member m;
+    struct bucket b;
+    uint128 difference = 0;
+    uint64_t commit = 0;
+    bool exists;
+    for (uint32_t cursor = 0; meter_next(o, &cursor, &m, &b);)
+        difference += bucket_imbalance(floors, b, meter_amount(o, &m, &exists, &commit));
+    return difference == 0;
+}
+
+enum err meter_may_copy(const struct open_key *o)
+{
+    const struct meter_times floors = meter_floors(o);
+    return adds_up(o, &floors) && !meter_has_duplicates(o, 0, METER_TIME_MAX) ? ERR_OK : ERR_STALE;
+}
