@@ -201,9 +201,9 @@ METER_ROWS: list[Workload] = [
     RecordRemembered("record-handover", "the same including the handover", Config(sync=True, id_window_s=3)),
     RecordRemembered("record-handover-10m", "the same once 10 M ids are remembered", Config(sync=True, id_window_s=3),
                      remembered=1000),
-    # With the default window, a handover runs every 200 s. A meter with 1,000 events a day has about two by then.
-    RecordRemembered("record-handover-sparse", "including the handover, with two ids for each meter",
-                     Config(sync=True, id_window_s=3), events=2),
+    # With the default window, a handover runs every 540 s. A meter with 1,000 events a day has about six by then.
+    RecordRemembered("record-handover-sparse", "including the handover, with six ids for each meter",
+                     Config(sync=True, id_window_s=3), events=6),
     IdMemory("memory-meter-ids", "ids that meters remember, on 2 nodes", Config(nodes=2, id_window_s=1)),
     MonthlyReport("usage-report", "a month's totals of all meters (Redis: HGETALL)"),
     BucketMemory("memory-buckets-new", "buckets of meters, before the first GC", setup="1", after_gc=False),

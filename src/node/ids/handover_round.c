@@ -4,7 +4,7 @@
 #include "keyspace/meter/handover.h"
 #include "node/context.h"
 
-#define PASSES_PER_WINDOW 3u
+#define INTERVAL_PERCENT 90u /* of the id window; the rest is for the pass itself */
 #define RETRY_MS 1000u
 #define STEP_PAUSE_MS 2u
 
@@ -61,7 +61,7 @@ void handover_round_begin(struct node *n, struct barrier_poll poll, uint64_t clo
                                       .polled_ms = clock_ms,
                                       .number = number };
     round->poll = poll;
-    round->due_ms = n->now_ms + n->receipts->window_ms / PASSES_PER_WINDOW;
+    round->due_ms = n->now_ms + n->receipts->window_ms * INTERVAL_PERCENT / 100;
     round->state = HANDOVER_POLLING;
 }
 

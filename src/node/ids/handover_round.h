@@ -2,7 +2,7 @@
 /* handover_round: decides when the corrector hands ids over to their meters (keyspace/meter/handover.h), and how far
  * that lets the horizon rise. Private to src/node.
  *
- *  (1) A pass follows one of the corrector's polls. Three passes in a window let one write store many ids.
+ *  (1) A pass follows one of the corrector's polls, once per window so that one write stores many ids.
  *  (2) The horizon passes a trailer only when every member has its id on disk. */
 #ifndef QUIPU_NODE_IDS_HANDOVER_ROUND_H
 #define QUIPU_NODE_IDS_HANDOVER_ROUND_H

@@ -217,7 +217,7 @@ static void server_end(void)
     assert_int_equal(world.status, 0);
 }
 
-static uint64_t value_clamped(void)
+static uint64_t read_counter(void)
 {
     char text[64] = "";
     int fd = client_connect();
@@ -280,7 +280,7 @@ static void run_scenario(const char *durability)
         server_start();
         load_round(2000);
         server_start();
-        uint64_t shown = value_clamped();
+        uint64_t shown = read_counter();
         assert_in_range(shown, atomic_load(&world.acknowledged), atomic_load(&world.attempted));
         server_end();
     }
@@ -342,7 +342,7 @@ static void test_tls_clients_come_and_go_while_keys_change(void **state)
     server_start();
     load_round(200);
     server_start();
-    const uint64_t shown = value_clamped();
+    const uint64_t shown = read_counter();
     assert_in_range(shown, atomic_load(&world.acknowledged), atomic_load(&world.attempted));
     server_end();
     tls_context_close(world.tls);
