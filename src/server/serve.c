@@ -436,6 +436,7 @@ static enum err make_worker(struct serve *s, uint32_t number)
 {
     struct server *server = &s->server;
     struct worker_options options = {
+        .ops = &server_service_ops,
         .server = server,
         .number = number,
         .random_seed = entropy_u64(),

@@ -334,7 +334,7 @@ static enum err connections_open(struct worker *w)
     struct server *server = w->server;
     struct connections_options options = {
         .loop = &w->loop,
-        .service = { .ops = &server_service_ops,
+        .service = { .ops = w->options.ops,
                      .server = server,
                      .worker = w,
                      .keyspace = server->keyspace,

@@ -18,8 +18,9 @@ struct verifier;
 struct worker;
 
 struct worker_options {
-    struct server *server; /* initialized, except for its workers */
-    uint32_t number;       /* this worker's index */
+    const struct service_ops *ops; /* passed in, because the service calls the workers */
+    struct server *server;         /* initialized, except for its workers */
+    uint32_t number;               /* this worker's index */
     uint64_t random_seed;
     void (*changed)(void *context);  /* the feed may have changed: wakes the workers with subscribers */
     void (*finished)(void *context); /* called on the worker's thread once worker_finish has closed all connections */
