@@ -76,7 +76,7 @@ MUTANTS = (
         "only the place of an entry that was written anew is passed over",
         "src/cluster/backlog.c",
         "    if (position->seq == seq) position->cell = CELL_REF_NONE;\n",
-        "    if (back > 0) position_at(r, r->count - (uint32_t)back)->cell = CELL_REF_NONE;\n"
+        "    if (back > 0) position_at(b, b->count - (uint32_t)back)->cell = CELL_REF_NONE;\n"
         "    (void)position;\n"),
     Mutant(
         "stale_sum",
@@ -264,7 +264,7 @@ MUTANTS = (
         "a durable entry keeps its seq, and is sent, until the commit that supersedes it is durable",
         "src/keyspace/merge/merge.c",
         "    if (now.seq == seq) return now;\n",
-        "    if (now.seq == seq && !(c->open && c->replica == replica)) return now; /* it has a new one */\n",
+        "    if (now.seq == seq && !(c->pending && c->replica == replica)) return now; /* it has a new one */\n",
         quick=True),
     Mutant(
         "claim_at_update",
@@ -343,7 +343,7 @@ MUTANTS = (
         "src/node/replication/gossip.c",
         "    if (item.header.to > sync->accepted) sync->accepted = item.header.to;\n",
         "    if (item.header.to > sync->accepted) sync->accepted = item.header.to;\n"
-        "    replicas_raise_known(n->replicas, item.replica, item.header.to, item.header.nonce);\n",
+        "    replicas_raise_known(n->replicas, item.replica, item.header.to, item.header.incarnation_id);\n",
         quick=True),
     Mutant(
         "full_disk_drops_and_claims",
@@ -740,7 +740,7 @@ MUTANTS = (
         "under async a peer has acknowledged entries that it may not send yet",
         "src/node/replication/barrier.c",
         ".round = round, .seq = n->own_seq };",
-        ".round = round, .seq = n->syncs[n->own].recent.top };"),
+        ".round = round, .seq = n->syncs[n->own].backlog.top };"),
     Mutant(
         "barrier_takes_an_old_reply",
         "a reply to the previous round does not complete this one",
