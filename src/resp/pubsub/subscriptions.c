@@ -8,7 +8,6 @@
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
-
 #define CHANNEL_BYTES_MAX 4096u        /* enough for the channel of any key */
 #define PENDING_BYTES_MAX (8u << 20)   /* messages buffered during a transaction */
 #define PATTERNS_BYTES_MAX (16u << 10) /* per connection; worst-case patterns cost about 20 ms per change */
