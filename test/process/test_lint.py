@@ -64,7 +64,7 @@ def test_clean_tree_has_no_findings(tmp_path):
     ("src/keyspace/keys/a.h", '#include "keyspace/store/serialized.h"', "encodings"),
     ("src/keyspace/merge/a.c", "bool f(const struct cell *c) { return cell_is_expanded(c); }", "encodings"),
     ("src/keyspace/merge/a.c", "long f(const struct cell *it) { return it->net; }", "encodings"),
-    ("src/keyspace/a.c", "int f(struct own_change own) { return own.full->count; }", "encodings"),
+    ("src/keyspace/a.c", "int f(struct own_change own) { return own.expanded->count; }", "encodings"),
     ("src/misc/a.h", "", "layers"),
     ("src/journal/a.h", "#include <unistd.h>", "core-headers"),
     ("src/node/a.h", "#  include <time.h>", "core-headers"),
@@ -161,7 +161,7 @@ def test_guarantee_without_a_test_that_exists_is_found(tmp_path):
                       "| f | x | `test_there` |\n| g | x | nothing |\n| h | x | `test_gone` |\n",
         "test/process/test_a.py": "# SPDX-License-Identifier: Apache-2.0\ndef test_there():\n    pass\n",
         "sim/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('scenarios/scenarios.c')\n",
-        "sim/scenarios/scenarios.c": SPDX + '{ "SIM-1", "a story", story_a },\n{ "SIM-2", "waits", NULL },\n',
+        "sim/scenarios/scenarios.c": SPDX + '{ "SIM-1", "a story", scenario_a },\n{ "SIM-2", "waits", NULL },\n',
     }) == ["docs/GUARANTEES.md:5: guarantee", "docs/GUARANTEES.md:6: guarantee", f"{tests}:4: guarantee",
            f"{tests}:6: guarantee", f"{tests}:8: guarantee", f"{tests}:9: guarantee"]
 

@@ -10,8 +10,8 @@ import pytest
 MODELS = Path(__file__).resolve().parents[1] / "model"
 sys.path.append(str(MODELS))
 
+import excusal  # noqa: E402
 import lifetime  # noqa: E402
-import outage  # noqa: E402
 import values  # noqa: E402
 
 
@@ -50,7 +50,7 @@ def test_the_sketch_model_fails_only_without_a_rule(removed):
     assert (run.stdout == "100 histories, 0 wrong\n", run.stderr) == (not removed, "")
 
 
-@pytest.mark.parametrize("variant", outage.VARIANTS)
+@pytest.mark.parametrize("variant", excusal.VARIANTS)
 def test_a_returning_member_revives_nothing_under_the_implemented_rules_only(variant):
-    _, counterexample = outage.search(3, variant)
+    _, counterexample = excusal.search(3, variant)
     assert bool(counterexample) == (variant != "receiver"), counterexample

@@ -8,7 +8,7 @@ excused, and returns. The search visits every state up to a number of client com
   1. Nothing that the third node has seen cleared counts there again.
   2. What it copies into its own entry changes no value on the writers.
 
-    outage.py [commands] [variant]     prints the shortest counterexample, if there is one
+    excusal.py [commands] [variant]     prints the shortest counterexample, if there is one
 """
 import sys
 from collections import deque
@@ -200,7 +200,7 @@ def search(limit: int, variant: str) -> tuple[int, list[str]]:
 if __name__ == "__main__":
     arguments = sys.argv[1:] + ["3", "receiver"][len(sys.argv) - 1:]
     if len(arguments) != 2 or arguments[1] not in VARIANTS:
-        sys.exit(f"usage: outage.py [commands] [{' | '.join(VARIANTS)}]")
+        sys.exit(f"usage: excusal.py [commands] [{' | '.join(VARIANTS)}]")
     states, found = search(int(arguments[0]), arguments[1])
     print(f"{states} states: {'; '.join(found) or 'no counterexample'}")
     sys.exit(bool(found))
