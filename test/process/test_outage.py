@@ -16,7 +16,8 @@ def increment_many(node, prefix, ttl_ms=None):
         pipe.incr(f"{prefix}:{number}")
         if ttl_ms:
             pipe.pexpire(f"{prefix}:{number}", ttl_ms)
-    pipe.execute()
+        if number % 250 == 249:  # the memory for pending writes grows with the largest commit
+            pipe.execute()
 
 
 def replica_id(node):
