@@ -50,7 +50,7 @@ MUTANTS = (
         "of two entries the one with the higher seq is the newer, not the one with the higher net",
         "src/keyspace/merge/merge.c",
         "    ret_result->is_new = seq > before;\n",
-        "    ret_result->is_new = before == 0 || entry->net > old.net;\n",
+        "    ret_result->is_new = before == 0 || entry->net > old.net;\n    (void)seq;\n",
         quick=True),
     Mutant(
         "last_one_wins",
