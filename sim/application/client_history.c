@@ -243,6 +243,9 @@ static void record_delete(struct client_history *h, write_set shown)
 {
     const struct client *c = h->client;
     h->promised &= c->now_ms + c->margin_ms < h->first_write_ms + h->ttl_ms ? ~shown : 0;
+    if (c->excused_ms == 0) return;
+    /* Exception (b): the TTL goes with the key, and may be collected before it meets the writes it did not show. */
+    for (uint32_t w = 0; w < h->writes_count; w++) h->writes[w].promised_ms = h->writes[w].shown_promised_ms;
 }
 
 /* Exception (d). */

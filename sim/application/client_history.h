@@ -16,7 +16,7 @@
  *
  * The promises for a write end permanently if:
  *  (a) no EXPIRE was acknowledged before they ran out, allowing for clock skew;
- *  (b) they rest on an EXPIRE that did not show the write, and a member is excused, so it may have been collected;
+ *  (b) they rest on an EXPIRE that did not show the write, and a member is excused, so GC may remove either;
  *  (c) a DEL may have cleared it because it seemed expired, or a SET with another TTL has replaced the key;
  *  (d) it is such a SET, and nodes that missed it have started two windows. */
 #ifndef QUIPU_SIM_APPLICATION_CLIENT_HISTORY_H
