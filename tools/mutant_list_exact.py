@@ -70,6 +70,8 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     Mutant("closed_port_ends_the_wait", "a closed port is a stopped process only if no relay reaches it", MONITOR,
            "    if (!h->is_refused) begin_check(", "    end_as_unreachable(n, m);\n    if (n->failed) begin_check(",
            scenario="SIM-41e"),
+    Mutant("thin_link_must_outrun_the_relay", "a link is kept if it has the relay's bandwidth", MONITOR,
+           "BULK_BYTES (3 * PADDING_BYTES)", "BULK_BYTES (8 * PADDING_BYTES)", scenario="SIM-42e"),
     Mutant("busy_link_holds_up_the_lock", "a busy link is replaced before the lock gives up", MONITOR,
            " || holds_up_the_lock(n, m))", " || (n->failed && holds_up_the_lock(n, m)))", scenario="SIM-41f"),
     Mutant("bad_link_is_not_relayed", "garbage collection goes on across a bad link", MONITOR,

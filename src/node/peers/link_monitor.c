@@ -12,8 +12,9 @@
 #define SLOW_US (UINT64_C(1000) * (CHECK_ROUNDS - 1) * PAUSE_MS)
 #define URGENT_RETRY_MS 10u
 #define ROUTINE_RELAYS 3u
-#define BULK_BYTES (8u << 10) /* during one check */
 #define PADDING_BYTES 1024u
+/* Two padded probes cross two hops each. A link with the relay's bandwidth moves four times the padding meanwhile. */
+#define BULK_BYTES (3 * PADDING_BYTES)
 #define RECHECK_MS 60000u /* of a slow link that was the quickest way, while the region lock is in use */
 #define STABLE_MS 60000u  /* a direct link that lasts this long clears the failures */
 #define PROBATION_PROBES 4u
@@ -152,13 +153,11 @@ static void switch_to(struct node *n, struct member *m, struct peer_link *carrie
     }
 }
 
-/* Each side sends a heartbeat in each round, so a direction in which nothing has arrived is not working. If their
- * padding has slowed the probes, bandwidth is short there too, and the link only has to keep up with them. */
-static bool is_moving_backlog(const struct node *n, const struct link_check *c, uint64_t bytes_in, uint64_t bytes_out)
+/* Each side sends a heartbeat in each round, so a direction in which nothing has arrived is not working. */
+static bool is_moving_backlog(const struct link_check *c, uint64_t bytes_in, uint64_t bytes_out)
 {
     const uint64_t in = bytes_in - c->bytes_in, out = bytes_out - c->bytes_out;
-    const bool is_relay_narrow = n->now_us - c->began_us >= CHECK_ROUNDS * c->first_round_us + 2 * SLOW_US;
-    return in > 0 && out > 0 && in + out >= (is_relay_narrow ? PADDING_BYTES : BULK_BYTES);
+    return in > 0 && out > 0 && in + out >= BULK_BYTES;
 }
 
 /* Between synced nodes, such a wait is not due to a transfer that will end. The lock is about to give up. */
@@ -177,7 +176,6 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
     if (c->rounds++ == 0) {
         c->bytes_in = l ? l->watch.bytes_in : 0;
         c->bytes_out = bytes_out;
-        c->first_round_us = n->now_us - c->began_us;
     }
     const bool awaits_dial = !l && !m->health.has_dial_failed && n->now_ms - c->began_ms < link_monitor_period_ms(n);
     if (c->rounds < CHECK_ROUNDS || awaits_dial) {
@@ -189,7 +187,7 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
     c->state = LINK_CHECK_IDLE;
     if (!l)
         switch_to(n, m, carrier, "no direct connection");
-    else if (!is_moving_backlog(n, c, l->watch.bytes_in, bytes_out) || holds_up_the_lock(n, m))
+    else if (!is_moving_backlog(c, l->watch.bytes_in, bytes_out) || holds_up_the_lock(n, m))
         switch_to(n, m, carrier, "the link was silent or slow");
 }
 
