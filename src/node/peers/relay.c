@@ -46,9 +46,17 @@ static void report_dropped(struct node *n, struct peer_link *origin, const struc
              &(struct relay_message){ .type = type, .is_last_hop = true, .peer = dropped->peer, .id = dropped->id });
 }
 
+/* This node cannot forward to the member, but must not report it unreachable: the origin would take it for stopped. */
+static bool may_be_running(const struct member *m, const struct peer_link *l)
+{
+    return l ? link_is_tunnel(l) : m->health.reconnect_by_ms > 0 && m->health.port_closed_ms == 0;
+}
+
 static void forward(struct node *n, struct peer_link *origin, uint32_t destination, struct relay_message message)
 {
-    struct peer_link *onward = destination == MEMBER_NONE ? NULL : region_link(n, &n->members.members[destination]);
+    const struct member *m = destination == MEMBER_NONE ? NULL : &n->members.members[destination];
+    struct peer_link *onward = m ? region_link(n, m) : NULL;
+    if (m && message.type == RELAY_PROBE && may_be_running(m, onward)) return; /* the origin probes again */
     if (!onward || !relay_can_carry(onward) || onward->outstanding >= RELAY_QUEUE_BYTES_MAX) {
         report_dropped(n, origin, &message);
         return;

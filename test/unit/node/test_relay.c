@@ -160,6 +160,25 @@ static void test_a_tunnel_admits_only_the_member_that_the_relay_names(void **sta
     expect_no_tunnel();
 }
 
+static bool reports_b_unreachable(void)
+{
+    struct relay_message message;
+    send_message(a, "b:1", (struct relay_message){ .type = RELAY_PROBE, .id = 9 });
+    return receive_message(a, RELAY_UNREACHABLE, &message);
+}
+
+static void test_a_member_that_may_be_running_is_not_reported_unreachable(void **state)
+{
+    (void)state;
+    open_tunnel("b:1", "b:1", 0);
+    assert_false(reports_b_unreachable());
+    send_message(a, "b:1", (struct relay_message){ .type = RELAY_CLOSE, .is_last_hop = true, .id = TUNNEL });
+    assert_int_equal(member_b()->link, 0);
+    assert_false(reports_b_unreachable()); /* the node is about to dial it */
+    assert_ok(mock_run_ms(&w, 2 * BARRIER_TIMEOUT_MS_DEFAULT));
+    assert_true(reports_b_unreachable());
+}
+
 static void test_a_gap_ends_a_tunnel(void **state)
 {
     (void)state;
@@ -203,6 +222,7 @@ int main(void)
         RELAY_TEST(test_a_full_queue_ends_the_tunnel_and_not_the_link),
         RELAY_TEST(test_a_tunnel_replaces_the_direct_link),
         RELAY_TEST(test_a_tunnel_admits_only_the_member_that_the_relay_names),
+        RELAY_TEST(test_a_member_that_may_be_running_is_not_reported_unreachable),
         RELAY_TEST(test_a_gap_ends_a_tunnel),
         RELAY_TEST(test_a_refused_member_gets_no_tunnel),
         cmocka_unit_test(test_malformed_messages_are_refused),
