@@ -8,6 +8,7 @@
 #include "cli/meters/subcommands.h"
 #include "cli/transfer/arguments.h"
 #include "config/settings.h"
+#include "config/shards_file.h"
 #include "config/users_file.h"
 #include "net/tls_context.h"
 #include "os/text.h"
@@ -214,7 +215,7 @@ static void show_version(struct output *out)
 
 /* Running a subcommand */
 
-static int serve(const struct settings *settings, const struct output *out)
+static int serve(struct settings *settings, const struct output *out)
 {
     struct users *users = NULL;
     struct secrets *secrets = NULL;
@@ -222,7 +223,7 @@ static int serve(const struct settings *settings, const struct output *out)
     char file_error[USERS_FILE_ERROR_BYTES], tls_error[TLS_KEYS_ERROR_BYTES];
     int status = EXIT_USAGE;
     log_setup(settings->log_format, settings->log_level);
-    if (users_file_read(settings, &users, file_error) != ERR_OK ||
+    if (shards_file_read(settings, file_error) != ERR_OK || users_file_read(settings, &users, file_error) != ERR_OK ||
         secrets_file_read(settings, &secrets, file_error) != ERR_OK)
         output_error(out, "%s", file_error);
     else if (tls_context_open(settings, &tls, tls_error) != ERR_OK)

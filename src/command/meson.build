@@ -27,6 +27,7 @@ command_sources = claim_sources + files(
   'scan.c',
   'sets.c',
   'score_text.c',
+  'shard_map.c',
   'sorted_sets.c',
 )
 subdir('meter')

@@ -120,6 +120,7 @@ struct key_locks;
 struct resp_shared;
 struct response_counts;
 struct sample;
+struct shard_map;
 struct command_stats;
 struct site;
 
@@ -137,6 +138,7 @@ struct service {
     struct key_locks *locks;             /* NULL: this is the only worker */
     struct key_claims *claims;           /* NULL: other clients may see a command between its slices */
     struct barrier_queue *barriers;      /* NULL: the node never has peers */
+    struct shard_map *shard_map;         /* NULL: there is no --shards-file */
     enum consistency consistency;        /* --consistency */
     enum input_state input;              /* of the session that is being fed */
     uint64_t input_delay_ms;             /* upper bound on the delay, with INPUT_DELAYED */
@@ -156,6 +158,7 @@ struct peer_info {
     char address[64];      /* ip:port */
     char local[64];        /* the server's ip:port */
     uint64_t connected_ms; /* wall clock */
+    bool uses_tls;
 };
 
 /* The result of feeding a session. */

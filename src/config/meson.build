@@ -6,6 +6,7 @@ config_sources = files(
   'settings_help.c',
   'settings_rows.c',
   'settings_sources.c',
+  'shards_file.c',
   'spelling.c',
   'users_file.c',
 )

@@ -3,6 +3,7 @@
 #include "config/settings.h"
 
 #include "base/alloc.h"
+#include "command/shard_map.h"
 #include "config/settings_sources.h"
 #include "config/spelling.h"
 #include "os/cpus.h"
@@ -48,6 +49,7 @@ static void settings_complete(struct settings *s, const struct raw_settings *raw
     if (!raw->items[ROW_DATA_DIR].value) {
         snprintf(s->data_dir, sizeof s->data_dir, "./%s_%" PRIu16 ".quipu", s->node.host, s->node.port);
     }
+    memcpy(s->cluster_id, s->cluster, sizeof s->cluster_id);
     if (s->data_dir_none) s->durability_sync = false;
     if (!raw->items[ROW_WORKERS].value) {
         unsigned cores = cpus_available();
@@ -85,8 +87,9 @@ static enum err check_listen(const struct settings *s, const struct raw_settings
 
 static enum err check_routing(const struct settings *s, const struct raw_settings *raw)
 {
-    if (!s->is_cluster_mode || !s->sentinel[0]) return ERR_OK;
-    return raw_settings_reject(raw, ROW_SENTINEL, "conflicts with --cluster-mode", "only one of the two");
+    if (!s->sentinel[0] || !(s->is_cluster_mode || s->shards_file[0])) return ERR_OK;
+    const char *conflict = s->is_cluster_mode ? "conflicts with --cluster-mode" : "conflicts with --shards-file";
+    return raw_settings_reject(raw, ROW_SENTINEL, conflict, "only one of the two");
 }
 
 static enum err check_tls(const struct settings *s, const struct raw_settings *raw)
@@ -198,6 +201,8 @@ void settings_release(struct settings *s)
     mem_free(s->peers);
     s->peers = NULL;
     s->peers_count = 0;
+    shard_map_free(s->shard_map);
+    s->shard_map = NULL;
 }
 
 enum err settings_list_changed(const struct settings *s, char **environment, struct buffer *names,

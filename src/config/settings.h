@@ -57,10 +57,13 @@ struct settings {
     uint64_t max_client_memory; /* for the buffers of all clients together */
     bool reclaims;              /* garbage-collect tombstones */
     uint64_t retire_deleted_after_ms;
-    uint32_t outage_grace_ms;        /* 0: absent members are always waited for */
-    uint64_t forget_after_ms;        /* 0: members are never removed automatically */
-    bool serves_partial;             /* clients do not wait for the initial sync */
-    char cluster[CLUSTER_BYTES_MAX]; /* UTF-8 */
+    uint32_t outage_grace_ms;             /* 0: absent members are always waited for */
+    uint64_t forget_after_ms;             /* 0: members are never removed automatically */
+    bool serves_partial;                  /* clients do not wait for the initial sync */
+    char cluster[CLUSTER_BYTES_MAX];      /* UTF-8 */
+    char cluster_id[CLUSTER_BYTES_MAX];   /* node/cluster_id.h; shards_file_read adds the slots */
+    char shards_file[DATA_DIR_BYTES_MAX]; /* empty: the cluster owns all slots */
+    struct shard_map *shard_map;          /* set by shards_file_read; NULL without a file */
     enum discover discover;
     uint16_t discover_port;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
@@ -88,6 +91,8 @@ struct settings {
 MUST_USE enum err settings_parse(int argc, char **argv, char **environment, struct settings *ret_settings,
                                  char ret_error[SETTINGS_ERROR_BYTES]);
 void settings_release(struct settings *s);
+/* Skips duplicates and the node itself. ERR_INVALID: there are too many peers. ERR_NOMEM. */
+MUST_USE enum err settings_add_peer(struct settings *s, const char *address);
 
 /* Parses the same flags and the current config file, and appends the names of the settings that a restart would change,
  * separated by commas. The argv of settings_parse must still exist. Errors as for settings_parse. */

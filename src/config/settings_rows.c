@@ -38,15 +38,12 @@ static enum err parse_listen(const struct row *row, struct bytes value, struct s
     return parse_address(row, value, s->node.port, s, &s->listen);
 }
 
-/* Adds one peer, skipping duplicates and the node itself. */
-static enum err peers_add(const struct row *row, struct settings *s, struct bytes item)
+enum err settings_add_peer(struct settings *s, const char *address)
 {
-    struct endpoint peer;
-    if (parse_address(row, item, s->node.port, s, &peer) != ERR_OK || endpoint_is_wildcard(&peer)) return ERR_INVALID;
-    item = bytes_of_text(peer.text);
-    if (strcmp(peer.text, s->node.text) == 0) return ERR_OK;
+    const struct bytes item = bytes_of_text(address);
+    if (strcmp(address, s->node.text) == 0) return ERR_OK;
     for (uint32_t i = 0; i < s->peers_count; i++) {
-        if (strcmp(peer.text, s->peers[i]) == 0) return ERR_OK;
+        if (strcmp(address, s->peers[i]) == 0) return ERR_OK;
     }
     if (s->peers_count == PEERS_COUNT_MAX) return ERR_INVALID;
     char **grown = mem_resize(s->peers, (s->peers_count + 1) * sizeof *grown);
@@ -56,6 +53,13 @@ static enum err peers_add(const struct row *row, struct settings *s, struct byte
     if (!s->peers[s->peers_count]) return ERR_NOMEM;
     memcpy(s->peers[s->peers_count++], item.ptr, item.len);
     return ERR_OK;
+}
+
+static enum err peers_add(const struct row *row, struct settings *s, struct bytes item)
+{
+    struct endpoint peer;
+    if (parse_address(row, item, s->node.port, s, &peer) != ERR_OK || endpoint_is_wildcard(&peer)) return ERR_INVALID;
+    return settings_add_peer(s, peer.text);
 }
 
 static enum err parse_peers(const struct row *row, struct bytes value, struct settings *s)
@@ -117,6 +121,7 @@ static enum err parse_path(struct bytes value, char ret_path[DATA_DIR_BYTES_MAX]
         (void)row;                                                                                                     \
         return parse_path(value, s->name);                                                                             \
     }
+PATH_PARSER(shards_file)
 PATH_PARSER(users_file)
 PATH_PARSER(peer_secret_file)
 PATH_PARSER(tls_cert)
@@ -380,6 +385,11 @@ const struct row settings_rows[ROW_COUNT] = {
                        "master name for Sentinel clients; also enables SENTINEL MASTERS, and makes a former primary "
                        "disconnect its clients",
                        parse_sentinel, 0, 0 },
+    [ROW_SHARDS_FILE] = { "--shards-file", "QUIPU_SHARDS_FILE", "PATH", NULL,
+                          "a path of at most 3071 bytes without control characters",
+                          "divide the keys among shards; one per line: a slot range (FIRST-LAST) and its node IDs. "
+                          "All Redis clients must then be cluster clients",
+                          parse_shards_file, 0, 0 },
     [ROW_DISCOVER] = { "--discover", "QUIPU_DISCOVER", "HOW", NULL, "off, loopback, lan",
                        "automatic peer discovery: on this machine (loopback) or by multicast (lan) (default: loopback "
                        "if the bind address is loopback, otherwise off)",

@@ -101,6 +101,32 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     buffer_text(body, ",\"indeterminate\":false}");
 }
 
+/* Percent-encodes what a URL cannot contain, so that the result is also valid in a header and in a JSON string. */
+static void url_part_write(struct buffer *out, struct bytes part)
+{
+    for (size_t i = 0; i < part.len; i++) {
+        const uint8_t byte = part.ptr[i];
+        if (byte <= ' ' || byte > '~' || strchr("\"#<>[\\]^`{|}", byte))
+            buffer_printf(out, "%%%02X", byte);
+        else
+            buffer_u8(out, byte);
+    }
+}
+
+/* The URL is the last string in the body, where location_write finds it. */
+void answer_redirect(struct answer *a, bool uses_tls, const char *node, struct bytes path, struct bytes query)
+{
+    a->style = STYLE_PROBLEM;
+    answer_fail(a, FAULT_MOVED, "the key belongs to another shard; repeat the request at the URL in Location");
+    if (a->body.failed) return;
+    a->body.len--; /* the closing brace */
+    buffer_printf(&a->body, ",\"location\":\"%s://%s", uses_tls ? "https" : "http", node);
+    url_part_write(&a->body, path);
+    if (query.len > 0) buffer_u8(&a->body, '?');
+    url_part_write(&a->body, query);
+    buffer_text(&a->body, "\"}");
+}
+
 /* Serialization */
 
 static void date_write(struct date *d, time_t now)
@@ -135,6 +161,7 @@ const struct http_status http_statuses[HTTP_STATUSES] = {
     { 202, "Accepted" },
     { 204, "No Content" },
     { 304, "Not Modified" },
+    { 307, "Temporary Redirect" },
     { 400, "Bad Request" },
     { 401, "Unauthorized" },
     { 403, "Forbidden" },
@@ -169,6 +196,17 @@ static void field_write(struct buffer *out, const char *name, const char *value)
     buffer_text(out, name);
     buffer_text(out, ": ");
     buffer_text(out, value);
+    buffer_text(out, "\r\n");
+}
+
+static void location_write(const struct answer *a, struct buffer *out)
+{
+    if (a->body.failed) return;
+    const size_t end = a->body.len - strlen("\"}");
+    size_t start = end;
+    while (a->body.ptr[start - 1] != '"') start--;
+    buffer_text(out, "Location: ");
+    buffer_bytes(out, bytes_of(a->body.ptr + start, end - start));
     buffer_text(out, "\r\n");
 }
 
@@ -238,6 +276,7 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
     if (a->page) page_write(a->page, out);
     if (a->consistency) field_write(out, "Quipu-Consistency", a->consistency);
     if (a->ignored_key) field_write(out, "Quipu-Idempotency", "ignored");
+    if (a->status == 307) location_write(a, out);
     if (a->status == 401) field_write(out, "WWW-Authenticate", "Basic realm=\"quipu\", charset=\"UTF-8\"");
     if (a->origin.len > 0) origin_write(a, out);
     if (a->retry_after) field_write(out, "Retry-After", "1");

@@ -38,9 +38,11 @@ void answer_begin(struct answer *a, enum style style);
 void answer_release(struct answer *a);
 /* Turns it into an error response. `detail` is for humans, and NULL if the title is enough. */
 void answer_fail(struct answer *a, enum fault fault, const char *detail);
+/* Turns it into a 307 to the same path and query, still encoded, on another node. */
+void answer_redirect(struct answer *a, bool uses_tls, const char *node, struct bytes path, struct bytes query);
 
 /* The statuses that the node sends. The last entry, with code 0, is for any other. */
-#define HTTP_STATUSES 24
+#define HTTP_STATUSES 25
 extern const struct http_status {
     unsigned code;
     const char *reason;

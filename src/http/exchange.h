@@ -5,6 +5,7 @@
 
 #include "command/listing.h"
 #include "command/loading.h"
+#include "command/shard_map.h"
 #include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
@@ -42,6 +43,7 @@ struct exchange {
     bool is_unchecked;          /* there is no user because the password could not be verified in time */
     bool is_admin;              /* set by router_find: the route needs RIGHT_ADMIN */
     bool is_observer;           /* set by a handler whose keys are not to count as requests in the sample */
+    struct key_route keys;      /* those that were authorized; only with a shard map */
     const char *login_error;    /* as in struct credentials */
     struct bytes segment;       /* the {name} in the path, still encoded */
     struct bytes field_segment; /* the {field}, likewise */
@@ -68,7 +70,7 @@ handler route_members_add, route_member_get, route_member_set, route_member_dele
 handler watch_get;
 handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_get, synced_get, primary_get,
     metrics_get;
-handler openapi_get, dashboard_get, backup_get;
+handler shards_get, openapi_get, dashboard_get, backup_get;
 
 /* Parses a write's ?ack= and ?timeout_ms=. False: the exchange was answered. */
 bool ack_read(struct exchange *x);
@@ -101,8 +103,11 @@ MUST_USE enum err name_set(struct name *name, struct bytes bytes);
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
 /* Decodes a counter's name from the path or the query, and authorizes it. False: the exchange was answered. */
 bool exchange_counter(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
-/* Authorizes a name that is already decoded. False: the exchange was answered. */
+/* Authorizes a name that is already decoded, and checks that it is this shard's. False: the exchange was answered. */
 bool exchange_permits(struct exchange *x, struct bytes name);
+/* The two halves of that, for a request with several keys: call the first for each key, and then the second. */
+bool exchange_permits_item(struct exchange *x, struct bytes name);
+bool exchange_owns_keys(struct exchange *x);
 /* Parses the body as an object. False: the exchange was answered. *ret_root is NULL, or the tree that the object's
  * views point into, for json_decref. */
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root);

@@ -7,6 +7,8 @@
 
 /* name, status, the code in the problem's type URN, title */
 #define FAULT_LIST(X)                                                                                                  \
+    X(MOVED, 307, "moved", "The key belongs to another shard")                                                         \
+    X(CROSS_SHARD, 400, "cross-shard", "The keys belong to several shards")                                            \
     X(MALFORMED, 400, "malformed-request", "The request is not well-formed HTTP")                                      \
     X(INVALID, 400, "invalid-argument", "Invalid argument")                                                            \
     X(UNAUTHENTICATED, 401, "unauthenticated", "A user name and password are required")                                \

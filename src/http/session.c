@@ -309,6 +309,13 @@ static void hold_key(struct exchange *x)
     if (x->names_key && read_claimed_key(x, &key)) command_hold_keys(x->context, list_key, &key);
 }
 
+/* Redirects before any wait, because the region lock would otherwise move to this node for nothing. */
+static bool is_redirected(struct exchange *x)
+{
+    struct claimed_key key;
+    return x->service->shard_map && x->names_key && !read_claimed_key(x, &key);
+}
+
 /* A batch is applied item by item, so its memory is reserved here. False: the exchange was answered. */
 static bool has_memory(struct exchange *x)
 {
@@ -327,6 +334,7 @@ static void session_handle(struct http_session *s, struct exchange *x, handler *
         return;
     }
     if (x->level != CONSISTENCY_LOCAL) {
+        if (is_redirected(x)) return;
         x->is_deferred = command_await_level(&s->context, x->level);
         if (x->is_deferred) return;
         s->answer.consistency = consistency_name(s->context.barrier.fell_back ? CONSISTENCY_LOCAL : x->level);

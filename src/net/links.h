@@ -17,6 +17,7 @@ struct links;
 
 struct links_options {
     uv_loop_t *loop;
+    const char *greeting; /* of outgoing links; LINK_GREETING_BYTES long */
     /* One of EVENT_LINK_*; the times are not filled in. */
     void (*event)(void *context, struct event *event);
     void *context;

@@ -82,7 +82,7 @@ static int send_plaintext(struct tcp_link *k, struct bytes bytes)
 
 static void greet(struct tcp_link *k)
 {
-    const int status = send_plaintext(k, bytes_of(LINK_GREETING, LINK_GREETING_BYTES));
+    const int status = send_plaintext(k, bytes_of(k->links->options.greeting, LINK_GREETING_BYTES));
     if (status != 0)
         drop_attempt(k, status);
     else

@@ -45,6 +45,7 @@ enum sniff sniff_protocol(struct bytes first)
     if (first.len == 0) return SNIFF_MORE;
     if (first.ptr[0] == TLS_HANDSHAKE) return SNIFF_TLS;
     enum sniff best = match(first, LINK_GREETING, LINK_GREETING_BYTES, SNIFF_PEER);
+    if (best == SNIFF_RESP) best = match(first, SHARD_GREETING, LINK_GREETING_BYTES, SNIFF_PEER);
     /* One empty line may precede a request (RFC 9112, 2.2). */
     const enum sniff empty_line = match(first, "\r\n", 2, SNIFF_HTTP);
     if (empty_line == SNIFF_MORE) return SNIFF_MORE;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/view.h"
 
+#include "node/cluster_id.h"
 #include "node/context.h"
 #include "node/peers/skew.h"
 #include "node/rotation.h"
@@ -167,7 +168,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
         return ERR_NOMEM;
     }
     memcpy(v->node, n->name, sizeof v->node);
-    memcpy(v->cluster, n->cluster, sizeof v->cluster);
+    memcpy(v->cluster, n->cluster, cluster_id_name(bytes_of_text(n->cluster)).len);
     v->replica = *replicas_id(n->replicas, n->own);
     readiness_show(n, v);
     v->sync_state = initial_sync_state(n);

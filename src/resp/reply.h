@@ -18,6 +18,7 @@
     X(INVALIDOBJ)                                                                                                      \
     X(LOADING)                                                                                                         \
     X(CLUSTERDOWN)                                                                                                     \
+    X(CROSSSLOT)                                                                                                       \
     X(MISCONF)                                                                                                         \
     X(MOVED) X(NOAUTH) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(NOTBUSY) X(OOM) X(UNKILLABLE) X(WRONGPASS) X(WRONGTYPE)
 #define X(name) REPLY_##name,

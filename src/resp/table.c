@@ -80,7 +80,7 @@ static const struct command cluster_children[] = {
     { NAME("nodes"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_nodes,
       ABOUT("3.0.0", "cluster", "Describes the members and their slots, one per line.") },
     { NAME("shards"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_shards,
-      ABOUT("7.0.0", "cluster", "Lists the slots of each available member.") },
+      ABOUT("7.0.0", "cluster", "Lists each master with its slots and replicas.") },
     { NAME("slots"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_slots,
       ABOUT("3.0.0", "cluster", "Lists the preferred node of each slot range.") },
 };
@@ -205,6 +205,8 @@ static const struct command commands[] = {
     { NAME("acl"), .arity = -2, CHILDREN(acl_children), ABOUT("6.0.0", "server", "User subcommands.") },
     { NAME("append"), NEEDS(WRITE), .arity = 3, .flags = FAST_WRITE, .categories = CATEGORY_STRING, ONE_KEY,
       .handler = text_append, ABOUT("2.0.0", "string", "Sets a key to this node's value followed by more bytes.") },
+    { NAME("asking"), NEEDS(READ), .arity = 1, .flags = COMMAND_FAST, .categories = CATEGORY_CONNECTION,
+      .handler = cluster_asking, ABOUT("3.0.0", "cluster", "Does nothing, because slots never migrate.") },
     { NAME("auth"), NEEDS(OPEN), .arity = -2, .flags = PRE_AUTH, .categories = CATEGORY_CONNECTION,
       .traits = TRAIT_CREDENTIALS, .handler = command_auth, ABOUT("1.0.0", "connection", "Logs in with a password.") },
     { NAME("bgsave"), NEEDS(ADMIN), .arity = -1, .flags = COMMAND_ADMIN | COMMAND_NOSCRIPT, .handler = server_bgsave,

@@ -370,6 +370,17 @@ static void list_keys(struct command_context *context, const void *transaction)
         command_claim_key(context, watched_name(t, &t->watched[i]), CLAIM_READ);
 }
 
+static bool spans_slots(const struct resp_session *s)
+{
+    const struct transaction *t = s->transaction;
+    struct key_route route = { 0 };
+    for (uint32_t i = 0; i < t->queued_count; i++) {
+        const struct request q = queued_request(t, i);
+        redirect_add_keys(&route, s, &q, t->queued[i].run);
+    }
+    return key_route_verdict(route, s->service->shard_map, SPREAD_ONE_SLOT) == ROUTE_TOO_WIDE;
+}
+
 /* --- Executing --- */
 
 static void reply_too_long(struct resp_session *s)
@@ -445,10 +456,11 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR EXEC without MULTI");
         return;
     }
-    if (t->has_failed) {
+    if (t->has_failed || (s->service->shard_map && spans_slots(s))) {
+        reply_error(&s->reply,
+                    t->has_failed ? "EXECABORT Transaction discarded because of previous errors." : CROSS_SLOT_ERROR);
         if (s->is_monitored) monitor_publish_exec(s);
         transaction_discard(s);
-        reply_error(&s->reply, "EXECABORT Transaction discarded because of previous errors.");
         return;
     }
     if (command_needs_barrier(&s->context) && may_miss_ttl_key(s) && consistency_retries(s)) return;

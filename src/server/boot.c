@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/boot.h"
 
+#include "node/cluster_id.h"
 #include "os/entropy.h"
 #include "os/log.h"
 #include "os/loop.h"
@@ -71,7 +72,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
     b->incarnation_id = entropy_u64();
     struct node_options options = {
         .name = s->node.text,
-        .cluster = s->cluster,
+        .cluster = s->cluster_id,
         .seeds = (const char *const *)s->peers,
         .seeds_count = s->peers_count,
         .heartbeat_ms = s->heartbeat_ms,
@@ -116,6 +117,20 @@ static void log_corrupt_ranges(const struct settings *s, const struct journal_re
                   log_number("ranges", (int64_t)(report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX)));
 }
 
+/* For a journal with another cluster ID. False: the name differs, and not only the range. */
+static bool describe_other_slots(const struct settings *s, struct files *files, char ret_text[INSPECT_TEXT_BYTES])
+{
+    struct contents found;
+    if (inspect_identity(files, &found) != ERR_OK || strcmp(found.cluster, s->cluster) != 0) return false;
+    const struct bytes own = cluster_id_slots(bytes_of_text(s->cluster_id));
+    (void)snprintf(ret_text, INSPECT_TEXT_BYTES,
+                   "it holds slots %s, but this node has slots %.*s; %s --shards-file, or change the shards with quipu "
+                   "import into a new cluster",
+                   found.slots[0] ? found.slots : CLUSTER_ID_ALL_SLOTS, (int)own.len, (const char *)own.ptr,
+                   s->shard_map ? "check" : "add");
+    return true;
+}
+
 static enum err recover(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
 {
     uint64_t began_ns = uv_hrtime();
@@ -124,7 +139,8 @@ static enum err recover(const struct settings *s, struct boot *b, char ret_error
     enum err err = journal_open(&options, node_recover, b->node, &b->journal, &report);
     if (err != ERR_OK) {
         char text[INSPECT_TEXT_BYTES];
-        inspect_refusal_text(b->files, &report, err, text);
+        if (err != ERR_INVALID || !describe_other_slots(s, b->files, text))
+            inspect_refusal_text(b->files, &report, err, text);
         (void)snprintf(ret_error, BOOT_ERROR_BYTES, "data directory %s: %s; nothing was changed", s->data_dir, text);
         return err;
     }

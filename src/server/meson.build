@@ -6,6 +6,8 @@ server_sources = files(
   'reload.c',
   'serve.c',
   'service.c',
+  'shard_message.c',
+  'shard_watch.c',
   'startup.c',
   'startup_session.c',
   'views.c',

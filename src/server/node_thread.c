@@ -9,6 +9,7 @@
 #include "os/log.h"
 #include "os/loop.h"
 #include "server/notices.h"
+#include "server/shard_watch.h"
 #include "server/views.h"
 
 #include <stdlib.h>
@@ -54,6 +55,7 @@ struct node_thread {
     bool is_started;
     /* The node thread only. */
     struct links *links;
+    struct shard_watch *shard_watch; /* NULL without a shard map */
     struct names names;
     struct post *posts, **posts_last; /* taken from the inbox, not yet handled */
     bool is_stop_asked;
@@ -185,6 +187,7 @@ static void publish_view(struct node_thread *nt)
         log_line(LOG_WARN, "cannot update the cluster status: out of memory");
         return;
     }
+    if (nt->shard_watch) shard_watch_observe(nt->shard_watch, latest);
     views_replace(&nt->views, latest, ticket);
     nt->options.published(nt->options.context, latest);
     nt->view_version = version;
@@ -329,6 +332,22 @@ static void on_resolved(void *context, const char *address)
 
 /* The inbox */
 
+static void accept_link(struct node_thread *nt, const struct post *post)
+{
+    const struct bytes first = bytes_of(post->first, post->first_bytes), rest = bytes_after(first, LINK_GREETING_BYTES);
+    if (bytes_starts_with(first, LINK_GREETING)) {
+        links_accept(nt->links, post->fd, post->tls, rest, post->address);
+    } else if (nt->shard_watch) {
+        shard_watch_accept(nt->shard_watch, post->fd, post->tls, rest, post->address);
+    } else {
+        log_event(LOG_WARN, "link from {peer} refused: {detail}", log_kind("link_refused"),
+                  log_text("peer", post->address),
+                  log_text("detail", "it takes this node for a shard, but this node has no --shards-file"));
+        (void)close(post->fd);
+        tls_free(post->tls);
+    }
+}
+
 static void take_posts(struct node_thread *nt, bool takes_all)
 {
     for (uint32_t peers = 0; nt->posts && (takes_all || peers < PEERS_PER_ITERATION_MAX);) {
@@ -336,7 +355,7 @@ static void take_posts(struct node_thread *nt, bool takes_all)
         const bool is_peer = post->fd >= 0;
         nt->posts = post->next;
         if (is_peer)
-            links_accept(nt->links, post->fd, post->tls, bytes_of(post->first, post->first_bytes), post->address);
+            accept_link(nt, post);
         else
             step(nt, &post->event);
         mem_free(post);
@@ -355,6 +374,7 @@ static void handles_close(struct node_thread *nt)
     uv_close((uv_handle_t *)&nt->wake, NULL);
     uv_close((uv_handle_t *)&nt->view_timer, NULL);
     names_stop(&nt->names);
+    shard_watch_stop(nt->shard_watch);
 }
 
 static void handle_shutdown(struct node_thread *nt, bool refuse_writes, bool stop)
@@ -365,6 +385,7 @@ static void handle_shutdown(struct node_thread *nt, bool refuse_writes, bool sto
     }
     if (!stop || nt->is_stop_asked) return;
     nt->is_stop_asked = true;
+    shard_watch_stop(nt->shard_watch);
     struct event event = { .kind = EVENT_STOP };
     step(nt, &event);
 }
@@ -419,6 +440,7 @@ static enum err parts_init(struct node_thread *nt)
 {
     struct links_options links = {
         .loop = &nt->loop,
+        .greeting = LINK_GREETING,
         .event = on_event,
         .context = nt,
         .random_seed = nt->options.random_seed,
@@ -458,10 +480,24 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     return ERR_OK;
 }
 
+static enum err watch_shard_map(struct node_thread *nt)
+{
+    const struct shard_watch_options options = {
+        .loop = &nt->loop,
+        .map = nt->options.shard_map,
+        .cluster = nt->options.cluster,
+        .tls = nt->options.tls,
+        .secrets = nt->options.secrets,
+        .random_seed = nt->options.random_seed,
+    };
+    return options.map ? shard_watch_new(&options, &nt->shard_watch) : ERR_OK;
+}
+
 enum err node_thread_start(struct node_thread *nt, struct writer *writer)
 {
     nt->writer = writer;
-    enum err err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
+    enum err err = watch_shard_map(nt);
+    if (err == ERR_OK) err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
     if (err != ERR_OK) return err;
     node_lock(nt);
     step_pending(nt);
@@ -491,6 +527,7 @@ void node_thread_free(struct node_thread *nt)
     }
     REQUIRE(uv_loop_close(&nt->loop) == 0);
     links_free(nt->links);
+    shard_watch_free(nt->shard_watch);
     actions_release(&nt->actions);
     posts_free(nt->inbox.first);
     views_release(&nt->views);

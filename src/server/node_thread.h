@@ -17,6 +17,7 @@
 #include "server/disk/writer.h"
 
 struct node_thread;
+struct shard_map;
 
 struct node_thread_options {
     struct node *node; /* recovered, not started; owned by the thread from node_thread_start to node_thread_quit */
@@ -25,6 +26,8 @@ struct node_thread_options {
     uint64_t random_seed;
     char *const *peers; /* from the settings */
     uint32_t peers_count;
+    struct shard_map *shard_map; /* NULL: there is none */
+    const char *cluster;         /* the name */
     /* On the node thread. */
     void (*stopped)(void *context); /* all is durable, peers are notified, links are closed; also after a leave */
     void (*ended)(void *context);   /* the thread is about to end */
@@ -48,7 +51,8 @@ void node_thread_note_dirty(struct node_thread *nt);
 void node_thread_commit(struct node_thread *nt, enum flush_role role);
 /* `progress` of struct writer_options. */
 void node_thread_note_progress(void *node_thread, enum flush_role role);
-/* Hands over an incoming peer connection, with ownership of fd and tls (NULL: plaintext). */
+/* Hands over an incoming peer connection, with ownership of fd and tls (NULL: plaintext). `first` begins with the
+ * greeting. */
 void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address);
 /* ERR_NOMEM. */
 MUST_USE enum err node_thread_seed(struct node_thread *nt, const char *address, bool from_discovery);

@@ -12,6 +12,7 @@
 #include "server/serve.h"
 
 #include "base/alloc.h"
+#include "command/shard_map.h"
 #include "net/discovery.h"
 #include "net/listener.h"
 #include "node/counters.h"
@@ -396,6 +397,8 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .random_seed = entropy_u64(),
         .peers = server->settings->peers,
         .peers_count = server->settings->peers_count,
+        .shard_map = server->settings->shard_map,
+        .cluster = server->settings->cluster,
         .stopped = report_node_stopped,
         .ended = report_node_ended,
         .measure = measure_usage,
@@ -516,7 +519,7 @@ static void start_discovery(struct serve *s)
     if (settings->discover == DISCOVER_OFF) return;
     struct discovery_options options = {
         .node = settings->node.text,
-        .cluster = settings->cluster,
+        .cluster = settings->cluster_id,
         .secrets = s->server.secrets,
         .lan = settings->discover == DISCOVER_LAN ? settings->listen.host : NULL,
         .port = settings->discover_port,
@@ -535,6 +538,8 @@ static void log_started(const struct settings *settings)
               log_text("durability", settings->data_dir_none ? "none" : durability),
               log_number("workers", settings->workers),
               log_text("data_dir", settings->data_dir_none ? "none" : settings->data_dir));
+    const struct shard_map *map = settings->shard_map;
+    if (map) log_line(LOG_INFO, "this node's shard owns slots %u-%u", map->own_slots.first, map->own_slots.last);
 }
 
 static enum err start(struct serve *s)

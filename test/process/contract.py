@@ -10,7 +10,7 @@ import jsonschema
 DOCUMENT = Path(__file__).resolve().parents[2] / "src" / "http" / "routes" / "openapi.json"
 METHODS = ("get", "put", "post", "delete")
 # What `default` stands for: any request can be told this, and no route has to say so.
-ANY_REQUEST = {400, 401, 403, 411, 413, 414, 415, 417, 429, 431, 501, 505}
+ANY_REQUEST = {307, 400, 401, 403, 411, 413, 414, 415, 417, 429, 431, 501, 505}
 
 
 class Operation(NamedTuple):

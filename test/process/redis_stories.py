@@ -444,6 +444,7 @@ STORIES = {
         SELECT x
         READONLY
         READWRITE
+        ASKING
         ROLE
         CLUSTER SLOTS
         AUTH

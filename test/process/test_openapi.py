@@ -136,7 +136,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
             ("/v1/counters/b", 404), ("/v1/counters/a/explain", 200), ("/v1/counters/%/explain", 400),
             ("/v1/counters/b/explain", 404), ("/v1/watch", 400), ("/v1/cluster", 200), ("/v1/verify", 200),
             ("/v1/backup", 200), ("/livez", 200), ("/readyz", 200), ("/metrics", 200), ("/openapi.json", 200),
-            ("/readyz/synced", 200), ("/readyz/primary", 200),
+            ("/readyz/synced", 200), ("/readyz/primary", 200), ("/v1/shards", 200),
             ("/ping", 200), ("/peers", 200), ("/count", 200), ("/count?counter=", 400), ("/", 200)):
         assert http.get(path).status == status, path
     assert http("GET", "/", None, {"If-None-Match": http.get("/").headers["ETag"]}).status == 304

@@ -216,7 +216,7 @@ static bool batch_check(struct batch *batch)
         struct request_body args;
         if (item_read(json_array_get(items, at), &args) && request_body_default_id(&args, exchange_header_id(x))) {
             const struct bytes name = bytes_of(args.name.ptr, args.name.len);
-            if (!exchange_permits(x, name)) return false;
+            if (!exchange_permits_item(x, name)) return false;
             if (derives_id(x, &args) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
             if (has_condition(&args) && !exchange_is_current(x)) return false;
             continue;
@@ -226,6 +226,7 @@ static bool batch_check(struct batch *batch)
         answer_fail(x->answer, FAULT_INVALID, detail);
         return false;
     }
+    if (!exchange_owns_keys(x)) return false;
     enum err refused = status_writes_refused(x->service);
     if (refused != ERR_OK) answer_fail(x->answer, fault_of_err(refused), NULL);
     return refused == ERR_OK;

@@ -185,13 +185,13 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
             return false;
         }
         const struct bytes name = bytes_of(item.name.ptr, item.name.len);
-        if (!exchange_permits(x, name) ||
+        if (!exchange_permits_item(x, name) ||
             (uses_header_id(x, &item) && !exchange_succeeded(x, batch_ids_add(ids, at, name))))
             return false;
         item.event.has_id |= uses_header_id(x, &item);
         needs_ids |= event_is_remembered(x->service, &item.event);
     }
-    if (needs_ids && !exchange_is_current(x)) return false;
+    if (!exchange_owns_keys(x) || (needs_ids && !exchange_is_current(x))) return false;
     if (!request_is_conditional(x->request)) return exchange_succeeded(x, status_writes_refused(x->service));
     answer_fail(x->answer, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
     return false;

@@ -96,13 +96,13 @@ static bool watch_read(struct exchange *x, struct watch *w)
         struct name text = { .len = 0 };
         const bool is_all = is_prefix && parameter.value.len == 0;
         if (!is_all && !exchange_decode(x, parameter.value, true, &text)) return false;
-        if (!is_prefix && !exchange_permits(x, bytes_of(text.ptr, text.len))) return false;
+        if (!is_prefix && !exchange_permits_item(x, bytes_of(text.ptr, text.len))) return false;
         if (watch_add(w, bytes_of(text.ptr, text.len), is_prefix) == ERR_OK) continue;
         answer_fail(x->answer, FAULT_MEMORY, NULL);
         return false;
     }
     if (w->count == 0) answer_fail(x->answer, FAULT_INVALID, "at least one name or prefix query parameter is required");
-    return w->count > 0;
+    return w->count > 0 && exchange_owns_keys(x);
 }
 
 void watch_get(struct exchange *x)

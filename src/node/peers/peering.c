@@ -10,6 +10,7 @@
  * direct link replaces a tunnel only after a time as a standby (link_monitor.h). The side that ends this time starts to
  * use it, and the other follows at the first such frame. */
 #include "node/peers/peering.h"
+#include "node/cluster_id.h"
 
 #include "base/force.h"
 #include "node/context.h"
@@ -85,8 +86,10 @@ static const char objection_copy[] = "another process runs on a copy of the same
 static const char *hello_objection(const struct node *n, const struct hello *hello)
 {
     bool same_name = bytes_equal(hello->node, bytes_of_text(n->name));
-    if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster)))
+    const struct bytes cluster = bytes_of_text(n->cluster);
+    if (!bytes_equal(cluster_id_name(hello->cluster), cluster_id_name(cluster)))
         return "it belongs to another cluster; check --cluster";
+    if (!bytes_equal(hello->cluster, cluster)) return "it belongs to another shard; check --shards-file";
     if (hello->version != PROTOCOL_VERSION) return "incompatible peer protocol version";
     if (hello->features & ~(uint64_t)FEATURES_FORMAT_3)
         return "it requires features that this version lacks; upgrade this node";

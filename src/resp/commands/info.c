@@ -54,7 +54,7 @@ static void put_server(struct buffer *out, const struct sources *from)
     put_text(out, "quipu_version", info->version);
     put_text(out, "redis_git_sha1", "00000000");
     put_text(out, "redis_git_dirty", "0");
-    put_text(out, "redis_mode", service->resp->is_cluster_mode ? "cluster" : "standalone");
+    put_text(out, "redis_mode", redirect_is_cluster(service) ? "cluster" : "standalone");
     put_number(out, "arch_bits", sizeof(void *) * 8);
     put_number(out, "process_id", info->pid);
     put_text(out, "run_id", replica);
@@ -168,7 +168,7 @@ static void put_cpu(struct buffer *out, const struct sources *from)
 
 static void put_cluster(struct buffer *out, const struct sources *from)
 {
-    put_number(out, "cluster_enabled", from->session->service->resp->is_cluster_mode); /* Redis Cluster mode */
+    put_number(out, "cluster_enabled", redirect_is_cluster(from->session->service)); /* Redis Cluster mode */
 }
 
 static void put_keyspace(struct buffer *out, const struct sources *from)

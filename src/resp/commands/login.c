@@ -171,7 +171,7 @@ static void hello_accept(struct resp_session *s)
     reply_pair_text(r, "version", REDIS_VERSION);
     reply_pair_integer(r, "proto", r->version);
     reply_pair_integer(r, "id", (int64_t)s->context.peer->id);
-    reply_pair_text(r, "mode", s->service->resp->is_cluster_mode ? "cluster" : "standalone");
+    reply_pair_text(r, "mode", redirect_is_cluster(s->service) ? "cluster" : "standalone");
     reply_pair_text(r, "role", "master");
     reply_bulk_text(r, "modules");
     reply_array(r, 0);

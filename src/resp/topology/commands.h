@@ -10,7 +10,7 @@
 #include "resp/table.h"
 
 command_handler cluster_info, cluster_keyslot, cluster_myid, cluster_nodes, cluster_shards, cluster_slots;
-command_handler quipu_local, cluster_readonly, cluster_readwrite;
+command_handler quipu_local, cluster_asking, cluster_readonly, cluster_readwrite;
 command_handler sentinel_address, sentinel_master, sentinel_masters, sentinel_replicas, sentinel_sentinels, server_role;
 
 #endif

@@ -3,6 +3,7 @@ resp_sources += files(
   'address.c',
   'cluster.c',
   'failover.c',
+  'listing.c',
   'redirect.c',
   'sentinel.c',
 )

@@ -28,6 +28,12 @@ void redirect_end(struct resp_session *s)
     s->redirect.view = NULL;
 }
 
+static void reply_moved(struct resp_session *s, uint32_t slot, const char *node)
+{
+    const struct redis_address address = redis_address_of(node);
+    reply_errorf(&s->reply, "MOVED %u %s:%u", slot, address.host, address.port);
+}
+
 /* Keys of different slots have no common owner, and this node holds them all. */
 static bool refuses_slot(struct resp_session *s, const struct request *q, struct key_range keys)
 {
@@ -39,11 +45,10 @@ static bool refuses_slot(struct resp_session *s, const struct request *q, struct
         reply_error(&s->reply, "CLUSTERDOWN " NO_CANDIDATE_TEXT);
         return true;
     }
-    const struct view_member *owner = routing_slot_owner(s->redirect.view, slot);
-    if (owner->is_self) return false;
-    const struct redis_address address = redis_address_of(owner->node);
-    reply_errorf(&s->reply, "MOVED %u %s:%u", slot, address.host, address.port);
-    return true;
+    const struct view *view = s->redirect.view;
+    const struct view_member *owner = s->service->shard_map ? view->primary : routing_slot_owner(view, slot);
+    if (!owner->is_self) reply_moved(s, slot, owner->node);
+    return !owner->is_self;
 }
 
 bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c)
@@ -55,4 +60,47 @@ bool redirect_refuses(struct resp_session *s, const struct request *q, const str
     if (s->service->resp->is_cluster_mode) return refuses_slot(s, q, keys);
     s->close = true;
     return true;
+}
+
+bool redirect_is_cluster(const struct service *service)
+{
+    return service->resp->is_cluster_mode || service->shard_map;
+}
+
+/* Between shards */
+
+void redirect_add_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
+                       const struct command *c)
+{
+    const struct key_range keys = request_keys(q, c);
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
+        key_route_add(route, s->service->shard_map, request_arg(q, i));
+}
+
+enum route_verdict redirect_verdict(const struct resp_session *s, const struct request *q, const struct command *c,
+                                    enum key_spread widest)
+{
+    struct key_route route = { 0 };
+    redirect_add_keys(&route, s, q, c);
+    return key_route_verdict(route, s->service->shard_map, widest);
+}
+
+bool redirect_is_misrouted(const struct resp_session *s, const struct request *q)
+{
+    const struct command *c = request_resolve(q);
+    return c && command_takes(c, q->argc) && redirect_verdict(s, q, c, SPREAD_ONE_SLOT) != ROUTE_HERE;
+}
+
+bool redirect_refuses_keys(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    struct key_route route = { 0 };
+    redirect_add_keys(&route, s, q, c);
+    const enum route_verdict verdict = key_route_verdict(route, s->service->shard_map, SPREAD_ONE_SLOT);
+    if (verdict == ROUTE_TOO_WIDE) reply_error(&s->reply, CROSS_SLOT_ERROR);
+    if (verdict == ROUTE_MOVED) {
+        const struct shard_report *owner = key_route_owner(route, s->service->shard_map);
+        reply_moved(s, route.slot, shard_report_primary(owner));
+        shard_report_drop(owner);
+    }
+    return verdict != ROUTE_HERE;
 }

@@ -5,10 +5,12 @@
 #ifndef QUIPU_RESP_TOPOLOGY_REDIRECT_H
 #define QUIPU_RESP_TOPOLOGY_REDIRECT_H
 
-#include "node/view.h"
+#include "command/service.h"
+#include "command/shard_map.h"
 #include "resp/table.h"
 
 #define NO_CANDIDATE_TEXT "this node is not ready and reaches no member that is; retry, or use another node"
+#define CROSS_SLOT_ERROR "CROSSSLOT Keys in request don't hash to the same slot"
 
 struct redirect {
     const struct view *view; /* held while input is executed; NULL: no command of it is redirected */
@@ -22,5 +24,19 @@ void redirect_begin(struct resp_session *s);
 void redirect_end(struct resp_session *s);
 /* Requires redirect.view. True: the command must not run; an error was written, or the session is closing. */
 bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c);
+
+/* Whether clients must be cluster clients. */
+bool redirect_is_cluster(const struct service *service);
+
+/* The rest requires a shard map. c is the request's command or subcommand, and its arity has been checked. Neither
+ * READONLY nor QUIPU.LOCAL lifts these checks, because this node does not have the other shards' keys. */
+void redirect_add_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
+                       const struct command *c);
+enum route_verdict redirect_verdict(const struct resp_session *s, const struct request *q, const struct command *c,
+                                    enum key_spread widest);
+/* Whether redirect_refuses_keys will refuse the request, whose command may be unknown or have the wrong arity. */
+bool redirect_is_misrouted(const struct resp_session *s, const struct request *q);
+/* True after a MOVED or CROSSSLOT error. */
+bool redirect_refuses_keys(struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/disk/inspect.h"
 
+#include "node/cluster_id.h"
 #include "node/node.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -29,9 +30,12 @@ static enum err find_cluster(void *context, uint8_t kind, struct bytes record)
     reader_init(&r, record);
     (void)reader_u8(&r); /* version and replica ID, which the node validates later */
     (void)reader_id(&r);
-    const struct bytes cluster = reader_string(&r, sizeof contents->cluster - 1);
-    if (r.failed || cluster.len == 0) return ERR_OK;
-    memcpy(contents->cluster, cluster.ptr, cluster.len);
+    const struct bytes id = reader_string(&r, sizeof contents->cluster_id - 1);
+    if (r.failed || id.len == 0) return ERR_OK;
+    const struct bytes name = cluster_id_name(id), slots = cluster_id_slots(id);
+    memcpy(contents->cluster_id, id.ptr, id.len);
+    memcpy(contents->cluster, name.ptr, name.len);
+    if (name.len < id.len) memcpy(contents->slots, slots.ptr, lesser(slots.len, sizeof contents->slots - 1));
     return ERR_EXISTS;
 }
 
@@ -39,7 +43,7 @@ static enum err make_node(const struct contents *contents, struct stats *stats, 
 {
     const struct node_options options = {
         .name = "localhost:1",
-        .cluster = contents->cluster[0] ? contents->cluster : "quipu",
+        .cluster = contents->cluster_id[0] ? contents->cluster_id : "quipu",
         .heartbeat_ms = 500,
         .peer_timeout_ms = 3000,
         .backoff_ms_min = 500,
@@ -55,15 +59,21 @@ static enum err make_node(const struct contents *contents, struct stats *stats, 
     return node_new(&options, ret_node);
 }
 
+enum err inspect_identity(struct files *files, struct contents *ret_contents)
+{
+    *ret_contents = (struct contents){ 0 };
+    const enum err err = read_journal(files, find_cluster, ret_contents, &ret_contents->journal);
+    if (err == ERR_OK && ret_contents->journal.is_new) return ERR_NOT_FOUND;
+    return err == ERR_EXISTS ? ERR_OK : err;
+}
+
 enum err inspect(struct files *files, struct contents *ret_contents)
 {
     struct stats stats = { 0 };
     struct node *node = NULL;
     struct actions actions = { 0 };
-    *ret_contents = (struct contents){ 0 };
-    enum err err = read_journal(files, find_cluster, ret_contents, &ret_contents->journal);
-    if (err == ERR_OK && ret_contents->journal.is_new) return ERR_NOT_FOUND;
-    if (err != ERR_OK && err != ERR_EXISTS) return err;
+    enum err err = inspect_identity(files, ret_contents);
+    if (err != ERR_OK) return err;
     err = make_node(ret_contents, &stats, &node);
     if (err == ERR_OK) err = read_journal(files, node_recover, node, &ret_contents->journal);
     if (err == ERR_OK) err = node_start(node, clock_ms(), clock_wall_us() / 1000, &actions);

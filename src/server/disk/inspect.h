@@ -11,15 +11,19 @@
 
 struct contents {
     uint64_t counters;
-    char cluster[CLUSTER_BYTES_MAX]; /* empty if it is not recorded */
-    struct id128 replica;            /* the replica ID that the node would continue with */
-    uint64_t own_seq;                /* its last seq */
+    char cluster_id[CLUSTER_BYTES_MAX]; /* node/cluster_id.h; empty if it is not recorded */
+    char cluster[CLUSTER_BYTES_MAX];    /* its name */
+    char slots[sizeof "16383-16383"];   /* its range; empty unless it is one of several shards */
+    struct id128 replica;               /* the replica ID that the node would continue with */
+    uint64_t own_seq;                   /* its last seq */
     struct journal_report journal;
 };
 
 /* Errors as for journal_open, with their location in ret_contents->journal. ERR_NOT_FOUND: there is no journal. Needs
  * as much memory as the node would. */
 MUST_USE enum err inspect(struct files *files, struct contents *ret_contents);
+/* Sets only cluster_id, cluster and slots, and reads no further than the record that has them. */
+MUST_USE enum err inspect_identity(struct files *files, struct contents *ret_contents);
 
 /* One-line descriptions of a corrupt range, and of why a journal was refused. */
 void inspect_corruption_text(const struct journal_corrupt_range *range, char ret_text[INSPECT_TEXT_BYTES]);

@@ -129,6 +129,7 @@ static void begin_session(struct connection *c, enum sniff kind)
         return;
     }
     bool is_made;
+    c->peer.uses_tls = c->tls != NULL;
     if (kind == SNIFF_HTTP) {
         c->session.http = http_session_new(&set->options.service, &c->peer, connection_wake, c);
         is_made = c->session.http != NULL;
@@ -157,9 +158,8 @@ static void hand_over_peer(struct connection *c, struct bytes first)
         log_event(LOG_WARN, "connection of the peer at {peer} closed: {detail}", log_kind("link_refused"),
                   log_text("peer", c->peer.address), log_text("detail", loop_strerror(-errno)));
     } else {
-        struct bytes rest = bytes_of(first.ptr + LINK_GREETING_BYTES, first.len - LINK_GREETING_BYTES);
         tls_context_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
-        c->set->options.peer(c->set->options.peer_context, moved, c->tls, rest, c->peer.address);
+        c->set->options.peer(c->set->options.peer_context, moved, c->tls, first, c->peer.address);
         c->tls = NULL;
     }
     connection_close(c);

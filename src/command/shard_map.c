@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/shard_map.h"
+
+#include "base/alloc.h"
+
+/* Reports */
+
+struct shard_report *shard_report_new(struct slot_range slots, uint32_t count)
+{
+    REQUIRE(count > 0);
+    struct shard_report *report = mem_alloc_zero(1, sizeof *report + count * sizeof *report->nodes);
+    if (!report) return NULL;
+    atomic_init(&report->holders, 1);
+    report->slots = slots;
+    report->count = count;
+    return report;
+}
+
+struct shard_report *shard_report_of_view(struct slot_range slots, const struct view *view)
+{
+    /* A node that has left the cluster is not in its own ring. */
+    const uint32_t count = view->ring_count > 0 ? view->ring_count : 1;
+    struct shard_report *report = shard_report_new(slots, count);
+    if (!report) return NULL;
+    if (view->primary) report->state = routing_confirmed_primary(view) ? PRIMARY_CONFIRMED : PRIMARY_UNCONFIRMED;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct view_member *m = view->ring_count > 0 ? view->ring[i] : view->self;
+        memcpy(report->nodes[i].id, m->node, sizeof m->node);
+        report->nodes[i].is_ready = m->status.is_ready || m->is_candidate;
+        if (m == (view->primary ? view->primary : view->self)) report->primary = i;
+    }
+    return report;
+}
+
+const struct shard_report *shard_report_hold(const struct shard_report *report)
+{
+    atomic_fetch_add_explicit(&((struct shard_report *)report)->holders, 1, memory_order_relaxed);
+    return report;
+}
+
+void shard_report_drop(const struct shard_report *report)
+{
+    struct shard_report *mine = (struct shard_report *)report;
+    if (mine && atomic_fetch_sub_explicit(&mine->holders, 1, memory_order_acq_rel) == 1) mem_free(mine);
+}
+
+/* The map */
+
+void shard_map_free(struct shard_map *map)
+{
+    if (!map) return;
+    for (uint32_t i = 0; i < map->count; i++) {
+        shard_report_drop(map->lines[i].listed);
+        shard_report_drop(map->lines[i].report);
+    }
+    mem_free(map->lines);
+    mem_free(map);
+}
+
+const struct shard_report *shard_map_report(struct shard_map *map, uint32_t line)
+{
+    spinlock_take(&map->lock);
+    const struct shard_report *report = shard_report_hold(map->lines[line].report);
+    spinlock_give(&map->lock);
+    return report;
+}
+
+void shard_map_replace(struct shard_map *map, uint32_t line, const struct shard_report *report)
+{
+    spinlock_take(&map->lock);
+    const struct shard_report *old = map->lines[line].report;
+    map->lines[line].report = report;
+    spinlock_give(&map->lock);
+    shard_report_drop(old);
+}
+
+static uint32_t line_of_slot(const struct shard_map *map, uint32_t slot)
+{
+    uint32_t low = 0, high = map->count - 1;
+    while (low < high) {
+        const uint32_t middle = (low + high) / 2;
+        if (slot > map->lines[middle].slots.last)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Routing */
+
+void key_route_add(struct key_route *route, const struct shard_map *map, struct bytes name)
+{
+    const uint32_t slot = routing_key_slot(name);
+    if (route->spread == SPREAD_NO_KEYS) {
+        *route = (struct key_route){ (uint16_t)slot, SPREAD_ONE_SLOT };
+    } else if (slot != route->slot && route->spread != SPREAD_SEVERAL_SHARDS) {
+        const bool is_same_line = line_of_slot(map, slot) == line_of_slot(map, route->slot);
+        route->spread = is_same_line ? SPREAD_ONE_SHARD : SPREAD_SEVERAL_SHARDS;
+    }
+}
+
+enum route_verdict key_route_verdict(struct key_route route, const struct shard_map *map, enum key_spread widest)
+{
+    REQUIRE(widest < SPREAD_SEVERAL_SHARDS);
+    if (route.spread > widest) return ROUTE_TOO_WIDE;
+    return route.spread == SPREAD_NO_KEYS || shard_map_owns(map, route.slot) ? ROUTE_HERE : ROUTE_MOVED;
+}
+
+const struct shard_report *key_route_owner(struct key_route route, struct shard_map *map)
+{
+    return shard_map_report(map, line_of_slot(map, route.slot));
+}

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/shard_watch.h"
+
+#include "base/alloc.h"
+#include "net/sniff.h"
+#include "os/log.h"
+#include "server/shard_message.h"
+
+#include <stdio.h>
+#include <sys/queue.h>
+
+#define POLL_MS 200
+#define SILENT_MS 700       /* without a report from the source, the search for another begins */
+#define DIAL_MS 400         /* between the rounds of a search */
+#define UNREACHABLE_MS 2000 /* without any usable report, the primary is unknown */
+#define IDLE_MS 5000        /* a link that has received nothing for so long is closed */
+
+struct poll_link {
+    LIST_ENTRY(poll_link) entry;
+    link_id id;
+    struct watched_line *line;       /* NULL: an incoming link, which is polled */
+    char address[ADDRESS_BYTES_MAX]; /* of an outgoing link */
+    bool is_up;
+    uint64_t heard_ms;
+    uint64_t unsent_bytes;
+    struct buffer input;
+};
+
+struct watched_line {
+    uint32_t index;           /* in the map */
+    struct poll_link *source; /* NULL: there is none */
+    enum primary_state state; /* of the source's last report */
+    uint64_t reported_ms;     /* when a report was last adopted, or the watch began */
+    uint64_t dial_at_ms;
+    bool is_unreachable, has_warned_of_mismatch; /* since reported_ms */
+    char error[ADDRESS_BYTES_MAX + LINK_ERROR_BYTES];
+};
+
+struct shard_watch {
+    struct shard_watch_options options;
+    struct links *links;
+    uv_timer_t timer;
+    LIST_HEAD(, poll_link) all;
+    link_id next_id; /* odd */
+    struct watched_line lines[];
+};
+
+static uint64_t now_ms(const struct shard_watch *w)
+{
+    return uv_now(w->options.loop);
+}
+
+/* Links */
+
+static struct poll_link *link_add(struct shard_watch *w, link_id id)
+{
+    struct poll_link *k = mem_alloc_zero(1, sizeof *k);
+    if (!k) return NULL;
+    k->id = id;
+    LIST_INSERT_HEAD(&w->all, k, entry);
+    return k;
+}
+
+/* Frees k; later events of its link are ignored. reason may be NULL. */
+static void link_end(struct shard_watch *w, struct poll_link *k, const char *reason)
+{
+    struct watched_line *line = k->line;
+    if (line && reason) (void)snprintf(line->error, sizeof line->error, "%s: %s", k->address, reason);
+    if (line && line->source == k) line->source = NULL;
+    links_close(w->links, k->id);
+    LIST_REMOVE(k, entry);
+    buffer_release(&k->input);
+    mem_free(k);
+}
+
+/* Skips the message while an earlier one is unsent, or without memory. The next poll makes up for it. */
+static void link_send(struct shard_watch *w, struct poll_link *k, struct bytes message)
+{
+    struct shared *bytes = k->unsent_bytes == 0 ? shared_copy(message) : NULL;
+    if (bytes && links_send(w->links, k->id, bytes) == ERR_OK) k->unsent_bytes = message.len;
+    links_flush(w->links);
+}
+
+static void send_poll(struct shard_watch *w, struct poll_link *k)
+{
+    link_send(w, k, bytes_of_text("?"));
+}
+
+static void send_report(struct shard_watch *w, struct poll_link *k)
+{
+    struct buffer message = { 0 };
+    const struct shard_report *report = shard_map_report(w->options.map, w->options.map->own);
+    shard_message_write(&message, w->options.cluster, report);
+    shard_report_drop(report);
+    if (!message.failed) link_send(w, k, buffer_view(&message));
+    buffer_release(&message);
+}
+
+/* Reports */
+
+static bool has_source(const struct shard_watch *w, const struct watched_line *line)
+{
+    return line->source && now_ms(w) - line->reported_ms <= SILENT_MS;
+}
+
+static bool is_settled(const struct shard_watch *w, const struct watched_line *line)
+{
+    return has_source(w, line) && line->state == PRIMARY_CONFIRMED;
+}
+
+/* Rule (3). */
+static void consider_report(struct shard_watch *w, struct poll_link *k, const struct shard_report *report)
+{
+    struct watched_line *line = k->line;
+    if (report->state == PRIMARY_UNKNOWN) {
+        (void)snprintf(line->error, sizeof line->error, "%s: it is not ready", k->address);
+        if (line->source == k) line->source = NULL;
+        return;
+    }
+    if (line->source != k && has_source(w, line) && report->state <= line->state) return;
+    const struct shard_report *old = shard_map_report(w->options.map, line->index);
+    if (old->state == PRIMARY_UNKNOWN || strcmp(shard_report_primary(old), shard_report_primary(report)) != 0)
+        log_line(LOG_INFO, "shard %u-%u: the primary is %s", report->slots.first, report->slots.last,
+                 shard_report_primary(report));
+    shard_report_drop(old);
+    shard_map_replace(w->options.map, line->index, shard_report_hold(report));
+    *line = (struct watched_line){
+        .index = line->index, .source = k, .state = report->state, .reported_ms = now_ms(w), .error = "no answer"
+    };
+}
+
+/* Why the message is not about the link's shard, or NULL. */
+static const char *check_sender(struct shard_watch *w, const struct poll_link *k, const struct shard_message *message)
+{
+    const struct slot_range wanted = w->options.map->lines[k->line->index].slots, got = message->report->slots;
+    const char *mismatch = NULL;
+    if (got.first != wanted.first || got.last != wanted.last)
+        mismatch = "it owns other slots; give all nodes the same ranges in --shards-file";
+    if (!bytes_equal(message->cluster, bytes_of_text(w->options.cluster)))
+        mismatch = "it belongs to another cluster; check --cluster";
+    if (mismatch && !k->line->has_warned_of_mismatch)
+        log_line(LOG_WARN, "shard %u-%u: ignoring %s: %s", wanted.first, wanted.last, k->address, mismatch);
+    k->line->has_warned_of_mismatch |= mismatch != NULL;
+    return mismatch;
+}
+
+/* Returns why the link must end, or NULL. */
+static const char *receive_reports(struct shard_watch *w, struct poll_link *k, struct bytes received)
+{
+    buffer_bytes(&k->input, received);
+    for (;;) {
+        struct shard_message message;
+        const enum err err = k->input.failed ? ERR_NOMEM : shard_message_read(buffer_view(&k->input), &message);
+        if (err == ERR_PARTIAL) return NULL;
+        if (err != ERR_OK) return err == ERR_NOMEM ? err_text(err) : "it is not a Quipu node with --shards-file";
+        const char *mismatch = check_sender(w, k, &message);
+        if (!mismatch) consider_report(w, k, message.report);
+        shard_report_drop(message.report);
+        if (mismatch) return mismatch;
+        buffer_drop(&k->input, message.bytes);
+    }
+}
+
+static void on_received(struct shard_watch *w, struct poll_link *k, struct bytes received)
+{
+    k->heard_ms = now_ms(w);
+    if (!k->line) {
+        send_report(w, k);
+        return;
+    }
+    const char *error = receive_reports(w, k, received);
+    if (error) link_end(w, k, error);
+}
+
+static void on_event(void *context, struct event *event)
+{
+    struct shard_watch *w = context;
+    const link_id id = event->as.link.link;
+    struct poll_link *k = LIST_FIRST(&w->all);
+    while (k && k->id != id) k = LIST_NEXT(k, entry);
+    if (event->kind == EVENT_LINK_UP && event->as.link.address) k = link_add(w, id);
+    if (!k) {
+        links_close(w->links, id);
+    } else if (event->kind == EVENT_LINK_UP) {
+        k->is_up = true;
+        k->heard_ms = now_ms(w);
+        if (k->line) send_poll(w, k);
+    } else if (event->kind == EVENT_LINK_BYTES) {
+        on_received(w, k, event->as.link.bytes);
+    } else if (event->kind == EVENT_LINK_SENT) {
+        k->unsent_bytes -= event->as.link.sent;
+    } else {
+        link_end(w, k, event->as.link.reason);
+    }
+}
+
+/* The search: rule (2) */
+
+static void dial(struct shard_watch *w, struct watched_line *line, const char address[ADDRESS_BYTES_MAX])
+{
+    for (const struct poll_link *k = LIST_FIRST(&w->all); k; k = LIST_NEXT(k, entry)) {
+        if (k->line == line && strcmp(k->address, address) == 0) return;
+    }
+    struct poll_link *k = link_add(w, w->next_id);
+    if (!k) return; /* the next round tries again */
+    w->next_id += 2;
+    k->line = line;
+    memcpy(k->address, address, sizeof k->address);
+    const enum err err = links_connect(w->links, k->id, address);
+    if (err != ERR_OK) link_end(w, k, err_text(err));
+}
+
+/* The nodes stay in the report, as the best guess for redirects and for the search. */
+static void mark_unreachable(struct shard_watch *w, struct watched_line *line, const struct shard_report *last)
+{
+    struct shard_report *report = shard_report_new(last->slots, last->count);
+    if (!report) return; /* the next round tries again */
+    report->primary = last->primary;
+    for (uint32_t i = 0; i < last->count; i++) memcpy(report->nodes[i].id, last->nodes[i].id, ADDRESS_BYTES_MAX);
+    shard_map_replace(w->options.map, line->index, report);
+    line->is_unreachable = true;
+    log_line(LOG_WARN, "shard %u-%u is unreachable: %s", last->slots.first, last->slots.last, line->error);
+}
+
+static void search(struct shard_watch *w, struct watched_line *line)
+{
+    const struct shard_report *listed = w->options.map->lines[line->index].listed;
+    const struct shard_report *last = shard_map_report(w->options.map, line->index);
+    for (uint32_t i = 0; i < last->count; i++) dial(w, line, last->nodes[i].id);
+    for (uint32_t i = 0; i < listed->count; i++) dial(w, line, listed->nodes[i].id);
+    line->dial_at_ms = now_ms(w) + DIAL_MS;
+    if (!line->is_unreachable && now_ms(w) - line->reported_ms > UNREACHABLE_MS) mark_unreachable(w, line, last);
+    shard_report_drop(last);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct shard_watch *w = timer->data;
+    struct poll_link *next;
+    for (struct poll_link *k = LIST_FIRST(&w->all); k; k = next) {
+        next = LIST_NEXT(k, entry);
+        if (k->is_up && now_ms(w) - k->heard_ms > IDLE_MS)
+            link_end(w, k, "no answer");
+        else if (k->line && k->line->source != k && is_settled(w, k->line))
+            link_end(w, k, NULL);
+        else if (k->line && k->is_up)
+            send_poll(w, k);
+    }
+    for (uint32_t i = 0; i < w->options.map->count; i++) {
+        struct watched_line *line = &w->lines[i];
+        if (i != w->options.map->own && !is_settled(w, line) && now_ms(w) >= line->dial_at_ms) search(w, line);
+    }
+}
+
+/* The interface */
+
+enum err shard_watch_new(const struct shard_watch_options *options, struct shard_watch **ret_watch)
+{
+    struct shard_watch *w = mem_alloc_zero(1, sizeof *w + options->map->count * sizeof *w->lines);
+    if (!w) return ERR_NOMEM;
+    const struct links_options links = { .loop = options->loop,
+                                         .greeting = SHARD_GREETING,
+                                         .event = on_event,
+                                         .context = w,
+                                         .random_seed = options->random_seed,
+                                         .tls = options->tls,
+                                         .secrets = options->secrets };
+    const enum err err = links_new(&links, &w->links);
+    if (err != ERR_OK) {
+        mem_free(w);
+        return err;
+    }
+    w->options = *options;
+    w->next_id = 1;
+    for (uint32_t i = 0; i < options->map->count; i++)
+        w->lines[i] = (struct watched_line){ .index = i, .reported_ms = now_ms(w), .error = "no answer" };
+    REQUIRE(uv_timer_init(options->loop, &w->timer) == 0);
+    REQUIRE(uv_timer_start(&w->timer, on_timer, 0, POLL_MS) == 0);
+    w->timer.data = w;
+    *ret_watch = w;
+    return ERR_OK;
+}
+
+void shard_watch_accept(struct shard_watch *w, int fd, struct tls *tls, struct bytes first, const char *address)
+{
+    links_accept(w->links, fd, tls, first, address);
+}
+
+void shard_watch_observe(struct shard_watch *w, const struct view *view)
+{
+    struct shard_map *map = w->options.map;
+    const struct shard_report *report = shard_report_of_view(map->own_slots, view);
+    if (report) shard_map_replace(map, map->own, report); /* without memory, the next view tries again */
+}
+
+static void on_links_stopped(void *context)
+{
+    (void)context; /* the loop ends when its last handle has closed */
+}
+
+void shard_watch_stop(struct shard_watch *w)
+{
+    if (!w || uv_is_closing((uv_handle_t *)&w->timer)) return;
+    uv_close((uv_handle_t *)&w->timer, NULL);
+    links_stop(w->links, on_links_stopped);
+}
+
+void shard_watch_free(struct shard_watch *w)
+{
+    if (!w) return;
+    REQUIRE(LIST_EMPTY(&w->all));
+    links_free(w->links);
+    mem_free(w);
+}
