@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A load generator that takes little CPU, for a command whose reply is an integer.
+/* A load generator that takes little CPU, for commands whose replies are integers.
  *
- *   integer_load RATE SECONDS CONNECTIONS KEYS PORT[,PORT...] WORD...
+ *   integer_load RATE PIPELINE SECONDS CONNECTIONS KEYS PORT[,PORT...] WORD...
  *
  * With a RATE above 0 it is open-loop: requests are due at even intervals, whether or not earlier ones were answered,
- * and latency is timed from when a request was due. With 0, each connection keeps one pipeline in flight.
- * Twelve '#' in a word become a random key number. It prints the requests, the seconds, p50 and p99 in ms, and its own
- * CPU seconds. */
+ * and latency is timed from when a request was due. With 0, each connection keeps PIPELINE requests in flight, and
+ * sends the next ones when all are answered. Twelve '#' in a word become a random key number, and the word ';'
+ * separates the commands of a request. It prints the requests, the seconds, p50 and p99 in ms, and its own CPU
+ * seconds. */
 #include "base/random.h"
 
 #include <arpa/inet.h>
@@ -21,7 +22,7 @@
 #include <unistd.h>
 
 #define PLACEHOLDER "############"
-#define PIPELINE 256u
+#define PIPELINE_MAX 256u
 #define IN_FLIGHT_MAX 4096u
 #define REQUEST_BYTES_MAX 256u
 #define CONNECTIONS_MAX 256u
@@ -31,17 +32,18 @@
 struct connection {
     int fd;
     uint64_t sent, answered;
+    uint32_t replies; /* to the oldest unanswered request */
     uint64_t due_ns[IN_FLIGHT_MAX];
 };
 
 struct load {
     uint64_t rate, keys, sent, answered;
-    uint32_t count;
+    uint32_t count, pipeline, commands;
     int poll;
     char request[REQUEST_BYTES_MAX];
     size_t request_len, number_end;
     struct random random;
-    uint64_t *latencies_ns; /* with a rate */
+    uint64_t *latencies_ns, latencies_cap; /* without a pipeline */
     struct connection connections[CONNECTIONS_MAX];
 };
 
@@ -54,10 +56,14 @@ static uint64_t clock_ns(clockid_t clock)
 
 static void encode_request(struct load *l, int count, char **words)
 {
-    size_t len = (size_t)snprintf(l->request, sizeof l->request, "*%d\r\n", count);
-    for (int i = 0; i < count && len < sizeof l->request; i++)
-        len +=
-            (size_t)snprintf(l->request + len, sizeof l->request - len, "$%zu\r\n%s\r\n", strlen(words[i]), words[i]);
+    size_t len = 0;
+    for (int i = 0, end = 0; i < count && len < sizeof l->request; i = ++end, l->commands++) {
+        while (end < count && strcmp(words[end], ";") != 0) end++;
+        len += (size_t)snprintf(l->request + len, sizeof l->request - len, "*%d\r\n", end - i);
+        for (; i < end && len < sizeof l->request; i++)
+            len += (size_t)snprintf(l->request + len, sizeof l->request - len, "$%zu\r\n%s\r\n", strlen(words[i]),
+                                    words[i]);
+    }
     const char *number = strstr(l->request, PLACEHOLDER);
     if (len >= sizeof l->request || !number) errx(2, "the command must be short and contain " PLACEHOLDER);
     l->request_len = len;
@@ -81,7 +87,7 @@ static void connect_all(struct load *l, char *ports)
 
 static void send_requests(struct load *l, struct connection *c, uint32_t count, uint64_t due_ns)
 {
-    static char bytes[PIPELINE * REQUEST_BYTES_MAX];
+    static char bytes[PIPELINE_MAX * REQUEST_BYTES_MAX];
     if (c->sent + count - c->answered > IN_FLIGHT_MAX) errx(1, "the server cannot keep up with this rate");
     for (uint32_t i = 0; i < count; i++) {
         char *digit = (char *)memcpy(bytes + i * l->request_len, l->request, l->request_len) + l->number_end;
@@ -91,6 +97,16 @@ static void send_requests(struct load *l, struct connection *c, uint32_t count, 
     }
     if (write(c->fd, bytes, count * l->request_len) != (ssize_t)(count * l->request_len)) err(1, "write");
     l->sent += count;
+}
+
+static void note_latency(struct load *l, uint64_t ns)
+{
+    if (l->answered == l->latencies_cap) {
+        l->latencies_cap = l->latencies_cap ? 2 * l->latencies_cap : 1u << 20;
+        l->latencies_ns = reallocarray(l->latencies_ns, l->latencies_cap, sizeof *l->latencies_ns);
+        if (!l->latencies_ns) err(1, "cannot record the latencies");
+    }
+    l->latencies_ns[l->answered] = ns;
 }
 
 static void read_replies(struct load *l, struct connection *c)
@@ -104,7 +120,9 @@ static void read_replies(struct load *l, struct connection *c)
     for (ssize_t i = 0; i < len; i++) {
         if (bytes[i] != '\n') continue;
         if (c->answered == c->sent) errx(1, "a reply is not an integer");
-        if (l->latencies_ns) l->latencies_ns[l->answered] = now_ns - c->due_ns[c->answered % IN_FLIGHT_MAX];
+        if (++c->replies < l->commands) continue;
+        if (l->pipeline == 1) note_latency(l, now_ns - c->due_ns[c->answered % IN_FLIGHT_MAX]);
+        c->replies = 0;
         c->answered++;
         l->answered++;
     }
@@ -124,8 +142,7 @@ static int receive(struct load *l, uint64_t wait_ns)
 static void run_open_loop(struct load *l, uint64_t began_ns, uint64_t length_ns)
 {
     const uint64_t requests = l->rate * length_ns / NS_PER_S + 1;
-    l->latencies_ns = calloc(requests, sizeof *l->latencies_ns);
-    if (!l->latencies_ns || prctl(PR_SET_TIMERSLACK, 1) != 0) err(1, "cannot prepare the run");
+    if (prctl(PR_SET_TIMERSLACK, 1) != 0) err(1, "cannot prepare the run");
     while (l->sent < requests) {
         const uint64_t due_ns = began_ns + l->sent * NS_PER_S / l->rate, now_ns = clock_ns(CLOCK_MONOTONIC);
         if (due_ns <= now_ns)
@@ -137,9 +154,9 @@ static void run_open_loop(struct load *l, uint64_t began_ns, uint64_t length_ns)
 
 static void run_closed_loop(struct load *l, uint64_t began_ns, uint64_t length_ns)
 {
-    while (clock_ns(CLOCK_MONOTONIC) - began_ns < length_ns) {
+    for (uint64_t now_ns = began_ns; now_ns - began_ns < length_ns; now_ns = clock_ns(CLOCK_MONOTONIC)) {
         for (struct connection *c = l->connections; c < l->connections + l->count; c++) {
-            if (c->answered == c->sent) send_requests(l, c, PIPELINE, 0);
+            if (c->answered == c->sent) send_requests(l, c, l->pipeline, now_ns);
         }
         (void)receive(l, length_ns);
     }
@@ -159,16 +176,18 @@ static double percentile_ms(const struct load *l, uint64_t percent)
 int main(int argc, char **argv)
 {
     static struct load l;
-    if (argc < 7) errx(2, "usage: integer_load RATE SECONDS CONNECTIONS KEYS PORT[,PORT...] WORD...");
-    const uint64_t length_ns = (uint64_t)(strtod(argv[2], NULL) * NS_PER_S);
+    if (argc < 8) errx(2, "usage: integer_load RATE PIPELINE SECONDS CONNECTIONS KEYS PORT[,PORT...] WORD...");
+    const uint64_t length_ns = (uint64_t)(strtod(argv[3], NULL) * NS_PER_S);
     l.rate = strtoull(argv[1], NULL, 10);
-    l.count = (uint32_t)strtoul(argv[3], NULL, 10);
-    l.keys = strtoull(argv[4], NULL, 10);
+    l.pipeline = (uint32_t)strtoul(argv[2], NULL, 10);
+    l.count = (uint32_t)strtoul(argv[4], NULL, 10);
+    l.keys = strtoull(argv[5], NULL, 10);
     if (l.count == 0 || l.count > CONNECTIONS_MAX || l.keys == 0) errx(2, "CONNECTIONS or KEYS is out of range");
+    if (l.pipeline == 0 || l.pipeline > PIPELINE_MAX) errx(2, "PIPELINE is out of range");
     l.poll = epoll_create1(0);
     random_init(&l.random, clock_ns(CLOCK_REALTIME));
-    encode_request(&l, argc - 6, argv + 6);
-    connect_all(&l, argv[5]);
+    encode_request(&l, argc - 7, argv + 7);
+    connect_all(&l, argv[6]);
     const uint64_t began_ns = clock_ns(CLOCK_MONOTONIC);
     (l.rate > 0 ? run_open_loop : run_closed_loop)(&l, began_ns, length_ns);
     while (l.answered < l.sent) {

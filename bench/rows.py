@@ -8,7 +8,7 @@ from bad_link import BadLink
 from meters import METER_ROWS
 from request_log import RequestLog
 from servers import Config
-from steady import Saturation, Steady
+from steady import FullLoad, Saturation, Steady
 from visitors import FullSketches, Visitors
 from workloads import Hits, Http, Ids, InitialSync, Memory, Restart, Throughput, Visibility, Workload
 
@@ -80,6 +80,8 @@ ROWS: list[Workload] = [
                on_one_node=True),
     Throughput("exact-1ms", "`exact-sync` with a round trip of 1 ms between nodes", EXACT_APART, keys=1000, pipeline=1),
     Throughput("exact-1ms-3", "`exact-1ms` with 3 connections", EXACT_APART, keys=1000, pipeline=1, connections=3),
+    FullLoad("exact-script", "limiter script at full load, `exact`, sync, 3 nodes", EXACT_SYNC),
+    FullLoad("exact-script-1ms", "`exact-script` with a round trip of 1 ms between nodes", EXACT_APART),
     BadLink("link-cut", "`exact-sync` while one link is cut", one_way_s=math.inf),
     BadLink("link-slow", "`exact-sync` while one link takes 50 ms each way", one_way_s=0.05),
     Visitors("pfadd-small", "PFADD, sketches of 100 elements, sync", SYNC),

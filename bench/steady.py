@@ -15,10 +15,11 @@ return n"""
 
 @dataclass(frozen=True)
 class Load:
-    command: str  # {n} is a random key number
+    command: str  # {n} is a random key number; " ; " separates the commands of a request
     keys: int
     connections: int
-    rate: int = 0  # requests per second; 0: as many as possible, in pipelines of 256
+    rate: int = 0  # requests per second; 0: as many as possible
+    pipeline: int = 1  # without a rate
 
 
 @dataclass(frozen=True)
@@ -37,8 +38,8 @@ def run(servers: list[Server], load: Load, seconds: float) -> Run:
         raise BenchError(f"{generator} is missing; ./dev bench builds it")
     ports = ",".join(str(server.port) for server in writable(servers))
     before = sum(server.cpu_seconds() for server in servers)
-    output, = run_together([[str(generator), str(load.rate), str(seconds), str(load.connections), str(load.keys), ports,
-                             *load.command.replace("{n}", "#" * 12).split()]])
+    output, = run_together([[str(generator), str(load.rate), str(load.pipeline), str(seconds), str(load.connections),
+                             str(load.keys), ports, *load.command.replace("{n}", "#" * 12).split()]])
     used = sum(server.cpu_seconds() for server in servers) - before
     wait_replicated(servers)
     requests, took, p50_ms, p99_ms, generator_cpu_s = map(float, output.split())
@@ -61,12 +62,30 @@ class Steady(Workload):
             yield {CPU: result.servers_cpu_s * 1e6 / result.requests, "p50 ms": result.p50_ms, P99: result.p99_ms}
 
 
+@dataclass(frozen=True)
+class FullLoad(Workload):
+    """Steady's script and keys, closed-loop: each connection sends a request when its previous one is answered."""
+    connections: int = 48
+    redis_suffix: str = ""  # a command that follows each script on Redis, such as "WAIT 1 0"
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        command = with_script(servers, "EVALSHA {sha} 1 limit:{n} 3000", LIMITER)
+        if self.redis_suffix and not servers[0].product.is_quipu:
+            command += f" ; {self.redis_suffix}"
+        load = Load(command, 20_000, self.connections)
+        while True:
+            run(servers, load, size.seconds)
+            result = run(servers, load, 2 * size.seconds)
+            yield {RATE: result.requests / result.seconds / 1000, CPU: result.servers_cpu_s * 1e6 / result.requests,
+                   "p50 ms": result.p50_ms, P99: result.p99_ms}
+
+
 class Saturation(Workload):
     """Increments of random keys over 8 connections, as fast as the server answers."""
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         fill(servers, self.setup, range(size.counters))
         while True:
-            result = run(servers, Load(self.setup, size.counters, 8), size.seconds)
+            result = run(servers, Load(self.setup, size.counters, 8, pipeline=256), size.seconds)
             yield {RATE: result.requests / result.seconds / 1000, CPU: result.servers_cpu_s * 1e6 / result.requests,
                    "generator's CPU %": 100 * result.generator_cpu_s / result.seconds}
