@@ -41,7 +41,7 @@ static bool held_chunks_next(struct held_chunks *c, struct bytes *ret_chunk)
 
 static const struct group *first_group(const struct open_key *o)
 {
-    return o->collection > 0 ? key_collection(o)->groups.first : NULL;
+    return o->collection > 0 ? groups_first(&key_collection(o)->groups) : NULL;
 }
 
 static bool group_is_live_sketch(const struct group *g)

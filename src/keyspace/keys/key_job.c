@@ -203,7 +203,7 @@ enum err key_delete_members(struct open_key *o, struct key_slice *slice, struct 
 {
     const struct collection *coll = key_collection(o);
     *ret_job = NULL;
-    if (!coll || (!coll->groups.first && !coll->is_ungrouped)) return ERR_OK; /* at most tombstones */
+    if (!coll || (!groups_first(&coll->groups) && !coll->is_ungrouped)) return ERR_OK; /* at most tombstones */
     return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, slice_takes(slice, o), ret_job);
 }
 

@@ -13,7 +13,7 @@ struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct r
     struct collection *coll = x->count > 0 ? index_find(o.s, key) : NULL;
     o.counter = key_find_counter(o.s, key);
     if (coll) {
-        o.collection = collection_number(x, coll);
+        o.collection = coll->number;
         collection_update(o.s, coll, by);
     }
     return o;
@@ -66,7 +66,7 @@ void key_read(const struct open_key *o, struct read_result *ret_reading)
     ret_reading->exists = true;
     ret_reading->type = (enum key_type)coll->type;
     ret_reading->value = coll->length;
-    ret_reading->expires_ms = coll->end_ms < EXPIRY_NEVER ? coll->end_ms : 0;
+    ret_reading->expires_ms = collection_expires_ms(coll);
 }
 
 struct value key_value(const struct open_key *o, const struct read_result *reading)

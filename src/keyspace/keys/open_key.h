@@ -42,10 +42,10 @@ static inline struct key_ref key_of_counter(uint64_t hash, struct bytes stored)
     return (struct key_ref){ parts.key, hash, parts.db };
 }
 
-/* NULL if there is none. It may move when another one is created. */
+/* NULL if there is none. */
 static inline struct collection *key_collection(const struct open_key *o)
 {
-    return o->collection > 0 ? &shard_index(o->k, o->s)->collections[o->collection - 1] : NULL;
+    return o->collection > 0 ? index_slot(shard_index(o->k, o->s), o->collection) : NULL;
 }
 
 static inline bool key_is_large(const struct open_key *o)

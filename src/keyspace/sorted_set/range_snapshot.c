@@ -51,7 +51,7 @@ bool range_snapshot_take(struct range_snapshot *snapshot, struct order_item *ret
 void range_snapshots_forget(const struct key_index *x, const struct collection *coll, uint32_t number)
 {
     for (struct range_snapshot *snapshot = x->snapshots; snapshot; snapshot = snapshot->next) {
-        if (snapshot->collection != collection_number(x, coll) || is_freed(snapshot, number)) continue;
+        if (snapshot->collection != coll->number || is_freed(snapshot, number)) continue;
         if (cell_set_add(&snapshot->freed, number) == ERR_OK) continue;
         mem_tolerate_failure();
         snapshot->has_failed = true;

@@ -15,7 +15,7 @@ struct score_index {
 
 static struct score_index *score_index_of(const struct key_index *x, const struct collection *coll)
 {
-    const uint32_t at = collection_number(x, coll) - 1;
+    const uint32_t at = coll->number - 1;
     return at < x->score_indexes_cap ? x->score_indexes[at] : NULL;
 }
 
@@ -27,7 +27,7 @@ static size_t bytes_of_index(const struct score_index *index)
 /* NULL without memory. */
 static struct score_index *score_index_create(struct key_index *x, const struct collection *coll)
 {
-    if (collection_number(x, coll) > x->score_indexes_cap) {
+    if (coll->number > x->score_indexes_cap) {
         struct score_index **score_indexes = mem_resize(x->score_indexes, x->cap * sizeof(struct score_index *));
         if (!score_indexes) return NULL;
         x->score_indexes = score_indexes;
@@ -35,7 +35,7 @@ static struct score_index *score_index_create(struct key_index *x, const struct 
     }
     struct score_index *index = mem_alloc_zero(1, sizeof *index);
     if (index) x->heap_bytes += bytes_of_index(index);
-    return x->score_indexes[collection_number(x, coll) - 1] = index;
+    return x->score_indexes[coll->number - 1] = index;
 }
 
 static void score_index_release(struct key_index *x, const struct collection *coll)
@@ -46,7 +46,7 @@ static void score_index_release(struct key_index *x, const struct collection *co
     order_tree_release(&index->by_score);
     order_tree_release(&index->by_cell);
     mem_free(index);
-    x->score_indexes[collection_number(x, coll) - 1] = NULL;
+    x->score_indexes[coll->number - 1] = NULL;
 }
 
 const struct order_tree *score_index_tree(const struct shard *s, const struct collection *coll)

@@ -97,10 +97,13 @@ static enum err run_make_room(struct cell_set *set, uint32_t index)
 enum err cell_set_add(struct cell_set *set, uint32_t number)
 {
     if (set->count == 0) {
-        set->only = run_new(&number, 1);
-        if (!set->only) return ERR_NOMEM;
-        set->runs_count = set->count = 1;
+        *set = (struct cell_set){ .single = number, .count = 1 };
         return ERR_OK;
+    }
+    if (set->count == 1) {
+        struct cell_run *first = run_new(&set->single, 1); /* with room for more, so nothing below fails */
+        if (!first) return ERR_NOMEM;
+        *set = (struct cell_set){ .only = first, .runs_count = 1, .count = 1 };
     }
     const enum err err = run_make_room(set, run_find(set, number));
     if (err != ERR_OK) return err;
@@ -113,7 +116,8 @@ enum err cell_set_add(struct cell_set *set, uint32_t number)
     return ERR_OK;
 }
 
-void cell_set_remove(struct cell_set *set, uint32_t number)
+/* The set has at least two numbers. */
+static void remove_from_run(struct cell_set *set, uint32_t number)
 {
     const uint32_t index = run_find(set, number);
     struct cell_run *run = run_at(set, index);
@@ -124,7 +128,7 @@ void cell_set_remove(struct cell_set *set, uint32_t number)
     memmove(run->cells + at, run->cells + at + 1, (run->count - at) * sizeof number);
     if (run->count > 0) return;
     mem_free(run);
-    if (--set->runs_count == 0) return;
+    set->runs_count--;
     struct cell_run **runs = set->runs;
     memmove(runs + index, runs + index + 1, (set->runs_count - index) * sizeof(struct cell_run *));
     if (set->runs_count > 1) return;
@@ -132,8 +136,23 @@ void cell_set_remove(struct cell_set *set, uint32_t number)
     mem_free(runs);
 }
 
+void cell_set_remove(struct cell_set *set, uint32_t number)
+{
+    if (set->count == 1) {
+        REQUIRE(set->single == number);
+        *set = (struct cell_set){ 0 };
+        return;
+    }
+    remove_from_run(set, number);
+    if (set->count > 1) return;
+    struct cell_run *last = set->only;
+    *set = (struct cell_set){ .single = last->cells[0], .count = 1 };
+    mem_free(last);
+}
+
 uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
 {
+    if (set->count == 1) return set->single > after ? set->single : 0;
     if (set->count == 0 || after == UINT32_MAX) return 0;
     if (after == 0) return run_at(set, 0)->cells[0];
     const struct cell_run *run = run_at(set, run_find(set, after + 1));
@@ -144,6 +163,7 @@ uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
 uint32_t cell_set_at(const struct cell_set *set, uint32_t rank)
 {
     REQUIRE(rank < set->count);
+    if (set->count == 1) return set->single;
     uint32_t index = 0;
     for (; rank >= run_at(set, index)->count; index++) rank -= run_at(set, index)->count;
     return run_at(set, index)->cells[rank];

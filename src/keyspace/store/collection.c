@@ -13,7 +13,7 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
     struct lifetime l = {
         .holders = head.entries, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
     };
-    for (const struct group *g = coll->groups.first; g; g = g->next) lifetime_note_birth(&l, g->generation);
+    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) lifetime_note_birth(&l, g->generation);
     for (uint32_t i = 0; i < head.count; i++) {
         if (head.entries[i].entry.extras) lifetime_note_record(&l, &head.entries[i].entry.extras->ttls);
     }
@@ -24,7 +24,8 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
 struct survey collection_survey(const struct collection *coll, const struct lifetime *l)
 {
     struct survey survey = { 0 };
-    for (const struct group *g = coll->groups.first; g; g = g->next) (void)survey_add(&survey, l, g->generation);
+    for (const struct group *g = groups_first(&coll->groups); g; g = g->next)
+        (void)survey_add(&survey, l, g->generation);
     return survey;
 }
 
@@ -96,9 +97,10 @@ static void update_totals(struct shard *s, struct collection *coll, int sign)
     struct key_index *x = shard_index(s->keyspace, s);
     s->existing += (uint64_t)(sign * (int64_t)coll->length);
     if (sign > 0) coll->has_live_head = coll->head > 0 && coll->length > 0;
+    if (sign > 0) coll->is_volatile = collection_is_visible(coll) && collection_expires_ms(coll) > 0;
     if (coll->has_live_head) x->live_heads += (uint32_t)sign;
     if (collection_is_visible(coll)) x->keys[coll->db] += (uint32_t)sign;
-    if (collection_is_visible(coll) && coll->end_ms < EXPIRY_NEVER) x->volatile_keys[coll->db] += (uint32_t)sign;
+    if (coll->is_volatile) x->volatile_keys[coll->db] += (uint32_t)sign;
 }
 
 static void evaluate(struct shard *s, struct collection *coll, struct reader_view by)
@@ -122,11 +124,10 @@ static void evaluate(struct shard *s, struct collection *coll, struct reader_vie
         if (coll->length > 0) coll->type = type;
     }
     if (coll->length != length) coll->estimate = 0;
-    coll->end_ms = survey.last_end_ms;
     coll->since_ms = survey.has_ended ? view_ms(by) : 0;
     coll->until_ms = coll->is_ungrouped ? 0 : survey_until_ms(&survey);
     update_totals(s, coll, 1);
-    expiry_index_schedule(&x->timers, collection_number(x, coll), collection_due_ms(coll));
+    expiry_index_schedule(&x->timers, coll->number, collection_due_ms(coll));
 }
 
 void collection_refresh(struct shard *s, struct collection *coll, struct reader_view by)
@@ -141,7 +142,7 @@ void collection_refresh(struct shard *s, struct collection *coll, struct reader_
     if (coll->length == length || coll->is_shadowed) return;
     x->timers.expired += coll->length == 0;
     const uint32_t events = coll->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
-    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | collection_number(x, coll));
+    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | coll->number);
     if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)coll->hash, events });
 }
 
@@ -231,7 +232,7 @@ const char *collection_check(const struct shard *s, const struct collection *col
 {
     const struct key_index *x = shard_index(s->keyspace, s);
     if (collection_due_ms(coll) < EXPIRY_NEVER &&
-        !expiry_index_covers(&x->timers, collection_number(x, coll), collection_due_ms(coll)))
+        !expiry_index_covers(&x->timers, coll->number, collection_due_ms(coll)))
         return "the expiry timer would miss a collection";
     uint32_t length = 0, grouped = 0;
     for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {

@@ -7,7 +7,7 @@
  * one, only has to look at the groups.
  *
  *  (1) Every member that holds anything is counted in its groups.
- *  (2) The groups' states, `type`, `length` and `end_ms` hold from since_ms until the clock reaches until_ms.
+ *  (2) The groups' states, `type` and `length` hold from since_ms until the clock reaches until_ms.
  *  (3) It exists for clients if a member does and no counter of the same name does.
  *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection. */
 #ifndef QUIPU_KEYSPACE_STORE_COLLECTION_H
@@ -22,7 +22,6 @@ struct collection {
     struct cell_set members; /* including deleted ones, until they are collected */
     struct groups groups;
     uint64_t since_ms, until_ms;
-    uint64_t end_ms;       /* of the generation that lasts longest */
     uint64_t commit;       /* covers the local changes of length and TTL */
     uint32_t head;         /* its cell, or 0 */
     uint32_t length;       /* members of `type` that exist */
@@ -30,26 +29,29 @@ struct collection {
     uint32_t sweep;        /* the member after which the sweep continues */
     uint32_t estimate;     /* of a HyperLogLog, until a member changes, ends or returns; 0: unknown */
     uint32_t position_max; /* no live field has a higher one (store/position.h) */
+    uint32_t number : 24, db : 8;
     uint16_t key_len;
-    uint8_t db;
     uint8_t type;                     /* enum key_type */
     bool has_live_head : 1;           /* as counted in the index */
+    bool is_volatile : 1;             /* the same */
     bool is_shadowed : 1;             /* a counter of the same name exists */
     bool is_sweeping : 1;             /* (4) */
     bool is_ungrouped : 1;            /* an allocation failed, and (1) does not hold until the next update */
     bool is_unranked : 1;             /* the order of a sorted set needs repair (sorted_set/score_index.h) */
     bool is_new : 1, was_emptied : 1; /* not yet reported to the change feed */
 };
+_Static_assert(sizeof(struct collection) == 128, "it is most of the memory of a small key");
+
+#define COLLECTIONS_PER_CHUNK 64u
 
 /* The collections of a shard, and the sizes of its databases. key_index.h maintains the table. */
 struct key_index {
-    struct collection *collections; /* numbered from 1; they move when one is added */
+    struct collection **chunks; /* a collection never moves */
     uint32_t *buckets;
     struct score_index **score_indexes; /* by the number of the collection; NULL until the shard has a sorted set */
     uint32_t cap, used, count, free, score_indexes_cap;
-    uint32_t members;                 /* cells */
     uint32_t live_heads;              /* of collections with a length */
-    size_t heap_bytes;                /* keys, groups and score indexes */
+    size_t heap_bytes;                /* keys, lists of members, groups and score indexes */
     struct expiry_index timers;       /* by the number of the collection */
     struct range_snapshot *snapshots; /* in use; they outlive their collections */
     uint32_t keys[DATABASES], volatile_keys[DATABASES];
@@ -60,15 +62,16 @@ static inline struct key_index *shard_index(const struct keyspace *k, const stru
     return &k->indexes[s - k->shards];
 }
 
+/* Numbers go from 1 to `used`. The slot may be free. */
+static inline struct collection *index_slot(const struct key_index *x, uint32_t number)
+{
+    return &x->chunks[(number - 1) / COLLECTIONS_PER_CHUNK][(number - 1) % COLLECTIONS_PER_CHUNK];
+}
+
 /* Of a member or a head. */
 static inline struct collection *collection_of(const struct shard *s, const struct cell *c)
 {
-    return &shard_index(s->keyspace, s)->collections[cell_collection(c) - 1];
-}
-
-static inline uint32_t collection_number(const struct key_index *x, const struct collection *coll)
-{
-    return (uint32_t)(coll - x->collections) + 1;
+    return index_slot(shard_index(s->keyspace, s), cell_collection(c));
 }
 
 static inline struct key_ref collection_key(const struct collection *coll)
@@ -79,6 +82,13 @@ static inline struct key_ref collection_key(const struct collection *coll)
 static inline bool collection_is_visible(const struct collection *coll)
 {
     return coll->length > 0 && !coll->is_shadowed;
+}
+
+/* As in struct read_result. */
+static inline uint64_t collection_expires_ms(const struct collection *coll)
+{
+    const uint64_t end_ms = groups_end_ms(&coll->groups);
+    return end_ms < EXPIRY_NEVER ? end_ms : 0;
 }
 
 /* When the expiry timer must next visit it. */

@@ -27,7 +27,7 @@ static bool counter_expire(struct shard *s, uint32_t number, struct reader_view 
 
 static uint64_t collection_due(const struct shard *s, uint32_t number)
 {
-    return collection_due_ms(&shard_index(s->keyspace, s)->collections[number - 1]);
+    return collection_due_ms(index_slot(shard_index(s->keyspace, s), number));
 }
 
 /* Only an owner can discard a part; other members are queued when their owner's entry arrives. */

@@ -4,6 +4,9 @@
 #include "base/alloc.h"
 
 #define OVERLAPS_FIRST_CAP 2u
+#define GROUP_COUNT_MAX ((1u << GROUP_COUNT_BITS) - 1)
+
+_Static_assert(KEY_TYPES <= 8, "a group has 3 bits for the type");
 
 struct overlap {
     struct group **groups; /* NULL: this slot is free */
@@ -19,24 +22,32 @@ struct overlap_table {
 
 /* Groups */
 
+static struct group *first_group(const struct groups *g)
+{
+    return (struct group *)groups_first(g);
+}
+
 static struct group *group_find(const struct groups *g, enum key_type type, generation_id generation)
 {
-    struct group *group = g->first;
+    struct group *group = first_group(g);
     while (group && (group->generation != generation || group->type != type)) group = group->next;
     return group;
 }
 
-/* A new one is empty. NULL without memory. */
+/* A new one is empty. NULL without memory, or if it cannot count another member. */
 static struct group *group_for(struct groups *g, enum key_type type, generation_id generation,
                                struct groups_change *change)
 {
     struct group *group = group_find(g, type, generation);
-    if (group) return group;
-    group = mem_alloc(sizeof *group);
+    if (group) return group->members < GROUP_COUNT_MAX && group->overlaps < GROUP_COUNT_MAX ? group : NULL;
+    REQUIRE(generation != 0);
+    group = g->embedded.generation == 0 ? &g->embedded : mem_alloc(sizeof *group);
     if (!group) return NULL;
-    *group = (struct group){ .next = g->first, .generation = generation, .type = type, .state = GROUP_LIVE };
-    g->first = group;
-    *change->heap_bytes += sizeof *group;
+    *group = (struct group){ .next = g->embedded.next, .generation = generation, .type = type, .state = GROUP_LIVE };
+    if (group != &g->embedded) {
+        g->embedded.next = group;
+        *change->heap_bytes += sizeof *group;
+    }
     change->needs_evaluation = true;
     return group;
 }
@@ -44,11 +55,15 @@ static struct group *group_for(struct groups *g, enum key_type type, generation_
 static void group_free_if_empty(struct groups *g, struct group *group, struct groups_change *change)
 {
     if (group->members > 0 || group->overlaps > 0) return;
-    struct group **link = &g->first;
+    change->needs_evaluation = true;
+    if (group == &g->embedded) {
+        group->generation = 0;
+        return;
+    }
+    struct group **link = &g->embedded.next;
     while (*link != group) link = &(*link)->next;
     *link = group->next;
     *change->heap_bytes -= sizeof *group;
-    change->needs_evaluation = true;
     mem_free(group);
 }
 
@@ -200,9 +215,9 @@ void groups_release(struct groups *g, size_t *heap_bytes)
     for (uint32_t id = 1; g->overlaps; id++) {
         if (g->overlaps->slots[id - 1].groups) overlap_remove(g, id, &change);
     }
-    while (g->first) {
-        g->first->members = 0;
-        group_free_if_empty(g, g->first, &change);
+    for (struct group *group; (group = first_group(g));) {
+        group->members = 0;
+        group_free_if_empty(g, group, &change);
     }
 }
 
@@ -220,13 +235,12 @@ struct groups_events groups_evaluate(struct groups *g, const struct lifetime *l,
 {
     struct groups_events events = { 0 };
     bool changes_overlaps = false;
-    for (struct group *group = g->first; group; group = group->next) {
+    for (struct group *group = first_group(g); group; group = group->next) {
         const bool was_live = group->state != GROUP_ENDED, is_new = was_live && group->end_ms == 0;
         group->end_ms = lifetime_end_ms(l, group->generation);
         const bool is_live = group->end_ms > l->now_ms;
-        const enum group_state if_live =
-            survey_allows_write(survey, group->generation, group->end_ms) ? GROUP_CURRENT : GROUP_LIVE;
-        group->state = is_live ? if_live : GROUP_ENDED;
+        group->state = is_live ? GROUP_LIVE : GROUP_ENDED;
+        if (is_live && survey_allows_write(survey, group->generation, group->end_ms)) group->state = GROUP_CURRENT;
         events.has_ended |= was_live && !is_live;
         events.changes_liveness |= was_live != is_live && !is_new;
         changes_overlaps |= was_live != is_live && group->overlaps > 0;
@@ -245,7 +259,7 @@ struct group_summary groups_summarize(const struct groups *g, enum key_type type
 uint32_t groups_count_live(const struct groups *g, enum key_type type)
 {
     uint32_t live = g->overlaps ? g->overlaps->live[type] : 0;
-    for (const struct group *group = g->first; group; group = group->next) {
+    for (const struct group *group = groups_first(g); group; group = group->next) {
         if (group->type == type && group->state != GROUP_ENDED) live += group->members;
     }
     return live;
@@ -280,7 +294,7 @@ bool groups_match(const struct groups *g, enum key_type type, struct cell_genera
 const char *groups_check(const struct groups *g, uint32_t members)
 {
     uint32_t counted = g->overlaps ? g->overlaps->count : 0, live[KEY_TYPES];
-    for (const struct group *group = g->first; group; group = group->next) {
+    for (const struct group *group = groups_first(g); group; group = group->next) {
         if (group->members == 0 && group->overlaps == 0) return "a group is empty";
         counted += group->members;
     }

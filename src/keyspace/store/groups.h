@@ -19,20 +19,39 @@ enum group_state {
     GROUP_NONE, /* the member holds nothing */
 };
 
+#define GROUP_COUNT_BITS 29
+
 struct group {
     struct group *next;
     generation_id generation;
-    uint64_t end_ms;            /* 0 before its first evaluation */
-    uint32_t members, overlaps; /* that hold only this generation; that also hold others */
-    enum key_type type;
-    enum group_state state;
+    uint64_t end_ms;                      /* 0 before its first evaluation */
+    uint32_t members : GROUP_COUNT_BITS;  /* that hold only this generation */
+    uint32_t type : 3;                    /* enum key_type */
+    uint32_t overlaps : GROUP_COUNT_BITS; /* members that also hold others */
+    uint32_t state : 3;                   /* enum group_state */
 };
 
-/* Zero-initialized is empty. */
+/* Zero-initialized is empty. It must not move, since overlaps point to its groups. */
 struct groups {
-    struct group *first;
+    struct group embedded;          /* starts the list, and saves most keys an allocation; vacant with generation 0 */
     struct overlap_table *overlaps; /* NULL while there is none */
 };
+
+/* NULL if there is none. The list has no particular order. */
+static inline const struct group *groups_first(const struct groups *g)
+{
+    return g->embedded.generation != 0 ? &g->embedded : g->embedded.next;
+}
+
+/* When the longest live generation ends, as of the last evaluation; 0 if none lives. */
+static inline uint64_t groups_end_ms(const struct groups *g)
+{
+    uint64_t end_ms = 0;
+    for (const struct group *group = groups_first(g); group; group = group->next) {
+        if (group->state != GROUP_ENDED && group->end_ms > end_ms) end_ms = group->end_ms;
+    }
+    return end_ms;
+}
 
 struct group_summary {
     enum group_state state;

@@ -65,7 +65,7 @@ static inline bool shard_is_current(struct shard *s, const struct cell *c, struc
     }
     struct collection *coll = collection_of(s, c);
     collection_update(s, coll, by);
-    *ret_expires_ms = coll->end_ms < EXPIRY_NEVER ? coll->end_ms : 0;
+    *ret_expires_ms = collection_expires_ms(coll);
     return collection_group(coll, c).state == GROUP_CURRENT && !coll->is_ungrouped;
 }
 

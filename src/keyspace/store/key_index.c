@@ -28,18 +28,18 @@ static uint32_t *bucket_of(const struct key_index *x, uint64_t hash)
     return &x->buckets[table_home(x->cap, hash)];
 }
 
-static void list_push(const struct key_index *x, uint32_t *list, struct collection *coll)
+static void list_push(uint32_t *list, struct collection *coll)
 {
     coll->next = *list;
-    *list = collection_number(x, coll);
+    *list = coll->number;
 }
 
 struct collection *index_find(const struct shard *s, const struct key_ref *key)
 {
     const struct key_index *x = shard_index(s->keyspace, s);
     if (x->count == 0) return NULL;
-    for (uint32_t number = *bucket_of(x, key->hash); number > 0; number = x->collections[number - 1].next) {
-        struct collection *coll = &x->collections[number - 1];
+    for (uint32_t number = *bucket_of(x, key->hash); number > 0; number = index_slot(x, number)->next) {
+        struct collection *coll = index_slot(x, number);
         if (coll->hash == key->hash && coll->db == key->db && bytes_equal(collection_key(coll).name, key->name))
             return coll;
     }
@@ -48,45 +48,67 @@ struct collection *index_find(const struct shard *s, const struct key_ref *key)
 
 struct collection *index_at(const struct key_index *x, uint32_t number)
 {
-    return number > 0 && number <= x->used && x->collections[number - 1].key ? &x->collections[number - 1] : NULL;
+    return number > 0 && number <= x->used && index_slot(x, number)->key ? index_slot(x, number) : NULL;
 }
 
-static enum err index_reserve(struct key_index *x)
+/* Every slot is in use. */
+static enum err grow_buckets(struct key_index *x)
 {
-    if (x->free > 0 || x->used < x->cap) return ERR_OK;
     const uint32_t cap = x->cap + x->cap / 4 + 2;
     x->timers.cells = cap;
     if (cap > CELL_COLLECTIONS_MAX || expiry_index_reserve(&x->timers) != ERR_OK) return ERR_NOMEM;
     uint32_t *buckets = mem_alloc_zero(cap, sizeof *buckets);
-    struct collection *collections = buckets ? mem_resize(x->collections, cap * sizeof *collections) : NULL;
-    if (!collections) {
+    const size_t chunks_bytes = (cap / COLLECTIONS_PER_CHUNK + 1) * sizeof(struct collection *);
+    struct collection **chunks = buckets ? mem_resize(x->chunks, chunks_bytes) : NULL;
+    if (!chunks) {
         mem_free(buckets);
         return ERR_NOMEM;
     }
     mem_free(x->buckets);
-    x->collections = collections;
+    x->chunks = chunks;
     x->buckets = buckets;
     x->cap = cap;
-    for (uint32_t i = 0; i < x->used; i++) list_push(x, bucket_of(x, collections[i].hash), &collections[i]);
+    for (uint32_t number = 1; number <= x->used; number++) {
+        struct collection *coll = index_slot(x, number);
+        list_push(bucket_of(x, coll->hash), coll);
+    }
     return ERR_OK;
+}
+
+/* Returns the number of a slot to fill, or 0 without memory. */
+static uint32_t take_slot(struct key_index *x)
+{
+    const uint32_t reused = x->free;
+    if (reused > 0) {
+        x->free = index_slot(x, reused)->next;
+        return reused;
+    }
+    if (x->used == x->cap && grow_buckets(x) != ERR_OK) return 0;
+    struct collection **chunk = &x->chunks[x->used / COLLECTIONS_PER_CHUNK];
+    if (x->used % COLLECTIONS_PER_CHUNK == 0) *chunk = mem_alloc(COLLECTIONS_PER_CHUNK * sizeof **chunk);
+    return *chunk ? ++x->used : 0;
 }
 
 /* NULL without memory. */
 static struct collection *index_insert(struct shard *s, const struct key_ref *key)
 {
     struct key_index *x = shard_index(s->keyspace, s);
-    uint8_t *name = index_reserve(x) == ERR_OK ? mem_alloc(key->name.len) : NULL;
-    if (!name) return NULL;
-    struct collection *coll = &x->collections[x->free > 0 ? x->free - 1 : x->used++];
-    if (x->free > 0) x->free = coll->next;
+    uint8_t *name = mem_alloc(key->name.len);
+    const uint32_t number = name ? take_slot(x) : 0;
+    if (number == 0) {
+        mem_free(name);
+        return NULL;
+    }
+    struct collection *coll = index_slot(x, number);
     *coll = (struct collection){ .key = memcpy(name, key->name.ptr, key->name.len),
                                  .key_len = (uint16_t)key->name.len,
                                  .hash = key->hash,
+                                 .number = number & CELL_COLLECTIONS_MAX,
                                  .db = (uint8_t)key->db,
                                  .type = KEY_HASH,
                                  .until_ms = EXPIRY_NEVER,
                                  .is_shadowed = counter_exists(s, key) };
-    list_push(x, bucket_of(x, coll->hash), coll);
+    list_push(bucket_of(x, coll->hash), coll);
     x->count++;
     x->heap_bytes += coll->key_len;
     return coll;
@@ -95,27 +117,29 @@ static struct collection *index_insert(struct shard *s, const struct key_ref *ke
 static void collection_free(struct key_index *x, struct collection *coll)
 {
     collection_release(x, coll);
+    x->heap_bytes -= coll->key_len + cell_set_bytes(&coll->members);
     cell_set_release(&coll->members);
-    x->heap_bytes -= coll->key_len;
     mem_free(coll->key);
-    *coll = (struct collection){ .until_ms = EXPIRY_NEVER };
+    *coll = (struct collection){ .number = coll->number, .until_ms = EXPIRY_NEVER };
 }
 
 static void index_erase_if_unused(struct key_index *x, struct collection *coll)
 {
     if (coll->members.count > 0 || coll->head > 0) return;
     uint32_t *link = bucket_of(x, coll->hash);
-    while (*link != collection_number(x, coll)) link = &x->collections[*link - 1].next;
+    while (*link != coll->number) link = &index_slot(x, *link)->next;
     *link = coll->next;
     collection_free(x, coll);
-    list_push(x, &x->free, coll);
+    list_push(&x->free, coll);
     if (--x->count == 0) index_release(x);
 }
 
 void index_release(struct key_index *x)
 {
-    for (uint32_t i = 0; i < x->used; i++) collection_free(x, &x->collections[i]);
-    mem_free(x->collections);
+    for (uint32_t number = 1; number <= x->used; number++) collection_free(x, index_slot(x, number));
+    for (uint32_t first = 0; first < x->used; first += COLLECTIONS_PER_CHUNK)
+        mem_free(x->chunks[first / COLLECTIONS_PER_CHUNK]);
+    mem_free(x->chunks);
     mem_free(x->score_indexes);
     mem_free(x->buckets);
     expiry_index_release(&x->timers);
@@ -131,15 +155,16 @@ enum err index_add_cell(struct shard *s, uint32_t number, const struct name_part
     struct collection *coll = index_find(s, &key);
     if (!coll) coll = index_insert(s, &key);
     if (!coll) return ERR_NOMEM;
+    const size_t old_bytes = cell_set_bytes(&coll->members);
     if (name->kind == NAME_HEAD) {
         coll->head = number;
     } else if (cell_set_add(&coll->members, number) == ERR_OK) {
-        x->members++;
+        x->heap_bytes += cell_set_bytes(&coll->members) - old_bytes;
     } else {
         index_erase_if_unused(x, coll);
         return ERR_NOMEM;
     }
-    *ret_collection = collection_number(x, coll);
+    *ret_collection = coll->number;
     return ERR_OK;
 }
 
@@ -154,8 +179,9 @@ void index_remove_cell(struct shard *s, uint32_t number)
     } else {
         const struct derived_index *index = member_row(shard_cell(s, number))->index;
         if (index) index->forget(x, coll, number);
+        x->heap_bytes -= cell_set_bytes(&coll->members);
         cell_set_remove(&coll->members, number);
-        x->members--;
+        x->heap_bytes += cell_set_bytes(&coll->members);
         if (coll->members.count == 0 && coll->head > 0) gc_queue_add(s, coll->head);
     }
     index_erase_if_unused(x, coll);
@@ -223,7 +249,6 @@ const char *index_check(const struct shard *s)
         keys[name_decode(cell_stored_bytes(c)).db]++;
         existing++;
     }
-    if (members != x->members) return "a member is in no collection";
     for (uint32_t number = 1; number <= x->used; number++) {
         const struct collection *coll = index_at(x, number);
         if (!coll) continue;
@@ -233,7 +258,9 @@ const char *index_check(const struct shard *s)
         if (coll->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
         keys[coll->db] += collection_is_visible(coll);
         existing += coll->length;
+        members -= coll->members.count;
     }
+    if (members != 0) return "a member is in no collection";
     if (existing != s->existing) return "the number of counters is wrong";
     return memcmp(keys, x->keys, sizeof keys) == 0 ? NULL : "the size of a database is not the number of its keys";
 }

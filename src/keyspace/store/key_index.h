@@ -20,13 +20,9 @@ struct collection *index_at(const struct key_index *x, uint32_t number);
 
 void index_release(struct key_index *x);
 
-#define CELL_SET_BYTES_MIN 20u
-#define CELL_SET_BYTES_EACH 5u
-
 static inline size_t index_bytes(const struct key_index *x)
 {
-    return x->count * (sizeof *x->collections + sizeof *x->buckets + CELL_SET_BYTES_MIN) +
-           (size_t)x->members * CELL_SET_BYTES_EACH + x->heap_bytes +
+    return x->count * (sizeof(struct collection) + sizeof *x->buckets) + x->heap_bytes +
            x->score_indexes_cap * sizeof(struct score_index *) + expiry_index_bytes(&x->timers);
 }
 

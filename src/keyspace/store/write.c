@@ -23,7 +23,7 @@ static uint64_t timestamp_after(struct reader_view by, uint64_t latest)
 static uint64_t collection_latest_timestamp(const struct collection *coll, const struct lifetime *l)
 {
     uint64_t latest = entries_latest_timestamp(l->holders, l->holders_count);
-    for (const struct group *group = coll->groups.first; group; group = group->next) {
+    for (const struct group *group = groups_first(&coll->groups); group; group = group->next) {
         const uint64_t born = generation_born(group->generation);
         if (born > latest) latest = born;
     }

@@ -128,6 +128,23 @@ static void test_a_cell_set_matches_a_bitmap(void **state)
     cell_set_release(&set);
 }
 
+static void test_a_cell_set_of_one_number_allocates_nothing(void **state)
+{
+    (void)state;
+    struct cell_set set = { 0 };
+    mem_fail_at(1);
+    assert_ok(cell_set_add(&set, 1));
+    assert_int_equal(cell_set_add(&set, 2), ERR_NOMEM);
+    assert_int_equal(cell_set_at(&set, 0), 1);
+    for (uint32_t number = 2; number <= NUMBERS; number++) assert_ok(cell_set_add(&set, number));
+    for (uint32_t number = 1; number < NUMBERS; number++) cell_set_remove(&set, number);
+    assert_int_equal(set.runs_count, 0);
+    assert_int_equal(cell_set_next(&set, 0), NUMBERS);
+    assert_int_equal(cell_set_next(&set, NUMBERS), 0);
+    cell_set_remove(&set, NUMBERS);
+    assert_int_equal(cell_set_next(&set, 0), 0);
+}
+
 /* Groups */
 
 static void test_length_and_database_size_follow_expiry_and_return(void **state)
@@ -194,7 +211,7 @@ static void test_uncollected_windows_take_one_group_each(void **state)
     const struct key_ref key = key_of(&f, "h");
     const struct open_key open = key_lock(f.keyspace, &key);
     uint32_t groups = 0;
-    for (const struct group *group = key_collection(&open)->groups.first; group; group = group->next) groups++;
+    for (const struct group *group = groups_first(&key_collection(&open)->groups); group; group = group->next) groups++;
     key_unlock(&open);
     assert_in_range(groups, 2, windows);
     check_and_release(&f);
@@ -240,6 +257,22 @@ static void test_a_field_takes_at_most_70_bytes_whatever_its_key(void **state)
     char name[NAME_BYTES_MAX + 1] = { 0 };
     assert_in_range(bytes_per_field("h"), sizeof(struct cell), 70);
     assert_in_range(bytes_per_field(memset(name, 'k', NAME_BYTES_MAX)), sizeof(struct cell), 70);
+}
+
+static void test_a_hash_of_one_field_takes_at_most_205_bytes(void **state)
+{
+    (void)state;
+    enum { HASHES = 20000 };
+    struct fixture f = with_hash("h", 1, 1000);
+    const uint64_t before = keyspace_bytes(f.keyspace);
+    for (uint32_t i = 1; i <= HASHES; i++) {
+        char name[16];
+        assert_int_equal(snprintf(name, sizeof name, "%012u", i), 12);
+        (void)hincrby(&f, name, 1, 1);
+        if (i % 250 == 0) commit_all(&f);
+    }
+    assert_in_range((keyspace_bytes(f.keyspace) - before) / HASHES, sizeof(struct collection), 205);
+    check_and_release(&f);
 }
 
 /* Names */
@@ -609,6 +642,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_cell_set_matches_a_bitmap),
+        cmocka_unit_test(test_a_cell_set_of_one_number_allocates_nothing),
         cmocka_unit_test(test_length_and_database_size_follow_expiry_and_return),
         cmocka_unit_test(test_fields_of_concurrent_generations_end_separately),
         cmocka_unit_test(test_any_of_many_generations_can_return),
@@ -617,6 +651,7 @@ int main(void)
         cmocka_unit_test(test_uncollected_windows_take_one_group_each),
         cmocka_unit_test(test_expire_writes_one_entry_and_expiry_none),
         cmocka_unit_test(test_a_field_takes_at_most_70_bytes_whatever_its_key),
+        cmocka_unit_test(test_a_hash_of_one_field_takes_at_most_205_bytes),
         cmocka_unit_test(test_field_names_of_any_length_replicate),
         cmocka_unit_test(test_the_writer_and_its_peer_report_events_of_the_key),
         cmocka_unit_test(test_a_hash_that_returns_is_reported_as_new),
