@@ -7,6 +7,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -14,6 +15,9 @@
 #define RESERVE_BYTES (64u << 10)
 #define COLLECT_STEP_BYTES_MIN (2u << 20)
 #define STEP_WHOLE_CYCLE 0 /* for LUA_GCSETSTEPMUL */
+#define SMALL_STEP_BYTES 16u
+#define SMALL_BYTES_MAX 128u
+#define SPARE_BYTES_MAX (256u << 10)
 #define TICK_MS 20
 #define TICK_SIGNAL SIGVTALRM
 
@@ -25,11 +29,22 @@ struct allocation {
     struct allocation *previous, *next;
 };
 
+/* Small blocks that Lua has freed, for its next allocations. They stay on the ring, and count in vm.bytes. */
+struct spare_blocks {
+    struct spare_block *lists[SMALL_BYTES_MAX / SMALL_STEP_BYTES]; /* by size */
+    size_t bytes;
+};
+
+struct spare_block {
+    struct spare_block *next;
+};
+
 struct vm {
     lua_State *lua;
     void (*setup)(lua_State *lua, void *context);
     void *context;
     struct allocation allocations; /* the head of a ring */
+    struct spare_blocks spare;
     size_t bytes;
     size_t bytes_low; /* the minimum since the run began or a collection was last requested */
     void *reserve;    /* freed when malloc fails, so that cjson can finish and release its own buffer */
@@ -149,10 +164,9 @@ static bool may_grow(const struct vm *vm, size_t old_size, size_t size)
     return after / step <= before / step || alloc_guard_allows(size + step);
 }
 
-static void *allocate(void *context, void *memory, size_t old_size, size_t size)
+/* As lua_Alloc, with sizes from block_size. */
+static void *reallocate(struct vm *vm, void *memory, size_t old_size, size_t size)
 {
-    struct vm *vm = context;
-    if (!memory && size == 0) return NULL;
     if (size > VM_BYTES_MAX) vm_abort(VM_OUT_OF_MEMORY);
     vm_defer_aborts();
     struct allocation *a = memory ? (struct allocation *)memory - 1 : NULL;
@@ -174,6 +188,47 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
     pace_collector(vm);
     vm_allow_aborts();
     return a ? a + 1 : NULL;
+}
+
+static size_t block_size(size_t size)
+{
+    return size > SMALL_BYTES_MAX ? size : (size + SMALL_STEP_BYTES - 1) / SMALL_STEP_BYTES * SMALL_STEP_BYTES;
+}
+
+/* These two need not defer aborts: an abort discards the lists, and frees their blocks through the ring. */
+
+static void *take_small(struct vm *vm, size_t size)
+{
+    struct spare_block **list = &vm->spare.lists[size / SMALL_STEP_BYTES - 1], *block = *list;
+    if (!block) return reallocate(vm, NULL, 0, size);
+    *list = block->next;
+    vm->spare.bytes -= size;
+    return block;
+}
+
+static void give_small(struct vm *vm, struct spare_block *block, size_t size)
+{
+    if (vm->spare.bytes >= SPARE_BYTES_MAX) {
+        (void)reallocate(vm, block, size, 0);
+        return;
+    }
+    struct spare_block **list = &vm->spare.lists[size / SMALL_STEP_BYTES - 1];
+    block->next = *list;
+    *list = block;
+    vm->spare.bytes += size;
+}
+
+static void *allocate(void *context, void *memory, size_t old_size, size_t size)
+{
+    struct vm *vm = context;
+    old_size = block_size(old_size);
+    size = block_size(size);
+    if (size == old_size) return memory;
+    if (size > SMALL_BYTES_MAX || old_size > SMALL_BYTES_MAX) return reallocate(vm, memory, old_size, size);
+    void *block = size > 0 ? take_small(vm, size) : NULL;
+    if (block && memory) memcpy(block, memory, size < old_size ? size : old_size);
+    if (memory) give_small(vm, memory, old_size);
+    return block;
 }
 
 static bool start_timer(timer_t *ret_timer)
@@ -214,6 +269,7 @@ void vm_reset(struct vm *vm)
     vm->allocations.previous = vm->allocations.next = &vm->allocations;
     mem_free(vm->reserve);
     vm->reserve = NULL;
+    vm->spare = (struct spare_blocks){ 0 };
     vm->bytes = 0;
     vm->lua = NULL;
 }

@@ -40,6 +40,41 @@ static void test_the_time_limit_follows_the_thread(void **state)
     vm_free(vm);
 }
 
+/* Arrays grow through every small size. The first half are garbage by the time that the others reuse their memory. */
+static void fill_arrays(lua_State *lua, void *context)
+{
+    static const char script[] = "local all, sum = {}, 0\n"
+                                 "for i = 1, 20000 do\n"
+                                 "  all[i % 10000] = {}\n"
+                                 "  for j = 1, i % 10 do all[i % 10000][j] = i end\n"
+                                 "end\n"
+                                 "for i = 10001, 20000 do\n"
+                                 "  for j = 1, i % 10 do sum = sum + (all[i % 10000][j] == i and 1 or 0) end\n"
+                                 "end\n"
+                                 "return sum";
+    REQUIRE(luaL_loadstring(lua, script) == 0);
+    lua_call(lua, 0, 1);
+    *(lua_Integer *)context = lua_tointeger(lua, -1);
+    lua_settop(lua, 0);
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+}
+
+static void test_freed_blocks_are_reused_up_to_a_limit(void **state)
+{
+    (void)state;
+    lua_Integer intact;
+    struct vm *vm = vm_new(nothing, &intact);
+    assert_non_null(vm);
+    for (int run = 0; run < 3; run++) {
+        intact = 0;
+        assert_int_equal(vm_run(vm, 60000, fill_arrays), VM_OK);
+        assert_int_equal(intact, 45000);
+        assert_in_range(vm_bytes(vm), 0, 512u << 10);
+        if (run == 1) assert_int_equal(vm_run(vm, 20, spin), VM_TIMED_OUT); /* frees the spare blocks too */
+    }
+    vm_free(vm);
+}
+
 static void test_every_resp3_type_has_a_lua_value(void **state)
 {
     (void)state;
@@ -81,6 +116,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_time_limit_follows_the_thread),
+        cmocka_unit_test(test_freed_blocks_are_reused_up_to_a_limit),
         cmocka_unit_test(test_every_resp3_type_has_a_lua_value),
         cmocka_unit_test(test_other_replies_are_refused),
     };
