@@ -367,6 +367,14 @@ static void pipeline_route(const struct resp_session *s, struct pipeline *p)
     }
 }
 
+/* As request_arg, before pipeline_execute has updated the request's spans. */
+static inline struct bytes pipeline_arg(const struct resp_session *s, const struct pipeline *p, uint32_t i,
+                                        uint32_t index)
+{
+    const struct span *span = &s->parser.spans[p->first[i] + index];
+    return bytes_of(p->requests[i].base + span->at, span->len);
+}
+
 static void pipeline_prefetch(const struct resp_session *s, const struct pipeline *p)
 {
     uint64_t hashes[PIPELINE_COMMANDS_MAX];
@@ -375,8 +383,10 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
     for (uint32_t i = 0; i < p->count; i++) {
         const struct request *q = &p->requests[i];
         if (q->argc > 2 && q->hash != 0 && q->command->categories & CATEGORY_HASH) {
-            const struct span *field = &s->parser.spans[p->first[i] + 2];
-            hashes[count++] = command_field_hash(&s->context, q->hash, bytes_of(q->base + field->at, field->len));
+            hashes[count++] = command_field_hash(&s->context, q->hash, pipeline_arg(s, p, i, 2));
+        } else if (q->hash == 0 && q->argc > SCRIPT_FIRST_KEY && q->command && q->command->traits & TRAIT_RUNS_SCRIPT) {
+            const struct bytes key = pipeline_arg(s, p, i, SCRIPT_FIRST_KEY); /* unless the script has none */
+            if (key.len <= NAME_BYTES_MAX) hashes[count++] = command_hash(&s->context, key);
         } else if (has_new_key(p, i)) {
             hashes[count++] = q->hash;
         }

@@ -2,7 +2,6 @@
 #include "keyspace/store/key_index.h"
 
 #include "base/alloc.h"
-#include "keyspace/store/table.h"
 
 static struct key_ref key_of_parts(const struct shard *s, const struct name_parts *parts)
 {
@@ -23,11 +22,6 @@ static bool counter_exists(const struct shard *s, const struct key_ref *key)
 
 /* The table of collections */
 
-static uint32_t *bucket_of(const struct key_index *x, uint64_t hash)
-{
-    return &x->buckets[table_home(x->cap, hash)];
-}
-
 static void list_push(uint32_t *list, struct collection *coll)
 {
     coll->next = *list;
@@ -38,7 +32,7 @@ struct collection *index_find(const struct shard *s, const struct key_ref *key)
 {
     const struct key_index *x = shard_index(s->keyspace, s);
     if (x->count == 0) return NULL;
-    for (uint32_t number = *bucket_of(x, key->hash); number > 0; number = index_slot(x, number)->next) {
+    for (uint32_t number = *index_bucket(x, key->hash); number > 0; number = index_slot(x, number)->next) {
         struct collection *coll = index_slot(x, number);
         if (coll->hash == key->hash && coll->db == key->db && bytes_equal(collection_key(coll).name, key->name))
             return coll;
@@ -70,7 +64,7 @@ static enum err grow_buckets(struct key_index *x)
     x->cap = cap;
     for (uint32_t number = 1; number <= x->used; number++) {
         struct collection *coll = index_slot(x, number);
-        list_push(bucket_of(x, coll->hash), coll);
+        list_push(index_bucket(x, coll->hash), coll);
     }
     return ERR_OK;
 }
@@ -108,7 +102,7 @@ static struct collection *index_insert(struct shard *s, const struct key_ref *ke
                                  .type = KEY_HASH,
                                  .until_ms = EXPIRY_NEVER,
                                  .is_shadowed = counter_exists(s, key) };
-    list_push(bucket_of(x, coll->hash), coll);
+    list_push(index_bucket(x, coll->hash), coll);
     x->count++;
     x->heap_bytes += coll->key_len;
     return coll;
@@ -126,7 +120,7 @@ static void collection_free(struct key_index *x, struct collection *coll)
 static void index_erase_if_unused(struct key_index *x, struct collection *coll)
 {
     if (coll->members.count > 0 || coll->head > 0) return;
-    uint32_t *link = bucket_of(x, coll->hash);
+    uint32_t *link = index_bucket(x, coll->hash);
     while (*link != coll->number) link = &index_slot(x, *link)->next;
     *link = coll->next;
     collection_free(x, coll);

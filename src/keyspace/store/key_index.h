@@ -8,6 +8,7 @@
 #define QUIPU_KEYSPACE_STORE_KEY_INDEX_H
 
 #include "keyspace/store/collection.h"
+#include "keyspace/store/table.h"
 
 /* The cell of the plain counter with this key, or 0. */
 uint32_t key_find_counter(const struct shard *s, const struct key_ref *key);
@@ -17,6 +18,12 @@ struct collection *index_find(const struct shard *s, const struct key_ref *key);
 struct collection *index_at(const struct key_index *x, uint32_t number);
 
 /* --- For the store --- */
+
+/* Holds the number of the first collection in the chain of that hash. The index must have a capacity. */
+static inline uint32_t *index_bucket(const struct key_index *x, uint64_t hash)
+{
+    return &x->buckets[table_home(x->cap, hash)];
+}
 
 void index_release(struct key_index *x);
 

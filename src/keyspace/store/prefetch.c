@@ -4,10 +4,16 @@
  * stalls later instructions until its page is translated, so only those that are close together overlap. The shards'
  * locks are prefetched with the slots, and for writing, since another core may have had them last.
  *
+ * A collection takes more stages before the cell: its bucket, then each collection of the chain. The cell is that of
+ * its only member, which is all that a small HyperLogLog has.
+ *
  * An address may be stale by then, which is harmless because it is never dereferenced. */
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/table.h"
+#include "keyspace/store/key_index.h"
+
+#define CACHED_COLLECTIONS_MAX 64u /* of a shard; so few are likely to be in the cache */
+#define CHAIN_STAGES_MAX 4u
 
 struct lines {
     uintptr_t at[4 * PREFETCH_COUNT_MAX]; /* two objects per counter, of two cache lines each */
@@ -66,9 +72,48 @@ static void batch_load(struct prefetch_batch *a, const struct keyspace *k)
     lines_load(&a->lines);
 }
 
+/* A key that may be a collection. */
+struct chain_walk {
+    uint64_t hash;
+    uint32_t number; /* of the collection that was prefetched last; 0: that was the bucket */
+};
+
+/* False if the walk has ended. */
+static bool chain_step(struct prefetch_batch *a, const struct keyspace *k, const struct shard *s, struct chain_walk *w)
+{
+    const struct key_index *x = shard_index(k, s);
+    if (x->count == 0 || w->number > x->used) return false;
+    const struct collection *coll = w->number > 0 ? index_slot(x, w->number) : NULL;
+    if (coll && coll->hash == w->hash) {
+        lines_add(&a->lines, coll->key, coll->key_len);
+        if (coll->members.count == 1) batch_add(a, s, cell_ref_of(k, s, cell_set_at(&coll->members, 0)));
+        return false;
+    }
+    w->number = coll ? coll->next : *index_bucket(x, w->hash);
+    if (w->number > 0) lines_add(&a->lines, index_slot(x, w->number), sizeof *coll);
+    return w->number > 0;
+}
+
+static void walk_chains(struct prefetch_batch *a, const struct keyspace *k, struct chain_walk *walks, uint32_t count)
+{
+    for (uint32_t stage = 0; stage < CHAIN_STAGES_MAX && count > 0; stage++) {
+        uint32_t kept = 0;
+        lines_load(&a->lines);
+        for (uint32_t i = 0; i < count; i++) {
+            struct shard *s = keyspace_shard(k, walks[i].hash);
+            spinlock_take(&s->lock);
+            if (chain_step(a, k, s, &walks[i])) walks[kept++] = walks[i];
+            spinlock_give(&s->lock);
+        }
+        count = kept;
+    }
+}
+
 void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_t count, cell_ref *ret_guesses)
 {
     struct prefetch_batch a;
+    struct chain_walk walks[PREFETCH_COUNT_MAX];
+    uint32_t walks_count = 0;
     REQUIRE(count <= PREFETCH_COUNT_MAX);
     for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&keyspace_shard(k, hashes[i])->lock, 1);
     for (uint32_t i = 0; i < count; i++) a.lines.at[i] = shard_slot_address(keyspace_shard(k, hashes[i]), hashes[i]);
@@ -80,9 +125,15 @@ void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_
         spinlock_take(&s->lock);
         const cell_ref guess = cell_ref_of(k, s, table_guess(s, hashes[i]));
         batch_add(&a, s, guess);
+        /* A caller that wants guesses has the hashes of cells, not of keys. */
+        if ((uint32_t)guess == 0 && !ret_guesses && shard_index(k, s)->count > CACHED_COLLECTIONS_MAX) {
+            lines_add(&a.lines, index_bucket(shard_index(k, s), hashes[i]), sizeof(uint32_t));
+            walks[walks_count++] = (struct chain_walk){ hashes[i], 0 };
+        }
         spinlock_give(&s->lock);
         if (ret_guesses) ret_guesses[i] = (uint32_t)guess > 0 ? guess : CELL_REF_NONE;
     }
+    walk_chains(&a, k, walks, walks_count);
     batch_load(&a, k);
 }
 

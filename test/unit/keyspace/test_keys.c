@@ -275,6 +275,23 @@ static void test_a_hash_of_one_field_takes_at_most_205_bytes(void **state)
     check_and_release(&f);
 }
 
+static void test_prefetching_many_collections_leaves_them_intact(void **state)
+{
+    (void)state;
+    enum { HASHES = 64 * PREFETCH_COUNT_MAX };
+    struct fixture f = with_hash("h", 1, 1000);
+    uint64_t hashes[PREFETCH_COUNT_MAX];
+    for (uint32_t i = 0; i < 2 * HASHES; i++) { /* first each key is missing, then it exists */
+        char name[16];
+        assert_true(snprintf(name, sizeof name, "%u", i % HASHES) > 0);
+        hashes[i % PREFETCH_COUNT_MAX] = key_of(&f, name).hash;
+        keyspace_prefetch(f.keyspace, hashes, i % PREFETCH_COUNT_MAX + 1, NULL);
+        assert_int_equal(hincrby(&f, name, 1, 1).value, i / HASHES + 1);
+    }
+    commit_all(&f);
+    check_and_release(&f);
+}
+
 /* Names */
 
 static void test_field_names_of_any_length_replicate(void **state)
@@ -652,6 +669,7 @@ int main(void)
         cmocka_unit_test(test_expire_writes_one_entry_and_expiry_none),
         cmocka_unit_test(test_a_field_takes_at_most_70_bytes_whatever_its_key),
         cmocka_unit_test(test_a_hash_of_one_field_takes_at_most_205_bytes),
+        cmocka_unit_test(test_prefetching_many_collections_leaves_them_intact),
         cmocka_unit_test(test_field_names_of_any_length_replicate),
         cmocka_unit_test(test_the_writer_and_its_peer_report_events_of_the_key),
         cmocka_unit_test(test_a_hash_that_returns_is_reported_as_new),
