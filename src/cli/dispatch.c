@@ -4,6 +4,7 @@
 #include "cli/commands/bench.h"
 #include "cli/connection.h"
 #include "cli/help.h"
+#include "cli/kubernetes.h"
 #include "cli/login.h"
 #include "cli/meters/subcommands.h"
 #include "cli/transfer/arguments.h"
@@ -220,7 +221,9 @@ static int serve(struct settings *settings, const struct output *out)
     struct users *users = NULL;
     struct secrets *secrets = NULL;
     struct tls_context *tls = NULL;
-    char file_error[USERS_FILE_ERROR_BYTES], tls_error[TLS_KEYS_ERROR_BYTES];
+    char file_error[USERS_FILE_ERROR_BYTES], tls_error[TLS_KEYS_ERROR_BYTES], pod_error[SCALING_ERROR_BYTES];
+    struct kubernetes kubernetes;
+    const bool is_pod = settings->kubernetes_account[0] != '\0';
     int status = EXIT_USAGE;
     log_setup(settings->log_format, settings->log_level);
     if (shards_file_read(settings, file_error) != ERR_OK || users_file_read(settings, &users, file_error) != ERR_OK ||
@@ -228,8 +231,10 @@ static int serve(struct settings *settings, const struct output *out)
         output_error(out, "%s", file_error);
     else if (tls_context_open(settings, &tls, tls_error) != ERR_OK)
         output_error(out, "%s", tls_error);
+    else if (is_pod && kubernetes_init(&kubernetes, settings, pod_error) != ERR_OK)
+        output_error(out, "%s", pod_error);
     else
-        status = serve_run(settings, &(struct guards){ users, tls, secrets });
+        status = serve_run(settings, &(struct guards){ users, tls, secrets }, is_pod ? &kubernetes.source : NULL);
     tls_context_close(tls);
     secrets_free(secrets);
     users_free(users);

@@ -6,6 +6,7 @@ cli_sources = files(
   'events.c',
   'help.c',
   'key_shown.c',
+  'kubernetes.c',
   'login.c',
   'nodes.c',
   'options.c',

@@ -70,7 +70,8 @@ struct settings {
     uint32_t script_timeout_ms;
     bool runs_scripts;
     bool is_cluster_mode, has_slot_map;
-    char sentinel[CLUSTER_BYTES_MAX]; /* the master name; empty: off */
+    char sentinel[CLUSTER_BYTES_MAX];            /* the master name; empty: off */
+    char kubernetes_account[DATA_DIR_BYTES_MAX]; /* empty: the node does not follow a StatefulSet */
     bool insecure;
     char users_file[DATA_DIR_BYTES_MAX];                                 /* empty: there are no users */
     char peer_secret_file[DATA_DIR_BYTES_MAX];                           /* empty: peers need no secret */

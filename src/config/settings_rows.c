@@ -122,6 +122,7 @@ static enum err parse_path(struct bytes value, char ret_path[DATA_DIR_BYTES_MAX]
         return parse_path(value, s->name);                                                                             \
     }
 PATH_PARSER(shards_file)
+PATH_PARSER(kubernetes_account)
 PATH_PARSER(users_file)
 PATH_PARSER(peer_secret_file)
 PATH_PARSER(tls_cert)
@@ -359,6 +360,11 @@ const struct row settings_rows[ROW_COUNT] = {
                            "remove a member that has been down this long, unless this node may be in a minority; 0 "
                            "never does",
                            parse_forget_after_ms, 0, 31536000000 },
+    [ROW_KUBERNETES_ACCOUNT] = { "--kubernetes-account", "QUIPU_KUBERNETES_ACCOUNT", "PATH", NULL,
+                                 "a path of at most 3071 bytes without control characters",
+                                 "directory of a service account that may read the scale of the node's StatefulSet; "
+                                 "pods that scaling removes then leave the cluster",
+                                 parse_kubernetes_account, 0, 0 },
     [ROW_RETIRE_DELETED_AFTER] = { "--retire-deleted-after-ms", "QUIPU_RETIRE_DELETED_AFTER_MS", "MS", "7d",
                                    "1 to 36500d",
                                    "how long deleted counts of a forgotten node or a replaced disk are remembered, in "

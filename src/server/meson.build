@@ -4,6 +4,7 @@ server_sources = files(
   'node_thread.c',
   'notices.c',
   'reload.c',
+  'scaling.c',
   'serve.c',
   'service.c',
   'shard_message.c',

@@ -25,6 +25,7 @@
 #include "resp/shared.h"
 #include "server/boot.h"
 #include "server/reload.h"
+#include "server/scaling.h"
 #include "server/service.h"
 #include "server/startup.h"
 #include "server/worker/standby.h"
@@ -58,6 +59,7 @@ struct serve {
     struct boot boot;
     struct listener *listener;
     struct discovery *discovery;
+    struct scaling scaling;
     uv_loop_t loop;
     uv_async_t report;
     uv_signal_t sigterm, sigint, sighup;
@@ -182,6 +184,7 @@ static void finish(struct serve *s)
     struct server *server = &s->server;
     s->phase = SERVE_FINISHING;
     notify_service_manager("STOPPING=1");
+    scaling_end(&s->scaling);
     listener_stop(s->listener);
     discovery_stop(s->discovery);
     s->discovery = NULL;
@@ -265,13 +268,22 @@ static void on_report(uv_async_t *async)
     }
 }
 
+static void finish_after_sigterm(void *context)
+{
+    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGTERM"));
+    finish(context);
+}
+
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct serve *s = signal->data;
     arm_second_signal(s);
     if (s->phase != SERVE_RUNNING) return;
-    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
-              log_text("detail", number == SIGTERM ? "SIGTERM" : "SIGINT"));
+    if (number == SIGTERM) {
+        scaling_terminate(&s->scaling);
+        return;
+    }
+    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGINT"));
     finish(s);
 }
 
@@ -291,7 +303,9 @@ static void on_sighup(uv_signal_t *signal, int number)
 
 static void on_housekeeping(uv_timer_t *timer)
 {
-    warn_certificate_expiry(timer->data);
+    struct serve *s = timer->data;
+    warn_certificate_expiry(s);
+    scaling_tick(&s->scaling);
     log_report_suppressed();
 }
 
@@ -555,6 +569,7 @@ static enum err start(struct serve *s)
     if (err == ERR_OK) err = listener_start(s->listener, &s->loop, has_room, on_accepted, s);
     if (err != ERR_OK) return err;
     start_discovery(s);
+    scaling_start(&s->scaling, &s->loop, s->server.node_thread);
     listener_log_addresses(s->listener, &s->server.settings->listen, &s->server.settings->node);
     log_started(s->server.settings);
     log_event(LOG_INFO, "listening on {address}", log_kind("listening"),
@@ -599,13 +614,14 @@ static void run(struct serve *s)
     REQUIRE(uv_loop_close(&s->loop) == 0);
 }
 
-int serve_run(const struct settings *settings, const struct guards *guards)
+int serve_run(const struct settings *settings, const struct guards *guards, const struct replica_source *replicas)
 {
     struct serve s = { .server = { .settings = settings,
                                    .access = server_access(guards->users),
                                    .tls = guards->tls,
                                    .secrets = guards->secrets },
                        .guards = guards,
+                       .scaling = { .source = replicas, .stop = finish_after_sigterm, .context = &s },
                        .status = 1 };
     s.server.started_ms = clock_ms();
     s.server.started_at_s = clock_wall_us() / 1000000;

@@ -5,6 +5,7 @@
 
 #include "base/err.h"
 
+struct replica_source;
 struct settings;
 struct secrets;
 struct tls_context;
@@ -18,7 +19,8 @@ struct guards {
 };
 
 /* Returns the exit status: 0 after SIGTERM or SIGINT, once everything is durable; 1 after a line in the log.
- * The caller has set up the log. */
-MUST_USE int serve_run(const struct settings *settings, const struct guards *guards);
+ * The caller has set up the log. replicas is NULL outside Kubernetes. */
+MUST_USE int serve_run(const struct settings *settings, const struct guards *guards,
+                       const struct replica_source *replicas);
 
 #endif

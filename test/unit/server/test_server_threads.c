@@ -194,7 +194,7 @@ static void *tls_client(void *unused)
 
 static void *server_thread(void *unused)
 {
-    world.status = serve_run(&world.settings, &(struct guards){ .users = world.users, .tls = world.tls });
+    world.status = serve_run(&world.settings, &(struct guards){ .users = world.users, .tls = world.tls }, NULL);
     return unused;
 }
 
