@@ -71,13 +71,21 @@ def needs_npm(name: str) -> Path:
     return modules if modules.exists() else missing(f"{modules} is missing; ./dev setup --test fetches it from npm")
 
 
-def needs_redis_72() -> Path:
-    """Returns the program. Debian 12 lacks it, so without micromamba the test is skipped, also under CI."""
-    install("redis-7.2")
-    program = ROOT / "build" / "redis-server-7.2" / "bin" / "redis-server"
+def needs_conda(name: str, path: str) -> Path:
+    """Returns a program that Debian 12 lacks, so without micromamba the test is skipped, also under CI."""
+    install(name)
+    program = ROOT / "build" / path
     if not program.exists() and not shutil.which("micromamba"):
-        pytest.skip("Redis 7.2 comes from conda-forge, which needs micromamba")
-    return program if program.exists() else missing(f"{program} is missing; ./dev setup --for redis-7.2 fetches it")
+        pytest.skip(f"{name} comes from conda-forge, which needs micromamba")
+    return program if program.exists() else missing(f"{program} is missing; ./dev setup --for {name} fetches it")
+
+
+def needs_redis_72() -> Path:
+    return needs_conda("redis-7.2", "redis-server-7.2/bin/redis-server")
+
+
+def needs_helm() -> Path:
+    return needs_conda("helm", "kubernetes-helm-4/bin/helm")
 
 
 def needs_build(configuration: str, target: str) -> Path:

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Replays the Compose file and the StatefulSet without a container engine. Each node gets its environment from those
-files and the Containerfile, a network namespace, and a name that dnsmasq serves only while the node runs."""
+"""Replays the Compose file without a container engine. Each node gets its environment from that
+file and the Containerfile, a network namespace, and a name that dnsmasq serves only while the node runs."""
 import itertools
 import json
 import re
@@ -17,14 +17,13 @@ from waiting import eventually
 
 FILES = ROOT / "packaging" / "containers"
 IMAGE = dict(re.findall(r"^(ENV|CMD) (.*)", (FILES / "Containerfile").read_text(), re.MULTILINE))
-SEARCH = "shop.svc.cluster.local svc.cluster.local cluster.local"
 network = test_partition.network
 
 
 class Engine:
     def __init__(self, network, folder):
         self.network, self.folder, self.numbers, self.running = network, folder, itertools.count(2), {}
-        (folder / "resolv.conf").write_text(f"nameserver {network.subnet}.1\nsearch {SEARCH}\noptions ndots:5\n")
+        (folder / "resolv.conf").write_text(f"nameserver {network.subnet}.1\n")
         (folder / "hosts").touch()
         self.resolver = with_own(folder / "resolv.conf", "/etc/resolv.conf")
         self.client = ["ip", "netns", "exec", network.add_host(1), *self.resolver]
@@ -42,14 +41,13 @@ class Engine:
         number = next(self.numbers)
         variables = dict(pair.split("=") for pair in IMAGE["ENV"].split()) | variables
         variables = {key: value.replace("/var/lib/quipu", f"{self.folder}/{names[0]}")
-                     .replace("/run/quipu", str(self.folder)) for key, value in variables.items()}
+                     for key, value in variables.items()}
         words = ["ip", "netns", "exec", self.network.add_host(number), *self.resolver, QUIPU, *json.loads(IMAGE["CMD"])]
         log = self.folder / f"{number}.log"
         self.running[names[0]] = (f"{self.network.subnet}.{number} {' '.join(names)}\n",
                                   Process(words, log, clean_environment(variables), self.folder))
         eventually(lambda: "listening on" in log.read_text(), 20)
         self.publish()
-        return f"{self.network.subnet}.{number}"
 
     def stop(self, name):
         _, process = self.running.pop(name)
@@ -74,19 +72,19 @@ def engine(network, tmp_path):
         made.dns.wait(10)
 
 
-def count_through_replacement(engine, containers, *login):
-    """Starts all containers twice, the second time at new addresses, which it returns."""
+def count_through_replacement(engine, containers):
+    """Starts all containers twice, the second time at new addresses."""
     for total in (3, 6):
         for name in list(engine.running):
             engine.stop(name)
-        addresses = [engine.start(names, variables) for names, variables in containers]
+        for names, variables in containers:
+            engine.start(names, variables)
         for _, variables in containers:
-            node = ["--node", variables["NODE_ID"], *login]
+            node = ["--node", variables["NODE_ID"]]
             eventually(lambda: engine.run(QUIPU, "peers", *node).stdout.count(":8000") == 2, 30)
             assert engine.run(QUIPU, "incr", "hits", *node).returncode == 0
         eventually(lambda: engine.run(QUIPU, "get", "hits", *node).stdout == f"{total}\n", 20)
         eventually(lambda: engine.run(QUIPU, "verify", "--check", *node).returncode == 0, 20)
-    return addresses
 
 
 def test_compose_file(engine):
@@ -98,25 +96,3 @@ def test_compose_file(engine):
     forget = re.search(r"exec quipu1 quipu (.*)", (FILES / "compose.yaml").read_text())[1].split()
     for words in (forget, ["status", "--check"]):
         eventually(lambda: engine.run(QUIPU, *words, variables=services["quipu1"]["environment"]).returncode == 0, 20)
-
-
-def test_stateful_set(engine, tmp_path):
-    *_, stateful_set = needs_module("yaml").safe_load_all((FILES / "kubernetes.yaml").read_text())
-    spec = stateful_set["spec"]
-    container, = spec["template"]["spec"]["containers"]
-    (tmp_path / "peers.secret").write_text("0123456789abcdef" * 4)
-    (tmp_path / "token").write_text(engine.run(QUIPU, "create-token", tmp_path / "users", "root", "admin").stdout)
-    login, pods = ["--token-file", tmp_path / "token"], []
-    for number in range(spec["replicas"]):
-        fields, variables = {"metadata.name": f"quipu-{number}", "metadata.namespace": "shop"}, {}
-        for item in container["env"]:
-            value = item.get("value") or fields[item["valueFrom"]["fieldRef"]["fieldPath"]]
-            variables[item["name"]] = re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], value)
-        names = (f"quipu-{number}.{spec['serviceName']}", "quipu")
-        pods.append(([f"{name}.shop.svc.cluster.local" for name in names], variables))
-    for address in count_through_replacement(engine, pods, *login):
-        for probe in ("livenessProbe", "readinessProbe"):
-            url = f"http://{address}:{container['ports'][0]['containerPort']}{container[probe]['httpGet']['path']}"
-            eventually(lambda: engine.run(needs("curl"), "-f", "--noproxy", "*", url).returncode == 0, 20)
-    for service in ("quipu", "quipu.shop", "quipu.shop.svc.cluster.local"):
-        assert engine.run(QUIPU, "get", "hits", "--node", service, *login).stdout == "6\n"

@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: Apache-2.0
+# Prometheus alert rules. QuipuDown needs "quipu" in the name of the scrape job.
+groups:
+  - name: quipu-availability
+    rules:
+      - alert: QuipuDown
+        expr: up{job=~".*quipu.*"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus cannot scrape the node. Check its process, its log and the scrape credentials.
+      - alert: QuipuRestarting
+        expr: changes(process_start_time_seconds[30m]) > 2 and on (job, instance) quipu_build_info
+        labels: { severity: warning }
+        annotations:
+          summary: The node keeps restarting. Read the last log line before each start.
+      - alert: QuipuWritesRefused
+        expr: quipu_writes_refused == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The node refuses writes, usually because its disk is full. The log gives the cause.
+      - alert: QuipuClockSkewed
+        expr: quipu_clock_off == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The node refuses to set TTLs because its clock differs from its peers'. Check NTP.
+      - alert: QuipuSlowRequests
+        expr: histogram_quantile(0.99, rate(quipu_request_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Over 1 % of requests take more than 250 ms. Check fsync latency, CPU, SLOWLOG and slow peers.
+      - alert: QuipuCertificateExpiresSoon
+        expr: quipu_certificate_expiry_timestamp_seconds - time() < 21 * 86400 >= 3 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.certificate }} certificate expires within 21 days. Replace it and send SIGHUP.
+      - alert: QuipuCertificateExpiring
+        expr: quipu_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: { severity: critical }
+        annotations:
+          summary: The {{ $labels.certificate }} certificate has under 3 days left. Replace it and send SIGHUP.
+  - name: quipu-replication
+    rules:
+      - alert: QuipuPeerDown
+        # A replaced machine is down until --forget-after-ms removes it. The alert waits for that, up to an hour.
+        expr: >
+          quipu_peer_up == 0
+          unless quipu_peer_silence_seconds < ignoring (peer) group_left () (quipu_forget_after_seconds <= 3600)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Peer {{ $labels.peer }} is unreachable. Restore it, or remove it with quipu forget.
+      - alert: QuipuLinkRelayed
+        expr: max without (relay) (quipu_peer_relayed) == 1  # a change of relay does not restart the wait
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The direct link to {{ $labels.peer }} is broken or slow. Check the network between the two.
+      - alert: QuipuPeerExcused
+        expr: quipu_peer_excused == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Garbage collection runs without {{ $labels.peer }}. If it will not return, run quipu forget.
+      - alert: QuipuReplicationLag
+        expr: quipu_replication_lag_seconds > 10 and quipu_peer_up == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Peer {{ $labels.peer }} lacks writes from over 10 s ago. Check its disk, CPU and network.
+      - alert: QuipuInitialSyncStalled
+        expr: quipu_initial_sync_ratio < 1 and changes(quipu_initial_sync_ratio[5m]) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A new node receives no data and may serve incomplete values. Run quipu status.
+      - alert: QuipuBarrierFallbacks
+        expr: rate(quipu_barrier_fallbacks_total[5m]) / rate(quipu_barrier_waits_total[5m]) > 0.01
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Fresh reads miss a member. Restore it, or raise --barrier-timeout-ms if it is only slow.
+      - alert: QuipuLockFallbacks
+        expr: rate(quipu_lock_fallbacks_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Exact commands run without a member. Restore or forget it, or raise --barrier-timeout-ms.
+  - name: quipu-ids
+    rules:
+      - alert: QuipuDuplicatesWaiting
+        expr: quipu_duplicates_waiting > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Retried increments count twice until all members are connected. Restore or forget absent ones.
+      - alert: QuipuIdsAbandoned
+        expr: increase(quipu_ids_abandoned_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Ids were dropped early, so retries may have counted twice. Check totals and raise --id-memory.
+      - alert: QuipuIdsRefused
+        expr: increase(quipu_ids_refused_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Increments with new ids are refused. Raise --id-memory or shorten --id-window-ms.
+      - alert: QuipuIdMemoryHigh
+        expr: quipu_ids_memory_bytes / (quipu_ids_memory_limit_bytes > 0) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Ids use over 80 % of --id-memory. Restore absent members or raise the limit.
+  - name: quipu-storage
+    rules:
+      - alert: QuipuMemoryHigh
+        expr: quipu_counters_memory_bytes / (quipu_counters_memory_limit_bytes > 0) > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Counters use over 90 % of --max-memory. Raise it or delete counters.
+      - alert: QuipuMeterReserveLow
+        expr: >-
+          (quipu_counters_memory_bytes - quipu_counters_memory_limit_bytes) / (quipu_meters_reserve_bytes > 0) > 0.25
+        labels: { severity: critical }
+        annotations:
+          summary: Meters will refuse events once their reserve is used up. Raise --max-memory or delete keys.
+      - alert: QuipuOutOfMemory
+        expr: increase(quipu_memory_refusals_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: New counters are refused for lack of memory. Raise --max-memory or delete counters.
+      - alert: QuipuTombstonesAccumulating
+        expr: >-
+          quipu_tombstones_memory_bytes > 64 * 2^20 > quipu_counters_memory_bytes / 2
+          and delta(quipu_tombstones[30m]) >= 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Over half of the counters' memory awaits garbage collection. Run quipu status.
+      - alert: QuipuDiskSpaceLow
+        expr: quipu_disk_free_bytes < 2 * quipu_snapshot_disk_bytes + 256 * 2^20
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The next snapshot may not fit on the disk. Free space before the node refuses writes.
+      - alert: QuipuSlowDisk
+        expr: histogram_quantile(0.99, rate(quipu_fsync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Over 1 % of journal syncs take more than 100 ms. Check the disk and what else uses it.
+      - alert: QuipuSnapshotsFailing
+        expr: increase(quipu_snapshot_failures_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A snapshot failed, so the journal keeps growing. The log gives the cause.
+      - alert: QuipuJournalCorrupt
+        expr: quipu_journal_holes_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The node found corruption at startup. Run quipu verify and check the disk; see RECOVERY.md.
+  - name: quipu-clients
+    rules:
+      - alert: QuipuConnectionsHigh
+        expr: quipu_connected_clients / quipu_clients_limit > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Over 90 % of client connections are in use. Check pool sizes and the open file limit.
+      - alert: QuipuClientsEvicted
+        expr: increase(quipu_clients_evicted_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Clients were disconnected. Shorten their pipelines or raise --max-client-memory.
+      - alert: QuipuUnsupportedUse
+        expr: increase(quipu_unsupported_commands_total[5m]) > 0 or increase(quipu_non_integer_values_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A client sends unsupported requests and may hide the errors. The log names it.
+      - alert: QuipuLoginFailures
+        expr: increase(quipu_login_failures_total[10m]) > 10
+        labels: { severity: warning }
+        annotations:
+          summary: Logins keep failing. The log names the users and addresses.

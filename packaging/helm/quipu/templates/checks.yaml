@@ -1,0 +1,28 @@
+{{- /* Creates nothing; refuses values that the schema cannot judge. */ -}}
+{{- $name := include "quipu.name" . -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,43}$" $name) -}}
+{{- fail (printf "the name %s must start with a letter, have no dot, and have at most 44 characters" $name) -}}
+{{- end -}}
+
+{{- $managed := list "node-id" "port" "peers" "shards-file" "data-dir" "kubernetes-account" "users-file"
+    "peer-secret-file" "tls-cert" "tls-key" "tls-ca" "tls-only" -}}
+{{- range $setting, $value := .Values.settings -}}
+{{- if has $setting $managed -}}
+{{- fail (printf "settings.%s is set by the chart; see values.yaml for the value to use instead" $setting) -}}
+{{- else if and (eq $setting "tls-client-auth") (eq (toString $value | lower) "required") -}}
+{{- fail "settings.tls-client-auth cannot be required, because the probes of Kubernetes have no certificate" -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* Claims outlive `helm uninstall`, and have the labels of their StatefulSet's selector. */ -}}
+{{- $existing := dict -}}
+{{- range concat ((lookup "apps/v1" "StatefulSet" .Release.Namespace "").items | default list)
+    ((lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items | default list) -}}
+{{- if eq (dig "metadata" "labels" "app" "" .) $name -}}
+{{- $_ := set $existing (dig "metadata" "labels" "shard" "" .) true -}}
+{{- end -}}
+{{- end -}}
+{{- if and $existing (ne (len $existing) (int .Values.shards)) -}}
+{{- fail (printf "shards cannot change from %d to %d while the volumes of %s exist. %s" (len $existing)
+    (int .Values.shards) $name "Install a release with another name, and copy the data with `quipu import`.") -}}
+{{- end -}}

@@ -1,0 +1,40 @@
+{{- $name := include "quipu.name" . -}}
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ $name }}-test
+  namespace: {{ quote .Release.Namespace }}
+  annotations: {helm.sh/hook: test, helm.sh/hook-delete-policy: before-hook-creation}
+spec:
+  {{- include "quipu.pod" . | nindent 2 }}
+  automountServiceAccountToken: false
+  restartPolicy: Never
+  containers:
+    - name: test
+      {{- include "quipu.container" . | nindent 6 }}
+      command:
+        - sh
+        - -exc
+        - |
+          quipu status --check
+          key=helm-test:$(date +%s%N)
+          quipu incr "$key" 1 --ttl 1m
+          quipu incr "$key" 2
+          for _ in 1 2 3 4 5; do [ "$(quipu get "$key")" = 3 ] || sleep 1; done  # replication, under `local`
+          [ "$(quipu get "$key")" = 3 ]
+          quipu del "$key"
+      env:
+        - {name: QUIPU_NODE, value: "{{ $name }}.{{ .Release.Namespace }}.svc"}
+        - {name: QUIPU_PASSWORD_FILE, value: /run/quipu/password}
+        {{- if .Values.tls.existingSecret }}
+        - {name: QUIPU_TLS_CA, value: /run/quipu/ca.crt}
+        {{- end }}
+      volumeMounts: [{name: client, mountPath: /run/quipu, readOnly: true}]
+  volumes:
+    - name: client
+      projected:
+        sources:
+          - secret: {name: {{ include "quipu.secret" . | quote }}, items: [{key: password, path: password}]}
+          {{- with .Values.tls.existingSecret }}
+          - secret: {name: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}
+          {{- end }}
