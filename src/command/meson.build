@@ -22,6 +22,7 @@ command_sources = claim_sources + files(
   'metric.c',
   'prefix_counts.c',
   'ranking.c',
+  'receipts.c',
   'remainder.c',
   'sample.c',
   'scan.c',

@@ -5,5 +5,6 @@
 
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter_reserve.h"
+#include "keyspace/ops/receipt_transfer.h"
 
 #endif

@@ -102,6 +102,7 @@ GROUPS = {
 # The arguments of the commands that only Quipu has. test_reference.py compares them with each command's arity.
 ARGUMENTS = {
     "quipu.addids": "key field ids",
+    "quipu.addreceipt": "key receipt amount",
     "quipu.buckets": "key cursor [COUNT count] [WITHIDS]",
     "quipu.consistency": "[exact|fresh|local]",
     "quipu.drain": "key [WITHREMAINDER]",
@@ -110,6 +111,7 @@ ARGUMENTS = {
     "quipu.join": "host:port",
     "quipu.pfdump": "key",
     "quipu.pfload": "key bytes",
+    "quipu.receipts": "cursor",
     "quipu.record": "key amount [AT time] [ID id]",
     "quipu.setbucket": "key minute|hour|day:start amount [DRYRUN]",
     "quipu.usage": "key from to [STEP step] [TZ zone] [ROUND unit]",

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* INFO, with Redis's field names for clients and monitoring tools. Fields that Redis lacks start with quipu_. */
+#include "command/shard_map.h"
 #include "node/view.h"
 #include "resp/call.h"
 #include "resp/handler.h"
@@ -153,6 +154,7 @@ static void put_replication(struct buffer *out, const struct sources *from)
     put_text(out, "master_failover_state", "no-failover");
     put_number(out, "master_repl_offset", 0);
     put_number(out, "quipu_peers", peers);
+    put_number(out, "quipu_duplicates_waiting", status_ids(service).waiting);
 }
 
 static void put_seconds(struct buffer *out, const char *name, uint64_t us)
@@ -169,6 +171,8 @@ static void put_cpu(struct buffer *out, const struct sources *from)
 static void put_cluster(struct buffer *out, const struct sources *from)
 {
     put_number(out, "cluster_enabled", redirect_is_cluster(from->session->service)); /* Redis Cluster mode */
+    const struct shard_map *map = from->session->service->shard_map;
+    if (map) put_number(out, "quipu_shards", map->count);
 }
 
 static void put_keyspace(struct buffer *out, const struct sources *from)

@@ -18,6 +18,7 @@ resp_sources += files(
   'meters.c',
   'explain.c',
   'random_members.c',
+  'receipts.c',
   'refusal.c',
   'saving.c',
   'scan.c',

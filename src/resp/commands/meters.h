@@ -6,5 +6,6 @@
 #include "resp/table.h"
 
 command_handler quipu_record, quipu_usage, quipu_buckets, quipu_setbucket, quipu_addids;
+command_handler quipu_receipts, quipu_addreceipt; /* receipts.c */
 
 #endif

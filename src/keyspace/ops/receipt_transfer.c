@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/ops/receipt_transfer.h"
+
+#include "keyspace/meter/open_meter.h"
+#include "keyspace/receipts/effect.h"
+#include "keyspace/store/memory_usage.h"
+
+#define PAGE_RECEIPTS 256u
+#define LOG_BITS 16u /* of a cursor; the others hold a position */
+
+/* Listing */
+
+/* Writes each receipt's counter, id and amount. Returns the next cursor. */
+static uint64_t copy_page(const struct receipts *r, uint32_t db, uint64_t cursor, struct buffer *page)
+{
+    uint32_t log = cursor % (1u << LOG_BITS);
+    uint64_t position = cursor >> LOG_BITS;
+    for (uint32_t visited = 0; log < r->logs_count && visited < PAGE_RECEIPTS; visited++) {
+        const uint32_t ref = log_seek(r, r->logs[log], position);
+        position = ref > 0 ? receipt_position(r, ref) + 1 : 0;
+        log += ref == 0;
+        if (ref == 0 || receipt_at(r, ref)->is_correction || receipt_trailer(r, ref) > 0 ||
+            name_decode(receipt_name(r, ref)).db != db)
+            continue;
+        const struct request_id id = receipt_read(r, ref).id;
+        buffer_string(page, receipt_name(r, ref));
+        buffer_u64(page, id.low);
+        buffer_u32(page, id.high);
+        buffer_signed(page, receipt_amount(r, ref));
+    }
+    return log < r->logs_count ? position << LOG_BITS | log : 0;
+}
+
+static bool is_replay(struct keyspace *k, struct bytes stored, const struct portable_receipt *receipt)
+{
+    const struct name_parts parts = name_decode(stored);
+    const struct key_ref key = key_in_db(parts.key, keyspace_hash_key(k, parts.key), parts.db);
+    const struct open_key o = key_lock(k, &key);
+    const struct counter_name name = { keyspace_hash(k, stored), stored };
+    spinlock_take(&k->receipts->lock);
+    const enum err err = receipt_look_up(k, o.s, name, receipt->id, receipt->amount);
+    spinlock_give(&k->receipts->lock);
+    key_unlock(&o);
+    return err == ERR_EXISTS;
+}
+
+enum err keyspace_list_receipts(struct keyspace *k, uint32_t db, uint64_t *cursor, receipt_visitor *visit,
+                                void *context)
+{
+    struct buffer page = { 0 };
+    struct reader in;
+    spinlock_take(&k->receipts->lock);
+    *cursor = copy_page(k->receipts, db, *cursor, &page);
+    spinlock_give(&k->receipts->lock);
+    const enum err err = buffer_end(&page);
+    for (reader_init(&in, buffer_view(&page)); err == ERR_OK && reader_left(&in) > 0;) {
+        const struct bytes stored = reader_string(&in, STORED_NAME_BYTES_MAX);
+        struct portable_receipt receipt = { .id.low = reader_u64(&in) };
+        receipt.id.high = reader_u32(&in);
+        receipt.amount = reader_signed(&in);
+        receipt.is_event = meter_bucket_of_name(stored, &receipt.bucket);
+        if ((receipt.is_event || name_is_of_key(stored)) && is_replay(k, stored, &receipt))
+            visit(context, name_decode(stored).key, &receipt);
+    }
+    buffer_release(&page);
+    return err;
+}
+
+/* Adding. A receipt needs an entry, so these add 0. What that creates is deleted again, because an id outlasts its key
+ * and the caller may have no value to write. */
+
+static enum err touch_counter(struct open_key *o, uint64_t *commit)
+{
+    struct read_result before, after;
+    enum err err = key_read_as(o, KEY_COUNTER, &before);
+    if (err == ERR_OK) err = key_reserve_counter(o);
+    if (err == ERR_OK)
+        err = shard_add_general(o->k, o->s, o->counter, o->by, &(struct add_request){ .is_decimal = true });
+    if (err == ERR_OK && !before.exists) err = key_assign(o, &(struct assign_request){ .kind = ASSIGN_DELETE });
+    key_read(o, &after);
+    *commit = after.commit;
+    return err;
+}
+
+static enum err touch_bucket(struct open_key *o, struct key_member *m, uint64_t *commit)
+{
+    struct read_result reading;
+    bool existed;
+    enum err err = meter_read(o, &reading);
+    if (err != ERR_OK) return err;
+    (void)meter_amount(o, m, &existed, commit);
+    err = key_member_add_decimal(o, m, 0, &reading);
+    if (err == ERR_OK && !existed) err = key_member_delete(o, m);
+    (void)meter_amount(o, m, &existed, commit);
+    return err;
+}
+
+enum err keyspace_add_receipt(struct keyspace *k, const struct key_ref *key, const struct portable_receipt *receipt,
+                              uint64_t *ret_commit)
+{
+    struct open_key o = key_lock(k, key);
+    struct bucket_name bucket_room;
+    struct name_buffer room;
+    struct key_member m = receipt->is_event ? meter_find(&o, receipt->bucket, &bucket_room) : (struct key_member){ 0 };
+    const struct counter_name name = { receipt->is_event ? m.hash : key->hash, receipt->is_event
+                                                                                   ? meter_stored_name(&o, &m, &room)
+                                                                                   : key_stored_name(key, &room) };
+    uint32_t ref;
+    *ret_commit = 0;
+    enum err err = keyspace_may_write(k);
+    if (err == ERR_OK && memory_usage_is_full(k)) err = ERR_NOMEM;
+    if (err == ERR_OK) err = receipt_reserve(k, o.s, name, receipt->id, receipt->amount, &ref);
+    if (err == ERR_OK) {
+        err = receipt->is_event ? touch_bucket(&o, &m, ret_commit) : touch_counter(&o, ret_commit);
+        /* Its tag stays 0, which places it before any reset in this commit. */
+        if (err != ERR_OK) receipt_conclude(k, o.s, name, ref, false);
+    }
+    key_unlock(&o);
+    return err == ERR_ID_REUSED ? ERR_EXISTS : err;
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The commands with which `quipu import` copies recent ids. On the wire, a receipt is the hash of its id, followed for
+ * an event by the name of its bucket. */
+#include "command/receipts.h"
+
+#include "command/bucket_text.h"
+#include "resp/commands/counter.h"
+#include "resp/commands/meters.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct receipt_page {
+    struct reply items;
+    size_t count;
+};
+
+static void put_receipt(void *context, struct bytes key, const struct portable_receipt *receipt)
+{
+    struct receipt_page *page = context;
+    const struct bucket_text bucket = receipt->is_event ? bucket_text_of(receipt->bucket) : (struct bucket_text){ "" };
+    uint8_t text[REQUEST_ID_BYTES + sizeof bucket.text];
+    struct decimal_text room;
+    little_endian_store(text, receipt->id.low, 8);
+    little_endian_store(text + 8, receipt->id.high, 4);
+    memcpy(text + REQUEST_ID_BYTES, bucket.text, sizeof bucket.text);
+    reply_bulk(&page->items, key);
+    reply_bulk(&page->items, bytes_of(text, REQUEST_ID_BYTES + strlen(bucket.text)));
+    reply_bulk(&page->items, decimal_format(receipt->amount, &room));
+    page->count += 3;
+}
+
+/* QUIPU.RECEIPTS cursor. Replies like SCAN, with the arguments of QUIPU.ADDRECEIPT for each. */
+void quipu_receipts(struct resp_session *s, const struct request *q)
+{
+    int64_t number;
+    if (bytes_to_int64(request_arg(q, 1), &number) != ERR_OK || number < 0) {
+        reply_error(&s->reply, "ERR invalid cursor");
+        return;
+    }
+    struct buffer items = { 0 };
+    struct receipt_page page = { .items = { .out = &items, .version = s->reply.version } };
+    uint64_t cursor = (uint64_t)number;
+    const enum err err = command_list_receipts(&s->context, &cursor, put_receipt, &page);
+    if (succeeded(s, err == ERR_OK ? buffer_end(&items) : err)) {
+        char text[24];
+        snprintf(text, sizeof text, "%" PRIu64, cursor);
+        reply_array(&s->reply, 2);
+        reply_bulk_text(&s->reply, text);
+        reply_array(&s->reply, page.count);
+        buffer_bytes(s->reply.out, buffer_view(&items));
+    }
+    buffer_release(&items);
+}
+
+/* QUIPU.ADDRECEIPT key receipt amount */
+void quipu_addreceipt(struct resp_session *s, const struct request *q)
+{
+    struct reader in;
+    reader_init(&in, request_arg(q, 2));
+    struct portable_receipt receipt = { .id.low = reader_u64(&in) };
+    receipt.id.high = reader_u32(&in);
+    receipt.is_event = !in.failed && reader_left(&in) > 0;
+    if (in.failed || decimal_parse(request_arg(q, 3), &receipt.amount) != ERR_OK ||
+        (receipt.is_event && !bucket_text_parse(reader_bytes(&in, reader_left(&in)), &receipt.bucket))) {
+        reply_error(&s->reply, "ERR the receipt and the amount must be as QUIPU.RECEIPTS returns them");
+        return;
+    }
+    const enum err err = command_add_receipt(&s->context, request_key(q), &receipt);
+    if (succeeded(s, err == ERR_EXISTS ? ERR_OK : err)) reply_integer(&s->reply, err == ERR_OK);
+}
