@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ask.h"
 
+#include "cli/shard_set.h"
 #include "http/fault.h"
 #include "http/json.h"
 
@@ -46,6 +47,8 @@ static bool has_status(const struct output *out, const struct question *q, const
         *q->missing = true;
     else if (q->refused && (answer->status == 400 || answer->status == 409))
         *q->refused = true;
+    else if (q->moved && answer->status == 307)
+        *q->moved = true;
     else
         report_status(out, q, answer);
     return false;
@@ -117,14 +120,57 @@ static bool call_node(const struct options *o, const struct output *out, const s
     return false;
 }
 
+bool ask_shards(const struct options *o, const struct output *out, uint32_t timeout_ms)
+{
+    if (o->shards->is_known) return true;
+    bool is_old_node = false; /* releases before 0.5.0 have no shards */
+    const struct question q = { &o->node, .path = "/v1/shards", .timeout_ms = timeout_ms, .missing = &is_old_node };
+    struct answer answer = { 0 };
+    if (!call_node(o, out, &q, &answer)) return false;
+    json_t *map = has_status(out, &q, &answer, 200) ? read_body(out, &q, &answer) : NULL;
+    const enum err err = map || is_old_node ? shard_set_read(o->shards, map, &o->node) : ERR_IO;
+    if (err == ERR_INVALID) (void)ask_report_unexpected(out, &o->node);
+    if (err == ERR_NOMEM) output_error(out, "%s", err_text(err));
+    json_decref(map);
+    buffer_release(&answer.body);
+    return err == ERR_OK;
+}
+
+bool ask_select_shard(const struct options *o, const struct output *out, size_t index, struct options *ret_options)
+{
+    struct failure failure;
+    const bool is_selected = shard_select(o, index, ret_options, &failure);
+    if (!is_selected) output_error(out, "%s", failure.text);
+    return is_selected;
+}
+
+/* The shards are looked up only after a redirect, which saves an unsharded cluster a request. A redirected request has
+ * not run. Points q->node to the node that was asked, which may be in *shard. False after a message. */
+static bool call_owner(const struct options *o, const struct output *out, struct question *q, struct options *shard,
+                       struct answer *answer)
+{
+    if (!q->key || !spans_shards(o)) {
+        if (!call_node(o, out, q, answer)) return false;
+        if (!q->key || answer->status != 307) return true;
+        struct options redirecting = *o;
+        redirecting.node = *q->node;
+        if (!ask_shards(&redirecting, out, 0)) return false;
+        if (!spans_shards(o)) return true;
+        buffer_release(&answer->body);
+    }
+    if (!ask_select_shard(o, out, shard_of_key(o, bytes_of_text(q->key)), shard)) return false;
+    q->node = &shard->node;
+    return call_node(o, out, q, answer);
+}
+
 /* False after a message, or after setting a flag of the question. *ret_json: the body, unless ret_json is NULL. */
 static bool ask_for_status(const struct options *o, const struct output *out, struct question q, unsigned wanted,
                            json_t **ret_json)
 {
     struct answer answer = { 0 };
+    struct options shard;
     if (!q.node) q.node = &o->node;
-    if (!call_node(o, out, &q, &answer)) return false;
-    const bool is_wanted = has_status(out, &q, &answer, wanted);
+    const bool is_wanted = call_owner(o, out, &q, &shard, &answer) && has_status(out, &q, &answer, wanted);
     if (is_wanted && ret_json) *ret_json = read_body(out, &q, &answer);
     buffer_release(&answer.body);
     return is_wanted;

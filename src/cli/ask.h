@@ -14,12 +14,14 @@ struct question {
     const char *method;             /* NULL: GET */
     const char *path;               /* NULL is reported as a lack of memory; see ask_path */
     const json_t *body;             /* or NULL */
+    const char *key;                /* if it is in another shard, the request goes there; or NULL */
     uint32_t db;                    /* added to the query, unless it is 0 */
     uint32_t timeout_ms;            /* 0: CLIENT_TIMEOUT_MS */
     const char *indeterminate_hint; /* added to the message if the request may have been applied; or NULL */
     const char *type_hint;          /* added to the message if the key has another type; or NULL */
     bool *missing;                  /* if not NULL, ask sets it on a 404 instead of printing a message */
     bool *refused;                  /* the same for a 400 or 409 */
+    bool *moved;                    /* the same for a redirect to another shard, if there is no `key` */
     bool *not_integer;              /* the same if the value is a decimal or a string */
     client_waiting *waiting;        /* as in struct call */
     void *context;
@@ -39,6 +41,12 @@ MUST_USE json_t *ask(const struct options *o, const struct output *out, const st
 
 /* Streams the body of a 200 to question->part until the callback or the node ends it. False after a message. */
 MUST_USE bool ask_streamed(const struct options *o, const struct output *out, const struct question *question);
+
+/* Fills o->shards, unless it is known. The timeout is as in a question. False after a message. */
+MUST_USE bool ask_shards(const struct options *o, const struct output *out, uint32_t timeout_ms);
+/* shard_select. False after a message. */
+MUST_USE bool ask_select_shard(const struct options *o, const struct output *out, size_t index,
+                               struct options *ret_options);
 
 /* A GET that reports no failure. Returns the body of a 200, or NULL. */
 MUST_USE json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path,

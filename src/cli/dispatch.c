@@ -7,6 +7,7 @@
 #include "cli/kubernetes.h"
 #include "cli/login.h"
 #include "cli/meters/subcommands.h"
+#include "cli/shard_set.h"
 #include "cli/transfer/arguments.h"
 #include "config/settings.h"
 #include "config/shards_file.h"
@@ -117,8 +118,8 @@ static const struct subcommand subcommands[] = {
       "  quipu export --types all > keys.jsonl\n"
       "  quipu export --format csv --match '*:acme'\n",
       EXPORT_OPTIONS },
-    { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers", NULL,
-      "  quipu peers --node 10.0.0.1\n", NULL },
+    { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers",
+      "In a sharded cluster, these are the other nodes of its shard.", "  quipu peers --node 10.0.0.1\n", NULL },
     { "join", "HOST:PORT", subcommand_join, 1, 1, ON_NODE | NEEDS_ONE_NODE | TAKES_CHECK,
       "connect the node to another node and its cluster", NULL, "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n", NULL },
     { "leave", "", subcommand_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE,
@@ -137,12 +138,19 @@ static const struct subcommand subcommands[] = {
     { "verify", "", subcommand_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",
       "The exit status is 1 if they differ.", "  quipu verify --check\n", NULL },
     { "bench", "[http|resp]", subcommand_bench, 0, INT_MAX, ON_NODE,
-      "measure increment throughput, latency and replication lag", NULL,
-      "  quipu bench resp --pipeline 16 --seconds 10\n", BENCH_OPTIONS },
+      "measure increment throughput, latency and replication lag",
+      "In a sharded cluster, it measures the node's shard.", "  quipu bench resp --pipeline 16 --seconds 10\n",
+      BENCH_OPTIONS },
     { "backup", "[FILE]", subcommand_backup, 0, 1, ON_NODE, "write a backup of the node's data",
-      "Without FILE, or with -, the backup goes to standard output.", "  quipu backup counters.tar\n", NULL },
-    { "restore", "FILE DIR", subcommand_restore, 2, 2, TAKES_JSON, "create a data directory from a backup",
-      "If FILE is -, the backup is read from standard input.", "  quipu restore counters.tar /var/lib/quipu\n", NULL },
+      "Without FILE, or with -, the backup goes to standard output. Of a sharded cluster, it holds one node of each "
+      "shard.",
+      "  quipu backup counters.tar\n", NULL },
+    { "restore", "FILE DIR [SHARD]", subcommand_restore, 2, 3, TAKES_JSON, "create a data directory from a backup",
+      "If FILE is -, the backup is read from standard input. For a sharded cluster, SHARD is the node's range of "
+      "slots.",
+      "  quipu restore counters.tar /var/lib/quipu\n"
+      "  quipu restore counters.tar /var/lib/quipu 0-8191\n",
+      NULL },
     { "check", "DIR", subcommand_check, 1, 1, TAKES_JSON, "validate a stopped node's data directory",
       "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n", NULL },
     { "hash-password", "", subcommand_hash_password, 0, 0, 0, "hash a password from standard input for the users file",
@@ -285,7 +293,9 @@ static int run_connected(const struct subcommand *subcommand, const struct optio
     struct options resolved = *o;
     struct client_settings config;
     struct buffer secret = { 0 };
+    struct shard_set shards = { 0 };
     char error[OPTIONS_ERROR_BYTES];
+    resolved.shards = &shards;
     const enum err err = connection_resolve(&resolved, &config, error);
     if (err != ERR_OK) {
         output_error(out, "%s", error);
@@ -294,6 +304,7 @@ static int run_connected(const struct subcommand *subcommand, const struct optio
     if (!check_usage(subcommand, &resolved, out)) return EXIT_USAGE;
     const int status = login_read(out, &resolved, &secret) ? subcommand->run(&resolved, out) : EXIT_FAILED;
     login_release(&resolved, &secret);
+    shard_set_release(&shards);
     return status;
 }
 

@@ -3,6 +3,8 @@
 
 #include "cli/key_shown.h"
 #include "cli/selection.h"
+#include "cli/shard_set.h"
+#include "node/routing.h"
 
 #include <string.h>
 
@@ -65,13 +67,34 @@ bool events_take(struct events *e, struct bytes part)
     return true;
 }
 
+static bool is_one_name(const struct selector *s)
+{
+    return s->literal_kind == LITERAL_NAME && !s->pattern;
+}
+
+static bool concerns_shard(const struct options *o, struct selector s)
+{
+    if (!o->shard || !is_one_name(&s)) return true;
+    const uint32_t slot = routing_key_slot(s.literal);
+    return slot >= o->shard->first && slot <= o->shard->last;
+}
+
+bool events_concern_shard(const struct options *o)
+{
+    for (int i = 0; i < selection_count(o); i++) {
+        if (concerns_shard(o, selection_at(o, i))) return true;
+    }
+    return false;
+}
+
 const char *events_path(const struct options *o, struct buffer *ret_path)
 {
     buffer_text(ret_path, "/v1/watch");
-    for (int i = 0; i < selection_count(o); i++) {
+    for (int i = 0, written = 0; i < selection_count(o); i++) {
         const struct selector s = selection_at(o, i);
-        buffer_text(ret_path, i > 0 ? "&" : "?");
-        buffer_text(ret_path, s.literal_kind == LITERAL_NAME && !s.pattern ? "name=" : "prefix=");
+        if (!concerns_shard(o, s)) continue;
+        buffer_text(ret_path, written++ > 0 ? "&" : "?");
+        buffer_text(ret_path, is_one_name(&s) ? "name=" : "prefix=");
         client_escape(ret_path, selector_prefix(&s));
     }
     if (o->types) buffer_text(ret_path, "&types=");

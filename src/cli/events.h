@@ -27,7 +27,9 @@ struct events {
 /* False if a line is too long for a node's event, or memory runs out. */
 MUST_USE bool events_take(struct events *e, struct bytes part);
 
-/* The path that asks for the selected names (selection.h). As ask_path. */
+/* Whether a selected name (selection.h) can be in o->shard. */
+bool events_concern_shard(const struct options *o);
+/* The path that asks for those names. As ask_path. */
 const char *events_path(const struct options *o, struct buffer *ret_path);
 
 #endif

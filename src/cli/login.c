@@ -66,7 +66,7 @@ static enum err read_without_echo(struct buffer *text)
     return err == ERR_OK ? buffer_end(text) : err;
 }
 
-static enum err set_password(struct options *o, struct bytes user, struct bytes password, struct buffer *field)
+enum err login_set_password(struct options *o, struct bytes user, struct bytes password, struct buffer *field)
 {
     struct buffer plain = { 0 };
     buffer_bytes(&plain, user);
@@ -103,11 +103,11 @@ static enum err choose_password(struct options *o, struct bytes text, struct buf
     (void)login_find_password(text, &line);
     (void)lines_next(&text, &first);
     const struct bytes readings[] = { line.text, line.padded, first.verbatim };
-    enum err err = set_password(o, bytes_of_text(o->user), readings[0], field);
+    enum err err = login_set_password(o, bytes_of_text(o->user), readings[0], field);
     for (size_t i = 1; err == ERR_OK && i < sizeof readings / sizeof *readings; i++) {
         if (bytes_equal(readings[i], readings[i - 1])) continue;
         if (!is_rejected(o)) break;
-        err = set_password(o, bytes_of_text(o->user), readings[i], field);
+        err = login_set_password(o, bytes_of_text(o->user), readings[i], field);
     }
     return err == ERR_OK && line.padded.len == 0 && is_rejected(o) ? ERR_NOT_FOUND : err;
 }
@@ -117,7 +117,7 @@ static enum err use_token(struct options *o, struct bytes text, struct buffer *f
     struct line line;
     struct bytes user, password;
     if (!login_find_password(text, &line) || !token_split(line.text, &user, &password)) return ERR_INVALID;
-    return set_password(o, user, password, field);
+    return login_set_password(o, user, password, field);
 }
 
 static bool read_password(const struct output *out, struct options *o, struct buffer *ret_memory)

@@ -4,6 +4,7 @@ cli_sources = files(
   'client.c',
   'connection.c',
   'events.c',
+  'fan_out.c',
   'help.c',
   'key_shown.c',
   'kubernetes.c',
@@ -14,6 +15,7 @@ cli_sources = files(
   'replies.c',
   'response.c',
   'selection.c',
+  'shard_set.c',
   'dispatch.c',
 )
 main_source = files('main.c')

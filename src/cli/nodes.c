@@ -14,23 +14,32 @@ struct endpoint nodes_at(const struct options *o, uint32_t index)
     return address.endpoint;
 }
 
-bool nodes_choose(struct options *o, const struct output *out)
+bool nodes_probe(const struct options *o, uint32_t *index, struct failure *ret_failure)
 {
-    if (o->nodes_count == 1) return true;
-    struct failure failure = { 0 };
     bool has_response = false;
-    for (uint32_t i = 0; i < o->nodes_count; i++) {
+    for (uint32_t i = *index, end = i + o->nodes_count; i < end; i++) {
         const struct endpoint node = nodes_at(o, i);
         const struct call call = {
             .node = &node, .caller = &o->caller, .method = "GET", .path = "/readyz", .timeout_ms = PROBE_TIMEOUT_MS
         };
         struct answer answer;
-        if (client_call(&call, &answer, &failure) != ERR_OK) continue;
+        if (client_call(&call, &answer, ret_failure) != ERR_OK) continue;
         buffer_release(&answer.body);
-        if (answer.status == 200 || !has_response) o->node = node;
+        if (answer.status == 200 || !has_response) *index = i % o->nodes_count;
         if (answer.status == 200) return true;
         has_response = true;
     }
-    if (!has_response) output_error(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
     return has_response;
+}
+
+bool nodes_choose(struct options *o, const struct output *out)
+{
+    struct failure failure = { 0 };
+    uint32_t index = 0;
+    if (o->nodes_count > 1 && !nodes_probe(o, &index, &failure)) {
+        output_error(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
+        return false;
+    }
+    o->node = nodes_at(o, index);
+    return true;
 }

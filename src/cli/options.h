@@ -34,6 +34,8 @@ struct options {
     bool tls;                         /* whether to connect with TLS */
     struct tls_files tls_files;       /* valid if tls is set */
     struct caller caller;             /* built from the above by login.h */
+    struct shard_set *shards;         /* of the cluster; unknown until ask_shards */
+    const struct remote_shard *shard; /* the one that `nodes` lists, after shard_select; otherwise NULL */
     uint32_t db;                      /* --db */
     bool has_db;                      /* whether --db or a URL in --node names one */
     const char *hash;                 /* --hash: names are fields of this hash; or NULL */

@@ -6,6 +6,7 @@
 #include "cli/ask.h"
 #include "cli/commands/load.h"
 #include "cli/dispatch.h"
+#include "cli/shard_set.h"
 #include "os/clock.h"
 #include "os/text.h"
 
@@ -14,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define LAG_COUNTER "quipu-bench:lag"
+#define LAG_PATH "/v1/counters/quipu-bench:%slag"
 #define LAG_PROBES 20u
 #define LAG_MS_MAX 60000u
 
@@ -120,10 +121,11 @@ static bool run_load(struct bench *b, struct load_result *ret_result)
 static bool ask_value(struct bench *b, const struct endpoint *node, bool counts, int64_t *ret_value)
 {
     bool missing = false;
-    const struct question q = { .node = node,
-                                .method = counts ? "POST" : "GET",
-                                .path = counts ? "/v1/counters/" LAG_COUNTER "/increment" : "/v1/counters/" LAG_COUNTER,
-                                .missing = counts ? NULL : &missing };
+    char path[64];
+    snprintf(path, sizeof path, LAG_PATH "%s", b->load.tag, counts ? "/increment" : "");
+    const struct question q = {
+        .node = node, .method = counts ? "POST" : "GET", .path = path, .missing = counts ? NULL : &missing
+    };
     json_t *answer = ask(b->o, b->out, &q);
     const bool has_value = answer && ask_integer(answer, "value", ret_value);
     json_decref(answer);
@@ -239,10 +241,28 @@ static bool delete_all(struct bench *b)
 {
     struct load_result deleted;
     bool missing = false;
-    const struct question q = { .method = "DELETE", .path = "/v1/counters/" LAG_COUNTER, .missing = &missing };
+    char path[64];
+    snprintf(path, sizeof path, LAG_PATH, b->load.tag);
+    const struct question q = { .method = "DELETE", .path = path, .missing = &missing };
     b->load.deletes = true;
     b->load.tick = NULL;
     return run_load(b, &deleted) && (ask_done(b->o, b->out, &q) || missing);
+}
+
+/* Restricts the benchmark to the node's shard, if the cluster has several. False after a message. */
+static bool select_own_shard(struct bench *b, struct options *ret_shard)
+{
+    size_t own = 0;
+    if (!ask_shards(b->o, b->out, 0)) return false;
+    if (!spans_shards(b->o)) return true;
+    while (own + 1 < shard_count(b->o) && !b->o->shards->items[own].is_own) own++;
+    if (!ask_select_shard(b->o, b->out, own, ret_shard)) return false;
+    for (uint32_t number = 0; number == 0 || shard_of_key(b->o, bytes_of_text(b->load.tag)) != own; number++)
+        snprintf(b->load.tag, sizeof b->load.tag, "{%" PRIu32 "}", number);
+    output_error(b->out, "measuring only shard %s, on %s", ret_shard->shard->range, ret_shard->node.text);
+    b->o = ret_shard;
+    b->load.node = &ret_shard->node;
+    return true;
 }
 
 int subcommand_bench(const struct options *o, struct output *out)
@@ -255,6 +275,8 @@ int subcommand_bench(const struct options *o, struct output *out)
         output_error(out, "TLS is not supported; omit --tls and use a node that accepts plaintext clients");
         return EXIT_USAGE;
     }
+    struct options shard;
+    if (!select_own_shard(&b, &shard)) return EXIT_FAILED;
     b.load.tick = show_progress;
     bool ok = run_load(&b, &b.result);
     b.members_json = json_array();

@@ -2,6 +2,7 @@
 /* The membership subcommands: peers, join, forget, leave. */
 #include "cli/ask.h"
 #include "cli/dispatch.h"
+#include "cli/fan_out.h"
 #include "config/spelling.h"
 #include "os/clock.h"
 
@@ -118,18 +119,32 @@ static int show_removed(const struct options *o, struct output *out, const char 
     return EXIT_OK;
 }
 
+/* Every shard is asked, because the member may already have been taken out of the map. */
+static int forget_member(const struct options *o, struct output *out, void *context)
+{
+    bool *is_forgotten = context, is_elsewhere = false;
+    if (*is_forgotten) return EXIT_OK;
+    struct buffer path = { 0 };
+    buffer_text(&path, "/v1/cluster/members/");
+    client_escape(&path, bytes_of_text(o->words[0]));
+    const struct question q = { .method = "DELETE",
+                                .path = ask_path(&path),
+                                .missing = o->shard ? &is_elsewhere : NULL };
+    *is_forgotten = ask_done(o, out, &q);
+    buffer_release(&path);
+    return *is_forgotten || is_elsewhere ? EXIT_OK : EXIT_FAILED;
+}
+
 int subcommand_forget(const struct options *o, struct output *out)
 {
     if (o->words[0][0] == '\0') {
         output_error(out, "NODE is empty; give a node ID from quipu status");
         return EXIT_USAGE;
     }
-    struct buffer path = { 0 };
-    buffer_text(&path, "/v1/cluster/members/");
-    client_escape(&path, bytes_of_text(o->words[0]));
-    const bool is_done = ask_done(o, out, &(struct question){ .method = "DELETE", .path = ask_path(&path) });
-    buffer_release(&path);
-    return is_done ? show_removed(o, out, o->words[0]) : EXIT_FAILED;
+    bool is_forgotten = false;
+    if (fan_out(o, out, FAN_OUT_ALL, forget_member, &is_forgotten) == EXIT_OK && !is_forgotten)
+        output_error(out, "no shard has the member %s; give a node ID from quipu status", o->words[0]);
+    return is_forgotten ? show_removed(o, out, o->words[0]) : EXIT_FAILED;
 }
 
 #define UNDRAINED_UNKNOWN (-1) /* the node did not report it, or timed out */

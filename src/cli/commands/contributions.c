@@ -2,6 +2,7 @@
 /* The subcommands about the parts of a value: explain and drain. */
 #include "cli/ask.h"
 #include "cli/dispatch.h"
+#include "cli/shard_set.h"
 #include "cli/transfer/cell.h"
 #include "os/clock.h"
 
@@ -32,13 +33,29 @@ static const char *number_text(const json_t *object, const char *member, char ro
     return room;
 }
 
+/* A node drains only its own counts, so the redirect is not followed. */
+static void report_other_shard(const struct options *o, const struct output *out)
+{
+    if (!ask_shards(o, out, 0)) return;
+    const struct remote_shard *shard =
+        spans_shards(o) ? &o->shards->items[shard_of_key(o, bytes_of_text(o->words[0]))] : NULL;
+    if (shard)
+        output_error(out, "the counter is in shard %s; drain it on each of its nodes: %s", shard->range,
+                     (const char *)shard->nodes.ptr);
+    else
+        (void)ask_report_unexpected(out, &o->node);
+}
+
 int subcommand_drain(const struct options *o, struct output *out)
 {
     if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
+    bool is_moved = false;
     const struct question q = { .method = "POST",
+                                .moved = &is_moved,
                                 .path = "/v1/counters/",
                                 .indeterminate_hint = "the counter may or may not have been drained" };
     json_t *answer = ask_about_key(o, out, q, "/drain");
+    if (is_moved) report_other_shard(o, out);
     if (!answer) return EXIT_FAILED;
     int64_t drained = 0;
     char room[NUMBER_BYTES];
@@ -122,10 +139,12 @@ int subcommand_explain(const struct options *o, struct output *out)
 {
     bool is_missing = false, is_other_type = false;
     if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
-    struct question q = { .path = "/v1/counters/", .missing = &is_missing, .refused = &is_other_type };
+    struct question q = {
+        .path = "/v1/counters/", .key = o->words[0], .missing = &is_missing, .refused = &is_other_type
+    };
     json_t *key = ask_about_key(o, out, q, "/explain");
     if (is_other_type) {
-        key = ask_about_key(o, out, (struct question){ .path = "/v1/keys/" }, "?limit=1");
+        key = ask_about_key(o, out, (struct question){ .path = "/v1/keys/", .key = q.key }, "?limit=1");
         json_object_del(key, "members");
         json_object_del(key, "cursor");
     }

@@ -31,6 +31,12 @@ static const char *noun_of(const struct options *o)
     return strcmp(o->subcommand, "del-hash") == 0 ? "hash" : "counter";
 }
 
+/* The key that a name from the command line belongs to. */
+static const char *key_of(const struct options *o, const char *name)
+{
+    return o->hash ? o->hash : name;
+}
+
 /* Builds the path of a counter, hash or field, followed by `rest`. As ask_path. */
 static const char *counter_path(const struct options *o, const char *name, const char *rest, struct buffer *ret_path)
 {
@@ -58,7 +64,8 @@ static bool switch_to_decimal(struct options *o, const struct output *out, const
 {
     struct buffer path = { 0 };
     o->types = DATA_TYPES_ALL;
-    json_t *key = ask(o, out, &(struct question){ .db = o->db, .path = counter_path(o, name, "", &path) });
+    const struct question q = { .db = o->db, .key = key_of(o, name), .path = counter_path(o, name, "", &path) };
+    json_t *key = ask(o, out, &q);
     const char *value = ask_text(key, "value");
     const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
     if (key && !is_decimal) output_error(out, "the value is a string, not a number; " TYPES_HINT);
@@ -115,6 +122,7 @@ static int get_one(const struct options *o, struct output *out, const char *name
     struct buffer path = { 0 };
     bool missing = false, not_integer = false;
     const struct question q = { .db = o->db,
+                                .key = key_of(o, name),
                                 .path = counter_path(o, name, o->types && !o->hash ? "?limit=1" : "", &path),
                                 .type_hint = o->types ? NULL : TYPES_HINT,
                                 .not_integer = o->types ? NULL : &not_integer,
@@ -218,6 +226,7 @@ static int change_one(const struct options *o, struct output *out, const struct 
     struct question q = *change;
     bool not_integer = false;
     q.db = o->db;
+    q.key = key_of(o, o->words[0]);
     q.type_hint = o->types ? NULL : TYPES_HINT;
     q.not_integer = o->types || strcmp(q.method, "PUT") == 0 ? NULL : &not_integer; /* PUT replaces any value */
     q.path = q.body ? counter_path(o, o->words[0], rest, &path) : NULL;
@@ -279,6 +288,7 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
     struct question q = { .node = &asked.node,
                           .method = "POST",
                           .path = path,
+                          .key = o->words[0],
                           .body = body,
                           .db = o->db,
                           .refused = o->id ? NULL : &refused,
@@ -375,6 +385,7 @@ int subcommand_del(const struct options *o, struct output *out)
         bool missing = false;
         const struct question q = { .method = "DELETE",
                                     .db = o->db,
+                                    .key = key_of(o, o->words[i]),
                                     .path = counter_path(o, o->words[i], "", &path),
                                     .type_hint = o->types ? NULL : TYPES_HINT,
                                     .missing = &missing,

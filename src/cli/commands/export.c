@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* export: writes keys to standard output, in a form that import restores. */
+#include "cli/ask.h"
 #include "cli/dispatch.h"
+#include "cli/shard_set.h"
 #include "cli/transfer/arguments.h"
+#include "cli/transfer/redis_status.h"
 #include "cli/transfer/row_writer.h"
 #include "cli/transfer/scanner.h"
 #include "os/clock.h"
@@ -13,6 +16,7 @@
 struct exporter {
     struct output *out;
     struct row_layout layout;
+    struct options shard; /* that the scanner is connected to */
 };
 
 static bool write_row(void *context, const struct row *row)
@@ -40,11 +44,30 @@ static bool find_databases(struct scanner *s, bool selected[DATABASES])
     return true;
 }
 
+/* The node is asked over RESP whether there are any, so that an unsharded cluster needs no HTTP. */
+static bool find_shards(const struct options *o, const struct output *out, struct scanner *s)
+{
+    struct redis_status status = { 0 };
+    const bool ok = scanner_open(s, &(struct pipeline_target){ .server = &o->node, .caller = &o->caller }) &&
+                    redis_status_read(&status, &s->pages);
+    redis_status_release(&status);
+    return ok && (!status.is_sharded || ask_shards(o, out, 0));
+}
+
+static bool open_shard(const struct options *o, struct exporter *e, struct scanner *s, size_t index)
+{
+    if (!spans_shards(o)) return true;
+    scanner_close(s, e->out);
+    return ask_select_shard(o, e->out, index, &e->shard) &&
+           scanner_open(s, &(struct pipeline_target){ .server = &e->shard.node, .caller = &o->caller });
+}
+
 int subcommand_export(const struct options *o, struct output *out)
 {
     struct transfer_arguments arguments;
     if (!transfer_arguments_parse(o, out, &arguments)) return EXIT_USAGE;
-    struct exporter e = { out, { arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format, o->types != 0 } };
+    struct exporter e = { out, .layout = { arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format,
+                                           o->types != 0 } };
     struct scanner s = { .consume = write_row,
                          .context = &e,
                          .match = arguments.match,
@@ -54,11 +77,16 @@ int subcommand_export(const struct options *o, struct output *out)
                          .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } };
     bool selected[DATABASES] = { 0 };
     selected[o->db] = true;
-    bool ok = scanner_open(&s, &(struct pipeline_target){ .server = &o->node, .caller = &o->caller }) &&
-              (o->has_db || find_databases(&s, selected));
-    for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(&s, db);
+    bool ok = find_shards(o, out, &s);
+    for (size_t i = 0; ok && i < shard_count(o); i++) {
+        ok = open_shard(o, &e, &s, i) && (o->has_db || find_databases(&s, selected));
+        for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(&s, db);
+    }
     if (ok) row_write_header(&out->text, e.layout);
-    for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_run(&s, db);
+    for (size_t i = 0; ok && i < shard_count(o); i++) {
+        ok = open_shard(o, &e, &s, i);
+        for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_run(&s, db);
+    }
     scanner_close(&s, out);
     for (size_t i = 0; i < s.skipped_count; i++) {
         const struct skipped *skipped = &s.skipped[i];

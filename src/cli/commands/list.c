@@ -3,6 +3,7 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/events.h"
+#include "cli/fan_out.h"
 #include "cli/key_shown.h"
 #include "cli/selection.h"
 
@@ -17,6 +18,7 @@ struct list {
     struct output *out;
     struct selector selector;
     bool lists_hashes;
+    bool has_hash;                 /* a hash is selected, and not shown */
     bool has_skipped;              /* the node has left out values that are not integers */
     char cursor[CURSOR_BYTES_MAX]; /* empty: from the beginning */
     uint64_t count;
@@ -38,9 +40,11 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
     }
     if (l->cursor[0] != '\0') buffer_text(&path, "&cursor=");
     client_escape(&path, bytes_of_text(l->cursor));
-    const struct question q = {
-        .db = o->db, .path = ask_path(&path), .type_hint = o->types ? NULL : TYPES_HINT, .missing = ret_missing
-    };
+    const struct question q = { .db = o->db,
+                                .key = o->hash,
+                                .path = ask_path(&path),
+                                .type_hint = o->types ? NULL : TYPES_HINT,
+                                .missing = ret_missing };
     json_t *page = ask(o, l->out, &q);
     buffer_release(&path);
     return page;
@@ -128,17 +132,19 @@ static bool has_selected_hash(const struct list *l, const json_t *page)
 }
 
 /* The counters are complete by now, so a failure here is reported but does not change the exit status. */
-static void warn_of_hashes(const struct options *o, struct output *out, struct selector selector)
+static int warn_of_hashes(const struct options *o, struct output *out, void *context)
 {
-    struct list l = { .options = o, .out = out, .selector = selector, .lists_hashes = true };
-    for (bool has_more = true; has_more;) {
+    struct list *counters = context;
+    struct list l = { .options = o, .out = out, .selector = counters->selector, .lists_hashes = true };
+    for (bool has_more = !counters->has_hash; has_more;) {
         bool is_old_node = false; /* 0.2.0 has neither hashes nor their route */
         json_t *page = ask_page(&l, &is_old_node);
-        const bool has_hash = has_selected_hash(&l, page);
-        if (has_hash) output_error(out, SKIPPED_HASH_TEXT);
-        has_more = page && !has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
+        counters->has_hash = has_selected_hash(&l, page);
+        if (counters->has_hash) output_error(out, SKIPPED_HASH_TEXT);
+        has_more = page && !counters->has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
         json_decref(page);
     }
+    return EXIT_OK;
 }
 
 static int report_no_members(const struct output *out)
@@ -147,12 +153,31 @@ static int report_no_members(const struct output *out)
     return EXIT_FAILED;
 }
 
+static int put_pages(const struct options *o, struct output *out, void *context)
+{
+    struct list *l = context;
+    int status = EXIT_OK;
+    l->options = o;
+    l->cursor[0] = '\0';
+    do {
+        json_t *page = ask_page(l, NULL);
+        if (!page)
+            status = EXIT_FAILED;
+        else if (o->hash && o->types && !json_object_get(page, "members"))
+            status = report_no_members(out);
+        else if (!put_page(l, page))
+            status = ask_report_unexpected(out, &o->node);
+        json_decref(page);
+        output_progress(NULL);
+        if (!output_flush(out)) status = EXIT_FAILED;
+        if (status == EXIT_OK && l->cursor[0] != '\0') show_progress(l);
+    } while (status == EXIT_OK && l->cursor[0] != '\0');
+    return status;
+}
+
 int subcommand_list(const struct options *o, struct output *out)
 {
-    struct list l = {
-        .options = o, .out = out, .lists_hashes = strcmp(o->subcommand, "hashes") == 0, .began_s = time(NULL)
-    };
-    int status = EXIT_OK;
+    struct list l = { .out = out, .lists_hashes = strcmp(o->subcommand, "hashes") == 0, .began_s = time(NULL) };
     l.selector = selection_at(o, 0);
     if (l.selector.literal_kind == LITERAL_NAME) l.selector.literal_kind = LITERAL_PREFIX;
     const size_t prefix_len = selector_prefix(&l.selector).len;
@@ -160,21 +185,10 @@ int subcommand_list(const struct options *o, struct output *out)
         output_error(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len, (unsigned)NAME_BYTES_MAX);
         return EXIT_USAGE;
     }
-    do {
-        json_t *page = ask_page(&l, NULL);
-        if (!page)
-            status = EXIT_FAILED;
-        else if (o->hash && o->types && !json_object_get(page, "members"))
-            status = report_no_members(out);
-        else if (!put_page(&l, page))
-            status = ask_report_unexpected(out, &o->node);
-        json_decref(page);
-        output_progress(NULL);
-        if (!output_flush(out)) status = EXIT_FAILED;
-        if (status == EXIT_OK && l.cursor[0] != '\0') show_progress(&l);
-    } while (status == EXIT_OK && l.cursor[0] != '\0');
+    const int status = o->hash ? put_pages(o, out, &l) : fan_out(o, out, FAN_OUT_ALL, put_pages, &l);
     if (l.has_skipped) output_error(out, SKIPPED_TYPES_TEXT);
-    if (status == EXIT_OK && !o->hash && !o->types && !l.lists_hashes) warn_of_hashes(o, out, l.selector);
+    if (status == EXIT_OK && !o->hash && !o->types && !l.lists_hashes)
+        (void)fan_out(o, out, FAN_OUT_ALL, warn_of_hashes, &l);
     if (status == EXIT_OK && l.count == 0 && !l.selector.pattern && o->words_count > 0 && strpbrk(o->words[0], "?["))
         output_error(out, "no name has this prefix; to use ? or [ ] as wildcards, add --match before the pattern");
     return status;

@@ -73,7 +73,7 @@ static void put_command(struct load *l, struct buffer *out, uint64_t counter)
 {
     const struct load_options *o = l->options;
     char name[LOAD_NAME_BYTES];
-    const int len = snprintf(name, sizeof name, LOAD_NAME, counter);
+    const int len = snprintf(name, sizeof name, LOAD_NAME, o->tag, counter);
     if (o->protocol == LOAD_RESP) {
         buffer_printf(out, "*2\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", o->deletes ? 3 : 4, o->deletes ? "DEL" : "INCR", len,
                       name);

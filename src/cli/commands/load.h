@@ -27,14 +27,15 @@ struct load_options {
     enum load_protocol protocol;
     uint32_t connections, pipeline; /* pipeline: commands per batch */
     uint64_t counters;              /* how many counters are incremented at random; named by LOAD_NAME */
+    char tag[16];                   /* in the names: empty, or a hash tag that selects a shard */
     bool deletes;                   /* delete each counter once instead of incrementing */
     uint32_t seconds;
     load_tick *tick; /* each second */
     void *context;
 };
 
-#define LOAD_NAME_BYTES 32
-#define LOAD_NAME "quipu-bench:%010" PRIu64
+#define LOAD_NAME_BYTES 48
+#define LOAD_NAME "quipu-bench:%s%010" PRIu64
 
 /* ERR_IO if a connection failed, with the reason in ret_failure and the partial results in *ret_result. ERR_NOMEM. */
 MUST_USE enum err load_run(const struct load_options *options, struct load_result *ret_result,

@@ -31,7 +31,8 @@ struct restored {
 struct restore_state {
     const struct output *out;
     const char *archive, *directory;
-    int fd; /* of the archive */
+    const char *shard; /* the range to restore, or NULL */
+    int fd;            /* of the archive */
     struct files *files;
     struct storage storage;
     struct buffer restored; /* an array of struct restored */
@@ -125,26 +126,59 @@ static bool restore_file(struct restore_state *r, const struct tar_file *from)
     return is_written;
 }
 
-/* Drains the padding that tar adds to its last record, so that a writer on a pipe does not get EPIPE. */
+/* Drains the later shards, and the padding that tar adds to its last record, so that a writer on a pipe does not get
+ * EPIPE. */
 static void read_rest(struct restore_state *r)
 {
     size_t done = 0;
     ssize_t got;
-    while (done < PART_BYTES && (got = read(r->fd, r->part, PART_BYTES)) > 0) done += (size_t)got;
+    if (lseek(r->fd, 0, SEEK_CUR) >= 0) return;
+    while ((r->shard || done < PART_BYTES) && (got = read(r->fd, r->part, PART_BYTES)) > 0) done += (size_t)got;
+}
+
+static bool skip_file(struct restore_state *r, const struct tar_file *file)
+{
+    for (uint64_t left = tar_padded(file->bytes), len; left > 0; left -= len) {
+        len = left < PART_BYTES ? left : PART_BYTES;
+        if (!read_exactly(r, (size_t)len)) return false;
+    }
+    return true;
+}
+
+/* Reads the first header of a node's backup, which in that of a sharded cluster follows the header of the shard. */
+static bool find_backup(struct restore_state *r)
+{
+    char ranges[512] = "";
+    struct tar_file file;
+    for (size_t len = 0;;) {
+        if (!read_exactly(r, TAR_BLOCK_BYTES)) return false;
+        if (tar_get_header(r->part, &file) != ERR_OK ||
+            !bytes_starts_with(bytes_of_text(file.name), SHARD_BACKUP_PREFIX))
+            break;
+        char *range = file.name + strlen(SHARD_BACKUP_PREFIX);
+        range[strcspn(range, ".")] = '\0';
+        if (r->shard && strcmp(range, r->shard) == 0) return read_exactly(r, TAR_BLOCK_BYTES);
+        if (len < sizeof ranges)
+            len += (size_t)snprintf(ranges + len, sizeof ranges - len, "%s%s", len ? ", " : "", range);
+        if (!skip_file(r, &file)) return false;
+    }
+    if (!ranges[0]) return !r->shard || fail(r, "not a backup of several shards; omit SHARD");
+    output_error(r->out, "%s: the backup has the shards %s; name one of them after DIR", r->archive, ranges);
+    return false;
 }
 
 static bool restore_files(struct restore_state *r)
 {
+    if (!find_backup(r)) return false;
     for (;;) {
         struct tar_file file;
-        if (!read_exactly(r, TAR_BLOCK_BYTES)) return false;
         enum err err = tar_get_header(r->part, &file);
         if (err == ERR_STALE) break;
         if (err == ERR_CORRUPT)
             return fail_archive(r, TAR_BLOCK_BYTES,
                                 "not a backup, or corrupt; if it is compressed, decompress it first");
         if (err == ERR_INVALID) return fail(r, "not a backup: the archive contains an unexpected file");
-        if (!restore_file(r, &file)) return false;
+        if (!restore_file(r, &file) || !read_exactly(r, TAR_BLOCK_BYTES)) return false;
     }
     read_rest(r);
     return restored_count(r) > 0 || fail(r, "the archive is empty");
@@ -231,7 +265,7 @@ static void put_outcome(const struct restore_state *r, struct output *out, const
         buffer_text(&out->text, " --cluster ");
         output_shown(out, bytes_of_text(contents->cluster));
     }
-    buffer_text(&out->text, "\n");
+    buffer_text(&out->text, r->shard ? " --shards-file FILE\n" : "\n");
     contents_put_corrupt_ranges(out, &contents->journal);
 }
 
@@ -300,6 +334,7 @@ int subcommand_restore(const struct options *o, struct output *out)
     r = (struct restore_state){ .out = out,
                                 .archive = o->words[0],
                                 .directory = o->words[1],
+                                .shard = o->words[2],
                                 .progress = { .action = "restored", .began_ms = clock_ms() } };
     const bool is_input = strcmp(r.archive, "-") == 0;
     r.fd = is_input ? STDIN_FILENO : open(r.archive, O_RDONLY | O_CLOEXEC);

@@ -8,6 +8,10 @@
 #include <limits.h>
 #include <stdint.h>
 
+/* The backup of a sharded cluster is a tar archive of the shards' backups. They have their ranges in their names. */
+#define SHARD_BACKUP_PREFIX "shard-"
+#define SHARD_BACKUP_SUFFIX ".tar"
+
 /* A progress line on a terminal, shown after the first second. Set the first three fields and zero the rest. */
 struct progress {
     const char *action; /* "saved" */

@@ -4,6 +4,7 @@
 
 #include "cli/ask.h"
 #include "cli/dispatch.h"
+#include "cli/fan_out.h"
 #include "os/clock.h"
 
 #include <inttypes.h>
@@ -237,8 +238,9 @@ static int show_status(const struct options *o, struct output *out, const json_t
     return EXIT_OK;
 }
 
-int subcommand_status(const struct options *o, struct output *out)
+static int report_status(const struct options *o, struct output *out, void *context)
 {
+    (void)context;
     int status = EXIT_FAILED;
     json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
     if (cluster && o->json && !json_is_object(cluster)) {
@@ -253,4 +255,9 @@ int subcommand_status(const struct options *o, struct output *out)
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
     json_decref(cluster);
     return status;
+}
+
+int subcommand_status(const struct options *o, struct output *out)
+{
+    return fan_out_reports(o, out, report_status, NULL);
 }

@@ -6,6 +6,7 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/selection.h"
+#include "cli/shard_set.h"
 #include "command/glob.h"
 #include "os/clock.h"
 #include "os/text.h"
@@ -31,6 +32,7 @@ struct row {
 struct top {
     const struct options *options;
     struct output *out;
+    const char *sort;          /* also the member of a key that holds its rank */
     json_t *latest, *previous; /* responses */
     double seconds;            /* between them */
 };
@@ -63,6 +65,55 @@ static void write_path(const struct options *o, const char *sort, struct buffer 
     const bool fits = globs <= GLOB_SET_MAX && path->len <= QUERY_BYTES_FILTERED_MAX;
     if (!fits) path->len = unfiltered;
     buffer_printf(path, "&limit=%u", fits ? ROWS_ASKED : ROWS_ASKED_UNFILTERED);
+}
+
+/* Shards. Each key is in one, so the first keys of the cluster are among the first of each shard. */
+
+/* The order of a node's response. */
+static bool precedes(const struct top *t, const json_t *key, const json_t *other)
+{
+    uint8_t room[NAME_BYTES_MAX], other_room[NAME_BYTES_MAX];
+    struct bytes name, other_name;
+    const json_int_t count = json_integer_value(json_object_get(key, t->sort)),
+                     other_count = json_integer_value(json_object_get(other, t->sort));
+    if (count != other_count) return count > other_count;
+    return ask_bytes(key, "name", room, &name) && ask_bytes(other, "name", other_room, &other_name) &&
+           bytes_compare(name, other_name) < 0;
+}
+
+/* False without memory. */
+static bool merge_response(const struct top *t, json_t *merged, json_t *response)
+{
+    json_t *keys = json_object_get(merged, "keys"), *added = json_object_get(response, "keys");
+    json_t *nodes = json_object_get(response, "missing_nodes");
+    for (size_t i = 0, at = 0; i < json_array_size(added); i++) {
+        json_t *key = json_array_get(added, i);
+        while (at < json_array_size(keys) && precedes(t, json_array_get(keys, at), key)) at++;
+        if (json_array_insert(keys, at++, key) != 0) return false;
+    }
+    return !json_is_array(nodes) || json_array_extend(json_object_get(merged, "missing_nodes"), nodes) == 0;
+}
+
+/* One response for all shards, in which an unreachable shard is a missing node. NULL after a message. */
+static json_t *ask_top(const struct top *t, const struct question *q)
+{
+    const struct options *o = t->options;
+    if (!spans_shards(o)) return ask(o, t->out, q);
+    json_t *merged = json_pack("{s:[],s:[]}", "keys", "missing_nodes");
+    bool has_response = false, has_memory = merged != NULL;
+    for (size_t i = 0; has_memory && i < shard_count(o); i++) {
+        struct options shard;
+        json_t *response = ask_select_shard(o, t->out, i, &shard) ? ask(&shard, t->out, q) : NULL;
+        has_response |= response != NULL;
+        has_memory = response ? merge_response(t, merged, response)
+                              : json_array_insert_new(json_object_get(merged, "missing_nodes"), 0,
+                                                      json_sprintf("shard %s", o->shards->items[i].range)) == 0;
+        json_decref(response);
+    }
+    if (has_memory && has_response) return merged;
+    if (!has_memory) output_error(t->out, "%s", err_text(ERR_NOMEM));
+    json_decref(merged);
+    return NULL;
 }
 
 /* The response */
@@ -191,7 +242,7 @@ static int follow(struct top *t, const struct question *q)
         uv_sleep(TOP_PERIOD_MS);
         json_decref(t->previous);
         t->previous = t->latest;
-        t->latest = ask(t->options, t->out, q);
+        t->latest = ask_top(t, q);
         t->seconds = (double)(clock_ms() - received_ms) / 1000;
         received_ms = clock_ms();
     }
@@ -207,10 +258,10 @@ int subcommand_top(const struct options *o, struct output *out)
         return EXIT_USAGE;
     }
     struct buffer path = { 0 };
-    struct top t = { .options = o, .out = out, .seconds = 1 };
+    struct top t = { .options = o, .out = out, .sort = sort, .seconds = 1 };
     write_path(o, sort, &path);
     struct question q = { .db = o->db, .path = ask_path(&path) };
-    t.latest = ask(o, out, &q);
+    t.latest = ask_shards(o, out, 0) ? ask_top(&t, &q) : NULL;
     const int status = follow(&t, &q);
     json_decref(t.latest);
     json_decref(t.previous);

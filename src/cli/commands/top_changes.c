@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* top --sort change: the fastest-changing counters, from the node's event stream. */
+/* top --sort change: the fastest-changing counters, from the event stream of a node in each shard. */
 #include "cli/commands/top.h"
 
 #include "cli/dispatch.h"
 #include "cli/events.h"
+#include "cli/fan_out.h"
+#include "cli/shard_set.h"
 #include "os/clock.h"
 #include "os/text.h"
 
 #include <inttypes.h>
 #include <math.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -28,13 +31,20 @@ struct row {
 struct top {
     const struct options *o;
     struct output *out;
-    struct events events;
+    pthread_mutex_t lock; /* for the output and what follows */
     struct row *rows;
     uint32_t count, cap;
     json_t *row_indexes; /* maps a name to its row index */
     uint64_t shown_ms;
     bool has_baseline; /* `before` is one period old */
-    bool is_malformed, is_over;
+    bool skipped_hash, skipped_other;
+    bool is_over;
+};
+
+struct change_stream {
+    struct top *top;
+    struct events events;
+    bool is_malformed;
 };
 
 /* Tracking */
@@ -60,11 +70,12 @@ static struct row *row_add(struct top *t, const char *name)
 
 static void take_counter(void *context, const json_t *counter)
 {
-    struct top *t = context;
+    struct change_stream *stream = context;
+    struct top *t = stream->top;
     struct counter_shown shown;
     char name[NAME_SHOWN_BYTES];
-    t->is_malformed |= !counter_read(counter, &shown);
-    if (t->is_malformed) return;
+    stream->is_malformed |= !counter_read(counter, &shown);
+    if (stream->is_malformed) return;
     text_show(shown.name, name, sizeof name);
     const json_t *row_index = json_object_get(t->row_indexes, name);
     struct row *row = row_index ? &t->rows[json_integer_value(row_index)] : row_add(t, name);
@@ -103,12 +114,22 @@ static void put_members(struct top *t)
     for (size_t i = 0; i < json_array_size(members); i++)
         up += ask_text_is(json_array_get(members, i), "state", "alive");
     output_shown(t->out, bytes_of_text(t->o->node.text));
-    buffer_printf(&t->out->text, ": %" PRIu32 " of %zu member%s up; %" PRIu32 " counter%s changed\n%s\n", up,
-                  json_array_size(members), output_plural(json_array_size(members)), t->count, output_plural(t->count),
-                  t->events.skipped_hash    ? SKIPPED_HASH_TEXT
-                  : t->events.skipped_other ? SKIPPED_OTHER_TEXT
-                                            : "");
+    buffer_printf(&t->out->text, ": %" PRIu32 " of %zu member%s up", up, json_array_size(members),
+                  output_plural(json_array_size(members)));
     json_decref(cluster);
+}
+
+static void put_heading(struct top *t)
+{
+    buffer_text(&t->out->text, "\x1b[H\x1b[J");
+    if (spans_shards(t->o))
+        buffer_printf(&t->out->text, "%zu shards", shard_count(t->o));
+    else
+        put_members(t);
+    buffer_printf(&t->out->text, "; %" PRIu32 " counter%s changed\n%s\n", t->count, output_plural(t->count),
+                  t->skipped_hash    ? SKIPPED_HASH_TEXT
+                  : t->skipped_other ? SKIPPED_OTHER_TEXT
+                                     : "");
 }
 
 static void put_json(struct top *t, uint32_t lines, double seconds)
@@ -157,8 +178,7 @@ static void show(struct top *t)
     const uint32_t wanted = top_rows_wanted(t->out), lines = t->count < wanted ? t->count : wanted;
     t->shown_ms = now_ms;
     sort_rows(t);
-    if (is_screen) buffer_text(&t->out->text, "\x1b[H\x1b[J");
-    if (is_screen) put_members(t);
+    if (is_screen) put_heading(t);
     if (t->has_baseline && t->o->json)
         put_json(t, lines, seconds);
     else if (t->has_baseline || is_screen)
@@ -170,43 +190,59 @@ static void show(struct top *t)
 
 static bool take_part(void *context, struct bytes part)
 {
-    struct top *t = context;
-    t->is_malformed |= !events_take(&t->events, part);
-    show(t);
-    return !t->is_malformed && !t->is_over;
+    struct change_stream *stream = context;
+    struct top *t = stream->top;
+    REQUIRE(pthread_mutex_lock(&t->lock) == 0);
+    stream->is_malformed |= !events_take(&stream->events, part);
+    t->skipped_hash |= stream->events.skipped_hash;
+    t->skipped_other |= stream->events.skipped_other;
+    if (!t->is_over) show(t);
+    const bool continues = !stream->is_malformed && !t->is_over;
+    REQUIRE(pthread_mutex_unlock(&t->lock) == 0);
+    return continues;
 }
 
 static bool on_idle(void *context, uint32_t waited_s)
 {
-    struct top *t = context;
     (void)waited_s;
-    show(t);
-    return !t->is_over;
+    return take_part(context, bytes_of_text(""));
+}
+
+/* The first stream to end stops the others. */
+static int follow(const struct options *o, struct output *out, void *context)
+{
+    if (!events_concern_shard(o)) return EXIT_OK;
+    struct top *t = context;
+    struct change_stream stream = { t, .events = { .value = take_counter, .context = &stream, .selection = o } };
+    struct buffer path = { 0 };
+    const struct question q = { .db = o->db,
+                                .path = t->row_indexes ? events_path(o, &path) : NULL,
+                                .waiting = on_idle,
+                                .context = &stream,
+                                .part = take_part };
+    REQUIRE(pthread_mutex_lock(&t->lock) == 0);
+    t->shown_ms = clock_ms();
+    REQUIRE(pthread_mutex_unlock(&t->lock) == 0);
+    const bool ok = ask_streamed(o, out, &q);
+    REQUIRE(pthread_mutex_lock(&t->lock) == 0);
+    const bool was_over = t->is_over;
+    t->is_over = true;
+    REQUIRE(pthread_mutex_unlock(&t->lock) == 0);
+    if (stream.is_malformed) (void)ask_report_unexpected(out, &o->node);
+    if (ok && !was_over && !stream.is_malformed) output_error(out, "%s closed the connection", o->node.text);
+    buffer_release(&stream.events.line);
+    buffer_release(&path);
+    return ok && was_over && !stream.is_malformed ? EXIT_OK : EXIT_FAILED;
 }
 
 int top_show_changes(const struct options *o, struct output *out)
 {
-    struct top t = {
-        .o = o, .out = out, .events = { .value = take_counter, .selection = o }, .row_indexes = json_object()
-    };
-    struct buffer path = { 0 };
-    t.events.context = &t;
-    t.shown_ms = clock_ms();
-    const struct question q = { .db = o->db,
-                                .path = t.row_indexes ? events_path(o, &path) : NULL,
-                                .waiting = on_idle,
-                                .context = &t,
-                                .part = take_part };
-    const bool ok = ask_streamed(o, out, &q);
-    if (t.events.skipped_hash) output_error(out, SKIPPED_HASH_TEXT);
-    if (t.events.skipped_other) output_error(out, SKIPPED_OTHER_TEXT);
-    if (t.is_malformed) (void)ask_report_unexpected(out, &o->node);
-    const bool has_shown = t.is_over && !t.is_malformed;
-    if (ok && !has_shown && !t.is_malformed) output_error(out, "%s closed the connection", o->node.text);
-    buffer_release(&t.events.line);
-    buffer_release(&path);
+    struct top t = { .o = o, .out = out, .lock = PTHREAD_MUTEX_INITIALIZER, .row_indexes = json_object() };
+    const int status = fan_out(o, out, FAN_OUT_CONCURRENT, follow, &t);
+    if (t.skipped_hash) output_error(out, SKIPPED_HASH_TEXT);
+    if (t.skipped_other) output_error(out, SKIPPED_OTHER_TEXT);
     json_decref(t.row_indexes);
     for (uint32_t i = 0; i < t.count; i++) free(t.rows[i].name);
     free(t.rows);
-    return ok && has_shown ? EXIT_OK : EXIT_FAILED;
+    return status;
 }

@@ -3,6 +3,8 @@
 #include "cli/ask.h"
 #include "cli/commands/status.h"
 #include "cli/dispatch.h"
+#include "cli/fan_out.h"
+#include "cli/shard_set.h"
 #include "os/clock.h"
 #include "os/text.h"
 
@@ -143,8 +145,9 @@ static int show_verdict(struct verify *v)
     return equal ? EXIT_OK : EXIT_FAILED;
 }
 
-int subcommand_verify(const struct options *o, struct output *out)
+static int verify_members(const struct options *o, struct output *out, void *context)
 {
+    (void)context;
     static const char *const titles[] = { "NODE", "DIGEST", "COUNTERS" };
     int status = EXIT_FAILED;
     json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
@@ -161,5 +164,14 @@ int subcommand_verify(const struct options *o, struct output *out)
         json_decref(v.members);
     }
     json_decref(cluster);
+    return status;
+}
+
+int subcommand_verify(const struct options *o, struct output *out)
+{
+    const int status = fan_out_reports(o, out, verify_members, "equal");
+    if (spans_shards(o) && !o->json)
+        buffer_printf(&out->text, "\n%s %zu shards are verified\n", status == EXIT_OK ? "equal: all" : "not all",
+                      shard_count(o));
     return status;
 }

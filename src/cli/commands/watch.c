@@ -1,21 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* watch: prints one line per change until interrupted. After a disconnect it reconnects and resumes at the last
- * event. */
+ * event. Each shard has its own stream and thread. */
 #include "cli/dispatch.h"
 #include "cli/events.h"
+#include "cli/fan_out.h"
 #include "cli/key_shown.h"
+#include "cli/nodes.h"
 
 #include <inttypes.h>
-#include <time.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <unistd.h>
 
 #define RETRY_S 1
 #define RETRY_S_MAX 16
 
+struct streams {
+    pthread_mutex_t output_lock;
+    atomic_bool is_over; /* the output is closed, or a stream has failed */
+};
+
 struct watch {
+    struct streams *all;
     const struct options *options;
     struct output *out;
     struct events events;
-    bool is_malformed, is_over; /* is_over: the output is closed */
+    bool is_malformed;
 };
 
 static void put_counter(void *context, const json_t *counter)
@@ -63,17 +73,38 @@ static bool take_part(void *context, struct bytes part)
 {
     struct watch *w = context;
     const bool has_warned = w->events.skipped_hash, has_warned_of_others = w->events.skipped_other;
+    REQUIRE(pthread_mutex_lock(&w->all->output_lock) == 0);
     w->is_malformed |= !events_take(&w->events, part);
     if (w->events.skipped_hash && !has_warned) output_error(w->out, SKIPPED_HASH_TEXT);
     if (w->events.skipped_other && !has_warned_of_others) output_error(w->out, SKIPPED_TYPES_TEXT);
-    w->is_over = !output_flush(w->out);
-    return !w->is_malformed && !w->is_over;
+    if (!output_flush(w->out)) w->all->is_over = true;
+    REQUIRE(pthread_mutex_unlock(&w->all->output_lock) == 0);
+    return !w->is_malformed && !w->all->is_over;
 }
 
-int subcommand_watch(const struct options *o, struct output *out)
+static bool is_wanted(void *context, uint32_t waited_s)
 {
-    struct timespec pause = { .tv_sec = RETRY_S };
-    struct watch w = { .options = o,
+    const struct watch *w = context;
+    (void)waited_s;
+    return !w->all->is_over;
+}
+
+/* In a shard, the stream may continue on another node. */
+static void await_retry(const struct watch *w, unsigned pause_s, struct endpoint *node)
+{
+    struct failure failure; /* the next request reports it */
+    uint32_t index = 0;
+    for (; pause_s > 0 && !w->all->is_over; pause_s--) (void)sleep(1);
+    if (w->options->shard && nodes_probe(w->options, &index, &failure)) *node = nodes_at(w->options, index);
+}
+
+static int follow(const struct options *o, struct output *out, void *context)
+{
+    if (!events_concern_shard(o)) return EXIT_OK;
+    unsigned pause_s = RETRY_S;
+    struct endpoint node = o->node;
+    struct watch w = { .all = context,
+                       .options = o,
                        .out = out,
                        .events = {
                            .value = o->types ? put_key : put_counter, .resync = warn_of_missed, .selection = o } };
@@ -81,22 +112,32 @@ int subcommand_watch(const struct options *o, struct output *out)
     w.events.context = &w;
     const char *target = events_path(o, &path);
     for (bool reconnects = true; reconnects;) {
-        const struct question q = { .db = o->db,
+        const struct question q = { .node = &node,
+                                    .db = o->db,
+                                    .waiting = is_wanted,
                                     .path = target,
                                     .context = &w,
                                     .part = take_part,
                                     .event_id = w.events.id[0] ? w.events.id : NULL };
         buffer_clear(&w.events.line);
         const bool was_accepted = ask_streamed(o, out, &q);
-        w.is_malformed |= was_accepted && w.events.id[0] == '\0'; /* a node's stream always has an event ID */
-        reconnects = w.events.id[0] != '\0' && !w.is_malformed && !w.is_over;
-        if (was_accepted) pause.tv_sec = RETRY_S;
-        if (reconnects && was_accepted) output_error(out, "%s closed the connection; reconnecting", o->node.text);
-        if (reconnects) (void)nanosleep(&pause, NULL);
-        if (pause.tv_sec < RETRY_S_MAX) pause.tv_sec *= 2;
+        w.is_malformed |=
+            was_accepted && !w.all->is_over && w.events.id[0] == '\0'; /* a node's stream always has an event ID */
+        reconnects = w.events.id[0] != '\0' && !w.is_malformed && !w.all->is_over;
+        if (was_accepted) pause_s = RETRY_S;
+        if (reconnects && was_accepted) output_error(out, "%s closed the connection; reconnecting", node.text);
+        if (reconnects) await_retry(&w, pause_s, &node);
+        if (pause_s < RETRY_S_MAX) pause_s *= 2;
     }
-    if (w.is_malformed) (void)ask_report_unexpected(out, &o->node);
+    w.all->is_over = true;
+    if (w.is_malformed) (void)ask_report_unexpected(out, &node);
     buffer_release(&w.events.line);
     buffer_release(&path);
     return EXIT_FAILED;
+}
+
+int subcommand_watch(const struct options *o, struct output *out)
+{
+    struct streams all = { .output_lock = PTHREAD_MUTEX_INITIALIZER };
+    return fan_out(o, out, FAN_OUT_CONCURRENT, follow, &all);
 }

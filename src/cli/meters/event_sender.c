@@ -3,6 +3,8 @@
 
 #include "base/alloc.h"
 #include "cli/nodes.h"
+#include "cli/shard_set.h"
+#include "cli/transfer/cluster_pipeline.h"
 #include "command/bucket_text.h"
 #include "os/clock.h"
 #include "resp/commands/counter.h"
@@ -60,31 +62,41 @@ static uint32_t reply_timeout_ms(const struct event_sender *s)
                                        : REPLY_TIMEOUT_MS_MAX;
 }
 
-static bool connect_node(struct event_sender *s)
+static void inspect_node(struct event_sender *s, size_t shard)
 {
-    const struct options *o = s->options;
-    const struct pipeline_target target = { .server = &s->address,
-                                            .caller = &o->caller,
-                                            .reply_timeout_ms = reply_timeout_ms(s) };
-    pipeline_close(&s->node);
-    if (!pipeline_open(&s->node, &target) || (o->db > 0 && !pipeline_select(&s->node, o->db))) return false;
-    pipeline_command(&s->node, "INFO", 0);
+    pipeline_shard_command(&s->node, shard, "INFO", 0);
     redisReply *info = pipeline_read(&s->node);
     const char *text = info && info->type == REDIS_REPLY_STRING ? info->str : ""; /* the user may lack the permission */
-    s->awaits_peer = !s->report->is_dry_run && strstr(text, "quipu_peers:") && !strstr(text, "quipu_peers:0");
+    buffer_u8(&s->awaits_peer,
+              !s->report->is_dry_run && strstr(text, "quipu_peers:") && !strstr(text, "quipu_peers:0"));
+    if (s->awaits_peer.failed) pipeline_fail(&s->node, "%s", err_text(ERR_NOMEM));
     const bool is_old = strstr(text, "quipu_version:0.4.");
-    if (is_old && s->report->is_dry_run) pipeline_fail(&s->node, "%s runs release 0.4", s->address.text);
+    if (is_old && s->report->is_dry_run) pipeline_fail(&s->node, "%s runs release 0.4", s->node.server);
     if (is_old)
         output_error(s->report->out,
                      "warning: %s runs release 0.4, so a run after its --id-window-ms counts the events again",
-                     s->address.text);
+                     s->node.server);
     freeReplyObject(info);
+}
+
+static bool connect_node(struct event_sender *s)
+{
+    const struct options *o = s->options;
+    pipeline_close(&s->node);
+    buffer_clear(&s->awaits_peer);
+    if (!cluster_pipeline_open(&s->node, o, s->report->out, &s->address, reply_timeout_ms(s)) ||
+        (o->db > 0 && !pipeline_select(&s->node, o->db)))
+        return false;
+    for (size_t i = 0; i < pipeline_shard_count(&s->node); i++) inspect_node(s, i);
     return !s->node.failed;
 }
 
 static bool connect_next_node(struct event_sender *s)
 {
-    if (s->options->nodes_count > 1) s->address = nodes_at(s->options, ++s->address_index);
+    if (spans_shards(s->options))
+        s->options->shards->items[s->node.last_shard].preferred++;
+    else if (s->options->nodes_count > 1)
+        s->address = nodes_at(s->options, ++s->address_index);
     return connect_node(s);
 }
 
@@ -94,15 +106,13 @@ static void queue_event(struct event_sender *s, const struct queued_event *event
 {
     struct pipeline *p = &s->node;
     if (s->report->is_dry_run) {
-        pipeline_command(p, "QUIPU.SETBUCKET", 4);
-        pipeline_bytes(p, text_of(&s->sent, event->name));
+        pipeline_key_command(p, "QUIPU.SETBUCKET", 4, text_of(&s->sent, event->name));
         pipeline_bytes(p, bytes_of_text(bucket_text_of(bucket_at(RESOLUTION_DAY, (uint64_t)event->at_ms)).text));
         pipeline_integer(p, 0);
         pipeline_bytes(p, bytes_of_text("DRYRUN"));
         return;
     }
-    pipeline_command(p, "QUIPU.RECORD", 6);
-    pipeline_bytes(p, text_of(&s->sent, event->name));
+    pipeline_key_command(p, "QUIPU.RECORD", 6, text_of(&s->sent, event->name));
     pipeline_bytes(p, text_of(&s->sent, event->amount));
     pipeline_bytes(p, bytes_of_text("AT"));
     pipeline_integer(p, event->at_ms);
@@ -117,8 +127,9 @@ static void send_due(struct event_sender *s)
         if (s->sent.events[i].is_due) queue_event(s, &s->sent.events[i]);
         if (i % EVENTS_PER_WRITE == 0 && !pipeline_flush(&s->node)) return;
     }
-    if (s->awaits_peer) {
-        pipeline_command(&s->node, "WAIT", 2);
+    for (size_t shard = 0; shard < s->awaits_peer.len; shard++) {
+        if (!s->awaits_peer.ptr[shard]) continue;
+        pipeline_shard_command(&s->node, shard, "WAIT", 2);
         pipeline_integer(&s->node, 1);
         pipeline_integer(&s->node, reply_timeout_ms(s) / 2);
     }
@@ -155,6 +166,7 @@ static void take_reply(struct event_sender *s, struct queued_event *event, const
 {
     const bool is_error = redis_reply_is_error(reply, "");
     event->is_due = redis_reply_is_error(reply, "OOM ");
+    if (event->is_due) s->full_node = s->node.server;
     if (event->is_due)
         snprintf(s->no_room, sizeof s->no_room, "%s", reply->str);
     else if (is_error ? is_node_error(reply) : reply->type != REDIS_REPLY_INTEGER)
@@ -168,14 +180,14 @@ static void take_reply(struct event_sender *s, struct queued_event *event, const
 }
 
 /* Without a peer the events are still recorded, as any write in a partition is. */
-static void read_confirmation(struct event_sender *s)
+static void read_confirmation(struct event_sender *s, size_t shard)
 {
     redisReply *reply = pipeline_read(&s->node);
     if (reply && (reply->type != REDIS_REPLY_INTEGER || reply->integer == 0)) {
-        s->awaits_peer = false;
+        s->awaits_peer.ptr[shard] = false;
         output_error(s->report->out,
                      "warning: no peer of %s has confirmed the events; if its disk is lost, run the command again",
-                     s->address.text);
+                     s->node.server);
     }
     freeReplyObject(reply);
 }
@@ -187,7 +199,8 @@ static void read_replies(struct event_sender *s)
         if (reply) take_reply(s, &s->sent.events[i], reply);
         freeReplyObject(reply);
     }
-    if (s->awaits_peer) read_confirmation(s);
+    for (size_t shard = 0; shard < s->awaits_peer.len; shard++)
+        if (s->awaits_peer.ptr[shard]) read_confirmation(s, shard);
     for (size_t i = 0; i < s->sent.count && s->node.failed; i++)
         s->sent.events[i].is_due = s->sent.events[i].outcome != EVENT_REFUSED;
 }
@@ -225,11 +238,10 @@ static bool may_await_room(struct event_sender *s, struct retry *retry, size_t d
     retry->failure_ms = 0;
     if (due < retry->due_min)
         *retry = (struct retry){ .due_min = due, .progress_ms = clock_ms(), .pause_ms = PAUSE_MS_MIN };
-    if (!s->has_waited_for_room)
-        output_error(s->report->out, "waiting for room on %s: %s", s->address.text, s->no_room);
+    if (!s->has_waited_for_room) output_error(s->report->out, "waiting for room on %s: %s", s->full_node, s->no_room);
     s->has_waited_for_room = true;
     if (clock_ms() - retry->progress_ms < s->room_timeout_ms) return true;
-    output_error(s->report->out, "giving up: %s still has no room: %s", s->address.text, s->no_room);
+    output_error(s->report->out, "giving up: %s still has no room: %s", s->full_node, s->no_room);
     return false;
 }
 
@@ -331,6 +343,7 @@ bool event_sender_flush(struct event_sender *s)
 void event_sender_close(struct event_sender *s)
 {
     pipeline_close(&s->node);
+    buffer_release(&s->awaits_peer);
     mem_free(s->filling.events);
     mem_free(s->sent.events);
     buffer_release(&s->filling.text);

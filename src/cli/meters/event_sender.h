@@ -8,6 +8,8 @@
  *      id window, so a large backfill can fill a node for a while.
  *  (4) Rows reach the report in the order of the file, also those that the reader has refused.
  *
+ * In a sharded cluster, a batch is spread over one node of each shard, and (2) tries another node of the shard.
+ *
  * A dry run asks the node to check each event's meter and day instead. */
 #ifndef QUIPU_CLI_METERS_EVENT_SENDER_H
 #define QUIPU_CLI_METERS_EVENT_SENDER_H
@@ -32,10 +34,11 @@ struct event_sender {
     struct endpoint address;
     uint32_t address_index; /* in options->nodes */
     struct pipeline node;
-    bool awaits_peer;
-    bool is_offline; /* a dry run without a node */
+    struct buffer awaits_peer; /* a byte for each shard: whether its node has a peer to wait for */
+    bool is_offline;           /* a dry run without a node */
     bool has_failed, has_waited_for_room;
-    char no_room[256]; /* the node's last error of (3) */
+    char no_room[256];     /* the node's last error of (3) */
+    const char *full_node; /* which gave it; valid while the pipeline is open */
     struct event_batch filling, sent;
 };
 

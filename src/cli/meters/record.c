@@ -14,12 +14,14 @@
 #include <inttypes.h>
 #include <string.h>
 
-static json_t *ask_nodes(const struct options *o, const struct output *out, const char *path, const json_t *body)
+static json_t *ask_nodes(const struct options *o, const struct output *out, const char *name, const char *path,
+                         const json_t *body)
 {
     struct endpoint node = o->node;
     const struct question q = { .node = &node,
                                 .method = "POST",
                                 .path = path,
+                                .key = name,
                                 .body = body,
                                 .db = o->db,
                                 .indeterminate_hint = "the event may or may not have been recorded" };
@@ -39,7 +41,7 @@ static int send_event(const struct options *o, struct output *out, const char *n
     buffer_text(&path, "/v1/meters/");
     client_escape(&path, bytes_of_text(name));
     buffer_text(&path, "/record");
-    json_t *result = ask_nodes(o, out, ask_path(&path), body);
+    json_t *result = ask_nodes(o, out, name, ask_path(&path), body);
     buffer_release(&path);
     if (!result) return EXIT_FAILED;
     const json_t *replayed = json_object_get(result, "replayed");

@@ -5,6 +5,7 @@
 #include "cli/ask.h"
 #include "cli/meters/arguments.h"
 #include "cli/meters/report.h"
+#include "cli/shard_set.h"
 #include "command/meter/calendar.h"
 #include "command/meter/usage_range.h"
 #include "config/spelling.h"
@@ -28,8 +29,9 @@ struct usage_command {
     int64_t timeout_ms;
     int64_t last_days_ms; /* the length of --last, if it is in days of the time zone; otherwise 0 */
     struct report report;
-    int64_t from_ms, to_ms;              /* as the node has read them */
-    char incomplete[METER_DETAIL_BYTES]; /* the reason; empty if the report is complete */
+    int64_t from_ms, to_ms;                   /* as the node has read them */
+    char incomplete[METER_DETAIL_BYTES + 24]; /* the reason; empty if the report is complete */
+    struct buffer unreachable;                /* the reason, if whole shards are missing */
 };
 
 /* Arguments. These return false after a message. */
@@ -147,7 +149,7 @@ static void add_parameter(struct buffer *path, const char *name, const char *val
 }
 
 /* NULL after a message. */
-static json_t *ask_page(const struct usage_command *u, const char *cursor)
+static json_t *ask_page(const struct usage_command *u, const struct options *o, const char *cursor)
 {
     struct buffer path = { 0 };
     buffer_text(&path, "/v1/meters?limit=1000");
@@ -158,7 +160,7 @@ static json_t *ask_page(const struct usage_command *u, const char *cursor)
     add_parameter(&path, "tz", u->zone);
     add_parameter(&path, "round", u->round);
     add_parameter(&path, "cursor", cursor);
-    json_t *page = ask(u->o, u->out, &(struct question){ .db = u->o->db, .path = ask_path(&path) });
+    json_t *page = ask(o, u->out, &(struct question){ .db = o->db, .path = ask_path(&path) });
     buffer_release(&path);
     return page;
 }
@@ -173,7 +175,7 @@ static void fix_end(struct usage_command *u)
 }
 
 /* False after a message. */
-static bool take_page(struct usage_command *u, const json_t *page, const char *cursor)
+static bool take_page(struct usage_command *u, const struct options *o, const json_t *page, const char *cursor)
 {
     const char *next = ask_text(page, "cursor"), *detail = ask_text(page, "detail");
     const bool is_complete = json_is_true(json_object_get(page, "complete"));
@@ -182,28 +184,47 @@ static bool take_page(struct usage_command *u, const json_t *page, const char *c
                            (uint64_t)u->from_ms <= METER_TIME_MAX && (uint64_t)u->to_ms <= METER_TIME_MAX;
     const enum err err = repeats || !has_range ? ERR_INVALID : report_add(&u->report, json_object_get(page, "meters"));
     if (err == ERR_NOMEM) output_error(u->out, "%s", err_text(err));
-    if (err == ERR_INVALID) (void)ask_report_unexpected(u->out, &u->o->node);
+    if (err == ERR_INVALID) (void)ask_report_unexpected(u->out, &o->node);
     if (!is_complete)
-        snprintf(u->incomplete, sizeof u->incomplete, "%s", detail && detail[0] ? detail : "the node gives no reason");
+        snprintf(u->incomplete, sizeof u->incomplete, "%s%s%s",
+                 detail && detail[0] ? detail : "the node gives no reason", o->shard ? ", in shard " : "",
+                 o->shard ? o->shard->range : "");
     if (err == ERR_OK && !u->to) fix_end(u);
     return err == ERR_OK;
 }
 
 /* With --complete, it stops at the first incomplete page. False after a message. */
-static bool read_report(struct usage_command *u)
+static bool read_pages(struct usage_command *u, const struct options *o)
 {
     json_t *page = NULL;
     bool is_read;
-    report_release(&u->report);
-    u->incomplete[0] = '\0';
     do {
-        json_t *next = ask_page(u, ask_text(page, "cursor"));
-        is_read = next && take_page(u, next, ask_text(page, "cursor"));
+        json_t *next = ask_page(u, o, ask_text(page, "cursor"));
+        is_read = next && take_page(u, o, next, ask_text(page, "cursor"));
         json_decref(page);
         page = next;
     } while (is_read && ask_text(page, "cursor") && !(u->complete && u->incomplete[0]));
     json_decref(page);
     return is_read;
+}
+
+/* False after a message. */
+static bool read_report(struct usage_command *u)
+{
+    report_release(&u->report);
+    buffer_clear(&u->unreachable);
+    u->incomplete[0] = '\0';
+    for (size_t i = 0; i < shard_count(u->o) && !(u->complete && u->incomplete[0]); i++) {
+        struct options shard;
+        struct failure failure;
+        if (!shard_select(u->o, i, &shard, &failure)) {
+            buffer_printf(&u->unreachable, "%s%s", u->unreachable.len > 0 ? "; " : "", failure.text);
+            snprintf(u->incomplete, sizeof u->incomplete, "a shard is missing");
+        } else if (!read_pages(u, &shard)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static struct time_text local_time(const struct usage_command *u, int64_t ms)
@@ -220,14 +241,16 @@ static bool await_report(struct usage_command *u)
                       ends_in_ms = u->to_ms - (int64_t)(clock_wall_us() / 1000);
         output_progress(NULL);
         if (!u->incomplete[0]) return true;
-        if (!u->complete && ends_in_ms > 0) {
+        if (!u->complete && ends_in_ms > 0 && u->unreachable.len == 0) {
             if (!u->last) /* --last includes the present on purpose */
                 output_error(u->out, "warning: the range has not ended, so its sums can grow until %s",
                              local_time(u, u->to_ms).text);
             return true;
         }
         if (!u->complete || left_ms <= 0 || ends_in_ms > left_ms) {
-            output_error(u->out, "not complete: %s", u->incomplete);
+            const struct bytes why =
+                u->unreachable.len > 0 ? buffer_view(&u->unreachable) : bytes_of_text(u->incomplete);
+            output_error(u->out, "not complete: %.*s", (int)why.len, (const char *)why.ptr);
             return !u->complete;
         }
         output_progress("waiting until the usage is complete");
@@ -243,7 +266,7 @@ static bool ask_local_time(struct usage_command *u, int64_t now_ms, int64_t *ret
     int64_t from_ms = 0, to_ms = 0;
     write_date(u->from_text, sizeof u->from_text, date_ms);
     write_date(u->to_text, sizeof u->to_text, date_ms + day_ms);
-    json_t *page = ask_page(u, NULL);
+    json_t *page = ask_page(u, u->o, NULL);
     const bool ok = ask_integer(page, "from", &from_ms) && ask_integer(page, "to", &to_ms) &&
                     from_ms > date_ms - day_ms && from_ms < to_ms && to_ms < date_ms + 2 * day_ms;
     if (page && !ok) (void)ask_report_unexpected(u->out, &u->o->node);
@@ -276,8 +299,8 @@ int subcommand_usage(const struct options *o, struct output *out)
     const bool has_zone =
         !u.zone || time_zone_load(bytes_of_text(u.zone), zone_file_read, &file, &zone, detail) == ERR_OK;
     if (!has_zone) zone = (struct time_zone){ 0 };
-    const bool is_done =
-        resolve_range(&u, has_zone) && await_report(&u) && report_print(&u.report, !u.incomplete[0], out);
+    const bool is_done = ask_shards(o, out, 0) && resolve_range(&u, has_zone) && await_report(&u) &&
+                         report_print(&u.report, !u.incomplete[0], out);
     if (is_done && u.round)
         output_error(out, "range used: %s to %s", local_time(&u, u.from_ms).text, local_time(&u, u.to_ms).text);
     if (is_done && !has_zone && u.by)
@@ -285,9 +308,10 @@ int subcommand_usage(const struct options *o, struct output *out)
                      "warning: this machine lacks the time zone %s, so the starts of its periods are shown in UTC; "
                      "install tzdata",
                      u.zone);
-    if (is_done && u.report.meters.len == 0)
+    if (is_done && u.report.meters.len == 0 && u.unreachable.len == 0)
         output_error(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
     report_release(&u.report);
+    buffer_release(&u.unreachable);
     buffer_release(&file);
     return is_done ? EXIT_OK : EXIT_FAILED;
 }

@@ -3,8 +3,10 @@
 
 #include "access/lines.h"
 #include "access/password.h"
+#include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/login.h"
+#include "cli/shard_set.h"
 #include "cli/transfer/loader.h"
 #include "cli/transfer/redis_cluster.h"
 #include "cli/transfer/redis_status.h"
@@ -34,7 +36,10 @@ struct migration {
     struct scanner scanner;
     struct loader loader;
     struct redis_cluster cluster; /* no primaries: only the URL's server is read */
-    struct buffer warnings;       /* JSON strings, separated by commas */
+    struct options source, shard; /* for a sharded Quipu cluster: all of it, and the shard that is open */
+    struct shard_set shards;
+    struct buffer authorization;
+    struct buffer warnings; /* JSON strings, separated by commas */
 };
 
 /* Each text is reported once. */
@@ -118,13 +123,27 @@ static bool open_server(struct migration *m, const struct endpoint *server)
     struct pipeline *p = &m->scanner.pages;
     scanner_close(&m->scanner, m->out);
     if (scanner_open(&m->scanner, &target)) return true;
-    if (server != &m->url.server)
+    if (server == &m->shard.node)
+        add_advice(p, "it is a node of the source cluster");
+    else if (server != &m->url.server)
         add_advice(p, "it is a primary of the Redis Cluster; " SINGLE_SHARD_ADVICE);
     else if (p->needs_http && !m->caller.tls)
         add_advice(p, "if the server requires TLS, write rediss://");
     else if (strstr(p->failure.text, "TLS handshake") && strstr(p->failure.text, "issuer") && !m->arguments->tls_ca)
         add_advice(p, "for a private CA, use --source-tls-ca");
     return false;
+}
+
+/* Unlike CLUSTER SLOTS, the map lists the nodes that can stand in for a primary that has just failed. */
+static bool find_shards(struct migration *m)
+{
+    const struct bytes user = m->url.user.len > 0 ? buffer_view(&m->url.user) : bytes_of_text("default");
+    m->source.node = m->url.server;
+    m->source.caller = m->caller;
+    if (m->url.password.len > 0 &&
+        login_set_password(&m->source, user, buffer_view(&m->url.password), &m->authorization) != ERR_OK)
+        return pipeline_fail(&m->scanner.pages, "%s", err_text(ERR_NOMEM));
+    return ask_shards(&m->source, m->out, 0);
 }
 
 /* Finds the servers to read. */
@@ -135,7 +154,8 @@ static bool find_servers(struct migration *m)
     struct redis_status status = { 0 };
     const bool ok = open_server(m, seed.server) && redis_status_read(&status, p);
     redis_status_release(&status);
-    m->scanner.is_quipu = status.is_quipu;
+    m->scanner.is_quipu = m->scanner.reads_receipts = status.is_quipu;
+    if (ok && status.is_sharded && !m->arguments->is_single_shard) return find_shards(m);
     if (!ok || !status.is_cluster || m->arguments->is_single_shard) return ok;
     redis_cluster_init(&m->cluster, m->arguments->match);
     if (!redis_cluster_discover(&m->cluster, p, &seed)) {
@@ -149,11 +169,13 @@ static bool find_servers(struct migration *m)
 
 static size_t server_count(const struct migration *m)
 {
-    return m->cluster.map.count > 0 ? m->cluster.map.count : 1;
+    return m->cluster.map.count > 0 ? m->cluster.map.count : shard_count(&m->source);
 }
 
 static bool open_server_at(struct migration *m, size_t at)
 {
+    if (spans_shards(&m->source))
+        return ask_select_shard(&m->source, m->out, at, &m->shard) && open_server(m, &m->shard.node);
     return open_server(m, m->cluster.map.count > 0 ? &m->cluster.map.primaries[at] : &m->url.server);
 }
 
@@ -197,6 +219,11 @@ static bool check_server(struct migration *m, size_t at)
     const bool ok = redis_status_read(&status, p) && check_role(m, p, status.role);
     m->scanner.may_evict = status.may_evict;
     if (ok) warn_of_other_databases(m, &status);
+    if (ok && status.has_duplicates)
+        warn(m,
+             "%s has duplicate increments that are not corrected yet, and the copy would keep them; import again when "
+             "all members are up and quipu_duplicates_waiting is 0",
+             p->server);
     redis_status_release(&status);
     if (!ok || m->cluster.map.count == 0) return ok;
     const enum slots_check slots = redis_cluster_check(&m->cluster, p, at);
@@ -278,6 +305,8 @@ static void report_json(const struct migration *m, struct buffer *text)
     for (enum data_type type = 0; s->types && type < DATA_TYPES_COUNT; type++)
         if (is_other_type(type)) buffer_printf(text, ",\"%ss\":%" PRIu64, data_type_name(type), s->keys[type]);
     if (m->cluster.map.count > 0) buffer_printf(text, ",\"primaries\":%zu", m->cluster.map.count);
+    if (m->shards.count > 0) buffer_printf(text, ",\"shards\":%zu", m->shards.count);
+    if (s->receipts > 0) buffer_printf(text, ",\"recent_ids\":%" PRIu64, s->receipts);
     write_changed_keys(text, "field_ttls_dropped", &s->field_ttls);
     write_changed_keys(text, "rounded", &s->rounded);
     text->failed |= m->warnings.failed;
@@ -308,6 +337,10 @@ static void report_text(const struct migration *m, struct buffer *text)
     if (s->rounded.keys > 0)
         buffer_printf(text, "%s %" PRIu64 " to %d decimal places, such as \"%s\"\n",
                       is_dry_run ? "would round" : "rounded", s->rounded.keys, DECIMAL_PLACES, s->rounded.example);
+    if (s->receipts > 0)
+        buffer_printf(text, "%s %" PRIu64 " recent id%s\n", is_dry_run ? "would copy" : "copied", s->receipts,
+                      output_plural(s->receipts));
+    if (m->shards.count > 0) buffer_printf(text, "read all %zu shards\n", m->shards.count);
     if (m->cluster.map.count > 1)
         buffer_printf(text, "read all %zu primaries of the Redis Cluster\n", m->cluster.map.count);
 }
@@ -324,6 +357,8 @@ static bool migrate(struct migration *m)
     tls_keys_drop(m->caller.tls);
     if (ok) (m->out->json ? report_json : report_text)(m, &m->out->text);
     redis_cluster_release(&m->cluster);
+    shard_set_release(&m->shards);
+    secret_release(&m->authorization);
     buffer_release(&m->warnings);
     if (!ok && starts && !is_dry_run) output_error(m->out, "the copy is incomplete; it is safe to run it again");
     if (!ok) interruptions_raise();
@@ -335,6 +370,7 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
     struct migration m = {
         .arguments = arguments,
         .out = out,
+        .source.shards = &m.shards,
         .scanner = { .consume = copy_row,
                      .after_page = flush_if_due,
                      .context = &m,

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "cli/ask.h"
+#include "cli/transfer/cluster_pipeline.h"
 #include "cli/transfer/type_check.h"
 #include "http/json.h"
 #include "os/text.h"
@@ -91,6 +92,7 @@ static const char *command_for(const struct loader *l, const struct row *row)
         [DATA_HYPERLOGLOG] = "QUIPU.PFLOAD",
         [DATA_METER] = "QUIPU.SETBUCKET",
     };
+    if (row->is_receipt) return "QUIPU.ADDRECEIPT";
     if (row_has_ids(row)) return "QUIPU.ADDIDS";
     if (l->sets) return replacing[row->type];
     REQUIRE(!row->has_text && (row->type == DATA_COUNTER || row->type == DATA_HASH));
@@ -109,8 +111,7 @@ static void queue_scalar(struct loader *l, const struct row *row)
 {
     struct pipeline *p = &l->node;
     const bool expires = has_expiry(row);
-    pipeline_command(p, command_for(l, row), !expires ? 2 : l->sets ? 4 : 5);
-    pipeline_bytes(p, row->name);
+    pipeline_key_command(p, command_for(l, row), !expires ? 2 : l->sets ? 4 : 5, row->name);
     if (expires && !l->sets) pipeline_bytes(p, bytes_of_text("BYINT"));
     queue_value(p, row);
     if (!expires) return;
@@ -121,16 +122,22 @@ static void queue_scalar(struct loader *l, const struct row *row)
 static void queue_member(struct loader *l, const struct row *row)
 {
     struct pipeline *p = &l->node;
-    const bool has_field = data_type_has_members(row->type), has_value = row->type != DATA_SET;
+    const bool has_field = data_type_has_members(row->type) || row->is_receipt, has_value = row->type != DATA_SET;
     if (row->starts_key) {
-        pipeline_command(p, "DEL", 1);
-        pipeline_bytes(p, row->name);
+        pipeline_key_command(p, "DEL", 1, row->name);
     }
-    pipeline_command(p, command_for(l, row), 1U + has_field + has_value);
-    pipeline_bytes(p, row->name);
+    pipeline_key_command(p, command_for(l, row), 1U + has_field + has_value, row->name);
     if (row->type == DATA_ZSET) queue_value(p, row);
     if (has_field) pipeline_bytes(p, row->field);
     if (has_value && row->type != DATA_ZSET) queue_value(p, row);
+}
+
+/* The values are still copied. */
+static void refuse_receipt(struct loader *l, struct row *row, const char *error)
+{
+    char reason[sizeof l->refusal.reason];
+    snprintf(reason, sizeof reason, "a recent id was refused: %s", error);
+    refuse_after_check(l, row, reason);
 }
 
 static void read_result(struct loader *l, struct row *row)
@@ -140,7 +147,11 @@ static void read_result(struct loader *l, struct row *row)
     if (row->starts_key && !pipeline_expect_integer(&l->node, "DEL", &deleted)) return;
     redisReply *reply = pipeline_read(&l->node);
     if (!reply) return;
-    if (reply->type == REDIS_REPLY_ERROR)
+    if (row->is_receipt && redis_reply_is_error(reply, "ERR unknown command"))
+        l->lost_receipts++;
+    else if (row->is_receipt && reply->type == REDIS_REPLY_ERROR)
+        refuse_receipt(l, row, reply->str);
+    else if (reply->type == REDIS_REPLY_ERROR)
         refuse(l, row, reply->str);
     else if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 && reply->element[1]->integer != row->value)
         refuse(l, row, "the value would overflow"); /* INCREX then adds 0 */
@@ -167,8 +178,7 @@ static void expire_collections(struct loader *l)
     const struct row *const end = l->sent.rows + l->sent.count;
     for (const struct row *row = l->sent.rows; row < end; row++) {
         if (!sets_collection_ttl(row, end)) continue;
-        pipeline_command(&l->node, row->ttl_ms > 0 ? "PEXPIRE" : "PEXPIREAT", 2);
-        pipeline_bytes(&l->node, row->name);
+        pipeline_key_command(&l->node, row->ttl_ms > 0 ? "PEXPIRE" : "PEXPIREAT", 2, row->name);
         pipeline_integer(&l->node, row->ttl_ms > 0 ? row->ttl_ms : row->expires_at_ms);
     }
     for (const struct row *row = l->sent.rows; row < end; row++) {
@@ -202,8 +212,7 @@ static bool connect_node(struct loader *l)
 {
     pipeline_close(&l->node);
     l->db = 0;
-    return pipeline_open(&l->node,
-                         &(struct pipeline_target){ .server = &l->options->node, .caller = &l->options->caller });
+    return cluster_pipeline_open(&l->node, l->options, l->out, &l->options->node, 0);
 }
 
 /* The connection may have been closed while the input was idle. Nothing is outstanding, so reconnecting is safe. */
@@ -288,7 +297,8 @@ static bool send_batch(struct loader *l)
     if (l->uses_http) return complete_sent(l);
     for (size_t i = 0; i < l->sent.count; i++) {
         const struct row *row = &l->sent.rows[i];
-        if (!row->is_omitted) (data_type_is_scalar(row->type) ? queue_scalar : queue_member)(l, row);
+        if (!row->is_omitted)
+            (data_type_is_scalar(row->type) && !row->is_receipt ? queue_scalar : queue_member)(l, row);
         if (i % LOADER_SMALL_BATCH_ROWS == 0 && !pipeline_flush(&l->node)) break; /* lets the node start */
     }
     return pipeline_flush(&l->node) || complete_sent(l);
@@ -381,6 +391,9 @@ bool loader_close(struct loader *l, bool is_complete)
     if (old_buckets > 0)
         output_error(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
                      l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
+    if (l->lost_receipts > 0)
+        output_error(l->out, "warning: dropped %" PRIu64 " recent id%s, which this release of the node cannot load",
+                     l->lost_receipts, output_plural(l->lost_receipts));
     if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
     mem_free(l->filling.rows);

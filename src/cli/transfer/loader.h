@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* loader: writes rows to a node in batches. The node applies one batch while the caller fills the next.
+/* loader: writes rows to a node, or to one in each shard, in batches. The node applies one batch while the
+ * caller fills the next.
  *
  * No batch is sent before the previous one is acknowledged, and none is retried, so after a failure the loader can say
  * which lines were applied. If the address turns out to be an HTTP proxy, plain increments go through /v1/increments.
@@ -43,8 +44,9 @@ struct loader {
     uint32_t db;
     struct row_batch filling, sent;
     uint64_t acknowledged_line, refused;
-    uint64_t tolerated;   /* refused rows that do not stop the loader, so that it can name all of them */
-    uint64_t old_buckets; /* of meters, which the node has dropped */
+    uint64_t tolerated;     /* refused rows that do not stop the loader, so that it can name all of them */
+    uint64_t old_buckets;   /* of meters, which the node has dropped */
+    uint64_t lost_receipts; /* the node's release cannot load them */
     struct meter_check meters;
     struct {
         const struct row *next; /* only compared */

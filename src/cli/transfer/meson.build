@@ -2,6 +2,7 @@
 cli_sources += files(
   'arguments.c',
   'cell.c',
+  'cluster_pipeline.c',
   'collection_reader.c',
   'columns.c',
   'delimited.c',

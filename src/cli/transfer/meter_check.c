@@ -27,8 +27,7 @@ struct meter_batch {
 
 static void queue_dry_run(struct pipeline *node, struct bytes name, struct bucket bucket)
 {
-    pipeline_command(node, "QUIPU.SETBUCKET", 4);
-    pipeline_bytes(node, name);
+    pipeline_key_command(node, "QUIPU.SETBUCKET", 4, name);
     pipeline_bytes(node, bytes_of_text(bucket_text_of(bucket).text));
     pipeline_integer(node, 0);
     pipeline_bytes(node, bytes_of_text("DRYRUN"));
@@ -62,8 +61,7 @@ static bool find_dropped(const struct meter_batch *b)
 /* Reads the meter's stored buckets, in time order. */
 static bool read_leaves(struct pipeline *node, struct bytes name, struct buffer *leaves)
 {
-    pipeline_command(node, "QUIPU.BUCKETS", 2);
-    pipeline_bytes(node, name);
+    pipeline_key_command(node, "QUIPU.BUCKETS", 2, name);
     pipeline_integer(node, 0);
     redisReply *reply = pipeline_read(node);
     bool ok = redis_reply_is_page(reply);

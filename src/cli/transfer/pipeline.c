@@ -2,6 +2,8 @@
 #include "cli/transfer/pipeline.h"
 
 #include "access/password.h"
+#include "base/alloc.h"
+#include "cli/shard_set.h"
 #include "http/json.h"
 #include "os/clock.h"
 
@@ -12,6 +14,26 @@
 #define LOADING_POLL_MS 100
 #define IDLE_MS 500
 #define BASIC "Basic "
+
+struct pipeline_shard {
+    struct options options;
+    struct pipeline connection;
+};
+
+size_t pipeline_shard_count(const struct pipeline *p)
+{
+    return p->shards ? shard_count(p->cluster) : 1;
+}
+
+/* Takes over the failure of a shard's connection, if it has one. */
+static bool check_shard(struct pipeline *p, size_t shard)
+{
+    const struct pipeline *connection = &p->shards[shard].connection;
+    if (p->failed) return false;
+    p->last_shard = shard;
+    p->server = p->shards[shard].options.node.text;
+    return !connection->failed || pipeline_fail(p, "%s", connection->failure.text);
+}
 
 bool pipeline_fail(struct pipeline *p, const char *format, ...)
 {
@@ -39,6 +61,7 @@ static void queue_length(struct pipeline *p, char type, size_t length)
 
 void pipeline_bytes(struct pipeline *p, struct bytes argument)
 {
+    if (p->addressed) p = p->addressed;
     queue_length(p, '$', argument.len);
     buffer_bytes(&p->queued, argument);
     buffer_bytes(&p->queued, bytes_of_text("\r\n"));
@@ -52,11 +75,28 @@ void pipeline_integer(struct pipeline *p, int64_t argument)
 
 void pipeline_command(struct pipeline *p, const char *name, size_t arguments)
 {
+    REQUIRE(!p->shards);
     queue_length(p, '*', arguments + 1);
     pipeline_bytes(p, bytes_of_text(name));
 }
 
-bool pipeline_flush(struct pipeline *p)
+void pipeline_shard_command(struct pipeline *p, size_t shard, const char *name, size_t arguments)
+{
+    REQUIRE(shard < pipeline_shard_count(p));
+    if (p->shards) {
+        buffer_bytes(&p->order, bytes_of(&(uint16_t){ (uint16_t)shard }, sizeof(uint16_t)));
+        p = p->addressed = &p->shards[shard].connection;
+    }
+    pipeline_command(p, name, arguments);
+}
+
+void pipeline_key_command(struct pipeline *p, const char *name, size_t arguments, struct bytes key)
+{
+    pipeline_shard_command(p, p->shards ? shard_of_key(p->cluster, key) : 0, name, arguments);
+    pipeline_bytes(p, key);
+}
+
+static bool send_queued(struct pipeline *p)
 {
     if (p->queued.failed) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
     if (p->failed || p->queued.len == 0) return !p->failed;
@@ -66,12 +106,22 @@ bool pipeline_flush(struct pipeline *p)
     return !p->failed;
 }
 
+bool pipeline_flush(struct pipeline *p)
+{
+    if (p->order.failed) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
+    if (!p->shards) return send_queued(p);
+    for (size_t i = 0; p->addressed && !p->failed && i < pipeline_shard_count(p); i++)
+        if (!send_queued(&p->shards[i].connection)) check_shard(p, i);
+    p->addressed = NULL;
+    return !p->failed;
+}
+
 /* Replies */
 
 static redisReply *read_within(struct pipeline *p, uint32_t timeout_ms)
 {
     void *reply = NULL;
-    if (!pipeline_flush(p)) return NULL;
+    if (!send_queued(p)) return NULL;
     while (redisReaderGetReply(p->reader, &reply) == REDIS_OK) {
         struct bytes received;
         if (reply) return reply;
@@ -84,7 +134,16 @@ static redisReply *read_within(struct pipeline *p, uint32_t timeout_ms)
 
 redisReply *pipeline_read(struct pipeline *p)
 {
-    return read_within(p, p->reply_timeout_ms);
+    if (!p->shards) return read_within(p, p->reply_timeout_ms);
+    if (!pipeline_flush(p)) return NULL;
+    const size_t commands = p->order.len / sizeof(uint16_t);
+    REQUIRE(p->replies_read < commands);
+    const uint16_t shard = ((const uint16_t *)(void *)p->order.ptr)[p->replies_read++];
+    if (p->replies_read == commands) p->order.len = p->replies_read = 0;
+    struct pipeline *connection = &p->shards[shard].connection;
+    redisReply *reply = read_within(connection, connection->reply_timeout_ms);
+    check_shard(p, shard);
+    return reply;
 }
 
 bool redis_reply_is_error(const redisReply *reply, const char *code)
@@ -138,17 +197,21 @@ bool pipeline_expect_integer(struct pipeline *p, const char *command, int64_t *r
 
 bool pipeline_select(struct pipeline *p, uint32_t db)
 {
-    pipeline_command(p, "SELECT", 1);
-    pipeline_integer(p, db);
-    freeReplyObject(pipeline_expect(p, "SELECT", REDIS_REPLY_STATUS));
+    for (size_t i = 0; i < pipeline_shard_count(p); i++) {
+        pipeline_shard_command(p, i, "SELECT", 1);
+        pipeline_integer(p, db);
+        freeReplyObject(pipeline_expect(p, "SELECT", REDIS_REPLY_STATUS));
+    }
     return !p->failed;
 }
 
 bool pipeline_keep_alive(struct pipeline *p)
 {
-    if (clock_ms() - p->sent_ms < IDLE_MS) return !p->failed;
-    pipeline_command(p, "PING", 0);
-    freeReplyObject(read_within(p, p->reply_timeout_ms));
+    for (size_t i = 0; i < pipeline_shard_count(p); i++) {
+        if (clock_ms() - (p->shards ? &p->shards[i].connection : p)->sent_ms < IDLE_MS) continue;
+        pipeline_shard_command(p, i, "PING", 0);
+        freeReplyObject(pipeline_read(p));
+    }
     return !p->failed;
 }
 
@@ -221,10 +284,36 @@ bool pipeline_open(struct pipeline *p, const struct pipeline_target *target)
     return !p->failed;
 }
 
-void pipeline_close(struct pipeline *p)
+bool pipeline_open_shards(struct pipeline *p, const struct options *cluster, uint32_t reply_timeout_ms)
+{
+    REQUIRE(spans_shards(cluster));
+    *p = (struct pipeline){ .server = cluster->node.text,
+                            .cluster = cluster,
+                            .shards = mem_alloc_zero(shard_count(cluster), sizeof *p->shards) };
+    if (!p->shards) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
+    for (size_t i = 0; i < shard_count(cluster) && !p->failed; i++) {
+        struct pipeline_shard *shard = &p->shards[i];
+        const struct pipeline_target target = { &shard->options.node, &cluster->caller,
+                                                .reply_timeout_ms = reply_timeout_ms };
+        p->last_shard = i;
+        p->failed = !shard_select(cluster, i, &shard->options, &p->failure);
+        if (!p->failed && !pipeline_open(&shard->connection, &target)) check_shard(p, i);
+    }
+    return !p->failed;
+}
+
+static void close_connection(struct pipeline *p)
 {
     client_stream_close(p->stream);
     if (p->reader) redisReaderFree(p->reader);
     buffer_release(&p->queued);
+}
+
+void pipeline_close(struct pipeline *p)
+{
+    for (size_t i = 0; p->shards && i < pipeline_shard_count(p); i++) close_connection(&p->shards[i].connection);
+    close_connection(p);
+    mem_free(p->shards);
+    buffer_release(&p->order);
     *p = (struct pipeline){ 0 };
 }

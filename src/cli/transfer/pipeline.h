@@ -2,11 +2,14 @@
 /* pipeline: a blocking, pipelined RESP connection to Redis or a node. hiredis parses the replies. The transport is
  * client.h, because hiredis has no TLS in Debian 12, and later versions would add a second TLS library.
  *
+ * A pipeline to a sharded cluster has a connection to each shard. A command goes to the shard of its key, and the
+ * replies are read in the order of the commands.
+ *
  * After the first failure, every call fails and `failure` keeps the cause. */
 #ifndef QUIPU_CLI_TRANSFER_PIPELINE_H
 #define QUIPU_CLI_TRANSFER_PIPELINE_H
 
-#include "cli/client.h"
+#include "cli/options.h"
 
 #include <hiredis/hiredis.h>
 
@@ -30,15 +33,29 @@ struct pipeline {
     bool failed, is_loading;
     bool needs_http; /* pipeline_open connected, but got no RESP reply */
     struct failure failure;
+
+    /* Only for a sharded cluster */
+    const struct options *cluster;
+    struct pipeline_shard *shards;
+    struct pipeline *addressed; /* gets the command that is being queued */
+    struct buffer order;        /* for each command, the index of its shard as a uint16_t */
+    size_t replies_read;        /* of those */
+    size_t last_shard;          /* which gave the last reply, or has failed */
 };
 
 /* Connects, logs in and waits briefly for a server that is loading. Call pipeline_close also after false. */
 MUST_USE bool pipeline_open(struct pipeline *p, const struct pipeline_target *target);
+/* The same for a node in each shard, if the options span shards. They must outlive the pipeline. */
+MUST_USE bool pipeline_open_shards(struct pipeline *p, const struct options *cluster, uint32_t reply_timeout_ms);
 void pipeline_close(struct pipeline *p);
+size_t pipeline_shard_count(const struct pipeline *p); /* at least 1 */
 /* Returns false. */
 bool pipeline_fail(struct pipeline *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Queues a command, whose arguments must follow. */
+/* These queue a command, whose arguments must follow. `arguments` includes the key, which is the first. A sharded
+ * cluster takes only the first two. */
+void pipeline_key_command(struct pipeline *p, const char *name, size_t arguments, struct bytes key);
+void pipeline_shard_command(struct pipeline *p, size_t shard, const char *name, size_t arguments);
 void pipeline_command(struct pipeline *p, const char *name, size_t arguments);
 void pipeline_bytes(struct pipeline *p, struct bytes argument);
 void pipeline_integer(struct pipeline *p, int64_t argument);

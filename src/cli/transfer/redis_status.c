@@ -5,6 +5,9 @@ static void read_info(struct redis_status *status, const char *info)
 {
     status->is_quipu = strstr(info, "\nquipu_version:");
     status->is_cluster = !status->is_quipu && strstr(info, "\ncluster_enabled:1");
+    status->is_sharded = strstr(info, "\nquipu_shards:") && !strstr(info, "\nquipu_shards:1\r");
+    status->has_duplicates =
+        strstr(info, "\nquipu_duplicates_waiting:") && !strstr(info, "\nquipu_duplicates_waiting:0\r");
     status->may_evict = !strstr(info, "\nmaxmemory:0\r") && !strstr(info, "\nmaxmemory_policy:noeviction");
     if (status->is_quipu || !strstr(info, "\nrole:slave"))
         status->role = ROLE_PRIMARY;

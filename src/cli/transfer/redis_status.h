@@ -17,8 +17,9 @@ enum redis_role {
 struct redis_status {
     enum redis_role role;
     bool is_cluster, is_quipu;
-    bool may_evict;   /* also if that is not known */
-    redisReply *info; /* NULL if the server refused INFO */
+    bool is_sharded, has_duplicates; /* of Quipu; the duplicates await their correction */
+    bool may_evict;                  /* also if that is not known */
+    redisReply *info;                /* NULL if the server refused INFO */
 };
 
 /* No reply may be outstanding. Call redis_status_release also after false. */

@@ -24,6 +24,7 @@ struct row {
     bool has_db, has_text;
     bool is_item;    /* from a file that is counted in JSON objects, not lines */
     bool starts_key; /* the first row of a complete collection */
+    bool is_receipt; /* no value, but a recent id of the key: `field` and `text` are as in QUIPU.ADDRECEIPT */
     bool is_omitted; /* by the loader: it is refused, or would change nothing */
 };
 

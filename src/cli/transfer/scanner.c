@@ -349,6 +349,47 @@ static void release_page(struct key_page *page)
     mem_free(page->keys);
 }
 
+/* Receipts */
+
+/* The items are a key, a receipt and an amount. */
+static bool emit_receipt(struct scanner *s, redisReply *const *items)
+{
+    const struct row row = { .name = redis_reply_bytes(items[0]),
+                             .field = redis_reply_bytes(items[1]),
+                             .text = redis_reply_bytes(items[2]),
+                             .db = s->db,
+                             .has_db = true,
+                             .has_text = true,
+                             .is_receipt = true };
+    const data_types owners =
+        row.field.len > REQUEST_ID_BYTES ? 1U << DATA_METER : 1U << DATA_COUNTER | 1U << DATA_DECIMAL;
+    if (row.name.len > NAME_BYTES_MAX || row.field.len > NAME_BYTES_MAX || row.text.len > TEXT_BYTES_MAX)
+        return pipeline_reject(&s->pages, "QUIPU.RECEIPTS", NULL);
+    if (!(owners & (s->types ? s->types : 1U << DATA_COUNTER))) return true;
+    if (s->match && !glob_match_exactly(bytes_of_text(s->match), row.name)) return true;
+    s->receipts++;
+    return s->consume(s->context, &row);
+}
+
+static bool emit_receipts(struct scanner *s)
+{
+    redisReply *page = NULL;
+    bool ok = true;
+    do {
+        pipeline_command(&s->pages, "QUIPU.RECEIPTS", 1);
+        pipeline_bytes(&s->pages, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
+        freeReplyObject(page);
+        page = pipeline_read(&s->pages);
+        if (redis_reply_is_error(page, "ERR unknown command")) break; /* a release before 0.5.0 */
+        ok = redis_reply_is_page(page) || pipeline_reject(&s->pages, "QUIPU.RECEIPTS", page);
+        for (size_t i = 0; ok && i + 3 <= page->element[1]->elements; i += 3)
+            ok = emit_receipt(s, page->element[1]->element + i);
+        ok = ok && !interruptions_pending() && pipeline_keep_alive(&s->details);
+    } while (ok && !redis_reply_is_last_page(page));
+    freeReplyObject(page);
+    return ok;
+}
+
 /* Databases */
 
 static bool select_db(struct scanner *s, uint32_t db)
@@ -401,6 +442,7 @@ bool scanner_run(struct scanner *s, uint32_t db)
     bool ok =
         select_db(s, db) &&
         (s->is_quipu ? probe_getrange(s) : preserve_access_times(&s->pages) && preserve_access_times(&s->details));
+    ok = ok && (!s->reads_receipts || emit_receipts(s));
     queue_scan(&s->pages, bytes_of_text("0"));
     while (ok && !page.is_last) {
         struct key_page next = { 0 };

@@ -28,6 +28,7 @@ struct scanner {
     bool reads_absolute; /* rows get expires_at_ms instead of ttl_ms */
     data_types types;    /* 0: counters, and hashes of integers */
     bool rounds_floats;  /* the results of INCRBYFLOAT in Redis become decimals, not strings */
+    bool reads_receipts; /* of a node; they precede the keys, whose values must replace what loading them writes */
     bool is_quipu, may_evict;
     struct progress progress;
 
@@ -35,6 +36,7 @@ struct scanner {
     uint32_t db;
     bool lacks_getrange;                               /* a node of a release that has only integers */
     uint64_t keys[DATA_TYPES_COUNT], fields, with_ttl; /* that were passed on; the fields are those of hashes */
+    uint64_t receipts;
     struct skipped skipped[SKIP_REASONS_MAX];
     size_t skipped_count;
     struct skipped field_ttls; /* the hashes that were copied without the TTLs of their fields; no reason */

@@ -30,8 +30,7 @@ static void refuse_key(const struct type_check *c, const struct target_key *key,
 static bool read_types(const struct type_check *c)
 {
     for (const struct target_key *key = c->keys; key < c->end; key++) {
-        pipeline_command(c->node, "TYPE", 1);
-        pipeline_bytes(c->node, key->begin->name);
+        pipeline_key_command(c->node, "TYPE", 1, key->begin->name);
     }
     for (struct target_key *key = c->keys; key < c->end && !c->node->failed; key++) {
         redisReply *reply = pipeline_read(c->node);
@@ -57,8 +56,7 @@ static bool read_forms(const struct type_check *c)
 {
     for (const struct target_key *key = c->keys; key < c->end; key++) {
         if (!is_string(key)) continue;
-        pipeline_command(c->node, "GETRANGE", 3);
-        pipeline_bytes(c->node, key->begin->name);
+        pipeline_key_command(c->node, "GETRANGE", 3, key->begin->name);
         pipeline_integer(c->node, 0);
         pipeline_integer(c->node, DECIMAL_TEXT_BYTES_MAX);
     }
@@ -108,7 +106,7 @@ bool type_check_rows(struct pipeline *node, struct row *rows, size_t count, bool
     const bool ok = read_types(&c) && read_forms(&c);
     for (struct target_key *key = c.keys; ok && key < c.end; key++) {
         for (struct row *row = key->begin; row < key->end; row++)
-            if (!row->is_omitted) check_row(&c, key, row, sets);
+            if (!row->is_omitted && !row->is_receipt) check_row(&c, key, row, sets);
     }
     mem_free(c.keys);
     return ok;

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/cluster_pipeline.h"
+
+#include "cli/ask.h"
+#include "cli/shard_set.h"
+#include "cli/transfer/redis_status.h"
+
+#define PROXY_TIMEOUT_MS 2000
+
+/* An HTTP proxy need not pass the route. A sharded cluster then refuses the keys of other shards. */
+static bool proxy_shows_shards(const struct options *o)
+{
+    json_t *map = ask_quietly(&o->node, &o->caller, "/v1/shards", PROXY_TIMEOUT_MS);
+    const bool is_sharded = json_array_size(json_object_get(map, "shards")) > 1;
+    json_decref(map);
+    return is_sharded;
+}
+
+bool cluster_pipeline_open(struct pipeline *p, const struct options *o, const struct output *out,
+                           const struct endpoint *node, uint32_t reply_timeout_ms)
+{
+    if (!spans_shards(o)) {
+        struct redis_status status = { 0 };
+        struct options seed = *o;
+        seed.node = *node;
+        const struct pipeline_target target = { node, &o->caller, .reply_timeout_ms = reply_timeout_ms };
+        const bool is_open = pipeline_open(p, &target) && redis_status_read(&status, p);
+        redis_status_release(&status);
+        if (!(is_open ? status.is_sharded : p->needs_http && proxy_shows_shards(&seed))) return is_open;
+        pipeline_close(p);
+        if (!ask_shards(&seed, out, 0) || !spans_shards(o))
+            return pipeline_fail(p, "cannot find the shards of %s", node->text);
+    }
+    return pipeline_open_shards(p, o, reply_timeout_ms);
+}
