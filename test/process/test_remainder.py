@@ -36,6 +36,7 @@ def test_remainder_is_what_left_or_lost_members_counted(cluster):
     wait_mesh([first, second, third])
     third.redis(db=5).incr("other")
     assert "no member can drain what the node added to 2 counters" in fails(0, "leave", node=third)
+    assert third.wait_end() == 0
     eventually(lambda: drain(first) == (0, 23), 10)
 
     before = first.metric("quipu_drain_remainders_total")
@@ -52,6 +53,7 @@ def test_leave_does_not_warn_once_the_node_is_drained(cluster):
     first, _, third = count_on_three(cluster)
     assert drain(third) == (3, 0)
     assert out("leave", node=third) == f"{third.id} is no longer a member\n"
+    assert third.wait_end() == 0
     eventually(lambda: first.members()[third.id]["state"] == "left", 10)
     assert drain(first) == (100, 0)
 
