@@ -28,7 +28,7 @@ command_sources = claim_sources + files(
   'scan.c',
   'sets.c',
   'score_text.c',
-  'shard_map.c',
+  'shard_table.c',
   'sorted_sets.c',
 )
 subdir('meter')

@@ -120,7 +120,7 @@ struct key_locks;
 struct resp_shared;
 struct response_counts;
 struct sample;
-struct shard_map;
+struct shard_table;
 struct command_stats;
 struct site;
 
@@ -138,7 +138,7 @@ struct service {
     struct key_locks *locks;             /* NULL: this is the only worker */
     struct key_claims *claims;           /* NULL: other clients may see a command between its slices */
     struct barrier_queue *barriers;      /* NULL: the node never has peers */
-    struct shard_map *shard_map;         /* NULL: there is no --shards-file */
+    struct shard_table *shard_table;     /* NULL: there is no --shards-file */
     enum consistency consistency;        /* --consistency */
     enum input_state input;              /* of the session that is being fed */
     uint64_t input_delay_ms;             /* upper bound on the delay, with INPUT_DELAYED */

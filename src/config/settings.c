@@ -3,7 +3,7 @@
 #include "config/settings.h"
 
 #include "base/alloc.h"
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 #include "config/settings_sources.h"
 #include "config/spelling.h"
 #include "os/cpus.h"
@@ -201,8 +201,8 @@ void settings_release(struct settings *s)
     mem_free(s->peers);
     s->peers = NULL;
     s->peers_count = 0;
-    shard_map_free(s->shard_map);
-    s->shard_map = NULL;
+    shard_table_free(s->shard_table);
+    s->shard_table = NULL;
 }
 
 enum err settings_list_changed(const struct settings *s, char **environment, struct buffer *names,

@@ -63,7 +63,7 @@ struct settings {
     char cluster[CLUSTER_BYTES_MAX];      /* UTF-8 */
     char cluster_id[CLUSTER_BYTES_MAX];   /* node/cluster_id.h; shards_file_read adds the slots */
     char shards_file[DATA_DIR_BYTES_MAX]; /* empty: the cluster owns all slots */
-    struct shard_map *shard_map;          /* set by shards_file_read; NULL without a file */
+    struct shard_table *shard_table;      /* set by shards_file_read; NULL without a file */
     enum discover discover;
     uint16_t discover_port;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;

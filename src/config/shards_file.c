@@ -17,8 +17,8 @@
 
 struct parse {
     const struct endpoint *node;
-    struct shard_map *map; /* the lines so far, in the file's order */
-    uint32_t number;       /* of the current line; 0 after the last */
+    struct shard_table *table; /* the lines so far, in the file's order */
+    uint32_t number;           /* of the current line; 0 after the last */
     uint32_t addresses;
     char *reason;
 };
@@ -78,10 +78,10 @@ static bool parse_range(struct bytes word, struct slot_range *ret_slots)
 }
 
 /* Host names ignore case, so two spellings would be one node. */
-static bool is_listed(const struct shard_map *map, const char *address)
+static bool is_listed(const struct shard_table *table, const char *address)
 {
-    for (uint32_t i = 0; i < map->count; i++) {
-        const struct shard_report *listed = map->lines[i].listed;
+    for (uint32_t i = 0; i < table->count; i++) {
+        const struct shard_report *listed = table->lines[i].listed;
         for (uint32_t k = 0; k < listed->count; k++) {
             if (strcasecmp(listed->nodes[k].id, address) == 0) return true;
         }
@@ -102,14 +102,14 @@ static enum err parse_address(const struct parse *p, struct bytes word, struct s
         endpoint = typed.endpoint;
     }
     if (endpoint_is_wildcard(&endpoint)) return reject_word(p, word, "an address that clients can reach");
-    if (is_listed(p->map, endpoint.text)) return reject(p, "%s is listed twice; a node has one shard", endpoint.text);
+    if (is_listed(p->table, endpoint.text)) return reject(p, "%s is listed twice; a node has one shard", endpoint.text);
     memcpy(ret_node->id, endpoint.text, strlen(endpoint.text));
     return ERR_OK;
 }
 
 static enum err parse_line(struct parse *p, struct bytes text)
 {
-    struct shard_map *map = p->map;
+    struct shard_table *table = p->table;
     struct slot_range slots;
     if (lines_start_foreign_comment(text)) return reject(p, LINES_COMMENT_ERROR);
     const struct bytes range = next_word(&text);
@@ -119,18 +119,18 @@ static enum err parse_line(struct parse *p, struct bytes text)
     if (count == 0) return reject(p, "slots %u-%u have no address", slots.first, slots.last);
     p->addresses += count;
     if (p->addresses > SHARDS_FILE_ADDRESSES_MAX) return reject(p, "more than %u addresses", SHARDS_FILE_ADDRESSES_MAX);
-    struct shard_line *grown = mem_resize(map->lines, (map->count + 1) * sizeof *grown);
+    struct shard_line *grown = mem_resize(table->lines, (table->count + 1) * sizeof *grown);
     if (!grown) return ERR_NOMEM;
-    map->lines = grown;
+    table->lines = grown;
     struct shard_report *listed = shard_report_new(slots, count);
     if (!listed) return ERR_NOMEM;
-    map->lines[map->count++] = (struct shard_line){ slots, listed, shard_report_hold(listed) };
+    table->lines[table->count++] = (struct shard_line){ slots, listed, shard_report_hold(listed) };
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = parse_address(p, next_word(&text), &listed->nodes[i]);
     return err;
 }
 
-/* The whole map */
+/* The whole table */
 
 static int compare_lines(const void *a, const void *b)
 {
@@ -145,9 +145,9 @@ static enum err reject_gap(const struct parse *p, uint32_t first, uint32_t last)
 
 static enum err check_coverage(const struct parse *p)
 {
-    const struct shard_line *lines = p->map->lines;
+    const struct shard_line *lines = p->table->lines;
     uint32_t next = 0;
-    for (uint32_t i = 0; i < p->map->count; i++) {
+    for (uint32_t i = 0; i < p->table->count; i++) {
         const struct slot_range slots = lines[i].slots;
         if (slots.first > next) return reject_gap(p, next, slots.first - 1);
         if (slots.first < next) {
@@ -161,10 +161,10 @@ static enum err check_coverage(const struct parse *p)
 
 static enum err find_own_line(const struct parse *p)
 {
-    struct shard_map *map = p->map;
-    for (map->own = 0; map->own < map->count; map->own++) {
-        const struct shard_report *listed = map->lines[map->own].listed;
-        map->own_slots = listed->slots;
+    struct shard_table *table = p->table;
+    for (table->own = 0; table->own < table->count; table->own++) {
+        const struct shard_report *listed = table->lines[table->own].listed;
+        table->own_slots = listed->slots;
         for (uint32_t i = 0; i < listed->count; i++) {
             if (strcmp(listed->nodes[i].id, p->node->text) == 0) return ERR_OK;
         }
@@ -172,7 +172,7 @@ static enum err find_own_line(const struct parse *p)
     return reject(p, "this node (%s) is on no line; list it exactly as in --node-id", p->node->text);
 }
 
-static enum err parse_map(struct parse *p, struct bytes text)
+static enum err parse_table(struct parse *p, struct bytes text)
 {
     if (lines_are_utf16(text)) return reject(p, LINES_UTF16_ERROR);
     if (lines_are_cr_only(text)) return reject(p, LINES_CR_ERROR);
@@ -183,37 +183,38 @@ static enum err parse_map(struct parse *p, struct bytes text)
         if (err != ERR_OK) return err;
     }
     p->number = 0;
-    if (p->map->count == 0) return reject(p, "it has no shards; write one per line, as FIRST-LAST address address ...");
-    qsort(p->map->lines, p->map->count, sizeof *p->map->lines, compare_lines);
+    if (p->table->count == 0)
+        return reject(p, "it has no shards; write one per line, as FIRST-LAST address address ...");
+    qsort(p->table->lines, p->table->count, sizeof *p->table->lines, compare_lines);
     const enum err err = check_coverage(p);
     return err == ERR_OK ? find_own_line(p) : err;
 }
 
-enum err shards_file_parse(struct bytes text, const struct endpoint *node, struct shard_map **ret_map,
+enum err shards_file_parse(struct bytes text, const struct endpoint *node, struct shard_table **ret_table,
                            char ret_reason[SHARDS_REASON_BYTES])
 {
-    struct parse p = { .node = node, .map = mem_alloc_zero(1, sizeof *p.map), .reason = ret_reason };
+    struct parse p = { .node = node, .table = mem_alloc_zero(1, sizeof *p.table), .reason = ret_reason };
     ret_reason[0] = '\0';
-    const enum err err = p.map ? parse_map(&p, text) : ERR_NOMEM;
+    const enum err err = p.table ? parse_table(&p, text) : ERR_NOMEM;
     if (err == ERR_OK)
-        *ret_map = p.map;
+        *ret_table = p.table;
     else
-        shard_map_free(p.map);
+        shard_table_free(p.table);
     return err;
 }
 
 /* Settings */
 
-static enum err apply_map(struct settings *s, char ret_reason[SHARDS_REASON_BYTES])
+static enum err apply_table(struct settings *s, char ret_reason[SHARDS_REASON_BYTES])
 {
     const struct parse p = { .reason = ret_reason };
-    const struct shard_report *listed = s->shard_map->lines[s->shard_map->own].listed;
+    const struct shard_report *listed = s->shard_table->lines[s->shard_table->own].listed;
     for (uint32_t i = 0; i < listed->count; i++) {
         const enum err err = settings_add_peer(s, listed->nodes[i].id);
         if (err == ERR_INVALID) return reject(&p, "this node has more than %u peers", PEERS_COUNT_MAX);
         if (err != ERR_OK) return err;
     }
-    if (s->shard_map->count == 1) return ERR_OK;
+    if (s->shard_table->count == 1) return ERR_OK;
     const size_t name_len = strlen(s->cluster), suffix_bytes_max = sizeof "\t16383-16383";
     if (name_len + suffix_bytes_max > sizeof s->cluster_id)
         return reject(&p, "with several shards, --cluster has at most %zu bytes",
@@ -230,9 +231,9 @@ enum err shards_file_read(struct settings *settings, char ret_error[USERS_FILE_E
     struct buffer text = { 0 };
     enum err err = file_read_whole(settings->shards_file, FILE_BYTES_MAX, &text);
     if (err == ERR_IO) (void)snprintf(reason, sizeof reason, "%s", strerror(errno));
-    if (err == ERR_OK) err = shards_file_parse(buffer_view(&text), &settings->node, &settings->shard_map, reason);
+    if (err == ERR_OK) err = shards_file_parse(buffer_view(&text), &settings->node, &settings->shard_table, reason);
     buffer_release(&text);
-    if (err == ERR_OK) err = apply_map(settings, reason);
+    if (err == ERR_OK) err = apply_table(settings, reason);
     if (err != ERR_OK)
         (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "shards file %s: %s", settings->shards_file,
                        reason[0] ? reason : err_text(err));

@@ -112,16 +112,16 @@ bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_spac
 /* Only this shard's keys count in its sample. */
 static void route_key(struct exchange *x, struct bytes name)
 {
-    const struct shard_map *map = x->service->shard_map;
-    key_route_add(&x->keys, map, name);
-    if (!x->is_observer && key_route_verdict(x->keys, map, SPREAD_ONE_SHARD) == ROUTE_HERE)
+    const struct shard_table *table = x->service->shard_table;
+    key_route_add(&x->keys, table, name);
+    if (!x->is_observer && key_route_verdict(x->keys, table, SPREAD_ONE_SHARD) == ROUTE_HERE)
         command_record_request(x->context, name);
 }
 
 bool exchange_permits_item(struct exchange *x, struct bytes name)
 {
     const bool is_allowed = command_authorize_key(x->context, name);
-    if (is_allowed && x->service->shard_map)
+    if (is_allowed && x->service->shard_table)
         route_key(x, name);
     else if (is_allowed && !x->is_observer)
         command_record_request(x->context, name);
@@ -132,14 +132,14 @@ bool exchange_permits_item(struct exchange *x, struct bytes name)
 
 bool exchange_owns_keys(struct exchange *x)
 {
-    struct shard_map *map = x->service->shard_map;
-    const enum route_verdict verdict = map ? key_route_verdict(x->keys, map, SPREAD_ONE_SHARD) : ROUTE_HERE;
+    struct shard_table *table = x->service->shard_table;
+    const enum route_verdict verdict = table ? key_route_verdict(x->keys, table, SPREAD_ONE_SHARD) : ROUTE_HERE;
     if (verdict == ROUTE_TOO_WIDE) {
         answer_fail(x->answer, FAULT_CROSS_SHARD,
                     "the keys belong to several shards; send one request for each shard in /v1/shards, or give the "
                     "keys one {hash tag}; nothing was applied");
     } else if (verdict == ROUTE_MOVED) {
-        const struct shard_report *owner = key_route_owner(x->keys, map);
+        const struct shard_report *owner = key_route_owner(x->keys, table);
         answer_redirect(x->answer, x->context->peer->uses_tls, shard_report_primary(owner), x->request->path,
                         x->request->query);
         shard_report_drop(owner);
@@ -149,7 +149,7 @@ bool exchange_owns_keys(struct exchange *x)
 
 bool exchange_permits(struct exchange *x, struct bytes name)
 {
-    return exchange_permits_item(x, name) && (!x->service->shard_map || exchange_owns_keys(x));
+    return exchange_permits_item(x, name) && (!x->service->shard_table || exchange_owns_keys(x));
 }
 
 bool exchange_counter(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)

@@ -5,7 +5,7 @@
 
 #include "command/listing.h"
 #include "command/loading.h"
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 #include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
@@ -43,7 +43,7 @@ struct exchange {
     bool is_unchecked;          /* there is no user because the password could not be verified in time */
     bool is_admin;              /* set by router_find: the route needs RIGHT_ADMIN */
     bool is_observer;           /* set by a handler whose keys are not to count as requests in the sample */
-    struct key_route keys;      /* those that were authorized; only with a shard map */
+    struct key_route keys;      /* those that were authorized; only with a shard table */
     const char *login_error;    /* as in struct credentials */
     struct bytes segment;       /* the {name} in the path, still encoded */
     struct bytes field_segment; /* the {field}, likewise */

@@ -313,7 +313,7 @@ static void hold_key(struct exchange *x)
 static bool is_redirected(struct exchange *x)
 {
     struct claimed_key key;
-    return x->service->shard_map && x->names_key && !read_claimed_key(x, &key);
+    return x->service->shard_table && x->names_key && !read_claimed_key(x, &key);
 }
 
 /* A batch is applied item by item, so its memory is reserved here. False: the exchange was answered. */

@@ -195,7 +195,7 @@ static const struct command *command_resolve(struct resp_session *s, const struc
     else if (is_discarded(s, c))
         reply_discarded(s, c);
     else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
-             (s->service->shard_map && redirect_refuses_keys(s, q, c)) ||
+             (s->service->shard_table && redirect_refuses_keys(s, q, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
         return NULL;
     else if (c->flags & COMMAND_NO_MULTI && transaction_length(s) >= 0)
@@ -351,7 +351,7 @@ static inline bool has_new_key(const struct pipeline *p, uint32_t i)
 /* Clears the hash of each request that this shard will refuse, which sends it down the slow path. */
 static void pipeline_route(const struct resp_session *s, struct pipeline *p)
 {
-    const struct shard_map *map = s->service->shard_map;
+    const struct shard_table *table = s->service->shard_table;
     uint64_t own_hash = 0; /* of the last key that was found to belong here */
     for (uint32_t i = 0; i < p->count; i++) {
         struct request *q = &p->requests[i];
@@ -359,7 +359,7 @@ static void pipeline_route(const struct resp_session *s, struct pipeline *p)
         q->spans = s->parser.spans + p->first[i];
         if (q->command->flags & COMMAND_MOVABLEKEYS) {
             if (redirect_is_misrouted(s, q)) q->hash = 0;
-        } else if (q->hash == own_hash || shard_map_owns(map, routing_key_slot(request_arg(q, 1)))) {
+        } else if (q->hash == own_hash || shard_table_owns(table, routing_key_slot(request_arg(q, 1)))) {
             own_hash = q->hash;
         } else {
             q->hash = 0;
@@ -400,7 +400,7 @@ static bool is_deferred(struct resp_session *s, const struct request *q)
         s->needs_slow_path = true; /* so that command_resolve refuses it */
         return false;
     }
-    if (q->hash == 0 && s->service->shard_map && redirect_is_misrouted(s, q)) return false; /* it needs no data */
+    if (q->hash == 0 && s->service->shard_table && redirect_is_misrouted(s, q)) return false; /* it needs no data */
     if (s->is_loading && loading_defers(s, q)) return true;
     return consistency_defers(s, q, transaction_length(s) >= 0);
 }
@@ -440,7 +440,7 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
     struct pipeline pipeline;
     pipeline_read(s, input, &pipeline);
     if (!s->context.user) pipeline_limit(s, &pipeline);
-    if (s->service->shard_map) pipeline_route(s, &pipeline);
+    if (s->service->shard_table) pipeline_route(s, &pipeline);
     pipeline_prefetch(s, &pipeline);
     uint32_t executed = pipeline.count > 0 ? pipeline_execute(s, &pipeline, out_len_max) : 0;
     if (executed < pipeline.count || s->pause.waits) {

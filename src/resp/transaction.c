@@ -378,7 +378,7 @@ static bool spans_slots(const struct resp_session *s)
         const struct request q = queued_request(t, i);
         redirect_add_keys(&route, s, &q, t->queued[i].run);
     }
-    return key_route_verdict(route, s->service->shard_map, SPREAD_ONE_SLOT) == ROUTE_TOO_WIDE;
+    return key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT) == ROUTE_TOO_WIDE;
 }
 
 /* --- Executing --- */
@@ -456,7 +456,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR EXEC without MULTI");
         return;
     }
-    if (t->has_failed || (s->service->shard_map && spans_slots(s))) {
+    if (t->has_failed || (s->service->shard_table && spans_slots(s))) {
         reply_error(&s->reply,
                     t->has_failed ? "EXECABORT Transaction discarded because of previous errors." : CROSS_SLOT_ERROR);
         if (s->is_monitored) monitor_publish_exec(s);

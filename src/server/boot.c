@@ -127,7 +127,7 @@ static bool describe_other_slots(const struct settings *s, struct files *files, 
                    "it holds slots %s, but this node has slots %.*s; %s --shards-file, or change the shards with quipu "
                    "import into a new cluster",
                    found.slots[0] ? found.slots : CLUSTER_ID_ALL_SLOTS, (int)own.len, (const char *)own.ptr,
-                   s->shard_map ? "check" : "add");
+                   s->shard_table ? "check" : "add");
     return true;
 }
 

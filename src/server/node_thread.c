@@ -55,7 +55,7 @@ struct node_thread {
     bool is_started;
     /* The node thread only. */
     struct links *links;
-    struct shard_watch *shard_watch; /* NULL without a shard map */
+    struct shard_watch *shard_watch; /* NULL without a shard table */
     struct names names;
     struct post *posts, **posts_last; /* taken from the inbox, not yet handled */
     bool is_stop_asked;
@@ -480,23 +480,23 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     return ERR_OK;
 }
 
-static enum err watch_shard_map(struct node_thread *nt)
+static enum err watch_shard_table(struct node_thread *nt)
 {
     const struct shard_watch_options options = {
         .loop = &nt->loop,
-        .map = nt->options.shard_map,
+        .table = nt->options.shard_table,
         .cluster = nt->options.cluster,
         .tls = nt->options.tls,
         .secrets = nt->options.secrets,
         .random_seed = nt->options.random_seed,
     };
-    return options.map ? shard_watch_new(&options, &nt->shard_watch) : ERR_OK;
+    return options.table ? shard_watch_new(&options, &nt->shard_watch) : ERR_OK;
 }
 
 enum err node_thread_start(struct node_thread *nt, struct writer *writer)
 {
     nt->writer = writer;
-    enum err err = watch_shard_map(nt);
+    enum err err = watch_shard_table(nt);
     if (err == ERR_OK) err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
     if (err != ERR_OK) return err;
     node_lock(nt);

@@ -17,7 +17,7 @@
 #include "server/disk/writer.h"
 
 struct node_thread;
-struct shard_map;
+struct shard_table;
 
 struct node_thread_options {
     struct node *node; /* recovered, not started; owned by the thread from node_thread_start to node_thread_quit */
@@ -26,8 +26,8 @@ struct node_thread_options {
     uint64_t random_seed;
     char *const *peers; /* from the settings */
     uint32_t peers_count;
-    struct shard_map *shard_map; /* NULL: there is none */
-    const char *cluster;         /* the name */
+    struct shard_table *shard_table; /* NULL: there is none */
+    const char *cluster;             /* the name */
     /* On the node thread. */
     void (*stopped)(void *context); /* all is durable, peers are notified, links are closed; also after a leave */
     void (*ended)(void *context);   /* the thread is about to end */

@@ -12,7 +12,7 @@
 #include "server/serve.h"
 
 #include "base/alloc.h"
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 #include "net/discovery.h"
 #include "net/listener.h"
 #include "node/counters.h"
@@ -411,7 +411,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .random_seed = entropy_u64(),
         .peers = server->settings->peers,
         .peers_count = server->settings->peers_count,
-        .shard_map = server->settings->shard_map,
+        .shard_table = server->settings->shard_table,
         .cluster = server->settings->cluster,
         .stopped = report_node_stopped,
         .ended = report_node_ended,
@@ -552,8 +552,8 @@ static void log_started(const struct settings *settings)
               log_text("durability", settings->data_dir_none ? "none" : durability),
               log_number("workers", settings->workers),
               log_text("data_dir", settings->data_dir_none ? "none" : settings->data_dir));
-    const struct shard_map *map = settings->shard_map;
-    if (map) log_line(LOG_INFO, "this node's shard owns slots %u-%u", map->own_slots.first, map->own_slots.last);
+    const struct shard_table *table = settings->shard_table;
+    if (table) log_line(LOG_INFO, "this node's shard owns slots %u-%u", table->own_slots.first, table->own_slots.last);
 }
 
 static enum err start(struct serve *s)

@@ -76,7 +76,7 @@ static void service_info(void *server, struct service_info *ret_info)
         .cpu_user_us = timeval_us(usage.ru_utime),
         .cpu_system_us = timeval_us(usage.ru_stime),
         .durability_sync = s->settings->durability_sync,
-        .is_cluster_mode = s->settings->is_cluster_mode || s->settings->shard_map,
+        .is_cluster_mode = s->settings->is_cluster_mode || s->settings->shard_table,
         .data_dir_none = s->settings->data_dir_none,
         .journal_sync_p99_us = writer_sync_p99_us(s->writer),
     };

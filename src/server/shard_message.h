@@ -8,7 +8,7 @@
 #ifndef QUIPU_SERVER_SHARD_MESSAGE_H
 #define QUIPU_SERVER_SHARD_MESSAGE_H
 
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 
 struct shard_message {
     struct bytes cluster;        /* a view into the input */

@@ -27,7 +27,7 @@ struct poll_link {
 };
 
 struct watched_line {
-    uint32_t index;           /* in the map */
+    uint32_t index;           /* in the table */
     struct poll_link *source; /* NULL: there is none */
     enum primary_state state; /* of the source's last report */
     uint64_t reported_ms;     /* when a report was last adopted, or the watch began */
@@ -89,7 +89,7 @@ static void send_poll(struct shard_watch *w, struct poll_link *k)
 static void send_report(struct shard_watch *w, struct poll_link *k)
 {
     struct buffer message = { 0 };
-    const struct shard_report *report = shard_map_report(w->options.map, w->options.map->own);
+    const struct shard_report *report = shard_table_report(w->options.table, w->options.table->own);
     shard_message_write(&message, w->options.cluster, report);
     shard_report_drop(report);
     if (!message.failed) link_send(w, k, buffer_view(&message));
@@ -118,12 +118,12 @@ static void consider_report(struct shard_watch *w, struct poll_link *k, const st
         return;
     }
     if (line->source != k && has_source(w, line) && report->state <= line->state) return;
-    const struct shard_report *old = shard_map_report(w->options.map, line->index);
+    const struct shard_report *old = shard_table_report(w->options.table, line->index);
     if (old->state == PRIMARY_UNKNOWN || strcmp(shard_report_primary(old), shard_report_primary(report)) != 0)
         log_line(LOG_INFO, "shard %u-%u: the primary is %s", report->slots.first, report->slots.last,
                  shard_report_primary(report));
     shard_report_drop(old);
-    shard_map_replace(w->options.map, line->index, shard_report_hold(report));
+    shard_table_replace(w->options.table, line->index, shard_report_hold(report));
     *line = (struct watched_line){
         .index = line->index, .source = k, .state = report->state, .reported_ms = now_ms(w), .error = "no answer"
     };
@@ -132,7 +132,7 @@ static void consider_report(struct shard_watch *w, struct poll_link *k, const st
 /* Why the message is not about the link's shard, or NULL. */
 static const char *check_sender(struct shard_watch *w, const struct poll_link *k, const struct shard_message *message)
 {
-    const struct slot_range wanted = w->options.map->lines[k->line->index].slots, got = message->report->slots;
+    const struct slot_range wanted = w->options.table->lines[k->line->index].slots, got = message->report->slots;
     const char *mismatch = NULL;
     if (got.first != wanted.first || got.last != wanted.last)
         mismatch = "it owns other slots; give all nodes the same ranges in --shards-file";
@@ -217,15 +217,15 @@ static void mark_unreachable(struct shard_watch *w, struct watched_line *line, c
     if (!report) return; /* the next round tries again */
     report->primary = last->primary;
     for (uint32_t i = 0; i < last->count; i++) memcpy(report->nodes[i].id, last->nodes[i].id, ADDRESS_BYTES_MAX);
-    shard_map_replace(w->options.map, line->index, report);
+    shard_table_replace(w->options.table, line->index, report);
     line->is_unreachable = true;
     log_line(LOG_WARN, "shard %u-%u is unreachable: %s", last->slots.first, last->slots.last, line->error);
 }
 
 static void search(struct shard_watch *w, struct watched_line *line)
 {
-    const struct shard_report *listed = w->options.map->lines[line->index].listed;
-    const struct shard_report *last = shard_map_report(w->options.map, line->index);
+    const struct shard_report *listed = w->options.table->lines[line->index].listed;
+    const struct shard_report *last = shard_table_report(w->options.table, line->index);
     for (uint32_t i = 0; i < last->count; i++) dial(w, line, last->nodes[i].id);
     for (uint32_t i = 0; i < listed->count; i++) dial(w, line, listed->nodes[i].id);
     line->dial_at_ms = now_ms(w) + DIAL_MS;
@@ -246,9 +246,9 @@ static void on_timer(uv_timer_t *timer)
         else if (k->line && k->is_up)
             send_poll(w, k);
     }
-    for (uint32_t i = 0; i < w->options.map->count; i++) {
+    for (uint32_t i = 0; i < w->options.table->count; i++) {
         struct watched_line *line = &w->lines[i];
-        if (i != w->options.map->own && !is_settled(w, line) && now_ms(w) >= line->dial_at_ms) search(w, line);
+        if (i != w->options.table->own && !is_settled(w, line) && now_ms(w) >= line->dial_at_ms) search(w, line);
     }
 }
 
@@ -256,7 +256,7 @@ static void on_timer(uv_timer_t *timer)
 
 enum err shard_watch_new(const struct shard_watch_options *options, struct shard_watch **ret_watch)
 {
-    struct shard_watch *w = mem_alloc_zero(1, sizeof *w + options->map->count * sizeof *w->lines);
+    struct shard_watch *w = mem_alloc_zero(1, sizeof *w + options->table->count * sizeof *w->lines);
     if (!w) return ERR_NOMEM;
     const struct links_options links = { .loop = options->loop,
                                          .greeting = SHARD_GREETING,
@@ -272,7 +272,7 @@ enum err shard_watch_new(const struct shard_watch_options *options, struct shard
     }
     w->options = *options;
     w->next_id = 1;
-    for (uint32_t i = 0; i < options->map->count; i++)
+    for (uint32_t i = 0; i < options->table->count; i++)
         w->lines[i] = (struct watched_line){ .index = i, .reported_ms = now_ms(w), .error = "no answer" };
     REQUIRE(uv_timer_init(options->loop, &w->timer) == 0);
     REQUIRE(uv_timer_start(&w->timer, on_timer, 0, POLL_MS) == 0);
@@ -288,9 +288,9 @@ void shard_watch_accept(struct shard_watch *w, int fd, struct tls *tls, struct b
 
 void shard_watch_observe(struct shard_watch *w, const struct view *view)
 {
-    struct shard_map *map = w->options.map;
-    const struct shard_report *report = shard_report_of_view(map->own_slots, view);
-    if (report) shard_map_replace(map, map->own, report); /* without memory, the next view tries again */
+    struct shard_table *table = w->options.table;
+    const struct shard_report *report = shard_report_of_view(table->own_slots, view);
+    if (report) shard_table_replace(table, table->own, report); /* without memory, the next view tries again */
 }
 
 static void on_links_stopped(void *context)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shard_watch: keeps the reports of the other shards current in the shard map, and answers their polls. Its links have
- * the TLS and the authentication of peer links, but their own greeting, so they never reach the core.
+/* shard_watch: keeps the reports of the other shards current in the shard table, and answers their polls. Its links
+ * have the TLS and the authentication of peer links, but their own greeting, so they never reach the core.
  *
  *  (1) A node polls one node of each other shard, its source: any byte asks for a report (shard_message.h).
  *  (2) While the source is missing or silent, or cannot confirm its primary, the node dials every address that the file
@@ -11,14 +11,14 @@
 #ifndef QUIPU_SERVER_SHARD_WATCH_H
 #define QUIPU_SERVER_SHARD_WATCH_H
 
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 #include "net/links.h"
 
 struct shard_watch;
 
 struct shard_watch_options {
     uv_loop_t *loop;
-    struct shard_map *map;
+    struct shard_table *table;
     const char *cluster;     /* the name, without the slots */
     struct tls_context *tls; /* these three as in struct links_options */
     const struct secrets *secrets;

@@ -2,7 +2,7 @@
 /* GET /v1/shards: the slot ranges and their nodes, as this node knows them. */
 #include "http/exchange.h"
 
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 
 static void write_report(struct buffer *out, const struct shard_report *report, bool is_own)
 {
@@ -20,10 +20,10 @@ static void write_report(struct buffer *out, const struct shard_report *report, 
     buffer_text(out, "]}");
 }
 
-/* Without a map, the cluster is one shard. NULL without memory. */
+/* Without a table, the cluster is one shard. NULL without memory. */
 static const struct shard_report *report_at(const struct service *service, uint32_t line)
 {
-    if (service->shard_map) return shard_map_report(service->shard_map, line);
+    if (service->shard_table) return shard_table_report(service->shard_table, line);
     const struct view *view = service->ops->view(service->server);
     const struct shard_report *report = shard_report_of_view(SLOTS_ALL, view);
     view_drop(view);
@@ -32,14 +32,14 @@ static const struct shard_report *report_at(const struct service *service, uint3
 
 void shards_get(struct exchange *x)
 {
-    const struct shard_map *map = x->service->shard_map;
+    const struct shard_table *table = x->service->shard_table;
     struct buffer *body = &x->answer->body;
     buffer_text(body, "{\"shards\":[");
-    for (uint32_t i = 0; i < (map ? map->count : 1); i++) {
+    for (uint32_t i = 0; i < (table ? table->count : 1); i++) {
         const struct shard_report *report = report_at(x->service, i);
         if (!exchange_succeeded(x, report ? ERR_OK : ERR_NOMEM)) return;
         if (i > 0) buffer_u8(body, ',');
-        write_report(body, report, !map || i == map->own);
+        write_report(body, report, !table || i == table->own);
         shard_report_drop(report);
     }
     buffer_text(body, "]}");

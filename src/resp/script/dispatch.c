@@ -61,7 +61,7 @@ static const char *refusal(const struct script_run *run, const struct request *q
     if (!login_permits_keys(s, q, c))
         return "ERR The user executing the script can't access at least one of the keys mentioned in the command "
                "arguments";
-    if (s->service->shard_map && redirect_verdict(s, q, c, SPREAD_ONE_SHARD) != ROUTE_HERE)
+    if (s->service->shard_table && redirect_verdict(s, q, c, SPREAD_ONE_SHARD) != ROUTE_HERE)
         return "ERR Script attempted to access a non local key in a cluster node; give its keys one {hash tag}";
     if (c->flags & COMMAND_WRITE && run->is_read_only)
         return "ERR Write commands are not allowed from read-only scripts.";

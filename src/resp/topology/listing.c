@@ -60,12 +60,12 @@ static enum err add_report(struct slot_listing *l, const struct shard_report *re
     return ERR_OK;
 }
 
-static enum err list_shard_map(struct slot_listing *l, struct shard_map *map, const struct view *view)
+static enum err list_shard_table(struct slot_listing *l, struct shard_table *table, const struct view *view)
 {
-    l->ranges = mem_alloc(map->count * sizeof *l->ranges);
+    l->ranges = mem_alloc(table->count * sizeof *l->ranges);
     enum err err = l->ranges ? ERR_OK : ERR_NOMEM;
-    for (uint32_t i = 0; i < map->count && err == ERR_OK; i++) {
-        const struct shard_report *report = shard_map_report(map, i);
+    for (uint32_t i = 0; i < table->count && err == ERR_OK; i++) {
+        const struct shard_report *report = shard_table_report(table, i);
         err = add_report(l, report, view->node);
         shard_report_drop(report);
     }
@@ -77,7 +77,8 @@ enum err slot_listing_init(const struct service *service, struct slot_listing *r
 {
     struct slot_listing l = { 0 };
     const struct view *view = service->ops->view(service->server);
-    const enum err err = service->shard_map ? list_shard_map(&l, service->shard_map, view) : list_members(&l, view);
+    const enum err err =
+        service->shard_table ? list_shard_table(&l, service->shard_table, view) : list_members(&l, view);
     view_drop(view);
     if (err == ERR_OK)
         *ret_listing = l;

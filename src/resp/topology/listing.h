@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* listing: the masters, replicas and slot ranges that CLUSTER SLOTS, SHARDS, NODES and INFO describe.
  *
- * With a shard map, each shard's primary is a master and its other members are replicas. Without one, every member is a
- * master without replicas, and the candidates have the slots (node/routing.h). */
+ * With a shard table, each shard's primary is a master and its other members are replicas. Without one, every member is
+ * a master without replicas, and the candidates have the slots (node/routing.h). */
 #ifndef QUIPU_RESP_TOPOLOGY_LISTING_H
 #define QUIPU_RESP_TOPOLOGY_LISTING_H
 
 #include "command/service.h"
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 
 struct listed_node {
     char id[ADDRESS_BYTES_MAX];

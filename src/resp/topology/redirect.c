@@ -46,7 +46,7 @@ static bool refuses_slot(struct resp_session *s, const struct request *q, struct
         return true;
     }
     const struct view *view = s->redirect.view;
-    const struct view_member *owner = s->service->shard_map ? view->primary : routing_slot_owner(view, slot);
+    const struct view_member *owner = s->service->shard_table ? view->primary : routing_slot_owner(view, slot);
     if (!owner->is_self) reply_moved(s, slot, owner->node);
     return !owner->is_self;
 }
@@ -64,7 +64,7 @@ bool redirect_refuses(struct resp_session *s, const struct request *q, const str
 
 bool redirect_is_cluster(const struct service *service)
 {
-    return service->resp->is_cluster_mode || service->shard_map;
+    return service->resp->is_cluster_mode || service->shard_table;
 }
 
 /* Between shards */
@@ -74,7 +74,7 @@ void redirect_add_keys(struct key_route *route, const struct resp_session *s, co
 {
     const struct key_range keys = request_keys(q, c);
     for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
-        key_route_add(route, s->service->shard_map, request_arg(q, i));
+        key_route_add(route, s->service->shard_table, request_arg(q, i));
 }
 
 enum route_verdict redirect_verdict(const struct resp_session *s, const struct request *q, const struct command *c,
@@ -82,7 +82,7 @@ enum route_verdict redirect_verdict(const struct resp_session *s, const struct r
 {
     struct key_route route = { 0 };
     redirect_add_keys(&route, s, q, c);
-    return key_route_verdict(route, s->service->shard_map, widest);
+    return key_route_verdict(route, s->service->shard_table, widest);
 }
 
 bool redirect_is_misrouted(const struct resp_session *s, const struct request *q)
@@ -95,10 +95,10 @@ bool redirect_refuses_keys(struct resp_session *s, const struct request *q, cons
 {
     struct key_route route = { 0 };
     redirect_add_keys(&route, s, q, c);
-    const enum route_verdict verdict = key_route_verdict(route, s->service->shard_map, SPREAD_ONE_SLOT);
+    const enum route_verdict verdict = key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT);
     if (verdict == ROUTE_TOO_WIDE) reply_error(&s->reply, CROSS_SLOT_ERROR);
     if (verdict == ROUTE_MOVED) {
-        const struct shard_report *owner = key_route_owner(route, s->service->shard_map);
+        const struct shard_report *owner = key_route_owner(route, s->service->shard_table);
         reply_moved(s, route.slot, shard_report_primary(owner));
         shard_report_drop(owner);
     }

@@ -6,7 +6,7 @@
 #define QUIPU_RESP_TOPOLOGY_REDIRECT_H
 
 #include "command/service.h"
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 #include "resp/table.h"
 
 #define NO_CANDIDATE_TEXT "this node is not ready and reaches no member that is; retry, or use another node"
@@ -28,7 +28,7 @@ bool redirect_refuses(struct resp_session *s, const struct request *q, const str
 /* Whether clients must be cluster clients. */
 bool redirect_is_cluster(const struct service *service);
 
-/* The rest requires a shard map. c is the request's command or subcommand, and its arity has been checked. Neither
+/* The rest requires a shard table. c is the request's command or subcommand, and its arity has been checked. Neither
  * READONLY nor QUIPU.LOCAL lifts these checks, because this node does not have the other shards' keys. */
 void redirect_add_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
                        const struct command *c);

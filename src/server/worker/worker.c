@@ -347,7 +347,7 @@ static enum err connections_open(struct worker *w)
                      .locks = w->locks.users ? &w->locks : NULL,
                      .claims = &server->claims,
                      .barriers = &w->barriers,
-                     .shard_map = server->settings->shard_map,
+                     .shard_table = server->settings->shard_table,
                      .consistency = server->settings->consistency,
                      .ignores_id_header = server->settings->ignores_id_header,
                      .is_id_header_strict = server->settings->is_id_header_strict,

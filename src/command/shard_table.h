@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shard_map: the shards of --shards-file, each a cluster that owns a range of slots, and the one rule that decides
+/* shard_table: the shards of --shards-file, each a cluster that owns a range of slots, and the one rule that decides
  * whether a request may run on this node. They are unrelated to the keyspace's shards, which are lock stripes.
  *
  *  (1) The ranges are in order, cover every slot once, and never change while the process runs.
@@ -7,8 +7,8 @@
  *  (3) A dispatcher routes all keys of a request before it runs any part, so no node stores another shard's key.
  *
  * Any thread. */
-#ifndef QUIPU_COMMAND_SHARD_MAP_H
-#define QUIPU_COMMAND_SHARD_MAP_H
+#ifndef QUIPU_COMMAND_SHARD_TABLE_H
+#define QUIPU_COMMAND_SHARD_TABLE_H
 
 #include "base/lock.h"
 #include "node/routing.h"
@@ -30,7 +30,7 @@ struct shard_node {
     bool is_ready;
 };
 
-/* The members of one shard. Reference-counted, and immutable once it is in the map. */
+/* The members of one shard. Reference-counted, and immutable once it is in the table. */
 struct shard_report {
     atomic_uint holders;
     struct slot_range slots;
@@ -46,7 +46,7 @@ struct shard_line {
     const struct shard_report *report; /* under the lock */
 };
 
-struct shard_map {
+struct shard_table {
     struct slot_range own_slots;
     uint32_t own; /* this node's line */
     uint32_t count;
@@ -65,15 +65,15 @@ static inline const char *shard_report_primary(const struct shard_report *report
     return report->nodes[report->primary].id;
 }
 
-void shard_map_free(struct shard_map *map); /* accepts NULL */
+void shard_table_free(struct shard_table *table); /* accepts NULL */
 /* The line's latest report, for shard_report_drop. */
-const struct shard_report *shard_map_report(struct shard_map *map, uint32_t line);
+const struct shard_report *shard_table_report(struct shard_table *table, uint32_t line);
 /* Takes over one reference. */
-void shard_map_replace(struct shard_map *map, uint32_t line, const struct shard_report *report);
+void shard_table_replace(struct shard_table *table, uint32_t line, const struct shard_report *report);
 
-static inline bool shard_map_owns(const struct shard_map *map, uint32_t slot)
+static inline bool shard_table_owns(const struct shard_table *table, uint32_t slot)
 {
-    return slot >= map->own_slots.first && slot <= map->own_slots.last;
+    return slot >= table->own_slots.first && slot <= table->own_slots.last;
 }
 
 /* How far apart the keys of a request are, in increasing order. */
@@ -87,10 +87,10 @@ struct key_route {
 
 enum route_verdict { ROUTE_HERE, ROUTE_MOVED, ROUTE_TOO_WIDE };
 
-void key_route_add(struct key_route *route, const struct shard_map *map, struct bytes name);
+void key_route_add(struct key_route *route, const struct shard_table *table, struct bytes name);
 /* Rule (3). ROUTE_TOO_WIDE: the keys are spread more widely than `widest`. */
-enum route_verdict key_route_verdict(struct key_route route, const struct shard_map *map, enum key_spread widest);
+enum route_verdict key_route_verdict(struct key_route route, const struct shard_table *table, enum key_spread widest);
 /* The report of the shard that owns the route's first key, for shard_report_drop. */
-const struct shard_report *key_route_owner(struct key_route route, struct shard_map *map);
+const struct shard_report *key_route_owner(struct key_route route, struct shard_table *table);
 
 #endif

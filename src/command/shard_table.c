@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 
 #include "base/alloc.h"
 
@@ -44,42 +44,42 @@ void shard_report_drop(const struct shard_report *report)
     if (mine && atomic_fetch_sub_explicit(&mine->holders, 1, memory_order_acq_rel) == 1) mem_free(mine);
 }
 
-/* The map */
+/* The table */
 
-void shard_map_free(struct shard_map *map)
+void shard_table_free(struct shard_table *table)
 {
-    if (!map) return;
-    for (uint32_t i = 0; i < map->count; i++) {
-        shard_report_drop(map->lines[i].listed);
-        shard_report_drop(map->lines[i].report);
+    if (!table) return;
+    for (uint32_t i = 0; i < table->count; i++) {
+        shard_report_drop(table->lines[i].listed);
+        shard_report_drop(table->lines[i].report);
     }
-    mem_free(map->lines);
-    mem_free(map);
+    mem_free(table->lines);
+    mem_free(table);
 }
 
-const struct shard_report *shard_map_report(struct shard_map *map, uint32_t line)
+const struct shard_report *shard_table_report(struct shard_table *table, uint32_t line)
 {
-    spinlock_take(&map->lock);
-    const struct shard_report *report = shard_report_hold(map->lines[line].report);
-    spinlock_give(&map->lock);
+    spinlock_take(&table->lock);
+    const struct shard_report *report = shard_report_hold(table->lines[line].report);
+    spinlock_give(&table->lock);
     return report;
 }
 
-void shard_map_replace(struct shard_map *map, uint32_t line, const struct shard_report *report)
+void shard_table_replace(struct shard_table *table, uint32_t line, const struct shard_report *report)
 {
-    spinlock_take(&map->lock);
-    const struct shard_report *old = map->lines[line].report;
-    map->lines[line].report = report;
-    spinlock_give(&map->lock);
+    spinlock_take(&table->lock);
+    const struct shard_report *old = table->lines[line].report;
+    table->lines[line].report = report;
+    spinlock_give(&table->lock);
     shard_report_drop(old);
 }
 
-static uint32_t line_of_slot(const struct shard_map *map, uint32_t slot)
+static uint32_t line_of_slot(const struct shard_table *table, uint32_t slot)
 {
-    uint32_t low = 0, high = map->count - 1;
+    uint32_t low = 0, high = table->count - 1;
     while (low < high) {
         const uint32_t middle = (low + high) / 2;
-        if (slot > map->lines[middle].slots.last)
+        if (slot > table->lines[middle].slots.last)
             low = middle + 1;
         else
             high = middle;
@@ -89,25 +89,25 @@ static uint32_t line_of_slot(const struct shard_map *map, uint32_t slot)
 
 /* Routing */
 
-void key_route_add(struct key_route *route, const struct shard_map *map, struct bytes name)
+void key_route_add(struct key_route *route, const struct shard_table *table, struct bytes name)
 {
     const uint32_t slot = routing_key_slot(name);
     if (route->spread == SPREAD_NO_KEYS) {
         *route = (struct key_route){ (uint16_t)slot, SPREAD_ONE_SLOT };
     } else if (slot != route->slot && route->spread != SPREAD_SEVERAL_SHARDS) {
-        const bool is_same_line = line_of_slot(map, slot) == line_of_slot(map, route->slot);
+        const bool is_same_line = line_of_slot(table, slot) == line_of_slot(table, route->slot);
         route->spread = is_same_line ? SPREAD_ONE_SHARD : SPREAD_SEVERAL_SHARDS;
     }
 }
 
-enum route_verdict key_route_verdict(struct key_route route, const struct shard_map *map, enum key_spread widest)
+enum route_verdict key_route_verdict(struct key_route route, const struct shard_table *table, enum key_spread widest)
 {
     REQUIRE(widest < SPREAD_SEVERAL_SHARDS);
     if (route.spread > widest) return ROUTE_TOO_WIDE;
-    return route.spread == SPREAD_NO_KEYS || shard_map_owns(map, route.slot) ? ROUTE_HERE : ROUTE_MOVED;
+    return route.spread == SPREAD_NO_KEYS || shard_table_owns(table, route.slot) ? ROUTE_HERE : ROUTE_MOVED;
 }
 
-const struct shard_report *key_route_owner(struct key_route route, struct shard_map *map)
+const struct shard_report *key_route_owner(struct key_route route, struct shard_table *table)
 {
-    return shard_map_report(map, line_of_slot(map, route.slot));
+    return shard_table_report(table, line_of_slot(table, route.slot));
 }
