@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/routing.h"
 
+#include "base/little_endian.h"
+
 #define HEIRS_MAX 8u /* members that share a failed member's range */
 
 enum fitness { UNFIT, FIT_TO_READ, FIT_READY, FIT_CAUGHT_UP };
@@ -87,17 +89,38 @@ static struct bytes hashed_part(struct bytes key)
     return close && close > open + 1 ? bytes_of(open + 1, (size_t)(close - open - 1)) : key;
 }
 
-/* CRC-16/XMODEM, a byte at a time: the shifts are the terms of x^16 + x^12 + x^5 + 1. */
+/* Extends a CRC-16/XMODEM by eight bytes, the first in the highest bits. With y as a shift to the right, dividing by
+ * x^16 + x^12 + x^5 + 1 is dividing by 1 + a, where a = y^4 + y^11 + y^16. Within 64 bits, that is multiplying by
+ * (1 + a)(1 + a^2)(1 + a^4)(1 + a^8), and each squaring doubles the shifts. */
+static inline uint64_t crc_extend(uint64_t crc, uint64_t word)
+{
+    uint64_t quotient = word ^ crc << 48;
+    quotient ^= quotient >> 4 ^ quotient >> 11 ^ quotient >> 16;
+    quotient ^= quotient >> 8 ^ quotient >> 22 ^ quotient >> 32;
+    quotient ^= quotient >> 16 ^ quotient >> 44;
+    quotient ^= quotient >> 32;
+    return (quotient << 12 ^ quotient << 5 ^ quotient) & UINT16_MAX;
+}
+
+static inline uint64_t load_big_endian(const uint8_t *at)
+{
+    return __builtin_bswap64(little_endian_load(at, 8));
+}
+
+/* Leading zeros do not change this CRC, so the first word takes the odd bytes. */
 uint32_t routing_key_slot(struct bytes key)
 {
     const struct bytes part = hashed_part(key);
-    uint32_t crc = 0;
-    for (size_t i = 0; i < part.len; i++) {
-        uint32_t quotient = (crc >> 8) ^ part.ptr[i];
-        quotient ^= quotient >> 4;
-        crc = ((crc << 8) ^ (quotient << 12) ^ (quotient << 5) ^ quotient) & UINT16_MAX;
+    const size_t odd = part.len % 8;
+    uint64_t first = 0;
+    if (part.len < 8) {
+        for (size_t i = 0; i < odd; i++) first = first << 8 | part.ptr[i];
+    } else if (odd > 0) {
+        first = load_big_endian(part.ptr) >> (64 - 8 * odd);
     }
-    return crc % ROUTING_SLOTS;
+    uint64_t crc = odd > 0 ? crc_extend(0, first) : 0;
+    for (size_t at = odd; at < part.len; at += 8) crc = crc_extend(crc, load_big_endian(part.ptr + at));
+    return (uint32_t)crc % ROUTING_SLOTS;
 }
 
 const struct view_member *routing_slot_owner(const struct view *v, uint32_t slot)
