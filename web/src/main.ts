@@ -12,8 +12,9 @@ import { parseMetrics, type Metrics } from './metrics';
 import { shown } from './names';
 import { duration, grouped, typedInteger } from './numbers';
 import { closeReport, updateReport } from './report';
+import { showShards } from './shards';
 import { changeView, onViewChange, view } from './view';
-import { Failure, ask, askText, refusal, type Cluster } from './wire';
+import { Failure, ask, askText, refusal, type Cluster, type Shard } from './wire';
 
 const PERIOD_MS = 1000;
 
@@ -74,9 +75,18 @@ function showFailure(failure: Failure): void {
   document.body.classList.toggle('stale', since !== '');
 }
 
+let isOnlyShard = false; // a data directory keeps its slots, so there is no need to ask again
+
+async function lookAtShards(): Promise<void> {
+  if (isOnlyShard) return;
+  const { shards } = await ask<{ shards: Shard[] }>('v1/shards');
+  isOnlyShard = shards.length === 1;
+  showShards(shards);
+}
+
 async function look(): Promise<void> {
   try {
-    const [cluster, metrics] = await Promise.all([ask<Cluster>('v1/cluster'), askText('metrics')]);
+    const [cluster, metrics] = await Promise.all([ask<Cluster>('v1/cluster'), askText('metrics'), lookAtShards()]);
     show(cluster, parseMetrics(metrics));
   } catch (failure) {
     if (!(failure instanceof Failure)) throw failure;

@@ -18,9 +18,9 @@ const STATES: Record<Member['state'], string> = {
 const rows = new Map<string, HTMLTableRowElement>();
 
 /** Its own dashboard; where the name is no address it is only a name. */
-function linkTo(node: string): Node {
+export function linkTo(node: string, text = node): Node {
   const address = `${location.protocol}//${node}/`;
-  return URL.canParse(address) ? make('a', { href: address }, node) : document.createTextNode(node);
+  return URL.canParse(address) ? make('a', { href: address }, text) : document.createTextNode(text);
 }
 
 function newRow(node: string, isSelf: boolean): HTMLTableRowElement {

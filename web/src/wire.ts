@@ -43,6 +43,14 @@ export interface Cluster {
   members: Member[];
 }
 
+export interface Shard {
+  first: number;
+  last: number;
+  own: boolean;
+  primary: string | null;
+  nodes: string[];
+}
+
 const SKEW_MS_MIN = 3000; // the Date header is too coarse to measure less
 
 let authorization = '';
@@ -118,9 +126,13 @@ export async function send(path: string, request: Request = {}): Promise<Respons
     signal: request.signal ?? AbortSignal.timeout(ANSWER_MS_MAX),
     credentials: 'omit',
     cache: 'no-store',
+    redirect: 'manual', // the page's policy forbids requests to another shard
   }).catch(() => {
     throw noAnswer();
   });
+  if (answer.type === 'opaqueredirect') {
+    throw new Failure(307, 'moved', "the key belongs to another shard; use that shard's dashboard", false);
+  }
   const date = answer.headers.get('Date');
   if (date) skewMs = Date.parse(date) - Date.now();
   if (!answer.ok) throw await failureOf(answer);
