@@ -4,6 +4,7 @@
 #include "test/unit/resp/resp_fixture.h"
 
 #include "command/context.h"
+#include "command/shard_table.h"
 #include "crdt/block.h"
 #include "keyspace/replica.h"
 
@@ -101,6 +102,14 @@ static void feed(struct bench *b, request_writer *write_request, enum commits co
     }
 }
 
+/* As on a node with --shards-file, which finds the slot of every key. */
+static void feed_routed(struct bench *b, uint32_t count)
+{
+    static struct shard_table table = { .own_slots = { 0, ROUTING_SLOTS - 1 } };
+    b->fixture.service.shard_table = &table;
+    feed(b, write_incr, NO_COMMITS, count);
+}
+
 /* Each change becomes an entry of the next commit, 64 at a time. */
 static void encode(struct bench *b, uint32_t count)
 {
@@ -151,6 +160,8 @@ static bool run(struct bench *b, const char *path, uint32_t count)
         feed(b, write_incr_first, NO_COMMITS, count);
     else if (strcmp(path, "increment-many") == 0)
         feed(b, write_incr, NO_COMMITS, count);
+    else if (strcmp(path, "increment-routed") == 0)
+        feed_routed(b, count);
     else if (strcmp(path, "field-commit") == 0)
         feed(b, write_hincrby, COMMIT_EACH_PIPELINE, count);
     else if (strcmp(path, "expire-commit") == 0)
@@ -168,7 +179,8 @@ int main(int argc, char **argv)
 {
     struct bench *b = calloc(1, sizeof *b);
     if (argc != 3 || !b) {
-        fputs("usage: hot_paths parse|increment-one|increment-many|field-commit|expire-commit|encode|join COUNT\n",
+        fputs("usage: hot_paths parse|increment-one|increment-many|increment-routed|field-commit|expire-commit|"
+              "encode|join COUNT\n",
               stderr);
         return 2;
     }

@@ -59,7 +59,7 @@ def spread(servers: list[Server], commands: str, numbers: Sequence[int], pipelin
                 send_batch(connection, commands, numbers[batches[turn]:batches[turn] + pipeline])
 
 
-def fill(servers: list[Server], commands: str, numbers: range) -> None:
+def fill(servers: list[Server], commands: str, numbers: Sequence[int]) -> None:
     """Runs the commands on every writable server, once for each number."""
     for server in writable(servers):
         spread([server], commands, numbers, FILL_BATCH, 1)

@@ -8,6 +8,7 @@ from bad_link import BadLink
 from meters import METER_ROWS
 from request_log import RequestLog
 from servers import Config
+from sharded import Sharded
 from steady import FullLoad, Saturation, Steady
 from visitors import FullSketches, Visitors
 from workloads import Hits, Http, Ids, InitialSync, Memory, Restart, Throughput, Visibility, Workload
@@ -101,6 +102,7 @@ ROWS: list[Workload] = [
     *METER_ROWS,
     FullSketches("memory-sketches", "large HyperLogLogs"),
     FullSketches("memory-sketches-3", "large HyperLogLogs written on 3 nodes", CLUSTER),
+    Sharded("shards", "one of 4 shards beside an unsharded node"),
     Restart("restart", "start from disk (Redis: RDB)", Config(aof=False)),
     InitialSync("initial-sync", "fill an empty node"),
 ]
