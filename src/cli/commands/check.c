@@ -26,6 +26,8 @@ static void put_contents(struct output *out, const char *directory, const struct
                   contents->counters, output_plural(contents->counters), report->records,
                   output_plural(report->records), report->bytes);
     output_shown(out, bytes_of_text(contents->cluster[0] ? contents->cluster : "unknown"));
+    if (contents->slots[0]) buffer_text(&out->text, ", shard ");
+    output_shown(out, bytes_of_text(contents->slots));
     buffer_text(&out->text, "\n");
     if (report->torn_bytes > 0)
         buffer_printf(&out->text,
@@ -56,10 +58,11 @@ void contents_put_json(struct output *out, const struct contents *contents, cons
                                  (json_int_t)range->bytes);
         if (json_array_append_new(ranges, item) != 0) out->text.failed = true;
     }
-    json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:O,s:s*}", "cluster", contents->cluster, "counters",
+    json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:O,s:s*,s:s*}", "cluster", contents->cluster, "counters",
                             (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
                             (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
-                            (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning);
+                            (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning, "shard",
+                            contents->slots[0] ? contents->slots : NULL);
     output_json_new(out, all);
     json_decref(ranges);
 }

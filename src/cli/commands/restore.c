@@ -265,7 +265,11 @@ static void put_outcome(const struct restore_state *r, struct output *out, const
         buffer_text(&out->text, " --cluster ");
         output_shown(out, bytes_of_text(contents->cluster));
     }
-    buffer_text(&out->text, r->shard ? " --shards-file FILE\n" : "\n");
+    if (contents->slots[0]) {
+        buffer_text(&out->text, " --shards-file FILE\nin that file, the node must be on the line of slots ");
+        output_shown(out, bytes_of_text(contents->slots));
+    }
+    buffer_text(&out->text, "\n");
     contents_put_corrupt_ranges(out, &contents->journal);
 }
 
