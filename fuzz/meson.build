@@ -27,6 +27,8 @@ fuzz_targets = {
   'score': command,
   'script': resp,
   'settings': server,
+  'shard_message': server,
+  'shards_file': server,
   'tar': server,
   'times': resp,
   'users': access,

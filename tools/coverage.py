@@ -71,6 +71,8 @@ PARSERS = {
     "src/command/meter/time_zone.c": ["times"],
     "src/resp/parser.c": ["resp"],
     "src/resp/script/struct_library.c": ["lua_struct"],
+    "src/server/shard_message.c": ["shard_message"],
+    "src/config/shards_file.c": ["shards_file"],
     "src/net/beacon.c": ["beacon"],
     "src/os/endpoint.c": ["address"],
     "src/config/config_file.c": ["settings"],
