@@ -101,18 +101,45 @@ def compile_hiredis(folder: Path, name: str) -> str:
     return str(program)
 
 
-def compile_go_redis(folder: Path) -> str:
-    """docs/clients/go_redis.go, with the program that counts. Go finds packages by where they are below GOPATH."""
-    version = subprocess.check_output([needs("gccgo"), "-dumpversion"], text=True).strip()
+def copy_go_packages(folder: Path, own: dict[str, str]) -> Path:
+    """Go finds packages by where they are below GOPATH. `own` maps import paths to folders of test/clients/go."""
+    needs("gccgo")  # also fetches go-redis
     packages = folder / "go" / "src"
-    for place, source in {"gopkg.in": ROOT / "build" / "go_redis" / "usr" / "share" / "gocode" / "src" / "gopkg.in",
-                          "github.com/redis/go-redis/v9": ROOT / "test" / "clients" / "go" / "redis",
-                          "count": ROOT / "test" / "clients" / "go" / "count"}.items():
-        shutil.copytree(source, packages / place)
-    (packages / "quipu").mkdir()
-    shutil.copy(ROOT / "docs" / "clients" / "go_redis.go", packages / "quipu")
+    shutil.copytree(ROOT / "build" / "go_redis" / "usr" / "share" / "gocode" / "src" / "gopkg.in",
+                    packages / "gopkg.in", dirs_exist_ok=True)
+    for place, name in own.items():
+        shutil.copytree(ROOT / "test" / "clients" / "go" / name, packages / place, dirs_exist_ok=True)
+    return packages
+
+
+def go_build(folder: Path, package: str) -> str:
+    version = subprocess.check_output([needs("gccgo"), "-dumpversion"], text=True).strip()
     cache = {"GO111MODULE": "off", "GOPATH": str(folder / "go"), "GOCACHE": str(ROOT / "build" / "go_cache")}
-    program = folder / "count_go_redis"
-    subprocess.run([needs(f"go-{version}"), "build", "-o", str(program), "count"], check=True, cwd=folder,
+    program = folder / f"{package}_go_redis"
+    subprocess.run([needs(f"go-{version}"), "build", "-o", str(program), package], check=True, cwd=folder,
                    env={**os.environ, **cache})
     return str(program)
+
+
+def compile_go_redis(folder: Path) -> str:
+    """docs/clients/go_redis.go, with the program that counts."""
+    packages = copy_go_packages(folder, {"github.com/redis/go-redis/v9": "redis", "count": "count"})
+    (packages / "quipu").mkdir()
+    shutil.copy(ROOT / "docs" / "clients" / "go_redis.go", packages / "quipu")
+    return go_build(folder, "count")
+
+
+@functools.cache
+def compile_go_redis_cluster() -> str:
+    """test/clients/go/limiters. Debian's go-redis 5 rejects the fields that Redis 6 and 7 have added to COMMAND and
+    CLUSTER SLOTS, so its copy is changed to skip them, as later versions do. Its routing is unchanged."""
+    folder = ROOT / "build" / "go_cluster"
+    parser = copy_go_packages(folder, {"limiters": "limiters"}) / "gopkg.in" / "redis.v5" / "parser.go"
+    text, skip = parser.read_text(), "for ; n > %d; n-- { rd.ReadReply(sliceParser) }\n"
+    for old, new in (("if n != 6 {", "if n < 6 {"), ("return &cmd, nil", skip % 6 + "return &cmd, nil"),
+                     ("if n != 2 && n != 3 {", "if n < 2 {"), ("if n == 3 {", "if n >= 3 {"),
+                     ("nodes[j].Id = id", "nodes[j].Id = id\n" + skip % 3)):
+        assert text.count(old) == 1, old
+        text = text.replace(old, new)
+    parser.write_text(text)
+    return go_build(folder, "limiters")

@@ -36,8 +36,9 @@ class Shard(NamedTuple):
     def primary(self) -> Node:
         """Do not call it while a node is frozen."""
         def find() -> Node:
-            [found] = [node for node in self.nodes if node.alive and node.http.get("/readyz/primary").status == 200]
-            return found
+            found = [node for node in self.nodes if node.alive and node.members()[node.id].get("primary")]
+            assert len(found) == 1, [node.id for node in found]
+            return found[0]
         return eventually(find, 10, f"shard {self.first}-{self.last} has one primary")
 
 

@@ -12,6 +12,7 @@ from cluster import ROOT, Cluster, clean_environment, wait_counts
 from npm_clients import node_js
 from programs import needs_npm
 from power import PoweredNode
+from sharding import start_shards
 from test_cli_options import NAMES, PATTERNS
 from test_tokens import quipu
 from test_top import repeat
@@ -66,6 +67,20 @@ def test_page_is_what_its_source_gives(tmp_path):
     assert len(served) < 130_000
     assert (modules / "uplot" / "LICENSE").read_text().strip() in served.decode()
     assert "://" not in (ROOT / "web" / "package-lock.json").read_text()
+
+
+def test_page_names_its_shard_and_links_to_the_others(cluster, browser):
+    shards = start_shards(cluster, 3, 1)
+    browser.open(shards[1].nodes[0])
+    browser.sees("only the keys of shard 5461-10921", "#shards")
+    links = browser("page.locator('#shards a').evaluateAll((links) => links.map((a) => [a.text, a.href]))")
+    assert links == [[f"{shard.first}-{shard.last}", f"http://{shard.nodes[0].id}/"] for shard in shards[::2]]
+    browser.press("New counter")
+    browser.fill("Name", shards[0].key(), "#create")
+    browser.press("Create", "#create")
+    browser.sees("belongs to another shard", "#create")
+    shards[2].nodes[0].kill()
+    browser.sees("10922-16383 (unreachable)", "#shards")
 
 
 def test_page_follows_what_others_count(cluster, browser):

@@ -15,9 +15,9 @@ const { RedisRateLimiter } = require('rolling-rate-limiter');
 const logError = (error) => console.error(error.message);
 const keyGenerator = (request) => request.headers['x-user'];
 
-async function ioredis({ host, port }, options) {
-  const client = new Redis({ host, port, ...options }).on('error', logError);
-  await once(client, 'ready');
+async function ioredis({ host, port, cluster }, options) {
+  const client = cluster ? new Redis.Cluster([{ host, port }]) : new Redis({ host, port, ...options });
+  await once(client.on('error', logError), 'ready');
   return client;
 }
 
@@ -70,7 +70,33 @@ function rolling({ limit, seconds }, client) {
   return { hit: async (key) => !(await limiter.limit(key)), reset: (key) => limiter.clear(key) };
 }
 
+async function expressCluster(config) {
+  const client = await ioredis(config);
+  const targets = (command) => (command === 'SCRIPT' ? client.nodes('master') : [client]);
+  const send = (words) => Promise.all(targets(words[0]).map((target) => target.call(...words)));
+  return expressApp(config, async (...words) => (await send(words))[0]);
+}
+
+async function transaction(config) {
+  const client = await ioredis(config);
+  async function hit(key) {
+    const [[error, count]] = await client.multi().incr(key).expire(key, config.seconds, 'NX').exec();
+    if (error) throw error;
+    return count <= config.limit;
+  }
+  return { hit };
+}
+
+async function meter(config) {
+  const client = await ioredis(config);
+  const record = (name, id) => client.call('QUIPU.RECORD', name, 3, 'ID', id);
+  return { hit: async (event) => (await record(...event.split(' '))) === 1 };
+}
+
 const factories = {
+  transaction,
+  meter,
+  'express-ioredis-cluster': expressCluster,
   'async-ratelimiter': asyncLimiter,
   'rolling-ioredis': async (config) => rolling(config, await ioredis(config)),
   'rolling-node-redis': async (config) => rolling(config, await nodeRedis(config)),
