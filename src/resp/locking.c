@@ -29,6 +29,14 @@ struct key_range request_keys(const struct request *q, const struct command *c)
                                c->key_step, 0 };
 }
 
+void request_route_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
+                        const struct command *c)
+{
+    const struct key_range keys = request_keys(q, c);
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
+        key_route_add(route, s->service->shard_table, request_arg(q, i));
+}
+
 size_t request_text_len(const struct request *q, uint32_t index)
 {
     if (index >= q->argc || q->command->traits & TRAIT_INCREMENTS) return 0;

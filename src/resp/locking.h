@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* locking: which keys a request names, for permissions, preflight checks and locks. Private to resp. */
+/* locking: which keys a request names, for permissions, routing, preflight checks and locks. Private to resp. */
 #ifndef QUIPU_RESP_LOCKING_H
 #define QUIPU_RESP_LOCKING_H
 
@@ -19,6 +19,9 @@ static inline uint32_t key_range_next(struct key_range keys, uint32_t index)
 
 /* c is the request's command or subcommand, and its arity has been checked. An invalid key count gives no keys. */
 struct key_range request_keys(const struct request *q, const struct command *c);
+/* Adds those keys to the route. Requires a shard table. */
+void request_route_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
+                        const struct command *c);
 /* The length of the text that this argument would store; 0 for a number, or if there is no such argument. */
 size_t request_text_len(const struct request *q, uint32_t index);
 /* Whether the request would create a key or member. A script is assumed to create its declared keys. */

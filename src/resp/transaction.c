@@ -376,7 +376,7 @@ static bool spans_slots(const struct resp_session *s)
     struct key_route route = { 0 };
     for (uint32_t i = 0; i < t->queued_count; i++) {
         const struct request q = queued_request(t, i);
-        redirect_add_keys(&route, s, &q, t->queued[i].run);
+        request_route_keys(&route, s, &q, t->queued[i].run);
     }
     return key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT) == ROUTE_TOO_WIDE;
 }

@@ -69,19 +69,11 @@ bool redirect_is_cluster(const struct service *service)
 
 /* Between shards */
 
-void redirect_add_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
-                       const struct command *c)
-{
-    const struct key_range keys = request_keys(q, c);
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
-        key_route_add(route, s->service->shard_table, request_arg(q, i));
-}
-
 enum route_verdict redirect_verdict(const struct resp_session *s, const struct request *q, const struct command *c,
                                     enum key_spread widest)
 {
     struct key_route route = { 0 };
-    redirect_add_keys(&route, s, q, c);
+    request_route_keys(&route, s, q, c);
     return key_route_verdict(route, s->service->shard_table, widest);
 }
 
@@ -94,7 +86,7 @@ bool redirect_is_misrouted(const struct resp_session *s, const struct request *q
 bool redirect_refuses_keys(struct resp_session *s, const struct request *q, const struct command *c)
 {
     struct key_route route = { 0 };
-    redirect_add_keys(&route, s, q, c);
+    request_route_keys(&route, s, q, c);
     const enum route_verdict verdict = key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT);
     if (verdict == ROUTE_TOO_WIDE) reply_error(&s->reply, CROSS_SLOT_ERROR);
     if (verdict == ROUTE_MOVED) {

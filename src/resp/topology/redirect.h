@@ -30,8 +30,6 @@ bool redirect_is_cluster(const struct service *service);
 
 /* The rest requires a shard table. c is the request's command or subcommand, and its arity has been checked. Neither
  * READONLY nor QUIPU.LOCAL lifts these checks, because this node does not have the other shards' keys. */
-void redirect_add_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
-                       const struct command *c);
 enum route_verdict redirect_verdict(const struct resp_session *s, const struct request *q, const struct command *c,
                                     enum key_spread widest);
 /* Whether redirect_refuses_keys will refuse the request, whose command may be unknown or have the wrong arity. */
