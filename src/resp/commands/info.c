@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* INFO, with Redis's field names for clients and monitoring tools. Fields that Redis lacks start with quipu_. */
-#include "command/shard_map.h"
+#include "command/shard_table.h"
 #include "node/view.h"
 #include "resp/call.h"
 #include "resp/handler.h"
@@ -171,8 +171,8 @@ static void put_cpu(struct buffer *out, const struct sources *from)
 static void put_cluster(struct buffer *out, const struct sources *from)
 {
     put_number(out, "cluster_enabled", redirect_is_cluster(from->session->service)); /* Redis Cluster mode */
-    const struct shard_map *map = from->session->service->shard_map;
-    if (map) put_number(out, "quipu_shards", map->count);
+    const struct shard_table *table = from->session->service->shard_table;
+    if (table) put_number(out, "quipu_shards", table->count);
 }
 
 static void put_keyspace(struct buffer *out, const struct sources *from)
