@@ -317,6 +317,26 @@ static void forge_barrier(struct random *r, struct buffer *out)
     for (uint64_t words = 1 + random_below(r, 2); words > 0; words--) buffer_u64(out, random_below(r, 3));
 }
 
+/* A request has two frontiers, an acceptance none, and a refusal one. */
+static void forge_vote(struct random *r, struct buffer *out)
+{
+    const uint8_t kind = (uint8_t)(1 + random_below(r, 4));
+    buffer_u8(out, kind);
+    for (uint32_t i = 0; i < 3; i++) buffer_u64(out, forge_seq(r));
+    for (uint32_t frontiers = kind == 1 ? 2 : kind != 2; frontiers > 0; frontiers--) {
+        const uint32_t count = (uint32_t)random_below(r, 3);
+        buffer_u32(out, count);
+        for (uint32_t i = 0; i < count; i++) {
+            const struct id128 id = forge_id(r);
+            const uint64_t known = forge_seq(r);
+            buffer_id(out, &id);
+            buffer_u64(out, known);
+            buffer_u64(out, one_in(r, 4) ? forge_seq(r) : known);
+            buffer_u64(out, forge_incarnation_id(r));
+        }
+    }
+}
+
 static void forge_status(struct random *r, struct buffer *out)
 {
     struct member_status status = { one_in(r, 2),
@@ -412,6 +432,16 @@ static void forge_membership(struct random *r, enum frame_kind kind, struct buff
         buffer_bytes(out, forge_address(r)); /* REFUSE takes any text */
 }
 
+static void forge_gc(struct random *r, enum frame_kind kind, struct buffer *out)
+{
+    if (kind == FRAME_STABLE)
+        stable_mark_write(out, &(struct stable_mark){ forge_seq(r), forge_seq(r), forge_seq(r), forge_seq(r) });
+    else if (kind == FRAME_REPLICATED)
+        replicated_mark_write(out, &(struct replicated_mark){ forge_seq(r), forge_seq(r), forge_seq(r) });
+    else
+        forge_gc_horizons(r, out);
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -444,6 +474,9 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_QUERY: /* also a type and a number */
         forge_scripts(r, out);
         break;
+    case FRAME_VOTE:
+        forge_vote(r, out);
+        break;
     case FRAME_RELAY:
         forge_relay(r, out);
         break;
@@ -470,13 +503,9 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_beat(r, out);
         break;
     case FRAME_STABLE:
-        stable_mark_write(out, &(struct stable_mark){ forge_seq(r), forge_seq(r), forge_seq(r), forge_seq(r) });
-        break;
     case FRAME_REPLICATED:
-        replicated_mark_write(out, &(struct replicated_mark){ forge_seq(r), forge_seq(r), forge_seq(r) });
-        break;
     case FRAME_HORIZONS:
-        forge_gc_horizons(r, out);
+        forge_gc(r, kind, out);
         break;
     case FRAME_GOODBYE:;
     }

@@ -13,7 +13,7 @@
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_RELAY = 16 };
 
-#define KINDS (FRAME_RELAY + 1) /* including the invalid kind 0 */
+#define KINDS (FRAME_VOTE + 1) /* including the invalid kind 0 */
 
 static void count_one(struct mock_env *w)
 {
@@ -74,7 +74,7 @@ static void collect_answers(struct mock_link *l, struct buffer *out)
                                   frame.kind == FRAME_HISTORY || frame.kind == FRAME_STABLE ||
                                   frame.kind == FRAME_REPLICATED || frame.kind == FRAME_LZ4 ||
                                   frame.kind == FRAME_STATUS || frame.kind == FRAME_SCRIPTS ||
-                                  frame.kind == FRAME_BARRIER || frame.kind == FRAME_RELAY;
+                                  frame.kind == FRAME_BARRIER || frame.kind == FRAME_RELAY || frame.kind == FRAME_VOTE;
         if (!depends_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }

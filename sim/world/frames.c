@@ -67,6 +67,7 @@ static bool may_tamper_with(const struct frame *frame)
     case FRAME_RESYNC:
     case FRAME_QUERY:
     case FRAME_RELAY:
+    case FRAME_VOTE:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:
     case FRAME_REFUSE:

@@ -8,11 +8,12 @@
 #define REGION_BYTES 64u /* of a region's name, with its NUL */
 
 /* The numbers are sent to peers. */
-enum consistency { CONSISTENCY_LOCAL, CONSISTENCY_FRESH, CONSISTENCY_EXACT, CONSISTENCY_COUNT };
+enum consistency { CONSISTENCY_LOCAL, CONSISTENCY_FRESH, CONSISTENCY_EXACT, CONSISTENCY_STRICT, CONSISTENCY_COUNT };
 
 static inline const char *consistency_name(enum consistency level)
 {
-    return level == CONSISTENCY_EXACT ? "exact" : level == CONSISTENCY_FRESH ? "fresh" : "local";
+    static const char *const names[CONSISTENCY_COUNT] = { "local", "fresh", "exact", "strict" };
+    return names[level];
 }
 
 /* Accepts any case. False: the text names no level. */

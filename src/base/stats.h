@@ -47,6 +47,9 @@
     X(barrier_timeouts, "Times a peer missed --barrier-timeout-ms.")                                                   \
     X(lock_waits, "Times a client waited for the region lock.")                                                        \
     X(lock_fallbacks, "Requests or pipelines of the level exact that ran without some member of the region.")          \
+    X(strict_turns, "Turns of the level strict that a majority confirmed; each serves all waiting clients.")           \
+    X(strict_refusals, "Requests of the level strict that were refused with NOREPLICAS, and did not run.")             \
+    X(strict_unconfirmed, "Requests of the level strict that ran, and were answered with UNCONFIRMED.")                \
     X(stalls, "Times this node stalled.")                                                                              \
     X(catch_up_waits, "Times a client waited for this node to catch up after a stall or restart.")                     \
     X(catch_up_timeouts, "Times clients went on before this node had caught up.")                                      \

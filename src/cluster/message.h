@@ -76,6 +76,7 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_FORMAT_4 256u   /* required: the sender reads format version 4, and takes lock requests */
 #define OPTION_RELAY 512u      /* it takes and forwards FRAME_RELAY */
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
+#define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
 /* Release 0.4.0 also sends 4, 16 and 128, which must not get a new meaning. */
 void options_put(struct buffer *out, uint64_t options);
 /* If so, `from` holds the options. */

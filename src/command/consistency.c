@@ -9,12 +9,14 @@ void barrier_queue_init(struct barrier_queue *q, const struct barrier_queue_opti
 {
     *q = (struct barrier_queue){ .options = *options };
     for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) TAILQ_INIT(&q->lists[kind].waits);
+    strict_queue_init(&q->strict, options->strict_gate);
 }
 
 void barrier_queue_close(struct barrier_queue *q)
 {
     if (q->turn > 0) region_lock_cancel(q->options.admission.lock, q->turn);
     q->turn = 0;
+    strict_queue_close(&q->strict);
 }
 
 static struct barrier_rounds *rounds_of(const struct barrier_queue *q, enum wait_kind kind)
@@ -31,7 +33,7 @@ static bool has_ended(const struct barrier_queue *q, enum wait_kind kind, uint64
 
 bool barrier_queue_claim_ended(struct barrier_queue *q)
 {
-    bool wakes = false;
+    bool wakes = strict_queue_claim_ended(&q->strict);
     for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) {
         const uint64_t round = atomic_load(&q->lists[kind].awaited);
         wakes |= round > 0 && has_ended(q, kind, round) && atomic_exchange(&q->lists[kind].awaited, 0) > 0;
@@ -113,6 +115,7 @@ static void resume_turn(struct barrier_queue *q)
 void barrier_queue_resume(struct barrier_queue *q)
 {
     resume_turn(q);
+    q->needs_step |= strict_queue_resume(&q->strict);
     resume_rounds(q, WAIT_BARRIER);
     resume_rounds(q, WAIT_CATCH_UP);
 }
@@ -148,7 +151,11 @@ void command_end_feed(struct command_context *c, bool has_slices_left)
     struct barrier_queue *q = c->service->barriers;
     if (c->barrier.hold == HOLD_NONE) return;
     c->barrier.hold = has_slices_left ? HOLD_SLICES : HOLD_NONE;
-    if (!has_slices_left) q->needs_step |= region_lock_leave(q->options.admission.lock);
+    if (has_slices_left) return;
+    if (c->strict.is_holder)
+        strict_leave_turn(c);
+    else
+        q->needs_step |= region_lock_leave(q->options.admission.lock);
 }
 
 static bool await_lock(struct command_context *c)
@@ -177,13 +184,41 @@ static bool await_lock(struct command_context *c)
     return true;
 }
 
+static bool await_strict(struct command_context *c)
+{
+    struct barrier_wait *w = &c->barrier;
+    c->strict.refusal = STRICT_ADMITTED;
+    w->fell_back = false;
+    if (!c->service->barriers) return false;
+    if (w->hold != HOLD_FEED || !c->strict.is_holder) {
+        command_end_feed(c, false);
+        if (strict_await_turn(c)) return true;
+        if (!c->strict.is_holder) return false;
+        w->hold = HOLD_FEED;
+    }
+    strict_note_command(c);
+    return false;
+}
+
+/* A command that has begun has to finish, with a majority or without. */
+static bool await_strict_slice(struct command_context *c)
+{
+    if (c->barrier.hold != HOLD_NONE || c->strict.ran_unadmitted || !strict_holds_replies(&c->strict)) return false;
+    if (c->strict.for_turn.turn > 0 || await_strict(c)) return true;
+    c->strict.ran_unadmitted = c->strict.refusal != STRICT_ADMITTED;
+    c->strict.refusal = STRICT_ADMITTED;
+    return false;
+}
+
 bool command_await_level(struct command_context *c, enum consistency level)
 {
+    if (level == CONSISTENCY_STRICT) return await_strict(c);
     return level == CONSISTENCY_EXACT ? await_lock(c) : level == CONSISTENCY_FRESH && command_await_barrier(c);
 }
 
 bool command_await_slice(struct command_context *c, enum consistency level)
 {
+    if (level == CONSISTENCY_STRICT) return await_strict_slice(c);
     if (level != CONSISTENCY_EXACT || c->barrier.hold != HOLD_NONE) return false;
     return c->barrier.round > 0 || await_lock(c);
 }

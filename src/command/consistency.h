@@ -10,6 +10,7 @@
 #define QUIPU_COMMAND_CONSISTENCY_H
 
 #include "base/consistency.h"
+#include "command/strict.h"
 #include "node/admission.h"
 
 #include <sys/queue.h>
@@ -51,12 +52,14 @@ struct barrier_queue_options {
     struct admission admission;
     uint64_t (*now_ms)(void);            /* the node's monotonic clock */
     bool (*is_closed)(void *connection); /* closed by the client? Called with blocked.wake_context */
+    struct strict_gate *strict_gate;
 };
 
 /* One per worker. */
 struct barrier_queue {
     struct barrier_queue_options options;
     struct wait_list lists[WAIT_KINDS];
+    struct strict_queue strict;
     uint64_t turn;   /* the worker's requested and still unused turn at the lock; 0: none */
     bool has_turn;   /* the worker is resuming the clients of a turn */
     bool needs_step; /* the worker must step the node before it sleeps */
@@ -73,7 +76,8 @@ bool barrier_queue_claim_ended(struct barrier_queue *q);
 static inline bool barrier_queue_claim_wakeup(struct barrier_queue *q)
 {
     const uint64_t rounds = atomic_load(&q->lists[WAIT_BARRIER].awaited) | atomic_load(&q->lists[WAIT_LOCK].awaited) |
-                            atomic_load(&q->lists[WAIT_CATCH_UP].awaited);
+                            atomic_load(&q->lists[WAIT_CATCH_UP].awaited) | atomic_load(&q->strict.awaited_begin) |
+                            atomic_load(&q->strict.awaited_end);
     return rounds > 0 && barrier_queue_claim_ended(q);
 }
 
@@ -90,10 +94,11 @@ bool command_needs_barrier(const struct command_context *c);
 
 /* If these five return true, the client is blocked: dispatch the request again when it wakes. */
 bool command_await_barrier(struct command_context *c);
-/* Before a request that uses data. After false, call command_end_feed at the end of the feed. */
+/* Before a request that uses data. After false, call command_end_feed at the end of the feed. Under strict, the
+ * request must then be refused if strict.refusal is set. */
 bool command_await_level(struct command_context *c, enum consistency level);
-/* Before each further slice of such a request. Under exact, other nodes take their turns between the slices,
- * unless the client has kept the lock. */
+/* Before each further slice of such a request. Under exact and strict, other nodes take their turns between the
+ * slices, unless the client has kept the lock. */
 bool command_await_slice(struct command_context *c, enum consistency level);
 /* Before a request that depends on existing values. Needed only while service.may_be_behind is set. */
 bool command_await_catch_up(struct command_context *c);

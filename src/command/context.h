@@ -39,6 +39,7 @@ struct command_context {
     struct blocked blocked;
     struct barrier_wait barrier;
     struct key_claim claim;
+    struct strict_client strict;
 };
 
 void command_set_user(struct command_context *c, const struct user *user);
@@ -51,7 +52,7 @@ MUST_USE enum err command_log_in(struct command_context *c, const struct access 
 static inline bool command_context_is_idle(const struct command_context *c)
 {
     return !c->blocked.handle && c->barrier.round == 0 && c->barrier.hold == HOLD_NONE && !c->jobs &&
-           !c->has_atomic_writes && c->claim.state == CLAIM_NONE;
+           !c->has_atomic_writes && c->claim.state == CLAIM_NONE && !strict_holds_replies(&c->strict);
 }
 
 static inline bool key_name_is_valid(struct bytes name)

@@ -30,5 +30,6 @@ command_sources = claim_sources + files(
   'score_text.c',
   'shard_table.c',
   'sorted_sets.c',
+  'strict.c',
 )
 subdir('meter')

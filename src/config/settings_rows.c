@@ -297,9 +297,9 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_DURABILITY] = { "--durability", "QUIPU_DURABILITY", "WHEN", "sync", "sync, async",
                          "acknowledged writes survive power loss (sync), or only process crashes (async, faster)",
                          parse_durability, 0, 0 },
-    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh, exact",
+    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh, exact, strict",
                           "commands use this node's view (local), first wait for the peers' acknowledged writes "
-                          "(fresh), or run in one order across the region (exact)",
+                          "(fresh), run in one order across the region (exact), or also need its majority (strict)",
                           parse_consistency, 0, 0 },
     [ROW_REGION] = { "--region", "QUIPU_REGION", "NAME", NULL, "1 to 63 printable ASCII characters without spaces",
                      "commands wait only for nodes of the same region; a node warns if one is over 20 ms away "

@@ -81,7 +81,8 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     struct bytes text = bytes_of_text(detail ? detail : faults[fault].title);
     buffer_clear(body);
     a->status = faults[fault].status;
-    a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP || fault == FAULT_LOADING;
+    a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP ||
+                     fault == FAULT_LOADING || fault == FAULT_NO_REPLICAS;
     a->close = fault == FAULT_LENGTH;
     a->is_fenced = fault == FAULT_FENCED;
     a->is_endless = false;
@@ -98,7 +99,7 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
                   "{\"type\":\"urn:quipu:problem:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":", faults[fault].code,
                   faults[fault].title, faults[fault].status);
     json_write_text(body, text);
-    buffer_text(body, ",\"indeterminate\":false}");
+    buffer_text(body, fault == FAULT_UNCONFIRMED ? ",\"indeterminate\":true}" : ",\"indeterminate\":false}");
 }
 
 /* Percent-encodes what a URL cannot contain, so that the result is also valid in a header and in a JSON string. */
@@ -175,6 +176,7 @@ const struct http_status http_statuses[HTTP_STATUSES] = {
     { 415, "Unsupported Media Type" },
     { 417, "Expectation Failed" },
     { 422, "Unprocessable Content" },
+    { 424, "Failed Dependency" },
     { 429, "Too Many Requests" },
     { 431, "Request Header Fields Too Large" },
     { 501, "Not Implemented" },

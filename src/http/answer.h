@@ -20,7 +20,7 @@ struct answer {
     uint32_t route;          /* for router_path */
     const char *media;       /* NULL: no Content-Type */
     const char *allow;       /* the Allow header, for 405 and OPTIONS */
-    const char *consistency; /* the level given to a `fresh` or `exact` request; otherwise NULL */
+    const char *consistency; /* the level given to a request above `local`; otherwise NULL */
     bool is_fenced;          /* it reports FAULT_FENCED, so nothing was applied */
     struct bytes origin;     /* the allowed CORS origin, or empty; lives as long as the service */
     bool retry_after;
@@ -42,7 +42,7 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail);
 void answer_redirect(struct answer *a, bool uses_tls, const char *node, struct bytes path, struct bytes query);
 
 /* The statuses that the node sends. The last entry, with code 0, is for any other. */
-#define HTTP_STATUSES 25
+#define HTTP_STATUSES 26
 extern const struct http_status {
     unsigned code;
     const char *reason;

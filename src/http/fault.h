@@ -31,12 +31,14 @@
     X(MEDIA, 415, "unsupported-media-type", "Unsupported media type")                                                  \
     X(EXPECTATION, 417, "expectation-failed", "The expectation cannot be met")                                         \
     X(ID_REUSED, 422, "id-reused", "This id was used with another amount")                                             \
+    X(UNCONFIRMED, 424, "unconfirmed", "The request ran, but no majority of the region confirmed it")                  \
     X(LOGINS, 429, "too-many-logins", "Too many concurrent logins; try again")                                         \
     X(HEAD_LARGE, 431, "head-too-large", "The header fields are too large")                                            \
     X(UNKNOWN_METHOD, 501, "unknown-method", "Unknown method")                                                         \
     X(CODING, 501, "unknown-transfer-coding", "Unsupported transfer coding")                                           \
     X(CLOSING, 503, "shutting-down", "The node is shutting down")                                                      \
     X(LOADING, 503, "loading", "The node is loading its data")                                                         \
+    X(NO_REPLICAS, 503, "no-replicas", "The request needs a majority of the region, and has not run")                  \
     X(BACKUP, 503, "no-backup-now", "Backup is temporarily unavailable")                                               \
     X(FENCED, 503, "fenced", "The node is changing its replica ID; retry, or use another node")                        \
     X(SKEWED, 503, "clock-skewed",                                                                                     \

@@ -234,7 +234,7 @@ static bool select_consistency(struct exchange *x)
     uint32_t times;
     const struct bytes text = query_find(x->request->query, bytes_of_text("consistency"), &times);
     if (times == 0 || (times == 1 && consistency_parse(text, &x->level))) return true;
-    (void)refuse(x, FAULT_INVALID, "consistency must be given once, as exact, fresh or local");
+    (void)refuse(x, FAULT_INVALID, "consistency must be given once, as strict, exact, fresh or local");
     return false;
 }
 
@@ -338,6 +338,8 @@ handler *router_find(struct exchange *x)
     x->context->db = 0;
     x->level = uses_counters(route) ? x->service->consistency : CONSISTENCY_LOCAL;
     if (r->query.len > 0 && uses_counters(route) && !select_consistency(x)) return NULL;
+    /* A stream has no single reply to confirm, and a backup has to be possible without a majority. */
+    if (x->level == CONSISTENCY_STRICT && (handle == watch_get || handle == backup_get)) x->level = CONSISTENCY_EXACT;
     if (r->query.len > 0 && route->has_db && !select_db(x)) return NULL;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
     if (r->method == METHOD_GET || r->method == METHOD_HEAD) return handle;

@@ -33,6 +33,7 @@ enum phase {
     PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or to be admitted */
     PHASE_JOBS,     /* the request is executed, except for the jobs that it left */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
+    PHASE_OUTCOME,  /* the answer is ready, and waits for its strict turn to be confirmed */
     PHASE_STREAM,   /* the final response, whose body is streamed */
     PHASE_WATCH,    /* the final response, an endless event stream */
     PHASE_CLOSED
@@ -84,6 +85,7 @@ void http_session_free(struct http_session *s)
     command_release_jobs(&s->context);
     command_release_keys(&s->context);
     command_end_feed(&s->context, false);
+    strict_drop_outcome(&s->context);
     listing_release(&s->listing);
     task_end(&s->task);
     watch_free(s->watch);
@@ -241,6 +243,8 @@ static void session_conclude(struct http_session *s, const struct exchange *x, s
     if (x->finish && !reads_in_slices(s, x)) command_release_keys(&s->context);
     if (x->finish)
         s->phase = PHASE_WAIT;
+    else if (strict_holds_replies(&s->context.strict))
+        s->phase = PHASE_OUTCOME;
     else
         session_answer(s, f);
 }
@@ -325,6 +329,22 @@ static bool has_memory(struct exchange *x)
     return exchange_succeeded(x, command_admit(x->context, cost));
 }
 
+/* False: answered or deferred. */
+static bool is_admitted(struct exchange *x)
+{
+    struct command_context *c = x->context;
+    strict_drop_outcome(c); /* an attempt that was deferred has changed nothing */
+    x->is_deferred = command_await_level(c, x->level);
+    if (x->is_deferred) return false;
+    if (x->level == CONSISTENCY_STRICT && c->strict.refusal != STRICT_ADMITTED) {
+        stats_add(x->service->stats, STAT_strict_refusals, 1);
+        answer_fail(x->answer, FAULT_NO_REPLICAS, strict_refusal_text(c->strict.refusal));
+        return false;
+    }
+    x->answer->consistency = consistency_name(c->barrier.fell_back ? CONSISTENCY_LOCAL : x->level);
+    return true;
+}
+
 /* Produces a response, or sets x->is_deferred. */
 static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
 {
@@ -333,12 +353,7 @@ static void session_handle(struct http_session *s, struct exchange *x, handler *
         answer_fail(x->answer, FAULT_CLOSING, DISCARDED_TEXT);
         return;
     }
-    if (x->level != CONSISTENCY_LOCAL) {
-        if (is_redirected(x)) return;
-        x->is_deferred = command_await_level(&s->context, x->level);
-        if (x->is_deferred) return;
-        s->answer.consistency = consistency_name(s->context.barrier.fell_back ? CONSISTENCY_LOCAL : x->level);
-    }
+    if (x->level != CONSISTENCY_LOCAL && (is_redirected(x) || !is_admitted(x))) return;
     if (x->is_admin) audit(s);
     if (x->needs_data && !exchange_is_current(x)) return;
     if (key_is_free(x) && has_memory(x)) handle(x);
@@ -556,6 +571,21 @@ static bool step_wait(struct http_session *s, struct feed_state *f)
     return true;
 }
 
+static bool step_outcome(struct http_session *s, struct feed_state *f)
+{
+    command_release_keys(&s->context); /* or the client would keep the turn */
+    const enum strict_outcome outcome = strict_take_outcome(&s->context);
+    f->result.wait = outcome == STRICT_PENDING;
+    if (f->result.wait) return false;
+    if (outcome == STRICT_UNCONFIRMED) {
+        stats_add(s->context.service->stats, STAT_strict_unconfirmed, 1);
+        answer_fail(&s->answer, FAULT_UNCONFIRMED, UNCONFIRMED_TEXT);
+        s->answer.consistency = NULL;
+    }
+    session_answer(s, f);
+    return true;
+}
+
 static bool step_stream(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
@@ -593,6 +623,8 @@ static bool session_step(struct http_session *s, struct feed_state *f)
         return step_jobs(s, f);
     case PHASE_WAIT:
         return step_wait(s, f);
+    case PHASE_OUTCOME:
+        return step_outcome(s, f);
     case PHASE_STREAM:
         return step_stream(s, f);
     case PHASE_WATCH:
@@ -610,7 +642,7 @@ static bool session_step(struct http_session *s, struct feed_state *f)
 static bool session_yields(const struct http_session *s, const struct feed_state *f, size_t out_bytes)
 {
     const bool must_report_wait = s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_JOBS ||
-                                  s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
+                                  s->phase == PHASE_WAIT || s->phase == PHASE_OUTCOME || s->phase == PHASE_STREAM;
     if (must_report_wait || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
     return f->result.consumed >= FEED_BYTES_MAX || out_bytes >= FEED_OUT_BYTES;
 }

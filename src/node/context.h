@@ -28,6 +28,7 @@
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */ \
+    X(electorate) X(voter) X(turns) /* the level strict */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
 

@@ -11,6 +11,7 @@
 #include "node/replication/salvage.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
+#include "node/strict/electorate.h"
 
 struct recovery {
     bool has_identity, has_older_format;    /* of the last identity record */
@@ -60,12 +61,14 @@ static enum err recover_members(struct node *n, struct bytes record)
     enum err err;
     reader_init(&items, record);
     outage_discard(n);
+    electorate_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
+            electorate_recover(n, &item.replica);
             continue;
         }
         err = membership_merge(&n->members, item.node, status, 0, &member, &change);
@@ -298,6 +301,7 @@ enum err identity_finish_recovery(struct node *n)
 {
     const bool may_be_outdated = rotation_is_copy(n) || salvage_is_corrupt(n);
     if (may_be_outdated || n->config.grace_ms == 0) outage_discard(n);
+    if (may_be_outdated) electorate_discard(n);
     enum err err = salvage_is_corrupt(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_corrupt(n));

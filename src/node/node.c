@@ -24,6 +24,9 @@
 #include "node/replication/lock.h"
 #include "node/replication/merge_queue.h"
 #include "node/snapshots.h"
+#include "node/strict/electorate.h"
+#include "node/strict/turns.h"
+#include "node/strict/voter.h"
 
 #define TICK_MS 100u
 #define PAUSE_MS 1000u          /* a step this much later than a heartbeat shows that the process was paused */
@@ -157,6 +160,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     membership_restart_timeouts(&n->members, now_ms);
     identity_announce(n);
     corrector_start(n);
+    voter_reset_floor(n);
     begin_append(n, COMMIT_NOW);
     initial_sync_start(n);
     catch_up_start(n);
@@ -315,6 +319,9 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     initial_sync_step(n, timed);
     corrector_step(n);
     sweeper_step(n);
+    electorate_step(n, timed);
+    voter_step(n);
+    turns_seal(n);
     begin_append(n, demand);
     admin_requests_step(n);
     readiness_step(n, timed);
@@ -325,7 +332,8 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     confirmation_step(n);
     catch_up_step(n);
-    lock_step(n);
+    do lock_step(n);
+    while (turns_step(n));
     pump_links(n, event);
     tunnels_flush(n);
     admin_finish_stop(n);
@@ -369,7 +377,8 @@ uint64_t node_wake_at_ms(const struct node *n)
     wake = lesser(wake, acks_wake_at_ms(n));
     wake = lesser(wake, barrier_wake_at_ms(n));
     wake = lesser(wake, sharing_deadline_ms(n));
-    if (lock_is_timed(n) || catch_up_is_timed(n)) wake = lesser(wake, n->now_ms + n->config.barrier_period_ms);
+    if (lock_is_timed(n) || catch_up_is_timed(n) || voter_is_timed(n) || turns_is_timed(n))
+        wake = lesser(wake, n->now_ms + n->config.barrier_period_ms);
     return wake < n->now_ms ? n->now_ms : wake;
 }
 

@@ -3,6 +3,7 @@
 
 #include "node/context.h"
 #include "node/peers/format.h"
+#include "node/strict/electorate.h"
 
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
 {
@@ -67,6 +68,7 @@ static void write_members(const struct node *n, struct buffer *out)
     /* An item under the node's own name records its epoch. */
     const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
     if (n->epoch > 0) member_put(out, &self);
+    electorate_write(n, out);
 }
 
 static void write_vector(const struct node *n, struct buffer *out)

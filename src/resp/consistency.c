@@ -19,7 +19,7 @@ bool increment_is_conditional(const struct request *q, const struct command *c)
  * key would be left without a TTL. A delayed INCREX waits because it compares expiry times (commands/expiry.c). */
 static bool needs_catch_up(const struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (!s->service->may_be_behind || s->consistency == CONSISTENCY_EXACT) return false;
+    if (!s->service->may_be_behind || s->consistency >= CONSISTENCY_EXACT) return false;
     if (s->service->input == INPUT_DELAYED && (q->end < s->input_bytes || c->traits & TRAIT_TTL_OPTION)) return true;
     return !(c->traits & TRAIT_INCREMENTS) || increment_is_conditional(q, c);
 }
@@ -31,9 +31,13 @@ bool consistency_defers(struct resp_session *s, const struct request *q, bool is
     const bool uses_data = is_in_multi ? c->traits & TRAIT_RUNS_QUEUE : command_scope(c) != SCOPE_NONE;
     if (!uses_data) return false;
     const bool waits = needs_catch_up(s, q, c) && command_await_catch_up(&s->context);
-    if (!waits && !command_await_level(&s->context, s->consistency)) return false;
-    session_block(s, ERR_OK, session_retry);
-    return true;
+    if (waits || command_await_level(&s->context, s->consistency)) {
+        session_block(s, ERR_OK, session_retry);
+        return true;
+    }
+    if (s->consistency == CONSISTENCY_STRICT && s->context.strict.is_holder) held_replies_open(s);
+    s->needs_slow_path |= s->context.strict.refusal != STRICT_ADMITTED; /* which refuses it */
+    return false;
 }
 
 void consistency_repeat_later(struct resp_session *s)
@@ -68,6 +72,6 @@ void quipu_consistency(struct resp_session *s, const struct request *q)
         consistency_set(s, level);
         reply_ok(&s->reply);
     } else {
-        reply_error(&s->reply, "ERR QUIPU.CONSISTENCY takes one argument: exact, fresh or local");
+        reply_error(&s->reply, "ERR QUIPU.CONSISTENCY takes one argument: strict, exact, fresh or local");
     }
 }

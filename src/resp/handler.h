@@ -7,6 +7,7 @@
 #include "command/counter.h"
 #include "command/status.h"
 #include "resp/clients.h"
+#include "resp/held_replies.h"
 #include "resp/incremental.h"
 #include "resp/parser.h"
 #include "resp/reply.h"
@@ -62,6 +63,7 @@ struct resp_session {
     bool has_synced_scripts;             /* the retried command has already waited for the peers */
     bool close;                          /* nothing more is read or executed */
     struct pause pause;
+    struct held_replies held;
     struct incremental incremental;
     struct redirect redirect;
     struct subscriptions *subscriptions; /* NULL: it has never subscribed */

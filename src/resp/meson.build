@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources = files(
   'call.c',
+  'held_replies.c',
   'incremental.c',
   'claims.c',
   'clients.c',

@@ -91,6 +91,8 @@ void resp_session_free(struct resp_session *s)
     monitor_stop(s);
     transaction_discard(s);
     command_end_feed(&s->context, false);
+    strict_drop_outcome(&s->context);
+    held_replies_release(&s->held);
     clients_remove(&s->service->resp->clients, &s->client);
     parser_release(&s->parser);
     buffer_release(&s->pause.held);
@@ -178,10 +180,20 @@ static void reply_discarded(struct resp_session *s, const struct command *c)
     reply_errorf(&s->reply, "%s " DISCARDED_TEXT, refuse(s, c));
 }
 
+/* Refusing EXEC discards its transaction. The error keeps its code, by which clients know that they may retry. */
+static void reply_no_replicas(struct resp_session *s, const struct command *c, enum strict_refusal refusal)
+{
+    if (c->traits & TRAIT_RUNS_QUEUE) transaction_discard(s);
+    stats_add(s->service->stats, STAT_strict_refusals, 1);
+    reply_error(&s->reply, strict_refusal_text(refusal));
+}
+
 /* Returns the command or subcommand to run; NULL after an error reply. */
 static const struct command *command_resolve(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command, *parent = NULL;
+    const enum strict_refusal refusal = s->context.strict.refusal;
+    s->context.strict.refusal = STRICT_ADMITTED;
     if (c && c->children && q->argc > 1) {
         parent = c;
         c = command_find_child(parent, request_arg(q, 1));
@@ -202,6 +214,8 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
     else if (s->is_loading && loading_forbids(s, q, c))
         reply_error(&s->reply, "LOADING " LOADING_TEXT);
+    else if (refusal != STRICT_ADMITTED)
+        reply_no_replicas(s, c, refusal);
     else if (!s->subscriptions || !is_refused_while_subscribed(s, parent, c))
         return c;
     return NULL;
@@ -396,6 +410,7 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
 
 static bool is_deferred(struct resp_session *s, const struct request *q)
 {
+    held_replies_close(s);
     if (is_discarded(s, q->command)) {
         s->needs_slow_path = true; /* so that command_resolve refuses it */
         return false;
@@ -517,12 +532,23 @@ static void end_holds(struct resp_session *s)
     if (c->barrier.hold != HOLD_NONE) command_end_feed(c, transaction_is_running(s) || c->claim.state == CLAIM_HELD);
 }
 
+static void finish_output(struct resp_session *s, size_t out_start)
+{
+    if (strict_holds_replies(&s->context.strict)) {
+        if (!s->pause.waits || s->pause.repeats) held_replies_close(s);
+    } else if (s->context.has_replaced_meter && !s->pause.waits) {
+        hold_replies_for_peers(s, out_start);
+    }
+    if (s->monitor) monitor_deliver(s);
+}
+
 void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer *out,
                        struct session_result *ret_result)
 {
     s->reply.out = out;
     const size_t out_start = out->len;
     if (!s->incremental.slice) s->context.wait_commit = 0; /* an incremental reply depends on all its slices */
+    const bool may_run = !strict_holds_replies(&s->context.strict) || held_replies_begin_feed(s);
     s->input_bytes = input.len;
     barrier_note_input(&s->context.barrier, input.len);
     s->context.blocked.is_awake = true;
@@ -539,7 +565,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     const bool is_sampled = s->service->command_stats->batches++ % TIMING_SAMPLE_PERIOD == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;
     const bool was_in_transaction = transaction_is_running(s);
-    bool is_unpaused = pause_is_over(s);
+    bool is_unpaused = may_run && pause_is_over(s);
     if (was_in_transaction && s->subscriptions) subscriptions_flush(s);
     /* Existing output does not count: a call that consumed no input would not be repeated for the rest. */
     const size_t out_len_max = out->len + FEED_OUT_BYTES_MAX;
@@ -552,8 +578,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         is_unpaused = pause_is_over(s);
     }
     if (s->redirect.view) redirect_end(s);
-    if (s->context.has_replaced_meter && !s->pause.waits) hold_replies_for_peers(s, out_start);
-    if (s->monitor) monitor_deliver(s);
+    finish_output(s, out_start);
     s->context.blocked.is_awake = false;
     barrier_note_input(&s->context.barrier, input.len - used);
     record_wait_commit(s);
@@ -564,12 +589,14 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     client_publish(s, s->last);
     if (out->failed) s->close = true;
     end_holds(s);
+    if (strict_holds_replies(&s->context.strict)) held_replies_end_feed(s);
+    const bool holds_replies = strict_holds_replies(&s->context.strict);
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
-        .memory_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),
+        .memory_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed) + s->held.bytes.cap,
         .wait_commit = out->len > out_start ? s->context.wait_commit : 0,
-        .close = s->close && !resp_session_must_finish(s),
-        .wait = s->pause.waits,
+        .close = s->close && !resp_session_must_finish(s) && !holds_replies,
+        .wait = s->pause.waits || holds_replies,
         .is_subscribed = session_is_subscribed(s) || s->monitor,
         .is_working = s->incremental.slice != NULL || transaction_is_running(s),
     };

@@ -403,6 +403,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
     server->keyspace = node_keyspace(s->boot.node);
     server->is_loading = node_loading_flag(s->boot.node);
     server->admission = node_admission(s->boot.node);
+    server->strict_gate = node_strict_gate(s->boot.node);
     server->files = s->boot.files;
     struct node_thread_options node_thread = {
         .node = s->boot.node,

@@ -11,6 +11,7 @@
 #include "config/settings.h"
 #include "http/site.h"
 #include "node/admission.h"
+#include "node/strict_gate.h"
 #include "server/disk/writer.h"
 #include "server/node_thread.h"
 #include "server/worker/logins.h"
@@ -22,6 +23,7 @@ struct server {
     struct keyspace *keyspace;
     const atomic_bool *is_loading;
     struct admission admission;
+    struct strict_gate *strict_gate;
     struct node_thread *node_thread;
     struct writer *writer;
     const struct files *files; /* the data directory; NULL without one */

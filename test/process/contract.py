@@ -10,7 +10,7 @@ import jsonschema
 DOCUMENT = Path(__file__).resolve().parents[2] / "src" / "http" / "routes" / "openapi.json"
 METHODS = ("get", "put", "post", "delete")
 # What `default` stands for: any request can be told this, and no route has to say so.
-ANY_REQUEST = {307, 400, 401, 403, 411, 413, 414, 415, 417, 429, 431, 501, 505}
+ANY_REQUEST = {307, 400, 401, 403, 411, 413, 414, 415, 417, 424, 429, 431, 501, 505}
 
 
 class Operation(NamedTuple):
@@ -101,9 +101,11 @@ class Contract:
         """Fails when this answer to this request was not promised."""
         path = self.path_of(target)
         if answer.status == 503 and media_of(answer.headers) == "application/problem+json":
-            if method == "HEAD" or answer.json["type"].endswith("loading"):  # any route can say this
+            if method == "HEAD" or answer.json["type"].endswith(("loading", "no-replicas")):  # any route can say this
                 self.check_loading(method, path, answer)
                 return
+        if answer.status == 503 and b'"error":"NOREPLICAS ' in answer.body:  # in the basic API's error format
+            return
         if (method, path, answer.status) == ("GET", "/count", 503):  # the initial sync, in this route's error format
             assert "still receiving" in answer.json["error"]
             return

@@ -30,7 +30,7 @@ export interface Member {
   memory_bytes?: number;
   disk_bytes?: number;
   disk_free_bytes?: number;
-  consistency?: 'local' | 'fresh' | 'exact';
+  consistency?: 'local' | 'fresh' | 'exact' | 'strict';
   region?: string;
   primary?: boolean;
 }

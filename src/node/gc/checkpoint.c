@@ -206,6 +206,12 @@ static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
     return n->ready && !membership_has_unlinked(&n->members);
 }
 
+void checkpoint_save(struct node *n)
+{
+    if (n->checkpoints->is_unsaved) staging_request(n, RECORD_VECTOR);
+    n->checkpoints->is_unsaved = false;
+}
+
 void checkpoint_round(struct node *n)
 {
     if (!n->config.gc_enabled || n->journal_full || n->stopping) return;
@@ -218,8 +224,7 @@ void checkpoint_round(struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (is_untracked_and_agreed(n, i)) raise_complete(n, i, replicas_version(n->replicas, i)->known);
     }
-    if (n->checkpoints->is_unsaved) staging_request(n, RECORD_VECTOR);
-    n->checkpoints->is_unsaved = false;
+    checkpoint_save(n);
 }
 
 /* --- Recovery --- */

@@ -68,6 +68,7 @@ static void link_free(struct peer_link *l)
     digest_release(&l->digest);
     receipt_link_release(&l->receipts);
     peering_link_release(&l->peering);
+    vote_link_release(&l->votes);
     buffer_release(&l->tunnel.input);
     buffer_release(&l->tunnel.output);
     mem_free(l->outage.overdue);

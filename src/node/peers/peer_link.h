@@ -17,6 +17,7 @@
 #include "node/replication/replica_sync.h"
 #include "node/replication/send_scheduler.h"
 #include "node/scripts/sharing.h"
+#include "node/strict/vote_link.h"
 
 #define LINK_WINDOW_BYTES (32u << 10)       /* bulk transfers pause while this much is unsent */
 #define LINK_ANSWERS_BYTES_MAX (256u << 10) /* with this much unsent, requests are not answered */
@@ -77,6 +78,9 @@ struct peer_link {
 
     /* Written by barrier.c, lock.c. */
     struct barrier_link barrier;
+
+    /* Written by frontier.c, vote_link.c, voter.c. */
+    struct vote_link votes;
 
     /* Written by any part. */
     struct digest digest;

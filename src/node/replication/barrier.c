@@ -24,6 +24,11 @@ uint64_t node_urgent_append(const struct node *n)
     return n->barrier->urgent_append;
 }
 
+void barrier_expedite(struct node *n, uint64_t append)
+{
+    if (append > n->barrier->urgent_append) n->barrier->urgent_append = append;
+}
+
 static void send_message(struct node *n, struct peer_link *l, enum barrier_message message, enum barrier_kind kind,
                          uint64_t round)
 {

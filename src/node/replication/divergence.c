@@ -20,6 +20,7 @@
 #include "node/replication/frame_cache.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
+#include "node/strict/voter.h"
 
 #define FENCE_MS 100u /* for running commands to finish */
 #define FENCE_AGAIN_MS 2000u
@@ -435,6 +436,7 @@ static void reassign(struct node *n, uint32_t replica)
         n->failed = true;
         return;
     }
+    voter_reset_floor(n);
     if (is_own) acks_reassigned(n, replica, divergence);
     if (is_own) switch_own_replica(n);
     const bool was_own = is_own || divergence < replicas_former_to(n->replicas, replica);

@@ -173,7 +173,7 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
         return;
     }
     const bool could_carry = relay_can_carry(l);
-    l->options = n->config.gc_enabled ? options : options & ~(uint64_t)OPTION_GC;
+    l->options = n->config.gc_enabled ? options : options & ~(uint64_t)(OPTION_GC | OPTION_STRICT);
     if (!n->config.relays) l->options &= ~(uint64_t)OPTION_RELAY;
     l->digest.omits_tombstones = l->options & OPTION_GC;
     n->wake.readiness = true;

@@ -163,7 +163,7 @@ static void pump_own(struct node *n, struct peer_link *l)
     /* Under `async` the syncs already batch entries. Waiting again would only add to the delay after a slow one. */
     bool may_wait =
         n->config.durability_sync && l->cursor >= acks_wanted_to(n) && top - l->cursor < BACKLOG_OWN_BASE / 2;
-    may_wait &= !barrier_is_awaited(&l->barrier);
+    may_wait &= !barrier_is_awaited(&l->barrier) && l->cursor >= l->votes.awaited_seq;
     /* The intervals are aligned, so that all links send at the same time. */
     if (n->now_ms / BURST_INTERVAL_MS == l->scheduler.burst_ms / BURST_INTERVAL_MS && may_wait) return;
     while (l->cursor < top && link_has_room(l) && !n->failed) send_own(n, l);

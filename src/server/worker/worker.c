@@ -400,8 +400,8 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     w->waiter = &w->server->watermark.waiters[options->number];
     w->locks.users = big_reader_key_lock_users(w->server->big_reader_lock);
     random_init(&w->random, options->random_seed);
-    barrier_queue_init(&w->barriers,
-                       &(struct barrier_queue_options){ w->server->admission, clock_ms, connection_is_closed });
+    barrier_queue_init(&w->barriers, &(struct barrier_queue_options){ w->server->admission, clock_ms,
+                                                                      connection_is_closed, w->server->strict_gate });
     verifier_init(&w->verifier, &w->loop, options->server);
     w->command_stats = command_stats_new(&w->server->resp->stats);
     if (!w->command_stats || dispatchers_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* electorate: the members of this node's region, and whether this node may vote among them. Private to src/node.
+ *
+ *  (1) Nodes exchange votes only while they agree on the members and their epochs.
+ *  (2) A node votes, and runs turns, only for an electorate in which it has enrolled. The journal records that. An
+ *      empty, restored, copied or corrupt data directory has no enrolment.
+ *  (3) To enrol, it merges the floors (voter.h) of other members: of all, or of half of the electorate counting only
+ *      those that have enrolled before. Every majority includes one of them.
+ *  (4) A node that has configured peers and has never met one has no electorate. */
+#ifndef QUIPU_NODE_STRICT_ELECTORATE_H
+#define QUIPU_NODE_STRICT_ELECTORATE_H
+
+#include "node/strict/frontier.h"
+
+/* Notices a change of members. Call in each step, before the functions below. */
+void electorate_step(struct node *n, bool timed);
+/* Rule (3); adds to `floor` what it has merged. is_urgent: a client or a peer waits. */
+void electorate_enrol(struct node *n, struct frontier *floor, bool is_urgent);
+
+uint64_t electorate_id(const struct node *n);   /* a hash, never 0 */
+uint32_t electorate_size(const struct node *n); /* including this node */
+bool electorate_is_enrolled(const struct node *n);
+bool electorate_was_ever_enrolled(const struct node *n);
+
+/* The enrolment is an item of the members record. */
+void electorate_write(const struct node *n, struct buffer *out);
+void electorate_recover(struct node *n, const struct id128 *marker);
+void electorate_discard(struct node *n);
+
+#endif

@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/strict/frontier.h"
+
+#include "node/context.h"
+
+void frontier_release(struct frontier *f)
+{
+    mem_free(f->positions);
+    *f = (struct frontier){ 0 };
+}
+
+static bool extend(struct node *n, struct frontier *f, uint32_t count)
+{
+    if (count <= f->count) return true;
+    struct position *positions = mem_resize(f->positions, count * sizeof *positions);
+    n->failed |= !positions;
+    if (!positions) return false;
+    memset(positions + f->count, 0, (count - f->count) * sizeof *positions);
+    *f = (struct frontier){ positions, count };
+    return true;
+}
+
+static struct position position_here(const struct node *n, uint32_t replica)
+{
+    const struct replica_version *version = replicas_version(n->replicas, replica);
+    return (struct position){ version->known, version->complete, version->incarnation_id };
+}
+
+static bool reaches(struct position p, struct position other)
+{
+    return p.known >= other.known && p.complete >= other.complete;
+}
+
+void frontier_capture(struct node *n, struct frontier *f)
+{
+    if (!extend(n, f, replicas_count(n->replicas))) return;
+    for (uint32_t i = 1; i < f->count; i++) f->positions[i] = position_here(n, i);
+}
+
+void frontier_raise(struct node *n, struct frontier *f, const struct frontier *to)
+{
+    if (!extend(n, f, to->count)) return;
+    for (uint32_t i = 1; i < to->count; i++) {
+        struct position *p = &f->positions[i];
+        const struct position other = to->positions[i];
+        if (!reaches(position_here(n, i), other)) continue; /* of another region */
+        if (other.known > p->known) *p = (struct position){ other.known, p->complete, other.incarnation_id };
+        if (other.complete > p->complete) p->complete = other.complete;
+    }
+}
+
+/* --- Comparing --- */
+
+static bool is_foreign(const struct node *n, uint32_t replica)
+{
+    FOR_EACH_MEMBER (n, m) {
+        if (m->coordination.is_foreign && id128_equal(&m->replica, replicas_id(n->replicas, replica))) return true;
+    }
+    return false;
+}
+
+bool frontier_includes(const struct node *n, const struct frontier *f, const struct frontier *other, uint32_t except)
+{
+    for (uint32_t i = 1; i < other->count; i++) {
+        const struct position p = i < f->count ? f->positions[i] : (struct position){ 0 };
+        if (i != except && !reaches(p, other->positions[i]) && !is_foreign(n, i)) return false;
+    }
+    return true;
+}
+
+static bool is_held(const struct node *n, uint32_t replica, struct position p)
+{
+    const uint64_t writer = incarnations_writer_at(replicas_history(n->replicas, replica), p.known);
+    return (reaches(position_here(n, replica), p) && !incarnations_differ(writer, p.incarnation_id)) ||
+           is_foreign(n, replica);
+}
+
+bool frontier_is_held(const struct node *n, const struct frontier *f)
+{
+    for (uint32_t i = 1; i < f->count; i++) {
+        if (!is_held(n, i, f->positions[i])) return false;
+    }
+    return true;
+}
+
+/* A replica's entries are accepted only from its owner while that is linked (gossip.c). So the link to an owner that
+ * has stalled is closed. */
+static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since_ms)
+{
+    const uint32_t patience_ms = n->config.barrier_timeout_ms / 2;
+    if (n->now_ms - since_ms >= n->config.barrier_period_ms)
+        link_monitor_suspect(n, &n->members.members[owner->member]);
+    if (n->now_ms - since_ms < patience_ms || n->now_ms - owner->heard_ms < patience_ms) return true;
+    link_close(n, owner, "it does not answer, and another peer has more of its writes");
+    return false;
+}
+
+void frontier_fetch(struct node *n, const struct frontier *f, struct peer_link *source, uint64_t since_ms)
+{
+    if (n->journal_full || n->now_ms < source->votes.fetch_at_ms) return;
+    for (uint32_t i = 1; i < f->count; i++) {
+        if (i == n->own || is_held(n, i, f->positions[i])) continue;
+        const struct replica_sync *sync = sync_of(n, i);
+        struct peer_link *owner = link_of_owner(n, i);
+        if (!sync || sync->accepted >= f->positions[i].known || owner == source) continue;
+        if (owner && awaits_owner(n, owner, since_ms)) continue;
+        sync_request_missing(n, source, i);
+        source->votes.fetch_at_ms = n->now_ms + n->config.barrier_period_ms;
+    }
+}
+
+/* --- Encoding --- */
+
+void frontier_write(const struct node *n, const struct frontier *f, struct buffer *out)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 1; i < f->count; i++) count += f->positions[i].known > 0;
+    buffer_u32(out, count);
+    for (uint32_t i = 1; i < f->count; i++) {
+        if (f->positions[i].known == 0) continue;
+        buffer_id(out, replicas_id(n->replicas, i));
+        buffer_u64(out, f->positions[i].known);
+        buffer_u64(out, f->positions[i].complete);
+        buffer_u64(out, f->positions[i].incarnation_id);
+    }
+}
+
+bool frontier_read(struct node *n, struct reader *r, struct frontier *f)
+{
+    for (uint32_t i = 1; i < f->count; i++) f->positions[i] = (struct position){ 0 };
+    for (uint32_t left = reader_u32(r); left > 0; left--) {
+        uint32_t replica;
+        struct position p;
+        const struct id128 id = reader_id(r);
+        p.known = reader_u64(r);
+        p.complete = reader_u64(r);
+        p.incarnation_id = reader_u64(r);
+        const enum err err =
+            r->failed || p.complete > p.known ? ERR_CORRUPT : replicas_intern(n->replicas, &id, &replica);
+        n->failed |= err == ERR_NOMEM;
+        if (err != ERR_OK || !extend(n, f, replica + 1)) return false;
+        f->positions[replica] = p;
+    }
+    return !r->failed;
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* frontier: a set of writes, as a position in each replica. Private to src/node.
+ *
+ * A version alone does not prove that a node has a write, since a delta omits entries that were superseded beyond its
+ * end. So a position also has the replica's `complete` (gc/checkpoint.h). Comparisons leave out the replicas of other
+ * regions' members, so that no turn waits for a distant link. A failed allocation sets n->failed. */
+#ifndef QUIPU_NODE_STRICT_FRONTIER_H
+#define QUIPU_NODE_STRICT_FRONTIER_H
+
+#include "node/part.h"
+
+struct position {
+    uint64_t known, complete, incarnation_id; /* as in struct replica_version */
+};
+
+struct frontier {
+    struct position *positions; /* by replica index */
+    uint32_t count;
+};
+
+void frontier_release(struct frontier *f);
+/* Sets it to what this node has merged, and has synced of its own writes. */
+void frontier_capture(struct node *n, struct frontier *f);
+/* For a frontier that the node holds. */
+void frontier_raise(struct node *n, struct frontier *f, const struct frontier *to);
+
+/* Whether f includes `other` in all replicas but one, which may be REPLICA_NONE. */
+bool frontier_includes(const struct node *n, const struct frontier *f, const struct frontier *other, uint32_t except);
+/* Whether this node has merged all of it, with the same histories. */
+bool frontier_is_held(const struct node *n, const struct frontier *f);
+/* Asks the peer for what is missing and will not come from its owner. The node has lacked it since since_ms. */
+void frontier_fetch(struct node *n, const struct frontier *f, struct peer_link *source, uint64_t since_ms);
+
+void frontier_write(const struct node *n, const struct frontier *f, struct buffer *out);
+/* Adds unknown replicas to the table. False: it is malformed, or the table is full. */
+bool frontier_read(struct node *n, struct reader *r, struct frontier *f);
+
+#endif

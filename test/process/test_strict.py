@@ -1,0 +1,228 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The level `strict` on real nodes: it keeps every acknowledged write through failures, or says that it cannot."""
+import contextlib
+import shutil
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import wait_mesh
+from raw_resp import encode
+from test_bad_links import cut, start_hosts  # noqa: F401 (fixture)
+from test_exact import PATIENT, TOKEN_BUCKET, connect, on_all
+from test_partition import network  # noqa: F401 (fixture)
+from test_versions import earlier, start_earlier, upgrade  # noqa: F401 (fixture)
+from waiting import SLOW, eventually
+
+STRICT = ("--consistency", "strict")
+TOLERANT = ("--barrier-timeout-ms", 1000)  # so that a busy machine does not count as a second failure
+REFUSED, UNCONFIRMED = b"-NOREPLICAS ", b"-UNCONFIRMED "
+
+
+def ask(node, *command):
+    with contextlib.closing(connect(node)) as client:
+        return client.ask(*command)
+
+
+def wait_strict(nodes):
+    for node in nodes:
+        eventually(lambda: node.http.get("/count?consistency=strict").status == 200, 15, f"{node.id} has a majority")
+    return nodes
+
+
+def start(cluster, count, *flags):
+    nodes = cluster.start(count, *STRICT, *flags)
+    nodes[0].flags += ["--peers", nodes[-1].id]  # or with an empty disk it would be a cluster of its own
+    return wait_strict(nodes)
+
+
+class Counting:
+    """A client on each of the nodes increments one key. None may get an error, or a value that another has had."""
+
+    def __init__(self, nodes):
+        self.stop, self.values = threading.Event(), [[] for _ in nodes]
+        self.pool = ThreadPoolExecutor(len(nodes))
+        self.runs = [self.pool.submit(self.run, connect(node), values) for node, values in zip(nodes, self.values)]
+
+    def run(self, client, values):
+        while not self.stop.wait(0.002):
+            reply = client.ask("INCR", "busy")
+            assert reply.startswith(b":"), reply
+            values.append(int(reply[1:]))
+
+    def progress(self):
+        before = [len(values) for values in self.values]
+        eventually(lambda: any(run.done() for run in self.runs) or
+                   all(len(values) >= count + 10 for values, count in zip(self.values, before)), 20, "clients go on")
+
+    def __enter__(self):
+        self.progress()
+        return self
+
+    def __exit__(self, *_):
+        self.progress()
+        self.stop.set()
+        self.pool.shutdown()
+        for run in self.runs:
+            run.result()
+        values = sorted(value for values in self.values for value in values)
+        assert values == list(range(values[0], values[0] + len(values)))
+
+
+@pytest.mark.parametrize("count, mode", [(3, ()), (3, ("--durability", "async")), (2, ("--data-dir", "none")), (1, ())])
+def test_limiters_admit_exactly_their_limit(cluster, count, mode):
+    nodes = wait_strict(cluster.start(count, *STRICT, *PATIENT, *mode))
+    values = on_all(nodes, lambda client: [client.incr("window") for _ in range(20)])
+    assert sorted(values) == list(range(1, 80 * count + 1))
+    assert sum(on_all(nodes, lambda client: [client.eval(TOKEN_BUCKET, 1, "bucket", 10) for _ in range(5)])) == 10
+    answer = nodes[0].http.post("/v1/counters/window/increment", {})
+    assert (answer.json["value"], answer.headers["Quipu-Consistency"]) == (80 * count + 1, "strict")
+    assert nodes[0].metric("quipu_strict_turns_total") > 20
+
+
+def test_pipelines_transactions_and_long_commands_reply_in_order(cluster):
+    a, b, _ = start(cluster, 3, *PATIENT)
+    client = connect(a)
+    assert client.ask_all([("INCR", "k"), ("WAIT", 2, 0), ("PING",), ("MULTI",), ("INCR", "k"), ("KEYS", "k"),
+                           ("EXEC",), ("CLIENT", "REPLY", "ON"), ("GET", "k")]) == [
+        b":1\r\n", b":2\r\n", b"+PONG\r\n", b"+OK\r\n", b"+QUEUED\r\n", b"+QUEUED\r\n",
+        b"*2\r\n:2\r\n*1\r\n$1\r\nk\r\n", b"+OK\r\n", b"$1\r\n2\r\n"]
+    assert set(client.ask_all((("INCR", f"key:{i}") for i in range(20_000)), batch=5000)) == {b":1\r\n"}
+    assert len(b.redis().keys("key:*")) == 20_000
+    assert client.ask_all([("FLUSHALL",), ("INCR", "k"), ("QUIT",)]) == [b"+OK\r\n", b":1\r\n", b"+OK\r\n"]
+    assert b.redis().dbsize() == 1
+
+
+@pytest.mark.parametrize("fault", ["kill", "freeze"])
+def test_a_failed_node_costs_the_others_no_error(cluster, fault):
+    *survivors, failing = start(cluster, 3, *TOLERANT)
+    with Counting(survivors) as counting:
+        assert ask(failing, "INCR", "own") == b":1\r\n"
+        getattr(failing, fault)()
+        counting.progress()
+        assert ask(survivors[0], "INCR", "own") == b":2\r\n"
+        failing.start() if fault == "kill" else failing.thaw()
+        wait_strict([failing])
+        assert ask(failing, "INCR", "own") == b":3\r\n"
+
+
+def test_a_rolling_restart_causes_no_error(cluster):
+    nodes = start(cluster, 3, *TOLERANT)
+    for node in nodes:
+        with Counting([other for other in nodes if other is not node]) as counting:
+            node.stop()
+            counting.progress()
+            node.start().wait_ready()
+            wait_mesh(nodes)
+    assert len({ask(node, "GET", "busy") for node in nodes}) == 1
+
+
+def test_without_a_majority_nothing_runs_and_other_levels_go_on(cluster):
+    a, b, c = start(cluster, 3)
+    client = connect(a)
+    b.kill()
+    c.freeze()
+    eventually(lambda: client.ask("GET", "k").startswith(REFUSED))
+    began = time.monotonic()
+    replies = client.ask_all([("INCR", "k"), ("EVAL", "return redis.call('INCR', 'k')", 0), ("MULTI",), ("INCR", "k"),
+                              ("EXEC",), ("QUIPU.CONSISTENCY", "local"), ("INCR", "k")])
+    assert time.monotonic() - began < 1 * SLOW
+    assert [reply.startswith(REFUSED) for reply in replies] == [True, True, False, False, True, False, False]
+    assert replies[-1] == b":1\r\n"
+    answer = a.http.post("/v1/counters/k/increment", {})
+    assert (answer.status, answer.json["type"]) == (503, "urn:quipu:problem:no-replicas")
+    assert not answer.json["indeterminate"] and answer.headers["Retry-After"] == "1"
+    assert a.http.get("/count").json["error"].startswith("NOREPLICAS ")
+    assert a.http.post("/v1/counters/k/increment?consistency=exact", {}).json["value"] == 2
+    assert a.http.get("/v1/backup").status == 200
+    assert a.metric("quipu_strict_refusals_total") >= 5
+    c.thaw()
+    eventually(lambda: ask(c, "GET", "k") == b"$1\r\n2\r\n", 15)
+
+
+@pytest.mark.parametrize("protocol", ["resp", "http"])
+def test_a_command_that_loses_its_majority_is_unconfirmed_and_counts_later(cluster, protocol):
+    a, b = start(cluster, 2, *TOLERANT)
+    client = connect(a)
+    assert client.ask_all([("GET", "k")]) + client.ask_all([("GET", "k")]) == [b"$-1\r\n"] * 2
+    b.freeze()  # a still has its permission
+    if protocol == "resp":
+        client.socket.sendall(b"".join(map(encode, [("INCR", "k"), ("PING",), ("GET", "k"),
+                                                    ("QUIPU.CONSISTENCY", "local"), ("INCR", "other")])))
+        assert [client.read()[:len(UNCONFIRMED)] for _ in range(5)] == [
+            UNCONFIRMED, b"+PONG\r\n", UNCONFIRMED, b"+OK\r\n", b":1\r\n"]
+    else:
+        answer = a.http.post("/v1/counters/k/increment", {})
+        assert (answer.status, answer.json["indeterminate"]) == (424, True)
+        assert answer.json["detail"].startswith("UNCONFIRMED ") and "Quipu-Consistency" not in answer.headers
+    assert a.metric("quipu_strict_unconfirmed_total") == (2 if protocol == "resp" else 1)
+    b.thaw()
+    eventually(lambda: ask(b, "GET", "k") == b"$1\r\n1\r\n", 15)
+
+
+def test_a_node_with_an_empty_disk_does_not_vote_until_it_has_caught_up(cluster):
+    a, b, c = start(cluster, 3)
+    c.kill()
+    wait_strict([a])
+    assert ask(a, "INCR", "k") == b":1\r\n"
+    a.kill()
+    b.kill()
+    shutil.rmtree(a.data)
+    a.start()
+    c.start()
+    wait_mesh([a, c])
+    for node in a, c:  # two of three, but neither has the increment
+        node.wait_ready()
+        assert ask(node, "INCR", "k").startswith(REFUSED)
+    b.start()
+    wait_strict([a, b, c])
+    b.kill()
+    wait_strict([a])
+    assert ask(a, "INCR", "k") == b":2\r\n"
+
+
+def test_a_new_node_replaces_a_dead_one(cluster):
+    a, b, c = start(cluster, 3, *TOLERANT)
+    c.kill()
+    assert ask(a, "INCR", "k") == b":1\r\n"
+    d, = wait_strict([cluster.new(*STRICT, *TOLERANT, peers=[a]).start()])
+    eventually(lambda: ask(a, "QUIPU.FORGET", c.id) == b"+OK\r\n", 15)
+    eventually(lambda: all(node.members().get(c.id, {"state": "left"})["state"] == "left" for node in (b, d)))
+    wait_strict([a, b, d])
+    a.kill()
+    assert ask(d, "INCR", "k") == b":2\r\n"
+
+
+def test_a_node_that_has_never_met_its_peers_refuses(cluster):
+    node = cluster.new(*STRICT, peers=[cluster.new()]).start()
+    assert ask(node, "INCR", "k").startswith(REFUSED)
+
+
+def test_a_cut_link_causes_no_error_and_a_partition_stops_only_the_minority(start_hosts):  # noqa: F811
+    a, b, c = nodes = wait_strict(start_hosts(3, *STRICT, *TOLERANT))
+    with Counting(nodes) as counting, cut(a, c):
+        counting.progress()
+    wait_mesh(nodes)
+    with Counting([a, b]) as counting:
+        with cut(a, c), cut(b, c):
+            counting.progress()
+            eventually(lambda: ask(c, "GET", "busy").startswith(REFUSED), 15)
+            assert ask(c, "INCR", "busy").startswith(REFUSED)
+            assert c.http.post("/v1/counters/usage/increment?consistency=local", {}).json["value"] == 1
+        wait_strict([c])
+    assert ask(c, "GET", "busy") == ask(a, "GET", "busy")
+
+
+def test_it_is_refused_until_all_members_are_upgraded(cluster, earlier):  # noqa: F811
+    nodes = start_earlier(cluster, earlier, 3)
+    assert nodes[2].redis().incr("k") == 1
+    for node in nodes[:2]:
+        upgrade(node)
+    wait_mesh(nodes)
+    answer = nodes[0].http.post("/v1/counters/k/increment?consistency=strict", {})
+    assert answer.status == 503 and "release 0.5.0" in answer.json["detail"]
+    upgrade(nodes[2])
+    wait_strict(nodes)
+    assert nodes[0].http.post("/v1/counters/k/increment?consistency=strict", {}).json["value"] == 2
