@@ -180,7 +180,10 @@ bool membership_is_alone(const struct membership *m)
 {
     if (membership_has_members(m)) return false;
     for (uint32_t i = 0; i < m->contacts_count; i++) {
-        if (!m->contacts[i].gone && !m->contacts[i].is_self) return false;
+        const struct contact *c = &m->contacts[i];
+        if (c->gone || c->is_self) continue;
+        /* A configured peer is still dialled after it has left or was forgotten, but nothing waits for it. */
+        if (!c->is_seed || membership_find(m, bytes_of_text(c->address)) == MEMBER_NONE) return false;
     }
     return true;
 }

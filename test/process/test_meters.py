@@ -376,6 +376,21 @@ def test_answer_is_complete_only_with_every_member(cluster):
     eventually(lambda: state(b) == (["0.5", "0"], None))
 
 
+def test_answer_is_complete_once_the_only_configured_peer_is_forgotten(cluster):
+    a, b = cluster.start(2, *Cluster.QUICK)
+    record(b, "m", "2", TODAY - 1)
+    b.stop()
+    b.flags += ["--peers", a.id]
+    b.start()
+    a.kill()
+    eventually(lambda: b.http("DELETE", f"/v1/cluster/members/{a.id}").status == 204)
+    eventually(lambda: usage(b, "m", TODAY - DAY, TODAY).get("reason") is None)
+    b.kill()
+    b.start()
+    eventually(lambda: usage(b, "m", TODAY - DAY, TODAY).get("reason") is None)
+    assert values(usage(b, "m", TODAY - DAY, TODAY)) == ["2"]
+
+
 def test_old_buckets_are_freed_on_all_nodes_with_a_member_down(cluster):
     """The longest retention applies, and a longer one does not bring freed buckets back."""
     nodes = sorted(cluster.start(4, *Cluster.QUICK, "--outage-grace-ms", 500), key=lambda node: node.id)
