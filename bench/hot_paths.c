@@ -82,6 +82,11 @@ static void write_incr_expire(struct buffer *out, uint32_t i)
     buffer_printf(out, "*3\r\n$6\r\nEXPIRE\r\n$14\r\n%s\r\n$4\r\n3600\r\n", names[i].text);
 }
 
+static void write_set(struct buffer *out, uint32_t i)
+{
+    buffer_printf(out, "*3\r\n$3\r\nSET\r\n$14\r\n%s\r\n$2\r\n42\r\n", names[i].text);
+}
+
 static void write_hincrby(struct buffer *out, uint32_t i)
 {
     buffer_printf(out, "*4\r\n$7\r\nHINCRBY\r\n$9\r\nhash:%04u\r\n$2\r\nf%u\r\n$1\r\n1\r\n", i / FIELDS, i % FIELDS);
@@ -121,8 +126,26 @@ static void encode(struct bench *b, uint32_t count)
     }
 }
 
+typedef struct entry entry_maker(const struct bench *b, uint64_t seq);
+
+static struct entry make_increment(const struct bench *b, uint64_t seq)
+{
+    (void)b;
+    return (struct entry){ .seq = seq, .net = seq };
+}
+
+/* As after INCR and EXPIRE. */
+static struct entry make_increment_with_ttl(const struct bench *b, uint64_t seq)
+{
+    const uint64_t now_us = keyspace_clock_us(b->keyspace);
+    struct entry e = { .seq = seq, .net = seq, .generation = generation_make(now_us, ORIGIN_WITHOUT_TTL) };
+    const struct extras x = { .add_seq = seq, .ttls.current = { e.generation, now_us + seq, now_us / 1000 + 3600000 } };
+    REQUIRE(extras_copy(&x, &e.extras) == ERR_OK);
+    return e;
+}
+
 /* Merges a peer's entries, each newer than its counter's last, in batches as gossip.c does. */
-static void merge(struct bench *b, uint32_t count)
+static void merge(struct bench *b, entry_maker *make_entry, uint32_t count)
 {
     static const struct id128 peer = { { 0xcd, 1 } };
     uint32_t replica;
@@ -134,7 +157,7 @@ static void merge(struct bench *b, uint32_t count)
         for (uint32_t i = 0; i < PREFETCH_COUNT_MAX; i++) hashes[i] = name[i].hash;
         keyspace_prefetch(b->keyspace, hashes, PREFETCH_COUNT_MAX, cells);
         for (uint32_t i = 0; i < PREFETCH_COUNT_MAX; i++) {
-            struct entry e = { .seq = first + i + 1, .net = first + i + 1 };
+            struct entry e = make_entry(b, first + i + 1);
             REQUIRE(keyspace_merge_with_images(b->keyspace, replica, hashes[i], name[i].bytes, &e, NULL, 0,
                                                &cells[i]) == ERR_OK);
         }
@@ -149,6 +172,13 @@ static void load_sample(struct bench *b)
     b->fixture.service.sample = &b->sample;
     for (uint32_t i = 0; i < 50 * SAMPLE_SLOT_MS; i++)
         command_record_request(&context, bytes_of_text("key:0000000000"));
+}
+
+/* Commits increments of counters that a peer has written too. */
+static void feed_shared(struct bench *b, entry_maker *make_entry, uint32_t count)
+{
+    merge(b, make_entry, COUNTERS);
+    feed(b, write_incr, COMMIT_EACH_PIPELINE, count);
 }
 
 /* False if the path is unknown. */
@@ -166,10 +196,18 @@ static bool run(struct bench *b, const char *path, uint32_t count)
         feed(b, write_hincrby, COMMIT_EACH_PIPELINE, count);
     else if (strcmp(path, "expire-commit") == 0)
         feed(b, write_incr_expire, COMMIT_EACH_PIPELINE, count);
+    else if (strcmp(path, "set-commit") == 0)
+        feed(b, write_set, COMMIT_EACH_PIPELINE, count);
+    else if (strcmp(path, "shared-commit") == 0)
+        feed_shared(b, make_increment, count);
+    else if (strcmp(path, "shared-ttl-commit") == 0)
+        feed_shared(b, make_increment_with_ttl, count);
     else if (strcmp(path, "encode") == 0)
         encode(b, count);
     else if (strcmp(path, "join") == 0)
-        merge(b, count);
+        merge(b, make_increment, count);
+    else if (strcmp(path, "join-expire") == 0)
+        merge(b, make_increment_with_ttl, count);
     else
         return false;
     return true;
@@ -179,9 +217,7 @@ int main(int argc, char **argv)
 {
     struct bench *b = calloc(1, sizeof *b);
     if (argc != 3 || !b) {
-        fputs("usage: hot_paths parse|increment-one|increment-many|increment-routed|field-commit|expire-commit|"
-              "encode|join COUNT\n",
-              stderr);
+        fputs("usage: hot_paths PATH COUNT, with a path from bench/instructions.txt\n", stderr);
         return 2;
     }
     resp_fixture_init(&b->fixture);

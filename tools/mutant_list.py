@@ -90,9 +90,14 @@ MUTANTS = (
         "spill_publishes_pending",
         "what is pending is not in the durable entry, also when a cell becomes a full one",
         "src/keyspace/store/encoding.c",
-        "    copy->value = cell_whole(c);\n",
-        "    copy->value = cell_whole(c);\n"
-        "    if (c->pending) copy->durable.net += cell_pending(s, c);\n"),
+        "    if (c->has_increments) saved.is_quiet = false;\n",
+        "    if (cell_is_inline(c) && own->seq > 0) saved.versions->entry->net = c->net;\n"),
+    Mutant(
+        "peers_get_the_pending_version",
+        "only the durable version of an own entry leaves the node",
+        "src/keyspace/store/encoding.c",
+        "    if (cell_versions(s, c)) return version_entry(s, cell_versions(s, c), room);\n",
+        ""),
     Mutant(
         "sum_forgets_what_was_there",
         "a peer's newer entry takes the place of its older one, and adds only what is more",
@@ -104,8 +109,8 @@ MUTANTS = (
         "serialized_seals_what_is_durable",
         "a commit takes the increments since the one before along, also where they are not in the share so far",
         "src/keyspace/store/seal.c",
-        "entry_add(entry, seq, cell_pending(s, c))",
-        "entry_add(entry, seq, 0)"),
+        "    if (c->has_increments) cell_apply_increments(s, c, &own.entry);\n",
+        "    if (c->has_increments) own.entry.seq++;\n"),
     Mutant(
         "self_base_wins_tie",
         "at equal seq a foreign base beats the self base",

@@ -85,8 +85,8 @@ EXPIRY_MUTANTS = (
         "last_set_nx_wins",
         "of concurrent SET NX values, the earliest counts",
         "src/crdt/contents.c",
-        "value_precedes(replicas, &view.entries[h.entry_index], assigner)",
-        "value_precedes(replicas, assigner, &view.entries[h.entry_index])",
+        "value_precedes(replicas, &view.entries[i], assigner)",
+        "value_precedes(replicas, assigner, &view.entries[i])",
         scenario="SIM-80f"),
     Mutant(
         "deleted_set_nx_counts",

@@ -28,8 +28,8 @@ TYPE_MUTANTS = (
         "numeric_text_is_normalized",
         "text without increments is read unchanged",
         "src/crdt/contents.c",
-        "has_increments |= h.kind != HOLDING_VALUE;",
-        "has_increments = true;",
+        "bool has_increments = false;",
+        "bool has_increments = true;",
         scenario="SIM-82b"),
     Mutant(
         "removal_has_the_present_time",

@@ -11,6 +11,14 @@ struct replica_entry *view_find(struct counter_view view, uint32_t replica)
     return NULL;
 }
 
+bool view_has_baselines(struct counter_view view)
+{
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (extras_have_baselines(view.entries[i].entry.extras)) return true;
+    }
+    return false;
+}
+
 bool view_has_ignored_baseline(struct counter_view view)
 {
     for (uint32_t i = 0; i < view.count; i++) {
@@ -156,6 +164,7 @@ __attribute__((noinline)) static void evaluate_rich(struct evaluation *e, int128
     e->form = e->fraction != 0 ? VALUE_DECIMAL : VALUE_INTEGER;
 }
 
+/* Flattened, with loops instead of the iterator, since every write but an increment ends here. */
 __attribute__((flatten)) struct evaluation counter_evaluate_for(const struct replicas *replicas,
                                                                 struct counter_view view, const struct lifetime *l,
                                                                 uint32_t which)
@@ -164,18 +173,22 @@ __attribute__((flatten)) struct evaluation counter_evaluate_for(const struct rep
     const struct replica_entry *assigner = NULL;
     int128 decimals = 0;
     bool has_increments = false;
-    struct contents c = contents_of(replicas, view);
-    for (struct holding h; contents_next(&c, &h);) {
-        const uint64_t end_ms = survey_add(&e.survey, l, h.generation);
-        if (end_ms <= l->now_ms) continue;
-        if (h.kind == HOLDING_OPEN_PART && h.entry_index == which) e.open_end_ms = end_ms;
-        has_increments |= h.kind != HOLDING_VALUE;
-        if (h.is_decimal)
-            decimals += h.amount;
-        else if (h.kind != HOLDING_VALUE)
-            e.value += h.amount;
-        else if (!assigner || value_precedes(replicas, &view.entries[h.entry_index], assigner))
-            assigner = &view.entries[h.entry_index];
+    struct contents c = { .view = view, .latest_reset = entries_latest_reset(replicas, view.entries, view.count) };
+    for (uint32_t i = 0; i < view.count; i++) {
+        struct holding h;
+        enter_entry(&c, i);
+        for (uint32_t index = 0; index <= closed_count(&view.entries[i].entry); index++) {
+            const uint64_t end_ms = take_part(&c, index, &h) ? survey_add(&e.survey, l, h.generation) : 0;
+            if (end_ms <= l->now_ms) continue;
+            if (h.kind == HOLDING_OPEN_PART && i == which) e.open_end_ms = end_ms;
+            has_increments = true;
+            if (h.is_decimal)
+                decimals += h.amount;
+            else
+                e.value += h.amount;
+        }
+        if (!take_value(&c, &h) || survey_add(&e.survey, l, h.generation) <= l->now_ms) continue;
+        if (!assigner || value_precedes(replicas, &view.entries[i], assigner)) assigner = &view.entries[i];
     }
     const struct assignment *a = e.assigned = assigner ? &assigner->entry.extras->assigned : NULL;
     if (a) e.value += a->value;

@@ -23,6 +23,7 @@ struct counter_view {
 /* The replica's entry, or NULL. */
 struct replica_entry *view_find(struct counter_view view, uint32_t replica);
 
+bool view_has_baselines(struct counter_view view);
 /* Whether baseline_list_ignore_divergent may have disabled a baseline since the counter was last evaluated. */
 bool view_has_ignored_baseline(struct counter_view view);
 

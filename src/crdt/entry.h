@@ -130,6 +130,12 @@ static inline bool extras_have_ttl(const struct extras *x)
     return x && (x->ttls.current.timestamp > 0 || x->legacy.set.time > 0);
 }
 
+/* For other replicas' entries. */
+static inline bool extras_have_baselines(const struct extras *x)
+{
+    return x && (x->baselines.count > 0 || x->legacy.observed.count > 0);
+}
+
 static inline bool extras_have_decimal_part(const struct extras *x)
 {
     if (!x) return false;

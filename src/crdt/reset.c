@@ -287,13 +287,14 @@ enum err entry_adopt_foreign_baseline(struct entry *own, uint64_t pending_seq, u
 
 /* Committing */
 
-static bool extras_are_redundant(const struct extras *x, uint64_t seq)
+bool entry_needs_extras(const struct entry *entry)
 {
-    return x->add_seq == seq && !extras_have_boundary(x) && !extras_have_assignment(x) && !extras_have_ttl(x) &&
-           x->baselines.count == 0 && !x->is_decimal;
+    const struct extras *x = entry->extras;
+    return x && (x->add_seq != entry->seq || extras_have_boundary(x) || extras_have_assignment(x) ||
+                 extras_have_ttl(x) || x->baselines.count > 0 || x->is_decimal);
 }
 
-void entry_seal(struct entry *own, uint64_t pending_seq, uint64_t seq)
+void entry_assign_seq(struct entry *own, uint64_t pending_seq, uint64_t seq)
 {
     REQUIRE(own->seq == pending_seq);
     REQUIRE(seq >= pending_seq);
@@ -305,7 +306,12 @@ void entry_seal(struct entry *own, uint64_t pending_seq, uint64_t seq)
     for (uint32_t i = 0; i < x->parts.count; i++) {
         if (x->parts.items[i].seq == pending_seq) x->parts.items[i].seq = seq;
     }
-    if (!extras_are_redundant(x, seq)) return;
-    extras_free(x);
+}
+
+void entry_seal(struct entry *own, uint64_t pending_seq, uint64_t seq)
+{
+    entry_assign_seq(own, pending_seq, seq);
+    if (entry_needs_extras(own)) return;
+    extras_free(own->extras);
     own->extras = NULL;
 }

@@ -62,8 +62,11 @@ MUST_USE enum err entry_renew(struct entry *own, uint64_t pending_seq);
  * self baseline at this seq supersedes every earlier foreign one. */
 void entry_zero(struct entry *own);
 
-/* Replaces pending_seq with the commit's seq, and frees the extras if they are redundant. The entry must have changed
- * since it was last sealed. */
+/* Replaces pending_seq with the commit's seq. The entry must have changed since it was last sealed. */
+void entry_assign_seq(struct entry *own, uint64_t pending_seq, uint64_t seq);
+/* False if it has no extras, or means the same without them. */
+bool entry_needs_extras(const struct entry *entry);
+/* entry_assign_seq, and then frees the extras if they are not needed. */
 void entry_seal(struct entry *own, uint64_t pending_seq, uint64_t seq);
 
 #endif

@@ -12,10 +12,13 @@ void keyspace_set_own(struct keyspace *k, uint32_t replica);
 
 /* One commit's changes, kept until they are published. Zero-initialised is empty. */
 struct batch_item {
-    struct entry entry; /* owns its extras until it is published */
+    int128 net; /* with seq, of the entry that the commit wrote */
+    uint64_t seq;
     cell_ref cell;
     /* after publishing: the seq of the replaced version, unless it is kept as a before-image; or 0 */
     uint64_t superseded;
+    bool is_tombstone;
+    bool is_quiet; /* the change feed omits it */
 };
 struct batch {
     uint64_t commit;
@@ -42,7 +45,8 @@ void batch_release(struct batch *b);
 struct block_writer;
 MUST_USE enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, struct batch *batch,
                                 struct block_writer *block);
-/* The batch's commit is durable, so its entries become the versions that peers get. Call it in commit order. */
+/* The batch's commit is durable, so its entries become the versions that peers get. Call it in commit order. At most
+ * 255 commits may be unpublished. */
 void keyspace_publish(struct keyspace *k, struct batch *batch);
 
 /* Merges an entry that is in this node's journal. The higher seq wins, so order and duplicates do not matter. Takes

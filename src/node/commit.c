@@ -279,7 +279,7 @@ static void extend_backlog(struct node *n, const struct commit *c)
     if ((uint64_t)backlog->count + c->batch.count > backlog->cap) limit_backlog(n, backlog);
     for (uint32_t i = 0; i < c->batch.count; i++) {
         const struct batch_item *item = &c->batch.items[i];
-        backlog_add(backlog, item->entry.seq, item->cell);
+        backlog_add(backlog, item->seq, item->cell);
         if (n->links_count > 0) backlog_supersede(backlog, item->superseded);
     }
 }

@@ -13,6 +13,7 @@
 #include "keyspace/receipts/effect.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/cell_name.h"
+#include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/memory_usage.h"
 
 #define BATCH_ITEMS_MIN 16u
@@ -31,7 +32,6 @@ struct encoder {
 
 void batch_release(struct batch *b)
 {
-    for (uint32_t i = 0; i < b->count; i++) extras_free(b->items[i].entry.extras);
     mem_free(b->items);
     mem_free(b->blocks);
     *b = (struct batch){ 0 };
@@ -111,7 +111,7 @@ static inline bool cell_encode_plain(const struct keyspace *k, const struct shar
     uint64_t durable;
     struct name_buffer room;
     const struct buffer *out = encoder->block->out;
-    if (!cell_seal_plain(s, c, seq, ret_entry, &durable)) return false;
+    if (!cell_seal_plain(c, seq, ret_entry, &durable)) return false;
     if (encoder->provisional &&
         ((durable > 0 && durable <= encoder->image_seq_max) || keyspace_before_images(k, s)->live > 0))
         return false;
@@ -122,23 +122,27 @@ static inline bool cell_encode_plain(const struct keyspace *k, const struct shar
 }
 
 static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number, uint64_t seq,
-                            const struct encoder *encoder, struct entry *ret_entry)
+                            const struct encoder *encoder, struct entry_room *room, struct entry *ret_entry)
 {
     struct cell *c = shard_cell(s, number);
     struct entry images[BEFORE_IMAGES_MAX];
-    struct extras room;
+    struct entry_room durable_room;
     struct name_buffer name;
     uint32_t image_count = 0;
     enum err err = shard_write_provenance(k, s, number);
     if (err == ERR_OK && encoder->provisional) {
-        const struct entry durable = cell_durable(s, c, &room);
+        const struct entry durable = cell_durable(s, c, &durable_room);
         const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
         err = cell_keep_before_images(keyspace_before_images(k, s), encoder, number, own, &durable, seq, images,
                                       &image_count);
     }
     if (err == ERR_OK && !cell_reserve(s, c, images, image_count, encoder->block->out)) err = ERR_NOMEM;
-    if (err == ERR_OK) err = cell_seal(s, number, seq, ret_entry);
+    if (err == ERR_OK) err = cell_seal(s, number, seq, room, ret_entry);
     if (err != ERR_OK) return err;
+    if (image_count > 0) { /* sealing may have moved the durable version's text */
+        const struct entry durable = cell_durable(s, c, &durable_room);
+        if (images[0].seq == durable.seq) images[0] = durable;
+    }
     block_put_with_images(encoder->block, k->replicas, cell_name(s, c, &name), ret_entry, images, image_count);
     return ERR_OK;
 }
@@ -150,16 +154,15 @@ static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, st
     struct batch *batch = encoder->batch;
     struct batch_item *item = &batch->items[batch->count];
     const uint64_t seq = encoder->seq_first + batch->count;
-    if (!cell_encode_plain(k, s, c, seq, encoder, &item->entry)) {
-        const enum err err = cell_encode(k, s, record->cell, seq, encoder, &item->entry);
+    struct entry sealed;
+    struct entry_room room;
+    if (!cell_encode_plain(k, s, c, seq, encoder, &sealed)) {
+        const enum err err = cell_encode(k, s, record->cell, seq, encoder, &room, &sealed);
         if (err != ERR_OK) return err;
     }
+    cell_begin_flight(c, record, encoder->commit, &sealed, item);
     item->cell = cell_ref_of(k, s, record->cell);
-    item->superseded = 0;
     batch->count++;
-    record->commit = (uint32_t)encoder->commit;
-    record->seq = (uint32_t)seq;
-    record->in_flight++;
     if (c->kind & dirty_bit(encoder->commit + 1)) s->dirty_count--; /* this commit includes the later change */
     c->kind &= (uint8_t)~CELL_DIRTY;
     return ERR_OK;
@@ -308,28 +311,14 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 
 /* Publishing */
 
-/* Fast path, like cell_encode_plain. */
-static inline bool item_publish_plain(const struct keyspace *k, const struct shard *s, struct cell *c,
-                                      struct pending_record *record, struct batch_item *item)
+static inline void item_publish(const struct keyspace *k, struct shard *s, struct cell *c,
+                                struct pending_record *record, struct batch_item *item)
 {
-    if (item->entry.extras || !cell_publish_plain(s, c, record, &item->entry, &item->superseded)) return false;
-    replicas_note_entry(k->replicas, atomic_load_explicit(&k->own, memory_order_relaxed), item->superseded,
-                        item->entry.seq);
-    return true;
-}
-
-static void item_publish(const struct keyspace *k, struct shard *s, struct cell *c, struct pending_record *record,
-                         struct batch_item *item)
-{
-    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    const struct entry *entry = &item->entry;
-    shard_notify_own(k, s, (uint32_t)item->cell, entry);
-    const struct entry_mark mark = entry_mark_of(entry); /* cell_publish may free the extras */
-    const struct entry_mark old = cell_publish(s, c, record, entry);
-    shard_note_entry(k, own, old, mark);
-    const bool is_kept = before_images_get(keyspace_before_images(k, s), (uint32_t)item->cell, own, old.seq).seq > 0;
-    if (!is_kept) item->superseded = old.seq;
-    item->entry.extras = NULL; /* cell_publish took ownership */
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed), number = (uint32_t)item->cell;
+    const struct before_images *images = keyspace_before_images(k, s);
+    const struct entry_mark old = cell_publish(s, c, record, item);
+    shard_note_entry(k, own, old, (struct entry_mark){ item->seq, item->is_tombstone });
+    if (images->live == 0 || before_images_get(images, number, own, old.seq).seq == 0) item->superseded = old.seq;
 }
 
 /* Publishes a slice of the leading items that are in one shard. Returns how many. */
@@ -348,19 +337,9 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         REQUIRE(cells[i]->pending);
         records[i] = shard_pending_record(s, cells[i]->pending);
         __builtin_prefetch(records[i], 1);
-        if (items[i].entry.extras) memory_prefetch(items[i].entry.extras, sizeof(struct extras));
     }
-    slice_prefetch(s, cells, count);
-    const bool is_plain = shard_is_plain(k, s);
-    for (uint32_t i = 0; i < count; i++) {
-        struct cell *c = cells[i];
-        REQUIRE(records[i]->in_flight > 0);
-        records[i]->in_flight--;
-        const bool is_done = is_plain && item_publish_plain(k, s, c, records[i], &items[i]);
-        if (!is_done) item_publish(k, s, c, records[i], &items[i]);
-        shard_end_pending(s, c);
-        if (!is_done) shard_serialize(s, (uint32_t)items[i].cell);
-    }
+    for (uint32_t i = 0; i < count && shard_uses_much_heap(s); i++) cell_prefetch_published(cells[i], records[i]);
+    for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], &items[i]);
     shard_compact_arena(k, s);
     spinlock_give(&s->lock);
     return count;
@@ -370,7 +349,7 @@ void keyspace_publish(struct keyspace *k, struct batch *batch)
 {
     uint32_t at = 0;
     if (batch->count > 0)
-        atomic_store_explicit(&k->published_seq, batch->items[batch->count - 1].entry.seq, memory_order_relaxed);
+        atomic_store_explicit(&k->published_seq, batch->items[batch->count - 1].seq, memory_order_relaxed);
     while (at < batch->count) at += shard_publish_slice(k, batch->items + at, batch->count - at);
     memory_usage_note_published(k, batch->commit);
 }

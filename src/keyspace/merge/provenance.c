@@ -86,7 +86,7 @@ enum err shard_write_provenance(struct keyspace *k, struct shard *s, uint32_t nu
         mem_free(w.found);
         k->has_provenance |= x->baselines.has_provenance;
     }
-    if (has_ignored_baselines || has_baselines) shard_end_invisible_edit(s, number, &edit);
+    if (has_ignored_baselines || has_baselines) shard_end_invisible_edit(s, number);
     return err;
 }
 

@@ -11,6 +11,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/store/cell_name.h"
+#include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 

@@ -215,19 +215,25 @@ void receipt_conclude(const struct keyspace *k, const struct shard *s, struct co
     spinlock_give(&r->lock);
 }
 
-static void counter_seal_receipts(const struct keyspace *k, struct bytes name, const struct entry *entry)
+/* The cell's own entry has just been sealed. */
+static void counter_seal_receipts(const struct keyspace *k, const struct shard *s, const struct cell *cell)
 {
     struct receipts *r = k->receipts;
+    struct name_buffer name_room;
+    struct counter_room room;
+    const struct bytes name = cell_name(s, cell, &name_room);
     const struct counter_name key = { keyspace_hash(k, name), name };
     const uint64_t now_ms = atomic_load_explicit(&k->clock_us, memory_order_relaxed) / 1000;
-    const struct extras *x = entry->extras;
-    /* With equal nets, the baseline of a later reset that saw this entry would look the same. */
-    const bool has_reset = x && x->self_baseline.seq == entry->seq && x->self_baseline.net != entry->net;
     enum err err = ERR_OK;
     spinlock_take(&r->lock);
     const uint32_t counter = receipts_find_counter(r, key);
     const struct receipt_counter *c = counter > 0 ? handle_item(&r->counters, counter) : NULL;
-    while (c && c->first_pending > 0 && err == ERR_OK) {
+    const struct entry *entry = NULL;
+    if (c && c->first_pending > 0) entry = &view_find(cell_view(s, cell, &room), atomic_load(&k->own))->entry;
+    while (entry && c->first_pending > 0 && err == ERR_OK) {
+        const struct extras *x = entry->extras;
+        /* With equal nets, the baseline of a later reset that saw this entry would look the same. */
+        const bool has_reset = x && x->self_baseline.seq == entry->seq && x->self_baseline.net != entry->net;
         struct receipt *pending = receipt_at(r, c->first_pending);
         const bool follows_reset = has_reset && pending->tag == reset_tag(x);
         pending->tag = (follows_reset ? baseline_tag(x->self_baseline) : 0) & RECEIPT_TAG_MAX;
@@ -244,7 +250,6 @@ void shard_seal_receipts(const struct keyspace *k, const struct shard *s, const 
         const struct batch_item *item = &batch->items[i];
         const struct cell *c = cell_ref_cell(s, item->cell);
         if (skips_coarse && cell_name_kind(c) == NAME_BUCKET && bucket_name_is_coarse(cell_stored_bytes(c))) continue;
-        struct name_buffer room;
-        counter_seal_receipts(k, cell_name(s, c, &room), &item->entry);
+        counter_seal_receipts(k, s, c);
     }
 }

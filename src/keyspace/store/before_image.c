@@ -24,10 +24,9 @@ static size_t wide_bytes(const struct entry *wide)
 
 static struct entry row_entry(const struct before_image *row, struct extras *room)
 {
-    struct entry_place place;
     if (row->kind == BEFORE_IMAGE_SERIALIZED)
-        return serialized_find((struct serialized){ row->serialized, row->serialized_len, false, row->generation },
-                               row->replica, room, &place);
+        return serialized_read_entry(
+            (struct serialized){ row->serialized, row->serialized_len, false, row->generation }, room);
     if (row->kind == BEFORE_IMAGE_WIDE) return *row->wide;
     return (struct entry){ .seq = row->seq, .net = row->net, .generation = row->generation, .position = row->position };
 }

@@ -1,16 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cell: a counter's fixed 48 bytes, and its pending-write record. Private to the keyspace.
- *
- * A counter has a pending-write record while any of its changes is not durable. A commit detaches a dirty list under
- * the lock and encodes it later in slices, while workers put the same counters on the next list. At most two
- * consecutive commits use the lists at a time, so a record has one link, and a cell a listed and a dirty bit, for each
- * parity of the commit number. The bits are in the cell because encoding touches that anyway, and an increment of a
- * dirty counter then need not touch the record.
- *
- * Listed means on the list; dirty means that the list's commit must write it. Encoding takes all of a counter's
- * changes, including those made after the list was detached. The counter is then on the next list but not dirty, and
- * the next commit skips it unless it changes again. Writing the same state under a new seq would be wrong: a reset in
- * between has observed all increments, but the new seq would look like a further one. */
+/* cell: a counter's fixed 48 bytes. Private to the keyspace. */
 #ifndef QUIPU_KEYSPACE_STORE_CELL_H
 #define QUIPU_KEYSPACE_STORE_CELL_H
 
@@ -19,6 +8,7 @@
 #include "crdt/name.h"
 #include "keyspace/store/arena.h"
 #include "keyspace/store/expanded.h"
+#include "keyspace/store/pending_record.h"
 #include "keyspace/store/serialized.h"
 
 #include <stdbool.h>
@@ -52,22 +42,25 @@ enum cell_kind {
 
 /* A counter has one of three encodings:
  *   inline       one replica's entry without extras, in the cell itself
- *   serialized   any entries, in the arena (serialized.h). They are durable; only increments can be pending, as the
- *                difference between `net` and the pending-write record's `net_durable`
- *   expanded     a working copy (expanded.h) for any other change, until that is durable */
+ *   serialized   any entries, in the arena (serialized.h)
+ *   expanded     a working copy (expanded.h) during a change. It stays for a counter that is too large to serialize,
+ *                and while a write is pending if the counter has baselines or is rewritten often
+ * The entries include pending changes, and versions.h keeps the durable own entry. But an increment of an inline or
+ * serialized cell changes only `net`, and enters the own entry when that is next sealed or expanded. */
 struct cell {
     union {
         int64_t net; /* the value, including pending increments; in a free cell, the next free cell */
         struct expanded *expanded;
     };
-    uint32_t pending; /* the number of its pending-write record; 0: nothing is pending */
+    uint32_t pending : 31;       /* the number of its pending-write record; 0: nothing is pending */
+    uint32_t has_increments : 1; /* in `net`, that are in no entry yet. Their sum may be 0 */
     union {
         uint16_t replica; /* of an inline cell */
         struct {
             uint16_t serialized_len : SERIALIZED_LEN_BITS; /* an expanded one keeps its room for reuse */
             uint16_t exists : 1, feed_exists : 1;          /* as in struct expanded */
-            uint16_t is_steady : 1;            /* the same; also, it has an own entry and no baseline lists */
-            uint16_t is_timed : 1, is_sum : 1; /* as in struct serialized_draft */
+            uint16_t is_steady : 1;                        /* the same; also, it has an own entry and no baselines */
+            uint16_t is_timed : 1, is_sum : 1;             /* as in struct serialized_draft */
         };
     };
     uint8_t kind;
@@ -93,18 +86,6 @@ struct cell {
     generation_id generation;
 };
 _Static_assert(sizeof(struct cell) == 48, "a cell is what most of the memory goes to");
-
-/* in_flight counts the unpublished commits that encoded the counter. `commit` and `seq` need only their low halves,
- * since they are close to the shard's commit number and to the last published seq. */
-struct pending_record {
-    int64_t net_durable; /* the value without pending increments; unused for an expanded cell */
-    uint32_t cell;
-    uint32_t next[2]; /* on the dirty lists of even and odd numbers */
-    uint32_t commit;  /* the last commit that encoded the counter */
-    uint32_t seq;     /* the seq that it assigned */
-    uint32_t in_flight;
-};
-_Static_assert(sizeof(struct pending_record) == 32, "two records share a line");
 
 static inline bool cell_is_serialized(const struct cell *c)
 {

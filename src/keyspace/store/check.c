@@ -40,8 +40,8 @@ static const char *check_counter(const struct keyspace *k, const struct shard *s
     const struct cell *c = shard_cell(s, number);
     const struct expanded *copy = cell_is_expanded(c) ? c->expanded : NULL;
     if (copy && (cell_is_serialized(c) || copy->count > copy->cap)) return "a counter's encoding is malformed";
-    if (copy ? copy->is_pending != (c->pending > 0) || (copy->is_pending && copy->own >= copy->count)
-             : c->pending && !c->is_steady && !cell_is_decimal(c))
+    if (copy ? c->has_increments || (c->pending && copy->own >= copy->count)
+             : c->has_increments && !c->is_steady && !cell_is_decimal(c))
         return "a counter and its cell disagree on pending writes";
     const uint64_t until_ms = cell_times(s, c).until_ms;
     if (until_ms < EXPIRY_NEVER && !expiry_index_covers(keyspace_expiry_index(k, s), number, until_ms))
@@ -62,6 +62,18 @@ static const char *check_counter(const struct keyspace *k, const struct shard *s
                : "a cached value differs from the entries";
 }
 
+/* versions.h: each commit in flight makes one more version durable. */
+static bool versions_are_complete(const struct shard *s, const struct cell *c)
+{
+    const struct pending_record *record = shard_pending_record(s, c->pending);
+    if (cell_is_inline(c)) return record->state == OWN_COMMITTED;
+    uint32_t count = record->state == OWN_COMMITTED;
+    for (const struct own_version *version = record->versions; version; version = version->next)
+        count += 1u + version->inline_commits;
+    const bool has_changed = c->kind & CELL_DIRTY && !c->has_increments;
+    return count == record->in_flight + 1u && !(has_changed && record->state == OWN_COMMITTED);
+}
+
 static const char *check_pending(const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
@@ -73,7 +85,8 @@ static const char *check_pending(const struct shard *s, uint32_t number)
     if (!is_record(s, c->pending) || shard_pending_record(s, c->pending)->cell != number)
         return "a pending-write record belongs to another counter";
     const bool is_needed = c->kind & CELL_LISTED || shard_pending_record(s, c->pending)->in_flight > 0;
-    return is_needed ? NULL : "a pending-write record has leaked";
+    if (!is_needed) return "a pending-write record has leaked";
+    return versions_are_complete(s, c) ? NULL : "a version of an own entry is missing";
 }
 
 static const char *check_cell(const struct keyspace *k, const struct shard *s, uint32_t number)
@@ -96,7 +109,7 @@ static void totals_add(struct totals *t, const struct shard *s, const struct cel
     t->free += cell_is_free(c);
     t->expiring += cell_times(s, c).until_ms < EXPIRY_NEVER;
     t->queued += (c->kind & CELL_QUEUED) != 0;
-    t->heap_bytes += cell_heap_bytes(c);
+    t->heap_bytes += cell_heap_bytes(c) + cell_versions_bytes(s, c);
     t->dirty += (c->kind & dirty_bit(s->number)) != 0;
     for (uint64_t commit = 0; commit < 2; commit++) t->listed[commit] += (c->kind & listed_bit(commit)) != 0;
 }

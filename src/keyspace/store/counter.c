@@ -14,16 +14,17 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
                         void *context)
 {
     struct counter_room room;
-    if (cell_is_expanded(c)) {
-        visit->count = expanded_swap_durable(c->expanded);
-        visit->entries = c->expanded->entries;
-    } else {
-        const struct counter_view all = cell_view_durable(s, c, &room);
-        visit->entries = all.entries;
-        visit->count = all.count;
+    const struct counter_view view = cell_is_expanded(c) ? expanded_view(c->expanded) : cell_view_durable(s, c, &room);
+    const bool has_own = cell_is_expanded(c) && c->expanded->own != EXPANDED_OWN_UNKNOWN;
+    struct entry pending, *own = has_own ? expanded_own(c->expanded) : NULL;
+    if (own) { /* the working copy holds the durable version for the time of the visit */
+        pending = *own;
+        *own = cell_durable(s, c, &room.durable);
     }
+    visit->entries = view.entries;
+    visit->count = view.count - (own && own->seq == 0);
     visitor(context, visit);
-    if (cell_is_expanded(c)) (void)expanded_swap_durable(c->expanded);
+    if (own) *own = pending;
     visit->entries = NULL;
 }
 
@@ -102,7 +103,7 @@ struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
     if (!cell_is_expanded(c)) return (struct counter_edit){ 0 };
-    return (struct counter_edit){ expanded_view(c->expanded), c->expanded->durable.extras,
+    return (struct counter_edit){ expanded_view(c->expanded), version_extras(cell_versions(s, c)),
                                   expanded_summary(c->expanded) };
 }
 
@@ -118,9 +119,9 @@ void shard_end_edit(struct shard *s, uint32_t number, struct reader_view by, con
     shard_changed(s, number, by, edit->before);
 }
 
-void shard_end_invisible_edit(struct shard *s, uint32_t number, const struct counter_edit *edit)
+void shard_end_invisible_edit(struct shard *s, uint32_t number)
 {
-    shard_resized(s, shard_cell(s, number)->expanded, edit->before);
+    shard_resized(s, shard_cell(s, number)->expanded);
 }
 
 /* Durable entries */
@@ -200,6 +201,7 @@ enum err shard_reassign_entry(const struct keyspace *k, struct shard *s, uint32_
                               struct entry *before, uint32_t to, struct entry *after)
 {
     struct cell *c = shard_cell(s, number);
+    REQUIRE(from != shard_own(s) || !c->pending);
     if (cell_is_inline(c) && before->seq == 0 && !after->extras) {
         c->replica = (uint16_t)to;
         return ERR_OK;
@@ -216,6 +218,7 @@ enum err shard_remove_entry(const struct keyspace *k, struct shard *s, uint32_t 
                             struct reader_view by, struct entry *ret_entry)
 {
     struct cell *c = shard_cell(s, number);
+    REQUIRE(replica != shard_own(s) || !c->pending);
     const enum err err = shard_prepare_edit(k, s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary before = expanded_summary(c->expanded);
@@ -236,6 +239,7 @@ void shard_note_entry(const struct keyspace *k, uint32_t replica, struct entry_m
 static void cell_release(struct shard *s, struct cell *c)
 {
     s->heap_bytes -= cell_heap_bytes(c);
+    for (struct own_version *version = cell_versions(s, c); version;) version = version_free(s, version);
     if (cell_is_expanded(c)) expanded_free(c->expanded);
 }
 

@@ -7,13 +7,14 @@
 #define QUIPU_KEYSPACE_STORE_COUNTER_H
 
 #include "crdt/gc/rules.h"
-#include "keyspace/store/shard.h"
+#include "keyspace/store/versions.h"
 
 /* --- Reading --- */
 
 /* Space for decoded entries. Large: do not initialize it. */
 struct counter_room {
     struct decoded_entries decoded;
+    struct entry_room durable;
 };
 /* The entries, including pending changes; possibly a copy in *room. Valid until the counter is next changed. */
 struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room);
@@ -36,7 +37,7 @@ void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct co
 void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context);
 /* The durable own entry of a cell with a pending write; seq 0: none. Its extras are the counter's, or in *room. */
-struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room);
+struct entry cell_durable(const struct shard *s, const struct cell *c, struct entry_room *room);
 /* The same for any cell and replica. */
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room);
 /* Whether increments of this node, under its current or a former replica id, are part of the value. */
@@ -85,10 +86,9 @@ struct own_change {
     bool has_changed; /* set by the caller: the entry needs a commit */
     bool is_quiet;    /* set by the caller: keep it out of the change feed */
     /* Private to the store. */
-    struct expanded *expanded;
     struct counter_summary before;
 };
-/* After ERR_NOMEM, do not call shard_end_own. */
+/* After ERR_NOMEM, do not call shard_end_own. That usually frees the entries of the view. */
 MUST_USE enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                                   struct own_change *ret_change);
 void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change);
@@ -110,7 +110,7 @@ void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *ed
 /* An edit that changed something ends with one of these. The first re-evaluates the counter and needs
  * expiry_index_reserve; the second is for changes that readers cannot see. */
 void shard_end_edit(struct shard *s, uint32_t number, struct reader_view by, const struct counter_edit *edit);
-void shard_end_invisible_edit(struct shard *s, uint32_t number, const struct counter_edit *edit);
+void shard_end_invisible_edit(struct shard *s, uint32_t number);
 
 /* --- Durable entries. The caller updates fingerprints and before-images. ERR_NOMEM changes nothing. --- */
 
@@ -154,32 +154,35 @@ static inline struct entry_mark entry_mark_of(const struct entry *entry)
 /* Updates the replica's fingerprints for a replaced entry. */
 void shard_note_entry(const struct keyspace *k, uint32_t replica, struct entry_mark before, struct entry_mark after);
 
-/* --- Committing the own entry (seal.c). Each fast path returns false, and does nothing, if it does not apply. --- */
+/* --- Committing the own entry (seal.c) --- */
 
+struct batch_item;
 /* An upper bound for the sealed entry's size in a block. */
 size_t cell_sealed_bytes(const struct shard *s, const struct cell *c);
-/* Gives the pending entry its sequence number. The caller owns the extras of *ret_entry. */
-MUST_USE enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry);
-/* Changes nothing, so the caller may still use cell_seal. *ret_durable is the sequence number of the durable entry. */
-bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, struct entry *ret_entry,
-                     uint64_t *ret_durable);
-/* The sealed entry is on disk and replaces the durable one. Takes ownership of its extras. */
+/* Gives the pending entry its sequence number. The extras of *ret_entry are the counter's, or in *room. */
+MUST_USE enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry_room *room,
+                            struct entry *ret_entry);
+/* Fast path, which changes nothing; false if it does not apply. *ret_durable is the seq of the durable entry. */
+bool cell_seal_plain(const struct cell *c, uint64_t seq, struct entry *ret_entry, uint64_t *ret_durable);
+/* After either of them: the commit has written the entry. Sets the item's description of it. */
+void cell_begin_flight(struct cell *c, struct pending_record *record, uint64_t commit, const struct entry *sealed,
+                       struct batch_item *item);
+/* The item's entry is on disk and replaces the durable one, which is returned. Notifies the change feed, and releases
+ * the record if nothing else is pending. */
 struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record,
-                               const struct entry *entry);
-bool cell_publish_plain(const struct shard *s, struct cell *c, struct pending_record *record, const struct entry *entry,
-                        uint64_t *ret_superseded);
+                               const struct batch_item *item);
 
 /* --- The change feed (feed.h) --- */
 
 /* The feed events that explain the difference between two versions of an entry. */
 uint32_t entry_events(const struct entry *before, const struct entry *after);
 
-/* The entry is on disk, and about to become the durable one. */
-void shard_notify_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry);
+/* The own entry `after` has replaced `before` as the durable one. */
+void shard_notify_own(const struct shard *s, uint32_t number, const struct entry *before, const struct entry *after);
 /* After a merge: records the events if the counter reads differently from `before`. */
 void shard_notify_merged(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                          const struct read_result *before, uint32_t events);
-/* The same while the feed is off: only updates feed_exists. */
+/* Either of them while the feed is off: only updates feed_exists. */
 void shard_skip_notify(const struct shard *s, uint32_t number);
 
 /* --- The queue for garbage collection (gc_queue.c). `list` is one of struct gc_queue. --- */
@@ -206,44 +209,5 @@ void shard_compact_arena(const struct keyspace *k, struct shard *s);
 size_t shard_counter_bytes(const struct shard *s, uint32_t number);
 /* A lower bound for a counter that SET creates. */
 size_t assigned_counter_bytes(size_t name_len);
-
-/* Whether enough cells point to other memory to make prefetching that worthwhile. */
-static inline bool shard_uses_much_heap(const struct shard *s)
-{
-    return s->heap_bytes > s->cells.used; /* at 30 bytes apiece, one cell in thirty */
-}
-
-/* The memory of the entries outside the cell, for prefetching; may be empty. */
-static inline struct bytes cell_entries_memory(const struct shard *s, const struct cell *c)
-{
-    return cell_arena_len(c) > 0 ? bytes_of(arena_at(&s->arena, c->serialized), c->serialized_len)
-                                 : (struct bytes){ 0 };
-}
-
-/* These are always inline, like cell_prefetch. */
-__attribute__((always_inline)) static inline void memory_prefetch(const void *from, size_t bytes)
-{
-    for (size_t at = 0; at < bytes; at += LINE_BYTES) __builtin_prefetch((const uint8_t *)from + at);
-    __builtin_prefetch((const uint8_t *)from + bytes - 1);
-}
-
-/* Prefetches the first cache lines of the cell's heap memory. */
-__attribute__((always_inline)) static inline void cell_prefetch_heap(const struct shard *s, const struct cell *c)
-{
-    if (cell_has_long_name(c)) memory_prefetch(c->name_long.bytes, NAME_INLINE_MAX + 1);
-    if (cell_arena_len(c) > 0) memory_prefetch(arena_at(&s->arena, c->serialized), c->serialized_len);
-    if (cell_is_expanded(c)) memory_prefetch(c->expanded, sizeof *c->expanded + sizeof(struct replica_entry));
-}
-
-/* The next level: the extras of a working copy. */
-__attribute__((always_inline)) static inline void cell_prefetch_extras(const struct cell *c)
-{
-    if (!cell_is_expanded(c)) return;
-    if (c->expanded->durable.extras) memory_prefetch(c->expanded->durable.extras, sizeof(struct extras));
-    for (uint32_t i = 0; i < c->expanded->count; i++) {
-        if (c->expanded->entries[i].entry.extras)
-            memory_prefetch(c->expanded->entries[i].entry.extras, sizeof(struct extras));
-    }
-}
 
 #endif

@@ -3,9 +3,11 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "base/short.h"
 #include "crdt/reset.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/placement.h"
+#include "keyspace/store/versions.h"
 
 #define PADDING_BYTES_MAX 2u /* lengths vary by this much from one write to the next */
 #define TEXT_PADDING_BYTES 16u
@@ -14,7 +16,7 @@
 
 static struct entry inline_durable(const struct shard *s, const struct cell *c)
 {
-    return inline_entry(c, c->seq, c->pending ? shard_pending_record(s, c->pending)->net_durable : c->net);
+    return inline_entry(c, c->seq, c->pending ? shard_pending_record(s, c->pending)->net_stored : c->net);
 }
 
 /* Of a cell that is not expanded. The own entry has seq 0 before its first commit. */
@@ -31,42 +33,45 @@ static struct counter_view cell_decode(const struct shard *s, const struct cell 
 struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room)
 {
     struct counter_view view = cell_decode(s, c, room);
+    if (cell_versions(s, c)) view_find(view, shard_own(s))->entry = cell_durable(s, c, &room->durable);
     for (uint32_t i = 0; i < view.count; i++) {
         if (view.entries[i].entry.seq == 0) view.entries[i] = view.entries[--view.count];
     }
     return view;
 }
 
-struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room)
+struct entry cell_durable(const struct shard *s, const struct cell *c, struct entry_room *room)
 {
     struct entry_place place;
+    if (cell_versions(s, c)) return version_entry(s, cell_versions(s, c), room);
     if (cell_is_serialized(c)) return serialized_find(cell_serialized(s, c), shard_own(s), room, &place);
-    return cell_is_expanded(c) ? expanded_durable(c->expanded, c->expanded->own) : inline_durable(s, c);
+    return cell_is_expanded(c) ? c->expanded->entries[c->expanded->own].entry : inline_durable(s, c);
 }
 
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room)
 {
+    if (c->pending && replica == shard_own(s)) return cell_durable(s, c, &room->durable);
     const struct counter_view view = cell_is_expanded(c) ? expanded_view(c->expanded) : cell_decode(s, c, room);
     const struct replica_entry *writer = view_find(view, replica);
-    if (!writer) return (struct entry){ 0 };
-    return cell_is_expanded(c) ? expanded_durable(c->expanded, (uint32_t)(writer - view.entries)) : writer->entry;
+    return writer ? writer->entry : (struct entry){ 0 };
 }
 
-/* The highest seq that a commit has assigned to the own entry, whose durable version is `seq`. That may be old, so the
- * record's low half is widened relative to the last published seq. */
-static uint64_t highest_assigned_seq(const struct keyspace *k, uint64_t seq, const struct pending_record *record)
+void cell_apply_increments(const struct shard *s, const struct cell *c, struct entry *own)
 {
-    const uint64_t last = keyspace_seq_before(k, 0);
-    return record->in_flight > 0 ? last + (uint64_t)(int32_t)(record->seq - (uint32_t)last) : seq;
-}
-
-/* Turns the durable own entry into the pending version. */
-static void entry_apply_pending(const struct shard *s, const struct cell *c, struct entry *own)
-{
-    const uint64_t assigned_seq = highest_assigned_seq(s->keyspace, own->seq, shard_pending_record(s, c->pending));
-    own->seq = keyspace_seq_before(s->keyspace, assigned_seq) + ((c->kind & CELL_DIRTY) != 0);
-    const enum err err = entry_add(own, own->seq, cell_pending(s, c));
+    const struct pending_record *record = shard_pending_record(s, c->pending);
+    const uint64_t published = keyspace_seq_before(s->keyspace, 0);
+    /* An inline cell has the durable seq, which may be old. So the record's low half is widened relative to another. */
+    if (cell_is_inline(c) && record->in_flight > 0)
+        own->seq = published + (uint64_t)(int32_t)(record->seq - (uint32_t)published);
+    if (record->state != OWN_REWRITTEN) own->seq = (own->seq > 0 ? own->seq : published) + c->has_increments;
+    const enum err err = entry_add(own, own->seq, (int128)c->net - record->net_stored);
     REQUIRE(err == ERR_OK);
+}
+
+/* Whether the decoded own entry is not the newest version. */
+static bool cell_is_ahead(const struct cell *c)
+{
+    return cell_is_serialized(c) ? c->has_increments : c->pending > 0;
 }
 
 struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room)
@@ -74,7 +79,7 @@ struct counter_view cell_view(const struct shard *s, const struct cell *c, struc
     if (cell_is_expanded(c)) return expanded_view(c->expanded);
     if (cell_is_free(c)) return (struct counter_view){ 0 };
     const struct counter_view view = cell_decode(s, c, room);
-    if (c->pending) entry_apply_pending(s, c, &view_find(view, shard_own(s))->entry);
+    if (cell_is_ahead(c)) cell_apply_increments(s, c, &view_find(view, shard_own(s))->entry);
     return view;
 }
 
@@ -91,13 +96,36 @@ static enum err expanded_copy_entries(struct expanded *copy, struct counter_view
     return ERR_OK;
 }
 
+void shard_resized(struct shard *s, struct expanded *copy)
+{
+    s->heap_bytes -= copy->counted_bytes;
+    copy->counted_bytes = expanded_bytes(copy);
+    s->heap_bytes += copy->counted_bytes;
+}
+
 void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *copy)
 {
     REQUIRE(!cell_is_expanded(c));
     if (!cell_is_serialized(c)) c->serialized_len = 0;
     c->expanded = copy;
     c->kind = (uint8_t)((c->kind & ~(CELL_SERIALIZED | CELL_NOT_INTEGER)) | CELL_EXPANDED);
-    s->heap_bytes += expanded_bytes(copy);
+    c->has_increments = false;
+    shard_resized(s, copy);
+}
+
+/* For the working copy of a cell that is ahead of its entries. */
+static enum err expanded_catch_up(struct shard *s, const struct cell *c, struct entry *own)
+{
+    struct pending_record *record = shard_pending_record(s, c->pending);
+    struct pending_record saved = *record;
+    if (cell_is_inline(c)) saved.versions = NULL;
+    const struct serialized data = cell_is_inline(c) ? (struct serialized){ 0 } : cell_serialized(s, c);
+    if (saved.state == OWN_COMMITTED && versions_save(s, &saved, own, data) != ERR_OK) return ERR_NOMEM;
+    if (cell_is_inline(c)) saved.versions->inline_commits = saved.in_flight;
+    if (c->has_increments) saved.is_quiet = false;
+    cell_apply_increments(s, c, own);
+    *record = saved;
+    return ERR_OK;
 }
 
 enum err shard_force_expand(struct shard *s, struct cell *c)
@@ -106,12 +134,13 @@ enum err shard_force_expand(struct shard *s, struct cell *c)
     struct counter_room room;
     const struct counter_view view = cell_decode(s, c, &room);
     struct expanded *copy = expanded_new(view.count);
-    if (!copy || expanded_copy_entries(copy, view) != ERR_OK ||
-        (c->pending && expanded_begin_pending(&copy, shard_own(s), 0) != ERR_OK)) {
+    enum err err = copy ? expanded_copy_entries(copy, view) : ERR_NOMEM;
+    if (err == ERR_OK && c->pending) copy->own = (uint16_t)(view_find(view, shard_own(s)) - view.entries);
+    if (err == ERR_OK && cell_is_ahead(c)) err = expanded_catch_up(s, c, &copy->entries[copy->own].entry);
+    if (err != ERR_OK) {
         expanded_free(copy);
-        return ERR_NOMEM;
+        return err;
     }
-    if (c->pending) entry_apply_pending(s, c, &copy->entries[copy->own].entry);
     const struct counter_times times = cell_times(s, c);
     copy->since_ms = times.since_ms;
     copy->until_ms = times.until_ms;
@@ -143,10 +172,18 @@ static void cell_set_net(struct cell *c, enum value_form form, int64_t integer)
 }
 
 /* Text gets more padding, since it costs more to move and a rewrite lengthens its timestamps. */
-static uint32_t padding_max(const struct expanded *copy, uint32_t len)
+static uint32_t padding_max(enum value_form form, uint32_t len)
 {
-    return copy->form == VALUE_TEXT && len + TEXT_PADDING_BYTES <= SERIALIZED_BYTES_MAX ? TEXT_PADDING_BYTES
-                                                                                        : PADDING_BYTES_MAX;
+    return form == VALUE_TEXT && len + TEXT_PADDING_BYTES <= SERIALIZED_BYTES_MAX ? TEXT_PADDING_BYTES
+                                                                                  : PADDING_BYTES_MAX;
+}
+
+void cell_trim(struct shard *s, uint32_t number, struct cell *c, const struct entry_place *place)
+{
+    const struct serialized data = cell_serialized(s, c);
+    if (data.len <= place->to + PADDING_BYTES_MAX || data.bytes[data.len - PADDING_BYTES_MAX - 1] != 0) return;
+    const uint32_t used = serialized_used(data, place);
+    if (data.len > used + padding_max(cell_form(c), used)) cell_truncate(s, number, c, used);
 }
 
 static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
@@ -155,29 +192,35 @@ static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
     struct serialized_draft draft;
     enum err err = serialized_write(copy, cell_base_generation(c), &draft);
     if (err != ERR_OK) return err;
-    const uint32_t padding = padding_max(copy, draft.len);
+    const uint32_t padding = padding_max((enum value_form)copy->form, draft.len);
     if (draft.len > c->serialized_len) err = cell_relocate(s, number, c, draft.len + padding - PADDING_BYTES_MAX);
     if (err != ERR_OK) return err;
-    if (c->serialized_len > draft.len + padding) cell_truncate(s, number, c, draft.len);
-    memset(draft.bytes + draft.len, 0, TEXT_PADDING_BYTES);
-    memcpy(cell_serialized(s, c).bytes, draft.bytes, c->serialized_len);
+    /* The seq that a dirty entry will get may be longer than its placeholder, so that one is trimmed when sealed. */
+    if (c->serialized_len > draft.len + padding && !(c->kind & CELL_DIRTY)) cell_truncate(s, number, c, draft.len);
+    uint8_t *end = short_copy(cell_serialized(s, c).bytes, draft.bytes, draft.len);
+    if (c->serialized_len > draft.len) memset(end, 0, c->serialized_len - draft.len);
     c->exists = copy->exists;
     c->feed_exists = copy->feed_exists;
-    c->is_steady = copy->is_steady && !draft.has_lists;
+    c->is_steady = copy->is_steady && !draft.has_baselines;
     c->is_timed = draft.is_timed;
-    c->is_sum = draft.is_sum && copy->exists && copy->feed_exists;
+    c->is_sum = draft.is_sum && copy->exists;
     c->kind ^= CELL_EXPANDED | CELL_SERIALIZED;
     cell_set_net(c, (enum value_form)copy->form, (int64_t)copy->value);
-    if (copy->is_steady_decimal && !draft.has_lists && value_is_small(expanded_decimal(copy))) {
+    if (copy->is_steady_decimal && !draft.has_baselines && value_is_small(expanded_decimal(copy))) {
         c->net = (int64_t)expanded_decimal(copy);
         c->kind |= CELL_NOT_INTEGER;
     }
+    if (!c->pending) return ERR_OK;
+    struct pending_record *record = shard_pending_record(s, c->pending);
+    record->net_stored = c->net;
+    if (c->kind & CELL_DIRTY) record->state = OWN_REWRITTEN;
     return ERR_OK;
 }
 
-/* For a sum that may have a single plain entry. */
+/* For a counter that may be a sum with a single plain entry. */
 static void cell_try_inline(struct shard *s, uint32_t number, struct cell *c)
 {
+    if (!cell_is_sum(c) || !c->feed_exists || c->pending) return;
     struct counter_room room;
     const struct counter_view view = cell_decode(s, c, &room);
     if (view.count != 1 || view.entries[0].entry.extras) return;
@@ -190,10 +233,23 @@ static void cell_try_inline(struct shard *s, uint32_t number, struct cell *c)
     c->generation = view.entries[0].entry.generation;
 }
 
+/* Whether a counter with a pending write keeps its working copy. Its commit has to edit baselines (merge/provenance.h),
+ * decoding a hot counter for each write would cost more than the memory, and a plain one is about to be inline. */
+static bool stays_expanded(const struct shard *s, const struct cell *c)
+{
+    const struct pending_record *record = shard_pending_record(s, c->pending);
+    const struct counter_view view = expanded_view(c->expanded);
+    for (const struct own_version *version = record->versions; version; version = version->next) {
+        if (extras_have_baselines(version_extras(version))) return true;
+    }
+    return view_has_baselines(view) || record->rewrites == REWRITES_HOT ||
+           (view.count == 1 && !entry_needs_extras(&view.entries[0].entry));
+}
+
 void shard_serialize(struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    if (!cell_is_expanded(c) || c->pending || FORCE(EXPAND)) return;
+    if (!cell_is_expanded(c) || (c->pending && stays_expanded(s, c)) || FORCE(EXPAND)) return;
     struct expanded *copy = c->expanded;
     if (copy->own != EXPANDED_OWN_UNKNOWN && copy->entries[copy->own].entry.seq == 0)
         shard_disown(s, c); /* it was never written */
@@ -201,25 +257,25 @@ void shard_serialize(struct shard *s, uint32_t number)
     if (err == ERR_NOMEM) mem_tolerate_failure();
     if (err != ERR_OK) return;
     const bool may_inline = copy->count == 1 && !copy->entries[0].entry.extras;
-    s->heap_bytes -= expanded_bytes(copy);
+    s->heap_bytes -= copy->counted_bytes;
     expanded_free(copy);
-    if (may_inline && cell_is_sum(c)) cell_try_inline(s, number, c);
+    if (may_inline) cell_try_inline(s, number, c);
 }
 
 void gc_queue_dismiss(struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
     c->kind &= (uint8_t)~CELL_QUEUED;
-    if (cell_is_sum(c) && !c->pending) cell_try_inline(s, number, c);
+    cell_try_inline(s, number, c);
     shard_serialize(s, number);
 }
 
 void shard_disown(struct shard *s, struct cell *c)
 {
+    REQUIRE(!c->pending);
     if (cell_is_serialized(c)) c->is_steady = false;
     if (cell_is_decimal(c)) cell_set_net(c, cell_form(c), c->net / DECIMAL_ONE);
     if (!cell_is_expanded(c)) return;
-    const size_t before = expanded_bytes(c->expanded);
     expanded_disown(c->expanded);
-    s->heap_bytes += expanded_bytes(c->expanded) - before;
+    shard_resized(s, c->expanded);
 }

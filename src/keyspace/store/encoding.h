@@ -6,8 +6,8 @@
 
 #include "keyspace/store/counter.h"
 
-/* Serialized, with `net` and `net_durable` in the unit of a decimal. That is also the unit of the own open part, and an
- * increment only adds to both, as with is_steady. No entry has text or lists. */
+/* Serialized, with `net` and `net_stored` in the unit of a decimal. That is also the unit of the own open part, and an
+ * increment only adds to both, as with is_steady. No entry has baselines. */
 static inline bool cell_is_decimal(const struct cell *c)
 {
     return c->kind & CELL_NOT_INTEGER && c->net > NET_UNKNOWN + VALUE_TEXT;
@@ -63,17 +63,10 @@ static inline bool times_are_current(struct counter_times times, struct reader_v
     return view_ms(by) >= times.since_ms && view_ms(by) < times.until_ms;
 }
 
-/* A serialized counter with pending increments is expanded unless its values are this small. That keeps `net_durable`
- * within 64 bits when a commit is published, which cannot fail. */
+/* Numbers that can be added and subtracted in a cell's `net`, far from NET_UNKNOWN. */
 static inline bool value_is_small(int128 value)
 {
     return value > -(INT64_C(1) << 60) && value < INT64_C(1) << 60;
-}
-
-/* Of an inline or serialized cell with a pending-write record: the sum of the increments that are not durable. */
-static inline int128 cell_pending(const struct shard *s, const struct cell *c)
-{
-    return (int128)c->net - shard_pending_record(s, c->pending)->net_durable;
 }
 
 static inline uint32_t shard_own(const struct shard *s)
@@ -115,6 +108,8 @@ static inline struct entry inline_entry(const struct cell *c, uint64_t seq, int6
     return (struct entry){ .seq = seq, .net = net, .generation = c->generation, .position = cell_position(c) };
 }
 
+/* Adds the increments that are only in `net` to the decoded own entry. */
+void cell_apply_increments(const struct shard *s, const struct cell *c, struct entry *own);
 /* The durable entries of a cell that is not expanded. */
 struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
 
@@ -123,6 +118,11 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
                          struct reader_view by);
 /* Expands a cell of any encoding. ERR_NOMEM changes nothing. */
 MUST_USE enum err shard_force_expand(struct shard *s, struct cell *c);
+/* Expands the cell so that reset.h can change its own entry, with shard_pending_seq. Follow it with shard_mark_dirty,
+ * or with shard_end_pending if nothing changed. */
+MUST_USE enum err shard_begin_rewrite(struct shard *s, uint32_t number, struct cell *c);
+/* Frees the padding of a serialized counter if there is much. `place` is that of any entry. */
+void cell_trim(struct shard *s, uint32_t number, struct cell *c, const struct entry_place *place);
 /* Makes the cell an expanded one with this working copy. */
 void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *copy);
 

@@ -18,13 +18,12 @@ void expanded_free(struct expanded *copy)
 {
     if (!copy) return;
     for (uint32_t i = 0; i < copy->count; i++) extras_free(copy->entries[i].entry.extras);
-    extras_free(copy->durable.extras);
     mem_free(copy);
 }
 
 size_t expanded_bytes(const struct expanded *copy)
 {
-    size_t bytes = sizeof *copy + copy->cap * sizeof copy->entries[0] + extras_bytes(copy->durable.extras);
+    size_t bytes = sizeof *copy + copy->cap * sizeof copy->entries[0];
     for (uint32_t i = 0; copy->has_extras && i < copy->count; i++) bytes += extras_bytes(copy->entries[i].entry.extras);
     return bytes;
 }
@@ -41,23 +40,6 @@ enum err expanded_reserve(struct expanded **copy)
     grown->cap = (uint16_t)cap;
     *copy = grown;
     return ERR_OK;
-}
-
-struct entry expanded_durable(const struct expanded *copy, uint32_t at)
-{
-    return copy->is_pending && copy->own == at ? copy->durable : copy->entries[at].entry;
-}
-
-uint32_t expanded_swap_durable(struct expanded *copy)
-{
-    if (copy->own == EXPANDED_OWN_UNKNOWN) return copy->count;
-    struct entry *own = expanded_own(copy);
-    if (copy->is_pending) {
-        const struct entry other = *own;
-        *own = copy->durable;
-        copy->durable = other;
-    }
-    return own->seq > 0 ? copy->count : copy->count - 1u;
 }
 
 /* Appends an entry. The caller has reserved room. */
@@ -129,7 +111,7 @@ enum err expanded_reassign(struct expanded **copy, uint32_t from, struct entry *
     enum err err = existing ? ERR_OK : expanded_reserve(copy);
     if (err != ERR_OK) return err;
     struct replica_entry *writer = view_find(expanded_view(*copy), from);
-    REQUIRE(writer && (!(*copy)->is_pending || (*copy)->own != (uint32_t)(writer - (*copy)->entries)));
+    REQUIRE(writer);
     extras_free(writer->entry.extras);
     writer->entry = *before;
     before->extras = NULL;
@@ -146,7 +128,6 @@ struct entry expanded_take_out(struct expanded *copy, uint32_t replica)
 {
     struct replica_entry *writer = view_find(expanded_view(copy), replica);
     REQUIRE(writer && writer->entry.seq > 0);
-    REQUIRE(!copy->is_pending || copy->own != (uint32_t)(writer - copy->entries));
     const struct entry entry = writer->entry;
     expanded_remove(copy, writer);
     return entry;
@@ -171,7 +152,7 @@ static enum err expanded_create_own(struct expanded **copy, uint32_t own, uint64
     return ERR_OK;
 }
 
-static enum err expanded_make_own(struct expanded **copy, uint32_t own, uint64_t dropped_seq)
+enum err expanded_make_own(struct expanded **copy, uint32_t own, uint64_t dropped_seq)
 {
     if ((*copy)->own != EXPANDED_OWN_UNKNOWN) return ERR_OK;
     struct replica_entry *writer = view_find(expanded_view(*copy), own);
@@ -180,21 +161,8 @@ static enum err expanded_make_own(struct expanded **copy, uint32_t own, uint64_t
     return ERR_OK;
 }
 
-enum err expanded_begin_pending(struct expanded **copy, uint32_t own, uint64_t dropped_seq)
-{
-    enum err err = expanded_make_own(copy, own, dropped_seq);
-    if (err != ERR_OK || (*copy)->is_pending) return err;
-    struct entry durable = (*copy)->entries[(*copy)->own].entry;
-    err = extras_copy(durable.extras, &durable.extras);
-    if (err != ERR_OK) return err;
-    (*copy)->durable = durable;
-    (*copy)->is_pending = true;
-    return ERR_OK;
-}
-
 void expanded_disown(struct expanded *copy)
 {
-    REQUIRE(!copy->is_pending);
     copy->is_steady = copy->is_steady_decimal = false;
     if (copy->own == EXPANDED_OWN_UNKNOWN) return;
     if (expanded_own(copy)->seq == 0)
@@ -226,7 +194,7 @@ enum err expanded_add(struct expanded *copy, uint64_t pending_seq, int64_t delta
     return err;
 }
 
-enum err expanded_seal(struct expanded *copy, uint64_t seq, struct entry *ret_sealed)
+enum err expanded_seal(struct expanded *copy, uint64_t seq)
 {
     struct entry *own = expanded_own(copy);
     const uint64_t pending_seq = own->seq;
@@ -235,27 +203,6 @@ enum err expanded_seal(struct expanded *copy, uint64_t seq, struct entry *ret_se
     if (copy->has_extras && copy->count > 1)
         err = entry_adopt_foreign_baseline(own, pending_seq, copy->entries[copy->own].replica, copy->entries,
                                            copy->count - 1u);
-    struct entry sealed = *own;
-    if (err == ERR_OK) err = extras_copy(own->extras, &sealed.extras);
-    if (err != ERR_OK) return err;
-    entry_seal(&sealed, pending_seq, seq);
-    entry_seal(own, pending_seq, seq);
-    if (copy->is_quiet) copy->quiet_seq = seq;
-    *ret_sealed = sealed;
-    return ERR_OK;
-}
-
-void expanded_publish(struct expanded *copy, const struct entry *sealed)
-{
-    REQUIRE(copy->is_pending && sealed->seq > copy->durable.seq);
-    extras_free(copy->durable.extras);
-    copy->durable = *sealed;
-}
-
-void expanded_end_pending(struct expanded *copy)
-{
-    REQUIRE(copy->is_pending && copy->entries[copy->own].entry.seq == copy->durable.seq);
-    extras_free(copy->durable.extras);
-    copy->durable = (struct entry){ 0 };
-    copy->is_pending = false;
+    if (err == ERR_OK) entry_seal(own, pending_seq, seq);
+    return err;
 }

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* expanded: the working copy of a counter, in the structs that the CRDT functions use. It is serialized again once its
- * changes are durable, unless it exceeds the limits in serialized.h. Private to the keyspace; call under the shard's
- * lock.
+/* expanded: the working copy of a counter, in the structs that the CRDT functions use. It usually lasts for one change
+ * (cell.h). Private to the keyspace; call under the shard's lock.
  *  (1) `entries` holds each replica once, in any order. All are durable except the own one, which is the pending
  *      version that local readers see (reset.h). Its seq is the last that a commit assigned, plus one if it has changed
  *      since.
- *  (2) While is_pending is set, `durable` is the own entry's durable version; seq 0: there is none. Only that version
- *      leaves the node.
+ *  (2) `own` is known while a write is pending.
  *  (3) value, exists and expires_ms cache the result of a read from since_ms until the clock reaches until_ms. The
  *      caller runs expanded_refresh after changing entries. A member caches its result as if nothing had expired
  *      (collection.h). */
@@ -23,20 +21,18 @@
 
 struct expanded {
     int128 value;
-    struct entry durable;
     int64_t fraction; /* with is_steady_decimal: the fraction that belongs to `value` */
     uint64_t since_ms, until_ms, expires_ms;
-    uint64_t quiet_seq; /* of the last entry that was sealed while is_quiet */
+    size_t counted_bytes; /* its part of the shard's heap_bytes */
     uint16_t count, cap;
     uint16_t own; /* the index of the own entry; unknown until the first local write */
     uint8_t form; /* enum value_form; `value` is meaningless unless it is an integer */
-    bool is_pending, exists;
+    bool exists;
     bool feed_exists;       /* whether it exists according to the change feed; see shard_notify_own */
     bool has_extras;        /* some entry has extras */
     bool has_ended;         /* it holds something that has expired */
     bool is_steady;         /* a local increment only adds to the value, and needs no evaluation */
     bool is_steady_decimal; /* the same for a decimal one, since that is the unit of the own open part */
-    bool is_quiet;          /* garbage collection wrote the pending change, so the feed omits it */
     bool is_scheduled;      /* counted in the expiry index */
     struct replica_entry entries[];
 };
@@ -62,13 +58,12 @@ void expanded_free(struct expanded *copy); /* including all extras; accepts NULL
 size_t expanded_bytes(const struct expanded *copy);
 /* A counter's state before a change, for updating the shard's totals afterwards. */
 struct counter_summary {
-    size_t bytes;
     bool exists;
     uint64_t expires_ms;
 };
 static inline struct counter_summary expanded_summary(const struct expanded *copy)
 {
-    return (struct counter_summary){ expanded_bytes(copy), copy->exists, copy->expires_ms };
+    return (struct counter_summary){ copy->exists, copy->expires_ms };
 }
 /* Makes room for one more entry. May move the counter; ERR_NOMEM changes nothing. */
 MUST_USE enum err expanded_reserve(struct expanded **copy);
@@ -80,11 +75,6 @@ static inline struct counter_view expanded_view(struct expanded *copy)
     return (struct counter_view){ copy->entries, copy->count };
 }
 
-/* The durable version of entries[at]; seq 0: there is none. Its extras are borrowed. */
-struct entry expanded_durable(const struct expanded *copy, uint32_t at);
-/* Swaps the pending and durable versions of the own entry; a second call undoes it. Returns the number of durable
- * entries, which come first. */
-uint32_t expanded_swap_durable(struct expanded *copy);
 /* Stores a newer entry, and takes ownership of its extras. The caller has reserved room. */
 void expanded_merge(struct expanded *copy, uint32_t replica, const struct entry *entry);
 /* The existing entry of `from` becomes `before` (seq 0: it is removed), and `after` is merged as that of `to`. Zeroes
@@ -94,11 +84,11 @@ MUST_USE enum err expanded_reassign(struct expanded **copy, uint32_t from, struc
 /* Removes a durable entry. The caller owns its extras. */
 struct entry expanded_take_out(struct expanded *copy, uint32_t replica);
 
-/* Before a local write: creates the own entry if needed, and establishes (2). May move the counter.
+/* Before a local write: creates the own entry if needed, and sets `own`. May move the counter.
  * dropped_seq is the highest seq of an own entry that GC has dropped, or 0. This counter may have had one, and a stale
  * node may still send a baseline for it. So a new entry starts with the self baseline (dropped_seq, 0), which keeps
  * baselines for the old entry from subtracting anything. */
-MUST_USE enum err expanded_begin_pending(struct expanded **copy, uint32_t own, uint64_t dropped_seq);
+MUST_USE enum err expanded_make_own(struct expanded **copy, uint32_t own, uint64_t dropped_seq);
 /* The node is changing its replica ID. Nothing is pending. */
 void expanded_disown(struct expanded *copy);
 /* Moves the own entry to the end, and returns it. Valid until the counter changes. */
@@ -107,12 +97,8 @@ struct entry *expanded_own(struct expanded *copy);
  * overflow 64 bits or net would exceed NET_MAX. */
 MUST_USE enum err expanded_add(struct expanded *copy, uint64_t pending_seq, int64_t delta);
 
-/* Adopts any newer foreign baseline into the own entry, assigns the seq, and returns a copy. After ERR_NOMEM the seq is
- * not assigned. */
-MUST_USE enum err expanded_seal(struct expanded *copy, uint64_t seq, struct entry *ret_sealed);
-/* The sealed copy is now durable. Takes ownership of its extras. */
-void expanded_publish(struct expanded *copy, const struct entry *sealed);
-/* Call it once all changes are durable. */
-void expanded_end_pending(struct expanded *copy);
+/* Adopts any newer foreign baseline into the own entry, and assigns the seq. After ERR_NOMEM the seq is not assigned.
+ */
+MUST_USE enum err expanded_seal(struct expanded *copy, uint64_t seq);
 
 #endif

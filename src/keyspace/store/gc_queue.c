@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* gc_queue: the counters that garbage collection has to examine, as lists linked through their cells. */
+#include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/counter.h"
 
 void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number)

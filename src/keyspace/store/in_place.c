@@ -20,15 +20,9 @@ static enum err shard_put_entry(struct shard *s, uint32_t number, const struct e
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
     if (place->index == SERIALIZED_ENTRIES_MAX) return ERR_TOO_LONG;
     const uint32_t len = serialized_write_entry(place, writer, bytes);
-    if (place->from + len > place->to) {
-        /* The padding may be reserved for an own entry that is being committed. */
-        uint32_t reserved = c->pending ? c->serialized_len - serialized_used(cell_serialized(s, c), place) : 0;
-        if (reserved > SERIALIZED_ENTRY_BYTES_MAX) reserved = SERIALIZED_ENTRY_BYTES_MAX;
-        const enum err err = shard_reserve_entry(s, number, place, len + reserved);
-        if (err != ERR_OK) return err;
-    }
-    serialized_splice(cell_serialized(s, c), place, bytes_of(bytes, len));
-    return ERR_OK;
+    const enum err err = shard_reserve_entry(s, number, place, len);
+    if (err == ERR_OK) serialized_splice(cell_serialized(s, c), place, bytes_of(bytes, len));
+    return err;
 }
 
 /* Stores one or two entries for that cell, in *ret_sum until cell_adopt_sum. */
@@ -65,7 +59,7 @@ static enum err inline_add_entry(struct shard *s, uint32_t number, const struct 
     return err;
 }
 
-/* The own entry before its first commit. See expanded_begin_pending for the self baseline. */
+/* The own entry before its first commit. See expanded_make_own for the self baseline. */
 static struct replica_entry own_entry_new(const struct shard *s, generation_id generation, struct extras *room)
 {
     const uint64_t dropped_seq = keyspace_dropped_seq(s->keyspace);
@@ -104,7 +98,8 @@ enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t ha
 enum err shard_prepare_increment(struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    struct extras room, found;
+    struct extras room;
+    struct entry_room found;
     struct entry_place place;
     const struct replica_entry own = own_entry_new(s, c->generation, &room);
     enum err err = cell_generation(c).kind == HOLDS_ONE ? ERR_OK : ERR_TOO_LONG;
@@ -161,7 +156,7 @@ static enum err inline_merge(struct shard *s, uint32_t number, const struct repl
 static enum err sum_merge(struct shard *s, uint32_t number, const struct replica_entry *writer, uint64_t *ret_old_seq)
 {
     struct cell *c = shard_cell(s, number);
-    struct extras room;
+    struct entry_room room;
     struct entry_place place;
     const struct entry old = serialized_find(cell_serialized(s, c), writer->replica, &room, &place);
     const int128 added = entry_sum(&writer->entry) - entry_sum(&old);
@@ -170,12 +165,11 @@ static enum err sum_merge(struct shard *s, uint32_t number, const struct replica
         return ERR_TOO_LONG;
     if (!keeps_generations(c, &old, &writer->entry) || writer->entry.position != old.position) return ERR_TOO_LONG;
     if (old.extras && !writer->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
-    if (record && (writer->replica == shard_own(s) || !value_is_small(record->net_durable + added)))
-        return ERR_TOO_LONG;
+    if (record && (writer->replica == shard_own(s) || !value_is_small(record->net_stored + added))) return ERR_TOO_LONG;
     const enum err err = shard_put_entry(s, number, &place, writer);
     if (err != ERR_OK) return err;
     c->net = (int64_t)(c->net + added);
-    if (record) record->net_durable = (int64_t)(record->net_durable + added);
+    if (record) record->net_stored = (int64_t)(record->net_stored + added);
     *ret_old_seq = old.seq;
     return ERR_OK;
 }

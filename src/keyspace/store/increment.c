@@ -20,6 +20,7 @@ enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struc
     const generation_id generation = shard_first_generation(s, c, by);
     shard_begin_pending(s, number, c);
     c->net = delta;
+    c->has_increments = true;
     shard_created_plain(s, number, generation, position, by);
     shard_mark_dirty(k, s, c);
     if (cell_is_member(c)) collection_of(s, c)->commit = s->number;
@@ -38,13 +39,13 @@ static enum err shard_add_evaluated(struct keyspace *k, struct shard *s, uint32_
 }
 
 /* An increment that only adds to the cached value, so the counter needs no evaluation. */
-static enum err shard_add_steady(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own)
+static enum err shard_add_steady(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = c->pending && cell_is_expanded(c) ? ERR_OK : shard_begin_pending_expanded(k, s, number, c, own);
+    enum err err = c->kind & CELL_DIRTY ? ERR_OK : shard_begin_rewrite(s, number, c);
     if (err != ERR_OK) return err;
     struct expanded *copy = c->expanded;
-    copy->is_quiet = false;
+    shard_pending_record(s, c->pending)->is_quiet = false;
     err = expanded_add(copy, shard_pending_seq(k, c, &copy->entries[copy->own].entry), delta);
     if (err == ERR_OK)
         shard_mark_dirty(k, s, c);
@@ -69,14 +70,14 @@ static inline bool shard_is_current(struct shard *s, const struct cell *c, struc
     return collection_group(coll, c).state == GROUP_CURRENT && !coll->is_ungrouped;
 }
 
-static enum err shard_add_expanded(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
+static enum err shard_add_expanded(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
                                    struct reader_view by, bool is_admitted, struct read_result *ret_reading)
 {
     const struct cell *c = shard_cell(s, number);
     uint64_t expires_ms;
     const bool is_plain = cell_is_expanded(c) && c->expanded->is_steady && shard_is_current(s, c, by, &expires_ms);
-    enum err err = is_plain ? shard_add_steady(k, s, number, delta, own)
-                            : shard_add_evaluated(k, s, number, delta, by, is_admitted);
+    enum err err =
+        is_plain ? shard_add_steady(k, s, number, delta) : shard_add_evaluated(k, s, number, delta, by, is_admitted);
     shard_read(k, s, number, by, ret_reading);
     if (err != ERR_OK) shard_serialize(s, number);
     return err;
@@ -94,6 +95,7 @@ static inline void shard_set_net(struct keyspace *k, struct shard *s, uint32_t n
 {
     if (!c->pending) shard_begin_pending(s, number, c);
     c->net = net;
+    c->has_increments = true;
     if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
     *ret_reading = (struct read_result){ .value = net, .exists = true, .commit = s->number };
 }
@@ -105,7 +107,7 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
     uint64_t expires_ms = 0;
     const bool is_additive = cell_is_inline(c) || cell_is_sum(c) || cell_is_steady(c, own);
     if (!is_additive || !shard_is_current(s, c, by, &expires_ms) || FORCE(EXPAND))
-        return shard_add_expanded(k, s, number, delta, own, by, is_admitted, ret_reading);
+        return shard_add_expanded(k, s, number, delta, by, is_admitted, ret_reading);
     int64_t net;
     if (__builtin_add_overflow(c->net, delta, &net)) {
         shard_read(k, s, number, by, ret_reading);
@@ -113,7 +115,7 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
     }
     enum err err = c->pending ? ERR_OK : shard_reserve_pending(s);
     if (err == ERR_OK && !cell_is_steady(c, own)) err = shard_prepare_increment(s, number);
-    if (err == ERR_TOO_LONG) return shard_add_expanded(k, s, number, delta, own, by, is_admitted, ret_reading);
+    if (err == ERR_TOO_LONG) return shard_add_expanded(k, s, number, delta, by, is_admitted, ret_reading);
     if (err != ERR_OK) return err;
     shard_set_net(k, s, number, c, net, ret_reading);
     ret_reading->expires_ms = expires_ms;
@@ -164,6 +166,7 @@ static bool expanded_add_decimal(struct keyspace *k, struct shard *s, uint32_t n
 {
     struct cell *c = shard_cell(s, number);
     if (sum > DECIMAL_MAX || sum < DECIMAL_MIN || !c->pending) return false;
+    if (!(c->kind & CELL_DIRTY) && shard_begin_rewrite(s, number, c) != ERR_OK) return false;
     struct expanded *copy = c->expanded;
     struct entry *own = &copy->entries[copy->own].entry;
     if (entry_add(own, shard_pending_seq(k, c, own), amount) != ERR_OK) return false;
@@ -171,7 +174,7 @@ static bool expanded_add_decimal(struct keyspace *k, struct shard *s, uint32_t n
     copy->value = value.integer;
     copy->fraction = value.fraction;
     copy->form = (uint8_t)value.form;
-    copy->is_quiet = false;
+    shard_pending_record(s, c->pending)->is_quiet = false;
     shard_mark_dirty(k, s, c);
     return true;
 }

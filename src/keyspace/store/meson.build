@@ -28,5 +28,6 @@ keyspace_sources += files(
   'shard.c',
   'slab.c',
   'table.c',
+  'versions.c',
   'write.c',
 )

@@ -23,8 +23,8 @@ static size_t pool_list_bytes(const struct pending_pool *p)
 
 static enum err pool_grow(struct pending_pool *p, struct pending_pool_stock *stock)
 {
-    if (p->chunk_count == UINT32_MAX / POOL_CHUNK_SLOTS) return ERR_NOMEM; /* numbers have 32 bits */
-    if ((p->chunk_count & (p->chunk_count - 1)) == 0) {                    /* the array is full */
+    if (p->chunk_count == INT32_MAX / POOL_CHUNK_SLOTS) return ERR_NOMEM; /* numbers have 31 bits */
+    if ((p->chunk_count & (p->chunk_count - 1)) == 0) {                   /* the array is full */
         size_t cap = p->chunk_count > 0 ? (size_t)p->chunk_count * 2 : 1;
         union pending_slot **chunks = mem_resize(p->chunks, cap * sizeof(void *));
         if (!chunks) return ERR_NOMEM;

@@ -9,6 +9,7 @@
  *
  * An address may be stale by then, which is harmless because it is never dereferenced. */
 #include "keyspace/replica.h"
+#include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/key_index.h"
 

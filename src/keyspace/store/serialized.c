@@ -248,19 +248,18 @@ bool entry_is_summand(const struct entry *entry)
 
 enum err serialized_write(const struct expanded *copy, generation_id base, struct serialized_draft *ret_draft)
 {
-    REQUIRE(!copy->is_pending);
     if (!expanded_fits(copy)) return ERR_TOO_LONG;
     struct serialized_draft *d = ret_draft;
     const struct entry_place place = { .times = { copy->since_ms, copy->until_ms, copy->expires_ms }, .base = base };
     d->is_timed = copy->since_ms > 0 || copy->until_ms < EXPIRY_NEVER || copy->expires_ms > 0;
     d->is_sum = !d->is_timed;
-    d->has_lists = false;
+    d->has_baselines = false;
     uint8_t *to = d->is_timed ? put_times(d->bytes, &place.times, base) : d->bytes;
     for (uint32_t i = 0, assigned = 0; i < copy->count; i++) {
         const struct entry *entry = &copy->entries[i].entry;
         assigned += extras_have_assignment(entry->extras);
         d->is_sum = d->is_sum && assigned <= 1 && entry_is_summand(entry);
-        d->has_lists |= extras_have_lists(entry->extras);
+        d->has_baselines |= extras_have_baselines(entry->extras);
         to = put_entry(to, &place, &copy->entries[i]);
         if (to > d->bytes + SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
     }
@@ -295,7 +294,7 @@ static inline const uint8_t *get_times(struct serialized data, struct counter_ti
 /* Takes the items from *room, which it advances. */
 static const uint8_t *get_list(const uint8_t *at, struct baseline_list *list, struct list_room *room)
 {
-    REQUIRE(room);
+    REQUIRE(room && room->baselines);
     const uint64_t header = varint_get_trusted(&at);
     *list = (struct baseline_list){ room->baselines, (uint32_t)(header >> 2), header & 2, header & 1 };
     for (uint32_t i = 0; i < list->count; i++) {
@@ -446,7 +445,7 @@ static inline const uint8_t *skip_varint(const uint8_t *at)
     return at;
 }
 
-struct entry serialized_find(struct serialized data, uint32_t replica, struct extras *room,
+struct entry serialized_find(struct serialized data, uint32_t replica, struct entry_room *room,
                              struct entry_place *ret_place)
 {
     struct replica_entry writer;
@@ -457,26 +456,36 @@ struct entry serialized_find(struct serialized data, uint32_t replica, struct ex
         const uint8_t *seq = at;
         const uint64_t tag = varint_get_trusted(&seq);
         if (tag >> 3 == replica) break;
-        at = tag & 7 ? get_entry(at, ret_place, &writer, room, NULL) : skip_varint(skip_varint(seq));
+        at = tag & 7 ? get_entry(at, ret_place, &writer, &room->extras, &(struct list_room){ .parts = room->parts })
+                     : skip_varint(skip_varint(seq));
     }
     ret_place->index = index;
     ret_place->from = ret_place->to = (uint32_t)(at - data.bytes);
     if (!is_entry_at(data, at)) return (struct entry){ 0 };
-    ret_place->to = (uint32_t)(get_entry(at, ret_place, &writer, room, NULL) - data.bytes);
+    ret_place->to =
+        (uint32_t)(get_entry(at, ret_place, &writer, &room->extras, &(struct list_room){ .parts = room->parts }) -
+                   data.bytes);
     return writer.entry;
 }
 
-uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *writer,
-                                uint8_t ret_bytes[SERIALIZED_ENTRY_BYTES_MAX])
+struct entry serialized_read_entry(struct serialized data, struct extras *room)
 {
-    REQUIRE(!extras_have_lists(writer->entry.extras));
+    const struct entry_place place = entry_place_untimed(data.base);
+    struct replica_entry writer;
+    (void)get_entry(data.bytes, &place, &writer, room, NULL);
+    return writer.entry;
+}
+
+uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *writer, uint8_t *ret_bytes)
+{
+    REQUIRE(!extras_have_baselines(writer->entry.extras));
     return (uint32_t)(put_entry(ret_bytes, place, writer) - ret_bytes);
 }
 
 uint32_t serialized_used(struct serialized data, const struct entry_place *place)
 {
     if (!is_entry_at(data, data.bytes + place->to)) return place->to;
-    struct extras room;
+    struct entry_room room;
     struct entry_place end;
     (void)serialized_find(data, 0, &room, &end); /* no replica has that index */
     return end.to;

@@ -33,8 +33,8 @@ struct counter_times {
 struct serialized_draft {
     uint32_t len;
     bool is_timed;
-    bool has_lists; /* some entry has baselines, closed parts or text */
-    bool is_sum;    /* every entry is a summand, and at most one assigns a value */
+    bool has_baselines;
+    bool is_sum; /* every entry is a summand, and at most one assigns a value */
     uint8_t bytes[SERIALIZED_BYTES_MAX + SERIALIZED_ENTRY_BYTES_MAX + SERIALIZED_TEXT_BYTES_MAX +
                   (SERIALIZED_BASELINES_MAX + SERIALIZED_PARTS_MAX) * SERIALIZED_ITEM_BYTES_MAX];
 };
@@ -47,7 +47,7 @@ struct decoded_entries {
     uint32_t count;
 };
 
-/* Encodes the times and entries. ERR_TOO_LONG if the counter has an uncommitted entry or a number beyond 64 bits, or
+/* Encodes the times and entries. ERR_TOO_LONG if the counter has an entry without a seq or a number beyond 64 bits, or
  * exceeds a limit above. */
 MUST_USE enum err serialized_write(const struct expanded *copy, generation_id base, struct serialized_draft *ret_draft);
 struct counter_times serialized_times(struct serialized data);
@@ -55,7 +55,15 @@ struct counter_times serialized_times(struct serialized data);
 bool serialized_is_shared_plain(struct serialized data);
 void serialized_read(struct serialized data, struct decoded_entries *ret_decoded);
 
-/* --- Single entries, of a counter without lists --- */
+/* --- Single entries, of a counter without baselines --- */
+
+#define SERIALIZED_LISTS_BYTES_MAX (SERIALIZED_TEXT_BYTES_MAX + SERIALIZED_PARTS_MAX * SERIALIZED_ITEM_BYTES_MAX)
+
+/* Space for one decoded entry. Large: do not initialize it. */
+struct entry_room {
+    struct extras extras;
+    struct part parts[SERIALIZED_PARTS_MAX];
+};
 
 /* Where an entry is in the bytes. If there is none, `from` and `to` are both the end of the last entry. */
 struct entry_place {
@@ -70,14 +78,17 @@ static inline struct entry_place entry_place_untimed(generation_id base)
     return (struct entry_place){ .times.until_ms = EXPIRY_NEVER, .base = base };
 }
 
-/* Whether serialized_write_entry accepts it. */
+/* Whether it has only integers within 64 bits, and no lists. */
 bool entry_fits_in_place(const struct entry *entry);
 /* The replica's entry, with its extras in *room; or zeroes. */
-struct entry serialized_find(struct serialized data, uint32_t replica, struct extras *room,
+struct entry serialized_find(struct serialized data, uint32_t replica, struct entry_room *room,
                              struct entry_place *ret_place);
-/* Encodes an entry for that place, and returns the length. */
+/* The only entry of untimed bytes, which has no lists. */
+struct entry serialized_read_entry(struct serialized data, struct extras *room);
+/* Encodes an entry for that place, and returns the length. That is at most SERIALIZED_ENTRY_BYTES_MAX, plus
+ * SERIALIZED_LISTS_BYTES_MAX if it has closed parts or text. */
 uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *writer,
-                                uint8_t ret_bytes[SERIALIZED_ENTRY_BYTES_MAX]);
+                                uint8_t *ret_bytes);
 /* The length without padding. `place` may be that of any entry; the last one's saves a scan. */
 uint32_t serialized_used(struct serialized data, const struct entry_place *place);
 /* Replaces the entry at that place. If the new one is longer, there must be that much padding. */

@@ -11,6 +11,7 @@
 #include "keyspace/store/key_index.h"
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
+#include "keyspace/store/versions.h"
 
 /* The change feed */
 
@@ -49,33 +50,26 @@ static void shard_note(const struct keyspace *k, const struct shard *s, uint32_t
     if (feed_is_on(k->feed)) index_notify(s, number, events);
 }
 
-void shard_notify_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry)
-{
-    const struct cell *c = shard_cell(s, number);
-    if (!cell_is_expanded(c)) {
-        if (!feed_is_on(k->feed)) return;
-        const bool feed_exists = cell_is_serialized(c) ? c->feed_exists : c->seq > 0;
-        struct extras room;
-        const bool has_fraction = cell_is_decimal(c) && (entry->net - cell_durable(s, c, &room).net) % DECIMAL_ONE != 0;
-        shard_note(k, s, number, FEED_INCRBY | (feed_exists ? 0 : FEED_NEW) | (has_fraction ? FEED_FRACTION : 0));
-        return;
-    }
-    /* The cached value may include later changes, which are reported with their own commits. */
-    struct expanded *copy = c->expanded;
-    if (entry->seq == copy->quiet_seq) return;
-    uint32_t events = entry_events(&copy->durable, entry);
-    if (cell_is_member(c) && entry_holds_nothing(entry)) /* members are not drained, so it was removed */
-        events = (add_seq(entry) > add_seq(&copy->durable) ? FEED_INCRBY : 0) | FEED_DEL;
-    const bool creates = events & (FEED_SET | FEED_INCRBY), deletes = events & FEED_DEL;
-    if (creates && !copy->feed_exists) events |= FEED_NEW;
-    if (creates || deletes) copy->feed_exists = creates && deletes ? copy->exists : creates;
-    shard_note(k, s, number, events);
-}
-
 static void cell_set_feed_exists(struct cell *c, bool feed_exists)
 {
     if (cell_is_serialized(c)) c->feed_exists = feed_exists;
     if (cell_is_expanded(c)) c->expanded->feed_exists = feed_exists;
+}
+
+/* The cached value may include later changes, which are reported with their own commits. */
+void shard_notify_own(const struct shard *s, uint32_t number, const struct entry *before, const struct entry *after)
+{
+    struct cell *c = shard_cell(s, number);
+    const bool feed_exists = cell_is_inline(c)     ? before->seq > 0
+                             : cell_is_expanded(c) ? c->expanded->feed_exists
+                                                   : c->feed_exists;
+    uint32_t events = entry_events(before, after);
+    if (cell_is_member(c) && entry_holds_nothing(after)) /* members are not drained, so it was removed */
+        events = (add_seq(after) > add_seq(before) ? FEED_INCRBY : 0) | FEED_DEL;
+    const bool creates = events & (FEED_SET | FEED_INCRBY), deletes = events & FEED_DEL;
+    if (creates && !feed_exists) events |= FEED_NEW;
+    if (creates || deletes) cell_set_feed_exists(c, creates && deletes ? cell_exists(c) : creates);
+    shard_note(s->keyspace, s, number, events);
 }
 
 void shard_notify_merged(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
@@ -113,9 +107,9 @@ static void shard_notify_expiry(const struct keyspace *k, const struct shard *s,
 /* Cells */
 
 /* The largest number up to `most` that has these low bits. */
-static uint64_t widen(uint32_t low, uint64_t most)
+static uint64_t widen(uint16_t low, uint64_t most)
 {
-    return most - (uint32_t)((uint32_t)most - low);
+    return most - (uint16_t)(most - low);
 }
 
 /* The commit that will make all pending changes durable. */
@@ -240,11 +234,6 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
     return ERR_OK;
 }
 
-void shard_resized(struct shard *s, const struct expanded *copy, struct counter_summary before)
-{
-    s->heap_bytes += expanded_bytes(copy) - before.bytes;
-}
-
 static void counter_refresh(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
 {
     struct cell *c = shard_cell(s, number);
@@ -287,7 +276,7 @@ void shard_changed(struct shard *s, uint32_t number, struct reader_view by, stru
         counter_refresh(s, number, by, before);
         is_in_use = c->expanded->exists && !c->expanded->has_ended;
     }
-    shard_resized(s, c->expanded, before);
+    shard_resized(s, c->expanded);
     if (!is_in_use || !gc_is_idle(expanded_view(c->expanded))) gc_queue_add(s, number);
 }
 
@@ -329,23 +318,8 @@ void shard_begin_pending(struct shard *s, uint32_t number, struct cell *c)
 {
     const uint32_t pending = pending_pool_take(&s->pending_pool, &s->pending_stock);
     struct pending_record *record = shard_pending_record(s, pending);
-    *record = (struct pending_record){ .cell = number, .net_durable = cell_is_expanded(c) ? 0 : c->net };
-    c->pending = pending;
-}
-
-enum err shard_begin_pending_expanded(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c,
-                                      uint32_t own)
-{
-    enum err err = c->pending ? ERR_OK : shard_reserve_pending(s);
-    if (err == ERR_OK && !cell_is_expanded(c)) err = shard_force_expand(s, c);
-    if (err != ERR_OK) return err;
-    if (!c->expanded->is_pending) {
-        const struct counter_summary before = expanded_summary(c->expanded);
-        err = expanded_begin_pending(&c->expanded, own, keyspace_dropped_seq(k));
-        shard_resized(s, c->expanded, before);
-    }
-    if (err == ERR_OK && !c->pending) shard_begin_pending(s, number, c);
-    return err;
+    *record = (struct pending_record){ .cell = number, .net_stored = cell_is_expanded(c) ? 0 : c->net };
+    c->pending = pending & INT32_MAX;
 }
 
 void shard_end_pending(struct shard *s, struct cell *c)
@@ -353,12 +327,29 @@ void shard_end_pending(struct shard *s, struct cell *c)
     if (!c->pending || c->kind & CELL_LISTED) return;
     struct pending_record *record = shard_pending_record(s, c->pending);
     if (record->in_flight > 0) return;
-    if (cell_is_expanded(c)) {
-        s->heap_bytes -= extras_bytes(c->expanded->durable.extras);
-        expanded_end_pending(c->expanded);
-    }
+    for (struct own_version *version = cell_versions(s, c); version;) version = version_free(s, version);
     pending_pool_give(&s->pending_pool, &s->pending_stock, c->pending);
     c->pending = 0;
+}
+
+enum err shard_begin_rewrite(struct shard *s, uint32_t number, struct cell *c)
+{
+    /* An expanded cell keeps these bytes until it is serialized again. */
+    struct serialized data = cell_is_serialized(c) ? cell_serialized(s, c) : (struct serialized){ 0 };
+    enum err err = c->pending ? ERR_OK : shard_reserve_pending(s);
+    if (err == ERR_OK) err = shard_force_expand(s, c);
+    if (err == ERR_OK) err = expanded_make_own(&c->expanded, shard_own(s), keyspace_dropped_seq(s->keyspace));
+    if (err != ERR_OK) return err;
+    if (!c->pending) shard_begin_pending(s, number, c);
+    struct pending_record *record = shard_pending_record(s, c->pending);
+    if (record->state != OWN_COMMITTED) return ERR_OK;
+    struct expanded *copy = c->expanded;
+    if (view_has_baselines(expanded_view(copy))) data.len = 0;
+    err = versions_save(s, record, &copy->entries[copy->own].entry, data);
+    if (err == ERR_OK) return ERR_OK;
+    shard_resized(s, copy);
+    shard_end_pending(s, c);
+    return err;
 }
 
 enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
@@ -369,15 +360,13 @@ enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t num
         cell_is_in_collection(c)
             ? ERR_OK
             : expiry_index_reserve(keyspace_expiry_index(k, s)); /* a TTL may start to apply, also another replica's */
-    if (err == ERR_OK)
-        err = shard_begin_pending_expanded(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
+    if (err == ERR_OK) err = shard_begin_rewrite(s, number, c);
     if (err != ERR_OK) return err;
     struct expanded *copy = c->expanded;
     struct entry *entry = expanded_own(copy);
     *ret_change = (struct own_change){ .by = by,
                                        .view = expanded_view(copy),
                                        .entry = entry,
-                                       .expanded = copy,
                                        .pending_seq = shard_pending_seq(k, c, entry),
                                        .before = expanded_summary(copy) };
     return ERR_OK;
@@ -386,15 +375,16 @@ enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t num
 void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
 {
     struct cell *c = shard_cell(s, number);
-    change->expanded->is_quiet = change->is_quiet;
+    struct pending_record *record = shard_pending_record(s, c->pending);
+    record->is_quiet = change->is_quiet;
+    if (record->rewrites < REWRITES_HOT) record->rewrites++;
     shard_changed(s, number, change->by, change->before);
-    if (!change->has_changed) {
+    if (change->has_changed)
+        shard_mark_dirty(k, s, c);
+    else
         shard_end_pending(s, c);
-        shard_serialize(s, number);
-        return;
-    }
-    shard_mark_dirty(k, s, c);
-    if (cell_is_in_collection(c) && !change->is_quiet) collection_of(s, c)->commit = s->number;
+    if (change->has_changed && cell_is_in_collection(c) && !change->is_quiet) collection_of(s, c)->commit = s->number;
+    shard_serialize(s, number);
 }
 
 void shard_report_dirty(struct keyspace *k, const struct shard *s)

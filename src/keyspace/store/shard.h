@@ -44,7 +44,7 @@ struct shard {
     uint32_t taken;       /* the rest of the list that a commit has taken, until it is encoded */
     struct pending_pool_stock pending_stock;
     uint64_t existing;              /* counters that exist */
-    uint64_t heap_bytes;            /* long names, serialized and expanded counters */
+    uint64_t heap_bytes;            /* long names, serialized and expanded counters, and saved versions */
     struct spinlock key_lock;       /* section.h */
     _Atomic(uint64_t) frozen_clock; /* microseconds with CLOCK_FROZEN; 0: the clock runs */
 
@@ -160,7 +160,7 @@ MUST_USE enum err shard_create(const struct keyspace *k, struct shard *s, uint64
  * it, call expiry_index_reserve first. */
 void shard_changed(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before);
 /* The same for a change that readers cannot see. */
-void shard_resized(struct shard *s, const struct expanded *copy, struct counter_summary before);
+void shard_resized(struct shard *s, struct expanded *copy);
 
 /* Evaluates a counter whose cached times no longer hold. Returns false, without a change, if there is no memory. */
 bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);
@@ -185,10 +185,6 @@ static inline uint32_t shard_next_cell(const struct shard *s)
 /* As shard_create, but the cell is expanded, and so may stay without an entry. The counter does not exist yet. */
 MUST_USE enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                                      uint32_t *ret_number, void **ret_retired);
-/* Expands the cell so that reset.h can change its own entry, with shard_pending_seq. Follow it with shard_mark_dirty,
- * or with shard_end_pending if nothing changed. */
-MUST_USE enum err shard_begin_pending_expanded(const struct keyspace *k, struct shard *s, uint32_t number,
-                                               struct cell *c, uint32_t own);
 /* `seq`, or for a new own entry the last published seq. Peers may still hold baselines for an earlier entry that GC
  * dropped (gc/rules.h), and pending changes must be newer than those. */
 static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)

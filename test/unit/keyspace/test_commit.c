@@ -4,6 +4,8 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
+#include "keyspace/change.h"
+#include "keyspace/store/pending_record.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -46,7 +48,7 @@ static void test_a_write_included_in_an_earlier_commit_takes_no_seq_of_the_next(
     commit_stall(&f, &first);
     assert_int_equal(add(&f, "a", 1).commit, 2);
     assert_ok(commit_take_again(&f, &first));
-    assert_int_equal(first.batch.items[0].entry.net, 2);
+    assert_int_equal(first.batch.items[0].net, 2);
     add(&f, "b", 1);
     commit_stall(&f, &second);
     assert_int_equal(add(&f, "a", 1).commit, 3); /* on the second's list, but too late for it */
@@ -54,8 +56,8 @@ static void test_a_write_included_in_an_earlier_commit_takes_no_seq_of_the_next(
     assert_int_equal(second.batch.count, 1);
     assert_ok(commit_take(&f, &third));
     assert_int_equal(third.batch.count, 1);
-    assert_int_equal(third.batch.items[0].entry.seq, 3);
-    assert_int_equal(third.batch.items[0].entry.net, 3);
+    assert_int_equal(third.batch.items[0].seq, 3);
+    assert_int_equal(third.batch.items[0].net, 3);
     commit_publish(&f, &first);
     commit_publish(&f, &second);
     commit_publish(&f, &third);
@@ -104,7 +106,7 @@ static void commit_and_read(struct fixture *f, int64_t nets[NAMES])
     for (uint32_t i = 0; i < c.batch.count; i++) {
         uint32_t number = 0;
         assert_ok(block_next(&r, f->replicas, &name, &entry));
-        assert_true(entry.seq == c.seq_first + i && entry.seq == c.batch.items[i].entry.seq);
+        assert_true(entry.seq == c.seq_first + i && entry.seq == c.batch.items[i].seq);
         for (size_t at = 0; at < name.len && name.ptr[at] != ','; at++) number = 10 * number + name.ptr[at] - '0';
         assert_true(entry.net > nets[number]);
         nets[number] = (int64_t)entry.net;
@@ -142,10 +144,58 @@ static void test_workers_add_while_commits_are_taken(void **state)
     fixture_release(&f);
 }
 
+static void change_all(struct fixture *f, const struct change *change)
+{
+    char text[NAME_BYTES];
+    for (uint32_t i = 0; i < NAMES; i++) {
+        struct changed changed;
+        const struct bytes name = bytes_of_text(name_of(i, text));
+        assert_ok(keyspace_change(f->keyspace, hash_of(f, name), name, change, &changed));
+        assert_true(changed.done);
+    }
+}
+
+/* The memory that publishing releases, for each key: in the keyspace, the batch and the journal's block. */
+static size_t commit_and_measure(struct fixture *f)
+{
+    struct commit c;
+    const uint64_t pending = keyspace_bytes(f->keyspace);
+    assert_ok(commit_take(f, &c));
+    assert_int_equal(c.batch.count, NAMES);
+    const uint64_t in_flight = keyspace_bytes(f->keyspace), block = c.out.len;
+    commit_publish(f, &c);
+    const uint64_t held = (pending > in_flight ? pending : in_flight) - keyspace_bytes(f->keyspace) + block;
+    return held / NAMES + sizeof(struct pending_record) + sizeof(struct batch_item); /* both are reused */
+}
+
+static void test_a_write_holds_at_most_200_bytes_until_it_is_durable(void **state)
+{
+    (void)state;
+    const struct change set = { .kind = CHANGE_SET, .amount = 42, .ttl = TTL_CHANGE_PERSIST };
+    const struct change set_ex = { .kind = CHANGE_SET, .amount = 42, .ttl = TTL_CHANGE_AFTER, .at_ms = 3600000 };
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 3600000 };
+    const struct change incr = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX };
+    const struct change del = { .kind = CHANGE_DELETE };
+    const struct change *const hits[][2] = {
+        { &set }, { &set_ex }, { &incr, &expire }, { &set_ex, &incr }, { &set, &del }
+    };
+    for (size_t i = 0; i < sizeof hits / sizeof *hits; i++) {
+        struct fixture f;
+        assert_ok(fixture_new(SHARDS, &f));
+        for (uint64_t round = 0; round < 3; round++) { /* the first creates the keys */
+            keyspace_set_clock(f.keyspace, UINT64_C(1795394852186623) + round * 1234567);
+            for (size_t j = 0; j < 2 && hits[i][j]; j++) change_all(&f, hits[i][j]);
+            assert_in_range(commit_and_measure(&f), 100, 200);
+        }
+        fixture_release(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_write_included_in_an_earlier_commit_takes_no_seq_of_the_next),
+        cmocka_unit_test(test_a_write_holds_at_most_200_bytes_until_it_is_durable),
         cmocka_unit_test(test_workers_add_while_commits_are_taken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

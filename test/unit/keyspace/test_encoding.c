@@ -56,14 +56,16 @@ static void check_sums(const struct keyspace *k)
         const struct cell *c = shard_cell(s, number);
         vacant += cell_is_free(c);
         if (cell_is_free(c)) continue;
-        heap += cell_heap_bytes(c);
+        heap += cell_heap_bytes(c) + cell_versions_bytes(s, c);
         existing += cell_exists(c);
         records += c->pending > 0;
         if (cell_is_expanded(c)) check_expanded(c->expanded, keyspace_view(k, s));
         if (!cell_is_serialized(c)) continue;
         struct shard scratch = *s;
         struct cell copy = *c;
+        copy.has_increments = false; /* applying them would save a version in the real record */
         assert_ok(shard_force_expand(&scratch, &copy));
+        if (c->has_increments) cell_apply_increments(s, c, &copy.expanded->entries[copy.expanded->own].entry);
         check_expanded(copy.expanded, keyspace_view(k, s));
         expanded_free(copy.expanded);
     }
@@ -237,6 +239,7 @@ static void compare(const struct history *h, const struct step *s, const struct 
     }
     check_sums(one->keyspace);
     check_sums(other->keyspace);
+    assert_null(keyspace_check(one->keyspace));
     if (h->collects) return;
     const struct durable first = durable_of(one), second = durable_of(other);
     assert_memory_equal(first.seqs, second.seqs, sizeof first.seqs);

@@ -263,7 +263,7 @@ static void test_a_net_beyond_64_bits_is_kept_exactly(void **state)
     f->seq = 7;
     struct commit c;
     assert_ok(commit_take(f, &c));
-    assert_true(c.batch.items[0].entry.net == wide + 3);
+    assert_true(c.batch.items[0].net == wide + 3);
     commit_publish(f, &c);
     assert_reading(get(f, "b"), 3, true, 0);
 }

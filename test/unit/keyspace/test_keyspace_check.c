@@ -57,7 +57,8 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->next[0], pending->pending, "dirty list is broken");
     EXPECT_CAUGHT(k, expanded->value, 1, "cached value");
     EXPECT_CAUGHT(k, expanded->entries[0].replica, to_same_replica, "two entries");
-    EXPECT_CAUGHT(k, expanded->is_pending, true, "pending writes");
+    EXPECT_CAUGHT(k, timed->has_increments, 1, "pending writes");
+    EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->state, 1, "version of an own entry");
     EXPECT_CAUGHT(k, k->expiry_indexes->count, 1, "number of expiring");
     EXPECT_CAUGHT(k, expanded->until_ms, 8, "expiry index");
     EXPECT_CAUGHT(k, timed->queue_next, 2, "GC queue");

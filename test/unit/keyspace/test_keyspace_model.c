@@ -146,8 +146,8 @@ static void step_take(struct model *m)
         struct model_counter *counter = model_find(m, name);
         assert_true(counter->dirty); /* and so at most once in this block */
         assert_int_equal(entry.seq, c->seq_first + i);
-        assert_int_equal(c->batch.items[i].entry.seq, entry.seq);
-        assert_true(entry.net == counter->own.net && c->batch.items[i].entry.net == entry.net);
+        assert_int_equal(c->batch.items[i].seq, entry.seq);
+        assert_true(entry.net == counter->own.net && c->batch.items[i].net == entry.net);
         /* The encoded entry may carry more metadata than the pending one, which must not change a read. */
         const struct read_result before = model_get(m, counter);
         entry_replace(&counter->own, entry);

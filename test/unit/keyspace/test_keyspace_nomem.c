@@ -102,11 +102,9 @@ static void test_a_commit_resumes_after_a_failed_allocation(void **state)
     char name[16];
     for (int i = 0; i < 300; i++) {
         snprintf(name, sizeof name, "%d", i);
+        /* Encoding a counter with two writers allocates, in the middle of a dirty list. */
+        if (i % 50 == 1) merge(f, 2, name, 1 + (uint64_t)i, 0);
         add(f, name, 1);
-        const struct bytes bytes = bytes_of_text(name);
-        const struct change set = { .kind = CHANGE_SET }; /* encoding this allocates in the middle of a dirty list */
-        struct changed changed;
-        if (i % 50 == 1) assert_ok(keyspace_change(f->keyspace, hash_of(f, bytes), bytes, &set, &changed));
     }
     struct commit c = { .number = 1, .seq_first = 1 };
     struct block_header header = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
@@ -132,7 +130,7 @@ static void test_a_commit_resumes_after_a_failed_allocation(void **state)
     assert_true(advances > 1); /* entries were kept from one call to the next */
     assert_int_equal(c.batch.count, 300);
     assert_ok(block_check(buffer_view(&c.out)));
-    for (uint32_t i = 0; i < 300; i++) assert_int_equal(c.batch.items[i].entry.seq, i + 1);
+    for (uint32_t i = 0; i < 300; i++) assert_int_equal(c.batch.items[i].seq, i + 1);
     commit_publish(f, &c);
     assert_ok(commit_take(f, &c));
     assert_in_range(c.batch.count, 1, 43); /* counters written between the calls */

@@ -276,7 +276,7 @@ static void note_encoded(struct node *n, const struct batch_item *item, struct b
     c->own.observed |= known_observed(c) & c->own.ids;
     block->has[finder.name] = true;
     block->versions[finder.name] = c->own;
-    block->versions[finder.name].seq = item->entry.seq;
+    block->versions[finder.name].seq = item->seq;
 }
 
 static void step_change(struct world *w, struct node *n)

@@ -22,14 +22,14 @@ static uint32_t take(struct holder *h)
     const uint32_t number = pending_pool_take(&h->pool, &h->stock);
     for (uint32_t i = 0; i < h->count; i++) assert_int_not_equal(h->numbers[i], number);
     assert_int_not_equal(number, 0);
-    *pending_pool_at(&h->pool, number) = (struct pending_record){ .net_durable = -(int64_t)number, .cell = number };
+    *pending_pool_at(&h->pool, number) = (struct pending_record){ .net_stored = -(int64_t)number, .cell = number };
     return h->numbers[h->count++] = number;
 }
 
 static void give_any(struct holder *h, struct random *random)
 {
     uint32_t *number = &h->numbers[random_below(random, h->count)];
-    assert_int_equal(pending_pool_at(&h->pool, *number)->net_durable, -(int64_t)*number);
+    assert_int_equal(pending_pool_at(&h->pool, *number)->net_stored, -(int64_t)*number);
     assert_int_equal(pending_pool_at(&h->pool, *number)->cell, *number);
     pending_pool_give(&h->pool, &h->stock, *number);
     *number = h->numbers[--h->count];
