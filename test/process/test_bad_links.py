@@ -74,6 +74,16 @@ def cut(a, c):
 
 
 @contextlib.contextmanager
+def isolated(node, nodes):
+    """The node reaches no peer, but clients still reach it."""
+    with contextlib.ExitStack() as cuts:
+        for peer in nodes:
+            if peer is not node:
+                cuts.enter_context(cut(node, peer))
+        yield
+
+
+@contextlib.contextmanager
 def rejected(a, c):
     """A firewall answers with TCP resets, which to a new connection look like a closed port."""
     for node, peer in (a, c), (c, a):
