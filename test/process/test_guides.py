@@ -49,6 +49,7 @@ def test_examples_print_what_the_guide_shows(cluster, redis_port, guide):
     text = re.sub(r"\b800([012])\b", lambda port: str(nodes[int(port[1])].port), guide.read_text())
     if guide.name == "README.md":  # test_readme.py runs the quick start
         text = text[text.index("## Examples"):].replace("build/quipu", "quipu")
+    text = text.replace("/usr/share/quipu", str(ROOT / "packaging"))
     text = text.replace("localhost:6379", f"localhost:{redis_port}")
     text = text.replace("2026-11", f"{datetime.now(timezone.utc).replace(day=1) - timedelta(days=1):%Y-%m}")
     names = {"shell": lambda command: shell(command, nodes[0])}
