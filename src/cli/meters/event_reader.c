@@ -32,7 +32,7 @@ static bool read_text(struct input *in, const char *what, uint8_t room[NAME_BYTE
 static bool read_name(struct input *in, uint8_t room[NAME_BYTES_MAX], struct bytes *name)
 {
     if (name->len == 0) return input_fail(in, "the name is missing");
-    bool is_clean = cell_trim(*name).len == name->len;
+    bool is_clean = text_trim(*name).len == name->len;
     for (size_t i = 0; i < name->len; i++) is_clean &= name->ptr[i] >= ' ';
     if (is_clean) return read_text(in, "the name", room, name);
     return input_reject(in, "the name", *name,
@@ -56,7 +56,7 @@ static const char *read_table_amount(struct event_reader *r, struct bytes cell, 
 static const char *read_json_amount(struct bytes cell, struct decimal_text *room, struct bytes *ret_amount)
 {
     decimal amount;
-    const enum err err = decimal_parse(cell_trim(cell), &amount);
+    const enum err err = decimal_parse(text_trim(cell), &amount);
     if (err != ERR_OK) return err == ERR_RANGE ? "does not fit a signed 64-bit integer" : NOT_A_NUMBER;
     *ret_amount = decimal_format(amount, room);
     return NULL;

@@ -34,7 +34,7 @@ static bool take_word(struct bytes *text, const char *lower)
 {
     const struct bytes word = first_word(*text);
     if (!bytes_equal_folded(word, lower)) return false;
-    *text = cell_trim(bytes_after(*text, word.len));
+    *text = text_trim(bytes_after(*text, word.len));
     return true;
 }
 
@@ -161,7 +161,7 @@ static bool take_clock(struct bytes *text, struct event_time *time)
         if (!text_take_digits(text, 2, 2, &second)) return false;
         ms = take_fraction(text);
     }
-    *text = cell_trim(*text);
+    *text = text_trim(*text);
     const bool is_pm = take_word(text, "pm");
     if (is_pm || take_word(text, "am")) {
         if (hour < 1 || hour > 12) return false;
@@ -209,7 +209,7 @@ static const char *read_date_time(struct bytes text, const struct time_rules *ru
     time->ms = days * (int64_t)DAY_MS;
     const bool has_clock = text.len > 0;
     take_separators(&text, "Tt ,:_");
-    text = cell_trim(text);
+    text = text_trim(text);
     if (has_clock && !take_clock(&text, time)) return INVALID;
     if (text.len > 0) {
         reason = read_offset(text, &offset_s);
@@ -225,7 +225,7 @@ static const char *read_date_time(struct bytes text, const struct time_rules *ru
 const char *event_time_read(struct bytes text, const struct time_rules *rules, struct event_time *ret_time)
 {
     struct event_time time = { 0 };
-    text = cell_trim(text);
+    text = text_trim(text);
     const char *reason = read_unix_time(text, &time.ms) ? NULL : read_date_time(text, rules, &time);
     if (reason) return strcmp(reason, INVALID) == 0 ? explain_invalid(text) : reason;
     if (time.ms < 0 || (uint64_t)time.ms >= METER_TIME_MAX) return INVALID;

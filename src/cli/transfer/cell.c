@@ -32,7 +32,7 @@ static bool is_space(const uint8_t *at, size_t len)
     return at[0] == 0xe3 && at[1] == 0x80 && at[2] == 0x80;       /* U+3000 */
 }
 
-struct bytes cell_trim(struct bytes text)
+struct bytes text_trim(struct bytes text)
 {
     for (size_t len = 1; len <= SPACE_BYTES_MAX && len <= text.len; len++) {
         if (!is_space(text.ptr, len)) continue;
@@ -57,7 +57,7 @@ static struct bytes without_sign(struct bytes text)
 bool cell_is_numeric(struct bytes text)
 {
     bool has_digit = false;
-    text = without_sign(cell_trim(text));
+    text = without_sign(text_trim(text));
     for (size_t i = 0; i < text.len; i++) {
         if (isdigit(text.ptr[i]))
             has_digit = true;
@@ -122,7 +122,7 @@ static bool read_scientific(struct bytes text, int64_t *ret_magnitude)
 
 const char *cell_read_integer(struct bytes text, int64_t *ret_value)
 {
-    text = cell_trim(text);
+    text = text_trim(text);
     if (text.len == 0) return "is empty; write an integer";
     const bool is_negative = text.ptr[0] == '-' || bytes_starts_with(text, MINUS_SIGN);
     const size_t first = text.len - without_sign(text).len;
@@ -155,7 +155,7 @@ static bool may_group(const char *digits, const char *separator)
 /* Copies a number with an ASCII sign and a decimal point. */
 static const char *normalize_number(struct bytes text, bool groups_by_points, struct cell_number *room)
 {
-    text = cell_trim(text);
+    text = text_trim(text);
     const struct bytes magnitude = without_sign(text);
     const bool is_negative = magnitude.len < text.len && text.ptr[0] != '+';
     if (magnitude.len + 2 > sizeof room->text) return "is too long for a number";
@@ -207,7 +207,7 @@ const char *cell_read_grouped(struct bytes text, uint8_t mark, struct cell_numbe
     const char *misplaced =
         mark == '.' ? "is not a number with a decimal point" : "is not a number with a decimal comma";
     uint8_t plain[sizeof room->text];
-    text = cell_trim(text);
+    text = text_trim(text);
     if (text.len > sizeof plain) return "is too long for a number";
     size_t len = 0, digits = 0, separators = 0, at = 0;
     while (at < text.len && text.ptr[at] != mark) {

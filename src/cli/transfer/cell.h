@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 
 /* Also removes the no-break and other Unicode spaces that come with text copied from web pages. */
-struct bytes cell_trim(struct bytes text);
+struct bytes text_trim(struct bytes text);
 /* Whether the text is meant as a number, even if cell_read_integer rejects it. */
 bool cell_is_numeric(struct bytes text);
 /* Whether it has the form 1.23457E+17, which a spreadsheet gives to a long run of digits. */

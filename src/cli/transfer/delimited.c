@@ -127,7 +127,7 @@ static bool read_header(struct delimited *d)
 /* Splits at the last tab. False if there is none. */
 static bool split_list_line(struct bytes line, struct bytes *ret_name, struct bytes *ret_value)
 {
-    const struct bytes trimmed = cell_trim(line);
+    const struct bytes trimmed = text_trim(line);
     const uint8_t *end = trimmed.ptr + trimmed.len, *tab = memrchr(line.ptr, '\t', (size_t)(end - line.ptr));
     if (!tab) return false;
     *ret_name = bytes_of(line.ptr, (size_t)(tab - line.ptr));
@@ -139,7 +139,7 @@ static bool split_list_line(struct bytes line, struct bytes *ret_name, struct by
 static bool has_extra_column(struct bytes name)
 {
     for (const uint8_t *tab; (tab = memrchr(name.ptr, '\t', name.len)); name.len = (size_t)(tab - name.ptr)) {
-        const struct bytes part = cell_trim(bytes_of(tab + 1, (size_t)(name.ptr + name.len - tab - 1)));
+        const struct bytes part = text_trim(bytes_of(tab + 1, (size_t)(name.ptr + name.len - tab - 1)));
         if (tab == name.ptr || part.len == 0 || cell_is_numeric(part)) return true;
     }
     return false;
@@ -158,7 +158,7 @@ static bool read_list_line(struct input *in, struct bytes line)
         input_warn(in, WARN_TAB, "the name", name, "includes a tab; if these are columns, add a header");
     if (name.len > 1 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
         input_warn(in, WARN_QUOTES, "the name", name, "includes its quotes; --format csv removes them");
-    if (cell_trim(name).len != name.len)
+    if (text_trim(name).len != name.len)
         input_warn(in, WARN_SPACES, "the name", name, "includes outer spaces; --format csv removes them");
     return columns_emit(in, cells);
 }
@@ -167,7 +167,7 @@ static bool read_list_line(struct input *in, struct bytes line)
  * TSV, so a name loses them only in a CSV row without quotes. */
 static struct bytes trim_name(const struct delimited *d, const char *what, struct bytes cell)
 {
-    const struct bytes trimmed = cell_trim(cell);
+    const struct bytes trimmed = text_trim(cell);
     if (trimmed.len == cell.len) return cell;
     if (!d->has_quotes && d->in->format == FILE_CSV) return trimmed;
     const size_t end = (size_t)(trimmed.ptr - cell.ptr) + trimmed.len;
@@ -191,7 +191,7 @@ static void clean_cells(const struct delimited *d, struct bytes cells[COLUMNS_CO
         if (cells[column].len == 0 || column == COLUMN_FIELD || column == COLUMN_TEXT) continue;
         const bool is_base64 =
             column == COLUMN_NAME_BASE64 || column == COLUMN_FIELD_BASE64 || column == COLUMN_TEXT_BASE64;
-        cells[column] = cell_trim(cells[column]);
+        cells[column] = text_trim(cells[column]);
         if (bytes_equal(cells[column], null_escape) || (!is_base64 && bytes_equal_folded(cells[column], "null")))
             cells[column] = empty;
     }
@@ -324,11 +324,11 @@ static bool looks_like_event(const struct delimited *d)
 
 static bool skip_title(struct delimited *d, struct bytes line)
 {
-    const bool is_excel_hint = bytes_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
+    const bool is_excel_hint = bytes_starts_with(line, "sep=") && text_trim(line).len <= strlen("sep=;");
     if (d->in->line <= d->in->skip || is_excel_hint) return true;
     if (d->title_line == 0) {
         d->title_line = d->in->line;
-        text_show(cell_trim(line), d->title, sizeof d->title);
+        text_show(text_trim(line), d->title, sizeof d->title);
     }
     return d->in->line - d->title_line < TITLE_LINES_MAX || fail_title(d);
 }
@@ -410,7 +410,7 @@ void delimited_release(struct delimited *d)
 
 bool delimited_read_line(struct delimited *d, struct bytes line)
 {
-    if (d->open_line == 0 && (cell_trim(line).len == 0 || is_comment(d, line))) return true;
+    if (d->open_line == 0 && (text_trim(line).len == 0 || is_comment(d, line))) return true;
     if (d->delimiter) return read_row(d, line);
     return d->in->events ? detect_event_header(d, line) : detect(d, line);
 }

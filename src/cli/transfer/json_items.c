@@ -8,7 +8,7 @@
 
 bool json_items_detect(struct bytes line)
 {
-    const struct bytes text = cell_trim(line);
+    const struct bytes text = text_trim(line);
     if (bytes_equal(text, bytes_of_text("[]"))) return true;
     return jsonl_detect(line) && (text.ptr[0] == '[' || text.len == 1);
 }

@@ -15,11 +15,11 @@ struct members {
 
 bool jsonl_detect(struct bytes line)
 {
-    line = cell_trim(line);
+    line = text_trim(line);
     if (line.len == 0 || (line.ptr[0] != '{' && line.ptr[0] != '[')) return false;
     const uint8_t *tab = memrchr(line.ptr, '\t', line.len);
     if (tab && cell_is_numeric(bytes_of(tab + 1, (size_t)(line.ptr + line.len - tab - 1)))) return false;
-    const struct bytes rest = cell_trim(bytes_of(line.ptr + 1, line.len - 1));
+    const struct bytes rest = text_trim(bytes_of(line.ptr + 1, line.len - 1));
     return rest.len == 0 || rest.ptr[0] == (line.ptr[0] == '{' ? '"' : '{');
 }
 
@@ -111,5 +111,5 @@ static bool read_object(struct input *in, struct bytes line)
 
 bool jsonl_read_line(struct input *in, struct bytes line)
 {
-    return in->line <= in->skip || cell_trim(line).len == 0 || read_object(in, line) || input_skip_row(in);
+    return in->line <= in->skip || text_trim(line).len == 0 || read_object(in, line) || input_skip_row(in);
 }

@@ -93,7 +93,7 @@ static bool starts_items(struct row_reader *r, struct bytes line)
 {
     if (r->has_content) return false;
     line = without_bom(bytes_of(line.ptr, line.len < line_bytes_max(r) ? line.len : line_bytes_max(r)));
-    r->has_content = cell_trim(line).len > 0;
+    r->has_content = text_trim(line).len > 0;
     return (r->in->format == FILE_DETECT || r->in->format == FILE_JSONL) && json_items_detect(line);
 }
 
