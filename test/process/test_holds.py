@@ -9,6 +9,7 @@ import pytest
 import redis
 
 from holds import HARNESS, SOURCE, Clock, Holds, keys_of
+from sharding import start_shards
 from waiting import eventually
 
 A, BOTH = ["a"], ["a", "b"]
@@ -81,6 +82,19 @@ def test_reused_id_is_refused(node, holds, first, second, message):
     with pytest.raises(redis.ResponseError, match=f"^IDREUSED {message}"):
         holds.step("r", *second)
     assert node.digest() == before
+
+
+def test_cluster_client_finds_each_budget_on_its_shard(cluster):
+    shards = start_shards(cluster, 2, 1, "--consistency", "strict")
+    first = shards[0].nodes[0]
+    client = redis.RedisCluster(first.host, first.port, decode_responses=True)
+    for tag in "{a}", "{b}":
+        keys = keys_of([f"{tag}:prepaid", f"{tag}:month"])
+        assert client.eval(SOURCE, 4, f"{tag}:pay", *keys[:3], "topup", 10) == ["credited"]
+        assert client.eval(SOURCE, 7, f"{tag}:r", *keys, "reserve", 4, MINUTE, 0, 5) == ["held"]
+        assert client.eval(SOURCE, 7, f"{tag}:r", *keys, "settle", 3) == ["settled"]
+        assert client.eval(SOURCE, 6, *keys, "status", 0, 5) == [["3", "0", "7"], ["3", "0", "2"]]
+    assert all(shard.nodes[0].redis().dbsize() > 0 for shard in shards)
 
 
 def test_late_replays_count_once(cluster):
