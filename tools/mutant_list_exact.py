@@ -6,6 +6,8 @@ LOCK = "src/node/replication/lock.c"
 BARRIER = "src/node/replication/barrier.c"
 MONITOR = "src/node/peers/link_monitor.c"
 CATCH_UP = "src/node/replication/catch_up.c"
+COMMIT = "src/node/commit.c"
+FLUSH = "src/node/flush.c"
 STALL = "src/node/stall.c"
 
 # name, rule, file, old text, new text
@@ -56,6 +58,21 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "else if (waited_ms >= STALL_MS)", "else if (waited_ms >= DISCARD_MS)"),
     ("new_client_discarded", "a client that comes after a stall may send and close at once", STALL,
      "if (c->served_ms > 0 || ", "if (c->state == INPUT_TIMELY || "),
+)) + tuple(Mutant(*fields, scenario="SIM-40d") for fields in (
+    ("own_sync_deferred", "only the sync of peers' entries is deferred", COMMIT,
+     "= !is_own && next->batch.count == 0 && next->number >", "= next->number > 1 && next->number >"),
+    ("commit_awaits_deferred_sync", "a commit does not wait for a deferred sync", COMMIT,
+     "if (n->config.durability_sync && !next->may_defer_sync) c->awaited", "if (n->config.durability_sync) c->awaited"),
+    ("sync_deferred_too_long", "a sync is deferred for one period at most", FLUSH,
+     "s->unsynced_since_us + FLUSH_SYNC_PERIOD_US", "s->unsynced_since_us + FLUSH_RETRY_US"),
+    ("confirmation_deferred", "a peer that asks for a confirmation ends the deferral",
+     "src/node/replication/replica_sync.c", "->durable < l->confirm.wanted_to) staging_expedite_blocks(n);",
+     "->durable > l->confirm.wanted_to) staging_expedite_blocks(n);"),
+    ("local_wait_deferred", "a client that waits for this node's disk ends the deferral", "src/node/replication/acks.c",
+     "if (wanted->commit == ACK_ALL || wanted->has_replay) staging", "if (wanted->has_replay) staging"),
+    ("poll_reply_deferred", "a peer's poll ends the deferral", BARRIER, "        staging_expedite_blocks(n);\n", ""),
+    ("own_poll_deferred", "this node's poll ends the deferral", BARRIER,
+     "polls++;\n    staging_expedite_blocks(n);\n", "polls++;\n"),
 )) + (
     Mutant("lock_requested_while_behind", "a node that catches up does not compete for the lock", LOCK,
            " catch_up_state(n) != CATCH_UP_DONE ||", "", scenario="SIM-41b"),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scenarios of the read barrier and the poll (node/replication/barrier.h). */
+/* Scenarios of the read barrier and the poll (node/replication/barrier.h), and of the syncs that they wait for. */
 #include "node/context.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/world.h"
@@ -110,14 +110,14 @@ void scenario_barrier_after_lost_entries(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
-/* Starts a poll on node 0, as the node would during a step. */
-static struct barrier_poll start_poll(struct sim *s)
+/* Starts a poll, as the node would during a step. */
+static struct barrier_poll start_poll(struct sim *s, uint32_t node)
 {
-    struct node *n = sim_node(s, 0);
+    struct node *n = sim_node(s, node);
     n->actions = &s->actions;
     const struct barrier_poll poll = barrier_poll_start(n);
     n->actions = NULL;
-    sim_execute_actions(s, 0);
+    sim_execute_actions(s, node);
     return poll;
 }
 
@@ -135,23 +135,92 @@ void scenario_poll(uint64_t seed, struct tally *tally)
     sim_hold_disk(s, 1, true);
     scenario_add(s, 1, "k", 1);
     scenario_add(s, 1, "k", 1); /* stays dirty behind the first commit */
-    struct barrier_poll poll = start_poll(s);
+    struct barrier_poll poll = start_poll(s, 0);
     scenario_expect(s, await_poll(s, poll) == POLL_PENDING, "a poll has no timeout");
     sim_hold_disk(s, 1, false);
     scenario_expect(s, await_poll(s, poll) == POLL_COMPLETE && sim_value(s, 0, "k") == 2, "it covers dirty counters");
 
     sim_partition(s, 0, 2);
     scenario_add(s, 2, "k", 1);
-    poll = start_poll(s);
+    poll = start_poll(s, 0);
     scenario_expect(s, await_poll(s, poll) == POLL_PENDING, "it waits for a partitioned member");
     sim_heal_all(s);
     scenario_expect(s, await_poll(s, poll) == POLL_COMPLETE && sim_value(s, 0, "k") == 3, "a new link is asked again");
 
     sim_kill(s, 2);
-    poll = start_poll(s);
+    poll = start_poll(s, 0);
     scenario_expect(s, await_poll(s, poll) == POLL_PENDING, "it waits for a dead member");
     sim_forget(s, 0, "n2:1");
     scenario_expect(s, await_poll(s, poll) == POLL_VOID, "a change of members voids it");
-    scenario_expect(s, await_poll(s, start_poll(s)) == POLL_COMPLETE, "the remaining members complete the next");
+    scenario_expect(s, await_poll(s, start_poll(s, 0)) == POLL_COMPLETE, "the remaining members complete the next");
+    scenario_end(s);
+}
+
+/* Node 1 writes, and node 0 receives the entry. Returns how long node 0 then takes to sync it. */
+static uint32_t sync_delay_ms(struct sim *s, void (*wait_for_it)(struct sim *s))
+{
+    const struct commit_progress *c = &sim_node(s, 0)->commits;
+    sim_run_ms(s, ROUND_MS_MAX);
+    const int64_t before = sim_value(s, 0, "k");
+    scenario_add(s, 1, "k", 1);
+    while (sim_value(s, 0, "k") == before) sim_run_ms(s, 1);
+    const uint64_t append = c->written, began_ms = s->now_ms;
+    if (wait_for_it) wait_for_it(s);
+    while (c->synced < append && s->now_ms < began_ms + ROUND_MS_MAX) sim_run_ms(s, 1);
+    return (uint32_t)(s->now_ms - began_ms);
+}
+
+static void write_locally(struct sim *s)
+{
+    scenario_add(s, 0, "other", 1);
+}
+
+static void wait_for_all(struct sim *s, uint32_t node, uint32_t peers)
+{
+    const struct ack_wanted wanted = { .commit = ACK_ALL, .peers = peers, .local = true };
+    const uint64_t ticket = sim_machine(s, node)->synced;
+    sim_event(s, node, &(struct event){ .kind = EVENT_ACK, .as.ack = { .ticket = ticket, .wanted = wanted } });
+}
+
+static void wait_on_the_owner(struct sim *s)
+{
+    wait_for_all(s, 1, 1);
+}
+
+static void wait_locally(struct sim *s)
+{
+    wait_for_all(s, 0, 0);
+}
+
+static void poll_locally(struct sim *s)
+{
+    (void)start_poll(s, 0);
+}
+
+static void poll_from_the_owner(struct sim *s)
+{
+    (void)start_poll(s, 1);
+}
+
+/* SIM-40d. A heartbeat may end any one delay early, so each is sampled several times. */
+void scenario_deferred_sync(uint64_t seed, struct tally *tally)
+{
+    void (*const waits[])(struct sim *) = { write_locally, wait_on_the_owner, wait_locally, poll_locally,
+                                            poll_from_the_owner };
+    const uint32_t period_ms = FLUSH_SYNC_PERIOD_US / 1000;
+    const struct sim_options options = {
+        .nodes = 2, .seed = seed, .no_waits = true, .latency_ms_max = 1, .sync_ms_max = 1
+    };
+    struct sim *s = scenario_begin(&options, tally);
+    sim_run_ms(s, 10000);
+    bool was_deferred = false;
+    for (uint32_t round = 0; round < 5; round++) {
+        const uint32_t delay_ms = sync_delay_ms(s, NULL);
+        was_deferred |= delay_ms >= period_ms;
+        scenario_expect(s, delay_ms <= period_ms + 3, "a peer's entries are synced within the period");
+        for (size_t i = 0; i < sizeof waits / sizeof *waits; i++)
+            scenario_expect(s, sync_delay_ms(s, waits[i]) < period_ms, "they are synced at once if they are awaited");
+    }
+    scenario_expect(s, was_deferred, "otherwise they wait for another sync");
     scenario_end(s);
 }

@@ -57,6 +57,7 @@ void scenario_types_in_any_faults(uint64_t seed, struct tally *tally);
 void scenario_read_barrier(uint64_t seed, struct tally *tally);
 void scenario_barrier_after_lost_entries(uint64_t seed, struct tally *tally);
 void scenario_poll(uint64_t seed, struct tally *tally);
+void scenario_deferred_sync(uint64_t seed, struct tally *tally);
 
 /* scenario_corruption.c */
 void scenario_corrupt_journal(uint64_t seed, struct tally *tally);

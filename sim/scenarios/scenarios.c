@@ -108,6 +108,7 @@ static const struct scenario scenarios[] = {
     { "SIM-40b", "a poll waits for every member, and for uncommitted writes", scenario_poll },
     { "SIM-40c", "a barrier reply that arrives before its entries does not count",
       scenario_barrier_after_lost_entries },
+    { "SIM-40d", "the sync of a peer's entries is deferred briefly, unless it is awaited", scenario_deferred_sync },
     { "SIM-41", "a random run under the region lock is linearizable", scenario_exact },
     { "SIM-41b", "a node with a long backlog does not block its region", scenario_exact_with_backlog },
     { "SIM-41c", "a node warns when its clients wait for a distant peer", scenario_exact_at_a_distance },

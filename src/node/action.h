@@ -27,7 +27,7 @@ enum record_kind {
     RECORD_RECEIPTS = 12,    /* a batch of receipts */
 };
 enum action_kind {
-    ACTION_APPEND,      /* write these records to the journal as append `number`; sync at once, or soon under async */
+    ACTION_APPEND,      /* write these records to the journal as append `number`; flush.h says when it is synced */
     ACTION_ROTATE,      /* journal_rotate, after the appends before it; answer EVENT_ROTATED */
     ACTION_SNAPSHOT,    /* write a snapshot of all before `segment`, starting with `records` */
     ACTION_CONNECT,     /* dial; the greeting is sent by the shell; answer EVENT_LINK_UP or _DOWN */
@@ -52,7 +52,8 @@ struct action {
             uint64_t number, segment; /* segment: of a snapshot */
             struct record *records;   /* owned by the action */
             uint32_t count;
-        } append; /* APPEND, SNAPSHOT */
+            bool may_defer_sync; /* nothing waits for it: under `sync` too, it can share a later append's sync */
+        } append;                /* APPEND, SNAPSHOT */
         struct {
             link_id link;
             char address[ADDRESS_BYTES_MAX]; /* CONNECT */

@@ -20,7 +20,7 @@ struct barrier_rounds {
 
 struct node;
 struct barrier_rounds *node_barrier_rounds(struct node *n);
-/* The append whose sync a peer's barrier is waiting for, or an earlier one. For flush_expedite, after a step. */
+/* The latest append that is to be synced without delay. For flush_expedite, after a step. */
 uint64_t node_urgent_append(const struct node *n);
 
 /* Returns the round to wait for. The caller then has the node stepped with EVENT_DIRTY. */

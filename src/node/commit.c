@@ -7,7 +7,10 @@
  *   seqs        reported; `async` replies go    `sync` replies go; versions become durable
  *
  * The next append begins when the previous one is synced (`sync`) or written (`async`), so batches grow with the load.
- * A counter that changes a million times between two appends costs one entry. */
+ * A counter that changes a million times between two appends costs one entry.
+ *
+ * No reply waits for an append that holds only peer blocks, which are on their owner's disk already. So under `sync`
+ * too, the next append may begin once it is written, and one sync covers both. */
 #include "node/commit.h"
 
 #include "base/force.h"
@@ -26,6 +29,7 @@ struct commit_queue {
     uint32_t first, count, cap;
     struct record *held; /* records that the next append begins with */
     uint32_t held_count;
+    uint64_t awaited;              /* under `sync`, the latest append without may_defer_sync */
     uint64_t since_identity_bytes; /* of own blocks and histories since the identity record */
 };
 
@@ -183,6 +187,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     a->as.append.number = c->number;
     a->as.append.records = records;
     a->as.append.count = count;
+    a->as.append.may_defer_sync = c->may_defer_sync;
     stats_add(n->stats, STAT_commits, 1);
     stats_add(n->stats, STAT_commit_entries, c->batch.count);
 }
@@ -203,7 +208,7 @@ static bool append_may_begin(const struct node *n)
 {
     const struct commit_progress *c = &n->commits;
     if (!n->started || (c->appended > 0 && (FORCE(COMMIT_WAITS) || c->synced == 0))) return false;
-    return n->config.durability_sync ? c->synced == c->appended : c->written == c->appended;
+    return c->written == c->appended && c->synced >= n->commit_queue->awaited;
 }
 
 /* Puts the record of a reassignment at the start of the next append. */
@@ -227,9 +232,9 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
 {
     struct commit_queue *c = n->commit_queue;
     if (n->failed || !append_may_begin(n) || demand == COMMIT_PAUSED) return NULL;
-    const bool is_due = demand == COMMIT_NOW || c->held_count > 0 || !staging_is_empty(n) ||
-                        keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
-    if (!is_due) return NULL;
+    const bool is_own =
+        demand == COMMIT_NOW || c->held_count > 0 || staging_has_requests(n) || keyspace_is_dirty(n->keyspace);
+    if (!is_own && staging_blocks(n)->bytes == 0 && !receipt_sync_needs_append(n)) return NULL;
     if (c->count == c->cap && commits_grow(c) != ERR_OK) {
         n->failed = true;
         return NULL;
@@ -239,6 +244,8 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
     c->count++;
     n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
+    next->may_defer_sync = !is_own && next->batch.count == 0 && next->number > node_urgent_append(n);
+    if (n->config.durability_sync && !next->may_defer_sync) c->awaited = next->number;
     return next;
 }
 
@@ -347,7 +354,7 @@ static const char *check_commits(const struct node *n)
     const struct replica_version *own = replicas_version(n->replicas, n->own);
     if (c->synced > c->written || c->written > c->appended) return "node.h (2): synced <= written <= appended";
     if (queue->count != c->appended - c->synced) return "node.h (2): each unsynced append has a commit";
-    if (c->appended - (n->config.durability_sync ? c->synced : c->written) > 1)
+    if (c->appended - c->written > 1 || (c->synced < queue->awaited && queue->awaited < c->appended))
         return "an append waits for the previous one";
     if (own->known != own->durable) return "node.h (3): only synced entries of this node are claimed";
     uint64_t seq = own->durable;
@@ -355,6 +362,7 @@ static const char *check_commits(const struct node *n)
         const struct commit *commit = commit_at(queue, i);
         if (commit->number != c->synced + 1 + i) return "node.h (2): commits are numbered without a gap";
         if (commit->seq_from != seq) return "node.h (3): unsynced entries follow the durable ones";
+        if (commit->may_defer_sync && commit->seq_to != seq) return "the sync of this node's entries is not deferred";
         seq = commit->seq_to;
         for (uint32_t k = 0; commit->number > c->written && k < commit->incoming.count; k++) {
             if (commit->incoming.items[k].raised_known)

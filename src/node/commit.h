@@ -16,6 +16,7 @@ struct commit {
     struct shared **blocks;    /* if there are several */
     uint32_t blocks_count;
     struct incoming_list incoming; /* until it is written */
+    bool may_defer_sync;           /* it holds only what peers have sent, and nothing waits for that */
 };
 
 enum commit_demand {

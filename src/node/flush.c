@@ -1,19 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/flush.h"
 
+/* Under `sync`. An urgent append that is ready to be written goes first, so that one sync covers both. */
+static uint64_t sync_due_us(const struct flush_state *s, bool can_write)
+{
+    const bool is_urgent = s->synced < s->urgent && (s->written >= s->urgent || !can_write);
+    return is_urgent ? 0 : s->unsynced_since_us + FLUSH_SYNC_PERIOD_US;
+}
+
 struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us)
 {
     const bool can_rotate = s->wants_rotation && s->written == s->rotate_after;
     const bool can_write = s->written < s->submitted && !can_rotate && !s->is_stuck;
     const bool can_sync = s->synced < s->written && !s->is_syncing;
     const bool is_slow = s->is_syncing && now_us > s->sync_began_us + FLUSH_SYNC_SLOW_US;
+    const uint64_t sync_us = can_sync && s->durability_sync ? sync_due_us(s, can_write) : FLUSH_NEVER;
+    const uint64_t retry_us = s->is_full || s->polls_space ? s->retry_us : FLUSH_NEVER;
     switch (role) {
     case FLUSH_WRITER:
-        if (can_sync && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
+        if (sync_us <= now_us) return (struct flush_plan){ FLUSH_SYNC, sync_us };
         if (can_rotate) return (struct flush_plan){ FLUSH_ROTATE, 0 };
-        if ((s->is_full || s->polls_space) && (!can_write || now_us >= s->retry_us))
-            return (struct flush_plan){ FLUSH_RETRY, s->retry_us };
-        if (can_write) return (struct flush_plan){ FLUSH_WRITE, 0 };
+        if (can_write && now_us < retry_us) return (struct flush_plan){ FLUSH_WRITE, 0 };
+        if (retry_us < sync_us) return (struct flush_plan){ FLUSH_RETRY, retry_us };
+        if (sync_us != FLUSH_NEVER) return (struct flush_plan){ FLUSH_SYNC, sync_us };
         break;
     case FLUSH_SNAPSHOTTER:
         if (s->wants_snapshot) return (struct flush_plan){ FLUSH_SNAPSHOT, 0 };
@@ -24,7 +33,7 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
                                         s->synced < s->urgent ? 0 : s->sync_began_us + FLUSH_SYNC_PERIOD_US };
         break;
     case FLUSH_SYNCING_WORKER:
-        if (can_sync && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
+        if (sync_us == 0) return (struct flush_plan){ FLUSH_SYNC, 0 };
         if (can_write && !s->needs_segment && !s->is_full) return (struct flush_plan){ FLUSH_WRITE, 0 };
         break;
     case FLUSH_WORKER:
@@ -67,6 +76,8 @@ void flush_submit(struct flusher *f, struct action *action)
     if (action->kind == ACTION_APPEND) {
         REQUIRE(s->written == s->submitted && action->as.append.number == s->submitted + 1);
         s->submitted++;
+        const bool is_urgent = s->durability_sync && !action->as.append.may_defer_sync;
+        if (is_urgent && s->urgent < s->submitted) s->urgent = s->submitted;
         move_records(&f->append, action);
     } else if (action->kind == ACTION_ROTATE) {
         REQUIRE(!s->wants_rotation);
@@ -143,7 +154,7 @@ static struct bytes record_bytes(const struct record *r)
 }
 
 /* The first attempt moves the records into the journal's buffer, where they stay until they are written. */
-static enum err write_append(struct flusher *f, bool may_block)
+static enum err write_append(struct flusher *f, bool may_block, uint64_t now_us)
 {
     struct journal *journal = f->options.journal;
     for (uint32_t i = 0; i < f->append.as.append.count; i++) {
@@ -159,17 +170,18 @@ static enum err write_append(struct flusher *f, bool may_block)
     spinlock_take(&f->lock);
     f->state.needs_segment = is_deferred;
     f->state.is_stuck = err == ERR_FULL;
+    if (f->state.written == f->sync_append) f->state.unsynced_since_us = now_us;
     if (!is_deferred && err == ERR_OK) f->state.written++;
     update_status(f);
     spinlock_give(&f->lock);
     return ERR_OK;
 }
 
-static enum err retry(struct flusher *f, bool is_stuck)
+static enum err retry(struct flusher *f, bool is_stuck, uint64_t now_us)
 {
     const enum err err = journal_reserve(f->options.journal);
     if (err != ERR_OK && err != ERR_FULL) return err;
-    if (is_stuck) return write_append(f, true);
+    if (is_stuck) return write_append(f, true, now_us);
     const bool is_space_low = f->options.is_space_low && f->options.is_space_low(f->options.storage.disk);
     spinlock_take(&f->lock);
     f->state.is_space_low = is_space_low;
@@ -228,8 +240,8 @@ enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, en
     if (task == FLUSH_SNAPSHOT) s->wants_snapshot = false;
     spinlock_give(&f->lock);
     *ret_task = task;
-    if (task == FLUSH_WRITE) return write_append(f, role == FLUSH_WRITER);
-    if (task == FLUSH_RETRY) return retry(f, is_stuck);
+    if (task == FLUSH_WRITE) return write_append(f, role == FLUSH_WRITER, now_us);
+    if (task == FLUSH_RETRY) return retry(f, is_stuck, now_us);
     if (task == FLUSH_ROTATE) return rotate(f);
     if (task == FLUSH_SYNC) start_sync(f, now_us);
     if (task == FLUSH_SNAPSHOT) start_snapshot(f);

@@ -6,8 +6,9 @@
  *
  *  (1) Appends and rotations happen in the order submitted. The node has at most one unwritten append and one rotation
  *      or snapshot outstanding, which bounds the queue.
- *  (2) Under `sync` each write is synced at once. Under `async` syncs run beside later writes, and start at least
- *      FLUSH_SYNC_PERIOD_US apart unless a peer's read barrier is waiting.
+ *  (2) An urgent append is synced at once. Under `sync` all are urgent, except those with may_defer_sync: they share
+ *      the next urgent one's sync, or get their own after FLUSH_SYNC_PERIOD_US. Under `async` syncs run beside later
+ *      writes, and start at least that period apart unless a peer's read barrier has made an append urgent.
  *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk. Only a
  *      syncing worker does so under `sync`, and syncs it too.
  *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
@@ -43,6 +44,7 @@ struct flush_state {
     bool polls_space, is_space_low;
     bool is_syncing;
     uint64_t sync_began_us, retry_us;
+    uint64_t unsynced_since_us;     /* the first write that no sync had begun to cover */
     uint64_t bytes, snapshot_bytes; /* journal_bytes, journal_snapshot_bytes */
 };
 

@@ -6,6 +6,7 @@
 struct staging {
     struct incoming_list blocks;
     uint32_t requests; /* a bit for each enum record_kind */
+    uint64_t urgent_append;
 };
 
 void incoming_release(struct incoming_list *list)
@@ -94,9 +95,24 @@ bool staging_take_request(struct node *n, enum record_kind kind)
     return was_requested;
 }
 
-bool staging_is_empty(const struct node *n)
+bool staging_has_requests(const struct node *n)
 {
-    return n->staging->requests == 0 && n->staging->blocks.bytes == 0;
+    return n->staging->requests != 0;
+}
+
+void staging_expedite(struct node *n, uint64_t append)
+{
+    if (append > n->staging->urgent_append) n->staging->urgent_append = append;
+}
+
+void staging_expedite_blocks(struct node *n)
+{
+    if (n->config.durability_sync) staging_expedite(n, n->commits.appended + (n->staging->blocks.bytes > 0));
+}
+
+uint64_t node_urgent_append(const struct node *n)
+{
+    return n->staging->urgent_append;
 }
 
 static void release(struct node *n)

@@ -38,6 +38,11 @@ void staging_request(struct node *n, enum record_kind kind);
 bool staging_is_requested(const struct node *n, enum record_kind kind);
 /* The same, and clears the request. */
 bool staging_take_request(struct node *n, enum record_kind kind);
-bool staging_is_empty(const struct node *n);
+bool staging_has_requests(const struct node *n);
+
+/* The appends up to this one, which may be the next, are synced without delay (flush.h). */
+void staging_expedite(struct node *n, uint64_t append);
+/* Something waits until the peers' blocks received so far are on disk. Under `sync`, their sync is not deferred. */
+void staging_expedite_blocks(struct node *n);
 
 #endif

@@ -8,6 +8,7 @@
 #include "keyspace/receipts/receipts.h"
 #include "node/context.h"
 #include "node/peers/heartbeat.h"
+#include "node/staging.h"
 
 #define CLOSING_MS 1000u /* the longest wait once the node is stopping or leaving */
 #define POLL_MS 20u
@@ -200,6 +201,7 @@ void acks_take(struct node *n, const struct event *event)
                               .shown = n->commits.synced };
     if (wanted->commit == ACK_ALL) acks->items[acks->count - 1].wanted.commit = n->commits.appended;
     if (wanted->has_replay) note_originals(n, &acks->items[acks->count - 1]);
+    if (wanted->commit == ACK_ALL || wanted->has_replay) staging_expedite_blocks(n);
     n->wake.acks = true;
 }
 

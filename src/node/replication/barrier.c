@@ -3,13 +3,14 @@
 
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/staging.h"
 
 #define TIMESTAMP_MAX (UINT64_MAX / 2) /* so that the Lamport clock cannot overflow */
 
 struct barrier {
     struct barrier_rounds rounds;
     uint64_t deadline_ms; /* of the running round; 0: none is running */
-    uint64_t polls, urgent_append;
+    uint64_t polls;
     bool is_suspended;     /* rule (6), during barrier_step */
     bool has_lock_request; /* a peer has sent one since the start */
 };
@@ -17,16 +18,6 @@ struct barrier {
 struct barrier_rounds *node_barrier_rounds(struct node *n)
 {
     return &n->barrier->rounds;
-}
-
-uint64_t node_urgent_append(const struct node *n)
-{
-    return n->barrier->urgent_append;
-}
-
-void barrier_expedite(struct node *n, uint64_t append)
-{
-    if (append > n->barrier->urgent_append) n->barrier->urgent_append = append;
 }
 
 static void send_message(struct node *n, struct peer_link *l, enum barrier_message message, enum barrier_kind kind,
@@ -47,17 +38,20 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
 {
     struct barrier_incoming *in = &l->barrier.in[kind];
     *in = (struct barrier_incoming){ .round = round, .seq = n->own_seq };
-    if (kind == BARRIER_POLL)
+    if (kind == BARRIER_POLL) {
         in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || staging_blocks(n)->count > 0);
-    else if (replicas_version(n->replicas, n->own)->durable < in->seq)
-        n->barrier->urgent_append = n->commits.appended;
+        staging_expedite_blocks(n);
+    } else if (replicas_version(n->replicas, n->own)->durable < in->seq) {
+        staging_expedite(n, n->commits.appended);
+    }
 }
 
 void barrier_grant_lock(struct node *n, struct peer_link *l)
 {
     struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
     take_request(n, l, BARRIER_LOCK, l->barrier.lock.deferred);
-    if (keyspace_is_dirty(n->keyspace)) in->append = n->barrier->urgent_append = n->commits.appended + 1;
+    if (keyspace_is_dirty(n->keyspace)) in->append = n->commits.appended + 1;
+    staging_expedite(n, in->append);
     l->barrier.lock.deferred = 0;
     l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };
     n->wake.pump_ms = 0;
@@ -304,6 +298,7 @@ bool barrier_has_lock_request(const struct node *n)
 struct barrier_poll barrier_poll_start(struct node *n)
 {
     n->barrier->polls++;
+    staging_expedite_blocks(n);
     FOR_EACH_PEER (n, l) ask(n, l, BARRIER_POLL, n->barrier->polls);
     return (struct barrier_poll){ n->barrier->polls, n->members.gossip_seq };
 }

@@ -71,9 +71,6 @@ bool barrier_has_lock_request(const struct node *n);
 /* Sends the replies that are due. Call when the peer has been sent all of this node's entries. */
 void barrier_reply(struct node *n, struct peer_link *l);
 
-/* Has the append synced without the delay of `async`. */
-void barrier_expedite(struct node *n, uint64_t append);
-
 /* The peer is waiting, so entries for it are not held back for batching. */
 static inline bool barrier_is_awaited(const struct barrier_link *link)
 {

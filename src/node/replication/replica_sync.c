@@ -3,6 +3,7 @@
 
 #include "base/force.h"
 #include "node/context.h"
+#include "node/staging.h"
 
 #define REQUEST_AGAIN_MS 250u
 
@@ -135,7 +136,9 @@ void sync_confirm_durable(struct node *n)
 void sync_confirm_requested(struct node *n, struct peer_link *l)
 {
     const uint32_t replica = link_replica(n, l);
-    if (replica != REPLICA_NONE && replica < n->syncs_count) l->confirm.wanted_to = n->syncs[replica].accepted;
+    if (replica == REPLICA_NONE || replica >= n->syncs_count) return;
+    l->confirm.wanted_to = n->syncs[replica].accepted;
+    if (replicas_version(n->replicas, replica)->durable < l->confirm.wanted_to) staging_expedite_blocks(n);
 }
 
 void sync_confirm_step(struct node *n, struct peer_link *l)

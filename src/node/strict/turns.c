@@ -4,6 +4,7 @@
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/staging.h"
 #include "node/strict/electorate.h"
 #include "node/strict/voter.h"
 #include "node/strict_gate.h"
@@ -151,7 +152,7 @@ void turns_seal(struct node *n)
     struct turns *t = n->turns;
     if (t->stage == TURN_RUNNING && atomic_load(&t->gate.holders) == 0) {
         t->append = n->commits.appended + keyspace_is_dirty(n->keyspace);
-        if (t->append > n->commits.synced) barrier_expedite(n, t->append);
+        if (t->append > n->commits.synced) staging_expedite(n, t->append);
         t->stage = TURN_SYNCING;
     }
     if (t->stage == TURN_SYNCING && n->commits.synced >= t->append) cast_own_vote(n);

@@ -51,7 +51,7 @@ static uint64_t persist(struct node *n)
     checkpoint_save(n);
     const bool is_staged = staging_is_requested(n, RECORD_VECTOR) || staging_is_requested(n, RECORD_MEMBERS);
     const uint64_t append = n->commits.appended + is_staged;
-    if (append > n->commits.synced) barrier_expedite(n, append);
+    if (append > n->commits.synced) staging_expedite(n, append);
     return append;
 }
 

@@ -209,8 +209,9 @@ bool writer_quit(struct writer *w)
     writer_wake(w);
     while (w->started > 0) REQUIRE(uv_thread_join(&w->threads[--w->started].id) == 0);
     const uint64_t submitted = flush_state(&w->flush).submitted, now_us = clock_us();
+    (void)flush_expedite(&w->flush, submitted);
     while (flush_once(w, FLUSH_WRITER, now_us)) continue;
-    (void)flush_once(w, FLUSH_SYNCER, now_us + FLUSH_SYNC_PERIOD_US);
+    (void)flush_once(w, FLUSH_SYNCER, now_us);
     return flush_state(&w->flush).synced >= submitted;
 }
 

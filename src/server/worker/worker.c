@@ -206,6 +206,7 @@ static void sync_fed(struct worker *w)
     if (!standby_claim(server->standby)) return;
     count_busy(w, w->connections.fed_at_us);
     (void)watermark_unregister(w->waiter); /* the next thread to run the loop sends replies and registers again */
+    w->barriers.needs_step = false;        /* the commit is that step */
     standby_leave(server->standby, &w->async, WATERMARK_BLOCK_US);
     node_thread_commit(server->node_thread, FLUSH_SYNCING_WORKER);
     standby_return(server->standby);

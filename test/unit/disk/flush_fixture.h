@@ -39,14 +39,20 @@ static inline struct flush_options open_journal(bool durability_sync)
     return o;
 }
 
-static inline void submit(struct flusher *f, uint64_t number, size_t bytes)
+static inline void submit_as(struct flusher *f, uint64_t number, size_t bytes, bool may_defer_sync)
 {
     static const uint8_t zeros[SEGMENT_BYTES];
     struct record *record = mem_alloc(sizeof *record);
     assert_non_null(record);
     *record = (struct record){ .kind = RECORD_OWN, .bytes = shared_copy(bytes_of(zeros, bytes)) };
     struct action a = { .kind = ACTION_APPEND, .as.append = { .number = number, .records = record, .count = 1 } };
+    a.as.append.may_defer_sync = may_defer_sync;
     flush_submit(f, &a);
+}
+
+static inline void submit(struct flusher *f, uint64_t number, size_t bytes)
+{
+    submit_as(f, number, bytes, false);
 }
 
 #endif

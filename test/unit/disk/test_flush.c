@@ -60,6 +60,54 @@ static void test_a_syncing_worker_writes_and_syncs_but_starts_no_segment(void **
     assert_int_equal(f.state.written, 1);
 }
 
+static void write_deferred(uint64_t number)
+{
+    submit_as(&f, number, 1, true);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_NOTHING);
+}
+
+static void expect_sync(enum flush_role role, uint64_t append)
+{
+    assert_true(flush_acknowledged(&f.state) < append);
+    assert_int_equal(step(role), FLUSH_SYNC);
+    flush_sync_end(&f);
+    assert_int_equal(flush_acknowledged(&f.state), append);
+}
+
+static void test_deferred_appends_share_the_next_sync(void **state)
+{
+    (void)state;
+    begin(true);
+    write_deferred(1);
+    write_deferred(2);
+    submit(&f, 3, 1);
+    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_WRITE);
+    expect_sync(FLUSH_SYNCING_WORKER, 3);
+    write_deferred(4);
+    assert_true(flush_expedite(&f, 4));
+    submit_as(&f, 5, 1, true);
+    expect_sync(FLUSH_WRITER, 4);
+}
+
+static void test_a_sync_is_deferred_for_one_period_from_the_first_write(void **state)
+{
+    (void)state;
+    begin(true);
+    write_deferred(1);
+    now_us += FLUSH_SYNC_PERIOD_US - 1;
+    write_deferred(2);
+    now_us++;
+    submit_as(&f, 3, 1, true);
+    expect_sync(FLUSH_WRITER, 2);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    atomic_store(&is_disk_full, true);
+    submit(&f, 4, 1);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    atomic_store(&is_disk_full, false);
+    expect_sync(FLUSH_WRITER, 3); /* an append that finds no room does not hold it up */
+}
+
 static void test_a_write_during_a_sync_is_synced_one_period_later(void **state)
 {
     (void)state;
@@ -138,6 +186,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_a_syncing_worker_writes_and_syncs_but_starts_no_segment, end),
         cmocka_unit_test_teardown(test_sync_acknowledges_after_the_sync_and_reports_once, end),
+        cmocka_unit_test_teardown(test_deferred_appends_share_the_next_sync, end),
+        cmocka_unit_test_teardown(test_a_sync_is_deferred_for_one_period_from_the_first_write, end),
         cmocka_unit_test_teardown(test_a_write_during_a_sync_is_synced_one_period_later, end),
         cmocka_unit_test_teardown(test_a_worker_leaves_new_segments_and_slow_disks_to_the_writer, end),
         cmocka_unit_test_teardown(test_a_rotation_keeps_its_place_between_appends, end),
