@@ -431,6 +431,10 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     (void)suggested;
     struct connection *c = handle->data;
+    if (c->is_held) { /* libuv reads nothing, and reports ENOBUFS */
+        *ret_buf = uv_buf_init(NULL, 0);
+        return;
+    }
     if (c->in.len == c->in_at || c->tls) {
         *ret_buf = uv_buf_init((char *)c->set->read_buffer, READ_BYTES);
         return;
@@ -473,6 +477,12 @@ static bool starts_tls(const struct connection *c, struct bytes received)
     return c->set->options.tls && !c->tls && c->in.len == 0 && sniff_protocol(received) == SNIFF_TLS;
 }
 
+static void stop_reading(struct connection *c)
+{
+    c->is_reading = false;
+    (void)uv_read_stop((uv_stream_t *)&c->tcp); /* always 0 */
+}
+
 static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 {
     struct connection *c = stream->data;
@@ -480,6 +490,10 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     if (got == UV_EOF) { /* it may still want its replies */
         c->has_ended = true;
         connection_advance(c);
+        return;
+    }
+    if (got == UV_ENOBUFS && c->is_held) {
+        stop_reading(c);
         return;
     }
     if (got == UV_ENOBUFS) log_closed(LOG_WARN, c, "out of memory");
@@ -507,16 +521,17 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         set->options.commit_early(set->options.context);
 }
 
+/* A held client rarely sends more, so its socket is watched until it does. That saves two system calls per wait. */
 static void set_reading(struct connection *c)
 {
-    const bool waits = c->has_ended || c->ignores_input || c->is_held || c->streams || c->is_paused;
+    const bool waits = c->has_ended || c->ignores_input || (c->is_held && !c->is_reading) || c->streams || c->is_paused;
     const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits);
     if (wants == c->is_reading) return;
-    c->is_reading = wants;
     if (!wants) {
-        (void)uv_read_stop((uv_stream_t *)&c->tcp); /* always 0 */
+        stop_reading(c);
         return;
     }
+    c->is_reading = true;
     if (uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) connection_close(c);
 }
 
