@@ -58,6 +58,15 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "else if (waited_ms >= STALL_MS)", "else if (waited_ms >= DISCARD_MS)"),
     ("new_client_discarded", "a client that comes after a stall may send and close at once", STALL,
      "if (c->served_ms > 0 || ", "if (c->state == INPUT_TIMELY || "),
+)) + tuple(Mutant(*fields, scenario="SIM-41h") for fields in (
+    ("peer_sync_not_deferred", "peers' entries share the sync of the next commit", COMMIT,
+     "may_defer_sync = !is_own &&", "may_defer_sync = n->failed && !is_own &&"),
+    ("turn_never_reserved", "a busy node reserves its next turn", LOCK,
+     "if (!k->expects_clients || k->timestamp", "if (!n->failed || k->timestamp"),
+    ("turn_always_reserved", "a node whose clients come back late reserves no turn", LOCK,
+     "2 * k->requested_us < k->granted_us + n->now_us;", "k->requested_us < k->granted_us + n->now_us;"),
+    ("empty_turn_reserved_again", "no reservation follows a turn without clients", LOCK,
+     "k->expects_clients = waiters > 0 && ", "k->expects_clients = "),
 )) + tuple(Mutant(*fields, scenario="SIM-40d") for fields in (
     ("own_sync_deferred", "only the sync of peers' entries is deferred", COMMIT,
      "= !is_own && next->batch.count == 0 && next->number >", "= next->number > 1 && next->number >"),

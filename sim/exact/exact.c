@@ -308,6 +308,62 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+struct costs {
+    uint64_t turns, syncs, transactions;
+    uint64_t reservations; /* lock requests of node 0 while none of its clients waited */
+};
+
+static struct costs costs_so_far(struct sim *s)
+{
+    struct costs c = { .transactions = s->tally->checks[CHECK_LINEARIZABLE] };
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        c.turns += atomic_load(&node_admission(sim_node(s, node)).lock->turn);
+        c.syncs += stats_get(&sim_machine(s, node)->stats, STAT_journal_syncs);
+    }
+    return c;
+}
+
+static struct costs measure(struct exact *e, uint32_t think_ms_max, uint32_t length_ms)
+{
+    struct node *n = sim_node(e->sim, 0);
+    for (uint32_t node = 0; node < e->sim->options.nodes; node++)
+        e->loads[node] =
+            (struct workload){ .think_ms_max = think_ms_max, .write_percent = 100, .wait_ms_max = WAIT_MS_MAX };
+    serve(e, 500);
+    const struct costs before = costs_so_far(e->sim);
+    uint64_t reservations = 0, round = 0;
+    for (uint32_t ms = 0; ms < length_ms; ms++) {
+        serve(e, 1);
+        const uint64_t requested = n->links[0]->barrier.out[BARRIER_LOCK].requested;
+        const struct region_lock *lock = node_admission(n).lock;
+        if (requested <= round) continue;
+        round = requested;
+        reservations += atomic_load(&lock->waiters) == 0 && atomic_load(&lock->valid_until_ms) == 0;
+    }
+    const struct costs after = costs_so_far(e->sim);
+    return (struct costs){ after.turns - before.turns, after.syncs - before.syncs,
+                           after.transactions - before.transactions, reservations };
+}
+
+void scenario_exact_costs(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_min = 1, .latency_ms_max = 1, .sync_ms_max = 1
+    };
+    struct exact e;
+    begin(&e, &options, tally);
+    const struct costs busy = measure(&e, 3, 1000);
+    for (uint32_t k = 0; k < options.nodes * WORKERS_PER_NODE; k++) e.workers[k].is_resting = true;
+    const struct costs idle = measure(&e, 0, 500);
+    for (uint32_t k = 0; k < options.nodes * WORKERS_PER_NODE; k++) e.workers[k].is_resting = false;
+    const struct costs light = measure(&e, 1000, 20000);
+    scenario_expect(e.sim, 10 * busy.syncs < 12 * busy.transactions, "peers' entries take no syncs of their own");
+    scenario_expect(e.sim, 20 * busy.reservations > busy.turns, "a busy node asks for its next turn with its grant");
+    scenario_expect(e.sim, light.turns <= light.transactions, "a node with few clients does not");
+    scenario_expect(e.sim, idle.turns == 0, "without clients, the lock stays where it is");
+    sim_free(e.sim);
+}
+
 void scenario_exact_at_a_distance(uint64_t seed, struct tally *tally)
 {
     const bool is_far = seed % 2;

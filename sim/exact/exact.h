@@ -15,6 +15,8 @@ void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally);
 void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
 void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
 void scenario_exact_with_rotations(uint64_t seed, struct tally *tally);
+/* Counts the turns, syncs and reservations of busy nodes, and then of nodes with few clients or none. */
+void scenario_exact_costs(uint64_t seed, struct tally *tally);
 /* Clients wait for a peer that is far away, or for one that is near. */
 void scenario_exact_at_a_distance(uint64_t seed, struct tally *tally);
 

@@ -116,6 +116,7 @@ static const struct scenario scenarios[] = {
     { "SIM-41e", "... and when one link is partitioned, rejected, flapping or slow", scenario_exact_with_bad_link },
     { "SIM-41f", "... also if the slow link is busy", scenario_exact_with_busy_slow_link },
     { "SIM-41g", "... and while a node keeps restarting", scenario_exact_in_a_crash_loop },
+    { "SIM-41h", "turns share syncs, and only a busy node reserves its next one", scenario_exact_costs },
     { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy",
       scenario_bad_link_is_masked },
     { "SIM-42b", "a link that keeps failing stays relayed", scenario_flapping_link_stays_relayed },

@@ -246,6 +246,19 @@ def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data,
     assert not any(node.log_lines("broken|divergent|rolled back") for node in nodes)
 
 
+def test_concurrent_exact_clients_of_a_mixed_cluster_get_each_value_once(cluster, earlier):
+    def count(node: Node) -> list[int]:
+        client = node.redis()
+        return [client.incr("counter") for _ in range(50)]
+
+    nodes = start_earlier(cluster, earlier, 3, "--consistency", "exact", "--barrier-timeout-ms", 5000)
+    for node in nodes[:2]:
+        upgrade(node)
+        wait_one_primary(nodes)
+    with ThreadPoolExecutor(9) as pool:
+        assert sorted(sum(pool.map(count, nodes * 3), [])) == list(range(1, 451))
+
+
 def test_a_mixed_cluster_corrects_duplicates_and_collects_garbage(cluster, earlier):
     nodes = new, old = start_earlier(cluster, earlier, 2)
     old.stop()

@@ -57,6 +57,13 @@ void barrier_grant_lock(struct node *n, struct peer_link *l)
     n->wake.pump_ms = 0;
 }
 
+bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l)
+{
+    const struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
+    return in->round > 0 && n->commits.synced >= in->append &&
+           replicas_version(n->replicas, n->own)->durable >= in->seq;
+}
+
 void barrier_send_busy(struct node *n, struct peer_link *l)
 {
     struct barrier_lock_link *lock = &l->barrier.lock;

@@ -87,6 +87,8 @@ bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t 
 void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp);
 /* Lets the deferred request be answered, and voids this node's own. */
 void barrier_grant_lock(struct node *n, struct peer_link *l);
+/* Whether the writes that a granted request waits for are synced, so that the reply follows in this step. */
+bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l);
 /* Tells the peer that its request is still deferred, once per period. */
 void barrier_send_busy(struct node *n, struct peer_link *l);
 

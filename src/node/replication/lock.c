@@ -8,9 +8,12 @@
 
 struct lock {
     struct region_lock shared;
-    bool is_active;        /* a client or a peer has asked for it since the start */
-    bool is_timed;         /* the node has to be stepped every barrier_period_ms */
-    bool is_bypass_logged; /* in this episode of rule (8) */
+    bool is_active;                    /* a client or a peer has asked for it since the start */
+    bool is_timed;                     /* the node has to be stepped every barrier_period_ms */
+    bool is_bypass_logged;             /* in this episode of rule (8) */
+    bool expects_clients;              /* rule (9): the next grant comes with a reservation */
+    bool is_reserved;                  /* ... which lasts until the turn begins */
+    uint64_t granted_us, requested_us; /* when the latest grant was sent, and when the timestamp was drawn */
     uint64_t clock;
     uint64_t timestamp; /* of the waiters; 0: there are none */
     uint64_t step_ms, resumed_ms, used_ms;
@@ -216,18 +219,28 @@ static bool precedes(const struct node *n, const struct peer_link *l)
     return own > 0 && (own != peer ? own < peer : strcmp(n->name, link_name(n, l)) < 0);
 }
 
-static void begin_turn(struct lock *k)
+static void join_queue(struct node *n)
 {
+    n->lock->timestamp = ++n->lock->clock;
+    n->lock->requested_us = n->now_us;
+}
+
+/* The clients came back soon if the node has spent most of the time since its grant waiting for this turn. */
+static void begin_turn(struct node *n)
+{
+    struct lock *k = n->lock;
     struct region_lock *shared = &k->shared;
     spinlock_take(&shared->queue);
-    atomic_fetch_add(&shared->holders, atomic_exchange(&shared->waiters, 0));
+    const unsigned waiters = atomic_exchange(&shared->waiters, 0);
+    atomic_fetch_add(&shared->holders, waiters);
     atomic_fetch_add(&shared->turn, 1);
     spinlock_give(&shared->queue);
     k->timestamp = 0;
+    k->is_reserved = false;
+    k->expects_clients = waiters > 0 && 2 * k->requested_us < k->granted_us + n->now_us;
 }
 
-/* Returns whether a peer is waiting. */
-static bool admit(struct node *n, const struct lock_state *s)
+static void admit(struct node *n, const struct lock_state *s)
 {
     struct region_lock *shared = &n->lock->shared;
     bool is_requested = false, is_next = n->lock->timestamp > 0;
@@ -239,8 +252,7 @@ static bool admit(struct node *n, const struct lock_state *s)
     atomic_store(&shared->is_partial, s->is_partial);
     atomic_store(&shared->is_open, s->valid_until_ms > 0 && !is_requested);
     atomic_store(&shared->valid_until_ms, s->valid_until_ms);
-    if (s->valid_until_ms > 0 && is_next) begin_turn(n->lock);
-    return is_requested;
+    if (s->valid_until_ms > 0 && is_next) begin_turn(n);
 }
 
 /* Rules (2), (3) and (5). */
@@ -260,6 +272,22 @@ static void answer(struct node *n, struct peer_link *l, struct lock_state *s)
     if (k->timestamp > 0 && region_includes(m)) (void)pursue(n, m, s);
 }
 
+/* Rule (9). */
+static void reserve_with_grant(struct node *n, struct lock_state *s)
+{
+    struct lock *k = n->lock;
+    bool is_granting = false;
+    FOR_EACH_PEER (n, l) is_granting |= barrier_grant_is_ready(n, l);
+    if (!is_granting) return;
+    k->granted_us = n->now_us;
+    if (!k->expects_clients || k->timestamp > 0 || s->is_withdrawn) return;
+    k->is_reserved = k->is_timed = s->is_wanted = true;
+    join_queue(n);
+    FOR_EACH_MEMBER (n, m) {
+        if (region_includes(m)) (void)pursue(n, m, s);
+    }
+}
+
 void lock_step(struct node *n)
 {
     struct lock *k = n->lock;
@@ -268,12 +296,13 @@ void lock_step(struct node *n)
     if (!k->is_active) return;
     detect_stall(n);
     FOR_EACH_PEER (n, l) take_messages(n, l);
-    if (!has_waiters) k->timestamp = 0;
-    if (has_waiters && k->timestamp == 0) k->timestamp = ++k->clock;
     struct lock_state s = { .is_disk_stuck = is_disk_stuck(n) };
     s.is_withdrawn = s.is_disk_stuck || catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) ||
                      n->journal_full || n->stopping;
-    s.is_wanted = (is_in_use(n) || has_waiters) && !s.is_withdrawn;
+    k->is_reserved &= !s.is_withdrawn;
+    if (!has_waiters && !k->is_reserved) k->timestamp = 0;
+    if (has_waiters && k->timestamp == 0) join_queue(n);
+    s.is_wanted = (is_in_use(n) || k->timestamp > 0) && !s.is_withdrawn;
     collect(n, &s);
     if (s.skips_member && s.is_wanted && s.valid_until_ms > 0) log_skipped(n);
     k->is_bypass_logged &= s.is_withdrawn;
@@ -283,10 +312,11 @@ void lock_step(struct node *n)
         s.is_partial = true;
     }
     k->is_timed = has_waiters || s.is_wanted || s.skips_member || k->withdrawn_ms > 0;
-    if (!admit(n, &s)) return;
+    admit(n, &s);
     FOR_EACH_PEER (n, l) {
         if (l->barrier.lock.deferred > 0) answer(n, l, &s);
     }
+    reserve_with_grant(n, &s);
 }
 
 bool lock_is_timed(const struct node *n)

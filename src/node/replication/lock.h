@@ -16,7 +16,9 @@
  *  (6) After its own stall, a node restarts all timeouts and considers no peer silent.
  *  (7) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
  *  (8) A node that catches up, or whose disk is stuck, does not compete for the lock. If that lasts for
- *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it. */
+ *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it.
+ *  (9) If a node's clients came back soon after its previous turn, it reserves its next one: it sends the request
+ *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 

@@ -246,6 +246,17 @@ static void on_commit_early(void *context)
     commit_fed(context, false);
 }
 
+/* If the turn was reserved, there is nothing to send, and an inline step saves waking the node thread. A commit that
+ * commit_fed has left to that thread may be too large for one. */
+static void step_for_barriers(struct worker *w)
+{
+    w->barriers.needs_step = false;
+    if (keyspace_is_dirty(w->server->keyspace))
+        node_thread_note_dirty(w->server->node_thread);
+    else
+        node_thread_commit(w->server->node_thread, FLUSH_WORKER);
+}
+
 /* Runs before the loop sleeps. (A check handle would not do: write callbacks also feed sessions, and may run between
  * the check and the sleep.) Sending replies may let buffered input be fed. */
 static void on_prepare(uv_prepare_t *prepare)
@@ -254,8 +265,7 @@ static void on_prepare(uv_prepare_t *prepare)
     const struct feed *feed = keyspace_feed(w->server->keyspace);
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
-    if (w->barriers.needs_step) node_thread_note_dirty(w->server->node_thread);
-    w->barriers.needs_step = false;
+    if (w->barriers.needs_step) step_for_barriers(w);
     arm_dispatchers(w);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->announced) {
