@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* links: implements cluster/link.h over TCP. Only the node thread calls these functions.
+/* links: implements cluster/link.h over TCP. Only the node thread calls these functions, except links_try_send.
  *
  * Results are reported later from the loop through `event`, so that all actions of a step are applied together. Each
  * link ends with exactly one EVENT_LINK_DOWN, after which its ID is unknown here. A call for an unknown ID does
@@ -11,6 +11,7 @@
 #include "net/tls_context.h"
 #include "node/node.h"
 
+#include <sys/uio.h>
 #include <uv.h>
 
 struct links;
@@ -36,6 +37,10 @@ void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, 
 /* Takes over one reference to bytes. links_flush sends them. */
 MUST_USE enum err links_send(struct links *l, link_id id, struct shared *bytes);
 void links_close(struct links *l, link_id id);
+
+/* Any thread, but not concurrently with links_send. If the link is plaintext and has nothing queued, this writes what
+ * its socket takes without blocking. Returns the number of bytes, for which the caller reports EVENT_LINK_SENT. */
+size_t links_try_send(struct links *l, link_id id, const struct iovec *parts, uint32_t count);
 
 /* Starts writing the data queued since the last call. Call it once after a batch of actions. */
 void links_flush(struct links *l);

@@ -82,6 +82,7 @@ static void on_written(uv_write_t *write, int status)
         return;
     }
     queue_take(&k->queue, k->writing_bytes);
+    if (k->state == LINK_UP && !k->tls && k->queue.count == 0) tcp_link_set_idle(k, true);
     struct event event = { .kind = EVENT_LINK_SENT };
     const size_t sent = event.as.link.sent = k->writing_bytes; /* the core counts plaintext bytes */
     tcp_link_write_start(k);

@@ -54,6 +54,7 @@ struct tcp_link {
     uint64_t network; /* the remote IPv4 address or IPv6 /64 prefix of an incoming link */
     bool is_known;    /* the core knows this link */
     uint32_t handles; /* open handles: socket and timer */
+    int idle_fd;      /* its socket while links_try_send may write to it, otherwise -1 */
 
     uv_tcp_t tcp;
     uv_timer_t timer; /* connect, authentication and close timeouts */
@@ -79,6 +80,7 @@ struct tcp_link {
 
 struct links {
     struct links_options options;
+    uv_mutex_t lock; /* for links_try_send: held to change `all` or an idle_fd */
     struct tcp_link *all, *unflushed;
     uint32_t count;                                             /* not reported down yet */
     struct tcp_link *unauthenticated[LINK_UNAUTHENTICATED_MAX]; /* oldest first */
@@ -115,6 +117,7 @@ void tcp_link_shutdown_if_drained(struct tcp_link *k); /* CLOSING: sends FIN onc
 MUST_USE enum err tcp_queue_add(struct tcp_queue *q, struct shared *bytes);
 void tcp_queue_release(struct tcp_queue *q);
 /* links.c */
+void tcp_link_set_idle(struct tcp_link *k, bool is_idle);
 void tcp_link_handle_closed(uv_handle_t *handle);
 void tcp_link_advance_end(struct tcp_link *k); /* after a handle or the lookup of an ended link finishes */
 

@@ -18,6 +18,8 @@
 #define VIEW_PERIOD_MS 250
 #define USAGE_PERIOD_MS 2000
 #define INLINE_STEPS_MAX 4
+#define INLINE_FRAMES_MAX 32u
+#define INLINE_SEND_BYTES_MAX (16u << 10)
 /* Peer connections accepted per loop iteration. Each may evict an earlier one (links.c), which should get a read first,
  * and a flood of connections must not starve heartbeats and commits. */
 #define PEERS_PER_ITERATION_MAX 32
@@ -136,7 +138,7 @@ static bool is_for_journal(const struct action *a)
     return a->kind == ACTION_APPEND || a->kind == ACTION_ROTATE || a->kind == ACTION_SNAPSHOT;
 }
 
-/* An inline step runs only the journal actions, and leaves the rest to the node thread. */
+/* An inline step runs only the journal actions here, and leaves the rest to send_inline or the node thread. */
 static void carry_out_all(struct node_thread *nt)
 {
     uint32_t left = 0;
@@ -243,6 +245,57 @@ static bool expedite(struct node_thread *nt)
     return flush_expedite(writer_queue(nt->writer), nt->urgent_append);
 }
 
+static bool has_only_short_frames(const struct actions *actions)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < actions->count; i++) {
+        if (actions->items[i].kind != ACTION_SEND) return false;
+        bytes += actions->items[i].as.link.bytes->len;
+    }
+    return actions->count <= INLINE_FRAMES_MAX && bytes <= INLINE_SEND_BYTES_MAX;
+}
+
+/* Writes the link's frames, and removes what was written from the actions. Returns the number of bytes. */
+static size_t send_frames(struct node_thread *nt, link_id link)
+{
+    struct action *const first = nt->actions.items, *const end = first + nt->actions.count;
+    struct iovec parts[INLINE_FRAMES_MAX];
+    uint32_t count = 0;
+    for (const struct action *a = first; a < end; a++) {
+        if (a->as.link.link == link) parts[count++] = (struct iovec){ a->as.link.bytes->ptr, a->as.link.bytes->len };
+    }
+    const size_t sent = links_try_send(nt->links, link, parts, count);
+    size_t left = sent;
+    nt->actions.count = 0;
+    for (struct action *a = first; a < end; a++) {
+        struct shared *frame = a->as.link.bytes;
+        const size_t taken = a->as.link.link == link ? lesser(left, frame->len) : 0;
+        left -= taken;
+        if (taken > 0 && taken < frame->len) {
+            a->as.link.bytes = shared_copy(bytes_of(frame->ptr + taken, frame->len - taken));
+            if (!a->as.link.bytes) node_thread_die("cannot execute an action", ERR_NOMEM);
+        }
+        if (taken < frame->len) first[nt->actions.count++] = *a;
+        if (taken > 0) shared_drop(frame);
+    }
+    return sent;
+}
+
+/* (1). It stops at the first link that takes nothing. */
+static void send_inline(struct node_thread *nt)
+{
+    struct event events[INLINE_FRAMES_MAX];
+    uint32_t count = 0;
+    if (!has_only_short_frames(&nt->actions)) return;
+    while (nt->actions.count > 0 && count < INLINE_FRAMES_MAX) {
+        const link_id link = nt->actions.items[0].as.link.link;
+        const size_t sent = send_frames(nt, link);
+        if (sent == 0) break;
+        events[count++] = (struct event){ .kind = EVENT_LINK_SENT, .as.link = { .link = link, .sent = sent } };
+    }
+    for (uint32_t i = 0; i < count; i++) step(nt, &events[i]);
+}
+
 /* Steps the node on the calling thread. The node thread has priority, and takes over if work keeps arriving. */
 static void step_inline(struct node_thread *nt, enum flush_role role)
 {
@@ -255,6 +308,7 @@ static void step_inline(struct node_thread *nt, enum flush_role role)
         nt->is_inline = true;
         nt->has_submitted = false;
         step_pending(nt);
+        send_inline(nt);
         nt->is_inline = false;
         const bool has_submitted = nt->has_submitted;
         const bool is_thread_wanted = nt->actions.count > 0 || node_wake_at_ms(nt->node) < nt->wake_armed_ms ||

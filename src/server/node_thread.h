@@ -3,8 +3,9 @@
  * A wake-up costs more than a small commit, so a worker or the writer thread that finds the lock free steps the node
  * inline.
  *
- *  (1) Only the node thread touches links and timers. It is woken for the actions that an inline step leaves, and
- *      carries them out first, in order.
+ *  (1) Links and timers belong to the node thread. It is woken for the actions that an inline step leaves, and carries
+ *      them out first, in order. If those are only a few short frames, the inline step writes them to idle links
+ *      itself: a peer that waits for them would otherwise wait for that wake-up too.
  *  (2) A thread that sets `dirty` or `has_progress` and finds the lock taken moves on: the holder checks both flags
  *      after unlocking. Flags and lock are accessed in one total order, so one of the two threads sees the other.
  *  (3) No thread waits for the disk under the node lock, and the node thread never does: heartbeats continue while a
