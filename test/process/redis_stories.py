@@ -542,6 +542,7 @@ STORIES["refused"] = lines("""
     PUBSUB HELP a
     READONLY a
     READWRITE a
+    ASKING a
     ROLE a
     RESET a
     SELECT 0 1
