@@ -103,6 +103,13 @@ static void acknowledge(struct writer *w, uint64_t commit)
     watermark_advance(w->options.watermark, commit);
 }
 
+/* No reply waits for such an append, so it is not timed. */
+static bool is_sync_deferred(struct writer *w)
+{
+    const struct flush_state state = flush_state(&w->flush);
+    return state.durability_sync && state.urgent < state.submitted;
+}
+
 /* The only route to the disk, for every thread. False: nothing was done. */
 static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
 {
@@ -113,7 +120,7 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     enum flush_task task;
     const enum err err = flush_step(&w->flush, role, now_us, &task);
     exit_on_error(w, task == FLUSH_ROTATE ? "rotation" : "write", err);
-    if (task == FLUSH_WRITE && w->commit_began_us == 0) w->commit_began_us = now_us;
+    if (task == FLUSH_WRITE && w->commit_began_us == 0 && !is_sync_deferred(w)) w->commit_began_us = now_us;
     const bool has_worked = task != FLUSH_NOTHING;
     if (task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER) /* before the writer thread is woken for the sync */
         exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
