@@ -51,6 +51,10 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "&& receipt_counts(e->key->k, ref, e->view, &e->lifetime);", ";"),
     ("meter_rename_drops_recent_ids", "RENAME moves the ids that only receipts have", "src/keyspace/meter/copy.c",
      "t->left = UINT32_MAX;", "t->left = 0;"),
+    ("meter_replay_without_witness", "a replay outlives a deletion that its node lacks", "src/node/ids/id_lease.c",
+     "lease->end.clock_ms : 0;", "lease->end.clock_ms : UINT64_MAX;"),
+    ("meter_ignores_witnesses", "an event that has yet to be restored makes an answer incomplete", DUPLICATES,
+     "return is_waiting(&e) && !e.is_closed;", "return e.excess != 0 && !e.is_closed;"),
 )) + tuple(Mutant(*fields, scenario="SIM-25g") for fields in (
     ("meter_rename_leaves_winner", "an event that RENAME has moved does not count in the old meter", DUPLICATES,
      "is_surplus = is_duplicate || find_taken_copy(e, suspect);",

@@ -7,7 +7,11 @@
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
 #include "sim/scenarios/scenario_ids.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 #define ROUNDS 3u
 #define ACTIONS 40u
@@ -116,11 +120,9 @@ static bool has_duplicates_or_counts_once(struct billing *b, uint32_t node, uint
     return false;
 }
 
-static void resend_and_check(struct billing *b)
+static void check_all(struct billing *b)
 {
     struct sim *s = b->sim;
-    settle(b);
-    recording_replay_all(b);
     sim_run_ms(s, SETTLE_MS);
     for (uint32_t answer = 0, waited_ms = 0; answer < s->options.nodes * METERS && !s->is_unresolvable;) {
         scenario_expect(s, waited_ms < 11 * MINUTE_MS, "answers become complete");
@@ -131,6 +133,56 @@ static void resend_and_check(struct billing *b)
         sim_run_ms(s, 1000);
         waited_ms += 1000;
     }
+}
+
+static void resend_and_check(struct billing *b)
+{
+    settle(b);
+    recording_replay_all(b);
+    check_all(b);
+}
+
+static bool confirms(struct billing *b, uint32_t node)
+{
+    const struct machine *m = sim_machine(b->sim, node);
+    const uint32_t replies = m->admin_replies;
+    char end[24];
+    snprintf(end, sizeof end, "%" PRIu64, b->from_ms + BILLED_DAYS * DAY_MS);
+    sim_event(b->sim, node,
+              &(struct event){ .kind = EVENT_ADMIN_REQUEST,
+                               .as.admin = { ADMIN_CONFIRM, ADMIN_CONFIRM, bytes_of_text(end) } });
+    for (uint32_t waited_ms = 0; m->admin_replies == replies; waited_ms++) {
+        scenario_expect(b->sim, waited_ms < 3000, "a confirmation is answered in time");
+        sim_run_ms(b->sim, 1);
+    }
+    return m->admin_result == ADMIN_RESULT_DONE;
+}
+
+/* The deletions and the events go to either side. Nothing is sent after the partition, and its end is the hardest time
+ * for a complete answer. */
+static void rebuild_in_partition(struct billing *b)
+{
+    struct sim *s = b->sim;
+    const uint32_t nodes = s->options.nodes, reader = draw(s, nodes);
+    settle(b);
+    sim_isolate(s, draw(s, nodes));
+    sim_run_ms(s, draw(s, 1u << draw(s, 14)));
+    for (uint32_t meter = 0; meter < METERS; meter++) {
+        const uint32_t node = draw(s, nodes);
+        delete_key(s, node, meter);
+        ids_commit(s, node);
+    }
+    sim_run_ms(s, METER_LEASE_MS); /* as the reply does */
+    recording_replay_all(b);
+    sim_run_ms(s, draw(s, 1u << draw(s, 16)));
+    sim_heal_all(s);
+    for (uint32_t waited_ms = 0; waited_ms < MINUTE_MS && !s->is_unresolvable; waited_ms += 100) {
+        sim_run_ms(s, 100);
+        if (!confirms(b, reader)) continue;
+        for (uint32_t meter = 0; meter < METERS; meter++) (void)has_duplicates_or_counts_once(b, reader, meter);
+        break;
+    }
+    check_all(b);
 }
 
 void scenario_rebuilding(uint64_t seed, struct tally *tally)
@@ -147,9 +199,11 @@ void scenario_rebuilding(uint64_t seed, struct tally *tally)
         }
         forces_end();
         resend_and_check(&b);
+        if (draw(s, 2) == 0) rebuild_in_partition(&b);
     }
     for (uint32_t meter = 0; meter < METERS; meter++) rebuild(&b, draw(s, s->options.nodes), meter);
     resend_and_check(&b);
+    rebuild_in_partition(&b);
     ids_heal(s);
     resend_and_check(&b);
     scenario_end(s);

@@ -7,7 +7,7 @@ import pytest
 from cluster import wait_digests
 from test_bad_links import cut, network, slow, start_hosts  # noqa: F401 (fixtures)
 from test_cli import out, quipu
-from test_meter_ids import send, total
+from test_meter_ids import DAY, TODAY, pass_window, send, total
 
 
 def delete_in_pipeline(node):
@@ -85,6 +85,32 @@ def test_events_count_again_on_a_node_that_the_deletion_cannot_reach(start_hosts
     if fault is frozen:
         assert send(c, range(50)) == 50
     assert total(b) == 50
+
+
+def test_meter_is_rebuilt_across_a_partition(start_hosts):  # noqa: F811
+    """The events go to the side that lacks the DEL, and only there. Their ids are in blocks or still in receipts."""
+    nodes = a, b = start_hosts(2, "--id-window-ms", 3000)
+    routes = {"deleted-on-a": (a, b), "deleted-on-b": (b, a)}
+    for meter in routes:
+        assert send(a, range(50), meter) == 50
+    pass_window(nodes)
+    for meter in *routes, "retried":
+        assert send(b, range(50, 100), meter) == 50
+
+    def send_at(node, at):
+        return [node.redis().execute_command("QUIPU.RECORD", m, 7, "AT", at, "ID", "e") for m in ("moved", "kept")]
+    assert send_at(a, TODAY - 80 * DAY) == [1, 1]
+    wait_digests(nodes)
+    with cut(a, b):
+        assert a.redis().delete("deleted-on-a", "moved") == 2 and b.redis().delete("deleted-on-b") == 1
+        for meter, (_, other) in routes.items():
+            assert send(other, range(10, 90), meter) == 0
+        assert send_at(b, TODAY - DAY) == [0, 0] and send(a, range(50, 100), "retried") == 0
+        assert a.http.get(f"/v1/meters/retried?from={TODAY - 70 * DAY}").json["total"] == 50
+    for _ in range(2):  # the first time of "moved" and "kept" is outside the range
+        assert [total(b, meter) for meter in (*routes, "retried", "moved", "kept")] == [80, 80, 50, 7, 0]
+        assert [send(a, range(10, 90), meter) for meter in routes] == [0, 0]
+        pass_window(nodes)
 
 
 def test_large_meter_is_deleted_everywhere_before_its_node_crashes(cluster):

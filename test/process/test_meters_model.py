@@ -6,7 +6,8 @@ import pytest
 
 from cluster import ROOT
 
-MODELS = {name: runpy.run_path(str(ROOT / "test" / "model" / f"{name}.py")) for name in ("meters", "handover")}
+MODELS = {name: runpy.run_path(str(ROOT / "test" / "model" / f"{name}.py"))
+          for name in ("meters", "handover", "witness")}
 
 
 @pytest.mark.parametrize("name", MODELS)

@@ -444,8 +444,10 @@ def test_ids_of_meters_pass_through_the_earlier_release(cluster, earlier):
     assert send(new, range(2000)) == 2000
     wait_digests(nodes)
     assert send(old, range(5)) == 0
-    new.kill()
     old.kill()
+    new.kill()
+    assert send(new.start(), range(5)) == 0  # these leave witnesses
+    new.kill()
     for node in nodes:
         node.start("--id-window-ms", 1000)
     pass_window(nodes)

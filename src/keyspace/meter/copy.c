@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/meter/recent_ids.h"
+#include "keyspace/meter/record.h"
 #include "keyspace/receipts/duplicates.h"
 
 #define STEP_WORK 32768
@@ -59,5 +60,6 @@ static bool adds_up(const struct open_key *o, const struct meter_times *floors)
 enum err meter_may_copy(const struct open_key *o)
 {
     const struct meter_times floors = meter_floors(o);
-    return adds_up(o, &floors) && !meter_has_duplicates(o, 0, METER_TIME_MAX) ? ERR_OK : ERR_STALE;
+    return adds_up(o, &floors) && !meter_has_duplicates(o, &meter_witness_hooks, 0, METER_TIME_MAX) ? ERR_OK
+                                                                                                    : ERR_STALE;
 }

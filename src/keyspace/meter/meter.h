@@ -4,7 +4,8 @@
  *  (1) An event is added to one bucket of each resolution, except those below the meter's floor for that resolution.
  *  (2) The finest bucket of a period, its leaf, holds the truth. Queries read only leaves, so resolutions always agree.
  *  (3) The receipt of an event belongs to its leaf, but is found by the meter and the id.
- *  (4) A remembered event is a replay if, and only if, the meter counts it.
+ *  (4) A remembered event is a replay if, and only if, the meter counts it. Without a lease, a replay leaves a
+ *      witness, so that the event outlives a deletion that this node has not received.
  *
  * Each call, or slice, is atomic on this node, and fails with ERR_WRONG_TYPE if the key has another type. `retention`
  * is this node's setting. The commit in a result is always set, and covers an error too. */
@@ -16,6 +17,7 @@
 
 #define METER_NOW UINT64_MAX
 #define METER_AHEAD_MS_MAX HOUR_MS
+#define METER_LEASE_MS 2000u /* see node/ids/id_lease.h */
 
 struct meter_event {
     decimal amount;

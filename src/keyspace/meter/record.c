@@ -4,6 +4,7 @@
 
 #include "keyspace/meter/id_blocks.h"
 #include "keyspace/meter/open_meter.h"
+#include "keyspace/meter/record.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/memory_usage.h"
@@ -70,14 +71,43 @@ static enum err add_event(struct open_key *o, struct bucket leaf, decimal amount
     return err == ERR_OK ? add_down_to(o, leaf.resolution, bucket_start_ms(leaf), amount, commit) : err;
 }
 
+static bool blocks_have(const struct open_key *o, uint64_t hash, uint32_t minute)
+{
+    uint64_t commit = 0;
+    return id_blocks_have(o, (struct event_hash){ hash, minute }, &commit);
+}
+
+static struct event_attempt attempt_of(const struct open_key *o, const struct meter_event *event, uint64_t *commit)
+{
+    REQUIRE(event->at_ms != METER_NOW);
+    const struct event_hash hash = { event_hash_of(event->id, event->at_ms), (uint32_t)(event->at_ms / MINUTE_MS) };
+    return (struct event_attempt){ event->id, event->amount, event->at_ms, id_blocks_have(o, hash, commit),
+                                   blocks_have };
+}
+
 static enum err reserve_receipt(const struct open_key *o, struct counter_name name, const struct meter_event *event,
                                 uint64_t *commit, uint32_t *ret_ref)
 {
     if (!event->is_remembered) return receipt_reserve(o->k, o->s, name, event->id, event->amount, ret_ref);
-    REQUIRE(event->at_ms != METER_NOW);
-    const struct event_hash hash = { event_hash_of(event->id, event->at_ms), (uint32_t)(event->at_ms / MINUTE_MS) };
-    const struct event_attempt attempt = { event->id, event->amount, event->at_ms, id_blocks_have(o, hash, commit) };
+    const struct event_attempt attempt = attempt_of(o, event, commit);
     return receipt_reserve_event(o, name, &attempt, ret_ref);
+}
+
+static bool has_lease(const struct open_key *o)
+{
+    return view_ms(o->by) < atomic_load_explicit(&o->k->receipts->lease_end_ms, memory_order_acquire);
+}
+
+static enum err add_witness(struct open_key *o, struct bucket leaf, struct counter_name name,
+                            const struct meter_event *event, uint64_t *commit)
+{
+    const struct event_attempt attempt = attempt_of(o, event, commit);
+    uint32_t refs[2];
+    enum err err = receipt_reserve_witness(o, name, &attempt, refs);
+    if (err != ERR_OK) return err == ERR_EXISTS ? ERR_OK : err;
+    err = add_event(o, leaf, 0, commit);
+    for (size_t i = 0; i < 2; i++) receipt_conclude(o->k, o->s, name, refs[i], err == ERR_OK);
+    return err;
 }
 
 static enum err add_event_once(struct open_key *o, struct bucket leaf, const struct meter_event *event,
@@ -92,7 +122,7 @@ static enum err add_event_once(struct open_key *o, struct bucket leaf, const str
     if (err == ERR_EXISTS) {
         recorded->outcome = RECORD_REPLAYED;
         depend_on_first_attempt(o, name, event->id, &recorded->commit);
-        return ERR_OK;
+        return event->is_remembered && !has_lease(o) ? add_witness(o, leaf, name, event, &recorded->commit) : ERR_OK;
     }
     if (err != ERR_OK) return err;
     if (event->is_remembered) err = meter_admit(o, 0);
@@ -125,6 +155,41 @@ enum err keyspace_meter_record(struct keyspace *k, const struct key_ref *key, co
     key_unlock(&o);
     return err;
 }
+
+/* Witnesses */
+
+static struct meter_event event_of(const struct witness *witness)
+{
+    return (struct meter_event){ witness->amount, witness->at_ms, .has_id = true, .is_remembered = true, witness->id };
+}
+
+/* The blocks cannot show an event that has another time, so it is missing only if its receipt is still there. */
+static struct witness_state examine_witness(const struct open_key *o, const struct witness *witness)
+{
+    struct read_result reading;
+    const struct meter_event event = event_of(witness);
+    uint64_t commit = 0;
+    const struct event_attempt attempt = attempt_of(o, &event, &commit);
+    const struct event_copies copies = event_copies_find(o, &attempt);
+    const bool is_gone = !attempt.is_stored && !copies.counts && (!witness->has_other_time || copies.was_cleared);
+    const bool is_missing =
+        is_gone && meter_read(o, &reading) == ERR_OK && witness->at_ms >= meter_floors(o).ms[RESOLUTION_DAY];
+    return (struct witness_state){ is_missing, copies.is_pending, copies.earliest_ms };
+}
+
+static enum err restore_event(struct open_key *o, const struct witness *witness)
+{
+    const struct meter_event event = event_of(witness);
+    const struct meter_times floors = meter_floors(o);
+    const struct bucket leaf = bucket_at(floors_finest(&floors, event.at_ms), event.at_ms);
+    struct recorded recorded;
+    const enum err err = begin_write(o, &recorded);
+    return err == ERR_OK ? add_event_once(o, leaf, &event, &recorded) : err;
+}
+
+const struct witness_hooks meter_witness_hooks = { examine_witness, restore_event };
+
+/* Imports */
 
 static enum err set_leaf(struct open_key *o, struct bucket leaf, decimal amount, uint64_t *commit)
 {

@@ -104,6 +104,9 @@ static enum err expire_ids(struct meter_visit *v, struct key_member *m, struct i
     const bool is_void = bucket_start_ms(block.period) < v->floors.ms[RESOLUTION_DAY];
     v->work += LOOKUP_WORK;
     if (written_ms == 0 || (written_ms >= v->sweep->ids_from_ms && !is_void)) return ERR_OK;
+    const bool has_polled = v->sweep->settled.count > 0;
+    v->sweep->needs_poll |= !is_void && !has_polled;
+    if (!is_void && (!has_polled || meter_has_witnesses(&v->key))) return ERR_OK;
     return note_write(v, id_member_expire(&v->key, m));
 }
 

@@ -11,7 +11,8 @@
  *  (5) A void bucket stays while it has receipts. It shows whether a duplicate still counts in the coarser ones. So
  *      does the hour of such a minute: a correction would revive it with the wrong amount, which counts if a reset has
  *      removed the floor.
- *  (6) A block of ids is deleted when nothing has been added to it for the retention, or with the last bucket. */
+ *  (6) A block of ids is deleted when nothing has been added to it for the retention, or with the last bucket. The
+ *      former waits for a poll and for the meter's witnesses, whose events would seem to have been deleted. */
 #ifndef QUIPU_KEYSPACE_METER_SWEEP_H
 #define QUIPU_KEYSPACE_METER_SWEEP_H
 

@@ -4,6 +4,7 @@
 
 #include "keyspace/meter/id_export.h"
 #include "keyspace/meter/periods.h"
+#include "keyspace/meter/record.h"
 #include "keyspace/receipts/duplicates.h"
 
 #include <stdlib.h>
@@ -151,7 +152,8 @@ enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key
     if (err == ERR_OK) sum_buckets(&r, q, usage);
     /* In every slice, because a duplicate that this one has counted may be corrected before the next. */
     if (err == ERR_OK && q->checks_duplicates)
-        usage->has_duplicates |= meter_has_duplicates(&r.key, q->bounds_ms[0], q->bounds_ms[q->count]);
+        usage->has_duplicates |=
+            meter_has_duplicates(&r.key, &meter_witness_hooks, q->bounds_ms[0], q->bounds_ms[q->count]);
     if (err == ERR_OK) err = reading_end(&r);
     key_unlock(&r.key);
     return err;

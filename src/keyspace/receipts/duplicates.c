@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/duplicates.h"
 
+#include "base/alloc.h"
 #include "crdt/reset.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter/bucket.h"
@@ -30,7 +31,14 @@ struct examination {
     generation_id generation; /* ... and its generation, so that the correction expires with it */
     uint64_t earliest_ms;     /* of the id's receipts */
     struct receipt_data correction;
+    bool is_witness, is_missing; /* the latter: its event has to be recorded again */
+    struct witness witness;
 };
+
+static bool is_waiting(const struct examination *e)
+{
+    return e->excess != 0 || e->is_missing;
+}
 
 static uint32_t suspect_receipt(const struct receipts *r, const struct suspect *suspect)
 {
@@ -61,7 +69,8 @@ static bool is_in_force(const struct examination *e, uint32_t ref)
 static bool is_replicated(const struct examination *e, uint32_t ref)
 {
     const uint32_t replica = receipt_chunk_of(e->r, ref)->log->replica;
-    return e->pass->corrects && e->pass->is_replicated(e->pass->context, replica, receipt_read(e->r, ref).seq);
+    return (e->is_witness ? e->pass->has_polled : e->pass->corrects) &&
+           e->pass->is_replicated(e->pass->context, replica, receipt_read(e->r, ref).seq);
 }
 
 /* The sweeper leaves the buckets that have receipts, so only a client or an expiry clears those. */
@@ -177,6 +186,24 @@ static void sum_excess(struct examination *e, uint32_t suspect)
                                            .is_correction = true };
 }
 
+/* Once every member has had a witness before a poll, a deletion that the poll has not delivered clears it too. */
+static void examine_witness(struct examination *e, uint32_t ref)
+{
+    e->earliest_ms = receipt_read(e->r, ref).time_ms;
+    e->is_closed = e->earliest_ms <= e->r->horizon_ms;
+    if (!receipt_counts_in_meter(e->key, ref)) return;
+    const struct witness_state state = e->pass->hooks->examine(e->key, &e->witness);
+    e->is_missing = state.is_missing;
+    e->is_replicating = state.is_pending || !is_replicated(e, ref);
+    if (state.earliest_ms < e->earliest_ms) e->earliest_ms = state.earliest_ms;
+}
+
+static void examine_suspect(struct examination *e, uint32_t ref)
+{
+    e->is_witness = e->is_meter && witness_read(e->r, ref, &e->witness);
+    (e->is_witness ? examine_witness : sum_excess)(e, ref);
+}
+
 /* The generation for a correction that is due in `g`; 0 if it has to wait. A receipt names only a commit, so the
  * correction must be in the first part that its commit adds to. The own open part serves if it ends with `g`, and is
  * taken if the counter is busy or already has many parts. */
@@ -255,21 +282,27 @@ static void examine(struct keyspace *k, const struct suspect *suspect, struct ex
     if (name.len == 0) return;
     const struct name_parts parts = name_decode(name);
     const struct key_ref key = key_in_db(parts.key, keyspace_hash_key(k, parts.key), parts.db);
-    const struct open_key o = key_lock(k, &key);
+    struct open_key o = key_lock(k, &key);
     e->key = &o;
     e->is_meter = parts.kind == NAME_BUCKET;
     spinlock_take(&e->r->lock);
     const uint32_t ref = suspect_receipt(e->r, suspect);
-    if (ref > 0) sum_excess(e, ref);
-    if (e->is_original) receipt_at(e->r, ref)->is_suspect = false; /* so that a resent meter does not slow queries */
+    if (ref > 0) examine_suspect(e, ref);
+    const bool is_settled = e->is_witness && suspect->clean_polls >= CLEAN_POLLS_MIN;
+    /* So that a resent meter does not slow queries. */
+    if (e->is_original || is_settled) receipt_at(e->r, ref)->is_suspect = false;
+    e->is_closed |= is_settled;
     spinlock_give(&e->r->lock);
     const bool is_due = e->pass->corrects && e->excess != 0 && e->may_correct && !e->is_closed;
     const bool was_corrected = is_due && correct(e);
+    /* Only after a second poll, which delivers the rest of a deletion that had partly arrived. */
+    const bool restores = e->pass->corrects && e->is_missing && suspect->was_missing && !e->is_closed;
+    if (restores && e->pass->hooks->restore(&o, &e->witness) == ERR_NOMEM) mem_tolerate_failure();
     key_unlock(&o);
     e->key = NULL;
     spinlock_take(&e->r->lock);
     e->r->stats.corrected += was_corrected && !e->has_corrections;
-    e->r->stats.abandoned += e->is_closed && e->excess != 0;
+    e->r->stats.abandoned += e->is_closed && is_waiting(e);
     spinlock_give(&e->r->lock);
 }
 
@@ -287,8 +320,12 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
             continue;
         }
         pass->next++;
-        pass->waiting += e.excess != 0;
-        if (pass->corrects) suspect->clean_polls = e.excess != 0 || e.is_replicating ? 0 : suspect->clean_polls + 1;
+        pass->waiting += is_waiting(&e);
+        pass->has_witnesses |= e.is_witness;
+        if (e.is_witness ? pass->has_polled : pass->corrects) {
+            suspect->clean_polls = is_waiting(&e) || e.is_replicating ? 0 : suspect->clean_polls + 1;
+            suspect->was_missing = e.is_missing;
+        }
         if (suspect->clean_polls < CLEAN_POLLS_MIN && e.earliest_ms <= pass->horizon_ms)
             pass->horizon_ms = e.earliest_ms - 1;
     }
@@ -309,14 +346,14 @@ static bool awaits_correction(const struct examination *blank, uint32_t ref)
     if (!receipt_chunk_of(blank->r, ref)->log) return true;
     if (!receipt_at(blank->r, ref)->is_suspect) return false;
     struct examination e = *blank;
-    sum_excess(&e, ref);
-    return e.excess != 0 && !e.is_closed;
+    examine_suspect(&e, ref);
+    return is_waiting(&e) && !e.is_closed;
 }
 
-bool meter_has_duplicates(const struct open_key *o, uint64_t from_ms, uint64_t to_ms)
+bool meter_has_duplicates(const struct open_key *o, const struct witness_hooks *hooks, uint64_t from_ms, uint64_t to_ms)
 {
     struct receipts *r = o->k->receipts;
-    const struct examination blank = { r, &(struct duplicate_pass){ 0 }, o, .is_meter = true };
+    const struct examination blank = { r, &(struct duplicate_pass){ .hooks = hooks }, o, .is_meter = true };
     bool has_duplicates = false;
     spinlock_take(&r->lock);
     const uint32_t scope = meter_receipt_scope(o);

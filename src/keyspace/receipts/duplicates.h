@@ -9,11 +9,14 @@
  * has then moved the event to another meter, where it counts.
  *
  * An event with a trailer (trailers.h) is different: its id leaves the meter with it. Such an event is a duplicate only
- * of an earlier copy that still counts, so a client can delete a meter and send its events again. */
+ * of an earlier copy that still counts, so a client can delete a meter and send its events again.
+ *
+ * The same pass settles witnesses (witnesses.h). If a deletion has cleared an event but not its witness, the corrector
+ * records the event again. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_DUPLICATES_H
 #define QUIPU_KEYSPACE_RECEIPTS_DUPLICATES_H
 
-#include "keyspace/receipts/receipts.h"
+#include "keyspace/receipts/witnesses.h"
 
 /* One pass over the suspects. For the node only. */
 struct duplicate_pass {
@@ -22,16 +25,19 @@ struct duplicate_pass {
     bool (*is_replicated)(const void *context, uint32_t replica, uint64_t seq);
     const void *context;
     uint64_t horizon_ms; /* the proposed horizon, which the pass lowers to keep unsettled duplicates above it */
+    bool has_polled;     /* it follows a complete poll, as every pass that corrects does */
+    const struct witness_hooks *hooks;
     size_t next;
     uint64_t waiting;
+    bool has_witnesses; /* that are not settled yet */
 };
 
 /* Examines at most suspects_max. True once the pass has ended, which updates the statistics and, if the pass corrects,
  * the horizon. */
 bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max);
 
-struct open_key;
-/* Whether a duplicate in one of the meter's buckets in this range awaits correction. Any thread. */
-bool meter_has_duplicates(const struct open_key *o, uint64_t from_ms, uint64_t to_ms);
+/* Whether a duplicate or a witness in one of the meter's buckets in this range awaits correction. Any thread. */
+bool meter_has_duplicates(const struct open_key *o, const struct witness_hooks *hooks, uint64_t from_ms,
+                          uint64_t to_ms);
 
 #endif

@@ -7,6 +7,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter_reserve.h"
 #include "keyspace/receipts/trailers.h"
+#include "keyspace/receipts/witnesses.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
 #include "keyspace/write_cost.h"
@@ -125,10 +126,48 @@ bool receipt_counts_in_meter(const struct open_key *o, uint32_t ref)
     return receipt_counts(o->k, ref, shard_view(o->s, cell, &room), &l);
 }
 
+/* For a receipt of a bucket. */
+static uint64_t day_start_ms(const struct receipts *r, uint32_t ref)
+{
+    struct bucket leaf;
+    REQUIRE(meter_bucket_of_name(receipt_name(r, ref), &leaf));
+    return floor_round_down(RESOLUTION_DAY, bucket_start_ms(leaf));
+}
+
+/* The hash covers only the time of day. */
 static bool has_time_of(const struct receipts *r, uint32_t ref, const struct event_attempt *event)
 {
     const uint32_t trailer = receipt_chunk_of(r, ref)->log ? receipt_trailer(r, ref) : 0;
-    return trailer > 0 && receipt_at(r, trailer)->id_low == event_hash_of(event->id, event->at_ms);
+    return trailer > 0 && receipt_at(r, trailer)->id_low == event_hash_of(event->id, event->at_ms) &&
+           day_start_ms(r, ref) == floor_round_down(RESOLUTION_DAY, event->at_ms);
+}
+
+/* An import or a copy clears a receipt's increment, and puts the event into the blocks. A retry with another time can
+ * only find it through the trailer. */
+static bool is_stored_at_other_time(const struct open_key *o, uint32_t ref, const struct event_attempt *event)
+{
+    const struct receipts *r = o->k->receipts;
+    const uint32_t trailer = receipt_chunk_of(r, ref)->log ? receipt_trailer(r, ref) : 0;
+    if (trailer == 0 || has_time_of(r, ref, event)) return false;
+    const struct receipt *x = receipt_at(r, trailer);
+    return event->blocks_have(o, x->id_low, (uint32_t)(day_start_ms(r, ref) / MINUTE_MS + (uint64_t)x->delta - 1));
+}
+
+struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event)
+{
+    const struct receipts *r = o->k->receipts;
+    struct event_copies copies = { .earliest_ms = UINT64_MAX };
+    for (uint32_t ref = receipts_first(r, meter_receipt_scope(o), event->id); ref > 0; ref = receipts_next(r, ref)) {
+        const bool is_sealed = receipt_chunk_of(r, ref)->log != NULL;
+        const bool counts = receipt_counts_in_meter(o, ref) || is_stored_at_other_time(o, ref, event);
+        const uint64_t time_ms = is_sealed ? receipt_read(r, ref).time_ms : UINT64_MAX;
+        copies.counts |= counts;
+        copies.has_same_time |= counts && has_time_of(r, ref, event);
+        copies.is_pending |= counts && !is_sealed;
+        copies.was_cleared |= !counts && time_ms > r->horizon_ms;
+        if (time_ms < copies.earliest_ms) copies.earliest_ms = time_ms;
+    }
+    return copies;
 }
 
 /* A receipt with the id of a stored event but another time belongs to a later event. */
@@ -141,6 +180,8 @@ static enum err look_up_event(const struct open_key *o, struct counter_name name
         if (event->is_stored && !has_time_of(r, ref, event)) continue;
         if (is_relied_on(o->k, o->s, ref) && receipt_counts_in_meter(o, ref))
             err = receipt_amount(r, ref) == event->amount ? ERR_EXISTS : ERR_ID_REUSED;
+        else if (is_stored_at_other_time(o, ref, event))
+            err = ERR_EXISTS;
     }
     if (err != ERR_OK || !event->is_stored) return err;
     r->stats.late_replays++;
@@ -157,13 +198,18 @@ static bool may_keep_more(const struct keyspace *k, struct bytes stored)
            name_decode(stored).kind != NAME_BUCKET;
 }
 
+static enum err admit_receipt(struct keyspace *k, struct counter_name name)
+{
+    if (!receipts_make_room(k->receipts, keyspace_clock_ms(k)) || !may_keep_more(k, name.name)) return ERR_IDS_FULL;
+    return keyspace_in_section() || keyspace_may_grow(k, 0) ? ERR_OK : ERR_NOMEM;
+}
+
 static enum err add_receipt(struct keyspace *k, struct counter_name name, struct request_id id, decimal amount,
                             uint32_t *ret_ref)
 {
     const struct receipt_data data = { .id = id, .delta = decimal_whole(amount), .fraction = decimal_fraction(amount) };
-    if (!receipts_make_room(k->receipts, keyspace_clock_ms(k)) || !may_keep_more(k, name.name)) return ERR_IDS_FULL;
-    if (!keyspace_in_section() && !keyspace_may_grow(k, 0)) return ERR_NOMEM;
-    return receipts_add_pending(k->receipts, name, &data, ret_ref);
+    const enum err err = admit_receipt(k, name);
+    return err == ERR_OK ? receipts_add_pending(k->receipts, name, &data, ret_ref) : err;
 }
 
 enum err receipt_reserve(struct keyspace *k, const struct shard *s, struct counter_name name, struct request_id id,
@@ -187,6 +233,30 @@ enum err receipt_reserve_event(const struct open_key *o, struct counter_name nam
     if (err == ERR_OK) receipt_at(r, *ret_ref)->event_ms = (uint32_t)(event->at_ms % DAY_MS) + 1;
     spinlock_give(&r->lock);
     return err;
+}
+
+enum err receipt_reserve_witness(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
+                                 uint32_t ret_refs[2])
+{
+    struct receipts *r = o->k->receipts;
+    spinlock_take(&r->lock);
+    const struct event_copies copies = event_copies_find(o, event);
+    const struct witness witness = { event->id, event->amount, event->at_ms,
+                                     .has_other_time = !event->is_stored && !copies.has_same_time };
+    enum err err = copies.is_pending ? ERR_EXISTS : admit_receipt(o->k, name);
+    if (err == ERR_OK) err = witness_add_pending(r, name, &witness, ret_refs);
+    spinlock_give(&r->lock);
+    return err;
+}
+
+bool meter_has_witnesses(const struct open_key *o)
+{
+    struct receipts *r = o->k->receipts;
+    spinlock_take(&r->lock);
+    const struct meter_receipts *m = meter_receipts_of(r, meter_receipt_scope(o));
+    const bool has_any = m && m->witness_ms > r->horizon_ms;
+    spinlock_give(&r->lock);
+    return has_any;
 }
 
 bool counter_has_receipts(const struct keyspace *k, struct counter_name name)

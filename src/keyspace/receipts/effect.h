@@ -9,6 +9,25 @@
 
 struct open_key;
 
+/* An event that its meter is to remember. */
+struct event_attempt {
+    struct request_id id;
+    decimal amount;
+    uint64_t at_ms;
+    bool is_stored; /* the meter's blocks have it */
+    /* Whether they have this hash; the minute counts from 1970. */
+    bool (*blocks_have)(const struct open_key *o, uint64_t hash, uint32_t minute);
+};
+
+/* What the meter's receipts with the event's id show. */
+struct event_copies {
+    bool counts;          /* one stands for an event that the meter counts, */
+    bool has_same_time;   /* ... which has this time */
+    bool is_pending;      /* ... or has not been committed */
+    bool was_cleared;     /* one above the horizon does not */
+    uint64_t earliest_ms; /* of the sealed ones; UINT64_MAX without any */
+};
+
 /* --- These need the store's lock. --- */
 
 /* Whether this node holds the increment, or held it until it was garbage-collected. entry_seq is that of the counter's
@@ -28,6 +47,8 @@ uint32_t receipt_cell(const struct keyspace *k, const struct shard *s, uint32_t 
 MUST_USE enum err receipt_look_up(const struct keyspace *k, const struct shard *s, struct counter_name name,
                                   struct request_id id, decimal amount);
 
+struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event);
+
 /* --- These take it. --- */
 
 /* Call before an increment of a counter or a member, which cannot be undone, and receipt_conclude after it. Fails as
@@ -36,14 +57,14 @@ MUST_USE enum err receipt_reserve(struct keyspace *k, const struct shard *s, str
                                   struct request_id id, decimal amount, uint32_t *ret_ref);
 /* The same for the leaf of an event that its meter is to remember. An earlier attempt makes it a replay only while
  * that counts. With is_stored the meter has the event, and it always fails. */
-struct event_attempt {
-    struct request_id id;
-    decimal amount;
-    uint64_t at_ms;
-    bool is_stored;
-};
 MUST_USE enum err receipt_reserve_event(const struct open_key *o, struct counter_name name,
                                         const struct event_attempt *event, uint32_t *ret_ref);
+/* The same for the witness of a replay, which has two items. ERR_EXISTS if the replay needs none, because its first
+ * attempt is in the same commit. */
+MUST_USE enum err receipt_reserve_witness(const struct open_key *o, struct counter_name name,
+                                          const struct event_attempt *event, uint32_t ret_refs[2]);
+/* Whether the meter has a witness above the horizon. */
+bool meter_has_witnesses(const struct open_key *o);
 bool counter_has_receipts(const struct keyspace *k, struct counter_name name);
 /* Keeps a new pending receipt if its increment was applied, and cancels it otherwise. */
 void receipt_conclude(const struct keyspace *k, const struct shard *s, struct counter_name name, uint32_t ref,

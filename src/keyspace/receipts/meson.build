@@ -9,4 +9,5 @@ keyspace_sources += files(
   'retention.c',
   'tables.c',
   'trailers.c',
+  'witnesses.c',
 )

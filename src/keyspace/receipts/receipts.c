@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "keyspace/receipts/trailers.h"
+#include "keyspace/receipts/witnesses.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -32,6 +33,7 @@ struct receipts *receipts_new(uint64_t secret)
     if (!r) return NULL;
     r->secret = secret * UINT64_C(0x9e3779b97f4a7c15) | 1;
     r->window_ms = ID_WINDOW_MS_DEFAULT;
+    atomic_init(&r->lease_end_ms, UINT64_MAX);
     r->stats.bytes_max = ID_MEMORY_DEFAULT;
     r->by_id = (struct chain_table){ .link_of = link_of_receipt, .context = r };
     r->by_name = (struct chain_table){ .link_of = link_of_counter, .context = r };
@@ -299,10 +301,12 @@ bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
 static bool is_contested(const struct receipts *r, uint32_t scope, struct request_id id)
 {
     uint32_t count = 0;
-    bool is_open = false;
-    for (uint32_t ref = receipts_first(r, scope, id); ref > 0; ref = receipts_next(r, ref), count++)
-        is_open |= receipt_at(r, ref)->is_suspect || !receipt_chunk_of(r, ref)->log;
-    return count > 1 && is_open;
+    bool is_pending = false;
+    for (uint32_t ref = receipts_first(r, scope, id); ref > 0; ref = receipts_next(r, ref), count++) {
+        if (receipt_at(r, ref)->is_suspect) return true;
+        is_pending |= !receipt_chunk_of(r, ref)->log;
+    }
+    return count > 1 && is_pending;
 }
 
 struct bytes receipts_contested(struct receipts *r, uint32_t scope)
@@ -334,8 +338,21 @@ static enum err note_contested(struct receipts *r, uint32_t counter, struct requ
     return ERR_OK;
 }
 
-/* Fills a free slot of a log, for a bucket that the caller holds. The trailer and its receipt are exempt from the
- * memory limit, so that a backfill does not crowd out other ids. */
+/* Exempts this item of a log and the one before it from the memory limit, so that a backfill does not crowd out other
+ * ids. */
+static void keep_pair(struct receipts *r, uint32_t ref)
+{
+    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    struct receipt_counter *bucket = counter_at(r, receipt_at(r, ref)->counter);
+    const uint32_t pair_bytes = 2 * chunk_bytes(chunk) / CHUNK_RECEIPTS + 1,
+                   rest = chunk_bytes(chunk) - chunk->kept_bytes;
+    chunk->kept_bytes += pair_bytes < rest ? pair_bytes : rest;
+    r->kept_bytes += pair_bytes < rest ? pair_bytes : rest;
+    counter_keep(r, bucket);
+    counter_keep(r, counter_at(r, bucket->scope));
+}
+
+/* Fills a free slot of a log, for a bucket that the caller holds. */
 static enum err trailer_create(struct receipts *r, uint32_t ref, uint32_t counter, const struct receipt_data *data)
 {
     struct meter_receipts *meter = reserve_meter_receipts(r, counter);
@@ -347,13 +364,7 @@ static enum err trailer_create(struct receipts *r, uint32_t ref, uint32_t counte
                                             .is_correction = true,
                                             .is_suspect = true };
     trailer_link(r, &meter->trailers, ref);
-    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
-    const uint32_t pair_bytes = 2 * chunk_bytes(chunk) / CHUNK_RECEIPTS + 1,
-                   rest = chunk_bytes(chunk) - chunk->kept_bytes;
-    chunk->kept_bytes += pair_bytes < rest ? pair_bytes : rest;
-    r->kept_bytes += pair_bytes < rest ? pair_bytes : rest;
-    counter_keep(r, counter_at(r, counter));
-    counter_keep(r, counter_at(r, counter_at(r, counter)->scope));
+    keep_pair(r, ref);
     return ERR_OK;
 }
 
@@ -531,7 +542,7 @@ static void note_suspect(struct receipts *r, uint32_t ref)
 {
     if (receipt_at(r, ref)->is_suspect) return;
     receipt_at(r, ref)->is_suspect = true;
-    const struct suspect suspect = { receipt_chunk_of(r, ref)->log, receipt_position(r, ref), 0 };
+    const struct suspect suspect = { receipt_chunk_of(r, ref)->log, receipt_position(r, ref), 0, false };
     buffer_bytes(&r->suspects, bytes_of(&suspect, sizeof suspect));
 }
 
@@ -549,6 +560,23 @@ static enum err note_suspects(struct receipts *r, uint32_t ref)
     return buffer_end(&r->suspects);
 }
 
+/* If this correction ends a witness, the first item becomes a suspect. */
+static enum err note_witness(struct receipts *r, uint32_t ref)
+{
+    const struct receipt_data data = receipt_read(r, ref);
+    const uint32_t counter = receipt_at(r, ref)->counter;
+    if (!data_ends_witness(&data) || counter_at(r, counter)->scope == counter) return ERR_OK;
+    const uint32_t first = log_find(r, receipt_chunk_of(r, ref)->log, receipt_position(r, ref) - 1);
+    if (first == 0 || receipt_at(r, first)->is_correction || receipt_at(r, first)->counter != counter) return ERR_OK;
+    keep_pair(r, ref);
+    note_suspect(r, first);
+    if (note_contested(r, counter, receipt_read(r, first).id) != ERR_OK) return ERR_NOMEM;
+    struct meter_receipts *meter = meter_receipts_of(r, counter);
+    if (data.time_ms > meter->witness_ms) meter->witness_ms = data.time_ms;
+    if (data.time_ms > r->witness_ms) r->witness_ms = data.time_ms;
+    return buffer_end(&r->suspects);
+}
+
 /* The reserved slot has been filled. */
 static enum err log_advance(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t time_ms)
 {
@@ -560,7 +588,7 @@ static enum err log_advance(struct receipts *r, uint32_t ref, uint64_t seq, uint
     if (x->is_correction && !receipt_is_trailer(x)) chunk->has_corrections = true;
     chunk->count++;
     chunk->log->end++;
-    return x->is_correction ? ERR_OK : note_suspects(r, ref);
+    return receipt_is_trailer(x) ? ERR_OK : x->is_correction ? note_witness(r, ref) : note_suspects(r, ref);
 }
 
 enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_name name,
@@ -627,21 +655,40 @@ void receipts_cancel_pending(struct receipts *r, uint32_t ref)
     free_slot(r, ref);
 }
 
-static enum err append_trailer(struct receipts *r, uint32_t receipt, uint64_t at_ms)
+static enum err append_trailer(struct receipts *r, uint32_t counter, struct receipt_data data)
 {
-    const struct receipt_data data = trailer_data(receipt_read(r, receipt), at_ms);
-    const uint32_t counter = receipt_at(r, receipt)->counter, ref = log_reserve(r, r->own, data.seq, data.time_ms);
+    const uint32_t ref = log_reserve(r, r->own, data.seq, data.time_ms);
     if (ref == 0) return ERR_NOMEM;
     if (trailer_create(r, ref, counter, &data) != ERR_OK) return log_unreserve(r, r->own, ref);
     counter_at(r, counter)->receipts++;
     return log_advance(r, ref, data.seq, data.time_ms);
 }
 
+/* Only an import adds those, since it knows an event's hash but not its time. */
+static bool is_pending_trailer(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt *x = receipt_at(r, ref);
+    if (!x->is_correction || counter_at(r, x->counter)->scope == x->counter) return false;
+    const struct receipt_data data = receipt_read(r, ref);
+    return data_is_trailer(&data);
+}
+
+static enum err seal_trailer(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t time_ms)
+{
+    struct receipt_data data = receipt_read(r, ref);
+    data.seq = seq;
+    data.time_ms = time_ms;
+    const enum err err = append_trailer(r, receipt_at(r, ref)->counter, data);
+    if (err == ERR_OK) receipts_cancel_pending(r, ref);
+    return err;
+}
+
 enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms)
 {
     uint64_t time_ms = now_ms > r->horizon_ms ? now_ms : r->horizon_ms + 1;
-    if (receipt_at(r, ref)->is_correction && time_ms < r->correction_ms) time_ms = r->correction_ms;
     if (!r->own && receipts_log(r, &r->own_writer, r->own_incarnation_id, &r->own) != ERR_OK) return ERR_NOMEM;
+    if (is_pending_trailer(r, ref)) return seal_trailer(r, ref, seq, time_ms);
+    if (receipt_at(r, ref)->is_correction && time_ms < r->correction_ms) time_ms = r->correction_ms;
     const uint32_t logged = log_reserve(r, r->own, seq, time_ms);
     if (logged == 0) return ERR_NOMEM;
     if (set_fraction(r, logged, fraction_at(r, ref)) != ERR_OK) return log_unreserve(r, r->own, logged);
@@ -651,5 +698,6 @@ enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, u
     pop_pending(r, ref);
     free_slot(r, ref);
     const enum err err = log_advance(r, logged, seq, time_ms);
-    return err == ERR_OK && event_ms > 0 ? append_trailer(r, logged, event_ms - 1) : err;
+    if (err != ERR_OK || event_ms == 0) return err;
+    return append_trailer(r, receipt_at(r, logged)->counter, trailer_data(receipt_read(r, logged), event_ms - 1));
 }

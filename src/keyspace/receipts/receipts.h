@@ -103,22 +103,27 @@ struct receipt_log {
     struct buffer chunks;  /* uint32_t handles, by position */
 };
 
-/* A receipt that has an earlier one with the same id; in a meter and without a trailer, any other one. */
+/* A receipt that has an earlier one with the same id; in a meter and without a trailer, any other one. Also a
+ * witness (witnesses.h) that is not settled yet. */
 struct suspect {
     const struct receipt_log *log;
     uint64_t position;
     uint32_t clean_polls; /* consecutive polls after which it needed no correction */
+    bool was_missing;     /* the event of a witness, after the latest poll */
 };
 
 struct receipts {
     struct spinlock lock;
     atomic_uint pending;
-    atomic_uint pending_coarse; /* of those, in hours or days; usually 0, which saves a commit looking for them */
+    atomic_uint pending_coarse;     /* of those, in hours or days; usually 0, which saves a commit looking for them */
+    _Atomic(uint64_t) lease_end_ms; /* from then on, the replay of a remembered event needs a witness */
     uint32_t window_ms;
     uint64_t secret;
     uint64_t horizon_ms;
     uint64_t correction_ms; /* the earliest date for pending corrections */
     uint64_t recovered_ms;  /* the latest date that recovery has read */
+    uint64_t witness_ms;    /* the date of the latest witness */
+    uint64_t witnesses_written;
     struct id_stats stats;
     uint64_t kept_bytes; /* of stats.bytes, those that rule (4) exempts from the limit */
     uint32_t meters;     /* that have receipts */

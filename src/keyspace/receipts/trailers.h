@@ -31,10 +31,11 @@ struct trailer_list {
     struct trailer_cursor stored; /* ... up to this one have been handed over */
 };
 
-/* Of a meter that has a trailer, or an id with several receipts. */
+/* Of a meter that has a trailer, a witness, or an id with several receipts. */
 struct meter_receipts {
     struct buffer contested; /* struct request_id */
     struct trailer_list trailers;
+    uint64_t witness_ms; /* the date of the latest witness */
 };
 
 static inline uint64_t event_hash_of(struct request_id id, uint64_t at_ms)
@@ -43,14 +44,19 @@ static inline uint64_t event_hash_of(struct request_id id, uint64_t at_ms)
 }
 
 /* The trailer for a receipt. Its amount is 1 + the event's minute of the day. */
-static inline struct receipt_data trailer_data(struct receipt_data receipt, uint64_t at_ms)
+static inline struct receipt_data trailer_of_hash(struct receipt_data receipt, uint64_t hash, uint64_t minute)
 {
-    return (struct receipt_data){ .id = { event_hash_of(receipt.id, at_ms), TRAILER_MARK },
-                                  .delta = (int64_t)(at_ms % DAY_MS / MINUTE_MS) + 1,
+    return (struct receipt_data){ .id = { hash, TRAILER_MARK },
+                                  .delta = (int64_t)(minute % (DAY_MS / MINUTE_MS)) + 1,
                                   .seq = receipt.seq,
                                   .time_ms = receipt.time_ms,
                                   .tag = receipt.tag,
                                   .is_correction = true };
+}
+
+static inline struct receipt_data trailer_data(struct receipt_data receipt, uint64_t at_ms)
+{
+    return trailer_of_hash(receipt, event_hash_of(receipt.id, at_ms), at_ms / MINUTE_MS);
 }
 
 /* For a receipt of a bucket. */

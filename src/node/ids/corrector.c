@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/ids/corrector.h"
 
+#include "keyspace/meter/record.h"
 #include "keyspace/receipts/duplicates.h"
 #include "node/context.h"
 #include "node/ids/handover_round.h"
+#include "node/ids/id_lease.h"
 #include "node/replication/salvage.h"
 
 #define ROUND_MS 250u
@@ -18,13 +20,16 @@ struct corrector {
     bool is_active; /* the node or a peer held receipts at the last round */
     bool is_polling, is_passing, is_expiring;
     struct barrier_poll poll;
+    bool was_elected;       /* when the poll began; the other members poll only to settle witnesses */
     uint64_t poll_clock_ms; /* the earliest clock before the poll */
     struct duplicate_pass pass;
+    struct id_lease lease;
 };
 
 void corrector_start(struct node *n)
 {
     struct receipts *r = n->receipts;
+    if (!membership_is_alone(&n->members)) atomic_store(&r->lease_end_ms, 0);
     receipt_sync_set_writer(n);
     receipt_sync_locate(n);
     spinlock_take(&r->lock);
@@ -60,18 +65,24 @@ static uint64_t window_start_ms(const struct node *n)
     return clock_ms > n->receipts->window_ms ? clock_ms - n->receipts->window_ms : 0;
 }
 
-static void start_pass(struct node *n, bool corrects)
+static void start_pass(struct node *n, bool has_polled)
 {
     struct corrector *c = n->corrector;
     c->is_passing = true;
-    c->pass = (struct duplicate_pass){ corrects, is_replicated, n, .horizon_ms = handover_round_horizon_ms(n) };
+    c->pass = (struct duplicate_pass){ .corrects = has_polled && c->was_elected,
+                                       .is_replicated = is_replicated,
+                                       .context = n,
+                                       .horizon_ms = handover_round_horizon_ms(n),
+                                       .has_polled = has_polled,
+                                       .hooks = &meter_witness_hooks };
     if (window_start_ms(n) < c->pass.horizon_ms) c->pass.horizon_ms = window_start_ms(n);
 }
 
 static void continue_pass(struct node *n)
 {
     struct corrector *c = n->corrector;
-    if (c->pass.corrects && barrier_poll_state(n, c->poll) == POLL_VOID) c->pass.corrects = false;
+    if (c->pass.has_polled && barrier_poll_state(n, c->poll) == POLL_VOID)
+        c->pass.corrects = c->pass.has_polled = false;
     c->is_passing = !duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP);
     c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
 }
@@ -94,10 +105,12 @@ static void start_round(struct node *n)
         if (node_may_answer(l)) receipt_sync_report(n, l);
     }
     if (c->is_passing || n->now_ms < c->pass_at_ms) return;
-    if (c->is_active && !c->is_polling && is_elected(n, &c->poll_clock_ms)) {
+    const bool may_poll = c->is_active && !c->is_polling;
+    if (may_poll) c->was_elected = is_elected(n, &c->poll_clock_ms);
+    if (may_poll && (c->was_elected || c->pass.has_witnesses)) {
         c->poll = barrier_poll_start(n);
         c->is_polling = true;
-        handover_round_begin(n, c->poll, c->poll_clock_ms, window_start_ms(n));
+        if (c->was_elected) handover_round_begin(n, c->poll, c->poll_clock_ms, window_start_ms(n));
     } else {
         start_pass(n, false);
     }
@@ -107,6 +120,7 @@ void corrector_step(struct node *n)
 {
     struct corrector *c = n->corrector;
     struct receipts *r = n->receipts;
+    id_lease_step(n, &c->lease);
     if (r->logs_count == 0) return;
     receipt_sync_locate(n);
     if (n->now_ms >= c->round_at_ms) start_round(n);

@@ -2,5 +2,6 @@
 node_sources += files(
   'corrector.c',
   'handover_round.c',
+  'id_lease.c',
   'receipt_sync.c',
 )

@@ -5,7 +5,7 @@
  *  (2) It goes by the earliest of their clocks, and by the longest retention that any member has reported.
  *  (3) Freeing minutes loses no amount, and needs nothing more. Hours need a majority, a report from every member
  *      since the start, and a clock that a peer confirms or that has been steady for a while. Days also need all
- *      members, and a meter loses one an hour at most. Ids need the same as hours.
+ *      members, and a meter loses one an hour at most. Ids need the same as hours, and a poll.
  *  (4) A pass starts only when the connected peers have the previous one on disk. So a floor is replicated before its
  *      deletions, and a repair before its floor. */
 #ifndef QUIPU_NODE_METERS_SWEEPER_H

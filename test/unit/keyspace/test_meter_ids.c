@@ -224,6 +224,27 @@ static void retention_runs_from_the_recording(void **state)
     fixture_release(&f);
 }
 
+static void witness_keeps_the_ids_of_its_meter(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(begin(&f));
+    assert_ok(record(&f, "m", 1, TODAY_MS));
+    (void)pass_window(&f);
+    struct meter_sweep unpolled = { .ids_from_ms = NOW_MS + DAY_MS };
+    while (!meter_sweep_step(f.keyspace, &unpolled)) continue;
+    assert_true(unpolled.needs_poll);
+    atomic_store(&keyspace_receipts(f.keyspace)->lease_end_ms, 0);
+    assert_err(record(&f, "m", 1, TODAY_MS), ERR_EXISTS);
+    commit_all(&f);
+    sweep(&f, NOW_MS + DAY_MS);
+    assert_int_equal(count_blocks(&f, ID_LEVEL_DAY), 1);
+    (void)pass_window(&f);
+    sweep(&f, NOW_MS + DAY_MS);
+    assert_int_equal(count_blocks(&f, ID_LEVEL_DAY), 0);
+    fixture_release(&f);
+}
+
 static void test_memory_limit_refuses_new_events_but_not_their_handover(void **state)
 {
     (void)state;
@@ -252,6 +273,7 @@ int main(void)
         cmocka_unit_test(handover_during_a_large_deletion_leaves_no_ids),
         cmocka_unit_test(resent_events_leave_nothing_for_queries_to_examine),
         cmocka_unit_test(retention_runs_from_the_recording),
+        cmocka_unit_test(witness_keeps_the_ids_of_its_meter),
         cmocka_unit_test(test_memory_limit_refuses_new_events_but_not_their_handover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
