@@ -16,6 +16,7 @@ from cluster import QUIPU, ROOT, clean_environment, wait_digests, wait_mesh
 from sharding import SLOTS, Shard, all_nodes, new_shards, run_shards, start_shards
 from test_cli import Stub, fails, http, out, quipu
 from test_import_types import contents, fill
+from test_versions import release
 from waiting import SLOW, eventually
 
 DAY_MS = 86400000
@@ -372,10 +373,60 @@ def test_ids_that_two_nodes_import_are_not_corrected(cluster):
     assert sum(node.metric("quipu_duplicates_corrected_total") for node in targets) <= 1
 
 
+def test_imported_event_is_a_replay_at_any_time_until_its_meter_is_deleted(cluster):
+    source, target = cluster.new().start(), cluster.new().start()
+
+    def record(node, event, *at):
+        return node.redis().execute_command("QUIPU.RECORD", "m", 5, *(("AT", *at) if at else ()), "ID", event)
+    assert record(source, "resent", YESTERDAY_MS + 1) == record(source, "deleted", YESTERDAY_MS) == 1
+    source.redis().delete("m")
+    assert record(source, "a", YESTERDAY_MS) == record(source, "resent", YESTERDAY_MS + 7200000) == 1
+    for _ in range(2):
+        out("import", f"redis://{source.id}", "--types", "all", node=target)
+    target.kill()
+    target.start().wait_ready()
+    for node in source, target:
+        for event in "a", "resent":
+            assert [record(node, event, *at) for at in ([YESTERDAY_MS], [YESTERDAY_MS - DAY_MS], [])] == [0] * 3
+        assert record(node, "deleted", YESTERDAY_MS) == 1
+        assert table(quipu("usage", "--last", "4d", node=node).stdout.decode()) == {"m": "15"}
+        node.redis().delete("m")
+        assert record(node, "a", YESTERDAY_MS + 1) == record(node, "resent", YESTERDAY_MS + 7200000) == 1
+
+
+def test_import_warns_that_an_old_release_keeps_its_ids(cluster):
+    source, target = cluster.new(), cluster.new().start()
+    source.program = release("0.4.0")
+    source.start().redis().incr("hits")
+    result = quipu("import", f"redis://{source.id}", "--json", node=target)
+    assert result.returncode == 0 and target.count("hits") == 1
+    assert ["recent ids" in warning for warning in json.loads(result.stdout)["warnings"]] == [True]
+
+
+def test_import_warns_of_uncorrected_duplicates(cluster):
+    a, b, c = cluster.start(3, *cluster.QUICK)
+    target = cluster.new().start()
+
+    def warnings() -> list[str]:
+        return json.loads(quipu("import", f"redis://{a.id}", "--json", node=target).stdout).get("warnings", [])
+    c.kill()
+    a.kill()
+    b.redis().execute_command("INCREX", "hits", "BYINT", 5, "ID", "retried")
+    b.kill()
+    a.start().redis().execute_command("INCREX", "hits", "BYINT", 5, "ID", "retried")
+    b.start()
+    eventually(lambda: a.count("hits") == 10 and a.metric("quipu_duplicates_waiting") == 1, 20, "a duplicate waits")
+    assert ["not corrected yet" in warning for warning in warnings()] == [True]
+    c.start()
+    eventually(lambda: a.metric("quipu_duplicates_waiting") == 0, 20, "the duplicate is corrected")
+    assert warnings() == [] and target.count("hits") == 5
+
+
 def test_bad_receipts_are_refused(cluster):
     client = cluster.new().start().redis()
     for words in (("QUIPU.RECEIPTS", -1), ("QUIPU.ADDRECEIPT", "a", "short", 1), ("QUIPU.ADDRECEIPT", "a", "x" * 13, 1),
-                  ("QUIPU.ADDRECEIPT", "a", "x" * 12, "one")):
+                  ("QUIPU.ADDRECEIPT", "a", "x" * 12, "one"),
+                  *(("QUIPU.ADDRECEIPT", "a", b"x" * 12 + b"day:2026-01-01\0" + end, 1) for end in (b"", b"x" * 10))):
         with pytest.raises(Exception, match="cursor|receipt"):
             client.execute_command(*words)
     assert client.execute_command("QUIPU.RECEIPTS", 2 ** 63 - 1) == [b"0", []] and client.dbsize() == 0

@@ -266,6 +266,9 @@ static bool copy_servers(struct migration *m)
     for (size_t at = 0; ok && at < server_count(m); at++)
         ok = open_server_at(m, at) && check_server(m, at) && scanner_run(&m->scanner, m->url.db) &&
              check_server(m, at) && loader_flush(&m->loader);
+    if (m->scanner.lacks_receipts)
+        warn(m, "the source runs a release before 0.5.0, which cannot list its recent ids, so a retry counts again in "
+                "the copy; upgrade the source first, or let the clients finish their retries there");
     if (m->scanner.may_lack_field_ttls)
         warn(m, "the source refused HPTTL, so hash fields with their own TTL may have been copied without it");
     return ok;

@@ -380,7 +380,10 @@ static bool emit_receipts(struct scanner *s)
         pipeline_bytes(&s->pages, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
         freeReplyObject(page);
         page = pipeline_read(&s->pages);
-        if (redis_reply_is_error(page, "ERR unknown command")) break; /* a release before 0.5.0 */
+        if (redis_reply_is_error(page, "ERR unknown command")) {
+            s->lacks_receipts = true;
+            break;
+        }
         ok = redis_reply_is_page(page) || pipeline_reject(&s->pages, "QUIPU.RECEIPTS", page);
         for (size_t i = 0; ok && i + 3 <= page->element[1]->elements; i += 3)
             ok = emit_receipt(s, page->element[1]->element + i);

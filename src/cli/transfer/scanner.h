@@ -37,6 +37,7 @@ struct scanner {
     bool lacks_getrange;                               /* a node of a release that has only integers */
     uint64_t keys[DATA_TYPES_COUNT], fields, with_ttl; /* that were passed on; the fields are those of hashes */
     uint64_t receipts;
+    bool lacks_receipts; /* a node of a release before 0.5.0 cannot list them */
     struct skipped skipped[SKIP_REASONS_MAX];
     size_t skipped_count;
     struct skipped field_ttls; /* the hashes that were copied without the TTLs of their fields; no reason */

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/ops/receipt_transfer.h"
 
-#include "keyspace/meter/open_meter.h"
+#include "keyspace/meter/id_blocks.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/receipts/trailers.h"
+#include "keyspace/receipts/witnesses.h"
 #include "keyspace/store/memory_usage.h"
 
 #define PAGE_RECEIPTS 256u
@@ -10,7 +12,8 @@
 
 /* Listing */
 
-/* Writes each receipt's counter, id and amount. Returns the next cursor. */
+/* Writes each receipt's counter, id and amount, its trailer's amount or 0, and the trailer's hash. Returns the next
+ * cursor. */
 static uint64_t copy_page(const struct receipts *r, uint32_t db, uint64_t cursor, struct buffer *page)
 {
     uint32_t log = cursor % (1u << LOG_BITS);
@@ -19,7 +22,8 @@ static uint64_t copy_page(const struct receipts *r, uint32_t db, uint64_t cursor
         const uint32_t ref = log_seek(r, r->logs[log], position);
         position = ref > 0 ? receipt_position(r, ref) + 1 : 0;
         log += ref == 0;
-        if (ref == 0 || receipt_at(r, ref)->is_correction || receipt_trailer(r, ref) > 0 ||
+        struct witness witness;
+        if (ref == 0 || receipt_at(r, ref)->is_correction || witness_read(r, ref, &witness) ||
             name_decode(receipt_name(r, ref)).db != db)
             continue;
         const struct request_id id = receipt_read(r, ref).id;
@@ -27,8 +31,27 @@ static uint64_t copy_page(const struct receipts *r, uint32_t db, uint64_t cursor
         buffer_u64(page, id.low);
         buffer_u32(page, id.high);
         buffer_signed(page, receipt_amount(r, ref));
+        const uint32_t trailer = receipt_trailer(r, ref);
+        buffer_u32(page, trailer > 0 ? (uint32_t)receipt_at(r, trailer)->delta : 0);
+        buffer_u64(page, trailer > 0 ? receipt_at(r, trailer)->id_low : 0);
     }
     return log < r->logs_count ? position << LOG_BITS | log : 0;
+}
+
+/* The lock of the receipts is held. An id can have several receipts, of which a deletion has cleared some. */
+static bool is_in_meter(const struct open_key *o, struct bytes stored, const struct portable_receipt *receipt)
+{
+    const struct receipts *r = o->k->receipts;
+    for (uint32_t ref = receipts_first(r, meter_receipt_scope(o), receipt->id); ref > 0; ref = receipts_next(r, ref)) {
+        const bool is_in_bucket = receipt_chunk_of(r, ref)->log && bytes_equal(receipt_name(r, ref), stored);
+        const uint32_t trailer = is_in_bucket ? receipt_trailer(r, ref) : 0;
+        if (trailer > 0 && receipt_at(r, trailer)->id_low == receipt->hash && receipt_counts_in_meter(o, ref))
+            return true;
+    }
+    const uint64_t day_ms = floor_round_down(RESOLUTION_DAY, bucket_start_ms(receipt->bucket));
+    uint64_t commit = 0;
+    return id_blocks_have(o, (struct event_hash){ receipt->hash, (uint32_t)(day_ms / MINUTE_MS) + receipt->minute },
+                          &commit);
 }
 
 static bool is_replay(struct keyspace *k, struct bytes stored, const struct portable_receipt *receipt)
@@ -38,10 +61,12 @@ static bool is_replay(struct keyspace *k, struct bytes stored, const struct port
     const struct open_key o = key_lock(k, &key);
     const struct counter_name name = { keyspace_hash(k, stored), stored };
     spinlock_take(&k->receipts->lock);
-    const enum err err = receipt_look_up(k, o.s, name, receipt->id, receipt->amount);
+    const bool is_known = receipt->is_remembered
+                              ? is_in_meter(&o, stored, receipt)
+                              : receipt_look_up(k, o.s, name, receipt->id, receipt->amount) == ERR_EXISTS;
     spinlock_give(&k->receipts->lock);
     key_unlock(&o);
-    return err == ERR_EXISTS;
+    return is_known;
 }
 
 enum err keyspace_list_receipts(struct keyspace *k, uint32_t db, uint64_t *cursor, receipt_visitor *visit,
@@ -58,6 +83,10 @@ enum err keyspace_list_receipts(struct keyspace *k, uint32_t db, uint64_t *curso
         struct portable_receipt receipt = { .id.low = reader_u64(&in) };
         receipt.id.high = reader_u32(&in);
         receipt.amount = reader_signed(&in);
+        const uint32_t minute_from_one = reader_u32(&in);
+        receipt.is_remembered = minute_from_one > 0;
+        receipt.minute = (uint16_t)(minute_from_one - receipt.is_remembered);
+        receipt.hash = reader_u64(&in);
         receipt.is_event = meter_bucket_of_name(stored, &receipt.bucket);
         if ((receipt.is_event || name_is_of_key(stored)) && is_replay(k, stored, &receipt))
             visit(context, name_decode(stored).key, &receipt);
@@ -95,6 +124,18 @@ static enum err touch_bucket(struct open_key *o, struct key_member *m, uint64_t 
     return err;
 }
 
+/* A commit seals the newest pending receipt first, so this one will follow the next. */
+static enum err reserve_trailer(struct receipts *r, struct counter_name name, const struct portable_receipt *receipt,
+                                uint32_t *ret_ref)
+{
+    REQUIRE(receipt->is_event);
+    const struct receipt_data trailer = trailer_of_hash((struct receipt_data){ 0 }, receipt->hash, receipt->minute);
+    spinlock_take(&r->lock);
+    const enum err err = receipts_add_pending(r, name, &trailer, ret_ref);
+    spinlock_give(&r->lock);
+    return err;
+}
+
 enum err keyspace_add_receipt(struct keyspace *k, const struct key_ref *key, const struct portable_receipt *receipt,
                               uint64_t *ret_commit)
 {
@@ -105,16 +146,18 @@ enum err keyspace_add_receipt(struct keyspace *k, const struct key_ref *key, con
     const struct counter_name name = { receipt->is_event ? m.hash : key->hash, receipt->is_event
                                                                                    ? meter_stored_name(&o, &m, &room)
                                                                                    : key_stored_name(key, &room) };
-    uint32_t ref;
+    uint32_t ref, trailer = 0;
     *ret_commit = 0;
     enum err err = keyspace_may_write(k);
     if (err == ERR_OK && memory_usage_is_full(k)) err = ERR_NOMEM;
+    if (err == ERR_OK && receipt->is_remembered) err = reserve_trailer(k->receipts, name, receipt, &trailer);
     if (err == ERR_OK) err = receipt_reserve(k, o.s, name, receipt->id, receipt->amount, &ref);
     if (err == ERR_OK) {
         err = receipt->is_event ? touch_bucket(&o, &m, ret_commit) : touch_counter(&o, ret_commit);
         /* Its tag stays 0, which places it before any reset in this commit. */
         if (err != ERR_OK) receipt_conclude(k, o.s, name, ref, false);
     }
+    if (err != ERR_OK && trailer > 0) receipt_conclude(k, o.s, name, trailer, false);
     key_unlock(&o);
     return err == ERR_ID_REUSED ? ERR_EXISTS : err;
 }

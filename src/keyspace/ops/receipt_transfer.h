@@ -16,12 +16,16 @@ struct portable_receipt {
     decimal amount;
     bool is_event; /* of a meter; otherwise an increment of a counter */
     struct bucket bucket;
+    bool is_remembered; /* the meter has the event under this hash, in this minute of the bucket's day */
+    uint16_t minute;
+    uint64_t hash;
 };
 
 typedef void receipt_visitor(void *context, struct bytes key, const struct portable_receipt *receipt);
 
-/* Visits a page of the database's receipts that are in force, without holding a lock. It omits corrections, and the
- * events that their meters remember. *cursor is 0 at the start and after the last page. ERR_NOMEM. */
+/* Visits a page of the database's receipts that are in force, without holding a lock. It omits corrections,
+ * witnesses, and remembered events that no longer count. *cursor is 0 at the start and after the last page. ERR_NOMEM.
+ */
 MUST_USE enum err keyspace_list_receipts(struct keyspace *k, uint32_t db, uint64_t *cursor, receipt_visitor *visit,
                                          void *context);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands with which `quipu import` copies recent ids. On the wire, a receipt is the hash of its id, followed for
- * an event by the name of its bucket. */
+ * an event by the name of its bucket, and for a remembered one by a zero byte, its hash and its minute. */
 #include "command/receipts.h"
 
 #include "command/bucket_text.h"
@@ -9,6 +9,8 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+
+#define REMEMBERED_BYTES 11u
 
 struct receipt_page {
     struct reply items;
@@ -19,13 +21,16 @@ static void put_receipt(void *context, struct bytes key, const struct portable_r
 {
     struct receipt_page *page = context;
     const struct bucket_text bucket = receipt->is_event ? bucket_text_of(receipt->bucket) : (struct bucket_text){ "" };
-    uint8_t text[REQUEST_ID_BYTES + sizeof bucket.text];
+    uint8_t text[REQUEST_ID_BYTES + sizeof bucket.text + REMEMBERED_BYTES];
     struct decimal_text room;
     little_endian_store(text, receipt->id.low, 8);
     little_endian_store(text + 8, receipt->id.high, 4);
     memcpy(text + REQUEST_ID_BYTES, bucket.text, sizeof bucket.text);
+    const size_t len = REQUEST_ID_BYTES + strlen(bucket.text);
+    little_endian_store(text + len + 1, receipt->hash, 8);
+    little_endian_store(text + len + 9, receipt->minute, 2);
     reply_bulk(&page->items, key);
-    reply_bulk(&page->items, bytes_of(text, REQUEST_ID_BYTES + strlen(bucket.text)));
+    reply_bulk(&page->items, bytes_of(text, len + (receipt->is_remembered ? REMEMBERED_BYTES : 0)));
     reply_bulk(&page->items, decimal_format(receipt->amount, &room));
     page->count += 3;
 }
@@ -53,6 +58,17 @@ void quipu_receipts(struct resp_session *s, const struct request *q)
     buffer_release(&items);
 }
 
+static bool parse_event(struct bytes text, struct portable_receipt *receipt)
+{
+    const uint8_t *end = memchr(text.ptr, 0, text.len);
+    const size_t len = end ? (size_t)(end - text.ptr) : text.len;
+    if (end && text.len - len != REMEMBERED_BYTES) return false;
+    receipt->is_remembered = end != NULL;
+    receipt->hash = end ? little_endian_load(end + 1, 8) : 0;
+    receipt->minute = end ? (uint16_t)little_endian_load(end + 9, 2) : 0;
+    return receipt->minute < DAY_MS / MINUTE_MS && bucket_text_parse(bytes_of(text.ptr, len), &receipt->bucket);
+}
+
 /* QUIPU.ADDRECEIPT key receipt amount */
 void quipu_addreceipt(struct resp_session *s, const struct request *q)
 {
@@ -62,7 +78,7 @@ void quipu_addreceipt(struct resp_session *s, const struct request *q)
     receipt.id.high = reader_u32(&in);
     receipt.is_event = !in.failed && reader_left(&in) > 0;
     if (in.failed || decimal_parse(request_arg(q, 3), &receipt.amount) != ERR_OK ||
-        (receipt.is_event && !bucket_text_parse(reader_bytes(&in, reader_left(&in)), &receipt.bucket))) {
+        (receipt.is_event && !parse_event(reader_bytes(&in, reader_left(&in)), &receipt))) {
         reply_error(&s->reply, "ERR the receipt and the amount must be as QUIPU.RECEIPTS returns them");
         return;
     }
