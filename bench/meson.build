@@ -3,7 +3,7 @@
 # compile them all.
 
 bench_programs = {
-  'hot_paths': [resp, []],
+  'hot_paths': [resp, allocator],
   'integer_load': [base, []],
   'keyspace_bench': [keyspace, []],
 }

@@ -292,7 +292,7 @@ enum err bytes_to_int64(struct bytes text, int64_t *ret_value)
     for (; at < text.len; at++) {
         if (text.ptr[at] < '0' || text.ptr[at] > '9') return ERR_INVALID;
         uint64_t digit = (uint64_t)(text.ptr[at] - '0');
-        in_range = in_range && value <= (limit - digit) / 10;
+        if (value >= INT64_MAX / 10) in_range = in_range && value <= (limit - digit) / 10;
         value = value * 10 + digit;
     }
     if (!in_range) return ERR_RANGE;

@@ -48,6 +48,7 @@ static int sortable_baseline_compare(const void *a, const void *b)
 
 static inline uint8_t *put_signed(uint8_t *to, int128 value)
 {
+    if (net_is_narrow(value)) return varint_put(to, zigzag((int64_t)value));
     uint128 rest = (uint128)value << 1 ^ (value < 0 ? ~(uint128)0 : 0);
     for (; rest > UINT64_MAX; rest >>= 7) *to++ = (uint8_t)(rest | 0x80);
     return varint_put(to, (uint64_t)rest);

@@ -119,7 +119,7 @@ bool contents_next(struct contents *c, struct holding *ret_holding)
 struct lifetime counter_lifetime(const struct replicas *replicas, struct counter_view view, uint64_t wall_ms)
 {
     struct lifetime l = { .holders = view.entries, .holders_count = view.count, .wall_ms = wall_ms, .now_ms = wall_ms };
-    bool has_legacy = false;
+    bool has_legacy = false, has_ttl = false;
     for (uint32_t i = 0; i < view.count; i++) {
         const struct extras *x = view.entries[i].entry.extras;
         lifetime_note_birth(&l, view.entries[i].entry.generation);
@@ -127,8 +127,10 @@ struct lifetime counter_lifetime(const struct replicas *replicas, struct counter
         lifetime_note_birth(&l, x->assigned.generation);
         lifetime_note_record(&l, &x->ttls);
         has_legacy |= extras_are_legacy(x);
+        has_ttl |= x->ttls.current.timestamp > 0;
     }
     if (has_legacy) legacy_counter_ttls(replicas, &l);
+    if (!has_legacy && !has_ttl) l.holders_count = 0; /* so that no query has to search them */
     return l;
 }
 

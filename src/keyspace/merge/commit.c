@@ -338,7 +338,9 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         records[i] = shard_pending_record(s, cells[i]->pending);
         __builtin_prefetch(records[i], 1);
     }
-    for (uint32_t i = 0; i < count && shard_uses_much_heap(s); i++) cell_prefetch_published(cells[i], records[i]);
+    if (shard_uses_much_heap(s)) {
+        for (uint32_t i = 0; i < count; i++) cell_prefetch_published(cells[i], records[i]);
+    }
     for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], &items[i]);
     shard_compact_arena(k, s);
     spinlock_give(&s->lock);

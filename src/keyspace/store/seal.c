@@ -33,11 +33,12 @@ static enum err serialized_seal(struct shard *s, uint32_t number, uint64_t seq, 
     entry_assign_seq(&own.entry, own.entry.seq, seq);
     if (!entry_needs_extras(&own.entry)) own.entry.extras = NULL;
     const uint32_t len = serialized_write_entry(&place, &own, bytes);
-    const enum err err = shard_reserve_entry(s, number, &place, len);
+    const bool is_longer = place.from + len > place.to;
+    const enum err err = is_longer ? shard_reserve_entry(s, number, &place, len) : ERR_OK;
     if (err != ERR_OK) return err;
-    serialized_splice(cell_serialized(s, c), &place, bytes_of(bytes, len));
+    serialized_splice(is_longer ? cell_serialized(s, c) : data, &place, bytes_of(bytes, len));
     place.to = place.from + len;
-    cell_trim(s, number, c, &place);
+    if (record->state == OWN_REWRITTEN) cell_trim(s, number, c, &place);
     record->net_stored = c->net;
     const bool has_text = own.entry.extras && own.entry.extras->assigned.text; /* which has moved */
     *ret_entry = has_text ? serialized_find(cell_serialized(s, c), own.replica, room, &place) : own.entry;
@@ -85,17 +86,25 @@ void cell_begin_flight(struct cell *c, struct pending_record *record, uint64_t c
     c->has_increments = false;
 }
 
+static inline struct entry_mark inline_publish(struct cell *c, struct pending_record *record,
+                                               const struct batch_item *item)
+{
+    const struct entry_mark old = { c->seq, false };
+    REQUIRE(item->seq > old.seq);
+    c->seq = item->seq;
+    record->net_stored = (int64_t)item->net;
+    return old;
+}
+
 /* Makes the item's version the durable one. The caller frees any *ret_dropped. */
 static inline struct entry_mark replace_durable(struct cell *c, struct pending_record *record,
                                                 const struct batch_item *item, struct own_version **ret_dropped)
 {
-    struct own_version *durable = cell_is_inline(c) ? NULL : record->versions;
-    const struct entry_mark old = { durable ? durable->seq : c->seq, durable && durable->is_tombstone };
-    REQUIRE((durable || cell_is_inline(c)) && item->seq > old.seq);
-    if (!durable) {
-        c->seq = item->seq;
-        record->net_stored = (int64_t)item->net;
-    } else if (durable->inline_commits > 0) {
+    if (cell_is_inline(c)) return inline_publish(c, record, item);
+    struct own_version *durable = record->versions;
+    REQUIRE(durable && item->seq > durable->seq);
+    const struct entry_mark old = { durable->seq, durable->is_tombstone };
+    if (durable->inline_commits > 0) {
         durable->inline_commits--;
         durable->seq = durable->entry->seq = item->seq;
         durable->entry->net = item->net;
@@ -127,9 +136,14 @@ struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_r
     const bool notifies = feed_is_on(s->keyspace->feed) && !item->is_quiet;
     REQUIRE(record->in_flight > 0);
     record->in_flight--;
+    if (cell_is_inline(c) && !notifies) {
+        const struct entry_mark old = inline_publish(c, record, item);
+        shard_end_pending(s, c);
+        return old;
+    }
     const struct entry_mark old =
         notifies ? replace_and_notify(s, c, item, &dropped) : replace_durable(c, record, item, &dropped);
-    if (!cell_is_inline(c) && !notifies && !item->is_quiet) shard_skip_notify(s, (uint32_t)item->cell);
+    if (!notifies && !item->is_quiet) shard_skip_notify(s, (uint32_t)item->cell);
     if (dropped) (void)version_free(s, dropped);
     shard_end_pending(s, c);
     if (cell_is_expanded(c)) shard_serialize(s, (uint32_t)item->cell);

@@ -4,9 +4,12 @@
  *   times    since_ms, TTL * 4 + `enum ttl_unit`, [until_ms, expires_ms]
  *   entry    replica * 8 + `enum generation_form` * 2 + whether it has extras, seq, net,
  *            [position * 4 + the actual form], [generation], [extras]. It never starts with a zero byte
- *   extras   a mask of `enum field`, and then the fields that the mask names */
+ *   extras   a mask of `enum field`, and then the fields that the mask names
+ *
+ * The functions that every write calls are flattened, except for the rare fields. */
 #include "keyspace/store/serialized.h"
 
+#include "base/short.h"
 #include "base/varint.h"
 
 #include <string.h>
@@ -182,7 +185,8 @@ static uint8_t *put_text(uint8_t *to, const struct assignment *a)
     return to + a->text_len;
 }
 
-static uint8_t *put_rare_fields(uint8_t *to, const struct entry_place *p, const struct entry *entry, uint32_t fields)
+__attribute__((noinline)) static uint8_t *put_rare_fields(uint8_t *to, const struct entry_place *p,
+                                                          const struct entry *entry, uint32_t fields)
 {
     const struct extras *x = entry->extras;
     if (fields & HAS_OTHER_TTL) to = put_ttl(to, p, &x->ttls.current);
@@ -246,7 +250,8 @@ bool entry_is_summand(const struct entry *entry)
                                      : x->self_baseline.seq > 0;
 }
 
-enum err serialized_write(const struct expanded *copy, generation_id base, struct serialized_draft *ret_draft)
+__attribute__((flatten)) enum err serialized_write(const struct expanded *copy, generation_id base,
+                                                   struct serialized_draft *ret_draft)
 {
     if (!expanded_fits(copy)) return ERR_TOO_LONG;
     struct serialized_draft *d = ret_draft;
@@ -333,8 +338,9 @@ static const uint8_t *get_ttl(const uint8_t *at, const struct entry_place *p, st
     return at;
 }
 
-static const uint8_t *get_rare_fields(const uint8_t *at, const struct entry_place *p, const struct entry *entry,
-                                      uint64_t fields, struct list_room *room)
+__attribute__((noinline)) static const uint8_t *get_rare_fields(const uint8_t *at, const struct entry_place *p,
+                                                                const struct entry *entry, uint64_t fields,
+                                                                struct list_room *room)
 {
     struct extras *x = entry->extras;
     if (fields & HAS_OTHER_TTL) at = get_ttl(at, p, &x->ttls.current);
@@ -427,7 +433,7 @@ bool serialized_is_shared_plain(struct serialized data)
     return is_entry_at(data, get_entry(data.bytes, &place, &first, &room, NULL));
 }
 
-void serialized_read(struct serialized data, struct decoded_entries *ret_decoded)
+__attribute__((flatten)) void serialized_read(struct serialized data, struct decoded_entries *ret_decoded)
 {
     struct entry_place place = { .base = data.base };
     struct list_room room = { ret_decoded->baselines, ret_decoded->parts };
@@ -445,8 +451,8 @@ static inline const uint8_t *skip_varint(const uint8_t *at)
     return at;
 }
 
-struct entry serialized_find(struct serialized data, uint32_t replica, struct entry_room *room,
-                             struct entry_place *ret_place)
+__attribute__((flatten)) struct entry serialized_find(struct serialized data, uint32_t replica, struct entry_room *room,
+                                                      struct entry_place *ret_place)
 {
     struct replica_entry writer;
     const uint8_t *at = get_times(data, &ret_place->times);
@@ -476,7 +482,8 @@ struct entry serialized_read_entry(struct serialized data, struct extras *room)
     return writer.entry;
 }
 
-uint32_t serialized_write_entry(const struct entry_place *place, const struct replica_entry *writer, uint8_t *ret_bytes)
+__attribute__((flatten)) uint32_t serialized_write_entry(const struct entry_place *place,
+                                                         const struct replica_entry *writer, uint8_t *ret_bytes)
 {
     REQUIRE(!extras_have_baselines(writer->entry.extras));
     return (uint32_t)(put_entry(ret_bytes, place, writer) - ret_bytes);
@@ -500,5 +507,5 @@ void serialized_splice(struct serialized data, const struct entry_place *place, 
         memmove(data.bytes + to, data.bytes + place->to, rest);
         memset(data.bytes + to + rest, 0, data.len - to - rest);
     }
-    memcpy(data.bytes + place->from, encoded.ptr, encoded.len);
+    (void)short_copy(data.bytes + place->from, encoded.ptr, encoded.len);
 }
