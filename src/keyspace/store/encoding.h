@@ -121,6 +121,8 @@ MUST_USE enum err shard_force_expand(struct shard *s, struct cell *c);
 /* Expands the cell so that reset.h can change its own entry, with shard_pending_seq. Follow it with shard_mark_dirty,
  * or with shard_end_pending if nothing changed. */
 MUST_USE enum err shard_begin_rewrite(struct shard *s, uint32_t number, struct cell *c);
+/* As shard_end_own, but without shard_changed. */
+void shard_store_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change);
 /* Frees the padding of a serialized counter if there is much. `place` is that of any entry. */
 void cell_trim(struct shard *s, uint32_t number, struct cell *c, const struct entry_place *place);
 /* Makes the cell an expanded one with this working copy. */

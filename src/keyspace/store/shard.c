@@ -374,11 +374,16 @@ enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t num
 
 void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
 {
+    shard_changed(s, number, change->by, change->before);
+    shard_store_own(k, s, number, change);
+}
+
+void shard_store_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
+{
     struct cell *c = shard_cell(s, number);
     struct pending_record *record = shard_pending_record(s, c->pending);
     record->is_quiet = change->is_quiet;
     if (record->rewrites < REWRITES_HOT) record->rewrites++;
-    shard_changed(s, number, change->by, change->before);
     if (change->has_changed)
         shard_mark_dirty(k, s, c);
     else

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/store/write.h"
 
+#include "crdt/gc/rules.h"
 #include "crdt/reset.h"
+#include "keyspace/store/encoding.h"
 #include "keyspace/store/position.h"
 
 /* The key as it is before a write. Large: do not initialize it. */
@@ -182,12 +184,46 @@ enum err own_assign(const struct shard *s, uint32_t number, const struct own_cha
     return err;
 }
 
+/* Whether the request changes only the bytes of a member's own text, so that its last evaluation and its group stay
+ * valid. With increments, the value would depend on whether the text is a number. */
+static bool only_replaces_text(const struct cell *c, const struct own_change *own, const struct assign_request *request)
+{
+    if (request->kind != ASSIGN_IF_ABSENT || request->time == 0 || request->generation == 0) return false;
+    if (request->value.form != VALUE_TEXT || request->ttl.kind != TTL_KEEP) return false;
+    if (!cell_is_member(c) || cell_is_field(c) || !own->entry->extras) return false;
+    const struct assignment *held = &own->entry->extras->assigned;
+    if (!held->text || held->created != request->time || held->generation != request->generation) return false;
+    for (uint32_t i = 0; i < own->view.count; i++) {
+        const struct entry *entry = &own->view.entries[i].entry;
+        if (entry_has_open_part(entry) || (entry->extras && entry->extras->parts.count > 0)) return false;
+    }
+    return !view_has_baselines(own->view);
+}
+
+static enum err own_replace_text(struct keyspace *k, struct shard *s, uint32_t number, struct own_change *own,
+                                 const struct assign_request *request)
+{
+    const struct cell *c = shard_cell(s, number);
+    struct collection *coll = collection_of(s, c);
+    struct assignment assigned = { .timestamp.time = request->time, .generation = request->generation };
+    enum err err = assignment_set_value(&assigned, &request->value);
+    if (err == ERR_OK) err = entry_create(own->entry, own->pending_seq, assigned); /* it has extras, so cannot fail */
+    own->has_changed = err == ERR_OK;
+    coll->estimate = 0;
+    derived_index_update(s, c, number, own->by);
+    shard_resized(s, c->expanded);
+    if (collection_group(coll, c).state >= GROUP_MIXED || !gc_is_idle(own->view)) gc_queue_add(s, number);
+    shard_store_own(k, s, number, own);
+    return err;
+}
+
 enum err shard_assign(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                       const struct assign_request *request)
 {
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
+    if (only_replaces_text(shard_cell(s, number), &own, request)) return own_replace_text(k, s, number, &own, request);
     err = own_assign(s, number, &own, own.entry, request);
     own.has_changed = err == ERR_OK;
     shard_end_own(k, s, number, &own);

@@ -170,6 +170,18 @@ static void test_partitioned_nodes_converge_to_the_union(void **state)
     assert_sketch(c, "copy", &all);
 }
 
+static void test_the_cached_count_follows_each_add(void **state)
+{
+    (void)state;
+    struct hll all = { 0 };
+    for (uint32_t i = 0; i < 20; i++) {
+        assert_true(pfadd(a, i, i + 1, 1, &all));
+        assert_sketch(a, "k", &all);
+        if (i % 8 == 0) assert_everywhere(&all);
+    }
+    assert_everywhere(&all);
+}
+
 static int64_t digest(struct node *n)
 {
     const struct key_ref key = key_on(n, "k");
@@ -346,6 +358,7 @@ int main(void)
         cmocka_unit_test(test_a_chunk_holds_the_maximum_of_the_written_ranks),
         cmocka_unit_test(test_saturated_registers_have_an_estimate),
         WITH_CLUSTER(test_partitioned_nodes_converge_to_the_union),
+        WITH_CLUSTER(test_the_cached_count_follows_each_add),
         WITH_CLUSTER(test_the_digest_covers_the_values_of_all_replicas),
         WITH_CLUSTER(test_a_late_extension_revives_an_expired_sketch),
         WITH_CLUSTER(test_an_add_after_an_unseen_deletion_brings_nothing_back),
