@@ -141,8 +141,10 @@ const char *strict_refusal_text(enum strict_refusal refusal)
 {
     static const char *const texts[] = {
         [STRICT_NO_MAJORITY] = "NOREPLICAS no majority of the region's members answers; the command has not run",
-        [STRICT_NOT_ENROLLED] = "NOREPLICAS this node has yet to catch up with enough members, after a change of "
-                                "members or the loss of its disk; the command has not run",
+        [STRICT_NOT_ENROLLED] = "NOREPLICAS this node has yet to catch up with enough members, or in a new cluster "
+                                "with all of --peers; the command has not run",
+        [STRICT_BEHIND] =
+            "NOREPLICAS this node is still catching up, or its disk is full or stuck; the command has not run",
         [STRICT_UNSUPPORTED] = "NOREPLICAS strict needs release 0.5.0 or later with --reclaim on, on all members of "
                                "the region; the command has not run",
     };

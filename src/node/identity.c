@@ -66,9 +66,9 @@ static enum err recover_members(struct node *n, struct bytes record)
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
+        if (electorate_recover(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
-            electorate_recover(n, &item.replica);
             continue;
         }
         err = membership_merge(&n->members, item.node, status, 0, &member, &change);

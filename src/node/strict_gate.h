@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 /* Why no command may run in a turn. */
-enum strict_refusal { STRICT_ADMITTED, STRICT_NO_MAJORITY, STRICT_NOT_ENROLLED, STRICT_UNSUPPORTED };
+enum strict_refusal { STRICT_ADMITTED, STRICT_NO_MAJORITY, STRICT_NOT_ENROLLED, STRICT_BEHIND, STRICT_UNSUPPORTED };
 
 struct strict_gate {
     struct spinlock queue; /* guards writes to the next two */

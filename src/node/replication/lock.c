@@ -17,6 +17,7 @@ struct lock {
     uint64_t clock;
     uint64_t timestamp; /* of the waiters; 0: there are none */
     uint64_t step_ms, resumed_ms, used_ms;
+    bool is_bypassed;               /* rule (8): clients run without it */
     uint64_t withdrawn_ms;          /* since when clients have waited under rule (8); 0: they have not */
     uint64_t synced, sync_began_ms; /* the last append seen synced, and since when a later one waits; 0: none does */
 };
@@ -306,7 +307,8 @@ void lock_step(struct node *n)
     collect(n, &s);
     if (s.skips_member && s.is_wanted && s.valid_until_ms > 0) log_skipped(n);
     k->is_bypass_logged &= s.is_withdrawn;
-    if (gives_up(n, &s)) {
+    k->is_bypassed = gives_up(n, &s);
+    if (k->is_bypassed) {
         if (has_waiters || is_in_use(n)) log_bypass(n, &s);
         s.valid_until_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
         s.is_partial = true;
@@ -317,6 +319,11 @@ void lock_step(struct node *n)
         if (l->barrier.lock.deferred > 0) answer(n, l, &s);
     }
     reserve_with_grant(n, &s);
+}
+
+bool lock_is_bypassed(const struct node *n)
+{
+    return n->lock->is_bypassed;
 }
 
 bool lock_is_timed(const struct node *n)

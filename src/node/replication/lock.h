@@ -26,6 +26,8 @@
 
 /* Call after catch_up_step. */
 void lock_step(struct node *n);
+/* Rule (8): whether turns begin without the lock. */
+bool lock_is_bypassed(const struct node *n);
 /* Whether the lock is in use or contended, so that the node has to be stepped every barrier_period_ms. */
 bool lock_is_timed(const struct node *n);
 

@@ -40,6 +40,14 @@ void electorate_step(struct node *n, bool timed)
     e->id |= 1;
 }
 
+static bool has_unreached_peer(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->members.contacts_count; i++) {
+        if (membership_is_unreached(&n->members, &n->members.contacts[i])) return true;
+    }
+    return false;
+}
+
 void electorate_enrol(struct node *n, struct frontier *floor, bool is_urgent)
 {
     struct electorate *e = n->electorate;
@@ -55,7 +63,8 @@ void electorate_enrol(struct node *n, struct frontier *floor, bool is_urgent)
         sources++;
         enrolled_sources += reply == VOTE_REFUSE;
     }
-    if (sources < e->size - 1 && 2 * enrolled_sources < e->size) return;
+    const bool has_all = sources == e->size - 1 && !has_unreached_peer(n);
+    if (!has_all && 2 * enrolled_sources < e->size) return;
     e->enrolled_id = e->id;
     checkpoint_save(n);
     staging_request(n, RECORD_MEMBERS);
@@ -93,12 +102,13 @@ void electorate_write(const struct node *n, struct buffer *out)
     if (electorate_was_ever_enrolled(n)) member_put(out, &item);
 }
 
-void electorate_recover(struct node *n, const struct id128 *marker)
+bool electorate_recover(struct node *n, const struct member_item *item)
 {
-    if (memcmp(marker->bytes, MARKER_TAG, MARKER_TAG_BYTES) != 0) return;
+    if (memcmp(item->replica.bytes, MARKER_TAG, MARKER_TAG_BYTES) != 0) return false;
     struct reader r;
-    reader_init(&r, bytes_of(marker->bytes + MARKER_TAG_BYTES, sizeof(uint64_t)));
-    n->electorate->enrolled_id = reader_u64(&r);
+    reader_init(&r, bytes_of(item->replica.bytes + MARKER_TAG_BYTES, sizeof(uint64_t)));
+    if (bytes_equal(item->node, bytes_of_text(n->name))) n->electorate->enrolled_id = reader_u64(&r);
+    return true;
 }
 
 void electorate_discard(struct node *n)

@@ -4,12 +4,14 @@
  *  (1) Nodes exchange votes only while they agree on the members and their epochs.
  *  (2) A node votes, and runs turns, only for an electorate in which it has enrolled. The journal records that. An
  *      empty, restored, copied or corrupt data directory has no enrolment.
- *  (3) To enrol, it merges the floors (voter.h) of other members: of all, or of half of the electorate counting only
- *      those that have enrolled before. Every majority includes one of them.
+ *  (3) To enrol, it merges the floors (voter.h) of other members: of half of the electorate, counting only those that
+ *      have enrolled before. Every majority includes one of them. In a new cluster there are none, so the floors of
+ *      all members also suffice, once every configured peer has answered.
  *  (4) A node that has configured peers and has never met one has no electorate. */
 #ifndef QUIPU_NODE_STRICT_ELECTORATE_H
 #define QUIPU_NODE_STRICT_ELECTORATE_H
 
+#include "cluster/message.h"
 #include "node/strict/frontier.h"
 
 /* Notices a change of members. Call in each step, before the functions below. */
@@ -24,7 +26,7 @@ bool electorate_was_ever_enrolled(const struct node *n);
 
 /* The enrolment is an item of the members record. */
 void electorate_write(const struct node *n, struct buffer *out);
-void electorate_recover(struct node *n, const struct id128 *marker);
+bool electorate_recover(struct node *n, const struct member_item *item); /* false: it is another item */
 void electorate_discard(struct node *n);
 
 #endif

@@ -4,6 +4,7 @@
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/replication/lock.h"
 #include "node/staging.h"
 #include "node/strict/electorate.h"
 #include "node/strict/voter.h"
@@ -130,7 +131,11 @@ static bool take_lock(struct node *n)
     struct turns *t = n->turns;
     const struct region_lock *lock = node_admission(n).lock;
     if (!region_lock_has_begun(lock, t->lock_turn)) return false;
-    if (!electorate_is_enrolled(n)) return leave_lock(n);
+    if (!electorate_is_enrolled(n) || atomic_load(&t->gate.waiters) == 0) return leave_lock(n);
+    if (lock_is_bypassed(n)) { /* a turn would displace that of the node which really has the lock */
+        begin_turn(t, STRICT_BEHIND);
+        return leave_lock(n);
+    }
     if (find_obstacle(n) != STRICT_ADMITTED) {
         refuse_waiters(n);
         return leave_lock(n);
@@ -214,8 +219,7 @@ static bool end_turn(struct node *n)
     atomic_store(&t->gate.ended, turn);
     stats_add(n->stats, STAT_strict_turns, is_confirmed);
     t->deadline_ms = 0;
-    /* Clients have queued all this time, and would wait as long again. */
-    if (is_late && find_obstacle(n) == STRICT_NO_MAJORITY) refuse_waiters(n);
+    if (is_late) refuse_waiters(n); /* they have queued all this time, and would wait as long again */
     return leave_lock(n);
 }
 
