@@ -15,6 +15,7 @@
 #include "sim/run.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/scenarios/scenarios.h"
+#include "sim/strict/strict.h"
 #include "sim/types/types.h"
 
 #include "base/err.h"
@@ -89,6 +90,9 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (crash_loop_has_seed(seed)) scenario_applications_in_a_crash_loop(seed, tally);
     if (types_has_seed(seed)) types_run(seed, ROUNDS_OF_ANY_KIND, tally);
     if (types_has_stores_seed(seed)) types_run(seed, ROUNDS_WITH_STORES, tally);
+    if (strict_has_seed(seed)) scenario_strict_safety(seed, tally);
+    if (strict_has_seed(seed)) scenario_strict_in_churn(seed, tally);
+    if (strict_has_seed(seed)) scenario_strict_availability(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     return tally->trace;
 }

@@ -15,6 +15,7 @@ sim_sources = files(
 )
 subdir('application')
 subdir('exact')
+subdir('strict')
 subdir('meters')
 subdir('oracle')
 subdir('scale')

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #define PLAN_CLIENT 2000u
+#define PLAN_HOOK 2001u
 #define LENGTH_S_MIN 10u
 #define LENGTH_S_SPREAD 40u
 /* Slower links work too (SIM-10), but then a requested range takes longer to arrive than the retry interval. */
@@ -171,6 +172,10 @@ static void client_acts(struct run *r, uint32_t node)
 static void planned(void *context, uint32_t what, uint32_t node)
 {
     struct run *r = context;
+    if (what == PLAN_HOOK) {
+        sim_plan_at(r->sim, r->hooks.tick(r), PLAN_HOOK, 0);
+        return;
+    }
     if (what != PLAN_CLIENT) {
         fault_inject(r, what, node);
         return;
@@ -505,6 +510,7 @@ static void run_phases(struct run *r)
     run_heal(r);
     stay_busy(r);
     run_converge(r, "all nodes are healed");
+    if (r->hooks.healed) r->hooks.healed(r);
 }
 
 static void add_to_some(struct run *r, uint32_t node, uint32_t count)
@@ -579,6 +585,7 @@ void run_seed(const struct run_options *options)
     sim_plan(r.sim, planned, &r);
     for (uint32_t i = 0; i < r.sim->options.nodes; i++) sim_start(r.sim, i);
     sim_plan_at(r.sim, 1, PLAN_CLIENT, 0);
+    if (r.hooks.tick) sim_plan_at(r.sim, 1, PLAN_HOOK, 0);
     run_phases(&r);
     /* Run again, now that incarnations are finalized and GC has collected something. */
     if (r.sim->disks_old + r.sim->disks_copied == 0 && run_draw(&r, 2) == 0) {

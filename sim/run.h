@@ -42,6 +42,14 @@ struct run_options {
     uint32_t length_s; /* of the first phase, in simulated time; 0: random */
     struct tally *tally;
     void (*shape)(struct run *r); /* adjusts the drawn parameters; may be NULL */
+    void *extension;              /* the state of the hooks that `shape` sets */
+};
+
+/* For further clients in a run. Each may be NULL. */
+struct run_hooks {
+    bool (*permits)(struct run *r, enum fault fault);
+    uint32_t (*tick)(struct run *r); /* returns the time until the next call */
+    void (*healed)(struct run *r);   /* all nodes have converged, and have to be so again afterwards */
 };
 
 struct run {
@@ -62,6 +70,8 @@ struct run {
     bool faults_stopped;                   /* no more faults */
     uint32_t hot_percent;                  /* of operations go to the first few counters */
     bool corrupts_once;                    /* at most one corruption, so the possible loss is known exactly */
+    bool has_one_loss_at_a_time;           /* nodes leave one by one, and know when their disk is a copy */
+    struct run_hooks hooks;
 };
 
 /* Ends the process with an explanation when a check fails. */

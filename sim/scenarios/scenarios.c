@@ -11,6 +11,7 @@
 #include "sim/scenarios/scenario_common.h"
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/scenarios/scenario_relay.h"
+#include "sim/strict/strict.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -125,6 +126,9 @@ static const struct scenario scenarios[] = {
     { "SIM-42e", "a good link is kept through a stall and a long transfer", scenario_good_link_is_kept },
     { "SIM-42f", "memory levels off while one link stays bad", bad_link_run },
     { "SIM-42g", "applications read what they expect meanwhile", bad_link_run_applications },
+    { "SIM-43", "strict commands see all acknowledged ones, under all faults", scenario_strict_safety },
+    { "SIM-43b", "... also while members change and disks are lost", scenario_strict_in_churn },
+    { "SIM-43c", "... and fail only without a majority, within a second", scenario_strict_availability },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

@@ -239,7 +239,7 @@ static bool inject_lifecycle(struct run *r, enum fault fault)
     if (fault == FAULT_LEAVE) {
         const uint32_t other = run_draw(r, nodes_of(r)); /* sometimes two at once */
         sim_leave(s, node);
-        if (other != node && machine_of(r, other)->up) sim_leave(s, other);
+        if (other != node && machine_of(r, other)->up && !r->has_one_loss_at_a_time) sim_leave(s, other);
     }
     if (fault == FAULT_KILL) sim_kill(s, node);
     if (fault == FAULT_POWER) sim_power_cut(s, node);
@@ -303,7 +303,7 @@ static bool corrupt(struct run *r, enum fault fault, uint32_t node)
 /* The files are restored either by hand or with `quipu restore`. */
 static void maybe_mark_restored(struct run *r, uint32_t node)
 {
-    if (run_draw(r, 3) == 0) sim_mark_restored(r->sim, node);
+    if (run_draw(r, 3) == 0 || r->has_one_loss_at_a_time) sim_mark_restored(r->sim, node);
 }
 
 /* Clones a disk or rolls it back. The first rollback of a node only takes the backup. */
@@ -446,7 +446,7 @@ void fault_inject(struct run *r, uint32_t what, uint32_t node)
     } else {
         enum fault fault = (enum fault)what;
         sim_trace(r->sim, node, fault_name(fault), 0, 0);
-        if (inject(r, fault)) r->sim->tally->faults[fault]++;
+        if ((!r->hooks.permits || r->hooks.permits(r, fault)) && inject(r, fault)) r->sim->tally->faults[fault]++;
         plan_next(r, fault);
     }
 }

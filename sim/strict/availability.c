@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/strict/strict.h"
+
+#include "node/context.h"
+#include "node/replication/divergence.h"
+#include "sim/strict/strict_clients.h"
+#include "sim/world/bad_link.h"
+#include "sim/world/lifecycle.h"
+#include "sim/world/world.h"
+
+#include <stdio.h>
+
+#define WAIT_MS_MAX 1000u
+#define RECONNECT_MS 6000u /* a dial that hangs, and a backoff */
+
+enum single_fault {
+    SINGLE_BREAK,
+    SINGLE_ROTATE,
+    SINGLE_BAD_LINK,
+    SINGLE_ISOLATE,
+    SINGLE_PAUSE,
+    SINGLE_STUCK_DISK,
+    SINGLE_KILL,
+    SINGLE_POWER,
+    SINGLE_LOST_DISK,
+    SINGLE_ROLLING_RESTART,
+    SINGLE_JOIN,
+    SINGLE_NO_MAJORITY,
+    SINGLE_COUNT
+};
+
+struct node_fault {
+    uint64_t excused_until_ms; /* requests that are sent until then may fail */
+    uint64_t isolated_ms;      /* since when it has had no majority; 0: it has one */
+    bool may_be_slow;          /* while it is excused */
+};
+
+struct availability {
+    struct strict_clients clients; /* first, for `observe` */
+    struct sim *sim;
+    struct node_fault nodes[STRICT_NODES_MAX];
+    struct bad_link bad_link;
+    uint32_t local_one_in; /* odds per millisecond of a write of the level `local`; 0: none */
+};
+
+static void observe(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
+{
+    const struct node_fault *fault = &((struct availability *)c)->nodes[node];
+    const bool is_excused = sent_ms <= fault->excused_until_ms;
+    c->sim->tally->checks[CHECK_STRICT_AVAILABLE]++;
+    if (c->sim->now_ms - sent_ms > WAIT_MS_MAX && !(is_excused && fault->may_be_slow))
+        oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a client has waited for more than %u ms", WAIT_MS_MAX);
+    if (!reply) return;
+    if (*reply != REPLY_ACKNOWLEDGED && !is_excused)
+        oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a client of a healthy node gets %s",
+                    *reply == REPLY_NOREPLICAS ? "NOREPLICAS" : "UNCONFIRMED");
+    if (*reply != REPLY_NOREPLICAS && fault->isolated_ms > 0 && sent_ms > fault->isolated_ms + WAIT_MS_MAX)
+        oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a command runs long after the majority was lost");
+}
+
+static void serve(struct availability *a, uint32_t ms)
+{
+    struct sim *s = a->sim;
+    for (uint32_t i = 0; i < ms; i++) {
+        strict_clients_step(&a->clients);
+        const uint32_t node = sim_random(s, s->options.nodes - 1);
+        const struct machine *m = sim_machine(s, node);
+        if (a->local_one_in > 0 && sim_random(s, a->local_one_in - 1) == 0 && m->up && !m->paused) {
+            char name[16];
+            snprintf(name, sizeof name, "usage:%u", sim_random(s, 3));
+            const enum err err = sim_add(s, node, name, 1);
+            REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_CLOSED);
+        }
+        bad_link_step(s, &a->bad_link);
+        sim_run_ms(s, 1);
+    }
+}
+
+static void excuse(struct availability *a, uint32_t node, uint32_t ms, bool may_be_slow)
+{
+    a->nodes[node] = (struct node_fault){ .excused_until_ms = a->sim->now_ms + ms, .may_be_slow = may_be_slow };
+}
+
+/* Splits the first `count` nodes from `first` on from the rest. With is_split, the rest is split up too. */
+static void partition(struct availability *a, uint32_t first, uint32_t count, bool is_split, uint32_t length_ms)
+{
+    struct sim *s = a->sim;
+    const uint32_t nodes = s->options.nodes;
+    for (uint32_t i = 0; i < (is_split ? nodes : count); i++) {
+        const uint32_t node = (first + i) % nodes;
+        for (uint32_t k = i < count ? count : i + 1; k < nodes; k++) sim_partition(s, node, (first + k) % nodes);
+        excuse(a, node, length_ms + RECONNECT_MS, false);
+        a->nodes[node].isolated_ms = s->now_ms;
+    }
+    serve(a, length_ms);
+    sim_heal_all(s);
+    for (uint32_t node = 0; node < nodes; node++) a->nodes[node].isolated_ms = 0;
+    serve(a, RECONNECT_MS);
+}
+
+static void suspend(struct availability *a, uint32_t node, bool is_disk, uint32_t length_ms)
+{
+    excuse(a, node, length_ms + RECONNECT_MS, true);
+    is_disk ? sim_hold_disk(a->sim, node, true) : sim_pause(a->sim, node);
+    serve(a, length_ms);
+    is_disk ? sim_hold_disk(a->sim, node, false) : sim_resume(a->sim, node);
+    serve(a, length_ms < SIM_PEER_TIMEOUT_MS ? WAIT_MS_MAX : RECONNECT_MS);
+    excuse(a, node, 0, true);
+}
+
+static void crash(struct availability *a, uint32_t node, enum single_fault fault, uint32_t length_ms)
+{
+    (fault == SINGLE_POWER ? sim_power_cut : sim_kill)(a->sim, node);
+    if (fault == SINGLE_LOST_DISK) sim_lose_disk(a->sim, node);
+    serve(a, length_ms);
+    sim_start(a->sim, node);
+    if (fault == SINGLE_LOST_DISK) excuse(a, node, WAIT_MS_MAX, true);
+    serve(a, 2 * WAIT_MS_MAX);
+}
+
+/* As an orchestrator does it: the next node stops as soon as the last is ready. */
+static void restart_all(struct availability *a)
+{
+    struct sim *s = a->sim;
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        sim_stop(s, node);
+        while (sim_is_up(s, node)) serve(a, 1);
+        serve(a, sim_random(s, 500));
+        sim_start(s, node);
+        while (!sim_node(s, node)->ready) serve(a, 1);
+        serve(a, 100);
+    }
+}
+
+static void inject_one(struct availability *a)
+{
+    static const uint32_t lengths_ms[] = { 20, 200, 250, 300, 600, 1500, 4500 };
+    struct sim *s = a->sim;
+    const uint32_t nodes = s->options.nodes, node = sim_random(s, nodes - 1);
+    const uint32_t length_ms = lengths_ms[sim_random(s, 6)] + sim_random(s, 50);
+    const enum single_fault fault = (enum single_fault)sim_random(s, SINGLE_COUNT - 1);
+    sim_trace(s, node, "fault: kind, length", fault, length_ms);
+    if (fault == SINGLE_BREAK) {
+        sim_break_links(s, node, (node + 1 + sim_random(s, nodes - 2)) % nodes);
+    } else if (fault == SINGLE_ROTATE) {
+        excuse(a, node, WAIT_MS_MAX, false);
+        divergence_rotate(sim_node(s, node));
+    } else if (fault == SINGLE_BAD_LINK) {
+        a->bad_link = bad_link_draw(s);
+        bad_link_begin(s, &a->bad_link);
+        serve(a, length_ms);
+        bad_link_end(s, &a->bad_link);
+        serve(a, RECONNECT_MS);
+    } else if (fault == SINGLE_ISOLATE || fault == SINGLE_NO_MAJORITY) {
+        partition(a, node, fault == SINGLE_ISOLATE ? 1 : nodes / 2, fault == SINGLE_NO_MAJORITY, length_ms);
+    } else if (fault == SINGLE_PAUSE || fault == SINGLE_STUCK_DISK) {
+        suspend(a, node, fault == SINGLE_STUCK_DISK, length_ms);
+    } else if (fault == SINGLE_ROLLING_RESTART) {
+        restart_all(a);
+    } else if (fault == SINGLE_JOIN) {
+        const uint32_t added = sim_add_node(s);
+        /* A documented limit: with writes of another level, the running turn may be left unconfirmed. */
+        for (uint32_t i = 0; i < nodes && a->local_one_in > 0; i++) excuse(a, i, 100, false);
+        excuse(a, added, WAIT_MS_MAX, true);
+        sim_start(s, added);
+    } else {
+        crash(a, node, fault, length_ms);
+    }
+    serve(a, WAIT_MS_MAX);
+}
+
+void scenario_strict_availability(uint64_t seed, struct tally *tally)
+{
+    struct random random;
+    random_init(&random, seed * 49979687 + 11);
+    struct sim_options options = {
+        .seed = seed, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000, .relays = true
+    };
+    options.nodes = random_below(&random, 2) == 0 ? 3 : 4 + (uint32_t)random_below(&random, 2);
+    options.async = random_below(&random, 2) == 0;
+    options.latency_ms_max = 1 + (uint32_t)random_below(&random, 4);
+    options.sync_ms_max = 1 + (uint32_t)random_below(&random, 8);
+    struct availability a = { .sim = sim_new(&options) };
+    a.sim->tally = tally;
+    a.local_one_in = 3 * (uint32_t)random_below(&random, 2);
+    a.clients = (struct strict_clients){
+        .sim = a.sim, .think_ms_max = 8u << 2 * random_below(&random, 4), .script_ms_max = 30, .observe = observe
+    };
+    sim_start_all(a.sim);
+    sim_run_ms(a.sim, 3000);
+    serve(&a, 200);
+    for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
+    strict_clients_release(&a.clients);
+    sim_free(a.sim);
+}

@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: Apache-2.0
+sim_sources += files(
+  'availability.c',
+  'safety.c',
+  'strict_clients.c',
+)

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* strict: random runs with clients of the level `strict` (strict_clients.h). Each ends the process with an explanation
+ * when a check fails. */
+#ifndef QUIPU_SIM_STRICT_STRICT_H
+#define QUIPU_SIM_STRICT_STRICT_H
+
+#include "sim/report.h"
+
+/* An ordinary random run (run.h) with all its faults, except where the promise ends: disks are lost, restored or
+ * corrupted, and members removed, only one at a time. After healing, every node has to serve again. */
+void scenario_strict_safety(uint64_t seed, struct tally *tally);
+/* The same with only partitions, crashes, lost disks and changes of members, in quick succession. */
+void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
+/* One fault at a time. Clients of the other nodes get no error and wait under a second; without a majority, they are
+ * refused within a second. */
+void scenario_strict_availability(uint64_t seed, struct tally *tally);
+
+/* Whether these runs follow the seed's ordinary run. */
+static inline bool strict_has_seed(uint64_t seed)
+{
+    return seed % 16 == 5;
+}
+
+#endif
