@@ -23,6 +23,8 @@ return {n, redis.call('PTTL', KEYS[1])}"""
 SYNC_CLUSTER = Config(nodes=3, sync=True)
 EXACT, EXACT_SYNC = Config(nodes=3, consistency="exact"), Config(nodes=3, sync=True, consistency="exact")
 EXACT_APART = Config(nodes=3, sync=True, consistency="exact", round_trip_ms=1)
+STRICT = Config(nodes=3, sync=True, consistency="strict")
+STRICT_APART = Config(nodes=3, sync=True, consistency="strict", round_trip_ms=1)
 HIT_EXPIRE = "INCR {key}; EXPIRE {key} 3600"
 HIT_MULTI = "MULTI; INCR {key}; EXPIRE {key} 3600 NX; EXEC"
 HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
@@ -83,6 +85,9 @@ ROWS: list[Workload] = [
     Throughput("exact-1ms-3", "`exact-1ms` with 3 connections", EXACT_APART, keys=1000, pipeline=1, connections=3),
     FullLoad("exact-script", "limiter script at full load, `exact`, sync, 3 nodes", EXACT_SYNC),
     FullLoad("exact-script-1ms", "`exact-script` with a round trip of 1 ms between nodes", EXACT_APART),
+    FullLoad("strict-script", "`exact-script` under `strict` (Redis: with WAIT 1)", STRICT, redis_suffix="WAIT 1 0"),
+    FullLoad("strict-script-1ms", "`strict-script` with a round trip of 1 ms between nodes", STRICT_APART,
+             redis_suffix="WAIT 1 0"),
     BadLink("link-cut", "`exact-sync` while one link is cut", one_way_s=math.inf),
     BadLink("link-slow", "`exact-sync` while one link takes 50 ms each way", one_way_s=0.05),
     Visitors("pfadd-small", "PFADD, sketches of 100 elements, sync", SYNC),

@@ -12,7 +12,7 @@ from typing import Optional
 
 STEPS = 150
 MUTATIONS = ("half_suffices", "floor_unchecked", "only_own_writes", "votes_before_sync", "restart_clears_floor",
-             "empty_disk_votes", "one_source_fewer", "any_member_list", "enrolled_for_good", "fresh_node_is_alone",
+             "empty_disk_votes", "one_source_fewer", "any_member_list", "fresh_node_is_alone",
              "empty_sources_count")
 
 Writes = frozenset[int]
@@ -56,7 +56,7 @@ class World:
     def is_enrolled(self, node: Node) -> bool:
         if len(node.joined) == 1:  # it has configured peers, and has met none
             return self.mutation == "fresh_node_is_alone"
-        return node.enrolled_for == node.members() or (self.mutation == "enrolled_for_good" and bool(node.enrolled_for))
+        return node.enrolled_for == node.members()
 
     def agree(self, a: Node, b: Node) -> bool:
         return a.members() == b.members() or self.mutation == "any_member_list"

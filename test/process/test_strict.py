@@ -200,6 +200,13 @@ def test_a_node_that_has_never_met_its_peers_refuses(cluster):
     assert ask(node, "INCR", "k").startswith(REFUSED)
 
 
+def test_it_is_refused_without_garbage_collection(cluster):
+    a, _ = cluster.start(2, *STRICT, "--reclaim", "off")
+    a.wait_ready()
+    reply = ask(a, "INCR", "k")
+    assert reply.startswith(REFUSED) and b"--reclaim on" in reply
+
+
 def test_a_cut_link_causes_no_error_and_a_partition_stops_only_the_minority(start_hosts):  # noqa: F811
     a, b, c = nodes = wait_strict(start_hosts(3, *STRICT, *TOLERANT))
     with Counting(nodes) as counting, cut(a, c):
