@@ -2,5 +2,6 @@
 sim_sources += files(
   'availability.c',
   'safety.c',
+  'scripted.c',
   'strict_clients.c',
 )

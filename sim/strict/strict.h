@@ -14,8 +14,10 @@ void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
 /* One fault at a time. Clients of the other nodes get no error and wait under a second; without a majority, they are
  * refused within a second. */
 void scenario_strict_availability(uint64_t seed, struct tally *tally);
+/* One of the two nodes that have the latest writes is down, and the other loses power or its disk. */
+void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally);
 
-/* Whether these runs follow the seed's ordinary run. */
+/* Whether the first three follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)
 {
     return seed % 16 == 5;

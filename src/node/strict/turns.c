@@ -74,7 +74,7 @@ static enum strict_refusal find_obstacle(const struct node *n)
         connected++;
         able += (l->options & OPTION_STRICT) != 0;
     }
-    if (!is_majority(n, connected) || membership_awaits_first_peer(&n->members)) return STRICT_NO_MAJORITY;
+    if (!is_majority(n, connected)) return STRICT_NO_MAJORITY;
     if (electorate_is_enrolled(n)) return is_majority(n, able) ? STRICT_ADMITTED : STRICT_UNSUPPORTED;
     return able < connected ? STRICT_UNSUPPORTED : STRICT_NOT_ENROLLED;
 }
