@@ -41,14 +41,17 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
 ))
 
 AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-43c") for fields in (
-    ("strict_any_ballot", "a voter refuses an old ballot", VOTER,
-     "    if (request->id.ballot < v->promised + !is_same_sender) return VOTE_REFUSE;\n", ""),
-    ("strict_returning_node_displaces", "a request waits while another node takes turns unknown to its sender", VOTER,
-     "if (is_contested && !is_same_sender &&", "if (is_contested && n->failed &&"),
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
      "if (!atomic_load(&lock->is_partial) && voter_is_current(n)) {", "if (voter_is_current(n) || !n->failed) {"),
     ("strict_bypasses_lock", "a node without the lock runs no turn", TURNS,
      "if (lock_is_bypassed(n)) {", "if (lock_is_bypassed(n) && n->failed) {"),
+))
+
+RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
+    ("strict_any_ballot", "a voter refuses an old ballot", VOTER,
+     "    if (request->id.ballot < v->promised + !is_same_sender) return VOTE_REFUSE;\n", ""),
+    ("strict_returning_node_displaces", "a request waits while another node takes turns unknown to its sender", VOTER,
+     "if (is_contested && !is_same_sender &&", "if (is_contested && n->failed &&"),
     ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
      "#define VOTE_TIMEOUTS 3u", "#define VOTE_TIMEOUTS 5u"),
     ("strict_awaits_stalled_owner", "a voter fetches a stalled member's writes from the turn's node", FRONTIER,
@@ -56,4 +59,4 @@ AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-43c") for fields in (
      "if (owner && (!n->failed || awaits_owner(n, owner, since_ms))) continue;"),
 ))
 
-STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY
+STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY + RACES

@@ -193,3 +193,49 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally)
     strict_clients_release(&a.clients);
     sim_free(a.sim);
 }
+
+enum race { RACE_WAKES_AT_TAKEOVER, RACE_STALLS_WHILE_SENDING, RACE_RETURNS_BY_ONE_LINK, RACE_KINDS };
+
+static void race(struct availability *a, uint32_t node, enum race kind)
+{
+    struct sim *s = a->sim;
+    const uint32_t other = (node + 1) % 3;
+    const struct strict_client *client = &a->clients.clients[2 * node];
+    while (client->stage != CLIENT_RUNNING) serve(a, 1);
+    if (kind == RACE_WAKES_AT_TAKEOVER) {
+        suspend(a, node, false, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 70));
+    } else if (kind == RACE_STALLS_WHILE_SENDING) {
+        excuse(a, node, RECONNECT_MS, true);
+        sim_partition_one_way(s, node, other);
+        serve(a, 10);
+        sim_pause(s, node);
+        serve(a, 1500);
+        sim_heal_all(s);
+        suspend(a, node, false, 1);
+    } else {
+        excuse(a, node, RECONNECT_MS, false);
+        sim_isolate(s, node);
+        serve(a, 1500);
+        sim_heal(s, node, other);
+        sim_heal(s, other, node);
+        serve(a, WAIT_MS_MAX);
+        sim_heal_all(s);
+        serve(a, WAIT_MS_MAX);
+    }
+}
+
+void scenario_strict_races(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .seed = seed, .nodes = 3, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000, .relays = true
+    };
+    struct availability a = { .sim = sim_new(&options) };
+    a.sim->tally = tally;
+    a.clients = (struct strict_clients){ .sim = a.sim, .think_ms_max = 10, .observe = observe };
+    sim_start_all(a.sim);
+    sim_run_ms(a.sim, 3000);
+    serve(&a, 100);
+    race(&a, sim_random(a.sim, 2), (enum race)(seed % RACE_KINDS));
+    strict_clients_release(&a.clients);
+    sim_free(a.sim);
+}
