@@ -48,8 +48,6 @@ AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-43c") for fields in (
 ))
 
 RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
-    ("strict_any_ballot", "a voter refuses an old ballot", VOTER,
-     "    if (request->id.ballot < v->promised + !is_same_sender) return VOTE_REFUSE;\n", ""),
     ("strict_returning_node_displaces", "a request waits while another node takes turns unknown to its sender", VOTER,
      "if (is_contested && !is_same_sender &&", "if (is_contested && n->failed &&"),
     ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,

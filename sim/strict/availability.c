@@ -226,16 +226,23 @@ static void race(struct availability *a, uint32_t node, enum race kind)
 
 void scenario_strict_races(uint64_t seed, struct tally *tally)
 {
-    const struct sim_options options = {
-        .seed = seed, .nodes = 3, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000, .relays = true
-    };
+    const enum race kind = (enum race)(seed % RACE_KINDS);
+    const uint32_t node = (uint32_t)(seed / RACE_KINDS % 3);
+    const struct sim_options options = { .seed = seed,
+                                         .nodes = 3,
+                                         .unchecked = true,
+                                         .has_gc = true,
+                                         .seeds = 2,
+                                         .backoff_ms_max = 1000,
+                                         .relays = kind != RACE_RETURNS_BY_ONE_LINK };
     struct availability a = { .sim = sim_new(&options) };
     a.sim->tally = tally;
     a.clients = (struct strict_clients){ .sim = a.sim, .think_ms_max = 10, .observe = observe };
+    if (kind != RACE_WAKES_AT_TAKEOVER) a.clients.idle_nodes = 1u << (node + 1) % 3; /* it only votes */
     sim_start_all(a.sim);
     sim_run_ms(a.sim, 3000);
     serve(&a, 100);
-    race(&a, sim_random(a.sim, 2), (enum race)(seed % RACE_KINDS));
+    race(&a, node, kind);
     strict_clients_release(&a.clients);
     sim_free(a.sim);
 }

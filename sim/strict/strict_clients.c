@@ -134,7 +134,7 @@ void strict_clients_step(struct strict_clients *c)
         const struct machine *m = sim_machine(s, node);
         struct strict_client *client = &c->clients[i];
         if (!m->up || m->incarnation != client->incarnation) client->stage = CLIENT_THINKING;
-        if (!m->up || m->paused) continue;
+        if (!m->up || m->paused || c->idle_nodes >> node & 1) continue;
         if (m->node->stopping || c->is_resting)
             disconnect(s, node, client);
         else

@@ -32,7 +32,8 @@ struct strict_client {
 struct strict_clients {
     struct sim *sim;
     uint32_t think_ms_max, script_ms_max;
-    bool is_resting; /* the clients are disconnected */
+    uint32_t idle_nodes; /* a bit for each node without clients */
+    bool is_resting;     /* the clients are disconnected */
     /* Called for each reply, and with NULL for each request that still waits. May be NULL. */
     void (*observe)(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply);
     struct strict_client clients[STRICT_CLIENTS];

@@ -29,9 +29,11 @@ void voter_receive(struct node *n, struct peer_link *l, struct bytes body)
     struct voter *v = n->voter;
     uint64_t ballot;
     const enum vote_message kind = vote_link_receive(n, l, body, &ballot);
-    if (kind == VOTE_NONE || n->members.members[l->member].coordination.is_foreign) return;
+    const struct coordination *peer = &n->members.members[l->member].coordination;
+    if (kind == VOTE_NONE || peer->is_foreign) return;
     if (ballot > v->highest) v->highest = ballot;
-    if (kind == VOTE_REQUEST && ballot > v->heard) v->heard = ballot;
+    /* The lock does not wait for a silent peer, so this node could still compete with it. */
+    if (kind == VOTE_REQUEST && ballot > v->heard && !peer->is_silent) v->heard = ballot;
     if (kind == VOTE_REQUEST && ballot != BALLOT_QUERY) l->votes.has_turn_seen = true;
     v->has_work |= kind != VOTE_ACCEPT;
 }
