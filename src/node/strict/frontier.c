@@ -3,12 +3,6 @@
 
 #include "node/context.h"
 
-void frontier_release(struct frontier *f)
-{
-    mem_free(f->positions);
-    *f = (struct frontier){ 0 };
-}
-
 static bool extend(struct node *n, struct frontier *f, uint32_t count)
 {
     if (count <= f->count) return true;

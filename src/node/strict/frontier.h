@@ -18,7 +18,12 @@ struct frontier {
     uint32_t count;
 };
 
-void frontier_release(struct frontier *f);
+static inline void frontier_release(struct frontier *f)
+{
+    mem_free(f->positions);
+    *f = (struct frontier){ 0 };
+}
+
 /* Sets it to what this node has merged, and has synced of its own writes. */
 void frontier_capture(struct node *n, struct frontier *f);
 /* For a frontier that the node holds. */

@@ -5,13 +5,6 @@
 
 #define BALLOT_MAX (UINT64_MAX / 2) /* so that ballots cannot overflow */
 
-void vote_link_release(struct vote_link *link)
-{
-    frontier_release(&link->request.before);
-    frontier_release(&link->request.after);
-    frontier_release(&link->floor);
-}
-
 static struct buffer begin_message(enum vote_message kind, struct vote_id id, uint64_t other_ballot)
 {
     struct buffer body = { 0 };

@@ -48,7 +48,13 @@ struct vote_link {
     bool has_turn_seen;   /* the link existed during one of this node's turns, or carried a request for a vote */
 };
 
-void vote_link_release(struct vote_link *link);
+static inline void vote_link_release(struct vote_link *link)
+{
+    frontier_release(&link->request.before);
+    frontier_release(&link->request.after);
+    frontier_release(&link->floor);
+}
+
 /* Sends the request, unless the peer has it or takes no part. */
 void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_request *request);
 void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message reply, uint64_t promised,
