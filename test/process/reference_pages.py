@@ -38,7 +38,8 @@ def sentence(text: str) -> str:
 # --- Settings
 
 SETTINGS_INTRODUCTION = """
-A flag overrides its variable, which overrides the config file.
+A flag overrides its environment variable, which overrides the config file. Unless its row names another, the variable
+is named like the flag: `QUIPU_MAX_MEMORY` for `--max-memory`.
 
 - The file has one `name value` or `name = value` per line, named like the flag or the variable. Values may be quoted,
   and only `#` starts a comment. Relative paths start at the working directory. Changes need a restart; on `SIGHUP`, the
@@ -46,8 +47,14 @@ A flag overrides its variable, which overrides the config file.
 - Sizes follow Redis: `2g` is 2 × 10^9 bytes; `2gb` and `2GiB` are 2^31. Durations are milliseconds, or as in `30s`,
   `10m` and `7d`. Switches take `true`, `yes`, `on` and their opposites; the flag alone means on. Units and keywords
   ignore case, except `data-dir none`.
-- An address is `host:port`, a host, or an `http`, `https`, `redis` or `rediss` URL. Lists are comma-separated.
+- An address is `host:port`, `[::1]:8000`, a host, or an `http`, `https`, `redis` or `rediss` URL. Lists are
+  comma-separated. A path has at most 3071 bytes and no control characters.
 """
+EXPLAINED_IN_INTRODUCTION = {
+    "a path of at most 3071 bytes without control characters": "a path",
+    "a comma-separated list": "a list",
+    "host:port, IPv6 as [::1]:8000, port 1 to 65535": "an address",
+}
 SETTING = re.compile(r"(--\S+) (?:(\S+) )?(\S+)\n(.*?)(?: \(default: ([^()]*)\))? allowed: (.*)")
 
 
@@ -60,7 +67,11 @@ def setting_row(entry: str) -> tuple[str, ...]:
         default, allowed = {"0": "off", "1": "on"}[default], "on, off"
     if default and " " not in default:
         default = f"`{default}`"
-    return f"`{flag}`", f"`{variable}`", default or "none", as_markdown(allowed), sentence(meaning)
+    is_regular = variable == "QUIPU_" + flag.removeprefix("--").replace("-", "_").upper()
+    for long, short in EXPLAINED_IN_INTRODUCTION.items():
+        allowed = allowed.replace(long, short)
+    name = f"`{flag}`" if is_regular else f"`{flag}` (`{variable}`)"
+    return name, default or "none", as_markdown(allowed), sentence(meaning)
 
 
 def settings_page(help_text: str) -> str:
@@ -68,7 +79,7 @@ def settings_page(help_text: str) -> str:
     sections = {}
     for heading, entries in re.findall(r"^(.+ settings):\n((?:  .*\n)+)", help_text, re.MULTILINE):
         rows = [setting_row(entry) for entry in re.split(r"\n(?=  --)", entries)]
-        sections[capitalize(heading)] = table(("Flag", "Variable", "Default", "Allowed", "Meaning"), rows)
+        sections[capitalize(heading)] = table(("Flag", "Default", "Allowed", "Meaning"), rows)
     return page("Settings", SETTINGS_INTRODUCTION, sections)
 
 
@@ -104,7 +115,7 @@ ARGUMENTS = {
     "quipu.addids": "key field ids",
     "quipu.addreceipt": "key receipt amount",
     "quipu.buckets": "key cursor [COUNT count] [WITHIDS]",
-    "quipu.consistency": "[exact|fresh|local]",
+    "quipu.consistency": "[strict|exact|fresh|local]",
     "quipu.drain": "key [WITHREMAINDER]",
     "quipu.explain": "key",
     "quipu.forget": "host:port",
