@@ -31,9 +31,9 @@ def step(load):
 
 
 def test_upgrade_and_failures(release):
-    release.deploy("install")
-    release.wait_until_synced()
+    release.deploy("install", {}, "--wait")
     release.helm("test", "quipu")
+    release.wait_until_synced()
     assert release.get(release.service, "/v1/cluster").json["members"][0]["consistency"] == "exact"
     assert b"\r\nmaxmemory:%d\r\n" % (735 << 20) in release.ask(release.service, "INFO", "memory")
     assert release.ask(f"quipu.{release.namespace}", "FLUSHALL").startswith(b"-NOPERM")
@@ -71,7 +71,7 @@ def test_scaling(release):
     assert release.ask(hosts[0], "MSET", *(word for key in collected for word in (key, 1))) == b"+OK\r\n"
     wait(lambda: all(release.ask(host, "EXISTS", *collected) == b":1000\r\n" for host in hosts), "replication")
     with step(load):
-        release.deploy("upgrade", {"replicas": 2})
+        release.deploy("upgrade", {"replicas": 2}, "--reuse-values", "--wait")
     events = release.events("quipu-0")
     assert events.count("peer_left") == 3 and "scaled_down" not in events  # each pod has left by itself
 

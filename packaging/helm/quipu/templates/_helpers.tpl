@@ -34,7 +34,6 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 image: {{ printf "%s:%s" $repository (include "quipu.text" $tag) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-resources: {{ toJson .Values.resources }}
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end -}}
 

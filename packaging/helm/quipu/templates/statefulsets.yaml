@@ -51,6 +51,7 @@ spec:
       initContainers:
         - name: users
           {{- include "quipu.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
           command:
             - sh
             - -c
@@ -65,6 +66,7 @@ spec:
       containers:
         - name: quipu
           {{- include "quipu.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
           args:
             - serve
             {{- include "quipu.flags" . | trim | nindent 12 }}

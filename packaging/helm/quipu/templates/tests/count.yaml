@@ -12,16 +12,18 @@ spec:
   containers:
     - name: test
       {{- include "quipu.container" . | nindent 6 }}
+      resources: {limits: {cpu: 500m, memory: 128Mi}, requests: {cpu: 10m}}
       command:
         - sh
         - -exc
         - |
-          quipu status --check
+          retry() { for _ in $(seq 15); do "$@" && return; sleep 1; done; return 1; }
+          has_counted() { [ "$(quipu get "$key")" = 3 ]; }
+          retry quipu status --check
           key=helm-test:$(date +%s%N)
           quipu incr "$key" 1 --ttl 1m
           quipu incr "$key" 2
-          for _ in 1 2 3 4 5; do [ "$(quipu get "$key")" = 3 ] || sleep 1; done  # replication, under `local`
-          [ "$(quipu get "$key")" = 3 ]
+          retry has_counted
           quipu del "$key"
       env:
         - {name: QUIPU_NODE, value: "{{ $name }}.{{ .Release.Namespace }}.svc"}
