@@ -165,7 +165,7 @@ class Load:
             if has_id and not (reply or b"").startswith((b"*", b"-MOVED")):
                 eventually(lambda: self.retry(words), TIMEOUT_S, "a retry is acknowledged")
                 self.add(self.acknowledged, words[1])
-            elif reply is None:
+            elif reply is None or reply.startswith(b"-UNCONFIRMED"):
                 self.add(self.uncertain, words[1])
             elif not reply.startswith(b"-"):
                 self.add(self.acknowledged, words[1])

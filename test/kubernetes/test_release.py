@@ -94,6 +94,14 @@ def test_scaling(release):
     release.helm("test", "quipu")
 
 
+def test_scaling_under_strict(release):
+    release.deploy("install", {"settings.consistency": "strict", "replicas": 2})
+    load = Load(release)
+    for replicas in (5, 2):
+        with step(load):
+            release.deploy("upgrade", {"replicas": replicas})
+
+
 def test_takeover(release, tmp_path):
     commit = commit_of(dict(listed_versions())["0.4.0"])
     manifest = git("show", f"{commit}:packaging/containers/kubernetes.yaml").decode()
