@@ -110,6 +110,7 @@ FUNCTION_LINES_MAX = 70
 FILE_LINES_MAX = 1000
 HEADER_LINES_MAX = 250
 COLUMNS_MAX = 120
+MANUAL_WORDS_LIMIT = 20_000  # as `wc -w` counts them
 
 # --- Files.
 
@@ -122,6 +123,7 @@ SLEEP = re.compile(r"(?<![\w.])(?:time\.)?(?:sleep|usleep|nanosleep)\s*\(")
 CALL = re.compile(r"(?<![\w.>])([a-z_]\w*)\s*\(")
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
 ERR_PROTOTYPE = re.compile(r"[^;{}]*\benum\s+err\s+\w+\s*\(")
+MANUAL = re.compile(r"README\.md|docs/(?:guides/|reference/)?[^/]+\.md")
 GUARANTEES = "docs/GUARANTEES.md"
 GUARANTEE_TESTS = "docs/internals/GUARANTEE_TESTS.md"
 ROUTES, DESCRIPTION = "src/http/router.c", "src/http/routes/openapi.json"
@@ -423,6 +425,14 @@ def check_links(root: Path, every: list[Source]) -> Iterator[Finding]:
                                   f"'{target}' is not there; links are relative to the page")
 
 
+def check_manual_length(every: list[Source]) -> Iterator[Finding]:
+    words = sum(len(source.text.split()) for source in every if MANUAL.fullmatch(source.path))
+    if words >= MANUAL_WORDS_LIMIT:
+        yield Finding("README.md", 1, "manual-length",
+                      f"the manual has {words} words; keep it under {MANUAL_WORDS_LIMIT}, "
+                      "and move rare cases to docs/internals")
+
+
 def table_rows(every: list[Source], path: str) -> Iterator[tuple[int, tuple[str, str], list[str]]]:
     """The page's table rows: the line number, the heading with the first cell, and the other cells."""
     heading = ""
@@ -510,6 +520,7 @@ def lint(root: Path) -> list[Finding]:
     findings += check_listed(every)
     findings += check_function_lengths(root, every)
     findings += check_links(root, every)
+    findings += check_manual_length(every)
     findings += check_guarantees(root, every)
     findings += check_routes(root, every)
     return sorted(without_allowed(root, findings))
