@@ -296,8 +296,8 @@ MUTANTS = (
         "read_waits_for_nothing",
         "a read that shows what is pending waits like a write",
         "src/keyspace/store/shard.c",
-        "    return widen(shard_pending_record(s, c->pending)->commit, s->number);\n",
-        "    return widen(0, 0);\n"),
+        "    return s->number - ((s->number - shard_pending_record(s, c->pending)->commit) & PENDING_COMMIT_MASK);\n",
+        "    return 0;\n"),
     Mutant(
         "commit_before_boot_is_synced",
         "no seq is given before the record of the boot is on disk",

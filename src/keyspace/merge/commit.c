@@ -196,7 +196,7 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         if (err != ERR_OK) return err;
         s->taken = records[i]->next[encoder->commit % 2];
         c->kind &= (uint8_t)~listed_bit(encoder->commit);
-        if (records[i]->in_flight > 0) continue;
+        if (records[i]->is_in_flight) continue;
         const uint32_t number = records[i]->cell;
         shard_end_pending(s, c);
         shard_serialize(s, number);
@@ -312,17 +312,18 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 /* Publishing */
 
 static inline void item_publish(const struct keyspace *k, struct shard *s, struct cell *c,
-                                struct pending_record *record, struct batch_item *item)
+                                struct pending_record *record, uint64_t commit, struct batch_item *item)
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed), number = (uint32_t)item->cell;
     const struct before_images *images = keyspace_before_images(k, s);
-    const struct entry_mark old = cell_publish(s, c, record, item);
+    const struct entry_mark old = cell_publish(s, c, record, commit, item);
     shard_note_entry(k, own, old, (struct entry_mark){ item->seq, item->is_tombstone });
     if (images->live == 0 || before_images_get(images, number, own, old.seq).seq == 0) item->superseded = old.seq;
 }
 
 /* Publishes a slice of the leading items that are in one shard. Returns how many. */
-static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item *items, uint32_t count_max)
+static uint32_t shard_publish_slice(const struct keyspace *k, uint64_t commit, struct batch_item *items,
+                                    uint32_t count_max)
 {
     struct shard *s = cell_ref_shard(k, items[0].cell);
     struct cell *cells[SLICE_ITEMS];
@@ -341,7 +342,7 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
     if (shard_uses_much_heap(s)) {
         for (uint32_t i = 0; i < count; i++) cell_prefetch_published(cells[i], records[i]);
     }
-    for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], &items[i]);
+    for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], commit, &items[i]);
     shard_compact_arena(k, s);
     spinlock_give(&s->lock);
     return count;
@@ -352,6 +353,6 @@ void keyspace_publish(struct keyspace *k, struct batch *batch)
     uint32_t at = 0;
     if (batch->count > 0)
         atomic_store_explicit(&k->published_seq, batch->items[batch->count - 1].seq, memory_order_relaxed);
-    while (at < batch->count) at += shard_publish_slice(k, batch->items + at, batch->count - at);
+    while (at < batch->count) at += shard_publish_slice(k, batch->commit, batch->items + at, batch->count - at);
     memory_usage_note_published(k, batch->commit);
 }

@@ -69,9 +69,9 @@ static bool versions_are_complete(const struct shard *s, const struct cell *c)
     if (cell_is_inline(c)) return record->state == OWN_COMMITTED;
     uint32_t count = record->state == OWN_COMMITTED;
     for (const struct own_version *version = record->versions; version; version = version->next)
-        count += 1u + version->inline_commits;
+        count += 1u + version->has_inline_commits;
     const bool has_changed = c->kind & CELL_DIRTY && !c->has_increments;
-    return count == record->in_flight + 1u && !(has_changed && record->state == OWN_COMMITTED);
+    return count > 0 && (count > 1) == record->is_in_flight && !(has_changed && record->state == OWN_COMMITTED);
 }
 
 static const char *check_pending(const struct shard *s, uint32_t number)
@@ -84,7 +84,7 @@ static const char *check_pending(const struct shard *s, uint32_t number)
     if (!c->pending) return c->kind & CELL_LISTED ? "a listed counter has no pending-write record" : NULL;
     if (!is_record(s, c->pending) || shard_pending_record(s, c->pending)->cell != number)
         return "a pending-write record belongs to another counter";
-    const bool is_needed = c->kind & CELL_LISTED || shard_pending_record(s, c->pending)->in_flight > 0;
+    const bool is_needed = c->kind & CELL_LISTED || shard_pending_record(s, c->pending)->is_in_flight;
     if (!is_needed) return "a pending-write record has leaked";
     return versions_are_complete(s, c) ? NULL : "a version of an own entry is missing";
 }

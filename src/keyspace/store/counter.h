@@ -169,7 +169,7 @@ void cell_begin_flight(struct cell *c, struct pending_record *record, uint64_t c
                        struct batch_item *item);
 /* The item's entry is on disk and replaces the durable one, which is returned. Notifies the change feed, and releases
  * the record if nothing else is pending. */
-struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record,
+struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record, uint64_t commit,
                                const struct batch_item *item);
 
 /* --- The change feed (feed.h) --- */

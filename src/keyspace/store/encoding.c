@@ -61,7 +61,7 @@ void cell_apply_increments(const struct shard *s, const struct cell *c, struct e
     const struct pending_record *record = shard_pending_record(s, c->pending);
     const uint64_t published = keyspace_seq_before(s->keyspace, 0);
     /* An inline cell has the durable seq, which may be old. So the record's low half is widened relative to another. */
-    if (cell_is_inline(c) && record->in_flight > 0)
+    if (cell_is_inline(c) && record->is_in_flight)
         own->seq = published + (uint64_t)(int32_t)(record->seq - (uint32_t)published);
     if (record->state != OWN_REWRITTEN) own->seq = (own->seq > 0 ? own->seq : published) + c->has_increments;
     const enum err err = entry_add(own, own->seq, (int128)c->net - record->net_stored);
@@ -121,7 +121,10 @@ static enum err expanded_catch_up(struct shard *s, const struct cell *c, struct 
     if (cell_is_inline(c)) saved.versions = NULL;
     const struct serialized data = cell_is_inline(c) ? (struct serialized){ 0 } : cell_serialized(s, c);
     if (saved.state == OWN_COMMITTED && versions_save(s, &saved, own, data) != ERR_OK) return ERR_NOMEM;
-    if (cell_is_inline(c)) saved.versions->inline_commits = saved.in_flight;
+    if (cell_is_inline(c) && saved.is_in_flight) {
+        saved.versions->has_inline_commits = true;
+        saved.versions->last_inline_commit = saved.commit;
+    }
     if (c->has_increments) saved.is_quiet = false;
     cell_apply_increments(s, c, own);
     *record = saved;

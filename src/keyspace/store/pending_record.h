@@ -24,6 +24,7 @@ enum own_state {
 };
 
 #define REWRITES_HOT 4u
+#define PENDING_COMMIT_MASK ((UINT32_C(1) << 25) - 1)
 
 /* `commit` and `seq` need only their low bits, since they are close to the shard's commit number and to the last
  * published seq. */
@@ -36,12 +37,12 @@ struct pending_record {
         uint32_t seq; /* of an inline cell: the last that a commit assigned */
     };
     uint32_t cell;
-    uint32_t next[2];     /* on the dirty lists of even and odd numbers */
-    uint16_t commit;      /* the last commit that encoded the counter */
-    uint8_t in_flight;    /* the unpublished commits that encoded it */
-    uint8_t state : 2;    /* enum own_state */
-    uint8_t is_quiet : 1; /* garbage collection wrote the last change, so the feed omits it */
-    uint8_t rewrites : 3; /* the changes through a working copy, up to REWRITES_HOT */
+    uint32_t next[2];          /* on the dirty lists of even and odd numbers */
+    uint32_t commit : 25;      /* the last commit that encoded the counter, ... */
+    uint32_t is_in_flight : 1; /* ... which is not published yet. Thousands can be, while a sync hangs */
+    uint32_t state : 2;        /* enum own_state */
+    uint32_t is_quiet : 1;     /* garbage collection wrote the last change, so the feed omits it */
+    uint32_t rewrites : 3;     /* the changes through a working copy, up to REWRITES_HOT */
 };
 _Static_assert(sizeof(struct pending_record) == 32, "two records share a line");
 

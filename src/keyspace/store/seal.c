@@ -80,9 +80,8 @@ void cell_begin_flight(struct cell *c, struct pending_record *record, uint64_t c
         item->is_tombstone = entry_is_tombstone(sealed);
         item->is_quiet = record->is_quiet && !c->has_increments;
     }
-    REQUIRE(record->in_flight < UINT8_MAX);
-    record->in_flight++;
-    record->commit = (uint16_t)commit;
+    record->is_in_flight = true;
+    record->commit = commit & PENDING_COMMIT_MASK;
     c->has_increments = false;
 }
 
@@ -97,15 +96,15 @@ static inline struct entry_mark inline_publish(struct cell *c, struct pending_re
 }
 
 /* Makes the item's version the durable one. The caller frees any *ret_dropped. */
-static inline struct entry_mark replace_durable(struct cell *c, struct pending_record *record,
+static inline struct entry_mark replace_durable(struct cell *c, struct pending_record *record, uint64_t commit,
                                                 const struct batch_item *item, struct own_version **ret_dropped)
 {
     if (cell_is_inline(c)) return inline_publish(c, record, item);
     struct own_version *durable = record->versions;
     REQUIRE(durable && item->seq > durable->seq);
     const struct entry_mark old = { durable->seq, durable->is_tombstone };
-    if (durable->inline_commits > 0) {
-        durable->inline_commits--;
+    if (durable->has_inline_commits) {
+        durable->has_inline_commits = durable->last_inline_commit != (commit & PENDING_COMMIT_MASK);
         durable->seq = durable->entry->seq = item->seq;
         durable->entry->net = item->net;
     } else {
@@ -117,32 +116,32 @@ static inline struct entry_mark replace_durable(struct cell *c, struct pending_r
 }
 
 /* Not inlined, so that publishing without the feed needs no large stack frame. */
-__attribute__((noinline)) static struct entry_mark replace_and_notify(struct shard *s, struct cell *c,
+__attribute__((noinline)) static struct entry_mark replace_and_notify(struct shard *s, struct cell *c, uint64_t commit,
                                                                       const struct batch_item *item,
                                                                       struct own_version **ret_dropped)
 {
     struct entry_room rooms[2];
     const struct entry before = cell_durable(s, c, &rooms[0]);
-    const struct entry_mark old = replace_durable(c, shard_pending_record(s, c->pending), item, ret_dropped);
+    const struct entry_mark old = replace_durable(c, shard_pending_record(s, c->pending), commit, item, ret_dropped);
     const struct entry after = cell_durable(s, c, &rooms[1]);
     shard_notify_own(s, (uint32_t)item->cell, &before, &after);
     return old;
 }
 
-struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record,
+struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record, uint64_t commit,
                                const struct batch_item *item)
 {
     struct own_version *dropped = NULL;
     const bool notifies = feed_is_on(s->keyspace->feed) && !item->is_quiet;
-    REQUIRE(record->in_flight > 0);
-    record->in_flight--;
+    REQUIRE(record->is_in_flight);
+    if (record->commit == (commit & PENDING_COMMIT_MASK)) record->is_in_flight = false;
     if (cell_is_inline(c) && !notifies) {
         const struct entry_mark old = inline_publish(c, record, item);
         shard_end_pending(s, c);
         return old;
     }
-    const struct entry_mark old =
-        notifies ? replace_and_notify(s, c, item, &dropped) : replace_durable(c, record, item, &dropped);
+    const struct entry_mark old = notifies ? replace_and_notify(s, c, commit, item, &dropped)
+                                           : replace_durable(c, record, commit, item, &dropped);
     if (!notifies && !item->is_quiet) shard_skip_notify(s, (uint32_t)item->cell);
     if (dropped) (void)version_free(s, dropped);
     shard_end_pending(s, c);

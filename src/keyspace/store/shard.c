@@ -106,19 +106,13 @@ static void shard_notify_expiry(const struct keyspace *k, const struct shard *s,
 
 /* Cells */
 
-/* The largest number up to `most` that has these low bits. */
-static uint64_t widen(uint16_t low, uint64_t most)
-{
-    return most - (uint16_t)(most - low);
-}
-
 /* The commit that will make all pending changes durable. */
 static uint64_t shard_commit_of(const struct shard *s, const struct cell *c)
 {
     if (!c->pending) return 0;
     if (c->kind & dirty_bit(s->number)) return s->number;
     if (c->kind & dirty_bit(s->number - 1)) return s->number - 1; /* its list is taken, but not encoded yet */
-    return widen(shard_pending_record(s, c->pending)->commit, s->number);
+    return s->number - ((s->number - shard_pending_record(s, c->pending)->commit) & PENDING_COMMIT_MASK);
 }
 
 bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
@@ -326,7 +320,7 @@ void shard_end_pending(struct shard *s, struct cell *c)
 {
     if (!c->pending || c->kind & CELL_LISTED) return;
     struct pending_record *record = shard_pending_record(s, c->pending);
-    if (record->in_flight > 0) return;
+    if (record->is_in_flight) return;
     for (struct own_version *version = cell_versions(s, c); version;) version = version_free(s, version);
     pending_pool_give(&s->pending_pool, &s->pending_stock, c->pending);
     c->pending = 0;

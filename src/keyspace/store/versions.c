@@ -8,7 +8,7 @@
 enum err versions_save(struct shard *s, struct pending_record *record, const struct entry *own, struct serialized data)
 {
     REQUIRE(record->state == OWN_COMMITTED);
-    const bool is_decoded = data.len == 0 && (own->seq > 0 || record->in_flight > 0); /* see inline_commits */
+    const bool is_decoded = data.len == 0 && (own->seq > 0 || record->is_in_flight); /* see has_inline_commits */
     const size_t bytes = sizeof(struct own_version) + (is_decoded ? sizeof *own : data.len);
     struct own_version *version = mem_alloc(bytes), **link = &record->versions;
     if (!version) return ERR_NOMEM;

@@ -19,10 +19,11 @@ struct own_version {
     uint64_t seq;       /* 0: there was no own entry */
     generation_id base; /* with is_timed, as in struct serialized */
     uint32_t bytes;     /* its part of the shard's heap_bytes */
-    /* The commits in flight that sealed the cell while it was inline. Each replaces this version's seq and net. */
-    uint8_t inline_commits;
-    bool is_tombstone, is_timed;
-    bool is_decoded;      /* otherwise `entry` is room for the counter's serialized bytes, which have no baselines */
+    /* Commits in flight sealed the cell while it was inline. Each replaces this version's seq and net. */
+    uint32_t last_inline_commit : 25; /* as in struct pending_record */
+    bool has_inline_commits : 1;
+    bool is_tombstone : 1, is_timed : 1;
+    bool is_decoded : 1;  /* otherwise `entry` is room for the counter's serialized bytes, which have no baselines */
     struct entry entry[]; /* one, which owns its extras */
 };
 

@@ -191,11 +191,46 @@ static void test_a_write_holds_at_most_200_bytes_until_it_is_durable(void **stat
     }
 }
 
+/* As under async durability while a sync hangs. The counter is inline for the first half, and then has a TTL. */
+static void test_any_number_of_commits_may_be_in_flight(void **state)
+{
+    (void)state;
+    enum { IN_FLIGHT = 1400 };
+    static struct commit commits[IN_FLIGHT];
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 3600000 };
+    const struct bytes name = bytes_of_text("a");
+    struct changed changed;
+    struct fixture f;
+    assert_ok(fixture_new(1, &f));
+    keyspace_set_clock(f.keyspace, UINT64_C(1795394852186623));
+    add(&f, "early", 1);
+    for (uint32_t i = 0; i < IN_FLIGHT; i++) {
+        add(&f, "a", 1);
+        if (i == IN_FLIGHT / 2) assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &expire, &changed));
+        assert_ok(commit_take(&f, &commits[i]));
+    }
+    for (uint32_t i = 0; i < 70000; i++) { /* empty commits, so that the numbers exceed 16 bits */
+        struct commit empty;
+        assert_ok(commit_take(&f, &empty));
+        commit_release(&empty);
+    }
+    assert_int_equal(get(&f, "early").commit, 1);
+    for (uint32_t i = 0; i < IN_FLIGHT; i++) {
+        assert_int_equal(get(&f, "a").commit, IN_FLIGHT);
+        commit_publish(&f, &commits[i]);
+        assert_null(keyspace_check(f.keyspace));
+    }
+    assert_int_equal(get(&f, "a").value, IN_FLIGHT);
+    assert_int_equal(get(&f, "a").commit, 0);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_write_included_in_an_earlier_commit_takes_no_seq_of_the_next),
         cmocka_unit_test(test_a_write_holds_at_most_200_bytes_until_it_is_durable),
+        cmocka_unit_test(test_any_number_of_commits_may_be_in_flight),
         cmocka_unit_test(test_workers_add_while_commits_are_taken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
