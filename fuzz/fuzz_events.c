@@ -517,7 +517,7 @@ static void check_all_durable(struct world *w)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = { .now_ms = 5000 };
-    reader_init(&w.in, bytes_of(data, size));
+    w.in = reader_of(bytes_of(data, size));
     process_start(&w);
     for (int i = 0; i < STEPS_MAX && reader_left(&w.in) > 0; i++) run_event(&w);
     check_all_durable(&w);

@@ -50,8 +50,7 @@ static void stream_from(struct bytes input, bool framed, struct buffer *out)
         buffer_bytes(out, input);
         return;
     }
-    struct reader r;
-    reader_init(&r, input);
+    struct reader r = reader_of(input);
     while (reader_left(&r) >= 3) {
         enum frame_kind kind = kind_of(reader_u8(&r));
         size_t len = reader_u16(&r);
@@ -203,8 +202,7 @@ static void put_forged(struct random *random, struct buffer *out)
 /* Copies the frames. Each may be kept, dropped, duplicated, mutated, or preceded by a forged one. */
 static void vary(struct random *random, struct bytes frames, struct buffer *out)
 {
-    struct reader r;
-    reader_init(&r, frames);
+    struct reader r = reader_of(frames);
     while (reader_left(&r) >= 3) {
         uint8_t kind = reader_u8(&r);
         size_t len = reader_u16(&r);

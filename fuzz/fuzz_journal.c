@@ -163,7 +163,7 @@ static void run_step(struct script *s)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct script s = { .disk = valid_disk() };
-    reader_init(&s.in, bytes_of(data, size));
+    s.in = reader_of(bytes_of(data, size));
     for (int i = 0; i < 8 && reader_left(&s.in) > 0; i++) run_step(&s);
     struct outcome first, second;
     struct journal *j;

@@ -749,7 +749,7 @@ static void world_release(struct world *w)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = { .now_us = UINT64_C(1700000000000000) };
-    reader_init(&w.in, bytes_of(data, size));
+    w.in = reader_of(bytes_of(data, size));
     world_init(&w);
     for (int i = 0; i < STEPS_MAX && reader_left(&w.in) > 0; i++) {
         call_any(&w);

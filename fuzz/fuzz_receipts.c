@@ -58,7 +58,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     REQUIRE(mock_start(&w, NODE_UNDER_TEST, NULL, 1) == ERR_OK);
     keyspace_limit_ids(node_keyspace(w.node), 1000, 50000);
     const struct mock_link *l = meet_peer(&w);
-    for (reader_init(&in, bytes_of(data, size)); reader_left(&in) > 0;) {
+    for (in = reader_of(bytes_of(data, size)); reader_left(&in) > 0;) {
         const size_t len = reader_u8(&in);
         const struct bytes body = reader_bytes(&in, len < reader_left(&in) ? len : reader_left(&in));
         check_header(body);

@@ -217,8 +217,7 @@ static void check_file(bool is_snapshot, struct bytes content)
 static struct disk *disk_from(struct bytes input)
 {
     struct disk *disk = disk_new(1, 0);
-    struct reader r;
-    reader_init(&r, input);
+    struct reader r = reader_of(input);
     for (uint32_t i = 0; i < FILES_MAX && reader_left(&r) >= 3; i++) {
         const char *name = file_names[reader_u8(&r) % NAMES];
         size_t len = reader_u16(&r);
@@ -451,8 +450,7 @@ static bool vary_file(struct random *random, bool is_snapshot, struct bytes file
 
 static void vary_directory(struct random *random, struct bytes input, struct buffer *out)
 {
-    struct reader r;
-    reader_init(&r, input);
+    struct reader r = reader_of(input);
     for (uint32_t i = 0; i < FILES_MAX && reader_left(&r) >= 3; i++) {
         uint8_t which = reader_u8(&r) % NAMES;
         size_t len = reader_u16(&r);

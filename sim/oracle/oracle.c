@@ -211,9 +211,8 @@ static void note_retired(struct sim *s, uint32_t node, uint32_t origin, uint64_t
 /* Without retirement, only a version that its owner has replaced with a tombstone may be removed. */
 static void append_discards(struct sim *s, uint32_t node, struct bytes list, struct append_facts *a)
 {
-    struct reader r;
     struct counter_versions removed;
-    reader_init(&r, list);
+    struct reader r = reader_of(list);
     while (discards_next(sim_node(s, node), &r, &removed)) {
         const uint32_t counter = registry_counter(&s->registry, removed.name);
         for (uint32_t i = 0; i < removed.count; i++) {
@@ -235,8 +234,7 @@ static void append_discards(struct sim *s, uint32_t node, struct bytes list, str
 static void append_incarnation(struct sim *s, uint32_t node, struct bytes record, uint64_t number)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     struct id128 id = reader_id(&r);
     uint64_t incarnation_id = reader_u64(&r), after = reader_u64(&r);
     if (reader_end(&r) != ERR_OK || registry_origin(&s->registry, &id) != l->own)

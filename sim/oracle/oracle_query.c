@@ -138,8 +138,7 @@ void oracle_query_ended(struct sim *s, uint32_t node, const struct action *actio
     while (*at && (*at)->ticket != action->as.admin_reply.ticket) at = &(*at)->next;
     if (!*at) oracle_fail(s, node, "QUERY", "query %" PRIu64 " ends, but is not open", action->as.admin_reply.ticket);
     struct open_query *q = *at;
-    struct reader in;
-    reader_init(&in, answers ? bytes_of(answers->ptr, answers->len) : bytes_of("", 0));
+    struct reader in = reader_of(answers ? bytes_of(answers->ptr, answers->len) : bytes_of("", 0));
     while (reader_left(&in) > 0 && !in.failed) {
         const struct bytes name = reader_string(&in, QUERY_BYTES_MAX);
         check_answer(s, node, q, name, reader_string(&in, QUERY_BYTES_MAX));

@@ -111,8 +111,7 @@ static void record_votes(struct sim *s, uint32_t node, uint64_t append, struct b
 {
     struct machine *m = sim_machine(s, node);
     const struct origin_log *own = &s->registry.origins[m->ledger.own];
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     while (reader_left(&r) > 0) {
         const struct id128 id = reader_id(&r);
         const uint64_t voted = reader_u64(&r), finalized = reader_u64(&r);

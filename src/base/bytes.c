@@ -44,11 +44,11 @@ const char *int128_text(int128 value, char text[INT128_TEXT_BYTES])
 
 /* Reader */
 
-void reader_init(struct reader *r, struct bytes input)
+struct reader reader_of(struct bytes input)
 {
     static const uint8_t nothing[1]; /* arithmetic on NULL is undefined, even by 0 */
     const uint8_t *start = input.len > 0 ? input.ptr : nothing;
-    *r = (struct reader){ .ptr = start, .end = start + input.len };
+    return (struct reader){ .ptr = start, .end = start + input.len };
 }
 
 size_t reader_left(const struct reader *r)

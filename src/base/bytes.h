@@ -95,7 +95,7 @@ struct reader {
     bool failed;
 };
 
-void reader_init(struct reader *r, struct bytes input);
+struct reader reader_of(struct bytes input);
 size_t reader_left(const struct reader *r); /* 0 after a failure, so that read loops terminate */
 /* The next len bytes, or NULL after a failure or if there are fewer. */
 static inline const uint8_t *reader_take(struct reader *r, size_t len)

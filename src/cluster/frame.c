@@ -33,8 +33,7 @@ static uint32_t header_check(const uint8_t *header)
 enum err frame_read(struct bytes input, struct frame *ret_frame, size_t *ret_bytes)
 {
     if (input.len < FRAME_HEADER_BYTES) return ERR_PARTIAL;
-    struct reader r;
-    reader_init(&r, input);
+    struct reader r = reader_of(input);
     uint32_t len = reader_u32(&r);
     uint8_t kind = reader_u8(&r);
     uint32_t check = reader_u16(&r);
@@ -86,8 +85,7 @@ struct shared *frame_compress(struct shared *frame)
 
 enum err frame_expand(struct bytes body, struct buffer *out)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     const uint32_t len = reader_u32(&r);
     if (len < FRAME_LZ4_BYTES_MIN || len > FRAME_LZ4_BYTES_MAX || body.len >= len) return ERR_CORRUPT;
     uint8_t *room = buffer_reserve(out, len);

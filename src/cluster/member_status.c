@@ -46,8 +46,7 @@ static void read_settings(struct reader *r, struct member_status *status)
 enum err member_status_read(struct bytes body, struct member_status *ret_status, struct bytes *ret_replacements)
 {
     struct member_status status = { 0 };
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     const uint8_t flags = reader_u8(&r);
     status.is_ready = flags & FLAG_READY;
     status.is_outranked = flags & FLAG_OUTRANKED;

@@ -17,9 +17,8 @@ void hello_write(struct buffer *out, const struct hello *hello)
 
 enum err hello_read(struct bytes body, struct hello *ret_hello)
 {
-    struct reader r;
     struct hello h;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     h.version = reader_u16(&r);
     h.features = reader_u64(&r);
     h.cluster = reader_string(&r, CLUSTER_BYTES_MAX);
@@ -48,8 +47,7 @@ void beat_write(struct buffer *out, const struct beat *beat)
 
 enum err beat_read(struct bytes body, struct beat *ret_beat)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     uint64_t token = reader_u64(&r);
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
     if (!(token & BEAT_HAS_WALL)) return ERR_STALE;
@@ -80,7 +78,7 @@ void digest_put(struct buffer *out, const struct digest_item *item)
 
 enum err digest_read(struct bytes body, bool *ret_is_full, struct reader *ret_items)
 {
-    reader_init(ret_items, body);
+    *ret_items = reader_of(body);
     uint8_t is_full = reader_u8(ret_items);
     if (ret_items->failed || is_full > 1 || reader_left(ret_items) % DIGEST_ITEM_BYTES != 0) return ERR_CORRUPT;
     *ret_is_full = is_full == 1;
@@ -109,7 +107,7 @@ void range_request_put(struct buffer *out, const struct range_request *request)
 
 enum err range_requests_read(struct bytes body, struct reader *ret_items)
 {
-    reader_init(ret_items, body);
+    *ret_items = reader_of(body);
     return body.len % RANGE_REQUEST_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
 }
 
@@ -143,8 +141,7 @@ void stable_mark_write(struct buffer *out, const struct stable_mark *mark)
 
 enum err stable_mark_read(struct bytes body, struct stable_mark *ret_mark)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     struct stable_mark mark = { .seen = reader_u64(&r) };
     mark.to = reader_u64(&r);
     mark.at_ms = reader_u64(&r);
@@ -163,8 +160,7 @@ void replicated_mark_write(struct buffer *out, const struct replicated_mark *mar
 
 enum err replicated_mark_read(struct bytes body, struct replicated_mark *ret_mark)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     struct replicated_mark mark = { .seen = reader_u64(&r) };
     mark.to = reader_u64(&r);
     mark.members = reader_u64(&r);
@@ -181,7 +177,7 @@ void horizon_item_put(struct buffer *out, const struct horizon_item *item)
 
 enum err horizon_items_read(struct bytes body, struct reader *ret_items)
 {
-    reader_init(ret_items, body);
+    *ret_items = reader_of(body);
     return body.len % HORIZON_ITEM_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
 }
 
@@ -263,8 +259,7 @@ void leave_write(struct buffer *out, uint32_t epoch)
 
 enum err leave_read(struct bytes body, uint32_t *ret_epoch)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     uint32_t epoch = reader_u32(&r);
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
     *ret_epoch = epoch;
@@ -279,8 +274,7 @@ void heard_write(struct buffer *out, struct bytes node, bool heard)
 
 enum err heard_read(struct bytes body, struct bytes *ret_node, bool *ret_heard)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     uint8_t heard = reader_u8(&r);
     struct bytes node = reader_bytes(&r, reader_left(&r));
     if (heard > 1 || !address_is_valid(node)) return ERR_CORRUPT;

@@ -73,8 +73,7 @@ void quorum_write(const struct membership *m, struct buffer *out)
 
 enum err quorum_adopt(struct membership *m, struct bytes replacements, bool *ret_has_changed)
 {
-    struct reader r;
-    reader_init(&r, replacements);
+    struct reader r = reader_of(replacements);
     *ret_has_changed = false;
     for (uint32_t items = 1; reader_left(&r) > 0; items++) {
         const uint32_t lost = membership_find(m, reader_string(&r, ADDRESS_BYTES_MAX));

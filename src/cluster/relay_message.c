@@ -13,8 +13,7 @@ void relay_message_write(struct buffer *out, const struct relay_message *message
 
 enum err relay_message_read(struct bytes body, struct relay_message *ret_message)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     const uint8_t type = reader_u8(&r), is_last_hop = reader_u8(&r);
     struct relay_message message = { .type = (enum relay_type)type, .is_last_hop = is_last_hop == 1 };
     message.peer = reader_u64(&r);

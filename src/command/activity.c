@@ -89,8 +89,7 @@ void activity_write_question(const struct command_context *c, const struct activ
 
 static bool question_read(struct bytes text, struct question *q)
 {
-    struct reader r;
-    reader_init(&r, text);
+    struct reader r = reader_of(text);
     const uint8_t subject = reader_u8(&r), order = reader_u8(&r);
     q->filter.order = order == SAMPLE_REJECTIONS ? SAMPLE_REJECTIONS : SAMPLE_REQUESTS;
     q->db = reader_u8(&r);
@@ -114,8 +113,7 @@ static enum err count_slot(struct sample *sample, const struct question *q, uint
     const enum sample_kind kind = (enum sample_kind)(index / SAMPLE_SLOTS);
     const uint64_t weight = sample_copy_slot(sample, kind, index % SAMPLE_SLOTS, copy);
     enum err err = buffer_end(copy);
-    struct reader events;
-    reader_init(&events, buffer_view(copy));
+    struct reader events = reader_of(buffer_view(copy));
     for (struct sample_event e; err == ERR_OK && sample_next(&events, &e);) {
         if (e.db == q->db && user_has_name(&q->user, e.key)) err = totals_add(totals, e.key, kind, weight);
     }
@@ -162,8 +160,7 @@ bool node_answer_next(struct reader *answers, struct node_answer *ret_answer)
 
 static enum err count_answer(const struct user *user, struct bytes answer, struct totals *totals)
 {
-    struct reader r;
-    reader_init(&r, answer);
+    struct reader r = reader_of(answer);
     enum err err = ERR_OK;
     while (err == ERR_OK && reader_left(&r) > 0) {
         const struct bytes name = reader_string(&r, NAME_BYTES_MAX);
@@ -179,8 +176,7 @@ static enum err count_answer(const struct user *user, struct bytes answer, struc
 enum err activity_merge(const struct user *user, enum sample_kind order, struct bytes answers, struct ranking *ranking)
 {
     struct totals totals = { 0 };
-    struct reader r;
-    reader_init(&r, answers);
+    struct reader r = reader_of(answers);
     enum err err = ERR_OK;
     for (struct node_answer one; err == ERR_OK && node_answer_next(&r, &one);)
         err = count_answer(user, one.answer, &totals);

@@ -293,8 +293,7 @@ static enum err parse_entry(struct reader *in, const struct block_header *header
 enum err block_open(struct block_reader *r, struct bytes block)
 {
     struct block_header *header = &r->header;
-    struct reader in;
-    reader_init(&in, block);
+    struct reader in = reader_of(block);
     uint8_t kind = reader_u8(&in);
     header->kind = (enum block_kind)kind;
     header->replica = reader_id(&in);
@@ -309,7 +308,7 @@ enum err block_open(struct block_reader *r, struct bytes block)
     reader_expect(&in, kind == BLOCK_DELTA || header_has_no_history(header));
     reader_expect(&in, header->from <= header->to && header->count <= reader_left(&in) / ENTRY_BYTES_MIN);
     if (in.failed) return ERR_CORRUPT;
-    reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
+    r->rest = reader_of(bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
     r->seq_last = header->from;
     r->left = header->count;
     r->image_count = 0;

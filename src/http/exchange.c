@@ -92,8 +92,7 @@ static int decode_byte(struct reader *r, bool plus_is_space)
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)
 {
     const char *error = encoded.len == 0 ? "the counter's name is empty" : NULL;
-    struct reader r;
-    reader_init(&r, encoded);
+    struct reader r = reader_of(encoded);
     ret_name->len = 0;
     while (!error && reader_left(&r) > 0) {
         int byte = decode_byte(&r, plus_is_space);

@@ -66,8 +66,7 @@ static bool has_key(const struct json_object *o, struct bytes key)
 
 bool json_read_plain(struct bytes body, struct json_object *ret_object)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     ret_object->count = 0;
     if (!plain_take(&r, '{')) return false;
     bool more = plain_peek(&r) != '}';
@@ -248,7 +247,7 @@ static void take_string(struct reader *r)
 void json_quote_reals(struct bytes json, struct buffer *out)
 {
     struct reader r;
-    for (reader_init(&r, json); r.ptr < r.end;) {
+    for (r = reader_of(json); r.ptr < r.end;) {
         const uint8_t *const start = r.ptr;
         const bool is_number = take_number(&r);
         if (r.ptr == start && *r.ptr++ == '"') take_string(&r);

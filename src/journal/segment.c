@@ -51,8 +51,7 @@ static bool header_is_sane(const struct segment_header *header)
 enum err segment_get_header(struct bytes file, uint64_t magic, struct segment_header *ret_header)
 {
     if (file.len < SEGMENT_HEADER_BYTES) return ERR_CORRUPT;
-    struct reader r;
-    reader_init(&r, bytes_of(file.ptr, SEGMENT_HEADER_BYTES));
+    struct reader r = reader_of(bytes_of(file.ptr, SEGMENT_HEADER_BYTES));
     struct segment_header header = { .file_id.magic = reader_u64(&r) };
     uint32_t version = reader_u32(&r);
     uint32_t zero = reader_u32(&r);
@@ -100,8 +99,7 @@ enum err segment_append(struct buffer *out, uint8_t kind, struct bytes record)
 
 static struct segment_block block_fields(const uint8_t *block)
 {
-    struct reader r;
-    reader_init(&r, bytes_of(block + SUM_BYTES, SEGMENT_BLOCK_BYTES - SUM_BYTES));
+    struct reader r = reader_of(bytes_of(block + SUM_BYTES, SEGMENT_BLOCK_BYTES - SUM_BYTES));
     struct segment_block fields = { .number = reader_u64(&r) };
     fields.synced = reader_u64(&r);
     fields.record_sum = reader_u64(&r);

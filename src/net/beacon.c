@@ -30,7 +30,7 @@ enum err beacon_decode(struct bytes datagram, struct beacon *ret_beacon)
     struct reader r, tail;
     if (datagram.len < CHECKSUM_BYTES || datagram.len > BEACON_BYTES_MAX) return ERR_CORRUPT;
     struct bytes body = bytes_of(datagram.ptr, datagram.len - CHECKSUM_BYTES);
-    reader_init(&r, body);
+    r = reader_of(body);
     struct bytes start = reader_bytes(&r, sizeof magic);
     uint8_t version = reader_u8(&r);
     struct beacon beacon = { .incarnation_id = reader_u64(&r) };
@@ -38,7 +38,7 @@ enum err beacon_decode(struct bytes datagram, struct beacon *ret_beacon)
     beacon.node = reader_string(&r, ADDRESS_BYTES_MAX - 1);
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
     if (!bytes_equal(start, bytes_of(magic, sizeof magic)) || version != BEACON_VERSION) return ERR_CORRUPT;
-    reader_init(&tail, bytes_of(body.ptr + body.len, CHECKSUM_BYTES));
+    tail = reader_of(bytes_of(body.ptr + body.len, CHECKSUM_BYTES));
     if (reader_u64(&tail) != XXH3_64bits(body.ptr, body.len)) return ERR_CORRUPT;
     struct endpoint endpoint;
     if (beacon.incarnation_id == 0 || beacon.cluster.len == 0) return ERR_CORRUPT;

@@ -21,8 +21,7 @@ struct recovery {
 
 static enum err recover_identity(struct node *n, struct bytes record)
 {
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     uint8_t version = reader_u8(&r);
     if (!r.failed && version > FORMAT_LATEST) return ERR_NEWER;
     struct id128 id = reader_id(&r);
@@ -44,8 +43,7 @@ static enum err recover_identity(struct node *n, struct bytes record)
 
 static enum err recover_incarnation(struct node *n, struct bytes record)
 {
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     struct id128 replica = reader_id(&r);
     uint64_t incarnation_id = reader_u64(&r);
     uint64_t seq = reader_u64(&r);
@@ -56,10 +54,9 @@ static enum err recover_incarnation(struct node *n, struct bytes record)
 
 static enum err recover_members(struct node *n, struct bytes record)
 {
-    struct reader items;
     struct member_item item;
     enum err err;
-    reader_init(&items, record);
+    struct reader items = reader_of(record);
     outage_discard(n);
     electorate_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
@@ -82,10 +79,9 @@ static enum err recover_members(struct node *n, struct bytes record)
 
 static enum err recover_vector(struct node *n, struct bytes record)
 {
-    struct reader items;
     struct digest_item item;
     if (record.len % DIGEST_ITEM_BYTES != 0) return ERR_CORRUPT;
-    reader_init(&items, record);
+    struct reader items = reader_of(record);
     while (digest_next(&items, &item)) {
         uint32_t replica;
         enum err err = replicas_intern(n->replicas, &item.replica, &replica);
@@ -121,9 +117,8 @@ static enum err recover_history(struct node *n, const struct history_item *item,
 
 static enum err recover_histories(struct node *n, struct bytes record)
 {
-    struct reader items;
     enum err err = ERR_OK;
-    reader_init(&items, record);
+    struct reader items = reader_of(record);
     while (err == ERR_OK && reader_left(&items) > 0) {
         struct history_item item;
         struct incarnation_history history = { 0 };
@@ -136,8 +131,7 @@ static enum err recover_histories(struct node *n, struct bytes record)
 
 static enum err recover_votes(struct node *n, struct bytes record)
 {
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     while (reader_left(&r) > 0) {
         uint32_t replica;
         struct id128 id = reader_id(&r);
@@ -175,8 +169,7 @@ static enum err replace_idle_incarnation(struct node *n, uint32_t replica, uint6
 
 static enum err recover_reassignment(struct node *n, struct bytes record)
 {
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     struct id128 id = reader_id(&r);
     uint64_t divergence = reader_u64(&r), incarnation_id = reader_u64(&r);
     uint32_t replica;
@@ -214,8 +207,7 @@ static enum err recover_block(struct node *n, uint8_t kind, struct bytes record)
 
 static enum err recover_size_hint(struct node *n, struct bytes record)
 {
-    struct reader r;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     n->recovery->snapshot_bytes = reader_u64(&r);
     return reader_end(&r);
 }

@@ -29,8 +29,7 @@ void glob_filter_enqueue(struct glob_filter *f, struct bytes name)
 
 void glob_filter_match_queued(struct glob_filter *f)
 {
-    struct reader reader;
-    reader_init(&reader, buffer_view(&f->names));
+    struct reader reader = reader_of(buffer_view(&f->names));
     while (!f->names.failed && reader_left(&reader) > 0) glob_filter_match(f, reader_string(&reader, SIZE_MAX));
     if (!f->names.failed) buffer_clear(&f->names);
 }

@@ -241,8 +241,7 @@ static enum parsed parse_words(struct parser *p, struct bytes line)
     struct buffer *text = &p->inline_text;
     buffer_clear(text);
     if (!buffer_reserve(text, line.len + 1)) return PARSED_NOMEM; /* the words are never longer than the line */
-    struct reader r;
-    reader_init(&r, line);
+    struct reader r = reader_of(line);
     for (;;) {
         while (reader_left(&r) > 0 && isspace(*r.ptr)) r.ptr++;
         if (reader_left(&r) == 0) break;

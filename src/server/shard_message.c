@@ -38,13 +38,12 @@ static bool read_nodes(struct reader *r, struct shard_report *report)
 
 enum err shard_message_read(struct bytes input, struct shard_message *ret_message)
 {
-    struct reader r;
-    reader_init(&r, input);
+    struct reader r = reader_of(input);
     const uint32_t len = reader_u32(&r);
     if (len > BODY_BYTES_MAX) return ERR_CORRUPT;
     const struct bytes body = reader_bytes(&r, len);
     if (r.failed) return ERR_PARTIAL;
-    reader_init(&r, body);
+    r = reader_of(body);
     const struct bytes cluster = reader_string(&r, CLUSTER_BYTES_MAX - 1);
     const uint32_t first = reader_u16(&r), last = reader_u16(&r), state = reader_u8(&r);
     const uint32_t primary = reader_u16(&r), count = reader_u16(&r);

@@ -16,7 +16,7 @@ struct event_room {
     struct decimal_text exact;
 };
 
-static struct event_reader *reader_of(struct input *in)
+static struct event_reader *event_reader_of(struct input *in)
 {
     _Static_assert(offsetof(struct event_reader, input) == 0, "the reader starts with its input");
     return (struct event_reader *)in;
@@ -139,7 +139,7 @@ static bool identify(struct event_reader *r, struct event_room *room, struct eve
 
 static bool read_event(struct input *in, const struct bytes cells[COLUMNS_COUNT])
 {
-    struct event_reader *r = reader_of(in);
+    struct event_reader *r = event_reader_of(in);
     struct event_room room;
     struct event_row row = { .line = in->line, .name = cells[COLUMN_NAME], .id = cells[COLUMN_ID] };
     return read_name(in, room.name, &row.name) && read_text(in, "the id", room.id, &row.id) &&
@@ -149,7 +149,7 @@ static bool read_event(struct input *in, const struct bytes cells[COLUMNS_COUNT]
 
 static bool refuse_row(struct input *in)
 {
-    return reader_of(in)->consume(in->context, &(struct event_row){ .line = in->line, .refusal = in->error });
+    return event_reader_of(in)->consume(in->context, &(struct event_row){ .line = in->line, .refusal = in->error });
 }
 
 void event_reader_start(struct event_reader *r)

@@ -205,7 +205,7 @@ static bool emit_collection(void *context, const struct scanned_collection *key)
     if (key->type == DATA_HASH) s->fields += key->count;
     if (key->expiring > 0 && s->field_ttls.keys++ == 0)
         text_show(key->name, s->field_ttls.example, sizeof s->field_ttls.example);
-    for (reader_init(&r, buffer_view(&key->fields)); reader_left(&r) > 0; row.starts_key = false) {
+    for (r = reader_of(buffer_view(&key->fields)); reader_left(&r) > 0; row.starts_key = false) {
         row.field = reader_string(&r, NAME_BYTES_MAX);
         row_set_value(&row, reader_string(&r, TEXT_BYTES_MAX));
         if (!s->consume(s->context, &row)) return false;

@@ -126,8 +126,7 @@ static bool types_are_valid(const struct time_zone *zone)
 bool time_zone_parse(struct bytes file, struct time_zone *ret_zone)
 {
     struct time_zone zone = { 0 };
-    struct reader in;
-    reader_init(&in, file);
+    struct reader in = reader_of(file);
     if (!read_block(&in, 4, &zone) || !read_block(&in, 8, &zone) || !types_are_valid(&zone)) return false;
     struct bytes rule = reader_bytes(&in, reader_left(&in));
     if (!bytes_take_byte(&rule, '\n') || rule.len == 0 || rule.ptr[--rule.len] != '\n') return false;

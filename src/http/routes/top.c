@@ -198,8 +198,7 @@ static void begin_scan(struct exchange *x, struct top *t)
 
 static bool has_responded(struct bytes answers, const char *node)
 {
-    struct reader r;
-    reader_init(&r, answers);
+    struct reader r = reader_of(answers);
     for (struct node_answer one; node_answer_next(&r, &one);) {
         if (bytes_equal(one.node, bytes_of_text(node))) return true;
     }

@@ -44,8 +44,7 @@ static bool merge_runs(struct reader r, struct hll *h)
 
 enum err hll_parse(struct bytes string, struct hll *h)
 {
-    struct reader r;
-    reader_init(&r, string);
+    struct reader r = reader_of(string);
     const uint8_t *header = reader_take(&r, HLL_HEADER_BYTES);
     if (!header || memcmp(header, MAGIC, MAGIC_BYTES) != 0) return ERR_NOT_HLL;
     if (header[ENCODING_AT] == ENCODING_SPARSE)

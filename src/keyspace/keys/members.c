@@ -134,8 +134,7 @@ enum err keyspace_scan_members(struct keyspace *k, const struct key_ref *key, en
 bool member_page_next(struct member_page *page, struct member_value *ret_member)
 {
     if (page->read == page->bytes.len) return false;
-    struct reader r;
-    reader_init(&r, bytes_of(page->bytes.ptr + page->read, page->bytes.len - page->read));
+    struct reader r = reader_of(bytes_of(page->bytes.ptr + page->read, page->bytes.len - page->read));
     *ret_member = (struct member_value){ .name = reader_string(&r, NAME_BYTES_MAX), .exists = true };
     ret_member->form = (enum value_form)reader_u8(&r);
     if (ret_member->form == VALUE_INTEGER)

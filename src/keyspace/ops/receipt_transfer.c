@@ -78,7 +78,7 @@ enum err keyspace_list_receipts(struct keyspace *k, uint32_t db, uint64_t *curso
     *cursor = copy_page(k->receipts, db, *cursor, &page);
     spinlock_give(&k->receipts->lock);
     const enum err err = buffer_end(&page);
-    for (reader_init(&in, buffer_view(&page)); err == ERR_OK && reader_left(&in) > 0;) {
+    for (in = reader_of(buffer_view(&page)); err == ERR_OK && reader_left(&in) > 0;) {
         const struct bytes stored = reader_string(&in, STORED_NAME_BYTES_MAX);
         struct portable_receipt receipt = { .id.low = reader_u64(&in) };
         receipt.id.high = reader_u32(&in);

@@ -136,8 +136,7 @@ enum err receipt_batch_merge(struct keyspace *k, struct bytes batch, uint64_t no
 {
     struct receipts *r = keyspace_receipts(k);
     struct batch_extent extent = { 0 };
-    struct reader in;
-    reader_init(&in, batch);
+    struct reader in = reader_of(batch);
     const uint64_t horizon_ms = reader_u64(&in);
     if (in.failed) return ERR_CORRUPT;
     spinlock_take(&r->lock);

@@ -143,8 +143,7 @@ static void take(struct node *n, struct peer_link *l, uint32_t replica, struct c
 
 void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     while (reader_left(&r) > 0 && l->stage == LINK_ESTABLISHED) {
         struct checkpoint checkpoint;
         const struct id128 id = reader_id(&r);

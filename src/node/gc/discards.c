@@ -43,9 +43,8 @@ bool discards_next(const struct node *n, struct reader *r, struct counter_versio
 
 bool discards_are_valid(const struct node *n, struct bytes list)
 {
-    struct reader r;
     struct counter_versions counter;
-    reader_init(&r, list);
+    struct reader r = reader_of(list);
     while (discards_next(n, &r, &counter)) continue;
     return reader_end(&r) == ERR_OK;
 }
@@ -76,9 +75,8 @@ void discards_synced(struct node *n, uint64_t append)
 
 enum err discards_remove(struct node *n, struct bytes list)
 {
-    struct reader r;
     struct counter_versions counter;
-    reader_init(&r, list);
+    struct reader r = reader_of(list);
     while (discards_next(n, &r, &counter)) {
         for (uint32_t i = 0; i < counter.count; i++) {
             const struct entry_version version = counter.versions[i];

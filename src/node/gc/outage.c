@@ -328,8 +328,7 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
     report->overdue = overdue;
     report->overdue_count = 0;
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     for (uint32_t items = 1; reader_left(&r) > 0; items++) {
         const uint32_t member = membership_find(&n->members, reader_string(&r, ADDRESS_BYTES_MAX));
         const uint64_t contact_ms = reader_u64(&r);

@@ -176,9 +176,8 @@ bool reconcile_can_continue(const struct node *n)
 
 static bool names_own_entry(const struct node *n, struct bytes list)
 {
-    struct reader r;
     struct counter_versions counter;
-    reader_init(&r, list);
+    struct reader r = reader_of(list);
     while (discards_next(n, &r, &counter)) {
         for (uint32_t i = 0; i < counter.count; i++) {
             if (counter.versions[i].replica == n->own) return true;
@@ -203,11 +202,10 @@ void reconcile_retire(struct node *n, struct bytes list)
 
 static void answer(struct node *n, struct peer_link *l, struct bytes query)
 {
-    struct reader r;
     struct counter_versions counter;
     struct buffer body = { 0 };
     buffer_u8(&body, RESYNC_ANSWER);
-    reader_init(&r, query);
+    struct reader r = reader_of(query);
     while (discards_next(n, &r, &counter)) {
         keyspace_select_collected(n->keyspace, &counter);
         discards_put(n, &body, &counter);

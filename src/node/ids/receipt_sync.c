@@ -228,8 +228,7 @@ static enum err receive_batch(struct node *n, struct receipt_link *link, struct 
 
 void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader in;
-    reader_init(&in, body);
+    struct reader in = reader_of(body);
     const uint8_t message = reader_u8(&in);
     enum err err = ERR_CORRUPT;
     if (message <= RECEIPTS_REPORT) {

@@ -56,8 +56,7 @@ void merge_guard_sample(const struct node *n, const struct contact *to, struct b
 
 static bool sample_contains(struct bytes sample, uint64_t hash)
 {
-    struct reader r;
-    reader_init(&r, sample);
+    struct reader r = reader_of(sample);
     while (reader_left(&r) >= sizeof hash) {
         if (reader_u64(&r) == hash) return true;
     }

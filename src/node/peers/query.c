@@ -96,8 +96,7 @@ static bool stop_awaiting(struct query *q, link_id link)
 
 void query_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     const uint8_t message = reader_u8(&r);
     const uint64_t id = reader_u64(&r);
     const struct bytes payload = reader_bytes(&r, reader_left(&r));

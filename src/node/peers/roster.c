@@ -122,11 +122,10 @@ bool roster_send_changes(struct node *n, bool timed)
 
 void roster_members(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader items;
     struct member_item item;
     enum err err;
     uint32_t count = 0;
-    reader_init(&items, body);
+    struct reader items = reader_of(body);
     while (l->stage == LINK_ESTABLISHED && (err = member_next(&items, &item)) != ERR_STALE) {
         /* No valid list is longer, and each item costs a search. */
         if (err == ERR_CORRUPT || ++count > MEMBERS_MAX) {

@@ -112,8 +112,7 @@ static void take_lock_message(struct node *n, struct peer_link *l, enum barrier_
 
 void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     const uint8_t message = reader_u8(&r), kind = reader_u8(&r);
     const bool is_lock = kind == BARRIER_LOCK, has_timestamp = is_lock && message == BARRIER_REQUEST;
     const uint64_t round = reader_u64(&r), value = message == BARRIER_REPLY || has_timestamp ? reader_u64(&r) : 0;

@@ -263,10 +263,9 @@ static void receive_reassigned(struct node *n, struct peer_link *l, uint32_t rep
 
 void divergence_receive_history(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader items;
     struct history_item item;
     struct incarnation_history theirs;
-    reader_init(&items, body);
+    struct reader items = reader_of(body);
     enum err err = history_item_next(&items, &item, &theirs);
     if (err == ERR_NOMEM) n->failed = true;
     if (err == ERR_OK && reader_left(&items) > 0) {

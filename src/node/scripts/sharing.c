@@ -101,8 +101,7 @@ static bool receive(struct node *n, struct script_link *link, struct reader *r)
 
 void sharing_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader r;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     if (!n->sharing->cache || !receive(n, &l->scripts, &r)) link_broken(n, l, "malformed script message");
 }
 

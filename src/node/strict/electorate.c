@@ -105,8 +105,7 @@ void electorate_write(const struct node *n, struct buffer *out)
 bool electorate_recover(struct node *n, const struct member_item *item)
 {
     if (memcmp(item->replica.bytes, MARKER_TAG, MARKER_TAG_BYTES) != 0) return false;
-    struct reader r;
-    reader_init(&r, bytes_of(item->replica.bytes + MARKER_TAG_BYTES, sizeof(uint64_t)));
+    struct reader r = reader_of(bytes_of(item->replica.bytes + MARKER_TAG_BYTES, sizeof(uint64_t)));
     if (bytes_equal(item->node, bytes_of_text(n->name))) n->electorate->enrolled_id = reader_u64(&r);
     return true;
 }

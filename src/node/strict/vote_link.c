@@ -42,9 +42,8 @@ void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message repl
 enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, uint64_t *ret_ballot)
 {
     struct vote_link *link = &l->votes;
-    struct reader r;
     struct vote_id id;
-    reader_init(&r, body);
+    struct reader r = reader_of(body);
     const enum vote_message kind = reader_u8(&r);
     id.electorate = reader_u64(&r);
     id.ballot = reader_u64(&r);

@@ -65,7 +65,7 @@ static enum err delete_later(struct resp_session *s, const struct request *q, ui
         deletion_free(d);
         return ERR_NOMEM;
     }
-    reader_init(&d->rest, buffer_view(&d->names));
+    d->rest = reader_of(buffer_view(&d->names));
     s->incremental.state = d;
     s->incremental.free_state = deletion_free;
     s->incremental.must_finish = true;

@@ -72,8 +72,7 @@ static bool parse_event(struct bytes text, struct portable_receipt *receipt)
 /* QUIPU.ADDRECEIPT key receipt amount */
 void quipu_addreceipt(struct resp_session *s, const struct request *q)
 {
-    struct reader in;
-    reader_init(&in, request_arg(q, 2));
+    struct reader in = reader_of(request_arg(q, 2));
     struct portable_receipt receipt = { .id.low = reader_u64(&in) };
     receipt.id.high = reader_u32(&in);
     receipt.is_event = !in.failed && reader_left(&in) > 0;

@@ -108,8 +108,7 @@ void slowlog_add(struct slowlog *l, struct slowlog_entry *entry, uint64_t us)
 
 static void put_entry(struct reply *r, const struct slowlog_entry *entry)
 {
-    struct reader texts;
-    reader_init(&texts, buffer_view(&entry->texts));
+    struct reader texts = reader_of(buffer_view(&entry->texts));
     reply_array(r, 6);
     reply_integer(r, (int64_t)entry->id);
     reply_integer(r, (int64_t)entry->at_s);

@@ -113,8 +113,7 @@ static bool push_reply(lua_State *lua, struct reader *r)
 bool convert_to_lua(lua_State *lua, struct bytes reply)
 {
     const int top = lua_gettop(lua);
-    struct reader r;
-    reader_init(&r, reply);
+    struct reader r = reader_of(reply);
     if (push_reply(lua, &r) && reader_end(&r) == ERR_OK) return true;
     lua_settop(lua, top);
     return false;

@@ -25,9 +25,8 @@ static enum err read_journal(struct files *files, journal_sink *sink, void *cont
 static enum err find_cluster(void *context, uint8_t kind, struct bytes record)
 {
     struct contents *contents = context;
-    struct reader r;
     if (kind != RECORD_IDENTITY) return ERR_OK;
-    reader_init(&r, record);
+    struct reader r = reader_of(record);
     (void)reader_u8(&r); /* version and replica ID, which the node validates later */
     (void)reader_id(&r);
     const struct bytes id = reader_string(&r, sizeof contents->cluster_id - 1);

@@ -126,8 +126,7 @@ static void test_buffer_and_reader_round_trip(void **state)
     assert_ok(buffer_end(&b));
 
     struct fenced copy = fenced_copy(buffer_view(&b));
-    struct reader r;
-    reader_init(&r, copy.bytes);
+    struct reader r = reader_of(copy.bytes);
     assert_int_equal(reader_left(&r), b.len);
     assert_int_equal(reader_u8(&r), 0xfe);
     assert_int_equal(reader_u16(&r), 0xfedc);
@@ -179,8 +178,7 @@ static void test_truncated_record_is_corrupt(void **state)
     write_one_of_each(&b, &id);
     for (size_t len = 0; len < b.len; len++) {
         struct fenced truncated = fenced_copy(bytes_of(b.ptr, len));
-        struct reader r;
-        reader_init(&r, truncated.bytes);
+        struct reader r = reader_of(truncated.bytes);
         read_one_of_each(&r);
         assert_err(reader_end(&r), ERR_CORRUPT);
         fenced_release(&truncated);
@@ -191,8 +189,7 @@ static void test_truncated_record_is_corrupt(void **state)
 static void test_bytes_left_over_are_corrupt(void **state)
 {
     (void)state;
-    struct reader r;
-    reader_init(&r, bytes_of_text("ab"));
+    struct reader r = reader_of(bytes_of_text("ab"));
     assert_int_equal(reader_u8(&r), 'a');
     assert_err(reader_end(&r), ERR_CORRUPT);
     assert_int_equal(reader_u8(&r), 'b');
@@ -202,8 +199,7 @@ static void test_bytes_left_over_are_corrupt(void **state)
 static void test_empty_input_is_a_complete_record(void **state)
 {
     (void)state;
-    struct reader r;
-    reader_init(&r, bytes_of(NULL, 0));
+    struct reader r = reader_of(bytes_of(NULL, 0));
     assert_int_equal(reader_left(&r), 0);
     assert_int_equal(reader_bytes(&r, 0).len, 0);
     assert_ok(reader_end(&r));
@@ -214,8 +210,7 @@ static void test_empty_input_is_a_complete_record(void **state)
 static void test_reader_failure_is_sticky(void **state)
 {
     (void)state;
-    struct reader r;
-    reader_init(&r, bytes_of_text("abc"));
+    struct reader r = reader_of(bytes_of_text("abc"));
     assert_int_equal(reader_u32(&r), 0);
     const uint8_t *at = r.ptr;
     assert_int_equal(reader_u8(&r), 0);
@@ -241,11 +236,10 @@ static void test_huge_length_does_not_read_out_of_bounds(void **state)
         buffer_varint(&b, lengths[i]);
         buffer_text(&b, "abc");
         struct fenced copy = fenced_copy(buffer_view(&b));
-        struct reader r;
-        reader_init(&r, copy.bytes);
+        struct reader r = reader_of(copy.bytes);
         assert_int_equal(reader_string(&r, SIZE_MAX).len, 0);
         assert_err(reader_end(&r), ERR_CORRUPT);
-        reader_init(&r, copy.bytes);
+        r = reader_of(copy.bytes);
         assert_int_equal(reader_bytes(&r, (size_t)lengths[i]).len, 0);
         assert_err(reader_end(&r), ERR_CORRUPT);
         fenced_release(&copy);
@@ -258,11 +252,10 @@ static void test_string_above_its_limit_is_corrupt(void **state)
     (void)state;
     struct buffer b = { 0 };
     buffer_string(&b, bytes_of_text("hits"));
-    struct reader r;
-    reader_init(&r, buffer_view(&b));
+    struct reader r = reader_of(buffer_view(&b));
     assert_true(bytes_equal(reader_string(&r, 4), bytes_of_text("hits")));
     assert_ok(reader_end(&r));
-    reader_init(&r, buffer_view(&b));
+    r = reader_of(buffer_view(&b));
     assert_int_equal(reader_string(&r, 3).len, 0);
     assert_err(reader_end(&r), ERR_CORRUPT);
     buffer_release(&b);
@@ -277,8 +270,7 @@ static void expect_varint(uint64_t value, size_t len)
     assert_ok(buffer_end(&b));
     assert_int_equal(b.len, len);
     struct fenced copy = fenced_copy(buffer_view(&b));
-    struct reader r;
-    reader_init(&r, copy.bytes);
+    struct reader r = reader_of(copy.bytes);
     assert_int_equal(reader_varint(&r), value);
     assert_ok(reader_end(&r));
     fenced_release(&copy);
@@ -299,8 +291,7 @@ static void test_varint_takes_a_byte_for_each_seven_bits(void **state)
 static enum err read_varint(struct bytes encoded)
 {
     struct fenced copy = fenced_copy(encoded);
-    struct reader r;
-    reader_init(&r, copy.bytes);
+    struct reader r = reader_of(copy.bytes);
     uint64_t value = reader_varint(&r);
     enum err err = reader_end(&r);
     if (err) assert_int_equal(value, 0);
@@ -335,8 +326,7 @@ static void expect_signed(int128 value, size_t len)
     assert_ok(buffer_end(&b));
     assert_int_equal(b.len, len);
     struct fenced copy = fenced_copy(buffer_view(&b));
-    struct reader r;
-    reader_init(&r, copy.bytes);
+    struct reader r = reader_of(copy.bytes);
     assert_true(reader_signed(&r) == value);
     assert_ok(reader_end(&r));
     fenced_release(&copy);
@@ -378,16 +368,14 @@ static void test_signed_number_above_128_bits_is_corrupt(void **state)
     for (int last = 0; last < 256; last++) {
         encoded[18] = (uint8_t)last;
         struct fenced copy = fenced_copy(bytes_of(encoded, 19));
-        struct reader r;
-        reader_init(&r, copy.bytes);
+        struct reader r = reader_of(copy.bytes);
         (void)reader_signed(&r);
         assert_err(reader_end(&r), last >= 1 && last <= 3 ? ERR_OK : ERR_CORRUPT);
         fenced_release(&copy);
     }
     encoded[18] = 0x83;
     encoded[19] = 0x01;
-    struct reader r;
-    reader_init(&r, bytes_of(encoded, 20));
+    struct reader r = reader_of(bytes_of(encoded, 20));
     assert_true(reader_signed(&r) == 0);
     assert_err(reader_end(&r), ERR_CORRUPT);
 }
@@ -401,8 +389,7 @@ static void test_buffer_keeps_its_contents_when_growing(void **state)
     for (uint32_t i = 0; i < 1000; i++) buffer_u32(&b, i);
     assert_ok(buffer_end(&b));
     assert_int_equal(b.len, 4000);
-    struct reader r;
-    reader_init(&r, buffer_view(&b));
+    struct reader r = reader_of(buffer_view(&b));
     for (uint32_t i = 0; i < 1000; i++) assert_int_equal(reader_u32(&r), i);
     assert_ok(reader_end(&r));
     buffer_release(&b);

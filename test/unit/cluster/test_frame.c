@@ -268,8 +268,7 @@ static const uint8_t history_bytes[] = {
 static enum err read_history(struct bytes body, struct history_item *ret_item, struct incarnation_history *ret_history)
 {
     struct fenced f = fenced_copy(body);
-    struct reader items;
-    reader_init(&items, f.bytes);
+    struct reader items = reader_of(f.bytes);
     enum err err = history_item_next(&items, ret_item, ret_history);
     if (err == ERR_OK) assert_int_equal(reader_left(&items), 0);
     fenced_release(&f);
@@ -348,8 +347,7 @@ static enum err decode_history(void *context)
 {
     struct history_item item;
     struct incarnation_history history = { 0 };
-    struct reader items;
-    reader_init(&items, *(const struct bytes *)context);
+    struct reader items = reader_of(*(const struct bytes *)context);
     enum err err = history_item_next(&items, &item, &history);
     incarnations_release(&history);
     return err;
@@ -373,10 +371,9 @@ static void test_members_before_a_truncation_are_decoded(void **state)
     member_put(&body, &b);
     for (size_t len = 0; len <= body.len; len++) {
         struct fenced f = fenced_copy(bytes_of(body.ptr, len));
-        struct reader items;
         enum err err;
         uint32_t count = 0;
-        reader_init(&items, f.bytes);
+        struct reader items = reader_of(f.bytes);
         while ((err = member_next(&items, &back)) == ERR_OK) {
             const struct member_item *item = count == 0 ? &a : &b;
             assert_true(bytes_equal(back.node, item->node));

@@ -55,9 +55,8 @@ static bool was_gossiped(struct mock_link *l, const char *name, struct member_it
     struct frame frame;
     bool found = false;
     while (mock_receive(l, FRAME_MEMBERS, &frame)) {
-        struct reader items;
         struct member_item item;
-        reader_init(&items, frame.body);
+        struct reader items = reader_of(frame.body);
         while (member_next(&items, &item) == ERR_OK) {
             if (!bytes_equal(item.node, bytes_of_text(name))) continue;
             *ret_item = item;

@@ -237,12 +237,11 @@ static void test_peer_ahead_on_our_replica_is_asked_once_for_its_history(void **
         assert_ok(mock_send_buffer(&s->w, l, FRAME_DIGEST, &body));
     }
     struct frame frame;
-    struct reader items;
     struct history_item item;
     struct incarnation_history history;
     assert_false(is_closed(l));
     assert_true(mock_receive(l, FRAME_HISTORY, &frame));
-    reader_init(&items, frame.body);
+    struct reader items = reader_of(frame.body);
     assert_ok(history_item_next(&items, &item, &history));
     struct id128 own = peer_id(1);
     assert_true(id128_equal(&item.replica, &own) && item.asks && item.known == 0);

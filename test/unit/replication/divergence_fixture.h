@@ -91,10 +91,9 @@ static inline bool receive_history(struct mock_link *l, struct history_item *ret
                                    uint64_t *ret_first_incarnation_id)
 {
     struct frame frame;
-    struct reader items;
     struct incarnation_history history;
     if (!mock_receive(l, FRAME_HISTORY, &frame)) return false;
-    reader_init(&items, frame.body);
+    struct reader items = reader_of(frame.body);
     assert_ok(history_item_next(&items, ret_item, &history));
     *ret_first_incarnation_id = history.count > 0 ? history.incarnations[0].id : 0;
     incarnations_release(&history);

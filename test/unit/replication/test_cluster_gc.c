@@ -460,10 +460,9 @@ static void test_tombstone_is_collected_once_its_owner_reports_it_replicated(voi
 /* Whether a MEMBERS body contains the name. */
 static bool lists_member(struct bytes members, const char *name)
 {
-    struct reader items;
     struct member_item item;
     bool is_there = false;
-    reader_init(&items, members);
+    struct reader items = reader_of(members);
     while (member_next(&items, &item) == ERR_OK) is_there |= bytes_equal(item.node, bytes_of_text(name));
     return is_there;
 }
