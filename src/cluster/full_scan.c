@@ -155,13 +155,7 @@ static void run_sort(struct run *r, struct backlog_position *spare)
 
 static enum err run_add(struct gathered *g)
 {
-    if (g->runs_count == g->runs_cap) {
-        uint32_t cap = g->runs_cap ? g->runs_cap * 2 : 4;
-        struct run *runs = mem_resize(g->runs, cap * sizeof *runs);
-        if (!runs) return ERR_NOMEM;
-        g->runs = runs;
-        g->runs_cap = cap;
-    }
+    if (mem_reserve(&g->runs, &g->runs_cap, g->runs_count + 1, sizeof *g->runs) != ERR_OK) return ERR_NOMEM;
     struct backlog_position *positions = mem_alloc(RUN_POSITIONS * sizeof *positions);
     if (!positions) return ERR_NOMEM;
     g->runs[g->runs_count++] = (struct run){ .positions = positions };

@@ -44,18 +44,6 @@ uint32_t membership_find(const struct membership *m, struct bytes name)
     return MEMBER_NONE;
 }
 
-/* Makes room for one more item of an array. */
-static enum err room_for_one(void **items, uint32_t count, uint32_t *cap, size_t item_bytes)
-{
-    if (count < *cap) return ERR_OK;
-    uint32_t more = *cap ? *cap * 2 : 8;
-    void *grown = mem_resize(*items, (size_t)more * item_bytes);
-    if (!grown) return ERR_NOMEM;
-    *items = grown;
-    *cap = more;
-    return ERR_OK;
-}
-
 static struct contact *contact_find(struct membership *m, struct bytes address)
 {
     for (uint32_t i = 0; i < m->contacts_count; i++) {
@@ -74,7 +62,7 @@ static enum err contact_allocate(struct membership *m, struct contact **ret_cont
         }
     }
     if (m->contacts_count >= CONTACTS_MAX) return ERR_TOO_LONG;
-    enum err err = room_for_one((void **)&m->contacts, m->contacts_count, &m->contacts_cap, sizeof *m->contacts);
+    enum err err = mem_reserve(&m->contacts, &m->contacts_cap, m->contacts_count + 1, sizeof *m->contacts);
     if (err != ERR_OK) return err;
     *ret_contact = &m->contacts[m->contacts_count++];
     return ERR_OK;
@@ -236,7 +224,7 @@ static void member_remove(struct membership *m, uint32_t member)
 static enum err member_new(struct membership *m, struct bytes name, struct membership_status status, uint64_t now_ms)
 {
     if (m->members_count >= MEMBERS_MAX) return ERR_TOO_LONG;
-    enum err err = room_for_one((void **)&m->members, m->members_count, &m->members_cap, sizeof *m->members);
+    enum err err = mem_reserve(&m->members, &m->members_cap, m->members_count + 1, sizeof *m->members);
     if (err != ERR_OK) return err;
     uint32_t member = m->members_count;
     m->members[member] = (struct member){ .state = MEMBER_LEFT, .epoch = status.epoch };

@@ -201,13 +201,7 @@ static void deliver_change(struct dispatcher *d, const struct pending_change *ch
 
 static enum err changes_reserve(struct dispatcher *d, uint32_t more)
 {
-    if (d->cap - d->count >= more) return ERR_OK;
-    const uint32_t cap = d->cap > 0 ? 2 * d->cap : 2 * more;
-    struct pending_change *grown = mem_resize(d->changes, cap * sizeof *grown);
-    if (!grown) return ERR_NOMEM;
-    d->changes = grown;
-    d->cap = cap;
-    return ERR_OK;
+    return mem_reserve(&d->changes, &d->cap, d->count + more, sizeof *d->changes);
 }
 
 /* Reads all records after `after` that some listener may want. */

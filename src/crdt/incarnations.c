@@ -58,13 +58,7 @@ const struct incarnation *incarnations_find_start(const struct incarnation_histo
 
 static enum err incarnations_reserve(struct incarnation_history *history)
 {
-    if (history->count < history->cap) return ERR_OK;
-    const uint32_t cap = history->cap > 0 ? 2 * history->cap : 2;
-    struct incarnation *incarnations = mem_resize(history->incarnations, cap * sizeof *incarnations);
-    if (!incarnations) return ERR_NOMEM;
-    history->incarnations = incarnations;
-    history->cap = cap;
-    return ERR_OK;
+    return mem_reserve(&history->incarnations, &history->cap, history->count + 1, sizeof *history->incarnations);
 }
 
 /* Merges the two oldest incarnations into one with an unknown ID. */

@@ -37,13 +37,7 @@ static bool name_is_numbered(const char *name, struct found *found)
 
 static enum err found_add(struct recovery *r, const struct found *found)
 {
-    if (r->count == r->cap) {
-        uint32_t cap = r->cap > 0 ? 2 * r->cap : 16;
-        struct found *grown = mem_resize(r->found, cap * sizeof *grown);
-        if (!grown) return ERR_NOMEM;
-        r->found = grown;
-        r->cap = cap;
-    }
+    if (mem_reserve(&r->found, &r->cap, r->count + 1, sizeof *r->found) != ERR_OK) return ERR_NOMEM;
     r->found[r->count++] = *found;
     return ERR_OK;
 }

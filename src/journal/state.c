@@ -42,12 +42,5 @@ void storage_discard(const struct storage *storage, const char *name)
 
 enum err journal_reserve_info(struct journal *j, uint32_t more)
 {
-    if (more <= j->segments_cap - j->segments_count) return ERR_OK;
-    uint32_t cap = j->segments_cap > 0 ? 2 * j->segments_cap : 16;
-    REQUIRE(more <= cap - j->segments_count);
-    struct segment_info *grown = mem_resize(j->segments, cap * sizeof *grown);
-    if (!grown) return ERR_NOMEM;
-    j->segments = grown;
-    j->segments_cap = cap;
-    return ERR_OK;
+    return mem_reserve(&j->segments, &j->segments_cap, j->segments_count + more, sizeof *j->segments);
 }

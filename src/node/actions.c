@@ -50,12 +50,9 @@ void node_fail(struct node *n, enum err err)
 
 void *node_grow(struct node *n, void *items, uint32_t count, uint32_t *cap, size_t item_size)
 {
-    if (count < *cap) return items;
-    const uint32_t grown_cap = *cap ? *cap * 2 : 8;
-    void *grown = mem_resize(items, grown_cap * item_size);
-    if (grown) *cap = grown_cap;
-    n->failed |= !grown;
-    return grown;
+    if (count < *cap || mem_reserve(&items, cap, count < 8 ? 8 : count + 1, item_size) == ERR_OK) return items;
+    n->failed = true;
+    return NULL;
 }
 
 /* The action is uninitialized. NULL if the node has failed. */

@@ -70,13 +70,7 @@ static bool is_listed(const struct watch *w, struct bytes text, bool is_prefix)
 static enum err watch_add(struct watch *w, struct bytes text, bool is_prefix)
 {
     if (is_listed(w, text, is_prefix)) return ERR_OK;
-    if (w->count == w->cap) {
-        const uint32_t cap = w->cap > 0 ? 2 * w->cap : 4;
-        struct watched *items = mem_resize(w->items, cap * sizeof *items);
-        if (!items) return ERR_NOMEM;
-        w->items = items;
-        w->cap = cap;
-    }
+    if (mem_reserve(&w->items, &w->cap, w->count + 1, sizeof *w->items) != ERR_OK) return ERR_NOMEM;
     w->items[w->count++] = (struct watched){ .at = w->texts.len, .len = text.len, .is_prefix = is_prefix };
     w->listener.matches_all |= is_prefix;
     if (!buffer_reserve(&w->texts, text.len + 1)) return ERR_NOMEM; /* an empty prefix needs a valid pointer too */

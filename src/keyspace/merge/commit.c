@@ -234,13 +234,7 @@ static enum err batch_split_block(struct batch *b, struct block_writer *block)
     struct buffer *out = block->out;
     const bool is_long = b->block_bytes_max > 0 && out->len - block->at >= b->block_bytes_max;
     if (!is_long || block->count == 0) return ERR_OK;
-    if (b->blocks_count == b->blocks_cap) {
-        uint32_t cap = b->blocks_cap > 0 ? 2 * b->blocks_cap : 4;
-        size_t *blocks = mem_resize(b->blocks, cap * sizeof *blocks);
-        if (!blocks) return ERR_NOMEM;
-        b->blocks = blocks;
-        b->blocks_cap = cap;
-    }
+    if (mem_reserve(&b->blocks, &b->blocks_cap, b->blocks_count + 1, sizeof *b->blocks) != ERR_OK) return ERR_NOMEM;
     if (!block_reserve(out, 2 * BLOCK_HEADER_BYTES)) return ERR_NOMEM;
     struct block_header header = block->header;
     header.from = block->seq_last;

@@ -27,13 +27,7 @@ static enum err find_provenance(struct writing *w, const struct replica_baseline
     if (!writer || writer->entry.seq < item->baseline.seq ||
         !incarnations_have_provisional(history, 0, item->baseline.seq))
         return ERR_OK;
-    if (w->cap < w->count + PROVENANCE_ITEMS_MAX) {
-        const uint32_t cap = 2 * w->cap + PROVENANCE_ITEMS_MAX;
-        struct replica_baseline *found = mem_resize(w->found, cap * sizeof *found);
-        if (!found) return ERR_NOMEM;
-        w->found = found;
-        w->cap = cap;
-    }
+    if (mem_reserve(&w->found, &w->cap, w->count + PROVENANCE_ITEMS_MAX, sizeof *w->found) != ERR_OK) return ERR_NOMEM;
     const struct before_images *images = keyspace_before_images(w->k, w->s);
     const uint32_t count = before_images_find(images, w->number, item->replica, item->baseline.seq, versions);
     w->count += baseline_provenance(item, history, versions, count, w->found + w->count);

@@ -78,13 +78,9 @@ static enum err slot_finish(struct snapshot_blocks *builder, uint32_t replica)
     block_end(&slot->writer, slot->writer.seq_max);
     enum err err = buffer_end(&slot->block);
     if (err != ERR_OK) return err;
-    if (builder->finished_count == builder->finished_cap) {
-        uint32_t cap = builder->finished_cap > 0 ? 2 * builder->finished_cap : 8;
-        struct finished_block *grown = mem_resize(builder->finished, cap * sizeof *grown);
-        if (!grown) return ERR_NOMEM;
-        builder->finished = grown;
-        builder->finished_cap = cap;
-    }
+    if (mem_reserve(&builder->finished, &builder->finished_cap, builder->finished_count + 1,
+                    sizeof *builder->finished) != ERR_OK)
+        return ERR_NOMEM;
     builder->finished[builder->finished_count++] = (struct finished_block){ replica, slot->block };
     builder->finished_bytes += slot->block.len;
     slot->block = (struct buffer){ 0 };

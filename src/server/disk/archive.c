@@ -31,13 +31,7 @@ static enum err err_of(int error)
 
 static enum err add(struct archive *a, const char *name, const char *name_corrupt, uint64_t written)
 {
-    if (a->count == a->cap) {
-        const uint32_t cap = a->cap > 0 ? 2 * a->cap : 16;
-        struct archive_part *parts = mem_resize(a->parts, cap * sizeof *parts);
-        if (!parts) return ERR_NOMEM;
-        a->parts = parts;
-        a->cap = cap;
-    }
+    if (mem_reserve(&a->parts, &a->cap, a->count + 1, sizeof *a->parts) != ERR_OK) return ERR_NOMEM;
     struct archive_part part = { .file.changed_s = a->now_s };
     part.fd = files_descriptor(a->files, name, &part.file.bytes);
     if (part.fd == -ENOENT) part.fd = files_descriptor(a->files, name = name_corrupt, &part.file.bytes);
