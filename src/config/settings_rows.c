@@ -115,19 +115,10 @@ static enum err parse_path(struct bytes value, char ret_path[DATA_DIR_BYTES_MAX]
     return ERR_OK;
 }
 
-#define PATH_PARSER(name)                                                                                              \
-    static enum err parse_##name(const struct row *row, struct bytes value, struct settings *s)                        \
-    {                                                                                                                  \
-        (void)row;                                                                                                     \
-        return parse_path(value, s->name);                                                                             \
-    }
-PATH_PARSER(shards_file)
-PATH_PARSER(kubernetes_account)
-PATH_PARSER(users_file)
-PATH_PARSER(peer_secret_file)
-PATH_PARSER(tls_cert)
-PATH_PARSER(tls_key)
-PATH_PARSER(tls_ca)
+static enum err parse_file(const struct row *row, struct bytes value, struct settings *s)
+{
+    return parse_path(value, (char *)s + row->field.offset);
+}
 
 static enum err parse_data_dir(const struct row *row, struct bytes value, struct settings *s)
 {
@@ -213,244 +204,219 @@ static enum err parse_log_level(const struct row *row, struct bytes value, struc
     return err;
 }
 
-/* Defines the parser of a setting whose value is its index in `allowed`: an enum, or false and true. */
-#define CHOICE_PARSER(name, type)                                                                                      \
-    static enum err parse_##name(const struct row *row, struct bytes value, struct settings *s)                        \
-    {                                                                                                                  \
-        unsigned index = 0;                                                                                            \
-        enum err err = choice(row, value, &index);                                                                     \
-        s->name = (type)index;                                                                                         \
-        return err;                                                                                                    \
-    }
-CHOICE_PARSER(consistency, enum consistency)
-CHOICE_PARSER(reclaims, bool)
-CHOICE_PARSER(runs_scripts, bool)
-CHOICE_PARSER(serves_partial, bool)
-CHOICE_PARSER(is_cluster_mode, bool)
-CHOICE_PARSER(has_slot_map, bool)
-CHOICE_PARSER(discover, enum discover)
-CHOICE_PARSER(log_format, enum log_format)
-CHOICE_PARSER(tls_clients, enum tls_demand)
-CHOICE_PARSER(insecure, bool)
-CHOICE_PARSER(tls_only, bool)
-
-static enum err number(const struct row *row, struct bytes value, int64_t *ret_number)
+/* Sets the row's field, an unsigned integer, enum or bool. */
+static void store(const struct row *row, struct settings *s, uint64_t value)
 {
-    const enum err err = strcmp(row->value_name, "BYTES") == 0 ? spelling_size(value, ret_number)
-                         : strcmp(row->value_name, "MS") == 0  ? spelling_duration(value, ret_number)
-                                                               : bytes_to_int64(value, ret_number);
-    if (err != ERR_OK) return ERR_INVALID;
-    return *ret_number < row->min || *ret_number > row->max ? ERR_INVALID : ERR_OK;
+    const size_t skipped = __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? sizeof value - row->field.size : 0;
+    memcpy((char *)s + row->field.offset, (const char *)&value + skipped, row->field.size);
 }
 
-/* Defines the parser of a numeric setting. The row's bounds keep the value within the field's type. */
-#define NUMBER_PARSER(name, type)                                                                                      \
-    static enum err parse_##name(const struct row *row, struct bytes value, struct settings *s)                        \
-    {                                                                                                                  \
-        int64_t parsed = 0;                                                                                            \
-        enum err err = number(row, value, &parsed);                                                                    \
-        if (err == ERR_OK) s->name = (type)parsed;                                                                     \
-        return err;                                                                                                    \
-    }
-NUMBER_PARSER(port, uint16_t)
-NUMBER_PARSER(workers, uint32_t)
-NUMBER_PARSER(max_memory, uint64_t)
-NUMBER_PARSER(max_client_memory, uint64_t)
-NUMBER_PARSER(id_window_ms, uint32_t)
-NUMBER_PARSER(id_memory, uint64_t)
-NUMBER_PARSER(meter_minutes_ms, uint64_t)
-NUMBER_PARSER(meter_hours_ms, uint64_t)
-NUMBER_PARSER(meter_days_ms, uint64_t)
-NUMBER_PARSER(meter_ids_ms, uint64_t)
-NUMBER_PARSER(discover_port, uint16_t)
-NUMBER_PARSER(script_timeout_ms, uint32_t)
-NUMBER_PARSER(barrier_timeout_ms, uint32_t)
-NUMBER_PARSER(heartbeat_ms, uint32_t)
-NUMBER_PARSER(peer_timeout_ms, uint32_t)
-NUMBER_PARSER(outage_grace_ms, uint32_t)
-NUMBER_PARSER(forget_after_ms, uint64_t)
-NUMBER_PARSER(retire_deleted_after_ms, uint64_t)
-NUMBER_PARSER(backoff_ms_min, uint32_t)
-NUMBER_PARSER(backoff_ms_max, uint32_t)
+/* The value is its index in `allowed`. */
+static enum err parse_choice(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    const enum err err = choice(row, value, &index);
+    store(row, s, index);
+    return err;
+}
+
+/* The row's bounds keep the value within the field's type. */
+static enum err parse_number(const struct row *row, struct bytes value, struct settings *s)
+{
+    int64_t number = 0;
+    const enum err err = strcmp(row->value_name, "BYTES") == 0 ? spelling_size(value, &number)
+                         : strcmp(row->value_name, "MS") == 0  ? spelling_duration(value, &number)
+                                                               : bytes_to_int64(value, &number);
+    if (err != ERR_OK || number < row->min || number > row->max) return ERR_INVALID;
+    store(row, s, (uint64_t)number);
+    return ERR_OK;
+}
 
 /* The table */
 
+#define FIELD(name) .field = { offsetof(struct settings, name), sizeof((struct settings){ 0 }.name) }
+#define NUMBER(name, low, high) .parse = parse_number, .min = (low), .max = (high), FIELD(name)
+#define CHOICE(name) .parse = parse_choice, FIELD(name)
+#define FILE_PATH(name) .parse = parse_file, FIELD(name)
+
 const struct row settings_rows[ROW_COUNT] = {
     [ROW_CONFIG] = { "--config", "QUIPU_CONFIG", "PATH", NULL, "a path", "config file, with one `name value` per line",
-                     NULL, 0, 0 },
+                     .parse = NULL },
     /* Not QUIPU_PORT: Kubernetes sets that for a service named quipu. */
     [ROW_PORT] = { "--port", "QUIPU_LISTEN_PORT", "PORT", NULL, "1 to 65535",
-                   "port of the node ID and the bind address (default: the node ID's, or 8000)", parse_port, 1, 65535 },
+                   "port of the node ID and the bind address (default: the node ID's, or 8000)",
+                   NUMBER(port, 1, 65535) },
     [ROW_NODE_ID] = { "--node-id", "NODE_ID", "HOST:PORT", "localhost:8000", ENDPOINT_ALLOWED,
-                      "node name and advertised address, which every peer must be able to reach", parse_node, 0, 0 },
+                      "node name and advertised address, which every peer must be able to reach", .parse = parse_node },
     [ROW_PEERS] = { "--peers", "PEERS", "HOST:PORT,...", "", "a comma-separated list of up to 1024 host:port, or none",
-                    "nodes to join; one is enough, and a DNS name expands to all its addresses", parse_peers, 0, 0 },
+                    "nodes to join; one is enough, and a DNS name expands to all its addresses", .parse = parse_peers },
     [ROW_LISTEN] = { "--listen", "QUIPU_LISTEN", "HOST:PORT", NULL, ENDPOINT_ALLOWED,
                      "bind address; a host name binds all its addresses, and [::] both IPv6 and IPv4 (default: the "
                      "node ID)",
-                     parse_listen, 0, 0 },
+                     .parse = parse_listen },
     [ROW_DATA_DIR] = { "--data-dir", "QUIPU_DATA_DIR", "PATH", NULL,
                        "none, or a path of at most 3071 bytes without control characters",
                        "data directory; none keeps data in memory only and implies async (default: "
                        "./<host>_<port>.quipu)",
-                       parse_data_dir, 0, 0 },
+                       .parse = parse_data_dir },
     [ROW_DURABILITY] = { "--durability", "QUIPU_DURABILITY", "WHEN", "sync", "sync, async",
                          "acknowledged writes survive power loss (sync), or only process crashes (async, faster)",
-                         parse_durability, 0, 0 },
+                         .parse = parse_durability },
     [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh, exact, strict",
                           "commands use this node's view (local), first wait for the peers' acknowledged writes "
                           "(fresh), run in one order across the region (exact), or also need its majority (strict)",
-                          parse_consistency, 0, 0 },
+                          CHOICE(consistency) },
     [ROW_REGION] = { "--region", "QUIPU_REGION", "NAME", NULL, "1 to 63 printable ASCII characters without spaces",
                      "commands wait only for nodes of the same region; a node warns if one is over 20 ms away "
                      "(default: one region)",
-                     parse_region, 0, 0 },
+                     .parse = parse_region },
     [ROW_BARRIER_TIMEOUT] = { "--barrier-timeout-ms", "QUIPU_BARRIER_TIMEOUT_MS", "MS", "250ms", "10 to 600000",
                               "how long commands wait for a silent peer; keep it above twice the sum of a round trip "
                               "and a slow fdatasync",
-                              parse_barrier_timeout_ms, 10, 600000 },
+                              NUMBER(barrier_timeout_ms, 10, 600000) },
     [ROW_WORKERS] = { "--workers", "QUIPU_WORKERS", "N", NULL, "1 to 64",
                       "a fixed number of worker threads, which share the connections evenly (default: grows with load, "
                       "up to the cores or cgroup CPU quota)",
-                      parse_workers, 1, WORKERS_MAX },
+                      NUMBER(workers, 1, WORKERS_MAX) },
     [ROW_MAX_MEMORY] = { "--max-memory", "QUIPU_MAX_MEMORY", "BYTES", "0",
                          "a number of bytes or a size such as 2gb, 0 for no limit",
                          "memory for keys, 0 for no limit; at the limit, new keys are refused. `CONFIG SET maxmemory` "
                          "overrides it until a restart",
-                         parse_max_memory, 0, INT64_MAX },
+                         NUMBER(max_memory, 0, INT64_MAX) },
     [ROW_MAX_CLIENT_MEMORY] = { "--max-client-memory", "QUIPU_MAX_CLIENT_MEMORY", "BYTES", "1GiB",
                                 "a number of bytes, at least 67108864 (64 MiB)",
                                 "memory for all client buffers; above it the largest clients are disconnected",
-                                parse_max_client_memory, 64 << 20, INT64_MAX },
+                                NUMBER(max_client_memory, 64 << 20, INT64_MAX) },
     [ROW_ID_WINDOW] = { "--id-window-ms", "QUIPU_ID_WINDOW_MS", "MS", "10m", "1000 to 2592000000 (30 days)",
                         "how long an increment with an id can be retried; use the same value on all nodes",
-                        parse_id_window_ms, 1000, 2592000000 },
+                        NUMBER(id_window_ms, 1000, 2592000000) },
     [ROW_ID_MEMORY] = { "--id-memory", "QUIPU_ID_MEMORY", "BYTES", "256MiB",
                         "a number of bytes, at least 1048576 (1 MiB)",
                         "memory for the whole cluster's ids, apart from --max-memory; at the limit, new ids are "
                         "refused. An id takes 44 bytes, and its key 44 plus the name, so the defaults allow about "
                         "10,000 ids a second",
-                        parse_id_memory, 1 << 20, INT64_MAX },
+                        NUMBER(id_memory, 1 << 20, INT64_MAX) },
     [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "strict", "lenient, strict, off",
                               "whether an increment whose Idempotency-Key header cannot be honoured is counted "
                               "(lenient) or refused (strict); off always ignores the header",
-                              parse_idempotency_key, 0, 0 },
+                              .parse = parse_idempotency_key },
     [ROW_METER_MINUTES] = { "--meter-minute-retention", "QUIPU_METER_MINUTE_RETENTION", "MS", "2h", "1h to 100d",
                             "how long meters keep their sums by minute, which periods that start within a UTC hour "
                             "need",
-                            parse_meter_minutes_ms, 3600000, 8640000000 },
+                            NUMBER(meter_minutes_ms, 3600000, 8640000000) },
     [ROW_METER_HOURS] = { "--meter-hour-retention", "QUIPU_METER_HOUR_RETENTION", "MS", "62d", "1h to 731d",
                           "how long meters keep their sums by hour, which other time zones than UTC need; the default "
                           "rises with the minutes' retention",
-                          parse_meter_hours_ms, 3600000, 63158400000 },
+                          NUMBER(meter_hours_ms, 3600000, 63158400000) },
     [ROW_METER_DAYS] = { "--meter-day-retention", "QUIPU_METER_DAY_RETENTION", "MS", "731d", "1d to 36500d",
-                         "how long meters keep their sums by day; older usage is deleted", parse_meter_days_ms,
-                         86400000, 3153600000000 },
+                         "how long meters keep their sums by day; older usage is deleted",
+                         NUMBER(meter_days_ms, 86400000, 3153600000000) },
     [ROW_METER_IDS] = { "--meter-id-retention", "QUIPU_METER_ID_RETENTION", "MS", "35d", "0 to 731d",
                         "how long after its recording an event with an id and a time counts once; with 0, only the "
                         "id window applies",
-                        parse_meter_ids_ms, 0, 63158400000 },
+                        NUMBER(meter_ids_ms, 0, 63158400000) },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
-                      parse_reclaims, 0, 0 },
+                      CHOICE(reclaims) },
     [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "10s", "0 to 604800000",
                            "time until garbage collection continues without an unreachable member; 0 always waits",
-                           parse_outage_grace_ms, 0, 604800000 },
+                           NUMBER(outage_grace_ms, 0, 604800000) },
     [ROW_FORGET_AFTER] = { "--forget-after-ms", "QUIPU_FORGET_AFTER_MS", "MS", "0", "0 to 365d",
                            "remove a member that has been down this long, unless this node may be in a minority; 0 "
                            "never does",
-                           parse_forget_after_ms, 0, 31536000000 },
+                           NUMBER(forget_after_ms, 0, 31536000000) },
     [ROW_KUBERNETES_ACCOUNT] = { "--kubernetes-account", "QUIPU_KUBERNETES_ACCOUNT", "PATH", NULL,
                                  "a path of at most 3071 bytes without control characters",
                                  "directory of a service account that may read the scale of the node's StatefulSet; "
                                  "pods that scaling removes then leave the cluster",
-                                 parse_kubernetes_account, 0, 0 },
+                                 FILE_PATH(kubernetes_account) },
     [ROW_RETIRE_DELETED_AFTER] = { "--retire-deleted-after-ms", "QUIPU_RETIRE_DELETED_AFTER_MS", "MS", "7d",
                                    "1 to 36500d",
                                    "how long deleted counts of a forgotten node or a replaced disk are remembered, in "
                                    "case it returns",
-                                   parse_retire_deleted_after_ms, 1, 3153600000000 },
+                                   NUMBER(retire_deleted_after_ms, 1, 3153600000000) },
     [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",
                            "whether a new node waits for the cluster's data or serves incomplete values meanwhile",
-                           parse_serves_partial, 0, 0 },
+                           CHOICE(serves_partial) },
     [ROW_SCRIPTS] = { "--scripts", "QUIPU_SCRIPTS", "HOW", "on", "off, on", "whether clients may run Lua scripts",
-                      parse_runs_scripts, 0, 0 },
+                      CHOICE(runs_scripts) },
     [ROW_SCRIPT_TIMEOUT] = { "--script-timeout-ms", "QUIPU_SCRIPT_TIMEOUT_MS", "MS", "5s", "20 to 600000",
-                             "CPU time after which a Lua script is aborted", parse_script_timeout_ms, 20, 600000 },
+                             "CPU time after which a Lua script is aborted", NUMBER(script_timeout_ms, 20, 600000) },
     [ROW_CLUSTER] = { "--cluster", "QUIPU_CLUSTER", "NAME", "quipu", "1 to 255 bytes of printable UTF-8",
                       "nodes with different cluster names never connect; a data directory's name cannot be changed",
-                      parse_cluster, 0, 0 },
+                      .parse = parse_cluster },
     [ROW_CLUSTER_MODE] = { "--cluster-mode", "QUIPU_CLUSTER_MODE", NULL, "0", "0, 1",
                            "redirect each key to its preferred node; all Redis clients must then be cluster clients",
-                           parse_is_cluster_mode, 0, 0 },
+                           CHOICE(is_cluster_mode) },
     [ROW_SLOT_MAP] = { "--slot-map", "QUIPU_SLOT_MAP", NULL, "0", "0, 1",
                        "tell Redis Cluster clients each key's preferred node, without redirecting any client",
-                       parse_has_slot_map, 0, 0 },
+                       CHOICE(has_slot_map) },
     [ROW_SENTINEL] = { "--sentinel", "QUIPU_SENTINEL", "NAME", NULL,
                        "a name such as mymaster: up to 255 ASCII characters without spaces",
                        "master name for Sentinel clients; also enables SENTINEL MASTERS, and makes a former primary "
                        "disconnect its clients",
-                       parse_sentinel, 0, 0 },
+                       .parse = parse_sentinel },
     [ROW_SHARDS_FILE] = { "--shards-file", "QUIPU_SHARDS_FILE", "PATH", NULL,
                           "a path of at most 3071 bytes without control characters",
                           "divide the keys among shards; one per line: a slot range (FIRST-LAST) and its node IDs. "
                           "All Redis clients must then be cluster clients",
-                          parse_shards_file, 0, 0 },
+                          FILE_PATH(shards_file) },
     [ROW_DISCOVER] = { "--discover", "QUIPU_DISCOVER", "HOW", NULL, "off, loopback, lan",
                        "automatic peer discovery: on this machine (loopback) or by multicast (lan) (default: loopback "
                        "if the bind address is loopback, otherwise off)",
-                       parse_discover, 0, 0 },
+                       CHOICE(discover) },
     [ROW_DISCOVER_PORT] = { "--discover-port", "QUIPU_DISCOVER_PORT", "PORT", "7745", "1 to 65535",
-                            "UDP port for discovery", parse_discover_port, 1, 65535 },
+                            "UDP port for discovery", NUMBER(discover_port, 1, 65535) },
     [ROW_HEARTBEAT] = { "--heartbeat-ms", "QUIPU_HEARTBEAT_MS", "MS", "500ms", "10 to 60000", "heartbeat interval",
-                        parse_heartbeat_ms, 10, 60000 },
+                        NUMBER(heartbeat_ms, 10, 60000) },
     [ROW_PEER_TIMEOUT] = { "--peer-timeout-ms", "QUIPU_PEER_TIMEOUT_MS", "MS", "3s", "11 to 600000",
-                           "silence after which a peer is down; must exceed --heartbeat-ms", parse_peer_timeout_ms, 11,
-                           600000 },
+                           "silence after which a peer is down; must exceed --heartbeat-ms",
+                           NUMBER(peer_timeout_ms, 11, 600000) },
     [ROW_BACKOFF_MIN] = { "--backoff-min-ms", "QUIPU_BACKOFF_MIN_MS", "MS", "500ms", "10 to 600000",
-                          "initial reconnect delay", parse_backoff_ms_min, 10, 600000 },
+                          "initial reconnect delay", NUMBER(backoff_ms_min, 10, 600000) },
     [ROW_BACKOFF_MAX] = { "--backoff-max-ms", "QUIPU_BACKOFF_MAX_MS", "MS", "30s", "10 to 600000",
-                          "maximum reconnect delay; at least --backoff-min-ms", parse_backoff_ms_max, 10, 600000 },
+                          "maximum reconnect delay; at least --backoff-min-ms", NUMBER(backoff_ms_max, 10, 600000) },
     [ROW_INSECURE] = { "--insecure", "QUIPU_INSECURE", NULL, "0", "0, 1",
-                       "allow a non-loopback bind address without authentication", parse_insecure, 0, 0 },
+                       "allow a non-loopback bind address without authentication", CHOICE(insecure) },
     [ROW_USERS_FILE] = { "--users-file", "QUIPU_USERS_FILE", "PATH", NULL,
                          "a path of at most 3071 bytes without control characters",
                          "require clients to log in; one user per line: name, role (reader, writer, admin), key "
                          "prefixes or *, hash from `quipu hash-password`. Reloaded on SIGHUP",
-                         parse_users_file, 0, 0 },
+                         FILE_PATH(users_file) },
     [ROW_PEER_SECRET_FILE] = { "--peer-secret-file", "QUIPU_PEER_SECRET_FILE", "PATH", NULL,
                                "a path of at most 3071 bytes without control characters",
                                "shared secrets for peer authentication, one per line; outgoing connections use the "
                                "first, incoming ones may use any. Reloaded on SIGHUP",
-                               parse_peer_secret_file, 0, 0 },
+                               FILE_PATH(peer_secret_file) },
     [ROW_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "PATH", NULL,
                        "a path of at most 3071 bytes without control characters",
                        "certificate chain (PEM); clients may then use TLS, and connections to peers always do. "
                        "Reloaded on SIGHUP, with the key and CA certificates",
-                       parse_tls_cert, 0, 0 },
+                       FILE_PATH(tls_cert) },
     [ROW_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "PATH", NULL,
                       "a path of at most 3071 bytes without control characters", "private key for --tls-cert (PEM)",
-                      parse_tls_key, 0, 0 },
+                      FILE_PATH(tls_key) },
     [ROW_TLS_CA] = { "--tls-ca", "QUIPU_TLS_CA", "PATH", NULL,
                      "a path of at most 3071 bytes without control characters",
                      "CA certificates (PEM); peers must present a server certificate issued by one of them",
-                     parse_tls_ca, 0, 0 },
+                     FILE_PATH(tls_ca) },
     [ROW_TLS_CLIENT_AUTH] = { "--tls-client-auth", "QUIPU_TLS_CLIENT_AUTH", "HOW", "no", "no, optional, required",
                               "client certificates: ignored (no), verified if presented (optional), or required, which "
                               "implies TLS",
-                              parse_tls_clients, 0, 0 },
+                              CHOICE(tls_clients) },
     [ROW_TLS_ONLY] = { "--tls-only", "QUIPU_TLS_ONLY", NULL, "0", "0, 1",
-                       "refuse clients, health probes and peers that do not use TLS", parse_tls_only, 0, 0 },
+                       "refuse clients, health probes and peers that do not use TLS", CHOICE(tls_only) },
     [ROW_ALLOW_ORIGIN] = { "--allow-origin", "QUIPU_ALLOW_ORIGIN", "ORIGIN,...", "",
                            "a comma-separated list of scheme://host[:port] (omit a default port), or none",
-                           "origins allowed to make cross-origin browser requests (CORS)", parse_allow_origin, 0, 0 },
+                           "origins allowed to make cross-origin browser requests (CORS)",
+                           .parse = parse_allow_origin },
     [ROW_ALLOW_HOST] = { "--allow-host", "QUIPU_ALLOW_HOST", "HOST,...", "",
                          "a comma-separated list of host names without ports, or none",
                          "names accepted in the HTTP Host header, besides localhost, IP addresses, and the hosts of "
                          "--node-id and --listen",
-                         parse_allow_host, 0, 0 },
+                         .parse = parse_allow_host },
     [ROW_LOG_FORMAT] = { "--log-format", "QUIPU_LOG_FORMAT", "FORMAT", "text", "text, json", "log format",
-                         parse_log_format, 0, 0 },
+                         CHOICE(log_format) },
     [ROW_LOG_LEVEL] = { "--log-level", "QUIPU_LOG_LEVEL", "LEVEL", "info", "error, warn, info, debug",
-                        "minimum severity to log", parse_log_level, 0, 0 },
+                        "minimum severity to log", .parse = parse_log_level },
 };

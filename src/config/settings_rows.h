@@ -78,6 +78,9 @@ struct row {
     const char *allowed, *help;
     row_parse *parse; /* NULL: only settings_sources.c uses the value */
     int64_t min, max; /* of a number */
+    struct {
+        size_t offset, size;
+    } field; /* in struct settings, for the parsers that several rows share */
 };
 
 extern const struct row settings_rows[ROW_COUNT];
