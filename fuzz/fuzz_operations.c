@@ -26,6 +26,7 @@
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
+#include "test/unit/crdt/extras_equal.h"
 
 #define STEPS_MAX 400
 

@@ -29,7 +29,6 @@ struct link_check {
     uint32_t retry_ms;
     uint32_t unanswered;          /* of the latest probes */
     uint32_t rounds;              /* that were answered */
-    uint64_t first_round_us;      /* its duration */
     uint64_t bytes_in, bytes_out; /* that had crossed the link when the first round ended */
 };
 

@@ -336,9 +336,3 @@ void dispatcher_deliver(struct dispatcher *d, uint64_t now_ms)
     if (is_round && d->at == d->count) d->round_ms = now_ms;
     if (d->options.keepalive_ms > 0) send_keepalives(d, now_ms);
 }
-
-void dispatcher_run(struct dispatcher *d, uint64_t now_ms)
-{
-    dispatcher_deliver(d, now_ms);
-    dispatcher_wake(d);
-}

@@ -15,7 +15,7 @@
 #include "node/counters.h"
 
 #define DISPATCHER_NEVER UINT64_MAX
-#define DISPATCHER_SLICE 1024u /* records per call of dispatcher_run: about a millisecond */
+#define DISPATCHER_SLICE 1024u /* records per call of dispatcher_deliver: about a millisecond */
 
 struct dispatcher;
 
@@ -76,13 +76,11 @@ void dispatcher_remove_interest(struct dispatcher *d, struct interest *i);
 /* Remove the listener's interests first. Does nothing if it is not listening. */
 void dispatcher_unlisten(struct dispatcher *d, struct listener *l);
 
-/* When dispatcher_run next has work, given the current feed. Any monotonic clock will do. */
+/* When dispatcher_deliver next has work, given the current feed. Any monotonic clock will do. */
 uint64_t dispatcher_due_ms(const struct dispatcher *d);
 /* True if nothing is pending, so that a new change would bring the due time forward. */
 bool dispatcher_is_idle(const struct dispatcher *d);
-void dispatcher_run(struct dispatcher *d, uint64_t now_ms);
-/* The two halves of dispatcher_run. The first reads values and must not overlap a transaction; the second feeds
- * sessions. */
+/* Call in this order. The first reads values and must not overlap a transaction; the second feeds sessions. */
 void dispatcher_deliver(struct dispatcher *d, uint64_t now_ms);
 void dispatcher_wake(struct dispatcher *d);
 

@@ -95,44 +95,6 @@ enum err extras_copy(const struct extras *extras, struct extras **ret_copy)
     return ERR_OK;
 }
 
-static bool assignment_equal(const struct assignment *a, const struct assignment *b)
-{
-    if (a->has_value != b->has_value) return false;
-    if ((a->timestamp.time > 0 || b->timestamp.time > 0) && !timestamp_equal(a->timestamp, b->timestamp)) return false;
-    return !a->has_value ||
-           (assignment_compare(a, b) == 0 && a->generation == b->generation && a->created == b->created);
-}
-
-static bool parts_equal(const struct part_list *a, const struct part_list *b)
-{
-    if (a->count != b->count) return false;
-    for (uint32_t i = 0; i < a->count; i++) {
-        const struct part *p = &a->items[i], *q = &b->items[i];
-        if (p->generation != q->generation || p->seq != q->seq || p->net != q->net || p->is_decimal != q->is_decimal)
-            return false;
-    }
-    return true;
-}
-
-static bool legacy_ttl_equal(const struct legacy_ttl *a, const struct legacy_ttl *b)
-{
-    if (a->set.time == 0 && b->set.time == 0) return true;
-    return timestamp_equal(a->set, b->set) && a->at_ms == b->at_ms && a->is_exempt == b->is_exempt &&
-           baseline_list_equal(&a->observed, &b->observed);
-}
-
-bool extras_equal(const struct extras *a, const struct extras *b)
-{
-    if (!a || !b) return a == b;
-    if (a->add_seq != b->add_seq || a->self_baseline.seq != b->self_baseline.seq) return false;
-    if (a->self_baseline.seq > 0 && a->self_baseline.net != b->self_baseline.net) return false;
-    if (extras_have_boundary(a) && a->after != b->after) return false;
-    if (a->is_decimal != b->is_decimal) return false;
-    return assignment_equal(&a->assigned, &b->assigned) && parts_equal(&a->parts, &b->parts) &&
-           memcmp(&a->ttls, &b->ttls, sizeof a->ttls) == 0 && legacy_ttl_equal(&a->legacy, &b->legacy) &&
-           baseline_list_equal(&a->baselines, &b->baselines);
-}
-
 bool entry_is_tombstone(const struct entry *entry)
 {
     const struct extras *x = entry->extras;

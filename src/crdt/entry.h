@@ -116,8 +116,6 @@ void extras_free(struct extras *extras);          /* accepts NULL */
 size_t extras_bytes(const struct extras *extras); /* in memory; 0 for NULL */
 /* A deep copy; accepts NULL. ERR_NOMEM leaves *ret_copy unchanged. */
 MUST_USE enum err extras_copy(const struct extras *extras, struct extras **ret_copy);
-/* Compares the content. NULL equals only NULL, since its meaning depends on the entry's seq. */
-bool extras_equal(const struct extras *a, const struct extras *b);
 
 /* Whether they record a SET, SET NX or DEL. */
 static inline bool extras_have_assignment(const struct extras *x)

@@ -293,7 +293,8 @@ static void test_latest_value_is_delivered_once_per_period(void **state)
     assert_int_equal(dispatcher_due_ms(h), DISPATCHER_NEVER);
     subscriber_start(&one, h, "a", LISTEN_FROM_NOW);
     subscriber_start(&all, h, NULL, LISTEN_FROM_NOW);
-    dispatcher_run(h, 1000);
+    dispatcher_deliver(h, 1000);
+    dispatcher_wake(h);
     assert_string_equal(received(&one), "begin");
     assert_string_equal(received(&all), "begin");
     assert_true(dispatcher_is_idle(h));
@@ -302,15 +303,18 @@ static void test_latest_value_is_delivered_once_per_period(void **state)
     count_to(&f, "a", 1);
     assert_false(dispatcher_is_idle(h));
     assert_int_equal(dispatcher_due_ms(h), 1050);
-    dispatcher_run(h, 1049);
+    dispatcher_deliver(h, 1049);
+    dispatcher_wake(h);
     assert_string_equal(received(&one), "");
-    dispatcher_run(h, 1050);
+    dispatcher_deliver(h, 1050);
+    dispatcher_wake(h);
     assert_string_equal(received(&one), "a=4");
     assert_string_equal(received(&all), "b=2 a=4");
     assert_int_equal(all.woken, 2);
     assert_true(dispatcher_is_idle(h));
     assert_int_equal(dispatcher_due_ms(h), 16000);
-    dispatcher_run(h, 16000);
+    dispatcher_deliver(h, 16000);
+    dispatcher_wake(h);
     assert_string_equal(received(&one), "alive");
     subscriber_stop(&one);
     subscriber_stop(&all);
@@ -331,7 +335,8 @@ static void test_every_change_is_delivered_in_order_without_coalescing(void **st
     count_to(&f, "a", 2);
     count_to(&f, "b", 1);
     count_to(&f, "a", 1);
-    dispatcher_run(h, 0);
+    dispatcher_deliver(h, 0);
+    dispatcher_wake(h);
     assert_string_equal(received(&all), "a=3 a=3 b=1 a=3"); /* the value is read at delivery */
     subscriber_stop(&all);
     dispatcher_free(h);
@@ -348,26 +353,32 @@ static void test_resumed_listener_gets_the_changes_since_its_position(void **sta
     subscriber_start(&resumed, h, NULL, LISTEN_FROM_NOW);
     count_to(&f, "a", 1);
     count_to(&f, "b", 1);
-    dispatcher_run(h, 100);
+    dispatcher_deliver(h, 100);
+    dispatcher_wake(h);
     assert_string_equal(received(&resumed), "begin"); /* covers all changes so far */
     subscriber_stop(&resumed);
     const uint64_t number = resumed.number;
     count_to(&f, "a", 1);
-    dispatcher_run(h, 200);
+    dispatcher_deliver(h, 200);
+    dispatcher_wake(h);
     count_to(&f, "c", 1);
-    dispatcher_run(h, 300);
+    dispatcher_deliver(h, 300);
+    dispatcher_wake(h);
     (void)received(&steady);
     subscriber_start(&resumed, h, NULL, number);
-    dispatcher_run(h, 400);
+    dispatcher_deliver(h, 400);
+    dispatcher_wake(h);
     assert_string_equal(received(&resumed), "a=2 c=1");
     assert_string_equal(received(&steady), ""); /* it has received those already */
     subscriber_stop(&resumed);
     subscriber_start(&resumed, h, NULL, resumed.number);
-    dispatcher_run(h, 500);
+    dispatcher_deliver(h, 500);
+    dispatcher_wake(h);
     assert_string_equal(received(&resumed), "");
     subscriber_stop(&resumed);
     subscriber_start(&resumed, h, NULL, resumed.number + 100); /* an unknown position */
-    dispatcher_run(h, 600);
+    dispatcher_deliver(h, 600);
+    dispatcher_wake(h);
     assert_string_equal(received(&resumed), "lost");
     subscriber_stop(&resumed);
     subscriber_stop(&steady);
@@ -387,9 +398,13 @@ static void test_adding_a_pattern_mid_round_misses_nothing(void **state)
     for (uint32_t i = 0; i < 2 * DISPATCHER_SLICE; i++) /* other keys in the same bucket of the dispatcher's table */
         feed_note(keyspace_feed(f.keyspace), &(struct feed_record){ .cell = 1, .hash = hash ^ 1u << 31 });
     count_to(&f, "a", 1);
-    dispatcher_run(h, 0);
+    dispatcher_deliver(h, 0);
+    dispatcher_wake(h);
     one.listener.matches_all = true;
-    for (int i = 0; i < 3; i++) dispatcher_run(h, 0);
+    for (int i = 0; i < 3; i++) {
+        dispatcher_deliver(h, 0);
+        dispatcher_wake(h);
+    }
     assert_string_equal(received(&one), "a=1");
     subscriber_stop(&one);
     dispatcher_free(h);
@@ -407,11 +422,13 @@ static void test_resuming_past_collected_keys_reports_one_loss(void **state)
         feed_note(keyspace_feed(f.keyspace), &(struct feed_record){ .cell = 1, .hash = i });
     count_to(&f, "a", 1);
     subscriber_start(&all, h, NULL, 0);
-    dispatcher_run(h, 100);
+    dispatcher_deliver(h, 100);
+    dispatcher_wake(h);
     assert_string_equal(received(&all), "lost");
     assert_int_equal(all.number, feed_last(keyspace_feed(f.keyspace)));
     count_to(&f, "a", 1);
-    dispatcher_run(h, 200);
+    dispatcher_deliver(h, 200);
+    dispatcher_wake(h);
     assert_string_equal(received(&all), "a=2");
     subscriber_stop(&all);
     dispatcher_free(h);
@@ -425,19 +442,22 @@ static void test_slow_listener_gets_lost_and_continues(void **state)
     struct dispatcher *h = dispatcher_make(&f, true);
     struct subscriber slow, late_joiner, resumed;
     subscriber_start(&slow, h, "a", LISTEN_FROM_NOW);
-    dispatcher_run(h, 100);
+    dispatcher_deliver(h, 100);
+    dispatcher_wake(h);
     (void)received(&slow);
     count_to(&f, "a", 1);
     for (uint32_t i = 0; i <= FEED_RECORDS; i++)
         feed_note(keyspace_feed(f.keyspace), &(struct feed_record){ .cell = 1 });
     subscriber_start(&late_joiner, h, "a", LISTEN_FROM_NOW);
     subscriber_start(&resumed, h, "a", 0);
-    dispatcher_run(h, 200);
+    dispatcher_deliver(h, 200);
+    dispatcher_wake(h);
     assert_string_equal(received(&slow), "lost");
     assert_string_equal(received(&late_joiner), "begin");
     assert_string_equal(received(&resumed), "lost");
     count_to(&f, "a", 1);
-    dispatcher_run(h, 300);
+    dispatcher_deliver(h, 300);
+    dispatcher_wake(h);
     assert_string_equal(received(&slow), "a=2");
     assert_string_equal(received(&late_joiner), "a=2");
     subscriber_stop(&slow);
@@ -455,14 +475,18 @@ static void test_many_changes_are_delivered_in_slices(void **state)
     static struct subscriber all;
     char name[16];
     subscriber_start(&all, h, NULL, LISTEN_FROM_NOW);
-    dispatcher_run(h, 100);
+    dispatcher_deliver(h, 100);
+    dispatcher_wake(h);
     for (int i = 0; i < 2500; i++) {
         snprintf(name, sizeof name, "%d", i);
         add(&f, name, 1);
     }
     commit_all(&f);
     uint32_t slices = 0;
-    for (uint64_t now_ms = 200; dispatcher_due_ms(h) <= now_ms; slices++) dispatcher_run(h, now_ms);
+    for (uint64_t now_ms = 200; dispatcher_due_ms(h) <= now_ms; slices++) {
+        dispatcher_deliver(h, now_ms);
+        dispatcher_wake(h);
+    }
     assert_int_equal(slices, 3);
     assert_int_equal(all.woken, 1 + slices);
     subscriber_stop(&all);
@@ -478,7 +502,8 @@ static void test_listener_may_remove_another_that_awaits_its_wakeup(void **state
     struct subscriber subscribers[3];
     for (size_t i = 0; i < 3; i++) subscriber_start(&subscribers[i], h, "a", LISTEN_FROM_NOW);
     for (size_t i = 0; i < 3; i++) subscribers[i].stops = &subscribers[(i + 1) % 3];
-    dispatcher_run(h, 100);
+    dispatcher_deliver(h, 100);
+    dispatcher_wake(h);
     uint32_t woken = 0;
     for (size_t i = 0; i < 3; i++) woken += subscribers[i].woken;
     assert_int_equal(woken, 2);
@@ -583,7 +608,8 @@ static void *run_observer(void *context)
     while (!is_last) {
         is_last = atomic_load(&e->workload->committing) == 0;
         do {
-            dispatcher_run(h, 1);
+            dispatcher_deliver(h, 1);
+            dispatcher_wake(h);
         } while (dispatcher_due_ms(h) == 0 && !dispatcher_is_idle(h));
     }
     dispatcher_unlisten(h, &e->listener);

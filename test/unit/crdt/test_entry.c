@@ -7,6 +7,7 @@
 #include "crdt/entry.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
+#include "test/unit/crdt/extras_equal.h"
 
 #include <stdio.h>
 

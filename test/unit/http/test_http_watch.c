@@ -48,7 +48,8 @@ static void expect_events(struct watching *t, const char *expected)
     struct world *w = &t->w;
     buffer_clear(&w->out);
     w->woken = 0;
-    dispatcher_run(w->service.values, t->now_ms += 50);
+    dispatcher_deliver(w->service.values, t->now_ms += 50);
+    dispatcher_wake(w->service.values);
     if (w->woken > 0) (void)world_feed(w);
     struct buffer text = { 0 };
     for (size_t i = 0; i < w->out.len; i++) {
@@ -122,7 +123,8 @@ static void test_prefix_gets_only_changes(void **state)
     commit(&t);
     const uint64_t last = feed_last(keyspace_feed(t.w.service.keyspace));
     assert_int_equal(last, 5);
-    dispatcher_run(t.w.service.values, t.now_ms += 50);
+    dispatcher_deliver(t.w.service.values, t.now_ms += 50);
+    dispatcher_wake(t.w.service.values);
     buffer_clear(&t.w.out);
     (void)world_feed(&t.w);
     assert_non_null(find_text(buffer_view(&t.w.out), "{\"name\":\"a:1\",\"value\":6,"));

@@ -6,6 +6,7 @@
 #include "base/random.h"
 #include "crdt/reset.h"
 #include "keyspace/replica.h"
+#include "test/unit/crdt/extras_equal.h"
 
 #include <stdio.h>
 

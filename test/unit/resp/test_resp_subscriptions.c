@@ -128,7 +128,8 @@ static void expect_messages(struct test_client *t, const char *expected)
 {
     uint32_t woken = 0;
     resp_session_set_wake(t->s, count_woken, &woken);
-    dispatcher_run(t->f.service.events, 0);
+    dispatcher_deliver(t->f.service.events, 0);
+    dispatcher_wake(t->f.service.events);
     assert_int_equal(woken, expected[0] != '\0');
     assert_answer(t, "", expected);
 }
@@ -180,7 +181,8 @@ static void test_subscriber_that_misses_changes_is_disconnected(void **state)
     (void)ask(t, bytes_of_text("PSUBSCRIBE *\r\n"));
     for (uint32_t i = 0; i <= FEED_RECORDS; i++)
         feed_note(keyspace_feed(t->f.service.keyspace), &(struct feed_record){ .cell = 1 });
-    dispatcher_run(t->f.service.events, 0);
+    dispatcher_deliver(t->f.service.events, 0);
+    dispatcher_wake(t->f.service.events);
     assert_answer(t, "", "");
     assert_true(t->o.close);
     test_client_free(t);

@@ -340,7 +340,8 @@ static void test_ended_session_cancels_its_wait(void **state)
     assert_true(c->is_held);
     for (uint32_t i = 0; i <= FEED_RECORDS; i++) /* overflows the feed */
         feed_note(keyspace_feed(g->f.service.keyspace), &(struct feed_record){ .cell = 1 });
-    dispatcher_run(g->f.service.events, 0);
+    dispatcher_deliver(g->f.service.events, 0);
+    dispatcher_wake(g->f.service.events);
     assert_int_equal(c->phase, PHASE_LINGERING);
     assert_int_equal(g->f.stubs.cancelled, 1);
     worker_fixture_free(g);
