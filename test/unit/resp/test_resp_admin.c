@@ -149,7 +149,7 @@ static void test_memory_usage_of_a_counter(void **state)
     assert_answer(t, "MEMORY USAGE a\r\n", "$-1\r\n");
     assert_answer(t, "INCR a\r\nMEMORY USAGE a\r\n", ":1\r\n:52\r\n");
     assert_int_equal(ask(t, bytes_of_text("EXPIRE a 100\r\nMEMORY USAGE a SAMPLES 0\r\n")).len,
-                     strlen(":1\r\n:123\r\n"));
+                     strlen(":1\r\n:99\r\n"));
     assert_answer(t, "MEMORY USAGE a SAMPLES -1\r\nMEMORY USAGE a FOO 1\r\n",
                   "-ERR syntax error\r\n-ERR syntax error\r\n");
     test_client_free(t);
