@@ -18,6 +18,14 @@ bool client_can_reach(const struct client *c, uint32_t node)
     return !keyspace_ttls_refused(node_keyspace(sim_node(c->sim, node)));
 }
 
+static bool is_ready(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    const bool ready = view->ready;
+    view_drop(view);
+    return ready;
+}
+
 static void poll_barrier(struct client *c, uint32_t node)
 {
     struct client_node *n = &c->nodes[node];
@@ -30,6 +38,7 @@ static void poll_barrier(struct client *c, uint32_t node)
         n->round = 0;
     }
     if (n->round > 0 || c->now_ms < n->requested_ms + BARRIER_EVERY_MS) return;
+    if (c->follows_readiness && !is_ready(c->sim, node)) return;
     n->requested_ms = c->now_ms;
     n->round = oracle_barrier_request(c->sim, node);
 }

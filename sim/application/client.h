@@ -23,6 +23,7 @@ struct client {
     uint64_t now_ms;    /* true Unix time */
     uint32_t margin_ms; /* no clock is this far ahead of it, and none is behind */
     struct client_node nodes[CLIENT_NODES_MAX];
+    bool follows_readiness; /* like a load balancer, it sends no read barrier to a node that is not ready */
     uint32_t excusals;
     uint64_t excused_ms; /* when a node last excused a member; 0 once all nodes have synced since */
 };
