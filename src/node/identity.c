@@ -6,6 +6,7 @@
 #include "node/gc/discards.h"
 #include "node/journal.h"
 #include "node/peers/format.h"
+#include "node/peers/region.h"
 #include "node/replication/apply.h"
 #include "node/replication/divergence.h"
 #include "node/replication/salvage.h"
@@ -59,6 +60,7 @@ static enum err recover_members(struct node *n, struct bytes record)
     struct reader items = reader_of(record);
     outage_discard(n);
     electorate_discard(n);
+    region_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
@@ -72,6 +74,7 @@ static enum err recover_members(struct node *n, struct bytes record)
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         struct member *m = &n->members.members[member];
         outage_recover(m, &item.replica);
+        region_recover(n, m, &item.replica);
         m->replica = item.replica;
     }
     return err == ERR_STALE ? ERR_OK : err;

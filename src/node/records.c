@@ -3,6 +3,7 @@
 
 #include "node/context.h"
 #include "node/peers/format.h"
+#include "node/peers/region.h"
 #include "node/strict/electorate.h"
 
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
@@ -62,6 +63,8 @@ static void write_members(const struct node *n, struct buffer *out)
     FOR_EACH_MEMBER (n, m) {
         struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_is_active(m) };
         if (m->absence.state != ABSENCE_NONE) member_put(out, &item);
+        item.replica = region_foreign_marker(n);
+        if (m->coordination.is_foreign) member_put(out, &item);
         item.replica = m->replica;
         member_put(out, &item);
     }

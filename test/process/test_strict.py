@@ -10,6 +10,7 @@ import pytest
 
 from cluster import wait_mesh
 from raw_resp import encode
+from sharding import start_shards
 from test_bad_links import cut, start_hosts  # noqa: F401 (fixture)
 from test_exact import PATIENT, TOKEN_BUCKET, connect, on_all
 from test_partition import network  # noqa: F401 (fixture)
@@ -220,6 +221,50 @@ def test_a_cut_link_causes_no_error_and_a_partition_stops_only_the_minority(star
             assert c.http.post("/v1/counters/usage/increment?consistency=local", {}).json["value"] == 1
         wait_strict([c])
     assert ask(c, "GET", "busy") == ask(a, "GET", "busy")
+
+
+def test_a_region_serves_and_restarts_while_another_is_down(cluster):
+    near = start(cluster, 3, *TOLERANT, "--region", "eu")
+    far = cluster.new(*STRICT, *TOLERANT, "--region", "us", peers=near).start()
+    wait_mesh([*near, far])
+    wait_strict([*near, far])
+    far.freeze()
+    with Counting(near):
+        far.kill()
+    for node in near:
+        with Counting([other for other in near if other is not node]):
+            node.stop()
+            node.start()
+            wait_strict([node])
+    total = ask(near[0], "GET", "busy")
+    far.start()
+    eventually(lambda: ask(far, "GET", "busy") == total, 15)
+    for node in far, *near:
+        node.kill()
+    wait_strict([far.start()])
+    assert ask(far, "INCR", "own") == b":1\r\n"
+    for node in near[:2]:
+        node.start()
+    eventually(lambda: ask(near[0], "GET", "own") == b"$1\r\n1\r\n", 15)
+
+
+def test_each_shard_has_its_own_majority(cluster):
+    first, second = start_shards(cluster, 2, 3, *STRICT, *TOLERANT)
+    key, other = first.key(), second.key()
+    for shard in first, second:
+        eventually(lambda: all(ask(node, "GET", shard.key()) == b"$-1\r\n" for node in shard.nodes), 15)
+    assert [ask(node, "INCR", key) for node in first.nodes] == [b":1\r\n", b":2\r\n", b":3\r\n"]
+    for node in first.nodes[0], *second.nodes[:2]:
+        node.kill()
+    assert [ask(node, "INCR", key) for node in first.nodes[1:]] == [b":4\r\n", b":5\r\n"]
+    alone = second.nodes[2]
+    eventually(lambda: ask(alone, "GET", other).startswith(REFUSED))
+    assert ask(alone, "INCR", other).startswith(REFUSED)
+    assert ask(alone, "INCR", key).startswith(b"-MOVED ")
+    assert alone.http.post(f"/v1/counters/{key}/increment", {}).status == 307
+    second.nodes[0].start()
+    eventually(lambda: ask(alone, "GET", other) == b"$-1\r\n", 15)
+    assert ask(alone, "INCR", other) == b":1\r\n"
 
 
 def test_it_is_refused_until_all_members_are_upgraded(cluster, earlier):  # noqa: F811

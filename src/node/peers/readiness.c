@@ -6,6 +6,7 @@
 #include "node/peers/region.h"
 #include "node/peers/skew.h"
 #include "node/routing.h"
+#include "node/staging.h"
 
 #define STALL_SLACK_MS 200u /* an idle node steps once per heartbeat, and up to this much later */
 
@@ -63,7 +64,9 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
     m->status_link = l->id;
     m->status_incarnation_id = l->incarnation_id;
-    m->coordination.is_foreign = strcmp(m->status.region, n->status.region) != 0;
+    const bool is_foreign = strcmp(m->status.region, n->status.region) != 0;
+    if (is_foreign != m->coordination.is_foreign) staging_request(n, RECORD_MEMBERS);
+    m->coordination.is_foreign = is_foreign;
     if (has_adopted) n->readiness->has_changed = n->wake.readiness = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
         before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)

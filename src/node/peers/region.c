@@ -4,6 +4,25 @@
 #include "node/context.h"
 
 #define RTT_SAMPLES_MIN 3u /* the first heartbeats of a link queue behind its initial transfer */
+#define MARKER_TAG "foreign"
+
+struct id128 region_foreign_marker(const struct node *n)
+{
+    struct id128 id = { MARKER_TAG };
+    little_endian_store(id.bytes + sizeof MARKER_TAG, member_name_hash(n->status.region), sizeof(uint64_t));
+    return id;
+}
+
+void region_recover(const struct node *n, struct member *m, const struct id128 *id)
+{
+    const struct id128 marker = region_foreign_marker(n);
+    m->coordination.is_foreign |= id128_equal(id, &marker);
+}
+
+void region_discard(struct node *n)
+{
+    FOR_EACH_MEMBER (n, m) m->coordination.is_foreign = false;
+}
 
 struct peer_link *region_link(struct node *n, const struct member *m)
 {
