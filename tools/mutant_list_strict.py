@@ -50,6 +50,8 @@ AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-43c") for fields in (
 RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
     ("strict_returning_node_displaces", "a request waits while another node takes turns unknown to its sender", VOTER,
      "if (is_contested && !is_same_sender &&", "if (is_contested && n->failed &&"),
+    ("strict_accepts_old_ballot", "a voter refuses a ballot that is not above its last", VOTER,
+     "    if (request->id.ballot < v->promised + !is_same_sender) return VOTE_REFUSE;\n", ""),
     ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
      "#define VOTE_TIMEOUTS 3u", "#define VOTE_TIMEOUTS 5u"),
     ("strict_awaits_stalled_owner", "a voter fetches a stalled member's writes from the turn's node", FRONTIER,
@@ -57,4 +59,16 @@ RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
      "if (owner && (!n->failed || awaits_owner(n, owner, since_ms))) continue;"),
 ))
 
-STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY + RACES
+MEMBERS = tuple(Mutant(*fields, scenario="SIM-43f") for fields in (
+    ("strict_any_electorate", "nodes exchange votes only while they agree on the members", VOTER,
+     "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
+    ("strict_enrols_once", "a node enrols again after a change of members", ELECTORATE,
+     ": e->enrolled_id == e->id;", ": e->enrolled_id != 0;"),
+))
+
+PARTIAL_DELTA = tuple(Mutant(*fields, scenario="SIM-43g") for fields in (
+    ("strict_trusts_version", "a version without `complete` does not prove that a node has a write", FRONTIER,
+     "return p.known >= other.known && p.complete >= other.complete;", "return p.known >= other.known;"),
+))
+
+STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY + RACES + MEMBERS + PARTIAL_DELTA

@@ -194,7 +194,13 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally)
     sim_free(a.sim);
 }
 
-enum race { RACE_WAKES_AT_TAKEOVER, RACE_STALLS_WHILE_SENDING, RACE_RETURNS_BY_ONE_LINK, RACE_KINDS };
+enum race {
+    RACE_WAKES_AT_TAKEOVER,
+    RACE_WAKES_IN_SCRIPT,
+    RACE_STALLS_WHILE_SENDING,
+    RACE_RETURNS_BY_ONE_LINK,
+    RACE_KINDS
+};
 
 static void race(struct availability *a, uint32_t node, enum race kind)
 {
@@ -204,6 +210,14 @@ static void race(struct availability *a, uint32_t node, enum race kind)
     while (client->stage != CLIENT_RUNNING) serve(a, 1);
     if (kind == RACE_WAKES_AT_TAKEOVER) {
         suspend(a, node, false, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 70));
+    } else if (kind == RACE_WAKES_IN_SCRIPT) { /* of the node that has taken over, which sends no request meanwhile */
+        struct strict_client *successor = &a->clients.clients[2 * ((node + 2) % 3)];
+        excuse(a, node, RECONNECT_MS, true);
+        sim_pause(s, node);
+        while (successor->stage != CLIENT_RUNNING) serve(a, 1);
+        successor->due_ms = s->now_ms + BARRIER_TIMEOUT_MS_DEFAULT;
+        sim_resume(s, node);
+        serve(a, WAIT_MS_MAX);
     } else if (kind == RACE_STALLS_WHILE_SENDING) {
         excuse(a, node, RECONNECT_MS, true);
         sim_partition_one_way(s, node, other);

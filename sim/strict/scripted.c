@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/strict/strict.h"
 
+#include "node/context.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
+
+#include <stdio.h>
+
+#define REPAIR_MS_MAX 15000u
 
 /* What happens to n1, which shares the latest writes only with n0. */
 enum loss { LOSS_NONE, LOSS_UNSYNCED, LOSS_DISK, LOSS_ROLLBACK, LOSS_DISK_AND_JOIN, LOSS_DISK_AND_PEERS, LOSS_KINDS };
@@ -17,15 +22,40 @@ static void serve(struct strict_clients *c, uint32_t ms)
     }
 }
 
+/* Starts a cluster that has served its first commands. */
+static struct strict_clients start(struct sim_options options, struct tally *tally)
+{
+    options.unchecked = options.has_gc = true;
+    options.seeds = 2;
+    options.backoff_ms_max = 1000;
+    struct strict_clients clients = { .sim = sim_new(&options), .think_ms_max = 40 };
+    clients.sim->tally = tally;
+    sim_start_all(clients.sim);
+    sim_run_ms(clients.sim, 3000);
+    serve(&clients, 200);
+    return clients;
+}
+
+static void finish(struct strict_clients *c)
+{
+    strict_clients_release(c);
+    sim_free(c->sim);
+}
+
+/* Whether the node acknowledges a command within that time. */
+static bool serves(struct strict_clients *c, uint32_t node, uint32_t within_ms)
+{
+    const uint64_t began_ms = c->sim->now_ms;
+    while (c->acknowledged_ms[node] <= began_ms && c->sim->now_ms < began_ms + within_ms) serve(c, 2);
+    return c->acknowledged_ms[node] > began_ms;
+}
+
+/* --- A lost copy --- */
+
 static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
 {
-    struct sim *s = sim_new(&(struct sim_options){
-        .seed = seed, .nodes = 3, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000 });
-    struct strict_clients clients = { .sim = s, .think_ms_max = 40 };
-    s->tally = tally;
-    sim_start_all(s);
-    sim_run_ms(s, 3000);
-    serve(&clients, 200);
+    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = clients.sim;
     sim_keep_image(s, 1);
     sim_kill(s, 2);
     serve(&clients, 700);
@@ -44,11 +74,131 @@ static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
     serve(&clients, 3000);
     scenario_expect(s, (clients.acknowledged_ms[1] > failed_ms) == (loss <= LOSS_UNSYNCED),
                     "two of three nodes serve if, and only if, both have kept their disks");
-    strict_clients_release(&clients);
-    sim_free(s);
+    finish(&clients);
 }
 
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally)
 {
     for (enum loss loss = 0; loss < LOSS_KINDS; loss++) run_loss(seed, tally, loss);
+}
+
+/* --- Changes of members --- */
+
+/* n3 and n4 are a majority of what is left of five nodes, but only n2 has the latest writes. */
+static void run_removals(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 5 }, tally);
+    struct sim *s = clients.sim;
+    sim_kill(s, 3);
+    sim_kill(s, 4);
+    serve(&clients, 1000);
+    for (uint32_t node = 0; node < 3; node++) sim_kill(s, node);
+    sim_start(s, 3);
+    sim_start(s, 4);
+    serve(&clients, 2 * SIM_PEER_TIMEOUT_MS);
+    sim_forget(s, 3, "n0:1");
+    serve(&clients, 200);
+    sim_forget(s, 3, "n1:1");
+    scenario_expect(s, !serves(&clients, 3, 2000), "two of the three remaining members cannot enrol");
+    sim_start(s, 2);
+    scenario_expect(s, serves(&clients, 3, REPAIR_MS_MAX), "all three can");
+    finish(&clients);
+}
+
+/* Gossip ends most disagreements within moments. This one lasts: only n0 hears that n2 has moved to another region. */
+static void run_disagreement(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = clients.sim;
+    clients.idle_nodes = 1u << 2;
+    sim_kill(s, 2);
+    sim_partition(s, 1, 2);
+    sim_start(s, 2);
+    snprintf(sim_node(s, 2)->status.region, sizeof sim_node(s, 2)->status.region, "far");
+    serve(&clients, 2000);
+    scenario_expect(s, !serves(&clients, 0, 1000) && !serves(&clients, 1, 1000),
+                    "nodes that disagree on the members do not vote for each other");
+    sim_heal_all(s);
+    scenario_expect(s, serves(&clients, 0, REPAIR_MS_MAX) && serves(&clients, 1, 1000), "they do once they agree");
+    finish(&clients);
+}
+
+void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
+{
+    run_removals(seed, tally);
+    run_disagreement(seed, tally);
+}
+
+/* --- Interrupted deltas --- */
+
+static void write_usage(struct sim *s, uint32_t first, uint32_t count)
+{
+    char name[24];
+    for (uint32_t i = first; i < first + count; i++) {
+        snprintf(name, sizeof name, "usage:%u", i);
+        REQUIRE(sim_add(s, 0, name, 1) == ERR_OK);
+    }
+}
+
+static uint64_t version_of_n0(struct sim *s, uint32_t node)
+{
+    const struct node *owner = sim_node(s, 0), *n = sim_node(s, node);
+    const uint32_t replica = replicas_find(n->replicas, replicas_id(owner->replicas, owner->own));
+    return replica == REPLICA_NONE ? 0 : replicas_version(n->replicas, replica)->known;
+}
+
+/* n2 gets a higher version of n0 than n1 has, without the counter that holds the acknowledged writes. */
+static void run_omitted_write(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients =
+        start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200 }, tally);
+    struct sim *s = clients.sim;
+    sim_kill(s, 2);
+    clients.is_resting = true;
+    serve(&clients, 100);
+    clients.is_resting = false;
+    clients.idle_nodes = 1u << 1;
+    serve(&clients, 500);
+    clients.is_resting = true;
+    serve(&clients, 100);
+    sim_isolate(s, 1);
+    write_usage(s, 0, 10000);
+    sim_run_ms(s, 50);
+    REQUIRE(sim_add(s, 0, "strict:0", 1) == ERR_OK); /* no client uses this bit */
+    sim_run_ms(s, 50);
+    sim_start(s, 2);
+    while (version_of_n0(s, 2) <= version_of_n0(s, 1)) sim_run_ms(s, 1);
+    sim_power_cut(s, 0);
+    sim_isolate(s, 0);
+    sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
+    scenario_expect(s, sim_value(s, 2, "strict:0") < sim_value(s, 1, "strict:0"), "the delta has omitted writes");
+    sim_heal(s, 1, 2);
+    sim_heal(s, 2, 1);
+    clients.is_resting = false;
+    scenario_expect(s, serves(&clients, 2, REPAIR_MS_MAX), "anti-entropy repairs the copy");
+    finish(&clients);
+}
+
+/* A documented limit: the survivors may refuse commands until anti-entropy has made their copies equal. */
+static void run_backlog(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .seed = seed, .nodes = 3, .link_bytes_per_ms = seed % 2 ? 1000 : 20000, .relays = true
+    };
+    struct strict_clients clients = start(options, tally);
+    struct sim *s = clients.sim;
+    for (uint32_t left = 20 + sim_random(s, 20); left > 0; left--) {
+        write_usage(s, sim_random(s, 10000), 1000);
+        serve(&clients, 2);
+    }
+    (seed / 4 % 2 ? sim_power_cut : sim_kill)(s, 0);
+    serve(&clients, 500);
+    scenario_expect(s, serves(&clients, 1, REPAIR_MS_MAX) && serves(&clients, 2, 1000), "the survivors serve again");
+    finish(&clients);
+}
+
+void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally)
+{
+    run_omitted_write(seed, tally);
+    run_backlog(seed, tally);
 }

@@ -18,6 +18,10 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally);
 void scenario_strict_races(uint64_t seed, struct tally *tally);
 /* One of the two nodes that have the latest writes is down, and the other loses power or its disk. */
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally);
+/* Nodes that disagree on the members, or have not enrolled since a removal, acknowledge nothing. */
+void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally);
+/* A node dies in the middle of a delta, so the survivors' versions cover entries that they lack. */
+void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally);
 
 /* Whether the first three follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)
