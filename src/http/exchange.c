@@ -190,6 +190,12 @@ json_t *exchange_read_tree(struct exchange *x, struct bytes body, bool quotes_re
     return root;
 }
 
+void exchange_write_shard(struct exchange *x)
+{
+    const struct shard_table *table = x->service->shard_table;
+    if (table) buffer_printf(&x->answer->body, ",\"shard\":\"%u-%u\"", table->own_slots.first, table->own_slots.last);
+}
+
 void expiry_write(struct buffer *out, const struct read_result *reading)
 {
     if (reading->expires_ms == 0) return;

@@ -117,6 +117,8 @@ json_t *exchange_read_tree(struct exchange *x, struct bytes body, bool quotes_re
 void expiry_write(struct buffer *out, const struct read_result *reading);                  /* nothing without a TTL */
 void hash_write(struct buffer *out, struct bytes name, const struct read_result *reading); /* without its fields */
 void counter_write(struct buffer *out, struct bytes name, const struct read_result *reading);
+/* Adds the member "shard" to a response that covers only this node's shard. Nothing without shards. */
+void exchange_write_shard(struct exchange *x);
 
 /* A random nonzero number, fixed for the process, that identifies its own cursors and event IDs. */
 uint32_t process_tag(const struct service *service);

@@ -5,6 +5,7 @@ import random
 import re
 import shutil
 import subprocess
+import time
 from urllib.parse import quote, urlsplit
 
 import pytest
@@ -430,3 +431,13 @@ def test_conflicting_settings_are_refused(cluster):
     assert "--cluster has at most 243 bytes" in refused_start(node)
     node.flags += ["--sentinel", "mymaster"]
     assert "conflicts with --shards-file" in refused_start(node)
+
+
+def test_a_response_that_covers_one_shard_names_it(cluster, shards):
+    unsharded, start = cluster.new().start(), (int(time.time()) // 86400 - 2) * 86400000
+    for path in ("counters", "hashes", "keys", "meters", f"meters?match=usage:*&from={start}&to={start + 86400000}",
+                 "top", "top?sort=name", "verify"):
+        answer = unsharded.http.get(f"/v1/{path}")
+        assert answer.status == 200 and "shard" not in answer.json, answer
+        for shard in shards:
+            assert shard.nodes[0].http.get(f"/v1/{path}").json["shard"] == f"{shard.first}-{shard.last}"

@@ -172,7 +172,9 @@ static void verify_finish(struct exchange *x)
         write_id(body, &view->replicas[i].id);
         buffer_printf(body, ":%" PRIu64, view->replicas[i].known);
     }
-    buffer_text(body, "}}");
+    buffer_u8(body, '}');
+    exchange_write_shard(x);
+    buffer_u8(body, '}');
     view_drop(view);
 }
 

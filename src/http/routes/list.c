@@ -68,6 +68,7 @@ static void page_end(const struct page *page, bool has_more)
     buffer_u8(body, ']');
     if (has_more) paging_write_cursor(page->exchange, page->scan.cursor);
     skipped_write(body, page->skipped);
+    exchange_write_shard(page->exchange);
     buffer_u8(body, '}');
 }
 

@@ -241,6 +241,7 @@ static void end_page(struct exchange *x, enum err err)
         write_completeness(x, &task->query);
     }
     if (task->has_more) paging_write_cursor(x, task->scan.cursor);
+    exchange_write_shard(x);
     buffer_u8(out, '}');
     exchange_yield(x, NULL);
 }

@@ -152,7 +152,9 @@ static void write_rows(struct exchange *x)
         }
         bytes += write_row(x, t, t->ranking.rows[t->next_row]);
     }
-    buffer_text(&x->answer->body, "]}");
+    buffer_u8(&x->answer->body, ']');
+    exchange_write_shard(x);
+    buffer_u8(&x->answer->body, '}');
 }
 
 /* From a scan */
