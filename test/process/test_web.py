@@ -415,6 +415,16 @@ def reported(browser: Browser) -> list[str]:
     return browser("page.locator('#report-rows th').allInnerTexts()")
 
 
+def test_usage_page_says_that_its_sum_is_one_shards(cluster, browser):
+    shards = start_shards(cluster, 2, 1)
+    for shard, amount in zip(shards, (3, 4)):
+        shard.nodes[0].http.post("/v1/records", [{"name": shard.key("usage:"), "amount": amount}])
+    browser.open(shards[0].nodes[0])
+    browser.press("Usage")
+    browser.sees("Sum 3 in shard 0-8191", "#report-sum")
+    browser.sees("For all shards, run quipu usage", "#report-state")
+
+
 def test_usage_page_sums_thousands_of_meters_exactly(cluster, browser):
     node = cluster.new().start()
     today = datetime.now(timezone.utc).replace(hour=0, minute=0, second=0, microsecond=0)

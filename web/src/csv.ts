@@ -26,8 +26,9 @@ export function downloadUsage(name: string, buckets: Bucket[]): void {
   download(name, 'name,start,amount', rows);
 }
 
-export function downloadTotals({ meters, from, to }: Totals): void {
+export function downloadTotals({ meters, from, to, shard }: Totals): void {
   const range = `${timeCell(from)},${timeCell(to)}`;
   const rows = meters.map(({ label, amount, isComplete }) => [nameCell(label), digitsOf(amount), range, isComplete]);
-  download(range.replaceAll(':00Z', 'Z').replaceAll(':', ''), 'name,amount,from,to,complete', rows.map(String));
+  const title = range.replaceAll(':00Z', 'Z').replaceAll(':', '');
+  download(shard ? `${title}-shard-${shard}` : title, 'name,amount,from,to,complete', rows.map(String));
 }

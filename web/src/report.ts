@@ -65,20 +65,23 @@ function showMessage(text: string, offersRounding = false): void {
 }
 
 function showTotals(read: Totals, clock: Clock, step: Step): void {
+  const inShard = read.shard && ` in shard ${read.shard}`;
   if (read.meters.length === 0) {
     const hint = 'A pattern must match the whole name, as in usage:*';
-    return showMessage(view.match ? `No meters match. ${hint}` : 'No meters yet. Run: quipu record usage:acme 1');
+    if (view.match) return showMessage(`No meters match${inShard}. ${hint}`);
+    return showMessage(`No meters yet${inShard}. Run: quipu record usage:acme 1`);
   }
   showMessage('');
   [totals, first] = [read, 0];
   at('report-result').hidden = false;
   const moment = (time: number): Element => make('span', {}, periodText(clock(time), 'minute'));
   const isRounded = menu('round').value !== '';
-  setText(at('report-sum'), `Sum ${grouped(digitsOf(read.sum))}`);
+  setText(at('report-sum'), `Sum ${grouped(digitsOf(read.sum))}${inShard}`);
   at('report-scope').replaceChildren(`${counted(read.meters.length, 'meter')}, `, moment(read.from), ' to ',
     moment(read.to), ` ${view.tz}${isRounded ? ', rounded' : ''}`);
-  setText(at('report-state'), read.incomplete ? `Not complete: ${read.incomplete}.` : 'Complete.');
-  at('report-state').className = read.incomplete ? 'uneasy' : 'good';
+  const state = read.incomplete ? `Not complete: ${read.incomplete}.` : `Complete${inShard}.`;
+  setText(at('report-state'), read.shard ? `${state} For all shards, run quipu usage.` : state);
+  at('report-state').className = read.incomplete || read.shard ? 'uneasy' : 'good';
   setText(at('report-column'), read.incomplete ? 'Total so far' : 'Total');
   const shift = isRounded && step !== 'hour' ? HOUR_MS - 1 : 0; // a rounded day may start on the evening before
   bars.show(read.buckets.map((bucket) => ({ ...bucket, start: clock(bucket.start) + shift })), step);

@@ -15,6 +15,7 @@ interface Page {
   complete: boolean;
   detail?: string;
   cursor?: string;
+  shard?: string;
 }
 
 export interface MeterTotal {
@@ -30,12 +31,13 @@ export interface Totals {
   from: number;
   to: number;
   incomplete: string; // the reason; empty if every total is complete
+  shard: string; // the slots of the only shard that was read; empty without shards
 }
 
 /** Throws a Failure. onProgress is told the number of meters so far. */
 export async function readTotals(query: string, stop?: AbortSignal, onProgress?: (count: number) => void) {
   const path = inDatabase(`v1/meters?limit=1000&${query}`);
-  const totals: Totals = { meters: [], sum: 0n, buckets: [], from: 0, to: 0, incomplete: '' };
+  const totals: Totals = { meters: [], sum: 0n, buckets: [], from: 0, to: 0, incomplete: '', shard: '' };
   const sums = new Map<number, bigint>();
   let cursor: string | undefined;
   do {
@@ -50,6 +52,7 @@ export async function readTotals(query: string, stop?: AbortSignal, onProgress?:
       }
     }
     [totals.from, totals.to, cursor] = [page.from, page.to, page.cursor];
+    totals.shard = page.shard ?? '';
     totals.incomplete ||= page.detail ?? '';
     onProgress?.(totals.meters.length);
   } while (cursor);
