@@ -199,9 +199,9 @@ def test_one_node_down_then_a_whole_shard(cluster, tmp_path):
         assert run.returncode == 1 and message in run.stderr.decode(), run
     assert node.count(names[0]) == 1 and not list(tmp_path.glob("b*"))
     assert json.loads(quipu("status", "--json", node=node).stdout)["shards"][1]["report"] is None
-    for words in (["usage", *YESTERDAY], ["usage", "--last", "3d"], ["top"]):  # partial results, as without a member
+    for words in (["usage", *YESTERDAY], ["usage", "--last", "3d"], ["top"]):  # these still print the other shard
         run = quipu(*words, "--json", node=node)
-        assert run.returncode == 0 and message in run.stderr.decode(), run
+        assert run.returncode == 1 and message in run.stderr.decode(), run
         assert json.loads(run.stdout) and not any(row.get("complete") for row in json.loads(run.stdout))
 
 

@@ -35,6 +35,7 @@ struct top {
     const char *sort;          /* also the member of a key that holds its rank */
     json_t *latest, *previous; /* responses */
     double seconds;            /* between them */
+    bool lacks_shard;          /* in the latest response */
 };
 
 /* The request */
@@ -95,16 +96,18 @@ static bool merge_response(const struct top *t, json_t *merged, json_t *response
 }
 
 /* One response for all shards, in which an unreachable shard is a missing node. NULL after a message. */
-static json_t *ask_top(const struct top *t, const struct question *q)
+static json_t *ask_top(struct top *t, const struct question *q)
 {
     const struct options *o = t->options;
     if (!spans_shards(o)) return ask(o, t->out, q);
     json_t *merged = json_pack("{s:[],s:[]}", "keys", "missing_nodes");
     bool has_response = false, has_memory = merged != NULL;
+    t->lacks_shard = false;
     for (size_t i = 0; has_memory && i < shard_count(o); i++) {
         struct options shard;
         json_t *response = ask_select_shard(o, t->out, i, &shard) ? ask(&shard, t->out, q) : NULL;
         has_response |= response != NULL;
+        t->lacks_shard |= response == NULL;
         has_memory = response ? merge_response(t, merged, response)
                               : json_array_insert_new(json_object_get(merged, "missing_nodes"), 0,
                                                       json_sprintf("shard %s", o->shards->items[i].range)) == 0;
@@ -237,7 +240,7 @@ static int follow(struct top *t, const struct question *q)
         if (is_screen || responses > 2 || (responses == 2 && !has_new_numbers(t))) {
             put_missing_nodes(t, is_screen);
             put_rows(t);
-            if (!output_flush(t->out) || !is_screen) return EXIT_OK;
+            if (!output_flush(t->out) || !is_screen) return t->lacks_shard ? EXIT_FAILED : EXIT_OK;
         }
         uv_sleep(TOP_PERIOD_MS);
         json_decref(t->previous);

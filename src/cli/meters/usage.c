@@ -310,8 +310,9 @@ int subcommand_usage(const struct options *o, struct output *out)
                      u.zone);
     if (is_done && u.report.meters.len == 0 && u.unreachable.len == 0)
         output_error(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
+    const bool has_all_shards = u.unreachable.len == 0;
     report_release(&u.report);
     buffer_release(&u.unreachable);
     buffer_release(&file);
-    return is_done ? EXIT_OK : EXIT_FAILED;
+    return is_done && has_all_shards ? EXIT_OK : EXIT_FAILED;
 }
