@@ -42,10 +42,28 @@ def test_chart_passes_lint_and_has_the_version_of_the_program():
     ("image.repository=", "set image.repository"), ("replicas=0", "replicas"), ("shards=two", "shards"),
     ("replica=5", "replica"), ("resources.limits.memory=100Mi", "at least 256Mi"),
     ("resources.limits.memory=2GB", "like 512Mi"), ("settings.peers=a", "set by the chart"),
-    ("settings.tls-client-auth=required", "probes")])
+    ("settings.tls-client-auth=required", "probes"), ("settings.max-memroy=1gb", "max-memroy is not a setting"),
+    ("settings.consistency=exakt", "allowed: local, fresh, exact, strict"), ("settings.slot-map=2", "is invalid"),
+    ("shards=2,settings.sentinel=m", "needs shards: 1"),
+    ("settings.cluster-mode=true,settings.sentinel=m", "conflicts with settings.cluster-mode")])
 def test_bad_values_are_refused(values, message):
     is_valid, text = helm("template", "quipu", values=values)
     assert not is_valid and message in text
+
+
+def test_the_chart_knows_the_servers_settings_and_choices():
+    help_text = subprocess.check_output([QUIPU, "help", "serve"], text=True)
+    sections = re.findall(r"^.+ settings:\n((?:  .*\n)+)", help_text, re.MULTILINE)
+    entries = [" ".join(entry.split()) for entry in re.split(r"^  --", "".join(sections), flags=re.MULTILINE)[1:]]
+    allowed = {entry.split()[0]: entry.rpartition(" allowed: ")[2] for entry in entries}
+    expected = {name: text if re.fullmatch(r"\w+(, \w+)+", text) else "" for name, text in allowed.items()}
+    assert needs_module("yaml").safe_load((CHART / "files" / "settings.yaml").read_text()) == expected
+
+
+def test_choices_may_be_spelled_as_the_server_allows():
+    objects = render("settings.consistency=EXACT,settings.scripts=false,settings.slot-map=1,settings.log-level=warning,"
+                     "settings.cluster-mode=no,settings.sentinel=m")
+    assert {"--consistency=EXACT", "--scripts=false", "--sentinel=m"} <= set(pod_of(objects)["containers"][0]["args"])
 
 
 @pytest.mark.parametrize("memory, size", [("256Mi", 256 << 20), ("1.5Gi", 3 << 29), ("8G", 8 * 10 ** 9),

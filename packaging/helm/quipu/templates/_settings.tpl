@@ -26,6 +26,13 @@ max-memory: {{ div (sub $total (add $ids $clients 66)) 2 }}MiB
 {{- end -}}
 {{- end -}}
 
+{{/* One spelling for a choice. The server ignores case, and accepts these synonyms. */}}
+{{- define "quipu.choice" -}}
+{{- $text := include "quipu.text" . | lower -}}
+{{- $synonyms := dict "1" "on" "true" "on" "yes" "on" "0" "off" "false" "off" "no" "off" "warning" "warn" -}}
+{{- get $synonyms $text | default $text -}}
+{{- end -}}
+
 {{/* The flags of `quipu serve`, as a YAML list. */}}
 {{- define "quipu.flags" -}}
 {{- $settings := include "quipu.memorySettings" (.Values.resources | default dict) | fromYaml -}}

@@ -6,12 +6,28 @@
 
 {{- $managed := list "node-id" "port" "peers" "shards-file" "data-dir" "kubernetes-account" "users-file"
     "peer-secret-file" "tls-cert" "tls-key" "tls-ca" "tls-only" -}}
+{{- $known := .Files.Get "files/settings.yaml" | fromYaml -}}
 {{- range $setting, $value := .Values.settings -}}
-{{- if has $setting $managed -}}
+{{- $choices := list -}}
+{{- range get $known $setting | splitList ", " | compact -}}
+{{- $choices = append $choices (include "quipu.choice" .) -}}
+{{- end -}}
+{{- if not (hasKey $known $setting) -}}
+{{- fail (printf "settings.%s is not a setting of quipu serve; see docs/reference/settings.md" $setting) -}}
+{{- else if has $setting $managed -}}
 {{- fail (printf "settings.%s is set by the chart; see values.yaml for the value to use instead" $setting) -}}
 {{- else if and (eq $setting "tls-client-auth") (eq (toString $value | lower) "required") -}}
 {{- fail "settings.tls-client-auth cannot be required, because the probes of Kubernetes have no certificate" -}}
+{{- else if and $choices (not (has (include "quipu.choice" $value) $choices)) -}}
+{{- fail (printf "settings.%s: %q is invalid; allowed: %s" $setting (toString $value) (get $known $setting)) -}}
 {{- end -}}
+{{- end -}}
+
+{{- $settings := .Values.settings | default dict -}}
+{{- if and (hasKey $settings "sentinel") (gt (int .Values.shards) 1) -}}
+{{- fail "settings.sentinel needs shards: 1; with more, Redis clients must be cluster clients" -}}
+{{- else if and (hasKey $settings "sentinel") (eq (include "quipu.choice" (get $settings "cluster-mode")) "on") -}}
+{{- fail "settings.sentinel conflicts with settings.cluster-mode; set only one of the two" -}}
 {{- end -}}
 
 {{- /* Claims outlive `helm uninstall`, and have the labels of their StatefulSet's selector. */ -}}
