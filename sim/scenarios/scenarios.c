@@ -131,7 +131,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43c", "... and fail only without a majority, within a second", scenario_strict_availability },
     { "SIM-43d", "... and are refused if a majority may lack a write", scenario_strict_with_lost_copy },
     { "SIM-43e", "a node that fails in its strict turn causes no error on the others", scenario_strict_races },
-    { "SIM-43f", "strict commands wait for an agreed change of members", scenario_strict_with_changed_members },
+    { "SIM-43f", "strict commands follow changes and returns of members", scenario_strict_with_changed_members },
     { "SIM-43g", "... and for the writes that an interrupted delta omits", scenario_strict_with_partial_delta },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },

@@ -27,7 +27,7 @@ static struct strict_clients start(struct sim_options options, struct tally *tal
 {
     options.unchecked = options.has_gc = true;
     options.seeds = 2;
-    options.backoff_ms_max = 1000;
+    if (options.backoff_ms_max == 0) options.backoff_ms_max = 1000;
     struct strict_clients clients = { .sim = sim_new(&options), .think_ms_max = 40 };
     clients.sim->tally = tally;
     sim_start_all(clients.sim);
@@ -123,10 +123,26 @@ static void run_disagreement(uint64_t seed, struct tally *tally)
     finish(&clients);
 }
 
+static void run_return(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients =
+        start((struct sim_options){ .seed = seed, .nodes = 3, .backoff_ms_max = 30000 }, tally);
+    sim_isolate(clients.sim, 2);
+    clients.is_resting = true;
+    serve(&clients, 1500);
+    sim_run_ms(clients.sim, 100000);
+    clients.is_resting = false;
+    serve(&clients, 2000);
+    sim_heal_all(clients.sim);
+    scenario_expect(clients.sim, serves(&clients, 2, 5000), "a node with clients does not wait for its backoff");
+    finish(&clients);
+}
+
 void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
 {
     run_removals(seed, tally);
     run_disagreement(seed, tally);
+    run_return(seed, tally);
 }
 
 /* --- Interrupted deltas --- */

@@ -79,8 +79,12 @@ static enum strict_refusal find_obstacle(const struct node *n)
     return able < connected ? STRICT_UNSUPPORTED : STRICT_NOT_ENROLLED;
 }
 
+/* It also dials the missing members, since after a long partition the backoff would delay the recovery. */
 static void refuse_waiters(struct node *n)
 {
+    FOR_EACH_MEMBER (n, m) {
+        if (region_includes(m) && m->link == 0) region_redial(n, m);
+    }
     const enum strict_refusal obstacle = find_obstacle(n);
     begin_turn(n->turns, obstacle == STRICT_ADMITTED ? STRICT_NO_MAJORITY : obstacle);
 }
