@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 base_sources = files(
   'alloc.c',
+  'alloc_array.c',
   'alloc_guard.c',
   'buffer_move.c',
   'bytes.c',
