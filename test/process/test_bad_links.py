@@ -330,4 +330,5 @@ def test_member_with_a_removed_secret_is_not_relayed(start_hosts, tmp_path):
     check_apart()
     with cut(a, c):
         check_apart()
-    assert a.log_lines("secret mismatch") and not a.log_lines(f"the link to {c.id} is relayed")
+    refused_at = a.log_lines("secret mismatch")[0].at  # until then, the closed link is only a bad one
+    assert not [line for line in a.log_lines(f"the link to {c.id} is relayed") if line.at > refused_at]

@@ -249,7 +249,11 @@ def test_top_shows_the_widest_change(node):
     thread = threading.Thread(target=swing)
     thread.start()
     try:
-        speeds = [row["per_second"] for _ in range(2) for row in json.loads(out("top", "--json", node=node))]
+        speeds = []
+        for _ in range(10):  # a sample can fall between two changes
+            speeds += [row["per_second"] for row in json.loads(out("top", "--json", node=node))]
+            if len(speeds) >= 2 and any(speeds):
+                break
     finally:
         over.set()
         thread.join()
