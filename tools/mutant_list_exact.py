@@ -114,5 +114,5 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
            "src/node/peers/tunnel.c", "    t->sent += total;\n", "    t->acknowledged = t->sent += total;\n",
            scenario="SIM-42c"),
     Mutant("busy_link_is_replaced", "a link that moves a backlog is kept", MONITOR,
-           "return in > 0 && out > 0 &&", "return n->failed && in > 0 && out > 0 &&", scenario="SIM-42e"),
+           "return in > 0 && out > 0 &&", "return in == UINT64_MAX && in > 0 && out > 0 &&", scenario="SIM-42e"),
 )
