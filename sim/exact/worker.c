@@ -14,6 +14,14 @@ static void step_node(struct sim *s, const struct sim_worker *w)
     sim_event(s, w->node, &(struct event){ .kind = EVENT_DIRTY });
 }
 
+static bool defers_a_peer(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (l->barrier.lock.deferred > 0) return true;
+    }
+    return false;
+}
+
 static void try_to_enter(struct sim_worker *w, struct linearizability *h, const struct workload *load, bool has_turn)
 {
     struct sim *s = h->sim;
@@ -29,6 +37,8 @@ static void try_to_enter(struct sim_worker *w, struct linearizability *h, const 
     }
     if (atomic_load(&lock->is_partial) && linearizability_has_healthy_peers(h, w->node))
         oracle_fail(s, w->node, "LINEARIZABLE", "it takes the lock without a healthy peer");
+    if (!has_turn && defers_a_peer(sim_node(s, w->node)))
+        oracle_fail(s, w->node, "LOCK_WAIT", "a new client overtakes a waiting peer");
     const uint32_t odds = load->script_ms_max > 0 ? sim_random(s, 99) : 1;
     w->state = WORKER_RUNNING;
     w->was_interrupted = false;
