@@ -17,7 +17,7 @@
 #define COUNTERS 1000000u
 #define BATCH 64u
 #define ADDS (16u << 20)
-#define SHARDS 256u
+#define STRIPES 256u
 #define NAME_BYTES 14
 
 static const struct id128 own_id = { { 1 } };
@@ -49,13 +49,13 @@ static double now_ns(void)
     return clock_ns(CLOCK_THREAD_CPUTIME_ID);
 }
 
-static struct bench bench_new(uint32_t shards)
+static struct bench bench_new(uint32_t stripes)
 {
     struct bench b = { 0 };
     uint32_t own;
     check(replicas_new(&b.replicas));
     check(replicas_intern(b.replicas, &own_id, &own));
-    const struct keyspace_options options = { .shards = shards, .hash_seed = 42, .replicas = b.replicas };
+    const struct keyspace_options options = { .stripes = stripes, .hash_seed = 42, .replicas = b.replicas };
     check(keyspace_new(&options, &b.keyspace));
     keyspace_set_own(b.keyspace, own);
     return b;
@@ -102,7 +102,7 @@ static void add(struct bench *b, struct bytes name, uint64_t hash)
 /* ADDS increments over `counters` names, with a commit after every commit_adds of them. */
 static void measure_adds(const char *title, uint32_t counters, uint32_t commit_adds, bool has_feed)
 {
-    struct bench b = bench_new(SHARDS);
+    struct bench b = bench_new(STRIPES);
     if (has_feed) check(feed_start(keyspace_feed(b.keyspace)));
     struct random random;
     random_init(&random, 7);
@@ -134,9 +134,9 @@ static void measure_adds(const char *title, uint32_t counters, uint32_t commit_a
     bench_release(&b);
 }
 
-static void measure_growth(uint32_t shards)
+static void measure_growth(uint32_t stripes)
 {
-    struct bench b = bench_new(shards);
+    struct bench b = bench_new(stripes);
     double worst = 0, best = 1e9, sum = 0, worst_ns = 0, all_ns = 0;
     uint32_t samples = 0;
     for (uint32_t i = 0; i < COUNTERS; i += BATCH) {
@@ -158,7 +158,7 @@ static void measure_growth(uint32_t shards)
         sum += bytes;
         samples++;
     }
-    printf("%5" PRIu32 " shards, 0.5 to 1 M counters: %.1f to %.1f bytes each, mean %.1f\n", shards, best, worst,
+    printf("%5" PRIu32 " stripes, 0.5 to 1 M counters: %.1f to %.1f bytes each, mean %.1f\n", stripes, best, worst,
            sum / samples);
     printf("      a new counter takes %.0f ns, %u of them at worst %.0f us\n", all_ns / COUNTERS, BATCH,
            worst_ns / 1000);
@@ -171,6 +171,6 @@ int main(void)
     measure_adds("1 M at random, a commit each 4,096 adds", COUNTERS, 4096, false);
     measure_adds("... with the change feed on", COUNTERS, 4096, true);
     measure_adds("1 M at random, a commit each 262,144 adds", COUNTERS, 262144, false);
-    for (uint32_t shards = 64; shards <= 1024; shards *= 4) measure_growth(shards);
+    for (uint32_t stripes = 64; stripes <= 1024; stripes *= 4) measure_growth(stripes);
     return 0;
 }

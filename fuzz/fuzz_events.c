@@ -203,7 +203,7 @@ static void process_start(struct world *w)
                                           .backoff_ms_min = 500,
                                           .backoff_ms_max = 30000,
                                           .durability_sync = reader_u8(&w->in) & 1,
-                                          .shards = 2,
+                                          .stripes = 2,
                                           .snapshot_bytes = 4096,
                                           .hash_seed = w->incarnations,
                                           .random_seed = reader_u8(&w->in),

@@ -179,9 +179,9 @@ static struct entry stored_own_entry(const struct world *w, uint32_t which)
 {
     const struct bytes name = name_of(which);
     const uint64_t hash = keyspace_hash(w->keyspace, name);
-    struct shard *s = keyspace_shard(w->keyspace, hash);
+    struct stripe *s = keyspace_stripe(w->keyspace, hash);
     struct counter_room room;
-    const struct replica_entry *own = view_find(shard_view(s, table_find(s, hash, name), &room), w->own);
+    const struct replica_entry *own = view_find(stripe_view(s, table_find(s, hash, name), &room), w->own);
     REQUIRE(own);
     return entry_copy(&own->entry);
 }
@@ -626,7 +626,7 @@ static void call_reassign_elsewhere(struct world *w, uint32_t replica)
 
 static void keyspace_begin(struct world *w, uint8_t how)
 {
-    struct keyspace_options options = { .shards = 1u << (how & 3), .hash_seed = how, .replicas = w->replicas };
+    struct keyspace_options options = { .stripes = 1u << (how & 3), .hash_seed = how, .replicas = w->replicas };
     REQUIRE(keyspace_new(&options, &w->keyspace) == ERR_OK);
     keyspace_set_clock(w->keyspace, w->now_us);
     if (how & 4) keyspace_set_own(w->keyspace, w->own); /* it may also be set later */

@@ -67,7 +67,7 @@ static enum err process_open(struct process *p, uint64_t incarnation_id)
                                           .backoff_ms_min = 500,
                                           .backoff_ms_max = 30000,
                                           .durability_sync = true,
-                                          .shards = 2,
+                                          .stripes = 2,
                                           .snapshot_bytes = 1500,
                                           .hash_seed = 1,
                                           .random_seed = 1,

@@ -11,7 +11,7 @@
 cell_ref cell_of(const struct keyspace *k, struct bytes name)
 {
     const uint64_t hash = keyspace_hash(k, name);
-    const struct shard *s = keyspace_shard(k, hash);
+    const struct stripe *s = keyspace_stripe(k, hash);
     const uint32_t number = table_find(s, hash, name);
     return number > 0 ? cell_ref_of(k, s, number) : 0;
 }
@@ -19,10 +19,10 @@ cell_ref cell_of(const struct keyspace *k, struct bytes name)
 uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct replica_entry **ret_entries)
 {
     const cell_ref ref = cell_of(k, name);
-    const struct cell *c = ref > 0 ? shard_cell(&k->shards[ref >> 32], (uint32_t)ref) : NULL;
+    const struct cell *c = ref > 0 ? stripe_cell(&k->stripes[ref >> 32], (uint32_t)ref) : NULL;
     if (!c || cell_is_inline(c)) return 0;
     static struct counter_room room;
-    const struct counter_view view = cell_view(&k->shards[ref >> 32], c, &room);
+    const struct counter_view view = cell_view(&k->stripes[ref >> 32], c, &room);
     *ret_entries = view.entries;
     return view.count;
 }

@@ -100,7 +100,7 @@ ENCODING_HEADER = re.compile(r"keyspace/store/(cell|encoding|expanded|slab|seria
 ENCODING_NAME = (r"\b(?:expanded|serialized|slab|arena)_\w+(?=\s*\()"
                  r"|\bstruct (?:expanded|serialized\w*|counter_summary)\b"
                  r"|\b(?:cell_is_(?:inline|serialized|expanded|sum)|net_stored"
-                 r"|shard_(?:changed|resized|begin_rewrite)|CELL_(?:EXPANDED|SERIALIZED))\b"
+                 r"|stripe_(?:changed|resized|begin_rewrite)|CELL_(?:EXPANDED|SERIALIZED))\b"
                  r"|(?:->|\.)expanded->")
 ENCODING_FIELD = r"->(?:expanded|net|seq|replica|serialized\w*)\b"  # of a cell
 
@@ -255,7 +255,7 @@ def check_layers(source: Source) -> Iterator[tuple[int, str, str]]:
 
 
 def keyspace_subfolder(name: str) -> str:
-    """keyspace/store/shard.h is in store, and keyspace/key.h is in none."""
+    """keyspace/store/stripe.h is in store, and keyspace/key.h is in none."""
     parts = name.split("/")
     return parts[1] if len(parts) > 2 and name not in KEYSPACE_SHARED else ""
 
@@ -319,7 +319,7 @@ def check_encodings(source: Source) -> Iterator[tuple[int, str, str]]:
     found = list(ENCODING_HEADER.finditer(source.text))
     if source.folder == "keyspace" or '"keyspace/store/' in source.text:
         variables = re.findall(r"\bstruct cell \*(\w+)", source.code)
-        holders = "|".join([r"(?:shard_cell|cell_ref_cell)\([^()]*\)", *variables])
+        holders = "|".join([r"(?:stripe_cell|cell_ref_cell)\([^()]*\)", *variables])
         found += re.finditer(rf"{ENCODING_NAME}|\b(?:{holders})(?:\[\w+\])?{ENCODING_FIELD}", source.code)
     for match in found:
         yield source.line_of(match.start()), "encodings", f"'{match.group()}' is private; use {STORE}counter.h"

@@ -81,7 +81,7 @@ MUTANTS = (
     Mutant(
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
-        "src/keyspace/store/shard.c",
+        "src/keyspace/store/stripe.c",
         "    const generation_id longest = expanded_refresh(copy, ROLE_COUNTER, by);\n",
         "    const generation_id longest = copy->has_extras || copy->count < 2 ? "
         "expanded_refresh(copy, ROLE_COUNTER, by) "
@@ -226,7 +226,7 @@ MUTANTS = (
     Mutant(
         "read_after_the_end",
         "a read judges deadlines by the clock as it is",
-        "src/keyspace/store/shard.c",
+        "src/keyspace/store/stripe.c",
         "    if (!times_are_current(times, by)) {\n",
         "    if (!times_are_current(times, by) && number == 0) {\n"),
     Mutant(
@@ -295,8 +295,8 @@ MUTANTS = (
     Mutant(
         "read_waits_for_nothing",
         "a read that shows what is pending waits like a write",
-        "src/keyspace/store/shard.c",
-        "    return s->number - ((s->number - shard_pending_record(s, c->pending)->commit) & PENDING_COMMIT_MASK);\n",
+        "src/keyspace/store/stripe.c",
+        "    return s->number - ((s->number - stripe_pending_record(s, c->pending)->commit) & PENDING_COMMIT_MASK);\n",
         "    return 0;\n"),
     Mutant(
         "commit_before_boot_is_synced",

@@ -119,14 +119,14 @@ static void trace_entries(const struct gc_subject *g, struct bytes key, bool is_
     }
 }
 
-static void observe(struct shard *s, uint32_t number, bool is_done)
+static void observe(struct stripe *s, uint32_t number, bool is_done)
 {
     if (!is_done) before.count = 0;
     if (number == 0 || (is_done && before.count == 0)) return;
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     if (cell_is_free(c) || (!is_done && (cell_is_inline(c) || cell_is_sum(c)))) return;
     struct gc_room room;
-    const struct gc_subject subject = shard_gc_subject(s, number, keyspace_view(s->keyspace, s), NULL, &room);
+    const struct gc_subject subject = stripe_gc_subject(s, number, keyspace_view(s->keyspace, s), NULL, &room);
     struct name_buffer name;
     if (subject.role != GC_HOLDS_DATA) return;
     const struct bytes key = name_decode(cell_name(s, c, &name)).key;

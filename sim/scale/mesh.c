@@ -308,7 +308,7 @@ static struct node *core_new(struct mesh *m, uint32_t node)
                                     .backoff_ms_min = 500,
                                     .backoff_ms_max = 30000,
                                     .durability_sync = true,
-                                    .shards = 4,
+                                    .stripes = 4,
                                     .hash_seed = random_u64(&m->random),
                                     .random_seed = random_u64(&m->random),
                                     .incarnation_id = random_u64(&m->random) | 1,

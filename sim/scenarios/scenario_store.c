@@ -191,7 +191,7 @@ static uint64_t sum_of_replay(struct sim *s, const struct kept_records *all, uin
                                     .peer_timeout_ms = 3000,
                                     .backoff_ms_min = 500,
                                     .backoff_ms_max = 30000,
-                                    .shards = 4,
+                                    .stripes = 4,
                                     .hash_seed = 1,
                                     .random_seed = 1,
                                     .incarnation_id = 1,

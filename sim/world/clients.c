@@ -250,7 +250,7 @@ enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
     struct keyspace *k = node_keyspace(m->node);
     const uint32_t count = s->registry.counters_count;
     struct read_result *reading = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *reading);
-    struct flush flush = { .shard = 0 };
+    struct flush flush = { .stripe = 0 };
     enum err err = ERR_OK;
     sim_tick_clock(s, node);
     for (uint32_t pass = 0; pass < 2; pass++) {

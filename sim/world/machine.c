@@ -49,7 +49,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .is_diskless = m->is_diskless,
                                     .no_relay = !s->options.relays,
                                     .gc_enabled = s->options.has_gc,
-                                    .shards = SIM_SHARDS,
+                                    .stripes = SIM_STRIPES,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),
                                     .random_seed = random_u64(&s->random),

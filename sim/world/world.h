@@ -25,7 +25,7 @@
 #include "sim/world/restored.h"
 #include "sim/world/schedule.h"
 
-#define SIM_SHARDS 4u
+#define SIM_STRIPES 4u
 #define AUDIT_MS 2000u /* interval between full audits, one node at a time */
 
 /* A machine's clocks. The monotonic clock runs at `rate` thousandths of simulated time. */

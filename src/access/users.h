@@ -27,7 +27,7 @@
 #include <stdint.h>
 
 #define USER_NAME_BYTES_MAX 64u
-#define USER_PREFIXES_MAX 64u /* bounded because they are compared under a shard lock */
+#define USER_PREFIXES_MAX 64u /* bounded because they are compared under a stripe lock */
 
 /* Each role includes the rights of the previous ones. */
 enum role { ROLE_READER, ROLE_WRITER, ROLE_ADMIN };

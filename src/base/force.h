@@ -35,9 +35,9 @@ enum force { FORCE_LIST(X) FORCE_COUNT };
 #undef X
 
 /* OBSERVE shows the simulator a counter before and after replication or garbage collection changes it. */
-struct shard;
+struct stripe;
 #ifdef QUIPU_FORCE
-typedef void force_observer(struct shard *s, uint32_t number, bool is_done);
+typedef void force_observer(struct stripe *s, uint32_t number, bool is_done);
 extern force_observer *force_observes; /* NULL: none */
 #define OBSERVE(s, number, is_done) (force_observes ? force_observes(s, number, is_done) : (void)0)
 bool force_triggers(enum force force);

@@ -4,7 +4,7 @@
 
 #define RANDOM_KEY_CELLS 256u
 
-/* Keys are copied under the shard's lock and visited outside it, because matching and formatting can be slow. */
+/* Keys are copied under the stripe's lock and visited outside it, because matching and formatting can be slow. */
 bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor *visitor, void *context)
 {
     key_locks_take(c->service, LOCKS_ALL);

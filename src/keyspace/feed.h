@@ -8,7 +8,7 @@
  *  (1) Changes are numbered from 1, starting at feed_start. Nothing is recorded before.
  *  (2) A record has no value. Reading the key after the record shows this change or a later one.
  *  (3) Writers never wait for a reader. A reader whose records were overwritten gets ERR_STALE.
- *  (4) The lock is held only to copy a few records, and may be taken inside a shard's. */
+ *  (4) The lock is held only to copy a few records, and may be taken inside a stripe's. */
 #ifndef QUIPU_KEYSPACE_FEED_H
 #define QUIPU_KEYSPACE_FEED_H
 

@@ -6,8 +6,8 @@
 
 #include "crdt/name.h"
 
-/* The other bits of a hash code select the shard, and depend on nothing but the bytes of the key. */
-#define HASH_BITS_IN_SHARD (UINT64_MAX >> 16)
+/* The other bits of a hash code select the stripe, and depend on nothing but the bytes of the key. */
+#define HASH_BITS_IN_STRIPE (UINT64_MAX >> 16)
 
 /* In a cell_ref, the bits below this one are the number of a collection. */
 #define CELL_IS_COLLECTION (1u << 31)
@@ -30,7 +30,7 @@ uint64_t keyspace_hash_member(uint64_t key_hash, enum name_kind kind, struct byt
 /* `hash` is from keyspace_hash_key. */
 static inline uint64_t key_hash_in_db(uint64_t hash, uint32_t db)
 {
-    return hash ^ (db * UINT64_C(0x9e3779b97f4a7c15) & HASH_BITS_IN_SHARD);
+    return hash ^ (db * UINT64_C(0x9e3779b97f4a7c15) & HASH_BITS_IN_STRIPE);
 }
 
 static inline struct key_ref key_in_db(struct bytes name, uint64_t hash, uint32_t db)

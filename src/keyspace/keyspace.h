@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace: all counters of this node, in shards that the workers and the node thread share.
+/* keyspace: all counters of this node, in stripes that the workers and the node thread share.
  *
  * A counter's own entry has a durable version and pending changes. Workers make the changes and put the counter on its
- * shard's dirty list. The node thread takes the lists for a commit, which assigns sequence numbers, and publishes the
+ * stripe's dirty list. The node thread takes the lists for a commit, which assigns sequence numbers, and publishes the
  * new versions once the commit is durable. Invariants:
  *  (1) Only the durable version leaves the node. A seq is assigned only to a version that is in a commit's block.
  *  (2) A read includes the pending changes, so it shows the node's own writes at once.
- *  (3) A counter is on its shard's dirty list at most once, and always while it has a change that no commit has taken.
- *  (4) Under its lock, a shard knows the number of the commit that will take its dirty list. The `commit` in a result
+ *  (3) A counter is on its stripe's dirty list at most once, and always while it has a change that no commit has taken.
+ *  (4) Under its lock, a stripe knows the number of the commit that will take its dirty list. The `commit` in a result
  *      is that number, or that of an unpublished commit that has taken the change. That commit always happens.
  *  (5) Several commits may be in flight; they are published in order.
  * A counter keeps its cell, so a cell reference is valid while the counter is stored. Any thread may call these
@@ -30,7 +30,7 @@ struct keyspace;
 struct replicas;
 
 struct keyspace_options {
-    uint32_t shards;           /* a power of two, 1 to 65,536 */
+    uint32_t stripes;          /* a power of two, 1 to 65,536 */
     uint64_t hash_seed;        /* secret, so that clients cannot choose names that collide */
     struct replicas *replicas; /* outlives the keyspace */
 };
@@ -63,13 +63,13 @@ uint64_t keyspace_count(const struct keyspace *k);
 uint64_t keyspace_count_volatile(const struct keyspace *k, uint64_t *ret_ended);
 /* The memory of the counters, as requested from the allocator. */
 uint64_t keyspace_bytes(const struct keyspace *k);
-/* The same without locking. It includes new counters at once, and other changes after their shard's next
+/* The same without locking. It includes new counters at once, and other changes after their stripe's next
  * memory_usage_update. */
 uint64_t keyspace_bytes_cached(const struct keyspace *k);
 /* At this usage, a write that would create a counter fails with ERR_NOMEM; 0 is no limit. */
 void keyspace_limit_bytes(struct keyspace *k, uint64_t bytes_max);
 uint64_t keyspace_bytes_limit(const struct keyspace *k);
-/* Makes writes fail with this error, and waits for those that hold a shard's lock. ERR_OK allows writes again. */
+/* Makes writes fail with this error, and waits for those that hold a stripe's lock. ERR_OK allows writes again. */
 void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
 /* Set while peers may hold TTLs that this node has not received (store/write.h). */
@@ -81,20 +81,20 @@ struct feed *keyspace_feed(const struct keyspace *k);
 /* True if some dirty list may not be empty. */
 bool keyspace_is_dirty(const struct keyspace *k);
 
-/* The location of a counter: its shard and cell. */
+/* The location of a counter: its stripe and cell. */
 typedef uint64_t cell_ref;
 #define CELL_REF_NONE ((cell_ref)0) /* cells are numbered from 1 */
 
-/* Prefetches, in parallel, the memory that operations on these hashes will touch. It takes shard locks. At most
+/* Prefetches, in parallel, the memory that operations on these hashes will touch. It takes stripe locks. At most
  * PREFETCH_COUNT_MAX hashes. ret_guesses, unless NULL, gets each counter's probable cell, or CELL_REF_NONE. */
 #define PREFETCH_COUNT_MAX 64u
 void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_t count, cell_ref *ret_guesses);
 
 /* An incremental scan that runs alongside other operations. A counter that is stored throughout is visited exactly
- * once. The visitor runs under the shard's lock, so it must be brief and must not call the keyspace. A visit has the
+ * once. The visitor runs under the stripe's lock, so it must be brief and must not call the keyspace. A visit has the
  * durable entries, in any order; `value` and `exists` are as a read would show them. */
 struct walk {
-    uint32_t shard, cell;
+    uint32_t stripe, cell;
 };
 struct visit {
     struct bytes name;
@@ -124,7 +124,7 @@ MUST_USE bool keyspace_visit_any(struct keyspace *k, struct walk *walk, uint32_t
 uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *writer,
                              struct entry ret_images[BEFORE_IMAGES_MAX]);
 
-/* NULL, or the first shard invariant that does not hold (base/invariant.h). Visits every counter, and must not run
+/* NULL, or the first stripe invariant that does not hold (base/invariant.h). Visits every counter, and must not run
  * concurrently with keyspace_take. */
 const char *keyspace_check(const struct keyspace *k);
 

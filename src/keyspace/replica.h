@@ -57,7 +57,7 @@ MUST_USE enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t 
 /* From now on a merge may also write own entries (key_type_row.complete_deletion). */
 void keyspace_end_recovery(struct keyspace *k);
 /* Reports progress while recovery loads a snapshot into the empty keyspace. Its entries are spread evenly over the
- * shards, so their tables can grow in larger steps towards the extrapolated size. */
+ * stripes, so their tables can grow in larger steps towards the extrapolated size. */
 void keyspace_size_hint(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);
 /* keyspace_merge with the entry's before-images, newest first, which replace the stored ones. Takes ownership of their
  * extras too, and zeroes them. On input, *cell is a guess (keyspace_prefetch) that may be wrong. */

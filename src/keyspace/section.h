@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* section: the keyspace's part in scripts and transactions. Any worker may call these.
  *
- * A key lock covers one shard, or several if there are over 64. Unlike a shard's own lock it may be held for long, and
- * only workers take it (command/key_locks.h), so commits and heartbeats never wait for a script. Peers' writes
- * wait at the merge gate. */
+ * A key lock covers one stripe, or several if there are over 64. Unlike a stripe's own lock it may be held for long,
+ * and only workers take it (command/key_locks.h), so commits and heartbeats never wait for a script. Peers' writes wait
+ * at the merge gate. */
 #ifndef QUIPU_KEYSPACE_SECTION_H
 #define QUIPU_KEYSPACE_SECTION_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* slice: how much of a collection is handled at once. Between two slices, the shard's lock and the worker are free. */
+/* slice: how much of a collection is handled at once. Between two slices, the stripe's lock and the worker are free. */
 #ifndef QUIPU_KEYSPACE_SLICE_H
 #define QUIPU_KEYSPACE_SLICE_H
 

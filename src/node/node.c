@@ -92,7 +92,7 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
     if (!n) return ERR_NOMEM;
     take_options(n, options);
     err = replicas_new(&n->replicas);
-    struct keyspace_options keyspace = { .shards = options->shards,
+    struct keyspace_options keyspace = { .stripes = options->stripes,
                                          .hash_seed = options->hash_seed,
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);

@@ -44,7 +44,7 @@ struct node_options {
     bool gc_enabled;         /* GC runs (crdt/gc/rules.h), provided that all members enable it */
     bool no_relay;           /* for tests: it takes no part in relaying (peers/relay.h), like release 0.4.0 */
     bool serves_partial;     /* clients do not wait for the initial sync */
-    uint32_t shards;         /* of the keyspace: a power of two */
+    uint32_t stripes;        /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */
     /* Entropy from outside. */
     uint64_t hash_seed, random_seed, incarnation_id; /* the incarnation ID must not be 0 */

@@ -14,9 +14,9 @@
 #include <string.h>
 #include <uv.h>
 
-#define SHARDS_PER_WORKER 8 /* fewer shards let a commit collect more per lock */
-#define SHARDS_MIN 16
-#define SHARDS_MAX 4096
+#define STRIPES_PER_WORKER 8 /* fewer stripes let a commit collect more per lock */
+#define STRIPES_MIN 16
+#define STRIPES_MAX 4096
 
 static enum err open_directory(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
 {
@@ -58,12 +58,12 @@ static enum err refuse_unfinished(const struct settings *s, const struct boot *b
     return ERR_CORRUPT;
 }
 
-/* Enough shards that workers rarely contend. */
-static uint32_t shards_for(uint32_t workers)
+/* Enough stripes that workers rarely contend. */
+static uint32_t stripes_for(uint32_t workers)
 {
-    uint32_t shards = SHARDS_MIN;
-    while (shards < SHARDS_MAX && shards < workers * SHARDS_PER_WORKER) shards *= 2;
-    return shards;
+    uint32_t stripes = STRIPES_MIN;
+    while (stripes < STRIPES_MAX && stripes < workers * STRIPES_PER_WORKER) stripes *= 2;
+    return stripes;
 }
 
 static enum err make_node(const struct settings *s, struct stats *stats, struct boot *b,
@@ -89,7 +89,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .forget_after_ms = s->forget_after_ms,
         .retention_ms = s->retire_deleted_after_ms,
         .serves_partial = s->serves_partial,
-        .shards = shards_for(s->workers),
+        .stripes = stripes_for(s->workers),
         .hash_seed = entropy_u64(),
         .random_seed = entropy_u64(),
         .incarnation_id = b->incarnation_id,

@@ -10,20 +10,20 @@
 void paging_write_cursor(struct exchange *x, struct walk cursor)
 {
     buffer_printf(&x->answer->body, ",\"cursor\":\"%08" PRIx32 "%04" PRIx16 "%08" PRIx32 "\"", process_tag(x->service),
-                  (uint16_t)cursor.shard, cursor.cell);
+                  (uint16_t)cursor.stripe, cursor.cell);
 }
 
 /* Accepts only this process's cursors. Any cell number in one is safe to use. */
 static bool cursor_read(const struct service *service, struct bytes text, struct walk *ret_walk)
 {
-    uint64_t parts[2] = { 0 }; /* the process tag; shard and cell */
+    uint64_t parts[2] = { 0 }; /* the process tag; stripe and cell */
     if (text.len != CURSOR_DIGITS) return false;
     for (size_t i = 0; i < text.len; i++) {
         const char *digits = "0123456789abcdef", *at = text.ptr[i] ? strchr(digits, text.ptr[i]) : NULL;
         if (!at) return false;
         parts[i >= 8] = parts[i >= 8] << 4 | (uint64_t)(at - digits);
     }
-    *ret_walk = (struct walk){ .shard = (uint32_t)(parts[1] >> 32), .cell = (uint32_t)parts[1] };
+    *ret_walk = (struct walk){ .stripe = (uint32_t)(parts[1] >> 32), .cell = (uint32_t)parts[1] };
     return parts[0] == process_tag(service);
 }
 

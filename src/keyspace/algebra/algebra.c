@@ -27,9 +27,9 @@ struct combiner {
     struct keyspace *k;
     struct combination what; /* without its pointers */
     struct source *sources;
-    struct buffer keys;    /* the names of the sources and the target */
-    struct shard **shards; /* of those, each once and in the order of locking */
-    uint32_t shards_count;
+    struct buffer keys;      /* the names of the sources and the target */
+    struct stripe **stripes; /* of those, each once and in the order of locking */
+    uint32_t stripes_count;
 
     uint32_t scanned;                /* how many of the sources */
     uint32_t source, cursor;         /* the position of the scan */
@@ -42,7 +42,7 @@ struct combiner {
     struct scored_page *page;
 };
 
-/* One step, during which all the shards are locked. */
+/* One step, during which all the stripes are locked. */
 struct step {
     struct reader_view by;
     int64_t budget; /* members; the lookups of one member may overdraw it */
@@ -51,13 +51,13 @@ struct step {
 
 static struct step step_begin(const struct combiner *c, int64_t budget)
 {
-    for (uint32_t i = 0; i < c->shards_count; i++) spinlock_take(&c->shards[i]->lock);
-    return (struct step){ keyspace_view(c->k, c->shards[0]), budget, 0 };
+    for (uint32_t i = 0; i < c->stripes_count; i++) spinlock_take(&c->stripes[i]->lock);
+    return (struct step){ keyspace_view(c->k, c->stripes[0]), budget, 0 };
 }
 
 static void step_end(const struct combiner *c, const struct step *step, uint64_t *commit)
 {
-    for (uint32_t i = 0; i < c->shards_count; i++) spinlock_give(&c->shards[i]->lock);
+    for (uint32_t i = 0; i < c->stripes_count; i++) spinlock_give(&c->stripes[i]->lock);
     if (step->commit > *commit) *commit = step->commit;
 }
 
@@ -151,12 +151,12 @@ static enum err scan_source(struct combiner *c, struct step *step)
 
 static enum err scan_snapshot(struct combiner *c, struct step *step)
 {
-    const struct shard *s = keyspace_shard(c->k, c->sources->key.hash);
+    const struct stripe *s = keyspace_stripe(c->k, c->sources->key.hash);
     enum err err = c->snapshot->has_failed ? ERR_NOMEM : ERR_OK;
     for (; err == ERR_OK && step->budget > 0 && range_snapshot_has_more(c->snapshot); step->budget--) {
         struct order_item item;
         if (range_snapshot_take(c->snapshot, &item))
-            err = member_table_add(&c->result, cell_stored_bytes(shard_cell(s, item.id)), item.score);
+            err = member_table_add(&c->result, cell_stored_bytes(stripe_cell(s, item.id)), item.score);
     }
     if (!range_snapshot_has_more(c->snapshot)) c->source++;
     return err;
@@ -223,18 +223,18 @@ static enum err plan(struct combiner *c, const struct combination *what, struct 
     return ERR_OK;
 }
 
-/* Copies the name to c->keys, which has room, and lists the shard. */
+/* Copies the name to c->keys, which has room, and lists the stripe. */
 static struct key_ref adopt_key(struct combiner *c, struct key_ref key)
 {
     const size_t at = c->keys.len;
     buffer_bytes(&c->keys, key.name);
     key.name.ptr = c->keys.ptr + at;
-    struct shard *s = keyspace_shard(c->k, key.hash);
+    struct stripe *s = keyspace_stripe(c->k, key.hash);
     uint32_t i = 0;
-    while (i < c->shards_count && c->shards[i] < s) i++;
-    if (i < c->shards_count && c->shards[i] == s) return key;
-    memmove(c->shards + i + 1, c->shards + i, (c->shards_count++ - i) * sizeof(struct shard *));
-    c->shards[i] = s;
+    while (i < c->stripes_count && c->stripes[i] < s) i++;
+    if (i < c->stripes_count && c->stripes[i] == s) return key;
+    memmove(c->stripes + i + 1, c->stripes + i, (c->stripes_count++ - i) * sizeof(struct stripe *));
+    c->stripes[i] = s;
     return key;
 }
 
@@ -251,8 +251,8 @@ static struct combiner *combiner_new(struct keyspace *k, const struct combinatio
     size_t key_bytes = target ? target->name.len : 0;
     for (uint32_t i = 0; i < what->count; i++) key_bytes += what->sources[i].key.name.len;
     c->sources = mem_alloc_zero(what->count, sizeof *c->sources);
-    c->shards = mem_alloc_zero((size_t)what->count + 1, sizeof(struct shard *));
-    if (!c->sources || !c->shards || !buffer_reserve(&c->keys, key_bytes)) {
+    c->stripes = mem_alloc_zero((size_t)what->count + 1, sizeof(struct stripe *));
+    if (!c->sources || !c->stripes || !buffer_reserve(&c->keys, key_bytes)) {
         combiner_free(c);
         return NULL;
     }
@@ -269,7 +269,7 @@ void combiner_free(struct combiner *c)
     member_table_release(&c->excluded);
     job_budget_release(c->k, &c->replacement.budget);
     buffer_release(&c->keys);
-    mem_free(c->shards);
+    mem_free(c->stripes);
     mem_free(c->sources);
     mem_free(c);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_table: distinct names with scores, outside any shard. It is indexed by trees, which unlike a hash table never
+/* member_table: distinct names with scores, outside any stripe. It is indexed by trees, which unlike a hash table never
  * pause to grow. Private to this folder. */
 #ifndef QUIPU_KEYSPACE_ALGEBRA_MEMBER_TABLE_H
 #define QUIPU_KEYSPACE_ALGEBRA_MEMBER_TABLE_H

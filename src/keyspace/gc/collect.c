@@ -15,22 +15,23 @@ bool keyspace_has_garbage(const struct keyspace *k)
 
 /* Dropping */
 
-static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct replica_entry *writer)
+static void note_dropped(struct keyspace *k, const struct stripe *s, uint32_t number,
+                         const struct replica_entry *writer)
 {
     const bool is_own = writer->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
     if (writer->entry.seq == 0) return;
     if (is_own && writer->entry.seq > keyspace_dropped_seq(k))
         atomic_store_explicit(&k->dropped_seq, writer->entry.seq, memory_order_relaxed);
-    shard_note_entry(k, writer->replica, entry_mark_of(&writer->entry), (struct entry_mark){ 0 });
+    stripe_note_entry(k, writer->replica, entry_mark_of(&writer->entry), (struct entry_mark){ 0 });
     replicas_raise_gc_horizon(k->replicas, writer->replica, writer->entry.seq);
     before_images_retain(keyspace_before_images(k, s), number, writer->replica, NULL, 0);
 }
 
 /* Drops other replicas' tombstones from a counter that stays. Returns how many have to wait. */
-static uint32_t drop_tombstones(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own,
+static uint32_t drop_tombstones(struct keyspace *k, struct stripe *s, uint32_t number, uint32_t own,
                                 struct reader_view by, const struct gc_pass *pass)
 {
-    struct counter_edit edit = shard_begin_edit(s, number);
+    struct counter_edit edit = stripe_begin_edit(s, number);
     const uint32_t count = edit.view.count;
     uint32_t waiting = 0;
     for (uint32_t i = edit.view.count; i-- > 0;) {
@@ -40,22 +41,22 @@ static uint32_t drop_tombstones(struct keyspace *k, struct shard *s, uint32_t nu
         waiting += !is_dropped;
         if (!is_dropped) continue;
         note_dropped(k, s, number, &writer);
-        shard_edit_remove(s, number, &edit, writer.replica);
+        stripe_edit_remove(s, number, &edit, writer.replica);
         extras_free(writer.entry.extras);
     }
-    if (edit.view.count < count) shard_end_edit(s, number, by, &edit);
+    if (edit.view.count < count) stripe_end_edit(s, number, by, &edit);
     return waiting;
 }
 
 /* False: the hash table cannot erase it yet. */
-static bool drop_counter(struct keyspace *k, struct shard *s, uint32_t number, void **ret_retired)
+static bool drop_counter(struct keyspace *k, struct stripe *s, uint32_t number, void **ret_retired)
 {
-    if (!table_erase(s, shard_cell_hash(s, shard_cell(s, number)), number, ret_retired)) return false;
+    if (!table_erase(s, stripe_cell_hash(s, stripe_cell(s, number)), number, ret_retired)) return false;
     struct counter_room room;
-    const struct counter_view view = shard_view(s, number, &room);
+    const struct counter_view view = stripe_view(s, number, &room);
     REQUIRE(gc_has_only_tombstones(view.entries, view.count));
     for (uint32_t i = 0; i < view.count; i++) note_dropped(k, s, number, &view.entries[i]);
-    shard_free_counter(k, s, number);
+    stripe_free_counter(k, s, number);
     return true;
 }
 
@@ -63,32 +64,32 @@ static bool drop_counter(struct keyspace *k, struct shard *s, uint32_t number, v
 
 enum outcome { OUTCOME_DONE, OUTCOME_WAITS, OUTCOME_PARKED, OUTCOME_DROPPED, OUTCOME_AGAIN };
 
-static enum err rewrite_own(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+static enum err rewrite_own(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                             struct gc_subject *subject, struct gc_room *room, const struct gc_plan *plan)
 {
     struct own_change own;
-    enum err err = shard_begin_own(k, s, number, by, &own);
+    enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
     gc_subject_move(subject, room, own.view);
     err = gc_rewrite(subject, plan, own.pending_seq);
     own.has_changed = own.entry->seq == own.pending_seq;
     own.is_quiet = true; /* nothing else was pending */
-    shard_end_own(k, s, number, &own);
+    stripe_end_own(k, s, number, &own);
     return err;
 }
 
-static enum err verify_baselines(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
+static enum err verify_baselines(struct keyspace *k, struct stripe *s, uint32_t number, uint32_t own)
 {
-    const struct counter_edit edit = shard_begin_edit(s, number);
+    const struct counter_edit edit = stripe_begin_edit(s, number);
     const enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
     if (err == ERR_OK && view_ignore_divergent(k, edit.view, own))
-        shard_end_edit(s, number, keyspace_view(k, s), &edit);
+        stripe_end_edit(s, number, keyspace_view(k, s), &edit);
     return err;
 }
 
 /* Whether the own entry had a SET, DEL or TTL before a provisional incarnation. A reassignment would restore that, so
  * whatever ended it must stay, and later writes must get a later timestamp. */
-static bool may_be_reverted(const struct keyspace *k, const struct shard *s, uint32_t number,
+static bool may_be_reverted(const struct keyspace *k, const struct stripe *s, uint32_t number,
                             const struct replica_entry *own)
 {
     struct entry versions[BEFORE_IMAGES_MAX + 1];
@@ -122,17 +123,17 @@ static bool view_needs_edit(struct counter_view view, uint32_t own)
     return false;
 }
 
-static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, struct gc_pass *pass,
+static enum err visit(struct keyspace *k, struct stripe *s, uint32_t number, struct gc_pass *pass,
                       enum outcome *ret_outcome, void **ret_retired)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
     struct read_result reading;
     *ret_outcome = OUTCOME_WAITS;
     if (c->pending) return ERR_OK;
-    shard_read(k, s, number, by, &reading); /* applies a TTL that has just passed */
+    stripe_read(k, s, number, by, &reading); /* applies a TTL that has just passed */
     struct gc_room room;
-    struct gc_subject subject = shard_gc_subject(s, number, by, &pass->marks, &room);
+    struct gc_subject subject = stripe_gc_subject(s, number, by, &pass->marks, &room);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (gc_has_only_tombstones(subject.view.entries, subject.view.count)) {
         struct entry images[BEFORE_IMAGES_MAX]; /* a reassignment would restore the counter from these */
@@ -144,9 +145,9 @@ static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, stru
     }
     uint32_t waiting = 0;
     if (view_needs_edit(subject.view, own)) {
-        if (shard_expand(s, number) != ERR_OK || verify_baselines(k, s, number, own) != ERR_OK) return ERR_NOMEM;
+        if (stripe_expand(s, number) != ERR_OK || verify_baselines(k, s, number, own) != ERR_OK) return ERR_NOMEM;
         waiting = drop_tombstones(k, s, number, own, by, pass);
-        subject = shard_gc_subject(s, number, by, &pass->marks, &room);
+        subject = stripe_gc_subject(s, number, by, &pass->marks, &room);
     }
     const struct replica_entry *writer = view_find(subject.view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
@@ -164,7 +165,7 @@ static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, stru
     return err;
 }
 
-/* A shard visits its waiting counters if the round is new, then its changed ones, and then yields to the next shard,
+/* A stripe visits its waiting counters if the round is new, then its changed ones, and then yields to the next stripe,
  * because neither list need ever be empty. */
 static void choose_list(struct gc_queue *queue, uint64_t round)
 {
@@ -180,19 +181,19 @@ static void choose_list(struct gc_queue *queue, uint64_t round)
     queue->is_changed_next = false;
 }
 
-static void unpark_slice(struct shard *s, struct gc_queue *queue)
+static void unpark_slice(struct stripe *s, struct gc_queue *queue)
 {
     for (uint32_t i = 0; i < SLICE_ITEMS && queue->unparked < s->cells.used; i++) {
-        const struct cell *c = shard_cell(s, ++queue->unparked);
+        const struct cell *c = stripe_cell(s, ++queue->unparked);
         if (!cell_is_free(c) && !cell_exists(c)) gc_queue_add(s, queue->unparked);
     }
     if (queue->unparked >= s->cells.used) queue->parked_ms = queue->unparked = 0;
 }
 
-static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pass *pass, uint32_t cells_max,
-                              void **ret_retired)
+static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_pass *pass, uint32_t cells_max,
+                               void **ret_retired)
 {
-    struct gc_queue *queue = shard_gc_queue(k, s);
+    struct gc_queue *queue = stripe_gc_queue(k, s);
     pass->more = queue->parked_ms > 0 && (queue->parked_ms != pass->marks.contact_ms || queue->unparked > 0);
     if (pass->more) {
         pass->cells_max--; /* a slice takes about as long as one counter */
@@ -211,7 +212,7 @@ static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pas
         OBSERVE(s, number, true);
         pass->dropped += outcome == OUTCOME_DROPPED;
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &queue->waiting, number);
-        if (outcome == OUTCOME_WAITS) shard_serialize(s, number);
+        if (outcome == OUTCOME_WAITS) stripe_serialize(s, number);
         REQUIRE(outcome != OUTCOME_PARKED || pass->marks.contact_ms > 0); /* or nothing would unpark it */
         if (outcome == OUTCOME_PARKED) queue->parked_ms = pass->marks.contact_ms;
         if (outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED) gc_queue_dismiss(s, number);
@@ -223,7 +224,7 @@ static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pas
     queue->round = round; /* the rewrites above are no reason to visit the waiting counters again */
     if (queue->free_count > 0 && queue->free_count == s->cells.used) { /* free its tables; it keeps its commit number */
         REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
-        shard_release_empty(k, s);
+        stripe_release_empty(k, s);
         table_init(s);
     }
     queue->is_changed_next &= queue->now > 0 || queue->changed > 0;
@@ -236,21 +237,21 @@ static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pas
 enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass)
 {
     enum err err = ERR_OK;
-    uint32_t shards = 0; /* finished */
+    uint32_t stripes = 0; /* finished */
     pass->dropped = pass->written = pass->until_ms = 0;
     atomic_store_explicit(&k->has_garbage, false, memory_order_relaxed);
-    while (err == ERR_OK && shards < k->count && pass->cells_max > 0) {
-        struct shard *s = &k->shards[k->gc_shard];
+    while (err == ERR_OK && stripes < k->count && pass->cells_max > 0) {
+        struct stripe *s = &k->stripes[k->gc_stripe];
         void *retired = NULL;
         spinlock_take(&s->lock);
-        err = collect_shard(k, s, pass, pass->cells_max < SLICE_ITEMS ? pass->cells_max : SLICE_ITEMS, &retired);
+        err = collect_stripe(k, s, pass, pass->cells_max < SLICE_ITEMS ? pass->cells_max : SLICE_ITEMS, &retired);
         spinlock_give(&s->lock);
         mem_free(retired);
         if (pass->more) continue;
-        k->gc_shard = (k->gc_shard + 1) % k->count;
-        shards++;
+        k->gc_stripe = (k->gc_stripe + 1) % k->count;
+        stripes++;
     }
-    pass->more = shards < k->count;
+    pass->more = stripes < k->count;
     if (pass->more) atomic_store_explicit(&k->has_garbage, true, memory_order_relaxed);
     return err;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* collect: applies the rules of crdt/gc/rules.h to the stored counters.
  *
- * Each shard queues a counter when a change may have left garbage in it, and keeps it queued while it waits for the
+ * Each stripe queues a counter when a change may have left garbage in it, and keeps it queued while it waits for the
  * watermarks. So an idle node visits nothing, however many counters it has. A counter that waits for an excused member
  * is *parked*: it leaves the queue, and a scan finds it again once the contact time has changed. */
 #ifndef QUIPU_KEYSPACE_GC_COLLECT_H

@@ -24,19 +24,19 @@ static void search_visit(void *context, const struct visit *visit)
 }
 
 /* The replica of an entry of the cell that has to be removed, or REPLICA_NONE. */
-static uint32_t cell_next_to_drop(const struct shard *s, const struct cell *c, entry_stays *stays, void *context)
+static uint32_t cell_next_to_drop(const struct stripe *s, const struct cell *c, entry_stays *stays, void *context)
 {
     struct search search = { stays, context, REPLICA_NONE };
     cell_visit_durable(s, c, &(struct visit){ 0 }, search_visit, &search);
     return search.found;
 }
 
-static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica)
+static enum err stripe_drop(struct keyspace *k, struct stripe *s, uint32_t number, uint32_t replica)
 {
     struct entry dropped;
-    const enum err err = shard_remove_entry(k, s, number, replica, keyspace_view(k, s), &dropped);
+    const enum err err = stripe_remove_entry(k, s, number, replica, keyspace_view(k, s), &dropped);
     if (err != ERR_OK) return err;
-    shard_note_entry(k, replica, entry_mark_of(&dropped), (struct entry_mark){ 0 });
+    stripe_note_entry(k, replica, entry_mark_of(&dropped), (struct entry_mark){ 0 });
     before_images_retain(keyspace_before_images(k, s), number, replica, NULL, 0);
     extras_free(dropped.extras);
     return ERR_OK;
@@ -46,14 +46,14 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
 {
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         spinlock_take(&s->lock);
         for (uint32_t number = 1; number <= s->cells.used && err == ERR_OK; number++) {
             uint32_t replica;
             while (err == ERR_OK &&
-                   (replica = cell_next_to_drop(s, shard_cell(s, number), stays, context)) != REPLICA_NONE) {
-                err = shard_drop(k, s, number, replica);
-                if (err == ERR_OK) shard_serialize(s, number);
+                   (replica = cell_next_to_drop(s, stripe_cell(s, number), stays, context)) != REPLICA_NONE) {
+                err = stripe_drop(k, s, number, replica);
+                if (err == ERR_OK) stripe_serialize(s, number);
             }
         }
         spinlock_give(&s->lock);
@@ -61,13 +61,14 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
     return err;
 }
 
-static bool is_collected(const struct keyspace *k, const struct shard *s, uint32_t number, struct entry_version queried)
+static bool is_collected(const struct keyspace *k, const struct stripe *s, uint32_t number,
+                         struct entry_version queried)
 {
     const struct replica_version *version = replicas_version(k->replicas, queried.replica);
     if (queried.seq > version_collected(version)) return false;
     if (number == 0) return true;
     struct counter_room room;
-    const struct entry held = cell_entry(s, shard_cell(s, number), queried.replica, &room);
+    const struct entry held = cell_entry(s, stripe_cell(s, number), queried.replica, &room);
     if (held.seq == 0) return true;
     /* A full scan omits such a tombstone, so the peer may never receive it. */
     struct entry images[BEFORE_IMAGES_MAX];
@@ -78,7 +79,7 @@ static bool is_collected(const struct keyspace *k, const struct shard *s, uint32
 void keyspace_select_collected(struct keyspace *k, struct counter_versions *counter)
 {
     const uint64_t hash = keyspace_hash(k, counter->name);
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     uint32_t kept = 0;
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, counter->name);
@@ -89,44 +90,44 @@ void keyspace_select_collected(struct keyspace *k, struct counter_versions *coun
     counter->count = kept;
 }
 
-static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t number,
-                              const struct counter_versions *counter)
+static enum err stripe_discard(struct keyspace *k, struct stripe *s, uint32_t number,
+                               const struct counter_versions *counter)
 {
     const struct reader_view by = keyspace_view(k, s);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     struct read_result before;
-    if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
-    shard_read(k, s, number, by, &before);
+    if (stripe_expand(s, number) != ERR_OK) return ERR_NOMEM;
+    stripe_read(k, s, number, by, &before);
     struct replica_entry entries[COUNTER_VERSIONS_MAX];
     struct counter_view removed = { entries, 0 };
     for (uint32_t i = 0; i < counter->count; i++) {
         const struct entry_version version = counter->versions[i];
         struct counter_room room;
         if (version.replica == own) continue;
-        if (cell_entry(s, shard_cell(s, number), version.replica, &room).seq != version.seq) continue;
+        if (cell_entry(s, stripe_cell(s, number), version.replica, &room).seq != version.seq) continue;
         if (!view_find(removed, version.replica))
             entries[removed.count++] = (struct replica_entry){ .replica = version.replica };
     }
-    if (shard_copy_lost_resets(k, s, number, by, removed) != ERR_OK) return ERR_NOMEM;
+    if (stripe_copy_lost_resets(k, s, number, by, removed) != ERR_OK) return ERR_NOMEM;
     for (uint32_t i = 0; i < removed.count; i++) {
-        if (shard_drop(k, s, number, entries[i].replica) != ERR_OK) return ERR_NOMEM;
+        if (stripe_drop(k, s, number, entries[i].replica) != ERR_OK) return ERR_NOMEM;
     }
     if (feed_is_on(k->feed))
-        shard_notify_merged(k, s, number, by, &before, 0);
+        stripe_notify_merged(k, s, number, by, &before, 0);
     else
-        shard_skip_notify(s, number);
-    shard_serialize(s, number);
+        stripe_skip_notify(s, number);
+    stripe_serialize(s, number);
     return ERR_OK;
 }
 
 enum err keyspace_discard(struct keyspace *k, const struct counter_versions *counter)
 {
     const uint64_t hash = keyspace_hash(k, counter->name);
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, counter->name);
     OBSERVE(s, number, false);
-    const enum err err = number > 0 ? shard_discard(k, s, number, counter) : ERR_OK;
+    const enum err err = number > 0 ? stripe_discard(k, s, number, counter) : ERR_OK;
     OBSERVE(s, number, true);
     spinlock_give(&s->lock);
     return err;

@@ -5,11 +5,11 @@
 #include "keyspace/store/cell_name.h"
 
 /* Records in the own entry what other entries already say: that it adds and assigns nothing. */
-static enum err empty_own_entry(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+static enum err empty_own_entry(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by)
 {
     struct own_change own;
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
-    enum err err = shard_begin_own(k, s, number, by, &own);
+    enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
     err = entry_renew(own.entry, own.pending_seq);
     if (err == ERR_OK) {
@@ -19,17 +19,17 @@ static enum err empty_own_entry(struct keyspace *k, struct shard *s, uint32_t nu
     }
     own.has_changed = err == ERR_OK;
     own.is_quiet = true;
-    shard_end_own(k, s, number, &own);
+    stripe_end_own(k, s, number, &own);
     return err;
 }
 
-static void report(const struct keyspace *k, const struct shard *s, uint32_t number, struct counter_view view,
+static void report(const struct keyspace *k, const struct stripe *s, uint32_t number, struct counter_view view,
                    const struct retirement_scan *scan)
 {
     struct counter_versions counter;
     struct entry images[BEFORE_IMAGES_MAX];
     struct name_buffer name;
-    counter.name = cell_name(s, shard_cell(s, number), &name);
+    counter.name = cell_name(s, stripe_cell(s, number), &name);
     counter.count = 0;
     for (uint32_t i = 0; i < view.count; i++) {
         const struct replica_entry *writer = &view.entries[i];
@@ -42,15 +42,15 @@ static void report(const struct keyspace *k, const struct shard *s, uint32_t num
     scan->found(scan->context, &counter);
 }
 
-static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, const struct retirement_scan *scan)
+static enum err examine(struct keyspace *k, struct stripe *s, uint32_t number, const struct retirement_scan *scan)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
     struct read_result reading;
-    shard_read(k, s, number, by, &reading);
+    stripe_read(k, s, number, by, &reading);
     if (cell_is_free(c) || reading.exists || c->pending) return ERR_OK;
     struct gc_room room;
-    const struct gc_subject subject = shard_gc_subject(s, number, by, &scan->rules.marks, &room);
+    const struct gc_subject subject = stripe_gc_subject(s, number, by, &scan->rules.marks, &room);
     const enum retirement_verdict verdict = retirement_evaluate(&subject, atomic_load(&k->own), &scan->rules);
     if (verdict == RETIREMENT_DUE) report(k, s, number, subject.view, scan);
     return verdict == RETIREMENT_NEEDS_OWN_REWRITE ? empty_own_entry(k, s, number, by) : ERR_OK;
@@ -59,13 +59,13 @@ static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, co
 enum err keyspace_scan_retirable(struct keyspace *k, struct retirement_scan *scan)
 {
     struct walk *walk = &scan->walk;
-    struct shard *s = &k->shards[walk->shard];
+    struct stripe *s = &k->stripes[walk->stripe];
     enum err err = ERR_OK;
     spinlock_take(&s->lock);
     for (uint32_t i = 0; i < SLICE_ITEMS && walk->cell < s->cells.used && err == ERR_OK; i++)
         err = examine(k, s, ++walk->cell, scan);
-    if (walk->cell >= s->cells.used) *walk = (struct walk){ .shard = walk->shard + 1 };
+    if (walk->cell >= s->cells.used) *walk = (struct walk){ .stripe = walk->stripe + 1 };
     spinlock_give(&s->lock);
-    scan->is_done = walk->shard == k->count;
+    scan->is_done = walk->stripe == k->count;
     return err;
 }

@@ -10,7 +10,7 @@ struct retirement_scan {
     struct retirement_rules rules;
     struct walk walk;
     bool is_done;
-    /* Called under a shard's lock. The scan itself removes nothing. */
+    /* Called under a stripe's lock. The scan itself removes nothing. */
     void (*found)(void *context, const struct counter_versions *counter);
     void *context;
 };

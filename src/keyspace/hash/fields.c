@@ -47,7 +47,7 @@ enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, str
 
 /* Writing */
 
-/* One write to a hash, under its shard's lock. */
+/* One write to a hash, under its stripe's lock. */
 struct writing {
     struct open_key key;
     const struct field_write *write;
@@ -165,14 +165,14 @@ enum err keyspace_field_add(struct keyspace *k, const struct key_ref *key, struc
                             struct read_result *ret_field)
 {
     const uint64_t hash = keyspace_hash_member(key->hash, NAME_FIELD, field);
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     enum err err = ERR_OK;
     *ret_field = (struct read_result){ 0 };
     spinlock_take(&s->lock);
     const uint32_t number = table_find_member(s, hash, &(struct name_parts){ NAME_FIELD, key->db, key->name, field });
-    const struct collection *coll = number > 0 ? collection_of(s, shard_cell(s, number)) : NULL;
+    const struct collection *coll = number > 0 ? collection_of(s, stripe_cell(s, number)) : NULL;
     const bool is_fast = coll && !coll->is_shadowed && coll->type == KEY_HASH;
-    if (is_fast) err = shard_add_at(k, s, number, 0, (struct bytes){ 0 }, delta, keyspace_view(k, s), ret_field, NULL);
+    if (is_fast) err = stripe_add_at(k, s, number, 0, (struct bytes){ 0 }, delta, keyspace_view(k, s), ret_field, NULL);
     spinlock_give(&s->lock);
     if (is_fast) return err;
     struct member_value one = { .name = field, .value = delta };

@@ -16,7 +16,7 @@ struct held_chunks {
 
 static void held_chunks_init(struct held_chunks *c, const struct open_key *o, uint32_t cell)
 {
-    c->contents = contents_of(o->by.replicas, shard_view(o->s, cell, &c->room));
+    c->contents = contents_of(o->by.replicas, stripe_view(o->s, cell, &c->room));
 }
 
 static const struct replica_entry *held_chunks_entry(const struct held_chunks *c)
@@ -170,7 +170,7 @@ enum err sketch_complete_deletion(struct open_key *o, generation_id generation)
 
 /* Finding what a write changes */
 
-/* A member, as a write needs it. Valid until the next write to the shard. */
+/* A member, as a write needs it. Valid until the next write to the stripe. */
 struct place {
     struct chunk_span span;
     struct key_member member;
@@ -318,7 +318,7 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
     const bool creates = !joined;
     generation_id generation = joined ? joined->generation : 0;
     if (joined && joined->state != GROUP_CURRENT) {
-        generation = shard_joined_generation(o->s, key_collection(o), generation, o->by);
+        generation = stripe_joined_generation(o->s, key_collection(o), generation, o->by);
         if (generation != joined->generation) joined = NULL;
     }
     *ret_changed = false;
@@ -330,7 +330,7 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
     if (joined) filter_by_group(o, joined, &list);
     if (joined && list.count == 0) return ERR_OK;
     if (!may_grow || (o->collection > 0 && key_collection(o)->is_ungrouped)) return ERR_NOMEM;
-    if (creates) generation = shard_next_generation(o->s, key_collection(o), o->by);
+    if (creates) generation = stripe_next_generation(o->s, key_collection(o), o->by);
     const enum err err = write_root(o, generation, list);
     for (const struct group *g = first_group(o); g; g = g->next) {
         if (group_is_live_sketch(g) && g->generation != generation) filter_by_group(o, g, &list);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* admission: refusing a write to a collection for lack of memory, before its first change (keyspace/write_cost.h).
- * Private to the keyspace; call under the shard's lock. */
+ * Private to the keyspace; call under the stripe's lock. */
 #ifndef QUIPU_KEYSPACE_KEYS_ADMISSION_H
 #define QUIPU_KEYSPACE_KEYS_ADMISSION_H
 

@@ -24,7 +24,7 @@ uint32_t hash_order_fields(const struct open_key *o, struct ordered_field ret_fi
         key_member_read(o, &field.member, &field.reading);
         if (field.reading.commit > *commit) *commit = field.reading.commit;
         if (!field.reading.exists || field.member.type != KEY_HASH || count == ORDERED_FIELDS_MAX) continue;
-        field.position = position_of_field(o->s, shard_cell(o->s, field.member.cell), o->by);
+        field.position = position_of_field(o->s, stripe_cell(o->s, field.member.cell), o->by);
         uint32_t at = count++;
         for (; at > 0 && precedes(&field, &ret_fields[at - 1]); at--) ret_fields[at] = ret_fields[at - 1];
         ret_fields[at] = field;

@@ -45,13 +45,13 @@ static void depend_on(uint64_t *commit, uint64_t other)
     if (other > *commit) *commit = other;
 }
 
-/* Steps. The shards of both keys are locked. */
+/* Steps. The stripes of both keys are locked. */
 
 static enum err assign_copy(const struct open_key *from, struct open_key *to, const struct key_member *m,
                             const struct read_result *reading)
 {
     const uint32_t position =
-        m->type == KEY_HASH ? position_of_field(from->s, shard_cell(from->s, m->cell), from->by) : 0;
+        m->type == KEY_HASH ? position_of_field(from->s, stripe_cell(from->s, m->cell), from->by) : 0;
     struct assign_request request = { .kind = ASSIGN_KEEPING_TTL,
                                       .value = key_member_value(from, m, reading),
                                       .position = &position };
@@ -220,7 +220,7 @@ struct key_job *key_job_new(struct keyspace *k, const struct key_ref *key, const
 
 static bool has_been_taken(const struct key_job *job, const struct key_ref *key)
 {
-    return shard_changes_are_taken(job->k, keyspace_shard(job->k, key->hash), job->progress.commit);
+    return stripe_changes_are_taken(job->k, keyspace_stripe(job->k, key->hash), job->progress.commit);
 }
 
 enum job_state key_job_state(struct key_job *job)

@@ -47,7 +47,7 @@ MUST_USE enum err keyspace_scan_members(struct keyspace *k, const struct key_ref
 /* False after the last. The name and the text are views of the page. */
 bool member_page_next(struct member_page *page, struct member_value *ret_member);
 
-/* Private to the keyspace: filling a page under the shard's lock. The last is for a hash of field_order.h,
+/* Private to the keyspace: filling a page under the stripe's lock. The last is for a hash of field_order.h,
  * and returns false, with nothing added, if its text exceeds a slice. */
 struct key_member;
 struct open_key;

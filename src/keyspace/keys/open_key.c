@@ -8,8 +8,8 @@
 
 struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct reader_view by)
 {
-    struct open_key o = { .k = k, .s = keyspace_shard(k, key->hash), .by = by, .key = *key };
-    struct key_index *x = shard_index(k, o.s);
+    struct open_key o = { .k = k, .s = keyspace_stripe(k, key->hash), .by = by, .key = *key };
+    struct key_index *x = stripe_index(k, o.s);
     struct collection *coll = x->count > 0 ? index_find(o.s, key) : NULL;
     o.counter = key_find_counter(o.s, key);
     if (coll) {
@@ -21,7 +21,7 @@ struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct r
 
 struct open_key key_lock(struct keyspace *k, const struct key_ref *key)
 {
-    struct shard *s = keyspace_shard(k, key->hash);
+    struct stripe *s = keyspace_stripe(k, key->hash);
     spinlock_take(&s->lock);
     return key_open(k, key, keyspace_view(k, s));
 }
@@ -33,7 +33,7 @@ void key_unlock(const struct open_key *o)
 
 struct key_pair pair_lock(struct keyspace *k, const struct key_ref *from, const struct key_ref *to)
 {
-    struct shard *a = keyspace_shard(k, from->hash), *b = keyspace_shard(k, to->hash);
+    struct stripe *a = keyspace_stripe(k, from->hash), *b = keyspace_stripe(k, to->hash);
     spinlock_take(a < b ? &a->lock : &b->lock);
     if (a != b) spinlock_take(a < b ? &b->lock : &a->lock);
     const struct reader_view by = keyspace_view(k, a);
@@ -57,7 +57,7 @@ void key_yield(struct open_key *o)
 void key_read(const struct open_key *o, struct read_result *ret_reading)
 {
     *ret_reading = (struct read_result){ 0 };
-    if (o->counter > 0) shard_read(o->k, o->s, o->counter, o->by, ret_reading);
+    if (o->counter > 0) stripe_read(o->k, o->s, o->counter, o->by, ret_reading);
     struct collection *coll = key_collection(o);
     if (!coll || ret_reading->exists) return;
     collection_update(o->s, coll, o->by); /* a write may have left it ungrouped */
@@ -71,7 +71,7 @@ void key_read(const struct open_key *o, struct read_result *ret_reading)
 
 struct value key_value(const struct open_key *o, const struct read_result *reading)
 {
-    return shard_value(o->s, o->counter, o->by, reading);
+    return stripe_value(o->s, o->counter, o->by, reading);
 }
 
 /* Writing */
@@ -80,9 +80,9 @@ static enum err create_cell(struct open_key *o, const struct name_parts *name, u
 {
     struct name_buffer room;
     void *retired = NULL;
-    const enum err err = shard_create_empty(o->k, o->s, hash, name_encode(name, room.bytes), ret_cell, &retired);
+    const enum err err = stripe_create_empty(o->k, o->s, hash, name_encode(name, room.bytes), ret_cell, &retired);
     mem_free(retired);
-    if (err == ERR_OK && name->kind != NAME_COUNTER) o->collection = cell_collection(shard_cell(o->s, *ret_cell));
+    if (err == ERR_OK && name->kind != NAME_COUNTER) o->collection = cell_collection(stripe_cell(o->s, *ret_cell));
     return err;
 }
 
@@ -94,21 +94,21 @@ enum err key_reserve_counter(struct open_key *o)
 
 enum err key_set_ttl(struct open_key *o, struct ttl_request ttl)
 {
-    if (o->counter > 0 && cell_exists(shard_cell(o->s, o->counter)))
-        return shard_set_ttl(o->k, o->s, o->counter, o->by, ttl);
+    if (o->counter > 0 && cell_exists(stripe_cell(o->s, o->counter)))
+        return stripe_set_ttl(o->k, o->s, o->counter, o->by, ttl);
     uint32_t head = key_collection(o)->head;
     const struct name_parts name = { NAME_HEAD, o->key.db, o->key.name, { 0 } };
     const enum err err =
         head > 0 ? ERR_OK : create_cell(o, &name, keyspace_hash_member(o->key.hash, NAME_HEAD, name.field), &head);
-    return err == ERR_OK ? shard_set_ttl(o->k, o->s, head, o->by, ttl) : err;
+    return err == ERR_OK ? stripe_set_ttl(o->k, o->s, head, o->by, ttl) : err;
 }
 
 enum err key_assign(struct open_key *o, const struct assign_request *request)
 {
-    if (request->kind == ASSIGN_DELETE && (o->counter == 0 || !cell_exists(shard_cell(o->s, o->counter))))
+    if (request->kind == ASSIGN_DELETE && (o->counter == 0 || !cell_exists(stripe_cell(o->s, o->counter))))
         return ERR_OK;
     const enum err err = key_reserve_counter(o);
-    return err == ERR_OK ? shard_assign(o->k, o->s, o->counter, o->by, request) : err;
+    return err == ERR_OK ? stripe_assign(o->k, o->s, o->counter, o->by, request) : err;
 }
 
 /* Members */
@@ -129,18 +129,18 @@ struct key_member key_member_find(const struct open_key *o, enum key_type type, 
 void key_member_read(const struct open_key *o, const struct key_member *m, struct read_result *ret_reading)
 {
     *ret_reading = (struct read_result){ 0 };
-    if (m->cell > 0) shard_read(o->k, o->s, m->cell, o->by, ret_reading);
+    if (m->cell > 0) stripe_read(o->k, o->s, m->cell, o->by, ret_reading);
 }
 
 struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct read_result *reading)
 {
-    return shard_value(o->s, m->cell, o->by, reading);
+    return stripe_value(o->s, m->cell, o->by, reading);
 }
 
 size_t key_member_text_bytes(const struct open_key *o, const struct key_member *m)
 {
     struct counter_room room;
-    const struct counter_view view = shard_view(o->s, m->cell, &room);
+    const struct counter_view view = stripe_view(o->s, m->cell, &room);
     size_t bytes = 0;
     for (uint32_t i = 0; i < view.count; i++) {
         const struct extras *x = view.entries[i].entry.extras;
@@ -160,24 +160,24 @@ enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
     const bool is_new_field = m->cell == 0 && m->type == KEY_HASH && o->collection > 0;
     const uint32_t position = is_new_field ? position_of_new_field(key_collection(o)) : 0;
     if (position > 0 && FORCE(EXPAND) && reserve_member(o, m) != ERR_OK) return ERR_NOMEM;
-    if (m->cell > 0) return shard_add_admitted(o->k, o->s, m->cell, delta, o->by, ret_reading);
+    if (m->cell > 0) return stripe_add_admitted(o->k, o->s, m->cell, delta, o->by, ret_reading);
     const struct name_parts parts = member_name(o, m);
     struct name_buffer room;
     void *retired = NULL;
-    const uint32_t cell = shard_next_cell(o->s);
-    const enum err err = shard_add_new(o->k, o->s, m->hash, name_encode(&parts, room.bytes), position, delta, o->by,
-                                       ret_reading, &retired);
+    const uint32_t cell = stripe_next_cell(o->s);
+    const enum err err = stripe_add_new(o->k, o->s, m->hash, name_encode(&parts, room.bytes), position, delta, o->by,
+                                        ret_reading, &retired);
     mem_free(retired);
     if (err != ERR_OK) return err;
     m->cell = cell;
-    o->collection = cell_collection(shard_cell(o->s, cell));
+    o->collection = cell_collection(stripe_cell(o->s, cell));
     return ERR_OK;
 }
 
 enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount,
                                 struct read_result *ret_reading)
 {
-    if (m->cell > 0 && shard_add_decimal_plain(o->k, o->s, m->cell, amount, o->by)) {
+    if (m->cell > 0 && stripe_add_decimal_plain(o->k, o->s, m->cell, amount, o->by)) {
         key_member_read(o, m, ret_reading);
         return ERR_OK;
     }
@@ -187,7 +187,7 @@ enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decima
         if (ret_reading->form == VALUE_INTEGER) return key_member_add(o, m, request.delta, ret_reading);
     }
     enum err err = reserve_member(o, m);
-    if (err == ERR_OK) err = shard_add_general(o->k, o->s, m->cell, o->by, &request);
+    if (err == ERR_OK) err = stripe_add_general(o->k, o->s, m->cell, o->by, &request);
     key_member_read(o, m, ret_reading);
     return err;
 }
@@ -195,20 +195,20 @@ enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decima
 enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request)
 {
     const enum err err = reserve_member(o, m);
-    return err == ERR_OK ? shard_assign(o->k, o->s, m->cell, o->by, request) : err;
+    return err == ERR_OK ? stripe_assign(o->k, o->s, m->cell, o->by, request) : err;
 }
 
 enum err key_member_delete(struct open_key *o, struct key_member *m)
 {
     const struct assign_request deletion = { .kind = key_types[m->type].add_wins ? ASSIGN_REMOVE : ASSIGN_DELETE };
-    return m->cell > 0 && cell_exists(shard_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
+    return m->cell > 0 && cell_exists(stripe_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
 }
 
 bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member)
 {
     *cursor = o->collection > 0 ? cell_set_next(&key_collection(o)->members, *cursor) : 0;
     if (*cursor == 0) return false;
-    const struct cell *c = shard_cell(o->s, *cursor);
+    const struct cell *c = stripe_cell(o->s, *cursor);
     *ret_member = (struct key_member){ key_type_of_member(cell_name_kind(c)), cell_stored_bytes(c), 0, *cursor };
     return true;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* open_key: one key of any type under its shard's lock. Private to the keyspace.
+/* open_key: one key of any type under its stripe's lock. Private to the keyspace.
  *
  * The caller admits a write first (keyspace_may_write, admission.h); nothing here refuses one. Only a failed
  * allocation can leave a write to several members applied to some of them. */
@@ -13,14 +13,14 @@
 /* Valid until the lock is released. */
 struct open_key {
     struct keyspace *k;
-    struct shard *s;
+    struct stripe *s;
     struct reader_view by;
     struct key_ref key;
     uint32_t counter;    /* the cell of the plain counter, or 0 */
     uint32_t collection; /* the number of the collection, or 0 */
 };
 
-/* The caller has locked the shard. */
+/* The caller has locked the stripe. */
 struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct reader_view by);
 /* These two take and release the lock. */
 struct open_key key_lock(struct keyspace *k, const struct key_ref *key);
@@ -28,7 +28,7 @@ void key_unlock(const struct open_key *o);
 /* Lets other threads take the lock for a moment. */
 void key_yield(struct open_key *o);
 
-/* Two keys, locked in the order of their shards. */
+/* Two keys, locked in the order of their stripes. */
 struct key_pair {
     struct open_key from, to;
 };
@@ -45,7 +45,7 @@ static inline struct key_ref key_of_counter(uint64_t hash, struct bytes stored)
 /* NULL if there is none. */
 static inline struct collection *key_collection(const struct open_key *o)
 {
-    return o->collection > 0 ? index_slot(shard_index(o->k, o->s), o->collection) : NULL;
+    return o->collection > 0 ? index_slot(stripe_index(o->k, o->s), o->collection) : NULL;
 }
 
 static inline bool key_is_large(const struct open_key *o)
@@ -85,7 +85,7 @@ void key_member_read(const struct open_key *o, const struct key_member *m, struc
 struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct read_result *reading);
 /* The text that it stores, live or not, and that a write to it may have to copy. */
 size_t key_member_text_bytes(const struct open_key *o, const struct key_member *m);
-/* Both fail like shard_add_general. The first is for a member that holds an integer, and is faster. */
+/* Both fail like stripe_add_general. The first is for a member that holds an integer, and is faster. */
 MUST_USE enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
                                  struct read_result *ret_reading);
 MUST_USE enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount,
@@ -94,7 +94,7 @@ MUST_USE enum err key_member_add_decimal(struct open_key *o, struct key_member *
 MUST_USE enum err key_member_delete(struct open_key *o, struct key_member *m);
 MUST_USE enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request);
 /* Advances *cursor, which starts at 0, to the next stored member, whether or not it exists. After the last it returns
- * false, and the cursor is 0. The name is valid until the next write to the shard. */
+ * false, and the cursor is 0. The name is valid until the next write to the stripe. */
 bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member);
 
 #endif

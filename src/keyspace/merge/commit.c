@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commits: encoding and publishing this node's changes. merge.c handles incoming entries.
  *
- * A commit detaches a shard's dirty list and advances the shard's commit number in one short critical section, and then
- * encodes the list in slices. If a worker changes a listed counter in between, this commit includes the change. The
- * worker's reply waits for the next commit, which skips the counter unless it has changed again (cell.h). If memory
- * runs out, the shards keep the rest for a retry. */
+ * A commit detaches a stripe's dirty list and advances the stripe's commit number in one short critical section, and
+ * then encodes the list in slices. If a worker changes a listed counter in between, this commit includes the change.
+ * The worker's reply waits for the next commit, which skips the counter unless it has changed again (cell.h). If memory
+ * runs out, the stripes keep the rest for a retry. */
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/block.h"
@@ -95,7 +95,7 @@ static enum err cell_keep_before_images(struct before_images *store, const struc
 
 /* The advance reservation may be used up, and the entry may have grown since it became dirty. Sealing may give it
  * extras, but does not lengthen its lists. */
-static bool cell_reserve(const struct shard *s, const struct cell *c, const struct entry *images, uint32_t image_count,
+static bool cell_reserve(const struct stripe *s, const struct cell *c, const struct entry *images, uint32_t image_count,
                          struct buffer *out)
 {
     size_t bytes = cell_sealed_bytes(s, c);
@@ -105,7 +105,7 @@ static bool cell_reserve(const struct shard *s, const struct cell *c, const stru
 
 /* Fast path for a plain entry that needs neither before-images nor memory. Returns false, without a change, for any
  * other. */
-static inline bool cell_encode_plain(const struct keyspace *k, const struct shard *s, const struct cell *c,
+static inline bool cell_encode_plain(const struct keyspace *k, const struct stripe *s, const struct cell *c,
                                      uint64_t seq, const struct encoder *encoder, struct entry *ret_entry)
 {
     uint64_t durable;
@@ -121,15 +121,15 @@ static inline bool cell_encode_plain(const struct keyspace *k, const struct shar
     return true;
 }
 
-static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number, uint64_t seq,
+static enum err cell_encode(struct keyspace *k, struct stripe *s, uint32_t number, uint64_t seq,
                             const struct encoder *encoder, struct entry_room *room, struct entry *ret_entry)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     struct entry images[BEFORE_IMAGES_MAX];
     struct entry_room durable_room;
     struct name_buffer name;
     uint32_t image_count = 0;
-    enum err err = shard_write_provenance(k, s, number);
+    enum err err = stripe_write_provenance(k, s, number);
     if (err == ERR_OK && encoder->provisional) {
         const struct entry durable = cell_durable(s, c, &durable_room);
         const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
@@ -148,8 +148,8 @@ static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number
 }
 
 /* After an error the counter remains to be encoded. */
-static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, struct cell *c,
-                                         struct pending_record *record, const struct encoder *encoder)
+static inline enum err stripe_encode_cell(struct keyspace *k, struct stripe *s, struct cell *c,
+                                          struct pending_record *record, const struct encoder *encoder)
 {
     struct batch *batch = encoder->batch;
     struct batch_item *item = &batch->items[batch->count];
@@ -169,45 +169,45 @@ static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, st
 }
 
 /* Prefetches the cells' heap memory. Always inline, like cell_prefetch. */
-__attribute__((always_inline)) static inline void slice_prefetch(const struct shard *s, struct cell *const *cells,
+__attribute__((always_inline)) static inline void slice_prefetch(const struct stripe *s, struct cell *const *cells,
                                                                  uint32_t count)
 {
-    if (!shard_uses_much_heap(s)) return;
+    if (!stripe_uses_much_heap(s)) return;
     for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(s, cells[i]);
     for (uint32_t i = 0; i < count; i++) cell_prefetch_extras(cells[i]);
 }
 
 /* Encodes the next slice of the taken list, under the lock. */
-static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const struct encoder *encoder)
+static enum err stripe_encode_slice(struct keyspace *k, struct stripe *s, const struct encoder *encoder)
 {
     struct pending_record *records[SLICE_ITEMS];
     struct cell *cells[SLICE_ITEMS];
     uint32_t count = 0;
     for (uint32_t pending = s->taken; pending > 0 && count < SLICE_ITEMS; count++) {
-        records[count] = shard_pending_record(s, pending);
-        cells[count] = shard_cell(s, records[count]->cell);
+        records[count] = stripe_pending_record(s, pending);
+        cells[count] = stripe_cell(s, records[count]->cell);
         cell_prefetch_to_write(cells[count]);
         pending = records[count]->next[encoder->commit % 2];
     }
     slice_prefetch(s, cells, count);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];
-        enum err err = c->kind & dirty_bit(encoder->commit) ? shard_encode_cell(k, s, c, records[i], encoder) : ERR_OK;
+        enum err err = c->kind & dirty_bit(encoder->commit) ? stripe_encode_cell(k, s, c, records[i], encoder) : ERR_OK;
         if (err != ERR_OK) return err;
         s->taken = records[i]->next[encoder->commit % 2];
         c->kind &= (uint8_t)~listed_bit(encoder->commit);
         if (records[i]->is_in_flight) continue;
         const uint32_t number = records[i]->cell;
-        shard_end_pending(s, c);
-        shard_serialize(s, number);
+        stripe_end_pending(s, c);
+        stripe_serialize(s, number);
     }
     return ERR_OK;
 }
 
-/* Takes the shard's dirty list, unless that belongs to the next commit. */
-static void shard_drain(struct keyspace *k, uint32_t shard, const struct encoder *encoder)
+/* Takes the stripe's dirty list, unless that belongs to the next commit. */
+static void stripe_drain(struct keyspace *k, uint32_t stripe, const struct encoder *encoder)
 {
-    struct shard *s = &k->shards[shard];
+    struct stripe *s = &k->stripes[stripe];
     spinlock_take(&s->lock);
     const bool is_due = s->dirty > 0 && s->number == encoder->commit;
     REQUIRE(s->dirty == 0 || is_due || s->number == encoder->commit + 1);
@@ -218,13 +218,13 @@ static void shard_drain(struct keyspace *k, uint32_t shard, const struct encoder
                                 ? 2 * s->dirty_bytes + before_images_block_bytes(keyspace_before_images(k, s))
                                 : s->dirty_bytes;
         k->drained.entries += s->dirty_count;
-        k->drained.shards[k->drained.count++] = shard;
+        k->drained.stripes[k->drained.count++] = stripe;
         s->number = encoder->commit + 1;
         s->taken = s->dirty;
         s->dirty = s->dirty_count = 0;
         s->dirty_bytes = 0;
     }
-    if (s->dirty > 0) shard_report_dirty(k, s); /* the list is the next commit's, so restore the cleared mark */
+    if (s->dirty > 0) stripe_report_dirty(k, s); /* the list is the next commit's, so restore the cleared mark */
     spinlock_give(&s->lock);
 }
 
@@ -245,36 +245,36 @@ static enum err batch_split_block(struct batch *b, struct block_writer *block)
     return ERR_OK;
 }
 
-static enum err shard_take(struct keyspace *k, uint32_t shard, const struct encoder *encoder)
+static enum err stripe_take(struct keyspace *k, uint32_t stripe, const struct encoder *encoder)
 {
-    struct shard *s = &k->shards[shard];
+    struct stripe *s = &k->stripes[stripe];
     enum err err = ERR_OK;
     while (err == ERR_OK && s->taken > 0) { /* only this thread changes `taken` */
         err = batch_split_block(encoder->batch, encoder->block);
         if (err != ERR_OK) break;
         spinlock_take(&s->lock);
         const uint32_t first = encoder->batch->count;
-        err = shard_encode_slice(k, s, encoder);
-        if (keyspace_has_pending_receipts(k)) shard_seal_receipts(k, s, encoder->batch, first);
+        err = stripe_encode_slice(k, s, encoder);
+        if (keyspace_has_pending_receipts(k)) stripe_seal_receipts(k, s, encoder->batch, first);
         spinlock_give(&s->lock);
     }
     return err;
 }
 
 /* Takes all dirty lists that belong to this commit. */
-static void shards_drain(struct keyspace *k, const struct encoder *encoder)
+static void stripes_drain(struct keyspace *k, const struct encoder *encoder)
 {
-    k->drained = (struct drained){ .shards = k->drained.shards };
-    /* In this order: see shard_begin_list. */
+    k->drained = (struct drained){ .stripes = k->drained.stripes };
+    /* In this order: see stripe_begin_list. */
     atomic_store(&k->next, encoder->commit + 1);
     atomic_store(&k->dirty, false);
     for (uint32_t word = 0; word < marks_words(k->count); word++) {
         uint64_t marks = atomic_exchange(&k->marks[word], 0);
         for (uint64_t rest = marks; rest > 0; rest &= rest - 1) { /* prefetch the locks, which other cores wrote last */
-            const uint32_t shard = 64 * word + (uint32_t)__builtin_ctzll(rest);
-            __builtin_prefetch(&k->shards[shard].lock, 1);
+            const uint32_t stripe = 64 * word + (uint32_t)__builtin_ctzll(rest);
+            __builtin_prefetch(&k->stripes[stripe].lock, 1);
         }
-        for (; marks > 0; marks &= marks - 1) shard_drain(k, 64 * word + (uint32_t)__builtin_ctzll(marks), encoder);
+        for (; marks > 0; marks &= marks - 1) stripe_drain(k, 64 * word + (uint32_t)__builtin_ctzll(marks), encoder);
     }
 }
 
@@ -290,12 +290,12 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
         encoder.image_seq_max = encoder.provisional->incarnations[encoder.provisional->count - 1].start;
     struct drained *drained = &k->drained;
     batch->commit = commit;
-    if (drained->done == drained->count) shards_drain(k, &encoder); /* otherwise this is a retry */
+    if (drained->done == drained->count) stripes_drain(k, &encoder); /* otherwise this is a retry */
     enum err err = batch_reserve(batch, drained->entries - batch->count) ? ERR_OK : ERR_NOMEM;
     const size_t bytes = drained->bytes < RESERVE_BYTES_MAX ? drained->bytes : RESERVE_BYTES_MAX;
     if (err == ERR_OK && bytes > 0 && !block_reserve(block->out, bytes)) err = ERR_NOMEM;
     while (err == ERR_OK && drained->done < drained->count) {
-        err = shard_take(k, drained->shards[drained->done], &encoder);
+        err = stripe_take(k, drained->stripes[drained->done], &encoder);
         drained->done += err == ERR_OK;
     }
     if (err != ERR_OK) atomic_store(&k->dirty, true);
@@ -305,39 +305,39 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 
 /* Publishing */
 
-static inline void item_publish(const struct keyspace *k, struct shard *s, struct cell *c,
+static inline void item_publish(const struct keyspace *k, struct stripe *s, struct cell *c,
                                 struct pending_record *record, uint64_t commit, struct batch_item *item)
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed), number = (uint32_t)item->cell;
     const struct before_images *images = keyspace_before_images(k, s);
     const struct entry_mark old = cell_publish(s, c, record, commit, item);
-    shard_note_entry(k, own, old, (struct entry_mark){ item->seq, item->is_tombstone });
+    stripe_note_entry(k, own, old, (struct entry_mark){ item->seq, item->is_tombstone });
     if (images->live == 0 || before_images_get(images, number, own, old.seq).seq == 0) item->superseded = old.seq;
 }
 
-/* Publishes a slice of the leading items that are in one shard. Returns how many. */
-static uint32_t shard_publish_slice(const struct keyspace *k, uint64_t commit, struct batch_item *items,
-                                    uint32_t count_max)
+/* Publishes a slice of the leading items that are in one stripe. Returns how many. */
+static uint32_t stripe_publish_slice(const struct keyspace *k, uint64_t commit, struct batch_item *items,
+                                     uint32_t count_max)
 {
-    struct shard *s = cell_ref_shard(k, items[0].cell);
+    struct stripe *s = cell_ref_stripe(k, items[0].cell);
     struct cell *cells[SLICE_ITEMS];
     struct pending_record *records[SLICE_ITEMS];
     uint32_t count = 0;
     spinlock_take(&s->lock);
-    for (; count < count_max && count < SLICE_ITEMS && cell_ref_shard(k, items[count].cell) == s; count++) {
+    for (; count < count_max && count < SLICE_ITEMS && cell_ref_stripe(k, items[count].cell) == s; count++) {
         cells[count] = cell_ref_cell(s, items[count].cell);
         cell_prefetch_to_write(cells[count]);
     }
     for (uint32_t i = 0; i < count; i++) {
         REQUIRE(cells[i]->pending);
-        records[i] = shard_pending_record(s, cells[i]->pending);
+        records[i] = stripe_pending_record(s, cells[i]->pending);
         __builtin_prefetch(records[i], 1);
     }
-    if (shard_uses_much_heap(s)) {
+    if (stripe_uses_much_heap(s)) {
         for (uint32_t i = 0; i < count; i++) cell_prefetch_published(cells[i], records[i]);
     }
     for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], commit, &items[i]);
-    shard_compact_arena(k, s);
+    stripe_compact_arena(k, s);
     spinlock_give(&s->lock);
     return count;
 }
@@ -347,6 +347,6 @@ void keyspace_publish(struct keyspace *k, struct batch *batch)
     uint32_t at = 0;
     if (batch->count > 0)
         atomic_store_explicit(&k->published_seq, batch->items[batch->count - 1].seq, memory_order_relaxed);
-    while (at < batch->count) at += shard_publish_slice(k, batch->commit, batch->items + at, batch->count - at);
+    while (at < batch->count) at += stripe_publish_slice(k, batch->commit, batch->items + at, batch->count - at);
     memory_usage_note_published(k, batch->commit);
 }

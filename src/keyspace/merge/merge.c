@@ -29,12 +29,13 @@ static void image_rows_drop(struct image_rows *rows, struct entry *images)
 }
 
 /* Reserves room for the counter's cell, or for the one that it will get. */
-static enum err image_rows_make(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t replica,
+static enum err image_rows_make(const struct keyspace *k, const struct stripe *s, uint32_t number, uint32_t replica,
                                 const struct entry *images, uint32_t count, struct image_rows *ret_rows)
 {
     ret_rows->count = 0;
     if (count == 0) return ERR_OK;
-    enum err err = before_images_reserve(keyspace_before_images(k, s), number > 0 ? number : shard_next_cell(s), count);
+    enum err err =
+        before_images_reserve(keyspace_before_images(k, s), number > 0 ? number : stripe_next_cell(s), count);
     while (err == ERR_OK && ret_rows->count < count) {
         err = before_image_make(0, replica, &images[ret_rows->count], &ret_rows->rows[ret_rows->count]);
         ret_rows->count += err == ERR_OK;
@@ -66,50 +67,50 @@ static bool has_new_timestamp(const struct entry *old, const struct entry *entry
     return !before || a->created != before->created || a->timestamp.time != before->timestamp.time;
 }
 
-static enum err shard_merge_general(struct keyspace *k, struct shard *s, struct reader_view by, uint32_t replica,
-                                    uint64_t hash, struct bytes name, struct entry *entry, uint32_t *number,
-                                    struct merge_result *ret_result, void **ret_retired)
+static enum err stripe_merge_general(struct keyspace *k, struct stripe *s, struct reader_view by, uint32_t replica,
+                                     uint64_t hash, struct bytes name, struct entry *entry, uint32_t *number,
+                                     struct merge_result *ret_result, void **ret_retired)
 {
     const bool notifies = feed_is_on(k->feed);
     const uint64_t seq = entry->seq;
     struct read_result reading = { 0 };
     struct entry old = { 0 };
     struct counter_room room;
-    if (*number > 0 && shard_expand(s, *number) != ERR_OK) return ERR_NOMEM;
-    if (*number > 0) old = cell_entry(s, shard_cell(s, *number), replica, &room);
+    if (*number > 0 && stripe_expand(s, *number) != ERR_OK) return ERR_NOMEM;
+    if (*number > 0) old = cell_entry(s, stripe_cell(s, *number), replica, &room);
     const uint64_t before = old.seq;
     ret_result->is_new = seq > before;
     ret_result->has_new_timestamp = ret_result->is_new && has_new_timestamp(&old, entry);
-    if (*number > 0 && notifies) shard_read(k, s, *number, by, &reading);
+    if (*number > 0 && notifies) stripe_read(k, s, *number, by, &reading);
     const uint32_t events = notifies ? entry_events(&old, entry) : 0;
     const struct entry_mark old_mark = entry_mark_of(&old), new_mark = entry_mark_of(entry);
     /* With this entry, any replica's TTL may start to apply to the counter. That is impossible for a plain entry in a
-     * shard that never had a TTL. */
+     * stripe that never had a TTL. */
     const bool may_expire =
         entry->extras || generation_has_expiry(entry->generation) || keyspace_expiry_index(k, s)->cap > 0;
     enum err err = may_expire ? expiry_index_reserve(keyspace_expiry_index(k, s)) : ERR_OK;
     if (err != ERR_OK) return err;
     static const struct divergence none;
     entry_resolve_provenance(k, entry);
-    shard_resolve_provenance(k, s, *number, by, &none);
+    stripe_resolve_provenance(k, s, *number, by, &none);
     if (!ret_result->is_new) { /* provenance is resolved even so, since the entry's incarnation may be new here */
         extras_free(entry->extras);
-        if (notifies) shard_notify_merged(k, s, *number, by, &reading, 0);
+        if (notifies) stripe_notify_merged(k, s, *number, by, &reading, 0);
         return ERR_OK;
     }
     if (gc_may_lose_reset(&old, entry)) {
-        err = shard_copy_lost_resets(k, s, *number, by,
-                                     (struct counter_view){ &(struct replica_entry){ replica, *entry }, 1 });
+        err = stripe_copy_lost_resets(k, s, *number, by,
+                                      (struct counter_view){ &(struct replica_entry){ replica, *entry }, 1 });
         if (err != ERR_OK || expiry_index_reserve(keyspace_expiry_index(k, s)) != ERR_OK) return ERR_NOMEM;
     }
-    err = *number > 0 ? shard_merge(k, s, *number, replica, by, &old, entry)
-                      : shard_merge_first(k, s, hash, name, replica, by, entry, number, ret_retired);
+    err = *number > 0 ? stripe_merge(k, s, *number, replica, by, &old, entry)
+                      : stripe_merge_first(k, s, hash, name, replica, by, entry, number, ret_retired);
     if (err != ERR_OK) return err;
-    shard_note_entry(k, replica, old_mark, new_mark);
+    stripe_note_entry(k, replica, old_mark, new_mark);
     if (notifies)
-        shard_notify_merged(k, s, *number, by, &reading, events);
+        stripe_notify_merged(k, s, *number, by, &reading, events);
     else
-        shard_skip_notify(s, *number);
+        stripe_skip_notify(s, *number);
     return ERR_OK;
 }
 
@@ -124,9 +125,9 @@ struct arrival {
 
 /* Under the lock of the merge, so that no client builds on a half-deleted key. If this node cannot write, the other
  * nodes do it. */
-static enum err complete_deletion(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+static enum err complete_deletion(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     if (!cell_is_member(c)) return ERR_OK;
     const struct key_type_row *row = member_row(c);
     if (!row->complete_deletion || !k->has_recovered || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
@@ -141,15 +142,15 @@ void keyspace_end_recovery(struct keyspace *k)
 }
 
 /* *number is the counter's cell, or 0 until it has one. */
-static enum err shard_merge_versions(struct keyspace *k, struct shard *s, const struct arrival *a, uint32_t *number,
-                                     void **ret_retired)
+static enum err stripe_merge_versions(struct keyspace *k, struct stripe *s, const struct arrival *a, uint32_t *number,
+                                      void **ret_retired)
 {
     const struct reader_view by = keyspace_view(k, s);
     struct image_rows rows; /* large and rarely used, so not initialized */
     struct merge_result result = { 0 };
     enum err err = image_rows_make(k, s, *number, a->replica, a->images, a->image_count, &rows);
     if (err == ERR_OK)
-        err = shard_merge_general(k, s, by, a->replica, a->hash, a->name, a->entry, number, &result, ret_retired);
+        err = stripe_merge_general(k, s, by, a->replica, a->hash, a->name, a->entry, number, &result, ret_retired);
     if (err == ERR_OK && result.is_new) image_rows_install(keyspace_before_images(k, s), *number, a->replica, &rows);
     image_rows_drop(&rows, a->images);
     if (err != ERR_OK) return err;
@@ -158,9 +159,9 @@ static enum err shard_merge_versions(struct keyspace *k, struct shard *s, const 
         if (!result.is_new) extras_free(a->images[i].extras);
         a->images[i].extras = NULL;
     }
-    shard_serialize(s, *number);
+    stripe_serialize(s, *number);
     if (result.has_new_timestamp) err = complete_deletion(k, s, *number, by);
-    shard_compact_arena(k, s);
+    stripe_compact_arena(k, s);
     return err;
 }
 
@@ -170,15 +171,15 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
     REQUIRE(name.len > 0 && name.len <= STORED_NAME_BYTES_MAX);
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
     REQUIRE(entry->seq > 0 && image_count <= BEFORE_IMAGES_MAX);
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     void *retired = NULL;
     enum err err = ERR_OK;
     spinlock_take(&s->lock);
     uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
     OBSERVE(s, number, false);
-    if (number == 0 || image_count > 0 || !shard_merge_plain(k, s, number, replica, entry))
-        err = shard_merge_versions(k, s, &(struct arrival){ replica, hash, name, entry, images, image_count }, &number,
-                                   &retired);
+    if (number == 0 || image_count > 0 || !stripe_merge_plain(k, s, number, replica, entry))
+        err = stripe_merge_versions(k, s, &(struct arrival){ replica, hash, name, entry, images, image_count }, &number,
+                                    &retired);
     OBSERVE(s, number, true);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
@@ -195,7 +196,7 @@ enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, str
 
 /* The version with that seq: the durable entry, whose extras may be in *room, or a before-image. Its seq is 0 if there
  * is none. */
-static struct entry cell_version(const struct keyspace *k, const struct shard *s, cell_ref ref, uint32_t replica,
+static struct entry cell_version(const struct keyspace *k, const struct stripe *s, cell_ref ref, uint32_t replica,
                                  uint64_t seq, struct counter_room *room)
 {
     const struct cell *c = cell_ref_cell(s, ref);
@@ -207,12 +208,12 @@ static struct entry cell_version(const struct keyspace *k, const struct shard *s
 bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uint64_t seq, struct block_writer *block)
 {
     REQUIRE(seq > 0);
-    struct shard *s = cell_ref_shard(k, cell);
+    struct stripe *s = cell_ref_stripe(k, cell);
     spinlock_take(&s->lock);
     struct entry entry = { 0 };
     struct counter_room room;
     if ((uint32_t)cell <= s->cells.used)
-        entry = cell_version(k, s, cell, replica, seq, &room); /* otherwise the shard was emptied since */
+        entry = cell_version(k, s, cell, replica, seq, &room); /* otherwise the stripe was emptied since */
     if (entry.seq > 0) {
         struct entry images[BEFORE_IMAGES_MAX];
         struct name_buffer name;

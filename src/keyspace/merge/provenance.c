@@ -11,7 +11,7 @@
 /* A cell whose own entry gets provenance, and the items found so far. */
 struct writing {
     const struct keyspace *k;
-    struct shard *s;
+    struct stripe *s;
     uint32_t number;
     struct counter_view view;
     struct replica_baseline *found;
@@ -64,10 +64,10 @@ bool keyspace_ignores_baselines(const struct keyspace *k)
     return k->has_ignored_baselines;
 }
 
-enum err shard_write_provenance(struct keyspace *k, struct shard *s, uint32_t number)
+enum err stripe_write_provenance(struct keyspace *k, struct stripe *s, uint32_t number)
 {
-    if (!shard_cell(s, number)->pending) return ERR_OK;
-    const struct counter_edit edit = shard_begin_edit(s, number);
+    if (!stripe_cell(s, number)->pending) return ERR_OK;
+    const struct counter_edit edit = stripe_begin_edit(s, number);
     if (edit.view.count == 0) return ERR_OK;
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     const bool has_ignored_baselines = view_ignore_divergent(k, edit.view, own);
@@ -80,7 +80,7 @@ enum err shard_write_provenance(struct keyspace *k, struct shard *s, uint32_t nu
         mem_free(w.found);
         k->has_provenance |= x->baselines.has_provenance;
     }
-    if (has_ignored_baselines || has_baselines) shard_end_invisible_edit(s, number);
+    if (has_ignored_baselines || has_baselines) stripe_end_invisible_edit(s, number);
     return err;
 }
 
@@ -105,41 +105,41 @@ void entry_resolve_provenance(struct keyspace *k, const struct entry *entry)
     if (extras_resolve_provenance(k, entry->extras, &none)) k->has_provenance = true;
 }
 
-void shard_resolve_provenance(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                              const struct divergence *divergence)
+void stripe_resolve_provenance(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                               const struct divergence *divergence)
 {
     if (!k->has_provenance || number == 0) return;
-    const struct counter_edit edit = shard_begin_edit(s, number);
+    const struct counter_edit edit = stripe_begin_edit(s, number);
     bool has_resolved = extras_resolve_provenance(k, edit.durable, divergence);
     for (uint32_t i = 0; i < edit.view.count; i++)
         has_resolved |= extras_resolve_provenance(k, edit.view.entries[i].entry.extras, divergence);
-    if (has_resolved) shard_end_edit(s, number, by, &edit);
+    if (has_resolved) stripe_end_edit(s, number, by, &edit);
 }
 
-static bool shard_has_provenance(const struct shard *s, uint32_t number)
+static bool stripe_has_provenance(const struct stripe *s, uint32_t number)
 {
     struct counter_room room;
-    const struct counter_view view = shard_view(s, number, &room);
-    bool has_provenance = extras_have_provenance(shard_begin_edit(s, number).durable);
+    const struct counter_view view = stripe_view(s, number, &room);
+    bool has_provenance = extras_have_provenance(stripe_begin_edit(s, number).durable);
     for (uint32_t i = 0; i < view.count; i++) has_provenance |= extras_have_provenance(view.entries[i].entry.extras);
     return has_provenance;
 }
 
 /* Resolving differently may make a TTL apply to the counter. */
-static enum err shard_resolve_again(struct keyspace *k, struct shard *s, uint32_t number, bool *ret_has_provenance)
+static enum err stripe_resolve_again(struct keyspace *k, struct stripe *s, uint32_t number, bool *ret_has_provenance)
 {
     static const struct divergence none;
-    if (!shard_has_provenance(s, number)) return ERR_OK;
+    if (!stripe_has_provenance(s, number)) return ERR_OK;
     enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
-    if (err == ERR_OK) err = shard_expand(s, number);
+    if (err == ERR_OK) err = stripe_expand(s, number);
     if (err != ERR_OK) return err;
     const struct reader_view by = keyspace_view(k, s);
     struct read_result reading;
-    shard_read(k, s, number, by, &reading);
-    shard_resolve_provenance(k, s, number, by, &none);
-    shard_notify_merged(k, s, number, by, &reading, 0);
-    *ret_has_provenance |= shard_has_provenance(s, number);
-    shard_serialize(s, number);
+    stripe_read(k, s, number, by, &reading);
+    stripe_resolve_provenance(k, s, number, by, &none);
+    stripe_notify_merged(k, s, number, by, &reading, 0);
+    *ret_has_provenance |= stripe_has_provenance(s, number);
+    stripe_serialize(s, number);
     return ERR_OK;
 }
 
@@ -149,12 +149,12 @@ enum err keyspace_resolve_provenance(struct keyspace *k)
     bool has_provenance = false;
     k->has_ignored_baselines = false;
     for (uint32_t i = 0; i < k->count && k->has_provenance; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         uint32_t number = 1;
         for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && err == ERR_OK && number <= s->cells.used; n++, number++)
-                err = shard_resolve_again(k, s, number, &has_provenance);
+                err = stripe_resolve_again(k, s, number, &has_provenance);
             has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
         }

@@ -157,8 +157,8 @@ static void rows_put(const struct reassignment *reassignment, struct before_imag
     rows->count = 0;
 }
 
-static enum err cell_reassign(const struct reassignment *reassignment, struct shard *s, uint32_t number, struct cell *c,
-                              const struct entry *entry)
+static enum err cell_reassign(const struct reassignment *reassignment, struct stripe *s, uint32_t number,
+                              struct cell *c, const struct entry *entry)
 {
     struct before_images *store = keyspace_before_images(reassignment->k, s);
     struct counter_room room;
@@ -170,13 +170,13 @@ static enum err cell_reassign(const struct reassignment *reassignment, struct sh
     if (err == ERR_OK) err = rows_of(reassignment, store, number, &p, &rows);
     const struct entry_mark from_new = entry_mark_of(&p.before), to_new = entry_mark_of(&p.after[0]);
     if (err == ERR_OK)
-        err = shard_reassign_entry(reassignment->k, s, number, reassignment->from, &p.before, reassignment->to,
-                                   &p.after[0]);
+        err = stripe_reassign_entry(reassignment->k, s, number, reassignment->from, &p.before, reassignment->to,
+                                    &p.after[0]);
     if (err == ERR_OK) {
         const bool is_newer = to_old.seq < to_new.seq;
         rows_put(reassignment, store, number, &rows, is_newer);
-        shard_note_entry(reassignment->k, reassignment->from, from_old, from_new);
-        if (is_newer) shard_note_entry(reassignment->k, reassignment->to, to_old, to_new);
+        stripe_note_entry(reassignment->k, reassignment->from, from_old, from_new);
+        if (is_newer) stripe_note_entry(reassignment->k, reassignment->to, to_old, to_new);
     }
     for (uint32_t i = 0; i < rows.count; i++) before_image_discard(&rows.rows[i]);
     split_versions_release(&p);
@@ -184,29 +184,29 @@ static enum err cell_reassign(const struct reassignment *reassignment, struct sh
 }
 
 /* Records and resolves the provenance of all baselines, before the entry that they observed is reassigned. */
-static enum err reassign_baselines(const struct reassignment *reassignment, struct shard *s, uint32_t number)
+static enum err reassign_baselines(const struct reassignment *reassignment, struct stripe *s, uint32_t number)
 {
-    enum err err = shard_write_provenance(reassignment->k, s, number);
+    enum err err = stripe_write_provenance(reassignment->k, s, number);
     if (err == ERR_OK && reassignment->k->has_provenance)
         err = expiry_index_reserve(keyspace_expiry_index(reassignment->k, s));
-    if (err == ERR_OK && reassignment->k->has_provenance) err = shard_expand(s, number);
+    if (err == ERR_OK && reassignment->k->has_provenance) err = stripe_expand(s, number);
     const struct divergence divergence = { reassignment->from, reassignment->divergence };
     if (err == ERR_OK)
-        shard_resolve_provenance(reassignment->k, s, number, keyspace_view(reassignment->k, s), &divergence);
+        stripe_resolve_provenance(reassignment->k, s, number, keyspace_view(reassignment->k, s), &divergence);
     return err;
 }
 
-static enum err shard_reassign_cell(const struct reassignment *reassignment, struct shard *s, uint32_t number)
+static enum err stripe_reassign_cell(const struct reassignment *reassignment, struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     REQUIRE(!reassignment->is_own || !c->pending);
     enum err err = reassign_baselines(reassignment, s, number);
     if (err != ERR_OK) return err;
-    if (reassignment->is_own) shard_disown(s, c);
+    if (reassignment->is_own) stripe_disown(s, c);
     struct counter_room room;
     const struct entry entry = cell_entry(s, c, reassignment->from, &room);
     if (entry.seq > reassignment->divergence) err = cell_reassign(reassignment, s, number, c, &entry);
-    if (err == ERR_OK) shard_serialize(s, number);
+    if (err == ERR_OK) stripe_serialize(s, number);
     return err;
 }
 
@@ -216,16 +216,16 @@ enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t diverg
     reassignment.is_own = atomic_load_explicit(&k->own, memory_order_relaxed) == replica;
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         uint32_t number = 1;
         for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && number <= s->cells.used && err == ERR_OK; n++, number++) {
                 const struct reader_view by = keyspace_view(k, s);
                 struct read_result reading;
-                shard_read(k, s, number, by, &reading);
-                err = shard_reassign_cell(&reassignment, s, number);
-                shard_notify_merged(k, s, number, by, &reading, 0); /* baselines may now resolve differently */
+                stripe_read(k, s, number, by, &reading);
+                err = stripe_reassign_cell(&reassignment, s, number);
+                stripe_notify_merged(k, s, number, by, &reading, 0); /* baselines may now resolve differently */
             }
             has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
@@ -234,18 +234,18 @@ enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t diverg
     return err;
 }
 
-static uint64_t entry_seq(const void *shard, uint32_t cell, uint32_t replica)
+static uint64_t entry_seq(const void *stripe, uint32_t cell, uint32_t replica)
 {
-    const struct shard *s = shard;
+    const struct stripe *s = stripe;
     struct counter_room room;
-    return cell_entry(s, shard_cell(s, cell), replica, &room).seq;
+    return cell_entry(s, stripe_cell(s, cell), replica, &room).seq;
 }
 
 void keyspace_prune_before_images(struct keyspace *k, uint32_t replica)
 {
     const struct incarnation_history *history = replicas_history(k->replicas, replica);
     for (uint32_t i = 0; i < k->count; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         uint32_t part = 0;
         for (bool has_more = true; has_more;) {
             spinlock_take(&s->lock);

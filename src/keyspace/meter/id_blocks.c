@@ -65,7 +65,8 @@ struct held_values {
 static void values_init(struct held_values *v, const struct open_key *o, uint32_t cell)
 {
     v->key = o;
-    v->contents = contents_of(o->by.replicas, cell > 0 ? shard_view(o->s, cell, &v->room) : (struct counter_view){ 0 });
+    v->contents =
+        contents_of(o->by.replicas, cell > 0 ? stripe_view(o->s, cell, &v->room) : (struct counter_view){ 0 });
 }
 
 /* NULL after the last. */

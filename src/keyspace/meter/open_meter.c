@@ -41,7 +41,7 @@ decimal meter_amount(const struct open_key *o, const struct key_member *m, bool 
     if (reading.commit > *commit) *commit = reading.commit;
     if (!reading.exists) return 0;
     if (reading.value == INT64_MAX || reading.value == INT64_MIN) /* several nodes together can pass these */
-        return cell_exact_value(shard_cell(o->s, m->cell)) * DECIMAL_ONE;
+        return cell_exact_value(stripe_cell(o->s, m->cell)) * DECIMAL_ONE;
     if (reading.form == VALUE_INTEGER) return decimal_make(reading.value, 0);
     const struct value value = key_member_value(o, m, &reading);
     return decimal_make(value.integer, value.fraction);
@@ -74,7 +74,7 @@ static uint64_t highest_value(const struct open_key *o, uint32_t cell)
 {
     struct counter_room room, head;
     const struct lifetime l = collection_lifetime(o->s, key_collection(o), o->by, &head);
-    struct contents contents = contents_of(o->by.replicas, shard_view(o->s, cell, &room));
+    struct contents contents = contents_of(o->by.replicas, stripe_view(o->s, cell, &room));
     int128 highest = 0;
     for (struct holding h; contents_next(&contents, &h);) {
         const int128 value = h.kind == HOLDING_VALUE ? h.amount : contents.view.entries[h.entry_index].entry.net;
@@ -97,7 +97,7 @@ static int64_t own_net(const struct open_key *o, uint32_t cell)
 {
     struct counter_room room;
     const uint32_t own = atomic_load_explicit(&o->k->own, memory_order_relaxed);
-    const struct replica_entry *re = cell > 0 ? view_find(shard_view(o->s, cell, &room), own) : NULL;
+    const struct replica_entry *re = cell > 0 ? view_find(stripe_view(o->s, cell, &room), own) : NULL;
     return re ? (int64_t)re->entry.net : 0;
 }
 

@@ -12,8 +12,8 @@ static bool is_recent(const struct assignment *a, uint64_t now_ms)
 void period_examine(struct period *p, const struct open_key *o, uint32_t cell, struct settled_seqs settled)
 {
     struct counter_room room;
-    const struct counter_view view = shard_view(o->s, cell, &room);
-    p->is_settled = shard_cell(o->s, cell)->pending == 0;
+    const struct counter_view view = stripe_view(o->s, cell, &room);
+    p->is_settled = stripe_cell(o->s, cell)->pending == 0;
     for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
         p->is_settled &= re->replica < settled.count && re->entry.seq <= settled.seqs[re->replica];
         p->is_being_filled |= re->entry.extras && is_recent(&re->entry.extras->assigned, view_ms(o->by));
@@ -29,7 +29,7 @@ static struct period period_part(const struct open_key *o, struct bucket period,
     bool exists;
     *(is_finer ? &p.finer : &p.stored) = meter_amount(o, m, &exists, &commit);
     p.has_finer = is_finer && exists;
-    p.has_deleted_finer = is_finer && !cell_exists(shard_cell(o->s, m->cell));
+    p.has_deleted_finer = is_finer && !cell_exists(stripe_cell(o->s, m->cell));
     period_examine(&p, o, m->cell, settled);
     return p;
 }

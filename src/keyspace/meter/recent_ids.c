@@ -61,7 +61,7 @@ static void enter_bucket(struct examiner *e, uint32_t ref)
     e->counter = receipt_at(e->receipts, ref)->counter;
     e->cell = meter_find(e->key, leaf, &room).cell;
     e->first_minute = (uint32_t)(floor_round_down(RESOLUTION_DAY, bucket_start_ms(leaf)) / MINUTE_MS);
-    e->view = e->cell > 0 ? shard_view(e->key->s, e->cell, &e->room) : (struct counter_view){ 0 };
+    e->view = e->cell > 0 ? stripe_view(e->key->s, e->cell, &e->room) : (struct counter_view){ 0 };
 }
 
 static enum verdict classify(struct examiner *e, uint32_t ref)

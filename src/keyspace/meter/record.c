@@ -138,7 +138,7 @@ static enum err record(struct open_key *o, const struct meter_times *retention, 
     struct bucket_name room;
     const uint32_t minute = meter_find(o, bucket_at(RESOLUTION_MINUTE, at_ms), &room).cell;
     /* If a stored minute is below the floor, it is about to be deleted, and the other buckets still get the event. */
-    const bool is_stored = minute > 0 && cell_exists(shard_cell(o->s, minute));
+    const bool is_stored = minute > 0 && cell_exists(stripe_cell(o->s, minute));
     const struct meter_times floors = is_stored ? (struct meter_times){ 0 } : meter_floors(o);
     if (!accepts_time(o, retention, floors.ms[RESOLUTION_DAY], at_ms, recorded)) return ERR_OK;
     const struct bucket leaf = bucket_at(floors_finest(&floors, at_ms), at_ms);

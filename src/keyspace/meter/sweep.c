@@ -122,7 +122,7 @@ static enum err delete_and_survey(struct meter_visit *v)
         if (m.type != KEY_METER || !bucket_decode(m.name, &b)) continue;
         if (bucket_start_ms(b) >= v->floors.ms[b.resolution])
             survey_bucket(v, &m, b);
-        else if (cell_exists(shard_cell(v->key.s, m.cell)))
+        else if (cell_exists(stripe_cell(v->key.s, m.cell)))
             err = delete_bucket(v, b);
     }
     return err == ERR_OK ? ERR_PARTIAL : err;
@@ -190,7 +190,7 @@ static enum err delete_metadata(struct meter_visit *v)
     struct bucket b;
     for (uint32_t cursor = 0; err == ERR_OK && key_member_next(&v->key, &cursor, &m);) {
         struct period state = { 0 };
-        if (m.type != KEY_METER || bucket_decode(m.name, &b) || !cell_exists(shard_cell(v->key.s, m.cell))) continue;
+        if (m.type != KEY_METER || bucket_decode(m.name, &b) || !cell_exists(stripe_cell(v->key.s, m.cell))) continue;
         period_examine(&state, &v->key, m.cell, v->sweep->settled);
         if (state.is_being_filled) continue;
         v->sweep->needs_poll |= !state.is_settled;
@@ -226,9 +226,9 @@ static enum err visit_meter(struct meter_visit *v)
 }
 
 /* False if it has to be visited again. */
-static bool visit_collection(struct keyspace *k, struct shard *s, struct meter_sweep *sweep, int64_t *work)
+static bool visit_collection(struct keyspace *k, struct stripe *s, struct meter_sweep *sweep, int64_t *work)
 {
-    const struct collection *meter = index_at(shard_index(k, s), sweep->collection + 1);
+    const struct collection *meter = index_at(stripe_index(k, s), sweep->collection + 1);
     if (!meter || meter->type != KEY_METER) return true;
     const struct key_ref key = collection_key(meter);
     struct meter_visit v = { .sweep = sweep, .progress = &sweep->meter, .key = key_open(k, &key, keyspace_view(k, s)) };
@@ -243,11 +243,11 @@ static bool visit_collection(struct keyspace *k, struct shard *s, struct meter_s
 
 bool meter_sweep_step(struct keyspace *k, struct meter_sweep *sweep)
 {
-    for (int64_t work = STEP_WORK; work > 0 && sweep->shard < k->count; work--) {
-        struct shard *s = &k->shards[sweep->shard];
+    for (int64_t work = STEP_WORK; work > 0 && sweep->stripe < k->count; work--) {
+        struct stripe *s = &k->stripes[sweep->stripe];
         spinlock_take(&s->lock);
-        if (sweep->collection >= shard_index(k, s)->used) {
-            sweep->shard++;
+        if (sweep->collection >= stripe_index(k, s)->used) {
+            sweep->stripe++;
             sweep->collection = 0;
             sweep->meter.phase = VISIT_NONE;
         } else if (visit_collection(k, s, sweep, &work)) {
@@ -256,5 +256,5 @@ bool meter_sweep_step(struct keyspace *k, struct meter_sweep *sweep)
         }
         spinlock_give(&s->lock);
     }
-    return sweep->shard == k->count;
+    return sweep->stripe == k->count;
 }

@@ -46,7 +46,7 @@ struct meter_sweep {
     struct settled_seqs settled; /* empty: no repairs */
     uint64_t ids_from_ms;        /* blocks that were last written before this are deleted */
 
-    uint32_t shard, collection;
+    uint32_t stripe, collection;
     struct meter_progress meter;
     bool has_written;
     bool has_more;   /* it has changed a floor or a coarse bucket, or has failed to */

@@ -59,7 +59,7 @@ static void examine_deleted(struct reading *r, struct bucket deleted)
 static bool reading_next(struct reading *r, struct key_member *ret_member, struct bucket *ret_bucket)
 {
     if (r->work++ >= SLICE_WORK || !meter_next(&r->key, &r->scan->cursor, ret_member, ret_bucket)) return false;
-    if (!cell_exists(shard_cell(r->key.s, ret_member->cell))) examine_deleted(r, *ret_bucket);
+    if (!cell_exists(stripe_cell(r->key.s, ret_member->cell))) examine_deleted(r, *ret_bucket);
     return true;
 }
 

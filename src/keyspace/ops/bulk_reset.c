@@ -13,24 +13,24 @@
 
 /* FLUSHALL */
 
-static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *flush, uint32_t cells_max)
+static enum err stripe_flush(struct keyspace *k, struct stripe *s, struct flush *flush, uint32_t cells_max)
 {
     static const struct assign_request deletion = { .kind = ASSIGN_DELETE };
     const struct reader_view by = keyspace_view(k, s);
     enum err err = ERR_OK;
     if (flush->cell == 0) flush->end = s->cells.used;
-    if (flush->end > s->cells.used) flush->end = s->cells.used; /* the shard may have been emptied */
+    if (flush->end > s->cells.used) flush->end = s->cells.used; /* the stripe may have been emptied */
     for (; err == ERR_OK && flush->cell < flush->end && cells_max > 0; cells_max--) {
         const uint32_t number = ++flush->cell;
         flush->uncommitted++;
-        const struct cell *c = shard_cell(s, number);
+        const struct cell *c = stripe_cell(s, number);
         if (flush->spared_dbs >> cell_name_parts(s, c).db & 1) continue;
         struct read_result reading;
-        shard_read(k, s, number, by, &reading);
+        stripe_read(k, s, number, by, &reading);
         flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;
-        if (cell_exists(c)) err = shard_assign(k, s, number, by, &deletion);
+        if (cell_exists(c)) err = stripe_assign(k, s, number, by, &deletion);
         if (err != ERR_OK) break;
-        shard_read(k, s, number, by, &reading);
+        stripe_read(k, s, number, by, &reading);
         if (reading.commit > flush->commit) flush->commit = reading.commit;
     }
     return err;
@@ -51,25 +51,25 @@ static enum err flush_begin(struct keyspace *k, struct flush *flush)
 
 static enum err flush_continue(struct keyspace *k, struct flush *flush, uint32_t cells_max)
 {
-    while (cells_max > 0 && flush->shard < k->count) {
-        struct shard *s = &k->shards[flush->shard];
+    while (cells_max > 0 && flush->stripe < k->count) {
+        struct stripe *s = &k->stripes[flush->stripe];
         const uint32_t slice = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
         spinlock_take(&s->lock);
-        enum err err = shard_flush(k, s, flush, slice);
+        enum err err = stripe_flush(k, s, flush, slice);
         spinlock_give(&s->lock);
         if (err != ERR_OK) return err;
-        cells_max -= slice; /* also for a smaller shard: many may be empty, and a call must stay short */
+        cells_max -= slice; /* also for a smaller stripe: many may be empty, and a call must stay short */
         if (flush->cell < flush->end) continue;
-        flush->shard++;
+        flush->stripe++;
         flush->cell = 0;
     }
-    flush->has_ended = flush->shard == k->count;
+    flush->has_ended = flush->stripe == k->count;
     return ERR_OK;
 }
 
 static bool flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush)
 {
-    if (flush->shard < k->count && shard_changes_are_taken(k, &k->shards[flush->shard], flush->commit))
+    if (flush->stripe < k->count && stripe_changes_are_taken(k, &k->stripes[flush->stripe], flush->commit))
         flush->uncommitted = 0;
     return flush->uncommitted >= FLUSH_UNCOMMITTED_MAX && keyspace_bytes_limit(k) > 0 && !keyspace_in_section();
 }
@@ -84,10 +84,10 @@ enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_
 
 /* MSET, MSETNX */
 
-/* One of several counters that are set together, while their shards are locked. */
+/* One of several counters that are set together, while their stripes are locked. */
 struct setting {
     const struct named_amount *item;
-    struct shard *shard;
+    struct stripe *stripe;
     uint64_t hash;
     struct open_key key;
     size_t text_before;    /* the length of the text that it replaces */
@@ -96,12 +96,12 @@ struct setting {
     struct entry entry;    /* the new version, which replaces it once nothing can fail */
 };
 
-/* By shard, which is the lock order; then by name, so that duplicates are adjacent. */
+/* By stripe, which is the lock order; then by name, so that duplicates are adjacent. */
 static int setting_compare(const void *a, const void *b)
 {
     const struct setting *x = a, *y = b;
     const struct bytes p = x->item->name, q = y->item->name;
-    if (x->shard != y->shard) return x->shard > y->shard ? 1 : -1;
+    if (x->stripe != y->stripe) return x->stripe > y->stripe ? 1 : -1;
     if (p.len != q.len) return p.len > q.len ? 1 : -1;
     const int order = memcmp(p.ptr, q.ptr, p.len);
     return order != 0 ? order : (x->item > y->item) - (x->item < y->item);
@@ -135,7 +135,7 @@ static bool setting_exists(struct keyspace *k, struct setting *one, struct reade
 static enum err setting_begin(struct keyspace *k, struct setting *one, enum assign_kind kind)
 {
     enum err err = key_reserve_counter(&one->key);
-    if (err == ERR_OK) err = shard_begin_own(k, one->shard, one->key.counter, one->key.by, &one->own);
+    if (err == ERR_OK) err = stripe_begin_own(k, one->stripe, one->key.counter, one->key.by, &one->own);
     if (err != ERR_OK) return err;
     one->entry = *one->own.entry;
     one->entry.extras = NULL;
@@ -144,7 +144,7 @@ static enum err setting_begin(struct keyspace *k, struct setting *one, enum assi
     const struct value value =
         item->form == VALUE_INTEGER ? value_of_integer(item->amount) : value_of_bytes(item->text);
     const struct assign_request request = { .kind = kind, .value = value };
-    return err == ERR_OK ? own_assign(one->shard, one->key.counter, &one->own, &one->entry, &request) : err;
+    return err == ERR_OK ? own_assign(one->stripe, one->key.counter, &one->own, &one->entry, &request) : err;
 }
 
 static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
@@ -157,8 +157,8 @@ static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
         one->own.has_changed = true;
     }
     extras_free(one->entry.extras);
-    if (one->own.entry) shard_end_own(k, one->shard, one->key.counter, &one->own);
-    if (one->item->form == VALUE_TEXT) memory_usage_update(k, one->shard);
+    if (one->own.entry) stripe_end_own(k, one->stripe, one->key.counter, &one->own);
+    if (one->item->form == VALUE_TEXT) memory_usage_update(k, one->stripe);
 }
 
 /* A lower bound for the memory of new counters and longer text. It is checked first, because failing halfway would use
@@ -186,7 +186,7 @@ static uint64_t settings_working_bytes(const struct setting *settings, uint32_t 
 static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t count, bool if_absent, bool *ret_done,
                         uint64_t *ret_commit)
 {
-    const struct reader_view by = keyspace_view(k, count > 0 ? settings[0].shard : k->shards);
+    const struct reader_view by = keyspace_view(k, count > 0 ? settings[0].stripe : k->stripes);
     uint32_t existing = 0;
     for (uint32_t i = 0; i < count; i++) {
         existing += setting_exists(k, &settings[i], by, ret_commit);
@@ -205,7 +205,7 @@ static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t c
     *ret_done = err == ERR_OK;
     for (uint32_t i = 0; i < count; i++) {
         setting_end(k, &settings[i], *ret_done);
-        if (*ret_done && settings[i].shard->number > *ret_commit) *ret_commit = settings[i].shard->number;
+        if (*ret_done && settings[i].stripe->number > *ret_commit) *ret_commit = settings[i].stripe->number;
     }
     return err;
 }
@@ -218,7 +218,7 @@ enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, 
     if (!settings) return ERR_NOMEM;
     for (uint32_t i = 0; i < count; i++) {
         const uint64_t hash = keyspace_hash(k, items[i].name);
-        settings[i] = (struct setting){ .item = &items[i], .shard = keyspace_shard(k, hash), .hash = hash };
+        settings[i] = (struct setting){ .item = &items[i], .stripe = keyspace_stripe(k, hash), .hash = hash };
         if (name_is_of_key(items[i].name) && items[i].text.len <= TEXT_BYTES_MAX) continue;
         mem_free(settings);
         return name_is_of_key(items[i].name) ? ERR_VALUE_TOO_LONG : ERR_INVALID;
@@ -227,11 +227,11 @@ enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, 
     uint64_t commit = 0;
     bool done = false;
     for (uint32_t i = 0; i < count; i++) {
-        if (i == 0 || settings[i].shard != settings[i - 1].shard) spinlock_take(&settings[i].shard->lock);
+        if (i == 0 || settings[i].stripe != settings[i - 1].stripe) spinlock_take(&settings[i].stripe->lock);
     }
     enum err err = set_all(k, settings, count, if_absent, &done, &commit);
     for (uint32_t i = 0; i < count; i++) {
-        if (i + 1 == count || settings[i].shard != settings[i + 1].shard) spinlock_give(&settings[i].shard->lock);
+        if (i + 1 == count || settings[i].stripe != settings[i + 1].stripe) spinlock_give(&settings[i].stripe->lock);
     }
     struct key_job *jobs = NULL;
     for (uint32_t i = 0; i < count; i++) key_job_push(ret_jobs ? ret_jobs : &jobs, settings[i].job);

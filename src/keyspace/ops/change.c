@@ -13,7 +13,7 @@ bool keyspace_is_full(const struct keyspace *k)
     return !memory_usage_is_below_limit(k, 0);
 }
 
-/* One change under the shard's lock. */
+/* One change under the stripe's lock. */
 struct changing {
     struct open_key key;
     struct bytes name; /* the stored one */
@@ -69,7 +69,7 @@ static enum err decide_add(struct changing *ch)
     const int64_t value = ch->changed->before.value;
     const uint32_t number = ch->key.counter;
     ch->changed->done =
-        add_amount(ch->change, value, number > 0 ? cell_exact_value(shard_cell(ch->key.s, number)) : 0, &amount);
+        add_amount(ch->change, value, number > 0 ? cell_exact_value(stripe_cell(ch->key.s, number)) : 0, &amount);
     ch->changed->is_rejected = is_rejected(ch->change, ch->change->amount - amount, amount == 0);
     if (!ch->changed->done) return ERR_OK;
     if (!net_is_narrow(amount)) return ERR_RANGE;
@@ -121,7 +121,7 @@ static enum err decide(struct changing *ch)
     ch->changed->done = kind == CHANGE_SET || kind == CHANGE_SPLICE || ch->changed->before.exists;
     if (kind == CHANGE_TTL) ch->changed->done &= ch->ttl.kind != TTL_KEEP;
     /* A collector polls many counters, and most have only other nodes' increments. Nothing is written for those. */
-    if (kind == CHANGE_DRAIN && ch->changed->done) ch->changed->done = shard_has_local_counts(o->s, o->counter, o->by);
+    if (kind == CHANGE_DRAIN && ch->changed->done) ch->changed->done = stripe_has_local_counts(o->s, o->counter, o->by);
     return ERR_OK;
 }
 
@@ -178,15 +178,15 @@ static enum err apply_add(struct changing *ch)
     struct open_key *o = &ch->key;
     const struct changed *changed = ch->changed;
     if (ch->ttl.kind == TTL_KEEP && ch->change->is_decimal && o->counter > 0 &&
-        shard_add_decimal_plain(o->k, o->s, o->counter, decimal_make(changed->applied, changed->applied_fraction),
-                                o->by))
+        stripe_add_decimal_plain(o->k, o->s, o->counter, decimal_make(changed->applied, changed->applied_fraction),
+                                 o->by))
         return ERR_OK;
     if (ch->ttl.kind == TTL_KEEP && changed->applied_fraction == 0 && changed->before.form == VALUE_INTEGER) {
         struct read_result reading;
         void *retired = NULL;
-        const uint32_t number = o->counter > 0 ? o->counter : shard_next_cell(o->s);
-        const enum err err = shard_add_at(o->k, o->s, o->counter, o->key.hash, ch->name, ch->changed->applied, o->by,
-                                          &reading, &retired);
+        const uint32_t number = o->counter > 0 ? o->counter : stripe_next_cell(o->s);
+        const enum err err = stripe_add_at(o->k, o->s, o->counter, o->key.hash, ch->name, ch->changed->applied, o->by,
+                                           &reading, &retired);
         mem_free(retired);
         if (err == ERR_OK) o->counter = number;
         return err;
@@ -196,7 +196,7 @@ static enum err apply_add(struct changing *ch)
                                          .fraction = changed->applied_fraction,
                                          .is_decimal = ch->change->is_decimal,
                                          .ttl = ch->ttl };
-    return err == ERR_OK ? shard_add_general(o->k, o->s, o->counter, o->by, &request) : err;
+    return err == ERR_OK ? stripe_add_general(o->k, o->s, o->counter, o->by, &request) : err;
 }
 
 static enum err apply(struct changing *ch)
@@ -215,7 +215,7 @@ static enum err apply(struct changing *ch)
     if (kind == CHANGE_TTL) return key_set_ttl(o, ch->ttl);
     /* A baseline would make a drained duplicate look deleted, and it would never be corrected. */
     const bool subtracts = counter_has_receipts(o->k, (struct counter_name){ o->key.hash, ch->name });
-    return shard_drain_local(o->k, o->s, o->counter, o->by, subtracts, &ch->changed->applied);
+    return stripe_drain_local(o->k, o->s, o->counter, o->by, subtracts, &ch->changed->applied);
 }
 
 static enum err check_type(const struct change *change, const struct read_result *key)
@@ -277,7 +277,7 @@ static enum err change_locked(struct keyspace *k, uint64_t hash, struct bytes na
                               struct changed *ret_changed)
 {
     const struct key_ref key = key_of_counter(hash, name);
-    const struct reader_view by = keyspace_view(k, keyspace_shard(k, hash));
+    const struct reader_view by = keyspace_view(k, keyspace_stripe(k, hash));
     struct changing ch = { key_open(k, &key, by), name, change, ret_changed, EXPIRY_NEVER, { TTL_KEEP, 0 } };
     if (change->ttl == TTL_CHANGE_AT) ch.at_ms = change->at_ms;
     if (change->ttl == TTL_CHANGE_AFTER) ch.at_ms = view_ms(by) + change->at_ms;
@@ -320,7 +320,7 @@ enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, c
         *ret_changed = (struct changed){ 0 };
         return ERR_INVALID;
     }
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
     const enum err err = change_locked(k, hash, name, change, ret_changed);
     spinlock_give(&s->lock);
@@ -328,16 +328,16 @@ enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, c
 }
 
 /* A replay shows the present value, or 0 if text has replaced the number. */
-static struct changed replayed(struct keyspace *k, struct shard *s, uint32_t number, const struct change *change)
+static struct changed replayed(struct keyspace *k, struct stripe *s, uint32_t number, const struct change *change)
 {
     const struct reader_view by = keyspace_view(k, s);
     struct changed changed = {
         .applied = change->amount, .applied_fraction = change->fraction, .done = true, .is_replay = true
     };
     if (number == 0) return changed;
-    shard_read(k, s, number, by, &changed.before);
+    stripe_read(k, s, number, by, &changed.before);
     changed.after = changed.before;
-    const struct value value = shard_value(s, number, by, &changed.after);
+    const struct value value = stripe_value(s, number, by, &changed.after);
     if (value_number(&value, &changed.number) != ERR_OK) changed.number = 0;
     return changed;
 }
@@ -348,7 +348,7 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
     REQUIRE(change->kind == CHANGE_ADD && !change->saturate);
     *ret_changed = (struct changed){ 0 };
     if (!name_is_of_key(name)) return ERR_INVALID;
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     const struct counter_name key = { hash, name };
     uint32_t ref = 0;
     spinlock_take(&s->lock);

@@ -35,7 +35,7 @@ static struct explained_part explain_entry(const struct open_key *o, struct coun
     return (struct explained_part){
         .replica = *replicas_id(o->by.replicas, writer->replica),
         .is_local = writer->replica == atomic_load(&o->k->own) || entry_is_former(o->by.replicas, writer),
-        .seq = cell_entry(o->s, shard_cell(o->s, o->counter), writer->replica, &room).seq,
+        .seq = cell_entry(o->s, stripe_cell(o->s, o->counter), writer->replica, &room).seq,
         .cleared = cleared,
         .counts = { counts.amount, counts.fraction },
         .net = { cleared + counts.amount, counts.fraction },
@@ -45,9 +45,9 @@ static struct explained_part explain_entry(const struct open_key *o, struct coun
 static enum err explain_counter(const struct open_key *o, struct explanation *e)
 {
     struct counter_room room;
-    const struct counter_view view = shard_view(o->s, o->counter, &room);
+    const struct counter_view view = stripe_view(o->s, o->counter, &room);
     const struct lifetime lifetime = counter_lifetime(o->by.replicas, view, view_ms(o->by));
-    e->bytes = shard_counter_bytes(o->s, o->counter);
+    e->bytes = stripe_counter_bytes(o->s, o->counter);
     if (!explanation_is_of_number(e)) return ERR_OK;
     e->parts = mem_alloc(view.count * sizeof *e->parts);
     if (!e->parts) return ERR_NOMEM;
@@ -70,10 +70,10 @@ static uint64_t collection_bytes(const struct open_key *o)
     uint64_t bytes = 0;
     uint32_t cursor = 0, count = 0;
     for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
-        bytes += sizeof m.cell + shard_counter_bytes(o->s, m.cell);
+        bytes += sizeof m.cell + stripe_counter_bytes(o->s, m.cell);
     if (count > 0) bytes = bytes * coll->members.count / count;
     bytes += derived_index_bytes(o->s, coll);
-    return bytes + sizeof *coll + coll->key_len + (coll->head > 0 ? shard_counter_bytes(o->s, coll->head) : 0);
+    return bytes + sizeof *coll + coll->key_len + (coll->head > 0 ? stripe_counter_bytes(o->s, coll->head) : 0);
 }
 
 enum err keyspace_explain(struct keyspace *k, const struct key_ref *key, struct explanation *ret_explanation)

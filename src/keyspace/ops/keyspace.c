@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creating the keyspace, and the operations that any thread may call. replica.h has those of the node thread, and
- * shard.h the layout. */
+ * stripe.h the layout. */
 #include "keyspace/replica.h"
 
 #include "base/alloc.h"
@@ -15,40 +15,40 @@
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 
-#define SHARDS_MAX 65536u
+#define STRIPES_MAX 65536u
 
 enum err keyspace_new(const struct keyspace_options *options, struct keyspace **ret_keyspace)
 {
-    REQUIRE(options->shards > 0 && options->shards <= SHARDS_MAX);
-    REQUIRE((options->shards & (options->shards - 1)) == 0);
+    REQUIRE(options->stripes > 0 && options->stripes <= STRIPES_MAX);
+    REQUIRE((options->stripes & (options->stripes - 1)) == 0);
     struct keyspace *k = mem_alloc_zero(1, sizeof *k);
     if (!k) return ERR_NOMEM;
-    k->memory = mem_alloc_zero(options->shards + 1, sizeof(struct shard)); /* one more, to align the others */
-    k->before_images = mem_alloc_zero(options->shards, sizeof *k->before_images);
-    k->expiry_indexes = mem_alloc_zero(options->shards, sizeof *k->expiry_indexes);
-    k->gc_queues = mem_alloc_zero(options->shards, sizeof *k->gc_queues);
-    k->indexes = mem_alloc_zero(options->shards, sizeof *k->indexes);
+    k->memory = mem_alloc_zero(options->stripes + 1, sizeof(struct stripe)); /* one more, to align the others */
+    k->before_images = mem_alloc_zero(options->stripes, sizeof *k->before_images);
+    k->expiry_indexes = mem_alloc_zero(options->stripes, sizeof *k->expiry_indexes);
+    k->gc_queues = mem_alloc_zero(options->stripes, sizeof *k->gc_queues);
+    k->indexes = mem_alloc_zero(options->stripes, sizeof *k->indexes);
     k->usage = memory_usage_new(options);
     k->feed = mem_alloc_zero(1, sizeof *k->feed);
-    k->marks = mem_alloc_zero(marks_words(options->shards), sizeof *k->marks);
-    k->drained.shards = mem_alloc(options->shards * sizeof *k->drained.shards);
+    k->marks = mem_alloc_zero(marks_words(options->stripes), sizeof *k->marks);
+    k->drained.stripes = mem_alloc(options->stripes * sizeof *k->drained.stripes);
     k->receipts = receipts_new(options->hash_seed);
     if (!k->memory || !k->before_images || !k->expiry_indexes || !k->gc_queues || !k->indexes || !k->usage ||
-        !k->feed || !k->marks || !k->drained.shards || !k->receipts) {
-        keyspace_free(k); /* it has no shards yet */
+        !k->feed || !k->marks || !k->drained.stripes || !k->receipts) {
+        keyspace_free(k); /* it has no stripes yet */
         return ERR_NOMEM;
     }
-    uintptr_t align = _Alignof(struct shard);
-    k->shards = (struct shard *)(((uintptr_t)k->memory + align - 1) / align * align);
+    uintptr_t align = _Alignof(struct stripe);
+    k->stripes = (struct stripe *)(((uintptr_t)k->memory + align - 1) / align * align);
     atomic_init(&k->next, 1);
     k->replicas = options->replicas;
     k->hash_seed = options->hash_seed;
-    k->count = options->shards;
-    k->shift = 63 - (uint32_t)__builtin_ctz(options->shards);
+    k->count = options->stripes;
+    k->shift = 63 - (uint32_t)__builtin_ctz(options->stripes);
     for (uint32_t i = 0; i < k->count; i++) {
-        k->shards[i].number = 1;
-        k->shards[i].keyspace = k;
-        table_init(&k->shards[i]);
+        k->stripes[i].number = 1;
+        k->stripes[i].keyspace = k;
+        table_init(&k->stripes[i]);
     }
     *ret_keyspace = k;
     return ERR_OK;
@@ -58,8 +58,8 @@ void keyspace_free(struct keyspace *k)
 {
     if (!k) return;
     CHECK_INVARIANTS(keyspace_check(k));
-    for (uint32_t i = 0; i < k->count; i++) shard_release(k, &k->shards[i]);
-    mem_free(k->drained.shards);
+    for (uint32_t i = 0; i < k->count; i++) stripe_release(k, &k->stripes[i]);
+    mem_free(k->drained.stripes);
     receipts_free(k->receipts);
     if (k->feed) feed_release(k->feed);
     mem_free(k->feed);
@@ -94,10 +94,10 @@ void keyspace_size_hint(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
 void keyspace_refuse_writes(struct keyspace *k, enum err reason)
 {
     atomic_store_explicit(&k->refused, (int)reason, memory_order_relaxed);
-    /* Writers check for refusal under a shard's lock, so taking each lock waits for those that passed the check. */
+    /* Writers check for refusal under a stripe's lock, so taking each lock waits for those that passed the check. */
     for (uint32_t i = 0; reason != ERR_OK && i < k->count; i++) {
-        spinlock_take(&k->shards[i].lock);
-        spinlock_give(&k->shards[i].lock);
+        spinlock_take(&k->stripes[i].lock);
+        spinlock_give(&k->stripes[i].lock);
     }
 }
 
@@ -122,7 +122,7 @@ bool keyspace_has_collections(const struct keyspace *k)
 }
 
 /* For a name whose counter does not exist. */
-static void read_collection(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+static void read_collection(struct keyspace *k, struct stripe *s, uint64_t hash, struct bytes name,
                             struct read_result *reading)
 {
     struct name_parts parts;
@@ -132,20 +132,20 @@ static void read_collection(struct keyspace *k, struct shard *s, uint64_t hash, 
 }
 
 /* number is the counter's cell, or 0. */
-static inline void shard_read_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash,
-                                  struct bytes name, struct read_result *ret_reading)
+static inline void stripe_read_key(struct keyspace *k, struct stripe *s, uint32_t number, uint64_t hash,
+                                   struct bytes name, struct read_result *ret_reading)
 {
     *ret_reading = (struct read_result){ 0 };
-    if (number > 0) shard_read(k, s, number, keyspace_view(k, s), ret_reading);
-    if (!ret_reading->exists && shard_index(k, s)->count > 0) read_collection(k, s, hash, name, ret_reading);
+    if (number > 0) stripe_read(k, s, number, keyspace_view(k, s), ret_reading);
+    if (!ret_reading->exists && stripe_index(k, s)->count > 0) read_collection(k, s, hash, name, ret_reading);
 }
 
-static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+static enum err may_add(struct keyspace *k, struct stripe *s, uint32_t number, uint64_t hash, struct bytes name,
                         struct read_result *ret_reading)
 {
     if (!name_is_of_key(name)) return ERR_INVALID;
-    if (shard_index(k, s)->count == 0) return ERR_OK;
-    shard_read_key(k, s, number, hash, name, ret_reading);
+    if (stripe_index(k, s)->count == 0) return ERR_OK;
+    stripe_read_key(k, s, number, hash, name, ret_reading);
     if (ret_reading->type == KEY_COUNTER) return ERR_OK;
     return key_types[ret_reading->type].format_string ? ERR_NOT_INTEGER : ERR_WRONG_TYPE;
 }
@@ -153,15 +153,15 @@ static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, ui
 enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta,
                       struct read_result *ret_reading)
 {
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     void *retired = NULL;
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, name);
     enum err err = ERR_OK;
-    if (number == 0 || !shard_add_plain(k, s, number, delta, ret_reading)) {
+    if (number == 0 || !stripe_add_plain(k, s, number, delta, ret_reading)) {
         err = may_add(k, s, number, hash, name, ret_reading);
         if (err == ERR_OK)
-            err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k, s), ret_reading, &retired);
+            err = stripe_add_at(k, s, number, hash, name, delta, keyspace_view(k, s), ret_reading, &retired);
     }
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
@@ -172,20 +172,20 @@ enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int6
 
 void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct read_result *ret_reading)
 {
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
-    shard_read_key(k, s, table_find(s, hash, name), hash, name, ret_reading);
+    stripe_read_key(k, s, table_find(s, hash, name), hash, name, ret_reading);
     spinlock_give(&s->lock);
 }
 
 bool keyspace_expire(struct keyspace *k, uint32_t cells_max)
 {
     for (uint32_t i = 0; i < k->count && cells_max > 0; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         uint32_t ended;
         do {
             spinlock_take(&s->lock);
-            ended = shard_expire(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
+            ended = stripe_expire(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
             memory_usage_update(k, s);
             spinlock_give(&s->lock);
             cells_max -= ended;
@@ -199,11 +199,11 @@ uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_vola
     uint64_t count = 0;
     *ret_volatile = 0;
     for (uint32_t i = 0; i < k->count; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         spinlock_take(&s->lock);
-        (void)shard_expire(k, s, SLICE_ITEMS);
-        count += shard_index(k, s)->keys[db];
-        *ret_volatile += shard_index(k, s)->volatile_keys[db];
+        (void)stripe_expire(k, s, SLICE_ITEMS);
+        count += stripe_index(k, s)->keys[db];
+        *ret_volatile += stripe_index(k, s)->volatile_keys[db];
         spinlock_give(&s->lock);
     }
     return count;
@@ -214,11 +214,11 @@ uint64_t keyspace_count_volatile(const struct keyspace *k, uint64_t *ret_ended)
     uint64_t count = 0;
     *ret_ended = 0;
     for (uint32_t i = 0; i < k->count; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         spinlock_take(&s->lock);
-        (void)shard_expire(k, s, SLICE_ITEMS);
-        for (uint32_t db = 0; db < DATABASES; db++) count += shard_index(k, s)->volatile_keys[db];
-        *ret_ended += keyspace_expiry_index(k, s)->expired + shard_index(k, s)->timers.expired;
+        (void)stripe_expire(k, s, SLICE_ITEMS);
+        for (uint32_t db = 0; db < DATABASES; db++) count += stripe_index(k, s)->volatile_keys[db];
+        *ret_ended += keyspace_expiry_index(k, s)->expired + stripe_index(k, s)->timers.expired;
         spinlock_give(&s->lock);
     }
     return count;
@@ -228,22 +228,22 @@ uint64_t keyspace_count(const struct keyspace *k)
 {
     uint64_t count = 0;
     for (uint32_t i = 0; i < k->count; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         spinlock_take(&s->lock);
-        (void)shard_expire(k, s, SLICE_ITEMS);
+        (void)stripe_expire(k, s, SLICE_ITEMS);
         count += s->existing;
         spinlock_give(&s->lock);
     }
     return count;
 }
 
-static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                        keyspace_visitor *visitor, void *context)
+static void stripe_visit(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                         keyspace_visitor *visitor, void *context)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     struct read_result reading;
     struct name_buffer room;
-    shard_read(k, s, number, by, &reading);
+    stripe_read(k, s, number, by, &reading);
     struct visit visit = {
         .name = cell_name(s, c, &room),
         .cell = cell_ref_of(k, s, number),
@@ -256,7 +256,7 @@ static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t numb
     };
     struct value whole;
     if (reading.form != VALUE_INTEGER) {
-        whole = shard_value(s, number, by, &reading);
+        whole = stripe_value(s, number, by, &reading);
         visit.whole = &whole;
     }
     cell_visit_durable(s, c, &visit, visitor, context);
@@ -269,19 +269,19 @@ uint32_t visit_before_images(const struct visit *visit, const struct replica_ent
 }
 
 /* A reused cell holds a counter that was created after the walk began, which need not be visited. */
-static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t from, uint32_t cells_max,
-                           keyspace_visitor *visitor, void *context)
+static uint32_t stripe_walk(const struct keyspace *k, struct stripe *s, uint32_t from, uint32_t cells_max,
+                            keyspace_visitor *visitor, void *context)
 {
     spinlock_take(&s->lock);
     const struct reader_view by = keyspace_view(k, s);
-    uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the shard may have been emptied */
+    uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the stripe may have been emptied */
     uint32_t count = left < cells_max ? left : cells_max;
     /* Prefetch the cells of the next slice, and the heap memory of this one. */
-    for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
-    if (shard_uses_much_heap(s))
-        for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(s, shard_cell(s, from + i));
+    for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(stripe_cell(s, from + i));
+    if (stripe_uses_much_heap(s))
+        for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(s, stripe_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
-        if (!cell_is_free(shard_cell(s, from + i))) shard_visit(k, s, from + i, by, visitor, context);
+        if (!cell_is_free(stripe_cell(s, from + i))) stripe_visit(k, s, from + i, by, visitor, context);
     }
     spinlock_give(&s->lock);
     return count;
@@ -289,34 +289,34 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
 
 bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor, void *context)
 {
-    while (cells_max > 0 && walk->shard < k->count) {
+    while (cells_max > 0 && walk->stripe < k->count) {
         uint32_t wanted = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
-        uint32_t visited = shard_walk(k, &k->shards[walk->shard], walk->cell, wanted, visitor, context);
+        uint32_t visited = stripe_walk(k, &k->stripes[walk->stripe], walk->cell, wanted, visitor, context);
         cells_max -= visited;
         walk->cell += visited;
         if (visited == wanted) continue;
-        *walk = (struct walk){ .shard = walk->shard + 1 };
-        cells_max--; /* many shards may be empty, and a slice must stay short */
+        *walk = (struct walk){ .stripe = walk->stripe + 1 };
+        cells_max--; /* many stripes may be empty, and a slice must stay short */
     }
-    return walk->shard < k->count;
+    return walk->stripe < k->count;
 }
 
-/* Tries one cell, or skips a shard in which nothing exists. */
+/* Tries one cell, or skips a stripe in which nothing exists. */
 static bool visit_next(struct keyspace *k, struct walk *walk, keyspace_visitor *visitor, void *context)
 {
-    const uint32_t shard = walk->shard % k->count;
-    struct shard *s = &k->shards[shard];
+    const uint32_t stripe = walk->stripe % k->count;
+    struct stripe *s = &k->stripes[stripe];
     struct read_result reading = { .exists = false };
     spinlock_take(&s->lock);
     const uint32_t used = s->existing > 0 ? s->cells.used : 0;
     const uint32_t number = used > 0 ? walk->cell % used + 1 : 0;
     if (number > 0) {
         const struct reader_view by = keyspace_view(k, s);
-        shard_read(k, s, number, by, &reading);
-        if (reading.exists) shard_visit(k, s, number, by, visitor, context);
+        stripe_read(k, s, number, by, &reading);
+        if (reading.exists) stripe_visit(k, s, number, by, visitor, context);
     }
     spinlock_give(&s->lock);
-    *walk = number < used ? (struct walk){ shard, number } : (struct walk){ .shard = shard + 1 };
+    *walk = number < used ? (struct walk){ stripe, number } : (struct walk){ .stripe = stripe + 1 };
     return reading.exists;
 }
 

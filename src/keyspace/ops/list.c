@@ -8,7 +8,7 @@
 static void listed_set(struct listed *l, cell_ref cell, const struct name_parts *parts,
                        const struct read_result *reading)
 {
-    l->at = (struct walk){ .shard = (uint32_t)(cell >> 32), .cell = (uint32_t)cell - 1 };
+    l->at = (struct walk){ .stripe = (uint32_t)(cell >> 32), .cell = (uint32_t)cell - 1 };
     l->reading = *reading;
     l->type = KEY_COUNTER;
     l->db = parts->db;
@@ -36,9 +36,9 @@ static void list_counter(void *context, const struct visit *visit)
 }
 
 /* These two return false if the number is unused. */
-static bool read_collection(struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
+static bool read_collection(struct keyspace *k, struct stripe *s, uint32_t number, struct listed *ret_listed)
 {
-    const struct collection *coll = index_at(shard_index(k, s), number & ~CELL_IS_COLLECTION);
+    const struct collection *coll = index_at(stripe_index(k, s), number & ~CELL_IS_COLLECTION);
     if (!coll) return false;
     const struct key_ref key = collection_key(coll);
     const struct open_key o = key_open(k, &key, keyspace_view(k, s));
@@ -50,23 +50,23 @@ static bool read_collection(struct keyspace *k, struct shard *s, uint32_t number
     return true;
 }
 
-static bool read_counter(const struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
+static bool read_counter(const struct keyspace *k, struct stripe *s, uint32_t number, struct listed *ret_listed)
 {
-    if (number > s->cells.used || cell_is_free(shard_cell(s, number))) return false;
-    const struct name_parts parts = cell_name_parts(s, shard_cell(s, number));
+    if (number > s->cells.used || cell_is_free(stripe_cell(s, number))) return false;
+    const struct name_parts parts = cell_name_parts(s, stripe_cell(s, number));
     struct read_result reading;
-    shard_read(k, s, number, keyspace_view(k, s), &reading);
+    stripe_read(k, s, number, keyspace_view(k, s), &reading);
     listed_set(ret_listed, cell_ref_of(k, s, number), &parts, &reading);
     return parts.kind == NAME_COUNTER;
 }
 
 static void list_next_collection(struct keyspace *k, struct walk *walk, struct key_list *list)
 {
-    struct shard *s = &k->shards[walk->shard];
+    struct stripe *s = &k->stripes[walk->stripe];
     struct listed *l = &list->keys[list->count];
     spinlock_take(&s->lock);
-    if ((walk->cell & ~CELL_IS_COLLECTION) >= shard_index(k, s)->used)
-        *walk = (struct walk){ walk->shard + 1, CELL_IS_COLLECTION };
+    if ((walk->cell & ~CELL_IS_COLLECTION) >= stripe_index(k, s)->used)
+        *walk = (struct walk){ walk->stripe + 1, CELL_IS_COLLECTION };
     else if (read_collection(k, s, ++walk->cell, l))
         list->count += list_matches(list, l->db, bytes_of(l->name, l->name_len));
     spinlock_give(&s->lock);
@@ -77,16 +77,16 @@ bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, st
     REQUIRE(cells_max <= LIST_KEYS_MAX);
     list->count = 0;
     if (walk->cell & CELL_IS_COLLECTION) {
-        for (; cells_max > 0 && walk->shard < k->count; cells_max--) list_next_collection(k, walk, list);
+        for (; cells_max > 0 && walk->stripe < k->count; cells_max--) list_next_collection(k, walk, list);
     } else if (!keyspace_walk(k, walk, cells_max, list_counter, list) && keyspace_has_collections(k)) {
         *walk = WALK_FIRST_COLLECTION;
     }
-    return walk->shard < k->count;
+    return walk->stripe < k->count;
 }
 
 bool keyspace_read_feed_key(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed)
 {
-    struct shard *s = cell_ref_shard(k, record->cell);
+    struct stripe *s = cell_ref_stripe(k, record->cell);
     struct listed *l = ret_listed;
     const uint32_t number = (uint32_t)record->cell;
     spinlock_take(&s->lock);

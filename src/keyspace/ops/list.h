@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* list: a copy of one key, for scans and notifications that use it after the shard's lock is released. */
+/* list: a copy of one key, for scans and notifications that use it after the stripe's lock is released. */
 #ifndef QUIPU_KEYSPACE_OPS_LIST_H
 #define QUIPU_KEYSPACE_OPS_LIST_H
 

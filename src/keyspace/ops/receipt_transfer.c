@@ -104,7 +104,7 @@ static enum err touch_counter(struct open_key *o, uint64_t *commit)
     enum err err = key_read_as(o, KEY_COUNTER, &before);
     if (err == ERR_OK) err = key_reserve_counter(o);
     if (err == ERR_OK)
-        err = shard_add_general(o->k, o->s, o->counter, o->by, &(struct add_request){ .is_decimal = true });
+        err = stripe_add_general(o->k, o->s, o->counter, o->by, &(struct add_request){ .is_decimal = true });
     if (err == ERR_OK && !before.exists) err = key_assign(o, &(struct assign_request){ .kind = ASSIGN_DELETE });
     key_read(o, &after);
     *commit = after.commit;

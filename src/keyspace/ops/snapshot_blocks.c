@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The visitor runs under a shard's lock, where the sink must not be called. So each replica has an open block, and
+/* The visitor runs under a stripe's lock, where the sink must not be called. So each replica has an open block, and
  * finished blocks are queued until the end of the step. */
 #include "keyspace/ops/snapshot_blocks.h"
 

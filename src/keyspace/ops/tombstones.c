@@ -5,21 +5,21 @@
 
 #define SAMPLE_STRIDE UINT64_C(2654435761) /* a prime: visits cells without following a pattern in their use */
 
-static bool is_garbage(const struct shard *s, const struct cell *c)
+static bool is_garbage(const struct stripe *s, const struct cell *c)
 {
     if (!cell_is_in_collection(c)) return !cell_exists(c);
     const struct collection *coll = collection_of(s, c);
     return cell_is_member(c) ? collection_group(coll, c).state >= GROUP_ENDED : coll->length == 0;
 }
 
-static void sample_shard(const struct shard *s, struct tombstones *sample)
+static void sample_stripe(const struct stripe *s, struct tombstones *sample)
 {
     for (uint32_t i = 0; i < SLICE_ITEMS && i < s->cells.used; i++) {
         const uint32_t number = 1 + (uint32_t)(i * SAMPLE_STRIDE % s->cells.used);
-        const struct cell *c = shard_cell(s, number);
+        const struct cell *c = stripe_cell(s, number);
         if (cell_is_free(c) || !is_garbage(s, c)) continue;
         sample->count++;
-        sample->bytes += shard_counter_bytes(s, number);
+        sample->bytes += stripe_counter_bytes(s, number);
     }
 }
 
@@ -27,11 +27,11 @@ struct tombstones keyspace_tombstones(const struct keyspace *k)
 {
     struct tombstones sample = { 0 };
     uint64_t count = 0;
-    for (struct shard *s = k->shards; s < k->shards + k->count; s++) {
+    for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
         spinlock_take(&s->lock);
         const uint64_t here =
-            s->cells.used - shard_gc_queue(k, s)->free_count - s->existing - shard_index(k, s)->live_heads;
-        if (here > 0) sample_shard(s, &sample);
+            s->cells.used - stripe_gc_queue(k, s)->free_count - s->existing - stripe_index(k, s)->live_heads;
+        if (here > 0) sample_stripe(s, &sample);
         spinlock_give(&s->lock);
         count += here;
     }

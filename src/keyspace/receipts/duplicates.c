@@ -47,13 +47,13 @@ static uint32_t suspect_receipt(const struct receipts *r, const struct suspect *
 
 static struct counter_view view_of(const struct examination *e, uint32_t number, struct counter_room *room)
 {
-    return number > 0 ? shard_view(e->key->s, number, room) : (struct counter_view){ 0 };
+    return number > 0 ? stripe_view(e->key->s, number, room) : (struct counter_view){ 0 };
 }
 
-static struct lifetime lifetime_of(const struct shard *s, uint32_t number, struct reader_view by,
+static struct lifetime lifetime_of(const struct stripe *s, uint32_t number, struct reader_view by,
                                    struct counter_view view, struct counter_room *head)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     return cell_is_in_collection(c) ? collection_lifetime(s, collection_of(s, c), by, head)
                                     : counter_lifetime(by.replicas, view, view_ms(by));
 }
@@ -207,15 +207,15 @@ static void examine_suspect(struct examination *e, uint32_t ref)
 /* The generation for a correction that is due in `g`; 0 if it has to wait. A receipt names only a commit, so the
  * correction must be in the first part that its commit adds to. The own open part serves if it ends with `g`, and is
  * taken if the counter is busy or already has many parts. */
-static generation_id correction_generation(const struct shard *s, uint32_t number, struct reader_view by,
+static generation_id correction_generation(const struct stripe *s, uint32_t number, struct reader_view by,
                                            generation_id g)
 {
     struct counter_room room;
-    const struct counter_view view = shard_view(s, number, &room);
+    const struct counter_view view = stripe_view(s, number, &room);
     const struct replica_entry *own = view_find(view, atomic_load_explicit(&s->keyspace->own, memory_order_relaxed));
     if (!own) return g;
     const struct part_list parts = own->entry.extras ? own->entry.extras->parts : (struct part_list){ 0 };
-    const bool is_busy = shard_cell(s, number)->pending != 0;
+    const bool is_busy = stripe_cell(s, number)->pending != 0;
     if (is_busy && parts.count > 0 && parts.items[parts.count - 1].seq == own->entry.seq) return 0;
     if (!entry_has_open_part(&own->entry) || (!is_busy && parts.count < CLOSED_PARTS_GOAL)) return g;
     struct counter_room head;
@@ -233,7 +233,7 @@ static void correct_coarser_buckets(const struct open_key *o, struct bucket leaf
         struct bucket_name room;
         const struct bytes name = bucket_encode(bucket_at(r, bucket_start_ms(leaf)), &room);
         const uint32_t cell = key_member_find(o, KEY_METER, name).cell;
-        if (cell > 0 && shard_add_general(o->k, o->s, cell, o->by, request) != ERR_OK) return;
+        if (cell > 0 && stripe_add_general(o->k, o->s, cell, o->by, request) != ERR_OK) return;
     }
 }
 
@@ -243,7 +243,7 @@ static bool correct(const struct examination *e)
     const struct open_key *o = e->key;
     const uint32_t number = e->cell;
     struct name_buffer room;
-    struct counter_name name = { .name = cell_name(o->s, shard_cell(o->s, number), &room) };
+    struct counter_name name = { .name = cell_name(o->s, stripe_cell(o->s, number), &room) };
     if (name.name.ptr != room.bytes) name.name.ptr = memcpy(room.bytes, name.name.ptr, name.name.len);
     name.hash = keyspace_hash(o->k, name.name);
     const struct add_request request = { .delta = e->correction.delta,
@@ -257,14 +257,14 @@ static bool correct(const struct examination *e)
     spinlock_give(&e->r->lock);
     if (err != ERR_OK) return false;
     err = keyspace_may_write(o->k);
-    if (err == ERR_OK) err = shard_add_general(o->k, o->s, number, o->by, &request);
+    if (err == ERR_OK) err = stripe_add_general(o->k, o->s, number, o->by, &request);
     receipt_conclude(o->k, o->s, name, ref, err == ERR_OK);
     struct bucket leaf;
     if (err == ERR_OK && meter_bucket_of_name(name.name, &leaf)) correct_coarser_buckets(o, leaf, &request);
     return err == ERR_OK;
 }
 
-/* A copy, since a worker may abandon the receipt before the shard is locked. Empty if it has been dropped. */
+/* A copy, since a worker may abandon the receipt before the stripe is locked. Empty if it has been dropped. */
 static struct bytes suspect_name(struct receipts *r, const struct suspect *suspect, struct name_buffer *room)
 {
     spinlock_take(&r->lock);

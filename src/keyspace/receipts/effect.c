@@ -68,7 +68,7 @@ generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct 
     return g != GENERATION_DISCARDED ? g : 0;
 }
 
-uint32_t receipt_cell(const struct keyspace *k, const struct shard *s, uint32_t ref)
+uint32_t receipt_cell(const struct keyspace *k, const struct stripe *s, uint32_t ref)
 {
     const struct bytes name = receipt_name(k->receipts, ref);
     return table_find(s, keyspace_hash(k, name), name);
@@ -94,18 +94,18 @@ uint32_t meter_receipt_scope(const struct open_key *o)
 }
 
 /* Also notes what a WAIT after a replay has to cover. */
-static bool is_relied_on(const struct keyspace *k, const struct shard *s, uint32_t ref)
+static bool is_relied_on(const struct keyspace *k, const struct stripe *s, uint32_t ref)
 {
     const struct receipts *r = k->receipts;
     struct receipt_log *log = receipt_chunk_of(r, ref)->log;
     const uint32_t number = log && log != r->own && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
     struct counter_room room;
-    const uint64_t entry_seq = number > 0 ? cell_entry(s, shard_cell(s, number), log->replica, &room).seq : 0;
+    const uint64_t entry_seq = number > 0 ? cell_entry(s, stripe_cell(s, number), log->replica, &room).seq : 0;
     if (number > 0 && entry_seq > log->replayed_seq) log->replayed_seq = entry_seq;
     return receipt_is_in_force(r, ref, entry_seq);
 }
 
-enum err receipt_look_up(const struct keyspace *k, const struct shard *s, struct counter_name name,
+enum err receipt_look_up(const struct keyspace *k, const struct stripe *s, struct counter_name name,
                          struct request_id id, decimal amount)
 {
     const struct receipts *r = k->receipts;
@@ -123,7 +123,7 @@ bool receipt_counts_in_meter(const struct open_key *o, uint32_t ref)
     if (cell == 0) return false;
     struct counter_room room, head;
     const struct lifetime l = collection_lifetime(o->s, key_collection(o), o->by, &head);
-    return receipt_counts(o->k, ref, shard_view(o->s, cell, &room), &l);
+    return receipt_counts(o->k, ref, stripe_view(o->s, cell, &room), &l);
 }
 
 /* For a receipt of a bucket. */
@@ -212,7 +212,7 @@ static enum err add_receipt(struct keyspace *k, struct counter_name name, struct
     return err == ERR_OK ? receipts_add_pending(k->receipts, name, &data, ret_ref) : err;
 }
 
-enum err receipt_reserve(struct keyspace *k, const struct shard *s, struct counter_name name, struct request_id id,
+enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct counter_name name, struct request_id id,
                          decimal amount, uint32_t *ret_ref)
 {
     struct receipts *r = k->receipts;
@@ -267,14 +267,14 @@ bool counter_has_receipts(const struct keyspace *k, struct counter_name name)
     return has_receipts;
 }
 
-void receipt_conclude(const struct keyspace *k, const struct shard *s, struct counter_name name, uint32_t ref,
+void receipt_conclude(const struct keyspace *k, const struct stripe *s, struct counter_name name, uint32_t ref,
                       bool was_applied)
 {
     struct receipts *r = k->receipts;
     uint32_t tag = 0;
     if (was_applied) {
         struct counter_room room;
-        const struct counter_view view = shard_view(s, table_find(s, name.hash, name.name), &room);
+        const struct counter_view view = stripe_view(s, table_find(s, name.hash, name.name), &room);
         const struct replica_entry *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
         if (own) tag = reset_tag(own->entry.extras);
         if (tag == 0) return;
@@ -286,7 +286,7 @@ void receipt_conclude(const struct keyspace *k, const struct shard *s, struct co
 }
 
 /* The cell's own entry has just been sealed. */
-static void counter_seal_receipts(const struct keyspace *k, const struct shard *s, const struct cell *cell)
+static void counter_seal_receipts(const struct keyspace *k, const struct stripe *s, const struct cell *cell)
 {
     struct receipts *r = k->receipts;
     struct name_buffer name_room;
@@ -313,7 +313,7 @@ static void counter_seal_receipts(const struct keyspace *k, const struct shard *
     spinlock_give(&r->lock);
 }
 
-void shard_seal_receipts(const struct keyspace *k, const struct shard *s, const struct batch *batch, uint32_t first)
+void stripe_seal_receipts(const struct keyspace *k, const struct stripe *s, const struct batch *batch, uint32_t first)
 {
     const bool skips_coarse = atomic_load_explicit(&k->receipts->pending_coarse, memory_order_relaxed) == 0;
     for (uint32_t i = first; i < batch->count; i++) {

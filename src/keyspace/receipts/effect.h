@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* effect: how a receipt relates to its counter's entries. Everything here needs the lock of the counter's shard. */
+/* effect: how a receipt relates to its counter's entries. Everything here needs the lock of the counter's stripe. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_EFFECT_H
 #define QUIPU_KEYSPACE_RECEIPTS_EFFECT_H
 
@@ -42,9 +42,9 @@ bool receipt_counts_in_meter(const struct open_key *o, uint32_t ref);
 /* The scope of the open meter's ids, or 0 if it has no receipts. */
 uint32_t meter_receipt_scope(const struct open_key *o);
 /* The cell of the receipt's counter, or 0. */
-uint32_t receipt_cell(const struct keyspace *k, const struct shard *s, uint32_t ref);
+uint32_t receipt_cell(const struct keyspace *k, const struct stripe *s, uint32_t ref);
 /* ERR_EXISTS for a replay, ERR_ID_REUSED, or ERR_OK if the id is new. */
-MUST_USE enum err receipt_look_up(const struct keyspace *k, const struct shard *s, struct counter_name name,
+MUST_USE enum err receipt_look_up(const struct keyspace *k, const struct stripe *s, struct counter_name name,
                                   struct request_id id, decimal amount);
 
 struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event);
@@ -53,7 +53,7 @@ struct event_copies event_copies_find(const struct open_key *o, const struct eve
 
 /* Call before an increment of a counter or a member, which cannot be undone, and receipt_conclude after it. Fails as
  * receipt_look_up does, or with ERR_IDS_FULL or ERR_NOMEM. */
-MUST_USE enum err receipt_reserve(struct keyspace *k, const struct shard *s, struct counter_name name,
+MUST_USE enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct counter_name name,
                                   struct request_id id, decimal amount, uint32_t *ret_ref);
 /* The same for the leaf of an event that its meter is to remember. An earlier attempt makes it a replay only while
  * that counts. With is_stored the meter has the event, and it always fails. */
@@ -67,14 +67,14 @@ MUST_USE enum err receipt_reserve_witness(const struct open_key *o, struct count
 bool meter_has_witnesses(const struct open_key *o);
 bool counter_has_receipts(const struct keyspace *k, struct counter_name name);
 /* Keeps a new pending receipt if its increment was applied, and cancels it otherwise. */
-void receipt_conclude(const struct keyspace *k, const struct shard *s, struct counter_name name, uint32_t ref,
+void receipt_conclude(const struct keyspace *k, const struct stripe *s, struct counter_name name, uint32_t ref,
                       bool was_applied);
 
 static inline bool keyspace_has_pending_receipts(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->receipts->pending, memory_order_relaxed) > 0;
 }
-/* A commit has sealed the batch's entries from `first` on, without unlocking the shard since. May set seal_failed. */
-void shard_seal_receipts(const struct keyspace *k, const struct shard *s, const struct batch *batch, uint32_t first);
+/* A commit has sealed the batch's entries from `first` on, without unlocking the stripe since. May set seal_failed. */
+void stripe_seal_receipts(const struct keyspace *k, const struct stripe *s, const struct batch *batch, uint32_t first);
 
 #endif

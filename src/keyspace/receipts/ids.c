@@ -5,7 +5,7 @@
 
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id)
 {
-    struct shard *s = keyspace_shard(k, hash);
+    struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
     spinlock_take(&k->receipts->lock);
     const enum err err = receipt_look_up(k, s, (struct counter_name){ hash, name }, id, 0);

@@ -12,7 +12,7 @@
  *  (4) Receipts of meters are not abandoned, because complete answers depend on them. Their chunks are kept instead,
  *      and count against the memory limit of the keys. So do receipts with a trailer (trailers.h), from the start.
  *
- * One lock guards the store. It may be taken while a shard is locked, but not the reverse. */
+ * One lock guards the store. It may be taken while a stripe is locked, but not the reverse. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_RECEIPTS_H
 #define QUIPU_KEYSPACE_RECEIPTS_RECEIPTS_H
 
@@ -193,7 +193,7 @@ uint32_t receipt_trailer(const struct receipts *r, uint32_t ref);               
 /* The request_ids that may have a duplicate in a meter's scope. Valid until the store changes. */
 struct bytes receipts_contested(struct receipts *r, uint32_t scope);
 
-/* These three also need the lock of the counter's shard. */
+/* These three also need the lock of the counter's stripe. */
 MUST_USE enum err receipts_add_pending(struct receipts *r, struct counter_name name, const struct receipt_data *data,
                                        uint32_t *ret_ref);
 void receipts_cancel_pending(struct receipts *r, uint32_t ref); /* the counter's first pending receipt */

@@ -6,7 +6,7 @@
 struct range_snapshot *range_snapshot_new(const struct open_key *o, const struct order_tree *tree,
                                           struct rank_span span, bool is_reversed)
 {
-    struct key_index *x = shard_index(o->k, o->s);
+    struct key_index *x = stripe_index(o->k, o->s);
     struct range_snapshot *snapshot =
         mem_alloc(sizeof *snapshot + span.count * sizeof *snapshot->items + o->key.name.len);
     if (!snapshot) return NULL;
@@ -20,7 +20,7 @@ struct range_snapshot *range_snapshot_new(const struct open_key *o, const struct
 void range_snapshot_free(struct range_snapshot *snapshot)
 {
     const struct keyspace *k = snapshot->k;
-    struct range_snapshot **link = &shard_index(k, keyspace_shard(k, snapshot->key.hash))->snapshots;
+    struct range_snapshot **link = &stripe_index(k, keyspace_stripe(k, snapshot->key.hash))->snapshots;
     while (*link != snapshot) link = &(*link)->next;
     *link = snapshot->next;
     cell_set_release(&snapshot->freed);
@@ -29,7 +29,7 @@ void range_snapshot_free(struct range_snapshot *snapshot)
 
 void range_snapshot_discard(struct range_snapshot *snapshot)
 {
-    struct shard *s = keyspace_shard(snapshot->k, snapshot->key.hash);
+    struct stripe *s = keyspace_stripe(snapshot->k, snapshot->key.hash);
     spinlock_take(&s->lock);
     range_snapshot_free(snapshot);
     spinlock_give(&s->lock);

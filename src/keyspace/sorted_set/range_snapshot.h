@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* range_snapshot: the scores and cells of a range at one moment, so that it can be worked through in slices while its
- * members move. It copies no names. Instead the shard reports the cells that it frees, and those are skipped.
- * Private to the keyspace; call under the shard's lock. */
+ * members move. It copies no names. Instead the stripe reports the cells that it frees, and those are skipped.
+ * Private to the keyspace; call under the stripe's lock. */
 #ifndef QUIPU_KEYSPACE_SORTED_SET_RANGE_SNAPSHOT_H
 #define QUIPU_KEYSPACE_SORTED_SET_RANGE_SNAPSHOT_H
 
@@ -10,7 +10,7 @@
 #include "keyspace/sorted_set/sorted_set.h"
 
 struct range_snapshot {
-    struct range_snapshot *next; /* of its shard */
+    struct range_snapshot *next; /* of its stripe */
     struct keyspace *k;
     struct key_ref key; /* its name follows the items */
     uint32_t collection;

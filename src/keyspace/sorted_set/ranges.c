@@ -108,9 +108,9 @@ struct page_record {
     size_t name_len;
 };
 
-static void page_put(struct scored_page *page, const struct shard *s, struct order_item item)
+static void page_put(struct scored_page *page, const struct stripe *s, struct order_item item)
 {
-    const struct bytes name = cell_stored_bytes(shard_cell(s, item.id));
+    const struct bytes name = cell_stored_bytes(stripe_cell(s, item.id));
     const struct page_record record = { item.score, name.len };
     uint8_t *room = buffer_reserve(&page->bytes, sizeof record + name.len);
     if (!room) return;
@@ -161,7 +161,7 @@ void scored_page_release(struct scored_page *page)
 
 /* Reading */
 
-static enum err fill_page(struct scored_page *page, const struct shard *s)
+static enum err fill_page(struct scored_page *page, const struct stripe *s)
 {
     struct range_snapshot *rest = page->rest;
     if (rest->has_failed) return ERR_NOMEM;
@@ -194,7 +194,7 @@ enum err keyspace_range_read(struct keyspace *k, const struct key_ref *key, cons
 
 enum err scored_page_advance(struct scored_page *page)
 {
-    struct shard *s = keyspace_shard(page->rest->k, page->rest->key.hash);
+    struct stripe *s = keyspace_stripe(page->rest->k, page->rest->key.hash);
     page->read = page->bytes.len = 0;
     spinlock_take(&s->lock);
     const enum err err = fill_page(page, s);
@@ -247,12 +247,12 @@ static void removal_free(void *state)
     mem_free(r);
 }
 
-static bool has_room_to_pop(const struct removal *r, const struct shard *s)
+static bool has_room_to_pop(const struct removal *r, const struct stripe *s)
 {
     if (!r->pops || !keyspace_is_capped(s->keyspace)) return true;
     size_t bytes = 0;
     for (uint32_t i = 0; i < r->snapshot->count; i++)
-        bytes += sizeof(struct page_record) + cell_stored_bytes(shard_cell(s, r->snapshot->items[i].id)).len;
+        bytes += sizeof(struct page_record) + cell_stored_bytes(stripe_cell(s, r->snapshot->items[i].id)).len;
     return key_admit_pop(r->snapshot->k, &r->page->bytes, r->snapshot->count, bytes) == ERR_OK;
 }
 

@@ -49,16 +49,16 @@ static void score_index_release(struct key_index *x, const struct collection *co
     x->score_indexes[coll->number - 1] = NULL;
 }
 
-const struct order_tree *score_index_tree(const struct shard *s, const struct collection *coll)
+const struct order_tree *score_index_tree(const struct stripe *s, const struct collection *coll)
 {
     static const struct order_tree empty;
-    const struct score_index *index = score_index_of(shard_index(s->keyspace, s), coll);
+    const struct score_index *index = score_index_of(stripe_index(s->keyspace, s), coll);
     return index ? &index->by_score : &empty;
 }
 
-static size_t score_index_bytes(const struct shard *s, const struct collection *coll)
+static size_t score_index_bytes(const struct stripe *s, const struct collection *coll)
 {
-    const struct score_index *index = score_index_of(shard_index(s->keyspace, s), coll);
+    const struct score_index *index = score_index_of(stripe_index(s->keyspace, s), coll);
     return index ? bytes_of_index(index) : 0;
 }
 
@@ -69,17 +69,17 @@ static bool cell_is_ranked(const struct cell *c)
     return cell_name_kind(c) == NAME_SCORED;
 }
 
-static struct bytes name_of_cell(const void *shard, uint32_t number)
+static struct bytes name_of_cell(const void *stripe, uint32_t number)
 {
-    return cell_stored_bytes(shard_cell(shard, number));
+    return cell_stored_bytes(stripe_cell(stripe, number));
 }
 
-struct order_key score_index_key(const struct shard *s, enum order_by by, double score, struct bytes name)
+struct order_key score_index_key(const struct stripe *s, enum order_by by, double score, struct bytes name)
 {
     return (struct order_key){ by, { score, 0 }, name, name_of_cell, s };
 }
 
-static struct order_key key_by_score(const struct shard *s, struct order_item item)
+static struct order_key key_by_score(const struct stripe *s, struct order_item item)
 {
     return (struct order_key){ ORDER_BY_SCORE_AND_NAME, item, name_of_cell(s, item.id), name_of_cell, s };
 }
@@ -117,7 +117,7 @@ static enum err index_all_cells(struct score_index *index)
 }
 
 /* After ERR_NOMEM the two trees may disagree. */
-static enum err place(const struct shard *s, struct score_index *index, struct order_item item, bool exists)
+static enum err place(const struct stripe *s, struct score_index *index, struct order_item item, bool exists)
 {
     const bool is_indexed = index->by_cell.count > 0;
     struct order_item *indexed = is_indexed ? look_up(index, item.id) : NULL;
@@ -142,16 +142,17 @@ static enum err place(const struct shard *s, struct score_index *index, struct o
 
 /* Following changes */
 
-bool member_score(struct shard *s, uint32_t number, struct reader_view by, double *ret_score, uint64_t *commit)
+bool member_score(struct stripe *s, uint32_t number, struct reader_view by, double *ret_score, uint64_t *commit)
 {
     struct read_result reading;
-    shard_read(s->keyspace, s, number, by, &reading);
+    stripe_read(s->keyspace, s, number, by, &reading);
     if (reading.commit > *commit) *commit = reading.commit;
     *ret_score = (double)reading.value;
     if (!reading.exists) return false;
-    const struct bytes assigned = reading.form == VALUE_TEXT ? (struct bytes){ 0 } : shard_assigned_text(s, number, by);
+    const struct bytes assigned =
+        reading.form == VALUE_TEXT ? (struct bytes){ 0 } : stripe_assigned_text(s, number, by);
     if (reading.form != VALUE_INTEGER || assigned.ptr) {
-        const struct value value = shard_value(s, number, by, &reading);
+        const struct value value = stripe_value(s, number, by, &reading);
         *ret_score = score_of_member(&value, assigned);
     }
     return true;
@@ -160,7 +161,7 @@ bool member_score(struct shard *s, uint32_t number, struct reader_view by, doubl
 void member_refine_value(const struct open_key *o, const struct key_member *m, struct value *value,
                          struct decimal_text *room)
 {
-    const struct bytes assigned = shard_assigned_text(o->s, m->cell, o->by);
+    const struct bytes assigned = stripe_assigned_text(o->s, m->cell, o->by);
     if (!assigned.ptr) return;
     struct score_text text;
     _Static_assert(sizeof text <= sizeof *room, "the room holds any score");
@@ -168,9 +169,9 @@ void member_refine_value(const struct open_key *o, const struct key_member *m, s
     if (value->form == VALUE_TEXT) value->text.ptr = memcpy(room->bytes, value->text.ptr, value->text.len);
 }
 
-static enum err follow(struct shard *s, struct collection *coll, uint32_t number, struct reader_view by)
+static enum err follow(struct stripe *s, struct collection *coll, uint32_t number, struct reader_view by)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     uint64_t commit = 0;
     double score;
     const bool exists = member_score(s, number, by, &score, &commit);
@@ -189,14 +190,14 @@ static enum err follow(struct shard *s, struct collection *coll, uint32_t number
     return err;
 }
 
-static void score_index_follow(struct shard *s, uint32_t number, struct reader_view by)
+static void score_index_follow(struct stripe *s, uint32_t number, struct reader_view by)
 {
-    if (follow(s, collection_of(s, shard_cell(s, number)), number, by) != ERR_OK) mem_tolerate_failure();
+    if (follow(s, collection_of(s, stripe_cell(s, number)), number, by) != ERR_OK) mem_tolerate_failure();
 }
 
-static void score_index_invalidate(struct shard *s, struct collection *coll)
+static void score_index_invalidate(struct stripe *s, struct collection *coll)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     struct score_index *index = score_index_of(x, coll);
     coll->is_unranked = coll->is_ungrouped || groups_count_live(&coll->groups, KEY_SORTED_SET) > 0;
     if (!coll->is_unranked)
@@ -205,16 +206,16 @@ static void score_index_invalidate(struct shard *s, struct collection *coll)
         index->repaired = 0;
 }
 
-enum err score_index_repair(struct shard *s, struct collection *coll, struct reader_view by, uint32_t members_max)
+enum err score_index_repair(struct stripe *s, struct collection *coll, struct reader_view by, uint32_t members_max)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     collection_update(s, coll, by);
     if (!coll->is_unranked) return ERR_OK;
     struct score_index *index = score_index_of(x, coll);
     if (coll->is_ungrouped || (!index && !(index = score_index_create(x, coll)))) return ERR_NOMEM;
     for (uint32_t number; (number = cell_set_next(&coll->members, index->repaired)) > 0; index->repaired = number) {
         if (members_max-- == 0) return ERR_PARTIAL;
-        if (cell_is_ranked(shard_cell(s, number)) && follow(s, coll, number, by) != ERR_OK) return ERR_NOMEM;
+        if (cell_is_ranked(stripe_cell(s, number)) && follow(s, coll, number, by) != ERR_OK) return ERR_NOMEM;
     }
     coll->is_unranked = false;
     index->repaired = 0;
@@ -223,10 +224,10 @@ enum err score_index_repair(struct shard *s, struct collection *coll, struct rea
 
 /* Invariants */
 
-static const char *check_member(const struct shard *s, const struct collection *coll, const struct score_index *index,
+static const char *check_member(const struct stripe *s, const struct collection *coll, const struct score_index *index,
                                 uint32_t number)
 {
-    const struct cell *member = shard_cell(s, number);
+    const struct cell *member = stripe_cell(s, number);
     const struct order_item *item = index->by_cell.count > 0 ? look_up(index, number) : scan_for(index, number);
     if ((item != NULL) != (collection_group(coll, member).state < GROUP_ENDED))
         return "a sorted set ranks other members than those that exist";
@@ -245,10 +246,10 @@ static const char *check_member(const struct shard *s, const struct collection *
     return is_right ? NULL : "a member of a sorted set is ranked by another score than its own";
 }
 
-static const char *score_index_check(const struct shard *s, const struct collection *coll)
+static const char *score_index_check(const struct stripe *s, const struct collection *coll)
 {
     static const struct score_index empty;
-    const struct score_index *found = score_index_of(shard_index(s->keyspace, s), coll),
+    const struct score_index *found = score_index_of(stripe_index(s->keyspace, s), coll),
                              *index = found ? found : &empty;
     const struct order_key by_score = score_index_key(s, ORDER_BY_SCORE_AND_NAME, 0, (struct bytes){ 0 });
     const char *violation = order_tree_check(&index->by_score, &by_score);
@@ -258,7 +259,7 @@ static const char *score_index_check(const struct shard *s, const struct collect
         (index->by_cell.count > 0 && index->by_cell.count != index->by_score.count))
         return "the score index of a sorted set has the wrong length";
     for (uint32_t number = 0; !violation && (number = cell_set_next(&coll->members, number)) > 0;) {
-        if (cell_is_ranked(shard_cell(s, number))) violation = check_member(s, coll, index, number);
+        if (cell_is_ranked(stripe_cell(s, number))) violation = check_member(s, coll, index, number);
     }
     return violation;
 }

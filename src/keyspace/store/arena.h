@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* arena: a shard's long names and serialized counters, packed without headers or alignment. malloc would add about
- * half to strings this short. Used under the shard's lock.
+/* arena: a stripe's long names and serialized counters, packed without headers or alignment. malloc would add about
+ * half to strings this short. Used under the stripe's lock.
  *
  * Each group of consecutive cells appends to its own list of pages. Freed bytes are only counted. Once they exceed an
  * eighth of the live bytes, the group is compacted: its cells' strings are copied to new pages.

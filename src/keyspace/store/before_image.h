@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* before_image: superseded versions of entries, stored beside a shard's cells (incarnations.h, rule 3). They allow an
- * entry to be divided into its writes before and after a divergence. Private to the keyspace; call under the shard's
+/* before_image: superseded versions of entries, stored beside a stripe's cells (incarnations.h, rule 3). They allow an
+ * entry to be divided into its writes before and after a divergence. Private to the keyspace; call under the stripe's
  * lock.
  *  (1) Only versions that were current when a provisional incarnation began are kept.
  *  (2) So a replica without a provisional incarnation has none, and the table is usually empty.
- * They are sorted within buckets of consecutive cells, because growing one array for the whole shard would stall its
+ * They are sorted within buckets of consecutive cells, because growing one array for the whole stripe would stall its
  * clients. Each takes 32 bytes, plus up to 50% of spare capacity. */
 #ifndef QUIPU_KEYSPACE_STORE_BEFORE_IMAGE_H
 #define QUIPU_KEYSPACE_STORE_BEFORE_IMAGE_H

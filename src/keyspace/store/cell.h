@@ -211,7 +211,7 @@ static inline uint32_t cell_arena_len(const struct cell *c)
     return c->serialized > 0 ? cell_serialized_len(c) : 0;
 }
 
-/* The cell's part of its shard's heap_bytes. */
+/* The cell's part of its stripe's heap_bytes. */
 static inline size_t cell_heap_bytes(const struct cell *c)
 {
     const size_t name = cell_has_long_name(c) ? c->name_long.len : 0u;

@@ -6,7 +6,7 @@
 #include "keyspace/store/collection.h"
 
 /* The parts are views of the cell and the collection. */
-static inline struct name_parts cell_name_parts(const struct shard *s, const struct cell *c)
+static inline struct name_parts cell_name_parts(const struct stripe *s, const struct cell *c)
 {
     if (!cell_is_in_collection(c)) return name_decode(cell_stored_bytes(c));
     const struct collection *coll = collection_of(s, c);
@@ -14,7 +14,7 @@ static inline struct name_parts cell_name_parts(const struct shard *s, const str
 }
 
 /* A view of the cell or of *room. */
-static inline struct bytes cell_name(const struct shard *s, const struct cell *c, struct name_buffer *room)
+static inline struct bytes cell_name(const struct stripe *s, const struct cell *c, struct name_buffer *room)
 {
     if (!cell_is_in_collection(c)) return cell_stored_bytes(c);
     const struct name_parts parts = cell_name_parts(s, c);
@@ -22,7 +22,7 @@ static inline struct bytes cell_name(const struct shard *s, const struct cell *c
 }
 
 /* An upper bound for the room that block_put needs for this entry of the cell. */
-static inline size_t cell_block_bytes(const struct shard *s, const struct cell *c, const struct entry *entry)
+static inline size_t cell_block_bytes(const struct stripe *s, const struct cell *c, const struct entry *entry)
 {
     const size_t key = cell_is_in_collection(c) ? collection_of(s, c)->key_len + (size_t)NAME_OVERHEAD_MAX : 0;
     return key + block_put_bytes(cell_stored_bytes(c), entry);

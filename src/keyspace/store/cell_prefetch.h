@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cell_prefetch: prefetches the memory that a cell points to. Private to the keyspace; call under the shard's lock. */
+/* cell_prefetch: prefetches the memory that a cell points to. Private to the keyspace; call under the stripe's lock. */
 #ifndef QUIPU_KEYSPACE_STORE_CELL_PREFETCH_H
 #define QUIPU_KEYSPACE_STORE_CELL_PREFETCH_H
 
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 /* Whether enough cells point to other memory to make prefetching that worthwhile. */
-static inline bool shard_uses_much_heap(const struct shard *s)
+static inline bool stripe_uses_much_heap(const struct stripe *s)
 {
     return s->heap_bytes > s->cells.used; /* at 30 bytes apiece, one cell in thirty */
 }
 
 /* The memory of the entries outside the cell, for prefetching; may be empty. */
-static inline struct bytes cell_entries_memory(const struct shard *s, const struct cell *c)
+static inline struct bytes cell_entries_memory(const struct stripe *s, const struct cell *c)
 {
     return cell_arena_len(c) > 0 ? bytes_of(arena_at(&s->arena, c->serialized), c->serialized_len)
                                  : (struct bytes){ 0 };
@@ -26,7 +26,7 @@ __attribute__((always_inline)) static inline void memory_prefetch(const void *fr
 }
 
 /* Prefetches the first cache lines of the cell's heap memory. */
-__attribute__((always_inline)) static inline void cell_prefetch_heap(const struct shard *s, const struct cell *c)
+__attribute__((always_inline)) static inline void cell_prefetch_heap(const struct stripe *s, const struct cell *c)
 {
     if (cell_has_long_name(c)) memory_prefetch(c->name_long.bytes, NAME_INLINE_MAX + 1);
     if (cell_arena_len(c) > 0) memory_prefetch(arena_at(&s->arena, c->serialized), c->serialized_len);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* check: recomputes a shard's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
+/* check: recomputes a stripe's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
 #include "crdt/replicas.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/encoding.h"
@@ -13,12 +13,12 @@ struct totals {
     uint32_t dirty, listed[2]; /* listed: by parity of the commit number */
 };
 
-static bool is_cell(const struct shard *s, uint32_t number)
+static bool is_cell(const struct stripe *s, uint32_t number)
 {
     return number > 0 && number <= s->cells.used;
 }
 
-static bool is_record(const struct shard *s, uint32_t number)
+static bool is_record(const struct stripe *s, uint32_t number)
 {
     return number % POOL_CHUNK_SLOTS > 0 && number / POOL_CHUNK_SLOTS < s->pending_pool.chunk_count;
 }
@@ -35,9 +35,9 @@ static const char *check_entries(const struct keyspace *k, const struct replica_
     return NULL;
 }
 
-static const char *check_counter(const struct keyspace *k, const struct shard *s, uint32_t number)
+static const char *check_counter(const struct keyspace *k, const struct stripe *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     const struct expanded *copy = cell_is_expanded(c) ? c->expanded : NULL;
     if (copy && (cell_is_serialized(c) || copy->count > copy->cap)) return "a counter's encoding is malformed";
     if (copy ? c->has_increments || (c->pending && copy->own >= copy->count)
@@ -63,9 +63,9 @@ static const char *check_counter(const struct keyspace *k, const struct shard *s
 }
 
 /* versions.h: each commit in flight makes one more version durable. */
-static bool versions_are_complete(const struct shard *s, const struct cell *c)
+static bool versions_are_complete(const struct stripe *s, const struct cell *c)
 {
-    const struct pending_record *record = shard_pending_record(s, c->pending);
+    const struct pending_record *record = stripe_pending_record(s, c->pending);
     if (cell_is_inline(c)) return record->state == OWN_COMMITTED;
     uint32_t count = record->state == OWN_COMMITTED;
     for (const struct own_version *version = record->versions; version; version = version->next)
@@ -74,29 +74,29 @@ static bool versions_are_complete(const struct shard *s, const struct cell *c)
     return count > 0 && (count > 1) == record->is_in_flight && !(has_changed && record->state == OWN_COMMITTED);
 }
 
-static const char *check_pending(const struct shard *s, uint32_t number)
+static const char *check_pending(const struct stripe *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     for (uint64_t commit = 0; commit < 2; commit++) {
         if (c->kind & dirty_bit(commit) && !(c->kind & listed_bit(commit)))
             return "a dirty counter is on no dirty list";
     }
     if (!c->pending) return c->kind & CELL_LISTED ? "a listed counter has no pending-write record" : NULL;
-    if (!is_record(s, c->pending) || shard_pending_record(s, c->pending)->cell != number)
+    if (!is_record(s, c->pending) || stripe_pending_record(s, c->pending)->cell != number)
         return "a pending-write record belongs to another counter";
-    const bool is_needed = c->kind & CELL_LISTED || shard_pending_record(s, c->pending)->is_in_flight;
+    const bool is_needed = c->kind & CELL_LISTED || stripe_pending_record(s, c->pending)->is_in_flight;
     if (!is_needed) return "a pending-write record has leaked";
     return versions_are_complete(s, c) ? NULL : "a version of an own entry is missing";
 }
 
-static const char *check_cell(const struct keyspace *k, const struct shard *s, uint32_t number)
+static const char *check_cell(const struct keyspace *k, const struct stripe *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     if (cell_is_free(c)) return c->kind || c->pending ? "a free cell is in use" : NULL;
     struct name_buffer room;
     const struct bytes name = cell_name(s, c, &room);
     const uint64_t hash = keyspace_hash(k, name);
-    if (keyspace_shard(k, hash) != s || table_find(s, hash, name) != number)
+    if (keyspace_stripe(k, hash) != s || table_find(s, hash, name) != number)
         return "a counter cannot be found by its name";
     const char *violation = check_pending(s, number);
     if (violation) return violation;
@@ -104,7 +104,7 @@ static const char *check_cell(const struct keyspace *k, const struct shard *s, u
     return check_entries(k, &(struct replica_entry){ .replica = c->replica }, 1);
 }
 
-static void totals_add(struct totals *t, const struct shard *s, const struct cell *c)
+static void totals_add(struct totals *t, const struct stripe *s, const struct cell *c)
 {
     t->free += cell_is_free(c);
     t->expiring += cell_times(s, c).until_ms < EXPIRY_NEVER;
@@ -116,34 +116,34 @@ static void totals_add(struct totals *t, const struct shard *s, const struct cel
 
 /* Each walk below is bounded by the expected length, so a cycle is reported too. */
 
-static bool dirty_list_is_valid(const struct shard *s, uint32_t pending, uint64_t commit, const struct totals *t)
+static bool dirty_list_is_valid(const struct stripe *s, uint32_t pending, uint64_t commit, const struct totals *t)
 {
     for (uint32_t left = t->listed[commit % 2]; left > 0; left--) {
         if (!is_record(s, pending)) return false;
-        const struct pending_record *record = shard_pending_record(s, pending);
-        if (!is_cell(s, record->cell) || !(shard_cell(s, record->cell)->kind & listed_bit(commit))) return false;
+        const struct pending_record *record = stripe_pending_record(s, pending);
+        if (!is_cell(s, record->cell) || !(stripe_cell(s, record->cell)->kind & listed_bit(commit))) return false;
         pending = record->next[commit % 2];
     }
     return pending == 0;
 }
 
-static bool free_list_is_valid(const struct shard *s, uint32_t left)
+static bool free_list_is_valid(const struct stripe *s, uint32_t left)
 {
     uint32_t number = s->cells_free;
     for (; left > 0; left--) {
-        if (!is_cell(s, number) || !cell_is_free(shard_cell(s, number))) return false;
-        number = (uint32_t)shard_cell(s, number)->net;
+        if (!is_cell(s, number) || !cell_is_free(stripe_cell(s, number))) return false;
+        number = (uint32_t)stripe_cell(s, number)->net;
     }
     return number == 0;
 }
 
-static bool gc_queue_is_valid(const struct shard *s, const struct gc_queue *u, uint32_t left)
+static bool gc_queue_is_valid(const struct stripe *s, const struct gc_queue *u, uint32_t left)
 {
     const uint32_t heads[] = { u->changed, u->now, u->waiting };
     for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
         for (uint32_t number = heads[i]; number > 0; left--) {
             if (left == 0 || !is_cell(s, number)) return false;
-            const struct cell *c = shard_cell(s, number);
+            const struct cell *c = stripe_cell(s, number);
             if (cell_is_inline(c) || !(c->kind & CELL_QUEUED)) return false;
             number = c->queue_next;
         }
@@ -151,23 +151,23 @@ static bool gc_queue_is_valid(const struct shard *s, const struct gc_queue *u, u
     return left == 0;
 }
 
-static const char *shard_check(const struct keyspace *k, const struct shard *s)
+static const char *stripe_check(const struct keyspace *k, const struct stripe *s)
 {
     struct totals t = { 0 };
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const char *violation = check_cell(k, s, number);
         if (violation) return violation;
-        totals_add(&t, s, shard_cell(s, number));
+        totals_add(&t, s, stripe_cell(s, number));
     }
-    const size_t at = (size_t)(s - k->shards);
+    const size_t at = (size_t)(s - k->stripes);
     if (t.heap_bytes != s->heap_bytes) return "the memory accounting is wrong";
     if (t.dirty != s->dirty_count || !dirty_list_is_valid(s, s->dirty, s->number, &t) ||
         !dirty_list_is_valid(s, s->taken, s->number - 1, &t))
         return "a dirty list is broken";
     if (s->dirty > 0 && !(atomic_load(&k->marks[at / 64]) >> at % 64 & 1))
-        return "the next commit would skip a dirty shard";
-    if (t.free != shard_gc_queue(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
-    if (!gc_queue_is_valid(s, shard_gc_queue(k, s), t.queued)) return "the GC queue is broken";
+        return "the next commit would skip a dirty stripe";
+    if (t.free != stripe_gc_queue(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
+    if (!gc_queue_is_valid(s, stripe_gc_queue(k, s), t.queued)) return "the GC queue is broken";
     return keyspace_expiry_index(k, s)->count == t.expiring ? index_check(s)
                                                             : "the number of expiring counters is wrong";
 }
@@ -176,9 +176,9 @@ const char *keyspace_check(const struct keyspace *k)
 {
     const char *violation = NULL;
     for (uint32_t i = 0; i < k->count && !violation; i++) {
-        spinlock_take(&k->shards[i].lock);
-        violation = shard_check(k, &k->shards[i]);
-        spinlock_give(&k->shards[i].lock);
+        spinlock_take(&k->stripes[i].lock);
+        violation = stripe_check(k, &k->stripes[i]);
+        spinlock_give(&k->stripes[i].lock);
     }
     return violation;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* clock: the time that the keyspace uses for timestamps and expiry (change.h). */
 #include "keyspace/change.h"
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 /* A thread can be delayed between reading the time and reporting it, so a step back of less than this is ignored. Only
  * the node thread makes larger steps, in either direction. */

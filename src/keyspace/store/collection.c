@@ -6,10 +6,10 @@
 
 /* The lifetime */
 
-struct lifetime collection_lifetime(const struct shard *s, const struct collection *coll, struct reader_view by,
+struct lifetime collection_lifetime(const struct stripe *s, const struct collection *coll, struct reader_view by,
                                     struct counter_room *room)
 {
-    const struct counter_view head = coll->head > 0 ? shard_view(s, coll->head, room) : (struct counter_view){ 0 };
+    const struct counter_view head = coll->head > 0 ? stripe_view(s, coll->head, room) : (struct counter_view){ 0 };
     struct lifetime l = {
         .holders = head.entries, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
     };
@@ -31,13 +31,13 @@ struct survey collection_survey(const struct collection *coll, const struct life
 
 /* Derived indexes */
 
-static void invalidate_indexes(struct shard *s, struct collection *coll)
+static void invalidate_indexes(struct stripe *s, struct collection *coll)
 {
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
         if (row->index) row->index->invalidate(s, coll);
 }
 
-size_t derived_index_bytes(const struct shard *s, const struct collection *coll)
+size_t derived_index_bytes(const struct stripe *s, const struct collection *coll)
 {
     size_t bytes = 0;
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
@@ -64,7 +64,7 @@ void collection_release(struct key_index *x, struct collection *coll)
         if (row->index) row->index->release(x, coll);
 }
 
-static void enter_groups(const struct shard *s, struct collection *coll, struct cell *member, struct counter_view view,
+static void enter_groups(const struct stripe *s, struct collection *coll, struct cell *member, struct counter_view view,
                          struct groups_change *change)
 {
     cell_set_generation(member, groups_enter(&coll->groups, member_type(member), s->keyspace->replicas, view, change));
@@ -74,13 +74,13 @@ static void enter_groups(const struct shard *s, struct collection *coll, struct 
 }
 
 /* Only the ids of overlaps change in the cells, whose serialized entries are relative to any other mark. */
-static void regroup_all(struct shard *s, struct collection *coll)
+static void regroup_all(struct stripe *s, struct collection *coll)
 {
-    struct groups_change change = { .heap_bytes = &shard_index(s->keyspace, s)->heap_bytes };
+    struct groups_change change = { .heap_bytes = &stripe_index(s->keyspace, s)->heap_bytes };
     groups_release(&coll->groups, change.heap_bytes);
     coll->is_ungrouped = false;
     for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
-        struct cell *member = shard_cell(s, number);
+        struct cell *member = stripe_cell(s, number);
         struct counter_room room;
         const struct cell_generation mark = cell_generation(member);
         struct replica_entry only = { .entry = { .seq = 1, .generation = mark.only } };
@@ -91,10 +91,10 @@ static void regroup_all(struct shard *s, struct collection *coll)
 
 /* Evaluating */
 
-/* Adds the collection to its shard's totals, or with a sign of -1 takes it out. */
-static void update_totals(struct shard *s, struct collection *coll, int sign)
+/* Adds the collection to its stripe's totals, or with a sign of -1 takes it out. */
+static void update_totals(struct stripe *s, struct collection *coll, int sign)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     s->existing += (uint64_t)(sign * (int64_t)coll->length);
     if (sign > 0) coll->has_live_head = coll->head > 0 && coll->length > 0;
     if (sign > 0) coll->is_volatile = collection_is_visible(coll) && collection_expires_ms(coll) > 0;
@@ -103,9 +103,9 @@ static void update_totals(struct shard *s, struct collection *coll, int sign)
     if (coll->is_volatile) x->volatile_keys[coll->db] += (uint32_t)sign;
 }
 
-static void evaluate(struct shard *s, struct collection *coll, struct reader_view by)
+static void evaluate(struct stripe *s, struct collection *coll, struct reader_view by)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     struct counter_room room;
     const struct lifetime l = collection_lifetime(s, coll, by, &room);
     const struct survey survey = collection_survey(coll, &l);
@@ -130,10 +130,10 @@ static void evaluate(struct shard *s, struct collection *coll, struct reader_vie
     expiry_index_schedule(&x->timers, coll->number, collection_due_ms(coll));
 }
 
-void collection_refresh(struct shard *s, struct collection *coll, struct reader_view by)
+void collection_refresh(struct stripe *s, struct collection *coll, struct reader_view by)
 {
     const struct keyspace *k = s->keyspace;
-    struct key_index *x = shard_index(k, s);
+    struct key_index *x = stripe_index(k, s);
     const uint32_t length = coll->length;
     const bool was_ungrouped = coll->is_ungrouped;
     if (was_ungrouped) regroup_all(s, coll);
@@ -151,7 +151,7 @@ static bool is_counted(const struct collection *coll, const struct cell *member)
     return member_type(member) == coll->type && collection_group(coll, member).state < GROUP_ENDED;
 }
 
-void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by)
+void collection_regroup(struct stripe *s, struct cell *member, struct counter_view view, struct reader_view by)
 {
     struct collection *coll = collection_of(s, member);
     collection_update(s, coll, by);
@@ -159,7 +159,7 @@ void collection_regroup(struct shard *s, struct cell *member, struct counter_vie
     const uint32_t length = coll->length;
     const struct cell_generation old_mark = cell_generation(member);
     const bool was_grouped = !coll->is_ungrouped, was_counted = is_counted(coll, member);
-    struct groups_change change = { .heap_bytes = &shard_index(s->keyspace, s)->heap_bytes };
+    struct groups_change change = { .heap_bytes = &stripe_index(s->keyspace, s)->heap_bytes };
     enter_groups(s, coll, member, view, &change);
     if (was_grouped) groups_leave(&coll->groups, member_type(member), old_mark, &change);
     if (change.needs_evaluation || coll->is_ungrouped) {
@@ -176,7 +176,7 @@ void collection_regroup(struct shard *s, struct cell *member, struct counter_vie
     if (length != coll->length) coll->was_emptied = coll->length == 0;
 }
 
-void collection_shadow(struct shard *s, struct collection *coll, bool is_shadowed)
+void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadowed)
 {
     update_totals(s, coll, -1);
     coll->is_shadowed = is_shadowed;
@@ -185,7 +185,7 @@ void collection_shadow(struct shard *s, struct collection *coll, bool is_shadowe
 
 /* Reading */
 
-struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
+struct evaluation cell_evaluate(const struct stripe *s, const struct cell *c, struct counter_view view,
                                 struct reader_view by)
 {
     struct counter_room head_room;
@@ -194,7 +194,8 @@ struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, str
     return counter_evaluate(by.replicas, view, &lifetime);
 }
 
-void cell_read_uncached(const struct shard *s, const struct cell *c, struct reader_view by, struct read_result *reading)
+void cell_read_uncached(const struct stripe *s, const struct cell *c, struct reader_view by,
+                        struct read_result *reading)
 {
     struct counter_room room;
     const struct evaluation e = cell_evaluate(s, c, cell_view(s, c, &room), by);
@@ -203,7 +204,7 @@ void cell_read_uncached(const struct shard *s, const struct cell *c, struct read
     reading->expires_ms = survey_expires_ms(&e.survey);
 }
 
-void collection_read_member(struct shard *s, const struct cell *member, struct reader_view by,
+void collection_read_member(struct stripe *s, const struct cell *member, struct reader_view by,
                             struct read_result *reading)
 {
     struct collection *coll = collection_of(s, member);
@@ -220,7 +221,7 @@ void collection_read_member(struct shard *s, const struct cell *member, struct r
 
 /* Invariants */
 
-static bool member_is_grouped(const struct shard *s, const struct collection *coll, const struct cell *member)
+static bool member_is_grouped(const struct stripe *s, const struct collection *coll, const struct cell *member)
 {
     struct counter_room room;
     const struct counter_view view = cell_view(s, member, &room);
@@ -228,15 +229,15 @@ static bool member_is_grouped(const struct shard *s, const struct collection *co
            view_has_ignored_baseline(view);
 }
 
-const char *collection_check(const struct shard *s, const struct collection *coll)
+const char *collection_check(const struct stripe *s, const struct collection *coll)
 {
-    const struct key_index *x = shard_index(s->keyspace, s);
+    const struct key_index *x = stripe_index(s->keyspace, s);
     if (collection_due_ms(coll) < EXPIRY_NEVER &&
         !expiry_index_covers(&x->timers, coll->number, collection_due_ms(coll)))
         return "the expiry timer would miss a collection";
     uint32_t length = 0, grouped = 0;
     for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
-        const struct cell *member = shard_cell(s, number);
+        const struct cell *member = stripe_cell(s, number);
         if (!cell_is_member(member) || collection_of(s, member) != coll) return "a collection lists a foreign cell";
         if (!coll->is_ungrouped && !member_is_grouped(s, coll, member)) return "a member is in the wrong group";
         grouped += cell_generation(member).kind != HOLDS_NOTHING;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* collection: a key that consists of members, such as a hash. It is derived from the stored counters, and is never
- * stored or replicated itself. Private to the keyspace; call under the shard's lock.
+ * stored or replicated itself. Private to the keyspace; call under the stripe's lock.
  *
  * The members hold the data. One more stored counter, the head, holds the TTL records. A member's cell caches its value
  * as if nothing had expired, and is counted in the group of each of its generations. So a new TTL, or the passing of
@@ -44,11 +44,11 @@ _Static_assert(sizeof(struct collection) == 128, "it is most of the memory of a 
 
 #define COLLECTIONS_PER_CHUNK 64u
 
-/* The collections of a shard, and the sizes of its databases. key_index.h maintains the table. */
+/* The collections of a stripe, and the sizes of its databases. key_index.h maintains the table. */
 struct key_index {
     struct collection **chunks; /* a collection never moves */
     uint32_t *buckets;
-    struct score_index **score_indexes; /* by the number of the collection; NULL until the shard has a sorted set */
+    struct score_index **score_indexes; /* by the number of the collection; NULL until the stripe has a sorted set */
     uint32_t cap, used, count, free, score_indexes_cap;
     uint32_t live_heads;              /* of collections with a length */
     size_t heap_bytes;                /* keys, lists of members, groups and score indexes */
@@ -57,9 +57,9 @@ struct key_index {
     uint32_t keys[DATABASES], volatile_keys[DATABASES];
 };
 
-static inline struct key_index *shard_index(const struct keyspace *k, const struct shard *s)
+static inline struct key_index *stripe_index(const struct keyspace *k, const struct stripe *s)
 {
-    return &k->indexes[s - k->shards];
+    return &k->indexes[s - k->stripes];
 }
 
 /* Numbers go from 1 to `used`. The slot may be free. */
@@ -69,9 +69,9 @@ static inline struct collection *index_slot(const struct key_index *x, uint32_t 
 }
 
 /* Of a member or a head. */
-static inline struct collection *collection_of(const struct shard *s, const struct cell *c)
+static inline struct collection *collection_of(const struct stripe *s, const struct cell *c)
 {
-    return index_slot(shard_index(s->keyspace, s), cell_collection(c));
+    return index_slot(stripe_index(s->keyspace, s), cell_collection(c));
 }
 
 static inline struct key_ref collection_key(const struct collection *coll)
@@ -101,15 +101,15 @@ static inline uint64_t collection_due_ms(const struct collection *coll)
  * through the type's row. A collection can hold members of several types, so the last four get every collection. */
 struct derived_index {
     /* After the value or the existence of a member may have changed. */
-    void (*follow)(struct shard *s, uint32_t number, struct reader_view by);
+    void (*follow)(struct stripe *s, uint32_t number, struct reader_view by);
     /* Before a member's cell is freed. */
     void (*forget)(const struct key_index *x, const struct collection *coll, uint32_t number);
     /* After a generation has ended or returned. */
-    void (*invalidate)(struct shard *s, struct collection *coll);
+    void (*invalidate)(struct stripe *s, struct collection *coll);
     void (*release)(struct key_index *x, const struct collection *coll);
-    size_t (*bytes)(const struct shard *s, const struct collection *coll);
+    size_t (*bytes)(const struct stripe *s, const struct collection *coll);
     /* NULL, or the invariant that is violated. */
-    const char *(*check)(const struct shard *s, const struct collection *coll);
+    const char *(*check)(const struct stripe *s, const struct collection *coll);
 };
 
 static inline const struct key_type_row *member_row(const struct cell *member)
@@ -118,45 +118,45 @@ static inline const struct key_type_row *member_row(const struct cell *member)
 }
 
 /* The store calls this after a write or merge that can change a member's value or existence. It accepts any cell. */
-static inline void derived_index_update(struct shard *s, const struct cell *c, uint32_t number, struct reader_view by)
+static inline void derived_index_update(struct stripe *s, const struct cell *c, uint32_t number, struct reader_view by)
 {
     const struct derived_index *index = cell_is_member(c) ? member_row(c)->index : NULL;
     if (index) index->follow(s, number, by);
 }
 
-size_t derived_index_bytes(const struct shard *s, const struct collection *coll);
+size_t derived_index_bytes(const struct stripe *s, const struct collection *coll);
 
 /* Evaluates it again, after its head has changed or time has passed. Reports an expiry or a return to the feed. */
-void collection_refresh(struct shard *s, struct collection *coll, struct reader_view by);
+void collection_refresh(struct stripe *s, struct collection *coll, struct reader_view by);
 
 /* Restores (1) and (2). Call it before reading anything but the key and the cells. */
-static inline void collection_update(struct shard *s, struct collection *coll, struct reader_view by)
+static inline void collection_update(struct stripe *s, struct collection *coll, struct reader_view by)
 {
     if (view_ms(by) < coll->since_ms || view_ms(by) >= coll->until_ms) collection_refresh(s, coll, by);
 }
 
 /* It borrows from *room, or from the head. */
-struct lifetime collection_lifetime(const struct shard *s, const struct collection *coll, struct reader_view by,
+struct lifetime collection_lifetime(const struct stripe *s, const struct collection *coll, struct reader_view by,
                                     struct counter_room *room);
 struct survey collection_survey(const struct collection *coll, const struct lifetime *l);
 
 struct group_summary collection_group(const struct collection *coll, const struct cell *member);
 /* These two evaluate a member or a plain counter with the TTLs of its key, bypassing the cached value. */
-struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
+struct evaluation cell_evaluate(const struct stripe *s, const struct cell *c, struct counter_view view,
                                 struct reader_view by);
-void cell_read_uncached(const struct shard *s, const struct cell *c, struct reader_view by,
+void cell_read_uncached(const struct stripe *s, const struct cell *c, struct reader_view by,
                         struct read_result *reading);
 /* Applies expiry to *reading, which has the member's value as if nothing had expired. Leaves `commit` unchanged. */
-void collection_read_member(struct shard *s, const struct cell *member, struct reader_view by,
+void collection_read_member(struct stripe *s, const struct cell *member, struct reader_view by,
                             struct read_result *reading);
 /* Moves the member to the groups for its new entries, and records that in its cell. */
-void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
+void collection_regroup(struct stripe *s, struct cell *member, struct counter_view view, struct reader_view by);
 /* A counter of the same name has come to exist, or ceased to. */
-void collection_shadow(struct shard *s, struct collection *coll, bool is_shadowed);
+void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadowed);
 /* Frees its groups and its derived indexes. */
 void collection_release(struct key_index *x, struct collection *coll);
 
 /* NULL, or the invariant that is violated. */
-const char *collection_check(const struct shard *s, const struct collection *coll);
+const char *collection_check(const struct stripe *s, const struct collection *coll);
 
 #endif

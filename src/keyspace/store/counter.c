@@ -10,7 +10,7 @@
 
 /* Reading */
 
-void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
+void cell_visit_durable(const struct stripe *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context)
 {
     struct counter_room room;
@@ -28,19 +28,19 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
     visit->entries = NULL;
 }
 
-/* After shard_read: whether that returned the value that the cell caches. */
-static bool cell_is_current(const struct shard *s, const struct cell *c, struct reader_view by)
+/* After stripe_read: whether that returned the value that the cell caches. */
+static bool cell_is_current(const struct stripe *s, const struct cell *c, struct reader_view by)
 {
     if (!cell_is_member(c)) return times_are_current(cell_times(s, c), by);
     const struct collection *coll = collection_of(s, c);
     return !coll->is_ungrouped && collection_group(coll, c).state == GROUP_CURRENT;
 }
 
-struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by,
-                         const struct read_result *reading)
+struct value stripe_value(const struct stripe *s, uint32_t number, struct reader_view by,
+                          const struct read_result *reading)
 {
     if (reading->form == VALUE_INTEGER) return value_of_integer(reading->value);
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     decimal cached;
     if (cell_get_decimal(c, &cached) && cell_is_current(s, c, by)) return value_of_decimal(cached);
     struct counter_room room;
@@ -48,9 +48,9 @@ struct value shard_value(const struct shard *s, uint32_t number, struct reader_v
     return evaluation_value(&e);
 }
 
-struct bytes shard_assigned_text(const struct shard *s, uint32_t number, struct reader_view by)
+struct bytes stripe_assigned_text(const struct stripe *s, uint32_t number, struct reader_view by)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     if (cell_is_inline(c) || cell_is_sum(c)) return (struct bytes){ 0 };
     struct counter_room room;
     const struct counter_view view = cell_view(s, c, &room);
@@ -62,18 +62,18 @@ struct bytes shard_assigned_text(const struct shard *s, uint32_t number, struct 
     return (struct bytes){ 0 };
 }
 
-bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reader_view by)
+bool stripe_has_local_counts(const struct stripe *s, uint32_t number, struct reader_view by)
 {
     struct counter_room room;
-    const struct counter_view view = shard_view(s, number, &room);
+    const struct counter_view view = stripe_view(s, number, &room);
     const struct lifetime lifetime = counter_lifetime(by.replicas, view, view_ms(by));
-    return entries_local(by.replicas, view, shard_own(s), &lifetime).exists;
+    return entries_local(by.replicas, view, stripe_own(s), &lifetime).exists;
 }
 
-struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by,
-                                   const struct watermarks *marks, struct gc_room *room)
+struct gc_subject stripe_gc_subject(struct stripe *s, uint32_t number, struct reader_view by,
+                                    const struct watermarks *marks, struct gc_room *room)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     struct gc_subject subject = {
         by.replicas, cell_view(s, c, &room->own), GC_HOLDS_DATA, &room->lifetime, marks, false, false
     };
@@ -99,38 +99,38 @@ void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct co
 
 /* Edits */
 
-struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number)
+struct counter_edit stripe_begin_edit(const struct stripe *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     if (!cell_is_expanded(c)) return (struct counter_edit){ 0 };
     return (struct counter_edit){ expanded_view(c->expanded), version_extras(cell_versions(s, c)),
                                   expanded_summary(c->expanded) };
 }
 
-void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *edit, uint32_t replica)
+void stripe_edit_remove(struct stripe *s, uint32_t number, struct counter_edit *edit, uint32_t replica)
 {
-    struct expanded *copy = shard_cell(s, number)->expanded;
+    struct expanded *copy = stripe_cell(s, number)->expanded;
     (void)expanded_take_out(copy, replica);
     edit->view = expanded_view(copy);
 }
 
-void shard_end_edit(struct shard *s, uint32_t number, struct reader_view by, const struct counter_edit *edit)
+void stripe_end_edit(struct stripe *s, uint32_t number, struct reader_view by, const struct counter_edit *edit)
 {
-    shard_changed(s, number, by, edit->before);
+    stripe_changed(s, number, by, edit->before);
 }
 
-void shard_end_invisible_edit(struct shard *s, uint32_t number)
+void stripe_end_invisible_edit(struct stripe *s, uint32_t number)
 {
-    shard_resized(s, shard_cell(s, number)->expanded);
+    stripe_resized(s, stripe_cell(s, number)->expanded);
 }
 
 /* Durable entries */
 
-static enum err shard_merge_expanded(struct shard *s, uint32_t number, uint32_t replica, struct reader_view by,
-                                     struct entry *entry)
+static enum err stripe_merge_expanded(struct stripe *s, uint32_t number, uint32_t replica, struct reader_view by,
+                                      struct entry *entry)
 {
-    struct cell *c = shard_cell(s, number);
-    enum err err = shard_force_expand(s, c);
+    struct cell *c = stripe_cell(s, number);
+    enum err err = stripe_force_expand(s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary before = expanded_summary(c->expanded);
     if (!view_find(expanded_view(c->expanded), replica)) {
@@ -138,96 +138,96 @@ static enum err shard_merge_expanded(struct shard *s, uint32_t number, uint32_t 
         if (err != ERR_OK) return err;
     }
     expanded_merge(c->expanded, replica, entry);
-    shard_changed(s, number, by, before);
+    stripe_changed(s, number, by, before);
     return ERR_OK;
 }
 
-enum err shard_merge(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                     struct reader_view by, const struct entry *old, struct entry *entry)
+enum err stripe_merge(const struct keyspace *k, struct stripe *s, uint32_t number, uint32_t replica,
+                      struct reader_view by, const struct entry *old, struct entry *entry)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     REQUIRE(replica != atomic_load_explicit(&k->own, memory_order_relaxed) || !c->pending);
     REQUIRE(entry->seq > old->seq);
     uint64_t old_seq;
-    enum err err = shard_merge_increments(s, number, &(struct replica_entry){ replica, *entry }, &old_seq);
-    if (err == ERR_TOO_LONG) return shard_merge_expanded(s, number, replica, by, entry);
+    enum err err = stripe_merge_increments(s, number, &(struct replica_entry){ replica, *entry }, &old_seq);
+    if (err == ERR_TOO_LONG) return stripe_merge_expanded(s, number, replica, by, entry);
     if (err == ERR_OK) extras_free(entry->extras);
     return err;
 }
 
-enum err shard_merge_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
-                           uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
-                           void **ret_retired)
+enum err stripe_merge_first(const struct keyspace *k, struct stripe *s, uint64_t hash, struct bytes name,
+                            uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
+                            void **ret_retired)
 {
     const bool is_head = name_decode(name).kind == NAME_HEAD;
     const bool is_inline = entry_is_plain(entry) && !generation_has_expiry(entry->generation) && !is_head &&
                            position_fits_name(entry->position, name);
-    enum err err = is_inline ? shard_create(k, s, hash, name, ret_number, ret_retired)
-                             : shard_create_empty(k, s, hash, name, ret_number, ret_retired);
+    enum err err = is_inline ? stripe_create(k, s, hash, name, ret_number, ret_retired)
+                             : stripe_create_empty(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) return err;
     /* cannot fail: the new cell has room */
-    if (!is_inline) return shard_merge_expanded(s, *ret_number, replica, by, entry);
-    struct cell *c = shard_cell(s, *ret_number);
+    if (!is_inline) return stripe_merge_expanded(s, *ret_number, replica, by, entry);
+    struct cell *c = stripe_cell(s, *ret_number);
     c->replica = (uint16_t)replica;
     c->seq = entry->seq;
     c->net = (int64_t)entry->net;
     cell_set_position(c, entry->position);
-    shard_created_plain(s, *ret_number, entry->generation, entry->position, by);
+    stripe_created_plain(s, *ret_number, entry->generation, entry->position, by);
     return ERR_OK;
 }
 
 /* Flattened, so that the compiler drops the handling of extras from the most common merge. */
-__attribute__((flatten)) bool shard_merge_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                                                const struct entry *entry)
+__attribute__((flatten)) bool stripe_merge_plain(struct keyspace *k, struct stripe *s, uint32_t number,
+                                                 uint32_t replica, const struct entry *entry)
 {
     uint64_t old_seq;
-    if (!entry_is_plain(entry) || !shard_is_plain(k, s)) return false;
-    const enum err err = shard_merge_increments(s, number, &(struct replica_entry){ replica, *entry }, &old_seq);
+    if (!entry_is_plain(entry) || !stripe_is_plain(k, s)) return false;
+    const enum err err = stripe_merge_increments(s, number, &(struct replica_entry){ replica, *entry }, &old_seq);
     if (err == ERR_NOMEM) mem_tolerate_failure();
     if (err != ERR_OK) return false;
     replicas_note_entry(k->replicas, replica, old_seq, entry->seq);
-    shard_compact_arena(k, s);
+    stripe_compact_arena(k, s);
     return true;
 }
 
 /* Expands the cell, and reserves room in the expiry index. */
-static enum err shard_prepare_edit(const struct keyspace *k, struct shard *s, struct cell *c)
+static enum err stripe_prepare_edit(const struct keyspace *k, struct stripe *s, struct cell *c)
 {
     const enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
-    return err == ERR_OK ? shard_force_expand(s, c) : err;
+    return err == ERR_OK ? stripe_force_expand(s, c) : err;
 }
 
-enum err shard_reassign_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t from,
-                              struct entry *before, uint32_t to, struct entry *after)
+enum err stripe_reassign_entry(const struct keyspace *k, struct stripe *s, uint32_t number, uint32_t from,
+                               struct entry *before, uint32_t to, struct entry *after)
 {
-    struct cell *c = shard_cell(s, number);
-    REQUIRE(from != shard_own(s) || !c->pending);
+    struct cell *c = stripe_cell(s, number);
+    REQUIRE(from != stripe_own(s) || !c->pending);
     if (cell_is_inline(c) && before->seq == 0 && !after->extras) {
         c->replica = (uint16_t)to;
         return ERR_OK;
     }
-    enum err err = shard_prepare_edit(k, s, c);
+    enum err err = stripe_prepare_edit(k, s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary summary = expanded_summary(c->expanded);
     err = expanded_reassign(&c->expanded, from, before, to, after);
-    shard_changed(s, number, keyspace_view(k, s), summary);
+    stripe_changed(s, number, keyspace_view(k, s), summary);
     return err;
 }
 
-enum err shard_remove_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                            struct reader_view by, struct entry *ret_entry)
+enum err stripe_remove_entry(const struct keyspace *k, struct stripe *s, uint32_t number, uint32_t replica,
+                             struct reader_view by, struct entry *ret_entry)
 {
-    struct cell *c = shard_cell(s, number);
-    REQUIRE(replica != shard_own(s) || !c->pending);
-    const enum err err = shard_prepare_edit(k, s, c);
+    struct cell *c = stripe_cell(s, number);
+    REQUIRE(replica != stripe_own(s) || !c->pending);
+    const enum err err = stripe_prepare_edit(k, s, c);
     if (err != ERR_OK) return err;
     const struct counter_summary before = expanded_summary(c->expanded);
     *ret_entry = expanded_take_out(c->expanded, replica);
-    shard_changed(s, number, by, before);
+    stripe_changed(s, number, by, before);
     return ERR_OK;
 }
 
-void shard_note_entry(const struct keyspace *k, uint32_t replica, struct entry_mark before, struct entry_mark after)
+void stripe_note_entry(const struct keyspace *k, uint32_t replica, struct entry_mark before, struct entry_mark after)
 {
     replicas_note_entry(k->replicas, replica, before.seq, after.seq);
     if (before.is_tombstone) replicas_note_tombstone(k->replicas, replica, before.seq);
@@ -236,47 +236,47 @@ void shard_note_entry(const struct keyspace *k, uint32_t replica, struct entry_m
 
 /* Memory */
 
-static void cell_release(struct shard *s, struct cell *c)
+static void cell_release(struct stripe *s, struct cell *c)
 {
     s->heap_bytes -= cell_heap_bytes(c);
     for (struct own_version *version = cell_versions(s, c); version;) version = version_free(s, version);
     if (cell_is_expanded(c)) expanded_free(c->expanded);
 }
 
-void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t number)
+void stripe_free_counter(const struct keyspace *k, struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     REQUIRE(!c->pending && !cell_exists(c) && cell_times(s, c).until_ms == EXPIRY_NEVER);
     if (cell_is_in_collection(c)) index_remove_cell(s, number);
     arena_free(&s->arena, number, cell_arena_len(c) + (cell_has_long_name(c) ? c->name_long.len : 0u));
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
-    shard_gc_queue(k, s)->free_count++;
+    stripe_gc_queue(k, s)->free_count++;
 }
 
-void shard_release(const struct keyspace *k, struct shard *s)
+void stripe_release(const struct keyspace *k, struct stripe *s)
 {
-    for (uint32_t number = 1; number <= s->cells.used; number++) cell_release(s, shard_cell(s, number));
-    shard_release_empty(k, s);
+    for (uint32_t number = 1; number <= s->cells.used; number++) cell_release(s, stripe_cell(s, number));
+    stripe_release_empty(k, s);
 }
 
-void shard_release_empty(const struct keyspace *k, struct shard *s)
+void stripe_release_empty(const struct keyspace *k, struct stripe *s)
 {
     slab_release(&s->cells);
     arena_release(&s->arena);
     pending_pool_release(&s->pending_pool, &s->pending_stock);
     table_release(s);
-    index_release(shard_index(k, s));
+    index_release(stripe_index(k, s));
     expiry_index_release(keyspace_expiry_index(k, s));
     before_images_release(keyspace_before_images(k, s));
-    s->cells_free = shard_gc_queue(k, s)->free_count = 0;
+    s->cells_free = stripe_gc_queue(k, s)->free_count = 0;
 }
 
-size_t shard_counter_bytes(const struct shard *s, uint32_t number)
+size_t stripe_counter_bytes(const struct stripe *s, uint32_t number)
 {
     const size_t tail = slab_is_wide(&s->cells, number) ? CELL_TAIL_BYTES : 0;
-    return sizeof(struct cell) + tail + sizeof(uint32_t) + cell_heap_bytes(shard_cell(s, number));
+    return sizeof(struct cell) + tail + sizeof(uint32_t) + cell_heap_bytes(stripe_cell(s, number));
 }
 
 size_t assigned_counter_bytes(size_t name_len)

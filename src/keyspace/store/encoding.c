@@ -14,13 +14,13 @@
 
 /* Reading */
 
-static struct entry inline_durable(const struct shard *s, const struct cell *c)
+static struct entry inline_durable(const struct stripe *s, const struct cell *c)
 {
-    return inline_entry(c, c->seq, c->pending ? shard_pending_record(s, c->pending)->net_stored : c->net);
+    return inline_entry(c, c->seq, c->pending ? stripe_pending_record(s, c->pending)->net_stored : c->net);
 }
 
 /* Of a cell that is not expanded. The own entry has seq 0 before its first commit. */
-static struct counter_view cell_decode(const struct shard *s, const struct cell *c, struct counter_room *room)
+static struct counter_view cell_decode(const struct stripe *s, const struct cell *c, struct counter_room *room)
 {
     if (cell_is_serialized(c)) {
         serialized_read(cell_serialized(s, c), &room->decoded);
@@ -30,35 +30,35 @@ static struct counter_view cell_decode(const struct shard *s, const struct cell 
     return (struct counter_view){ room->decoded.entries, 1 };
 }
 
-struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room)
+struct counter_view cell_view_durable(const struct stripe *s, const struct cell *c, struct counter_room *room)
 {
     struct counter_view view = cell_decode(s, c, room);
-    if (cell_versions(s, c)) view_find(view, shard_own(s))->entry = cell_durable(s, c, &room->durable);
+    if (cell_versions(s, c)) view_find(view, stripe_own(s))->entry = cell_durable(s, c, &room->durable);
     for (uint32_t i = 0; i < view.count; i++) {
         if (view.entries[i].entry.seq == 0) view.entries[i] = view.entries[--view.count];
     }
     return view;
 }
 
-struct entry cell_durable(const struct shard *s, const struct cell *c, struct entry_room *room)
+struct entry cell_durable(const struct stripe *s, const struct cell *c, struct entry_room *room)
 {
     struct entry_place place;
     if (cell_versions(s, c)) return version_entry(s, cell_versions(s, c), room);
-    if (cell_is_serialized(c)) return serialized_find(cell_serialized(s, c), shard_own(s), room, &place);
+    if (cell_is_serialized(c)) return serialized_find(cell_serialized(s, c), stripe_own(s), room, &place);
     return cell_is_expanded(c) ? c->expanded->entries[c->expanded->own].entry : inline_durable(s, c);
 }
 
-struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room)
+struct entry cell_entry(const struct stripe *s, const struct cell *c, uint32_t replica, struct counter_room *room)
 {
-    if (c->pending && replica == shard_own(s)) return cell_durable(s, c, &room->durable);
+    if (c->pending && replica == stripe_own(s)) return cell_durable(s, c, &room->durable);
     const struct counter_view view = cell_is_expanded(c) ? expanded_view(c->expanded) : cell_decode(s, c, room);
     const struct replica_entry *writer = view_find(view, replica);
     return writer ? writer->entry : (struct entry){ 0 };
 }
 
-void cell_apply_increments(const struct shard *s, const struct cell *c, struct entry *own)
+void cell_apply_increments(const struct stripe *s, const struct cell *c, struct entry *own)
 {
-    const struct pending_record *record = shard_pending_record(s, c->pending);
+    const struct pending_record *record = stripe_pending_record(s, c->pending);
     const uint64_t published = keyspace_seq_before(s->keyspace, 0);
     /* An inline cell has the durable seq, which may be old. So the record's low half is widened relative to another. */
     if (cell_is_inline(c) && record->is_in_flight)
@@ -74,12 +74,12 @@ static bool cell_is_ahead(const struct cell *c)
     return cell_is_serialized(c) ? c->has_increments : c->pending > 0;
 }
 
-struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room)
+struct counter_view cell_view(const struct stripe *s, const struct cell *c, struct counter_room *room)
 {
     if (cell_is_expanded(c)) return expanded_view(c->expanded);
     if (cell_is_free(c)) return (struct counter_view){ 0 };
     const struct counter_view view = cell_decode(s, c, room);
-    if (cell_is_ahead(c)) cell_apply_increments(s, c, &view_find(view, shard_own(s))->entry);
+    if (cell_is_ahead(c)) cell_apply_increments(s, c, &view_find(view, stripe_own(s))->entry);
     return view;
 }
 
@@ -96,27 +96,27 @@ static enum err expanded_copy_entries(struct expanded *copy, struct counter_view
     return ERR_OK;
 }
 
-void shard_resized(struct shard *s, struct expanded *copy)
+void stripe_resized(struct stripe *s, struct expanded *copy)
 {
     s->heap_bytes -= copy->counted_bytes;
     copy->counted_bytes = expanded_bytes(copy);
     s->heap_bytes += copy->counted_bytes;
 }
 
-void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *copy)
+void stripe_set_expanded(struct stripe *s, struct cell *c, struct expanded *copy)
 {
     REQUIRE(!cell_is_expanded(c));
     if (!cell_is_serialized(c)) c->serialized_len = 0;
     c->expanded = copy;
     c->kind = (uint8_t)((c->kind & ~(CELL_SERIALIZED | CELL_NOT_INTEGER)) | CELL_EXPANDED);
     c->has_increments = false;
-    shard_resized(s, copy);
+    stripe_resized(s, copy);
 }
 
 /* For the working copy of a cell that is ahead of its entries. */
-static enum err expanded_catch_up(struct shard *s, const struct cell *c, struct entry *own)
+static enum err expanded_catch_up(struct stripe *s, const struct cell *c, struct entry *own)
 {
-    struct pending_record *record = shard_pending_record(s, c->pending);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
     struct pending_record saved = *record;
     if (cell_is_inline(c)) saved.versions = NULL;
     const struct serialized data = cell_is_inline(c) ? (struct serialized){ 0 } : cell_serialized(s, c);
@@ -131,14 +131,14 @@ static enum err expanded_catch_up(struct shard *s, const struct cell *c, struct 
     return ERR_OK;
 }
 
-enum err shard_force_expand(struct shard *s, struct cell *c)
+enum err stripe_force_expand(struct stripe *s, struct cell *c)
 {
     if (cell_is_expanded(c)) return ERR_OK;
     struct counter_room room;
     const struct counter_view view = cell_decode(s, c, &room);
     struct expanded *copy = expanded_new(view.count);
     enum err err = copy ? expanded_copy_entries(copy, view) : ERR_NOMEM;
-    if (err == ERR_OK && c->pending) copy->own = (uint16_t)(view_find(view, shard_own(s)) - view.entries);
+    if (err == ERR_OK && c->pending) copy->own = (uint16_t)(view_find(view, stripe_own(s)) - view.entries);
     if (err == ERR_OK && cell_is_ahead(c)) err = expanded_catch_up(s, c, &copy->entries[copy->own].entry);
     if (err != ERR_OK) {
         expanded_free(copy);
@@ -155,15 +155,15 @@ enum err shard_force_expand(struct shard *s, struct cell *c)
     copy->form = (uint8_t)cell_form(c);
     copy->exists = cell_exists(c);
     copy->feed_exists = cell_is_serialized(c) ? c->feed_exists : c->seq > 0;
-    copy->is_steady = cell_is_serialized(c) ? c->is_steady : c->replica == shard_own(s) && c->pending;
-    shard_set_expanded(s, c, copy);
+    copy->is_steady = cell_is_serialized(c) ? c->is_steady : c->replica == stripe_own(s) && c->pending;
+    stripe_set_expanded(s, c, copy);
     return ERR_OK;
 }
 
-enum err shard_expand(struct shard *s, uint32_t number)
+enum err stripe_expand(struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
-    return cell_is_serialized(c) && !cell_is_sum(c) ? shard_force_expand(s, c) : ERR_OK;
+    struct cell *c = stripe_cell(s, number);
+    return cell_is_serialized(c) && !cell_is_sum(c) ? stripe_force_expand(s, c) : ERR_OK;
 }
 
 /* Serializing */
@@ -181,7 +181,7 @@ static uint32_t padding_max(enum value_form form, uint32_t len)
                                                                                   : PADDING_BYTES_MAX;
 }
 
-void cell_trim(struct shard *s, uint32_t number, struct cell *c, const struct entry_place *place)
+void cell_trim(struct stripe *s, uint32_t number, struct cell *c, const struct entry_place *place)
 {
     const struct serialized data = cell_serialized(s, c);
     if (data.len <= place->to + PADDING_BYTES_MAX || data.bytes[data.len - PADDING_BYTES_MAX - 1] != 0) return;
@@ -189,7 +189,7 @@ void cell_trim(struct shard *s, uint32_t number, struct cell *c, const struct en
     if (data.len > used + padding_max(cell_form(c), used)) cell_truncate(s, number, c, used);
 }
 
-static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
+static enum err cell_serialize(struct stripe *s, uint32_t number, struct cell *c)
 {
     const struct expanded *copy = c->expanded;
     struct serialized_draft draft;
@@ -214,14 +214,14 @@ static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
         c->kind |= CELL_NOT_INTEGER;
     }
     if (!c->pending) return ERR_OK;
-    struct pending_record *record = shard_pending_record(s, c->pending);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
     record->net_stored = c->net;
     if (c->kind & CELL_DIRTY) record->state = OWN_REWRITTEN;
     return ERR_OK;
 }
 
 /* For a counter that may be a sum with a single plain entry. */
-static void cell_try_inline(struct shard *s, uint32_t number, struct cell *c)
+static void cell_try_inline(struct stripe *s, uint32_t number, struct cell *c)
 {
     if (!cell_is_sum(c) || !c->feed_exists || c->pending) return;
     struct counter_room room;
@@ -238,9 +238,9 @@ static void cell_try_inline(struct shard *s, uint32_t number, struct cell *c)
 
 /* Whether a counter with a pending write keeps its working copy. Its commit has to edit baselines (merge/provenance.h),
  * decoding a hot counter for each write would cost more than the memory, and a plain one is about to be inline. */
-static bool stays_expanded(const struct shard *s, const struct cell *c)
+static bool stays_expanded(const struct stripe *s, const struct cell *c)
 {
-    const struct pending_record *record = shard_pending_record(s, c->pending);
+    const struct pending_record *record = stripe_pending_record(s, c->pending);
     const struct counter_view view = expanded_view(c->expanded);
     for (const struct own_version *version = record->versions; version; version = version->next) {
         if (extras_have_baselines(version_extras(version))) return true;
@@ -249,13 +249,13 @@ static bool stays_expanded(const struct shard *s, const struct cell *c)
            (view.count == 1 && !entry_needs_extras(&view.entries[0].entry));
 }
 
-void shard_serialize(struct shard *s, uint32_t number)
+void stripe_serialize(struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     if (!cell_is_expanded(c) || (c->pending && stays_expanded(s, c)) || FORCE(EXPAND)) return;
     struct expanded *copy = c->expanded;
     if (copy->own != EXPANDED_OWN_UNKNOWN && copy->entries[copy->own].entry.seq == 0)
-        shard_disown(s, c); /* it was never written */
+        stripe_disown(s, c); /* it was never written */
     const enum err err = cell_serialize(s, number, c);
     if (err == ERR_NOMEM) mem_tolerate_failure();
     if (err != ERR_OK) return;
@@ -265,20 +265,20 @@ void shard_serialize(struct shard *s, uint32_t number)
     if (may_inline) cell_try_inline(s, number, c);
 }
 
-void gc_queue_dismiss(struct shard *s, uint32_t number)
+void gc_queue_dismiss(struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     c->kind &= (uint8_t)~CELL_QUEUED;
     cell_try_inline(s, number, c);
-    shard_serialize(s, number);
+    stripe_serialize(s, number);
 }
 
-void shard_disown(struct shard *s, struct cell *c)
+void stripe_disown(struct stripe *s, struct cell *c)
 {
     REQUIRE(!c->pending);
     if (cell_is_serialized(c)) c->is_steady = false;
     if (cell_is_decimal(c)) cell_set_net(c, cell_form(c), c->net / DECIMAL_ONE);
     if (!cell_is_expanded(c)) return;
     expanded_disown(c->expanded);
-    shard_resized(s, c->expanded);
+    stripe_resized(s, c->expanded);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* encoding: the encodings of a counter (cell.h), and the conversions between them, which readers cannot observe.
- * Private to the store; call under the shard's lock. */
+ * Private to the store; call under the stripe's lock. */
 #ifndef QUIPU_KEYSPACE_STORE_ENCODING_H
 #define QUIPU_KEYSPACE_STORE_ENCODING_H
 
@@ -43,14 +43,14 @@ static inline bool cell_get_decimal(const struct cell *c, decimal *ret_decimal)
     return true;
 }
 
-static inline struct serialized cell_serialized(const struct shard *s, const struct cell *c)
+static inline struct serialized cell_serialized(const struct stripe *s, const struct cell *c)
 {
     uint8_t *bytes = c->serialized > 0 ? arena_at(&s->arena, c->serialized) : (uint8_t *)((uintptr_t)c + sizeof *c);
     return (struct serialized){ bytes, c->serialized_len, c->is_timed, cell_base_generation(c) };
 }
 
 /* As of its last evaluation. */
-static inline struct counter_times cell_times(const struct shard *s, const struct cell *c)
+static inline struct counter_times cell_times(const struct stripe *s, const struct cell *c)
 {
     if (cell_is_expanded(c))
         return (struct counter_times){ c->expanded->since_ms, c->expanded->until_ms, c->expanded->expires_ms };
@@ -69,7 +69,7 @@ static inline bool value_is_small(int128 value)
     return value > -(INT64_C(1) << 60) && value < INT64_C(1) << 60;
 }
 
-static inline uint32_t shard_own(const struct shard *s)
+static inline uint32_t stripe_own(const struct stripe *s)
 {
     return atomic_load_explicit(&s->keyspace->own, memory_order_relaxed);
 }
@@ -109,23 +109,23 @@ static inline struct entry inline_entry(const struct cell *c, uint64_t seq, int6
 }
 
 /* Adds the increments that are only in `net` to the decoded own entry. */
-void cell_apply_increments(const struct shard *s, const struct cell *c, struct entry *own);
+void cell_apply_increments(const struct stripe *s, const struct cell *c, struct entry *own);
 /* The durable entries of a cell that is not expanded. */
-struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
+struct counter_view cell_view_durable(const struct stripe *s, const struct cell *c, struct counter_room *room);
 
 /* A new cell is about to hold one plain entry of that generation and position, which needs no evaluation. */
-void shard_created_plain(struct shard *s, uint32_t number, generation_id generation, uint32_t position,
-                         struct reader_view by);
+void stripe_created_plain(struct stripe *s, uint32_t number, generation_id generation, uint32_t position,
+                          struct reader_view by);
 /* Expands a cell of any encoding. ERR_NOMEM changes nothing. */
-MUST_USE enum err shard_force_expand(struct shard *s, struct cell *c);
-/* Expands the cell so that reset.h can change its own entry, with shard_pending_seq. Follow it with shard_mark_dirty,
- * or with shard_end_pending if nothing changed. */
-MUST_USE enum err shard_begin_rewrite(struct shard *s, uint32_t number, struct cell *c);
-/* As shard_end_own, but without shard_changed. */
-void shard_store_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change);
+MUST_USE enum err stripe_force_expand(struct stripe *s, struct cell *c);
+/* Expands the cell so that reset.h can change its own entry, with stripe_pending_seq. Follow it with stripe_mark_dirty,
+ * or with stripe_end_pending if nothing changed. */
+MUST_USE enum err stripe_begin_rewrite(struct stripe *s, uint32_t number, struct cell *c);
+/* As stripe_end_own, but without stripe_changed. */
+void stripe_store_own(struct keyspace *k, struct stripe *s, uint32_t number, const struct own_change *change);
 /* Frees the padding of a serialized counter if there is much. `place` is that of any entry. */
-void cell_trim(struct shard *s, uint32_t number, struct cell *c, const struct entry_place *place);
+void cell_trim(struct stripe *s, uint32_t number, struct cell *c, const struct entry_place *place);
 /* Makes the cell an expanded one with this working copy. */
-void shard_set_expanded(struct shard *s, struct cell *c, struct expanded *copy);
+void stripe_set_expanded(struct stripe *s, struct cell *c, struct expanded *copy);
 
 #endif

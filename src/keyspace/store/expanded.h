@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* expanded: the working copy of a counter, in the structs that the CRDT functions use. It usually lasts for one change
- * (cell.h). Private to the keyspace; call under the shard's lock.
+ * (cell.h). Private to the keyspace; call under the stripe's lock.
  *  (1) `entries` holds each replica once, in any order. All are durable except the own one, which is the pending
  *      version that local readers see (reset.h). Its seq is the last that a commit assigned, plus one if it has changed
  *      since.
@@ -23,12 +23,12 @@ struct expanded {
     int128 value;
     int64_t fraction; /* with is_steady_decimal: the fraction that belongs to `value` */
     uint64_t since_ms, until_ms, expires_ms;
-    size_t counted_bytes; /* its part of the shard's heap_bytes */
+    size_t counted_bytes; /* its part of the stripe's heap_bytes */
     uint16_t count, cap;
     uint16_t own; /* the index of the own entry; unknown until the first local write */
     uint8_t form; /* enum value_form; `value` is meaningless unless it is an integer */
     bool exists;
-    bool feed_exists;       /* whether it exists according to the change feed; see shard_notify_own */
+    bool feed_exists;       /* whether it exists according to the change feed; see stripe_notify_own */
     bool has_extras;        /* some entry has extras */
     bool has_ended;         /* it holds something that has expired */
     bool is_steady;         /* a local increment only adds to the value, and needs no evaluation */
@@ -56,7 +56,7 @@ MUST_USE struct expanded *expanded_new(uint32_t cap);
 void expanded_free(struct expanded *copy); /* including all extras; accepts NULL */
 /* As requested from the allocator, including extras. */
 size_t expanded_bytes(const struct expanded *copy);
-/* A counter's state before a change, for updating the shard's totals afterwards. */
+/* A counter's state before a change, for updating the stripe's totals afterwards. */
 struct counter_summary {
     bool exists;
     uint64_t expires_ms;

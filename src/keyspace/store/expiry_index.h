@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* expiry_index: finds the counters of a shard that change as time passes. Used under the shard's lock.
+/* expiry_index: finds the counters of a stripe that change as time passes. Used under the stripe's lock.
  *
  * It is a tree of minimums whose leaves are buckets of consecutive cells, and takes under a byte per counter.
  *  (1) A bucket's time is a lower bound for until_ms of its counters. So extending or removing a TTL costs nothing
@@ -20,7 +20,7 @@
 struct expiry_index {
     uint64_t *times;     /* the inner nodes in level order, then the buckets */
     uint32_t inner, cap; /* how many of each */
-    uint32_t cells;      /* the shard's highest cell number */
+    uint32_t cells;      /* the stripe's highest cell number */
     uint32_t count;      /* counters that are scheduled */
     uint64_t expired;    /* counters that have expired so far */
 };

@@ -4,48 +4,48 @@
 #include "keyspace/store/encoding.h"
 #include "keyspace/store/key_index.h"
 
-/* One of the shard's two expiry indexes. */
+/* One of the stripe's two expiry indexes. */
 struct timer {
     struct expiry_index *index;
     uint32_t last; /* the highest number in use */
-    uint64_t (*due_ms)(const struct shard *s, uint32_t number);
+    uint64_t (*due_ms)(const struct stripe *s, uint32_t number);
     /* Takes at least 1 from *budget. False: it is still due, for lack of budget or memory. */
-    bool (*expire)(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget);
+    bool (*expire)(struct stripe *s, uint32_t number, struct reader_view by, uint32_t *budget);
 };
 
-static uint64_t counter_due_ms(const struct shard *s, uint32_t number)
+static uint64_t counter_due_ms(const struct stripe *s, uint32_t number)
 {
-    return cell_times(s, shard_cell(s, number)).until_ms;
+    return cell_times(s, stripe_cell(s, number)).until_ms;
 }
 
-static bool counter_expire(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget)
+static bool counter_expire(struct stripe *s, uint32_t number, struct reader_view by, uint32_t *budget)
 {
-    if (!shard_reevaluate(s->keyspace, s, number, by)) return false;
+    if (!stripe_reevaluate(s->keyspace, s, number, by)) return false;
     --*budget;
     return true;
 }
 
-static uint64_t collection_due(const struct shard *s, uint32_t number)
+static uint64_t collection_due(const struct stripe *s, uint32_t number)
 {
-    return collection_due_ms(index_slot(shard_index(s->keyspace, s), number));
+    return collection_due_ms(index_slot(stripe_index(s->keyspace, s), number));
 }
 
 /* Only an owner can discard a part; other members are queued when their owner's entry arrives. */
-static enum err sweep_member(struct shard *s, const struct collection *coll, uint32_t number)
+static enum err sweep_member(struct stripe *s, const struct collection *coll, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     const enum group_state state = collection_group(coll, c).state;
     struct counter_room room;
-    if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
-    if (cell_is_inline(c) && shard_force_expand(s, c) != ERR_OK) return ERR_NOMEM;
+    if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), stripe_own(s))) return ERR_OK;
+    if (cell_is_inline(c) && stripe_force_expand(s, c) != ERR_OK) return ERR_NOMEM;
     gc_queue_add(s, number);
-    shard_serialize(s, number);
+    stripe_serialize(s, number);
     return ERR_OK;
 }
 
-static bool collection_expire(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget)
+static bool collection_expire(struct stripe *s, uint32_t number, struct reader_view by, uint32_t *budget)
 {
-    struct collection *coll = index_at(shard_index(s->keyspace, s), number);
+    struct collection *coll = index_at(stripe_index(s->keyspace, s), number);
     collection_update(s, coll, by);
     for (--*budget; coll->is_sweeping && *budget > 0; --*budget) {
         const uint32_t member = cell_set_next(&coll->members, coll->sweep);
@@ -60,7 +60,7 @@ static bool collection_expire(struct shard *s, uint32_t number, struct reader_vi
 }
 
 /* False: it ran out of *budget or of memory. */
-static bool expire_bucket(struct shard *s, const struct timer *t, uint32_t first, struct reader_view by,
+static bool expire_bucket(struct stripe *s, const struct timer *t, uint32_t first, struct reader_view by,
                           uint32_t *budget)
 {
     const uint32_t before = *budget;
@@ -78,7 +78,7 @@ static bool expire_bucket(struct shard *s, const struct timer *t, uint32_t first
     return true;
 }
 
-static void expire_due(struct shard *s, const struct timer *t, struct reader_view by, uint32_t *budget)
+static void expire_due(struct stripe *s, const struct timer *t, struct reader_view by, uint32_t *budget)
 {
     while (*budget > 0) {
         const uint32_t first = expiry_index_next_due(t->index, view_ms(by));
@@ -86,14 +86,14 @@ static void expire_due(struct shard *s, const struct timer *t, struct reader_vie
     }
 }
 
-uint32_t shard_expire(const struct keyspace *k, struct shard *s, uint32_t cells_max)
+uint32_t stripe_expire(const struct keyspace *k, struct stripe *s, uint32_t cells_max)
 {
     const struct reader_view by = keyspace_view(k, s);
-    struct key_index *x = shard_index(k, s);
+    struct key_index *x = stripe_index(k, s);
     uint32_t budget = cells_max;
     expire_due(s, &(struct timer){ keyspace_expiry_index(k, s), s->cells.used, counter_due_ms, counter_expire }, by,
                &budget);
     expire_due(s, &(struct timer){ &x->timers, x->used, collection_due, collection_expire }, by, &budget);
-    shard_compact_arena(k, s);
+    stripe_compact_arena(k, s);
     return cells_max - budget;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gc_queue: a shard's garbage collection state (gc/collect.h). counter.h declares the queue's operations. */
+/* gc_queue: a stripe's garbage collection state (gc/collect.h). counter.h declares the queue's operations. */
 #ifndef QUIPU_KEYSPACE_STORE_GC_QUEUE_H
 #define QUIPU_KEYSPACE_STORE_GC_QUEUE_H
 

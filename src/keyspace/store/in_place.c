@@ -5,28 +5,28 @@
 #include "keyspace/store/collection.h"
 #include "keyspace/store/placement.h"
 
-enum err shard_reserve_entry(struct shard *s, uint32_t number, const struct entry_place *place, uint32_t len)
+enum err stripe_reserve_entry(struct stripe *s, uint32_t number, const struct entry_place *place, uint32_t len)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     if (place->from + len <= place->to) return ERR_OK;
     const uint32_t needed = serialized_used(cell_serialized(s, c), place) + place->from + len - place->to;
     return needed > c->serialized_len ? cell_relocate(s, number, c, needed) : ERR_OK;
 }
 
-static enum err shard_put_entry(struct shard *s, uint32_t number, const struct entry_place *place,
-                                const struct replica_entry *writer)
+static enum err stripe_put_entry(struct stripe *s, uint32_t number, const struct entry_place *place,
+                                 const struct replica_entry *writer)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX];
     if (place->index == SERIALIZED_ENTRIES_MAX) return ERR_TOO_LONG;
     const uint32_t len = serialized_write_entry(place, writer, bytes);
-    const enum err err = shard_reserve_entry(s, number, place, len);
+    const enum err err = stripe_reserve_entry(s, number, place, len);
     if (err == ERR_OK) serialized_splice(cell_serialized(s, c), place, bytes_of(bytes, len));
     return err;
 }
 
 /* Stores one or two entries for that cell, in *ret_sum until cell_adopt_sum. */
-static enum err sum_store(struct shard *s, uint32_t number, struct counter_view view, generation_id base,
+static enum err sum_store(struct stripe *s, uint32_t number, struct counter_view view, generation_id base,
                           struct cell *ret_sum)
 {
     uint8_t bytes[2 * SERIALIZED_ENTRY_BYTES_MAX];
@@ -50,9 +50,9 @@ static void cell_adopt_sum(struct cell *c, const struct cell *sum)
 }
 
 /* Adds a second entry to an inline cell with nothing pending. */
-static enum err inline_add_entry(struct shard *s, uint32_t number, const struct replica_entry *writer)
+static enum err inline_add_entry(struct stripe *s, uint32_t number, const struct replica_entry *writer)
 {
-    struct cell sum, *c = shard_cell(s, number);
+    struct cell sum, *c = stripe_cell(s, number);
     struct replica_entry entries[] = { { c->replica, inline_entry(c, c->seq, c->net) }, *writer };
     const enum err err = sum_store(s, number, (struct counter_view){ entries, 2 }, c->generation, &sum);
     if (err == ERR_OK) cell_adopt_sum(c, &sum);
@@ -60,16 +60,16 @@ static enum err inline_add_entry(struct shard *s, uint32_t number, const struct 
 }
 
 /* The own entry before its first commit. See expanded_make_own for the self baseline. */
-static struct replica_entry own_entry_new(const struct shard *s, generation_id generation, struct extras *room)
+static struct replica_entry own_entry_new(const struct stripe *s, generation_id generation, struct extras *room)
 {
     const uint64_t dropped_seq = keyspace_dropped_seq(s->keyspace);
     if (dropped_seq > 0) *room = (struct extras){ .self_baseline.seq = dropped_seq };
-    return (struct replica_entry){ shard_own(s),
+    return (struct replica_entry){ stripe_own(s),
                                    { .extras = dropped_seq > 0 ? room : NULL, .generation = generation } };
 }
 
-enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
-                          uint32_t position, uint32_t *ret_number, void **ret_retired)
+enum err stripe_create_own(const struct keyspace *k, struct stripe *s, uint64_t hash, struct bytes name,
+                           uint32_t position, uint32_t *ret_number, void **ret_retired)
 {
     struct extras room;
     /* A generation equal to the base takes no bytes, so it decodes as whichever the caller gives the cell. */
@@ -77,14 +77,14 @@ enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t ha
     own.entry.position = position;
     const bool is_inline = !own.entry.extras && position_fits_name(position, name);
     struct cell sum = { 0 };
-    const uint32_t number = shard_next_cell(s);
+    const uint32_t number = stripe_next_cell(s);
     enum err err = is_inline ? ERR_OK : sum_store(s, number, (struct counter_view){ &own, 1 }, GENERATION_FIRST, &sum);
-    if (err == ERR_OK) err = shard_create(k, s, hash, name, ret_number, ret_retired);
+    if (err == ERR_OK) err = stripe_create(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) {
         cell_truncate(s, number, &sum, 0);
         return err;
     }
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     if (is_inline) {
         c->replica = (uint16_t)own.replica;
         cell_set_position(c, position);
@@ -95,9 +95,9 @@ enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t ha
     return ERR_OK;
 }
 
-enum err shard_prepare_increment(struct shard *s, uint32_t number)
+enum err stripe_prepare_increment(struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     struct extras room;
     struct entry_room found;
     struct entry_place place;
@@ -108,7 +108,7 @@ enum err shard_prepare_increment(struct shard *s, uint32_t number)
     } else if (err == ERR_OK) {
         const struct entry entry = serialized_find(cell_serialized(s, c), own.replica, &found, &place);
         if (entry.seq == 0)
-            err = shard_put_entry(s, number, &place, &own);
+            err = stripe_put_entry(s, number, &place, &own);
         else if (!entry_has_open_part(&entry) && entry.generation != c->generation)
             err = ERR_TOO_LONG;
     }
@@ -133,10 +133,10 @@ static bool keeps_generations(const struct cell *c, const struct entry *old, con
     return plain_generation(entry->generation) == plain_generation(c->generation);
 }
 
-static enum err inline_merge(struct shard *s, uint32_t number, const struct replica_entry *writer,
+static enum err inline_merge(struct stripe *s, uint32_t number, const struct replica_entry *writer,
                              uint64_t *ret_old_seq)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     const struct entry *entry = &writer->entry;
     const bool is_same = c->replica == writer->replica;
     const int128 value = entry_sum(entry) + (is_same ? 0 : c->net);
@@ -153,20 +153,21 @@ static enum err inline_merge(struct shard *s, uint32_t number, const struct repl
     return ERR_OK;
 }
 
-static enum err sum_merge(struct shard *s, uint32_t number, const struct replica_entry *writer, uint64_t *ret_old_seq)
+static enum err sum_merge(struct stripe *s, uint32_t number, const struct replica_entry *writer, uint64_t *ret_old_seq)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     struct entry_room room;
     struct entry_place place;
     const struct entry old = serialized_find(cell_serialized(s, c), writer->replica, &room, &place);
     const int128 added = entry_sum(&writer->entry) - entry_sum(&old);
-    struct pending_record *record = c->pending ? shard_pending_record(s, c->pending) : NULL;
+    struct pending_record *record = c->pending ? stripe_pending_record(s, c->pending) : NULL;
     if (writer->entry.seq <= old.seq || extras_have_assignment(old.extras) || !value_is_small(c->net + added))
         return ERR_TOO_LONG;
     if (!keeps_generations(c, &old, &writer->entry) || writer->entry.position != old.position) return ERR_TOO_LONG;
     if (old.extras && !writer->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
-    if (record && (writer->replica == shard_own(s) || !value_is_small(record->net_stored + added))) return ERR_TOO_LONG;
-    const enum err err = shard_put_entry(s, number, &place, writer);
+    if (record && (writer->replica == stripe_own(s) || !value_is_small(record->net_stored + added)))
+        return ERR_TOO_LONG;
+    const enum err err = stripe_put_entry(s, number, &place, writer);
     if (err != ERR_OK) return err;
     c->net = (int64_t)(c->net + added);
     if (record) record->net_stored = (int64_t)(record->net_stored + added);
@@ -174,10 +175,10 @@ static enum err sum_merge(struct shard *s, uint32_t number, const struct replica
     return ERR_OK;
 }
 
-enum err shard_merge_increments(struct shard *s, uint32_t number, const struct replica_entry *writer,
-                                uint64_t *ret_old_seq)
+enum err stripe_merge_increments(struct stripe *s, uint32_t number, const struct replica_entry *writer,
+                                 uint64_t *ret_old_seq)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     const struct entry *entry = &writer->entry;
     /* Assignments compete, and an entry without an increment after its self baseline may delete the counter. */
     if (!entry_is_summand(entry) || extras_have_assignment(entry->extras) || !entry_has_open_part(entry) ||

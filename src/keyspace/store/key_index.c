@@ -3,21 +3,21 @@
 
 #include "base/alloc.h"
 
-static struct key_ref key_of_parts(const struct shard *s, const struct name_parts *parts)
+static struct key_ref key_of_parts(const struct stripe *s, const struct name_parts *parts)
 {
     return key_in_db(parts->key, keyspace_hash_key(s->keyspace, parts->key), parts->db);
 }
 
-uint32_t key_find_counter(const struct shard *s, const struct key_ref *key)
+uint32_t key_find_counter(const struct stripe *s, const struct key_ref *key)
 {
     struct name_buffer room;
     return table_find(s, key->hash, key_stored_name(key, &room));
 }
 
-static bool counter_exists(const struct shard *s, const struct key_ref *key)
+static bool counter_exists(const struct stripe *s, const struct key_ref *key)
 {
     const uint32_t number = key_find_counter(s, key);
-    return number > 0 && cell_exists(shard_cell(s, number));
+    return number > 0 && cell_exists(stripe_cell(s, number));
 }
 
 /* The table of collections */
@@ -28,9 +28,9 @@ static void list_push(uint32_t *list, struct collection *coll)
     *list = coll->number;
 }
 
-struct collection *index_find(const struct shard *s, const struct key_ref *key)
+struct collection *index_find(const struct stripe *s, const struct key_ref *key)
 {
-    const struct key_index *x = shard_index(s->keyspace, s);
+    const struct key_index *x = stripe_index(s->keyspace, s);
     if (x->count == 0) return NULL;
     for (uint32_t number = *index_bucket(x, key->hash); number > 0; number = index_slot(x, number)->next) {
         struct collection *coll = index_slot(x, number);
@@ -84,9 +84,9 @@ static uint32_t take_slot(struct key_index *x)
 }
 
 /* NULL without memory. */
-static struct collection *index_insert(struct shard *s, const struct key_ref *key)
+static struct collection *index_insert(struct stripe *s, const struct key_ref *key)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     uint8_t *name = mem_alloc(key->name.len);
     const uint32_t number = name ? take_slot(x) : 0;
     if (number == 0) {
@@ -142,9 +142,9 @@ void index_release(struct key_index *x)
 
 /* Cells */
 
-enum err index_add_cell(struct shard *s, uint32_t number, const struct name_parts *name, uint32_t *ret_collection)
+enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_parts *name, uint32_t *ret_collection)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     const struct key_ref key = key_of_parts(s, name);
     struct collection *coll = index_find(s, &key);
     if (!coll) coll = index_insert(s, &key);
@@ -162,16 +162,16 @@ enum err index_add_cell(struct shard *s, uint32_t number, const struct name_part
     return ERR_OK;
 }
 
-void index_remove_cell(struct shard *s, uint32_t number)
+void index_remove_cell(struct stripe *s, uint32_t number)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
-    struct collection *coll = collection_of(s, shard_cell(s, number));
+    struct key_index *x = stripe_index(s->keyspace, s);
+    struct collection *coll = collection_of(s, stripe_cell(s, number));
     if (number == coll->head) {
         coll->head = 0;
         x->live_heads -= coll->has_live_head;
         coll->has_live_head = false;
     } else {
-        const struct derived_index *index = member_row(shard_cell(s, number))->index;
+        const struct derived_index *index = member_row(stripe_cell(s, number))->index;
         if (index) index->forget(x, coll, number);
         x->heap_bytes -= cell_set_bytes(&coll->members);
         cell_set_remove(&coll->members, number);
@@ -181,9 +181,9 @@ void index_remove_cell(struct shard *s, uint32_t number)
     index_erase_if_unused(x, coll);
 }
 
-void index_counter_changed(struct shard *s, const struct cell *c, struct counter_transition t)
+void index_counter_changed(struct stripe *s, const struct cell *c, struct counter_transition t)
 {
-    struct key_index *x = shard_index(s->keyspace, s);
+    struct key_index *x = stripe_index(s->keyspace, s);
     const bool was_volatile = t.existed && t.old_expires_ms > 0, is_volatile = t.exists && t.expires_ms > 0;
     if (t.exists == t.existed && is_volatile == was_volatile) return;
     const struct name_parts parts = name_decode(cell_stored_bytes(c));
@@ -212,12 +212,12 @@ static uint32_t member_events(struct collection *coll, const struct cell *member
     return result;
 }
 
-void index_notify(const struct shard *s, uint32_t number, uint32_t events)
+void index_notify(const struct stripe *s, uint32_t number, uint32_t events)
 {
     const struct keyspace *k = s->keyspace;
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     if (!cell_is_in_collection(c)) {
-        const uint32_t hash = (uint32_t)shard_cell_hash(s, c);
+        const uint32_t hash = (uint32_t)stripe_cell_hash(s, c);
         feed_note(k->feed, &(struct feed_record){ cell_ref_of(k, s, number), hash, events });
         return;
     }
@@ -231,13 +231,13 @@ void index_notify(const struct shard *s, uint32_t number, uint32_t events)
 
 /* Invariants */
 
-const char *index_check(const struct shard *s)
+const char *index_check(const struct stripe *s)
 {
-    const struct key_index *x = shard_index(s->keyspace, s);
+    const struct key_index *x = stripe_index(s->keyspace, s);
     uint32_t keys[DATABASES] = { 0 }, members = 0;
     uint64_t existing = 0;
     for (uint32_t number = 1; number <= s->cells.used; number++) {
-        const struct cell *c = shard_cell(s, number);
+        const struct cell *c = stripe_cell(s, number);
         members += cell_is_member(c);
         if (cell_is_in_collection(c) || !cell_exists(c)) continue;
         keys[name_decode(cell_stored_bytes(c)).db]++;

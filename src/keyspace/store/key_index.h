@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* key_index: the keys of one shard as clients see them: how many each database has, and which cells make up each
- * collection. The store reports its changes here. Private to the keyspace; call under the shard's lock.
+/* key_index: the keys of one stripe as clients see them: how many each database has, and which cells make up each
+ * collection. The store reports its changes here. Private to the keyspace; call under the stripe's lock.
  *
- *  (1) All stored counters of one key are in one shard (keyspace_hash).
+ *  (1) All stored counters of one key are in one stripe (keyspace_hash).
  *  (2) A collection is in the index, under one number, for as long as it has a cell. */
 #ifndef QUIPU_KEYSPACE_STORE_KEY_INDEX_H
 #define QUIPU_KEYSPACE_STORE_KEY_INDEX_H
@@ -11,10 +11,10 @@
 #include "keyspace/store/table.h"
 
 /* The cell of the plain counter with this key, or 0. */
-uint32_t key_find_counter(const struct shard *s, const struct key_ref *key);
+uint32_t key_find_counter(const struct stripe *s, const struct key_ref *key);
 
 /* These two return NULL if there is none. */
-struct collection *index_find(const struct shard *s, const struct key_ref *key);
+struct collection *index_find(const struct stripe *s, const struct key_ref *key);
 struct collection *index_at(const struct key_index *x, uint32_t number);
 
 /* --- For the store --- */
@@ -34,21 +34,21 @@ static inline size_t index_bytes(const struct key_index *x)
 }
 
 /* Before a member or head is created under this cell number. ERR_NOMEM changes nothing. */
-MUST_USE enum err index_add_cell(struct shard *s, uint32_t number, const struct name_parts *name,
+MUST_USE enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_parts *name,
                                  uint32_t *ret_collection);
 /* Before such a cell is freed. It holds nothing. */
-void index_remove_cell(struct shard *s, uint32_t number);
+void index_remove_cell(struct stripe *s, uint32_t number);
 
 struct counter_transition {
     bool existed, exists;
     uint64_t old_expires_ms, expires_ms; /* as in struct read_result */
 };
-/* After the existence or the expiry of a plain counter may have changed. Also maintains shard.existing. */
-void index_counter_changed(struct shard *s, const struct cell *c, struct counter_transition t);
+/* After the existence or the expiry of a plain counter may have changed. Also maintains stripe.existing. */
+void index_counter_changed(struct stripe *s, const struct cell *c, struct counter_transition t);
 /* Records the events of any cell in the change feed, as events of its key. */
-void index_notify(const struct shard *s, uint32_t number, uint32_t events);
+void index_notify(const struct stripe *s, uint32_t number, uint32_t events);
 
 /* NULL, or the invariant that is violated. */
-const char *index_check(const struct shard *s);
+const char *index_check(const struct stripe *s);
 
 #endif

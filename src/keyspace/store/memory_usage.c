@@ -9,24 +9,24 @@
 
 struct memory_usage *memory_usage_new(const struct keyspace_options *options)
 {
-    const size_t shards = options->shards;
-    struct memory_usage *usage = mem_alloc_zero(1, sizeof *usage + shards * sizeof usage->shards[0]);
+    const size_t stripes = options->stripes;
+    struct memory_usage *usage = mem_alloc_zero(1, sizeof *usage + stripes * sizeof usage->stripes[0]);
     if (!usage) return NULL;
     const size_t each =
-        sizeof(struct shard) + sizeof(struct before_images) + sizeof(struct expiry_index) + sizeof usage->shards[0];
-    atomic_init(&usage->bytes, sizeof(struct keyspace) + sizeof(struct shard) + sizeof *usage + shards * each);
+        sizeof(struct stripe) + sizeof(struct before_images) + sizeof(struct expiry_index) + sizeof usage->stripes[0];
+    atomic_init(&usage->bytes, sizeof(struct keyspace) + sizeof(struct stripe) + sizeof *usage + stripes * each);
     return usage;
 }
 
-void memory_usage_update(const struct keyspace *k, const struct shard *s)
+void memory_usage_update(const struct keyspace *k, const struct stripe *s)
 {
-    uint64_t *recorded = &k->usage->shards[s - k->shards];
-    /* Free cells count as available, although their shard keeps the memory. */
-    const uint64_t vacant = k->gc_queues[s - k->shards].free_count;
+    uint64_t *recorded = &k->usage->stripes[s - k->stripes];
+    /* Free cells count as available, although their stripe keeps the memory. */
+    const uint64_t vacant = k->gc_queues[s - k->stripes].free_count;
     const uint64_t spare = vacant * (sizeof(struct cell) + sizeof(uint32_t));
     const uint64_t bytes = slab_bytes(&s->cells) + pending_pool_bytes(&s->pending_pool) + table_bytes(s) +
                            s->heap_bytes + before_images_bytes(keyspace_before_images(k, s)) +
-                           expiry_index_bytes(keyspace_expiry_index(k, s)) + index_bytes(shard_index(k, s)) - spare;
+                           expiry_index_bytes(keyspace_expiry_index(k, s)) + index_bytes(stripe_index(k, s)) - spare;
     if (bytes == *recorded) return;
     atomic_fetch_add_explicit(&k->usage->bytes, bytes - *recorded, memory_order_relaxed);
     *recorded = bytes;
@@ -50,7 +50,7 @@ uint64_t keyspace_bytes_cached(const struct keyspace *k)
 uint64_t keyspace_bytes(const struct keyspace *k)
 {
     for (uint32_t i = 0; i < k->count; i++) {
-        struct shard *s = &k->shards[i];
+        struct stripe *s = &k->stripes[i];
         spinlock_take(&s->lock);
         memory_usage_update(k, s);
         spinlock_give(&s->lock);
@@ -58,8 +58,8 @@ uint64_t keyspace_bytes(const struct keyspace *k)
     return keyspace_bytes_cached(k);
 }
 
-/* A commit that has begun may still be waiting for the shard's lock. */
-bool shard_changes_are_taken(const struct keyspace *k, struct shard *s, uint64_t commit)
+/* A commit that has begun may still be waiting for the stripe's lock. */
+bool stripe_changes_are_taken(const struct keyspace *k, struct stripe *s, uint64_t commit)
 {
     if (commit >= atomic_load(&k->next)) return false;
     spinlock_take(&s->lock);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* memory_usage: a running total of the counters' memory, and the limit for new ones. Private to the keyspace. A new
  * counter updates the total at once. Changes to existing ones (TTLs, peers' entries, pending-write records) are
- * included when their shard next creates a counter, or in the next pass over all shards. */
+ * included when their stripe next creates a counter, or in the next pass over all stripes. */
 #ifndef QUIPU_KEYSPACE_STORE_MEMORY_USAGE_H
 #define QUIPU_KEYSPACE_STORE_MEMORY_USAGE_H
 
@@ -12,21 +12,21 @@ struct memory_usage {
     _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */
     _Atomic(uint64_t) job_bytes;        /* the final stored size of the running jobs */
     _Atomic(memory_probe *) probe;      /* NULL: the process has no cap */
-    struct spinlock lock;               /* for the next three; may be taken inside a shard's */
+    struct spinlock lock;               /* for the next three; may be taken inside a stripe's */
     uint64_t writing_bytes;             /* working memory of the writes that are being applied */
     struct {
         uint64_t bytes, commit;
     } reserved[2];      /* the same for applied writes, until that commit is published; by its parity */
     uint64_t published; /* the latest commit */
-    uint64_t shards[];  /* each shard's part of `bytes`; under its lock */
+    uint64_t stripes[]; /* each stripe's part of `bytes`; under its lock */
 };
 
 /* NULL without memory. */
 struct memory_usage *memory_usage_new(const struct keyspace_options *options);
-/* Updates the shard's part of the total. Under the shard's lock. */
-void memory_usage_update(const struct keyspace *k, const struct shard *s);
-/* Whether that commit has taken the shard's changes, which hold working copies until then. It takes the lock. */
-bool shard_changes_are_taken(const struct keyspace *k, struct shard *s, uint64_t commit);
+/* Updates the stripe's part of the total. Under the stripe's lock. */
+void memory_usage_update(const struct keyspace *k, const struct stripe *s);
+/* Whether that commit has taken the stripe's changes, which hold working copies until then. It takes the lock. */
+bool stripe_changes_are_taken(const struct keyspace *k, struct stripe *s, uint64_t commit);
 /* keyspace_reserve for a write whose size depends on the data. Inside a section, which has reserved already, it only
  * checks that the memory is there. */
 bool memory_usage_reserve(struct keyspace *k, uint64_t working_bytes);

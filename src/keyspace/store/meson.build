@@ -25,7 +25,7 @@ keyspace_sources += files(
   'seal.c',
   'section.c',
   'serialized.c',
-  'shard.c',
+  'stripe.c',
   'slab.c',
   'table.c',
   'versions.c',

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pending_pool: a shard's pending-write records, numbered from 1, in chunks that never move. Private to the keyspace.
+/* pending_pool: a stripe's pending-write records, numbered from 1, in chunks that never move. Private to the keyspace.
  * Reserving is separate from taking, so that a caller can allocate everything before its first change.
  *
  * Each chunk has a bitmap instead of a free list, so its records are taken in address order. Most were last written by

@@ -26,7 +26,7 @@ enum own_state {
 #define REWRITES_HOT 4u
 #define PENDING_COMMIT_MASK ((UINT32_C(1) << 25) - 1)
 
-/* `commit` and `seq` need only their low bits, since they are close to the shard's commit number and to the last
+/* `commit` and `seq` need only their low bits, since they are close to the stripe's commit number and to the last
  * published seq. */
 struct pending_record {
     /* The value without the increments that are only in `net`. Of an inline cell, the durable one; unused for an

@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "keyspace/store/memory_usage.h"
 
-void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
+void cell_truncate(struct stripe *s, uint32_t number, struct cell *c, uint32_t len)
 {
     const uint32_t freed = c->serialized > 0 ? c->serialized_len - len : 0;
     arena_free(&s->arena, number, freed);
@@ -12,7 +12,7 @@ void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t le
     c->serialized_len = len & SERIALIZED_BYTES_MAX;
 }
 
-static enum err cell_place(struct shard *s, uint32_t number, struct cell *c, uint32_t len, bool has_tail)
+static enum err cell_place(struct stripe *s, uint32_t number, struct cell *c, uint32_t len, bool has_tail)
 {
     arena_ref ref = 0;
     if ((!has_tail || len > CELL_TAIL_BYTES) && arena_alloc(&s->arena, number, len, &ref) != ERR_OK) return ERR_NOMEM;
@@ -27,18 +27,18 @@ static enum err cell_place(struct shard *s, uint32_t number, struct cell *c, uin
     return ERR_OK;
 }
 
-enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
+enum err cell_relocate(struct stripe *s, uint32_t number, struct cell *c, uint32_t len)
 {
-    const bool has_tail = number <= s->cells.used && slab_is_wide(&s->cells, number) && c == shard_cell(s, number);
+    const bool has_tail = number <= s->cells.used && slab_is_wide(&s->cells, number) && c == stripe_cell(s, number);
     return len <= SERIALIZED_BYTES_MAX ? cell_place(s, number, c, len, has_tail) : ERR_TOO_LONG;
 }
 
 /* Tails pay for plain counters with several writers, whose merges do little but wait for memory. */
-static bool chunk_wants_tails(const struct shard *s, uint32_t cell_first, uint32_t cell_last)
+static bool chunk_wants_tails(const struct stripe *s, uint32_t cell_first, uint32_t cell_last)
 {
     uint32_t count = 0;
     for (uint32_t number = cell_first; number <= cell_last && number <= s->cells.used; number++) {
-        const struct cell *c = shard_cell(s, number);
+        const struct cell *c = stripe_cell(s, number);
         count +=
             cell_is_sum(c) && c->serialized_len <= CELL_TAIL_BYTES && serialized_is_shared_plain(cell_serialized(s, c));
     }
@@ -47,14 +47,14 @@ static bool chunk_wants_tails(const struct shard *s, uint32_t cell_first, uint32
            memory_usage_is_below_limit(s->keyspace, (size_t)SLAB_CHUNK_CELLS * CELL_TAIL_BYTES);
 }
 
-static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t cell_last)
+static enum err stripe_move_strings(void *context, uint32_t cell_first, uint32_t cell_last)
 {
-    struct shard *s = context;
+    struct stripe *s = context;
     if (cell_first > s->cells.used) return ERR_OK; /* creating its first cell failed */
     const bool has_tails = chunk_wants_tails(s, cell_first, cell_last);
     if (has_tails && slab_set_wide(&s->cells, cell_first, true) != ERR_OK) return ERR_NOMEM;
     for (uint32_t number = cell_first; number <= cell_last && number <= s->cells.used; number++) {
-        struct cell *c = shard_cell(s, number);
+        struct cell *c = stripe_cell(s, number);
         if (cell_has_long_name(c)) {
             arena_ref ref;
             if (arena_alloc(&s->arena, number, c->name_long.len, &ref) != ERR_OK) return ERR_NOMEM;
@@ -67,9 +67,9 @@ static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t 
     return slab_set_wide(&s->cells, cell_first, has_tails);
 }
 
-void shard_compact_arena(const struct keyspace *k, struct shard *s)
+void stripe_compact_arena(const struct keyspace *k, struct stripe *s)
 {
     if (s->arena.fragmented == 0) return;
-    if (arena_compact(&s->arena, shard_move_strings, s) != ERR_OK) mem_tolerate_failure();
+    if (arena_compact(&s->arena, stripe_move_strings, s) != ERR_OK) mem_tolerate_failure();
     memory_usage_update(k, s);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* placement: keeps a cell's serialized bytes in the arena or its tail. Private to the store; needs the shard lock. */
+/* placement: keeps a cell's serialized bytes in the arena or its tail. Private to the store; needs the stripe lock. */
 #ifndef QUIPU_KEYSPACE_STORE_PLACEMENT_H
 #define QUIPU_KEYSPACE_STORE_PLACEMENT_H
 
@@ -7,8 +7,8 @@
 
 /* Moves the bytes to room that is at least as long, and pads them. *c may be a temporary for the cell with that number.
  * ERR_TOO_LONG, ERR_NOMEM. */
-MUST_USE enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
+MUST_USE enum err cell_relocate(struct stripe *s, uint32_t number, struct cell *c, uint32_t len);
 /* Frees the bytes beyond that length. */
-void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
+void cell_truncate(struct stripe *s, uint32_t number, struct cell *c, uint32_t len);
 
 #endif

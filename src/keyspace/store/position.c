@@ -6,7 +6,7 @@ struct live_entries {
     uint32_t position;
 };
 
-static struct live_entries live_entries(const struct shard *s, struct counter_view view, const struct lifetime *l)
+static struct live_entries live_entries(const struct stripe *s, struct counter_view view, const struct lifetime *l)
 {
     struct live_entries live = { 0 };
     struct contents contents = contents_of(s->keyspace->replicas, view);
@@ -27,7 +27,7 @@ uint32_t position_of_new_field(struct collection *coll)
     return coll->position_max < UINT32_MAX ? coll->position_max + 1 : UINT32_MAX;
 }
 
-uint32_t position_of_field(const struct shard *s, const struct cell *field, struct reader_view by)
+uint32_t position_of_field(const struct stripe *s, const struct cell *field, struct reader_view by)
 {
     struct counter_room room, head_room;
     const struct counter_view view = cell_view(s, field, &room);
@@ -36,7 +36,7 @@ uint32_t position_of_field(const struct shard *s, const struct cell *field, stru
     return live_entries(s, view, &l).position;
 }
 
-uint32_t position_after_write(const struct shard *s, const struct cell *field, struct counter_view view,
+uint32_t position_after_write(const struct stripe *s, const struct cell *field, struct counter_view view,
                               const struct lifetime *l, enum field_write_kind kind)
 {
     const struct live_entries live = live_entries(s, view, l);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* position: the order in which the fields of a small hash were created. Under the shard's lock.
+/* position: the order in which the fields of a small hash were created. Under the stripe's lock.
  *
  *  (1) A field's position is the highest among its entries that hold something live, so all nodes agree on it.
  *  (2) A new field goes after all that its node knows. The first of a hash has position 0, which is not stored, and so
@@ -20,11 +20,11 @@ static inline bool cell_is_field(const struct cell *c)
 /* Rule (2), after collection_update. */
 uint32_t position_of_new_field(struct collection *coll);
 /* Rule (1) for a field that exists. */
-uint32_t position_of_field(const struct shard *s, const struct cell *field, struct reader_view by);
+uint32_t position_of_field(const struct stripe *s, const struct cell *field, struct reader_view by);
 
 /* The position that the own entry, the last of the view, carries after the write. */
 enum field_write_kind { FIELD_IS_ASSIGNED, FIELD_IS_INCREMENTED };
-uint32_t position_after_write(const struct shard *s, const struct cell *field, struct counter_view view,
+uint32_t position_after_write(const struct stripe *s, const struct cell *field, struct counter_view view,
                               const struct lifetime *l, enum field_write_kind kind);
 
 #endif

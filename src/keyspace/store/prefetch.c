@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reaching a counter takes three dependent cache misses: the table slot, the cell, and its heap memory. Each is one
  * stage for a whole batch, which first computes all addresses and then prefetches them in a tight loop. A prefetch
- * stalls later instructions until its page is translated, so only those that are close together overlap. The shards'
+ * stalls later instructions until its page is translated, so only those that are close together overlap. The stripes'
  * locks are prefetched with the slots, and for writing, since another core may have had them last.
  *
  * A collection takes more stages before the cell: its bucket, then each collection of the chain. The cell is that of
@@ -13,7 +13,7 @@
 #include "keyspace/store/counter.h"
 #include "keyspace/store/key_index.h"
 
-#define CACHED_COLLECTIONS_MAX 64u /* of a shard; so few are likely to be in the cache */
+#define CACHED_COLLECTIONS_MAX 64u /* of a stripe; so few are likely to be in the cache */
 #define CHAIN_STAGES_MAX 4u
 
 struct lines {
@@ -37,7 +37,7 @@ static inline void lines_load(struct lines *l)
 
 /* The slot in the newest table, read without the lock. While the table grows it may be the wrong slot, and the two
  * fields may be from different tables. */
-static inline uintptr_t shard_slot_address(const struct shard *s, uint64_t hash)
+static inline uintptr_t stripe_slot_address(const struct stripe *s, uint64_t hash)
 {
     const uintptr_t slots = (uintptr_t)atomic_load_explicit(&s->table.slots, memory_order_relaxed);
     return slots + table_home(atomic_load_explicit(&s->table.cap, memory_order_relaxed), hash) * sizeof(uint32_t);
@@ -50,19 +50,19 @@ struct prefetch_batch {
     uint32_t pointing_count;
 };
 
-static inline void batch_add(struct prefetch_batch *a, const struct shard *s, cell_ref ref)
+static inline void batch_add(struct prefetch_batch *a, const struct stripe *s, cell_ref ref)
 {
     const uint32_t number = (uint32_t)ref;
     if (number == 0 || number > s->cells.used) return;
-    lines_add(&a->lines, shard_cell(s, number), sizeof(struct cell));
-    if (shard_uses_much_heap(s)) a->pointing[a->pointing_count++] = ref;
+    lines_add(&a->lines, stripe_cell(s, number), sizeof(struct cell));
+    if (stripe_uses_much_heap(s)) a->pointing[a->pointing_count++] = ref;
 }
 
 static void batch_load(struct prefetch_batch *a, const struct keyspace *k)
 {
     lines_load(&a->lines);
     for (uint32_t i = 0; i < a->pointing_count; i++) {
-        struct shard *s = cell_ref_shard(k, a->pointing[i]);
+        struct stripe *s = cell_ref_stripe(k, a->pointing[i]);
         spinlock_take(&s->lock);
         const struct cell *c = (uint32_t)a->pointing[i] <= s->cells.used ? cell_ref_cell(s, a->pointing[i]) : NULL;
         if (c && cell_has_long_name(c)) lines_add(&a->lines, c->name_long.bytes, c->name_long.len);
@@ -80,9 +80,9 @@ struct chain_walk {
 };
 
 /* False if the walk has ended. */
-static bool chain_step(struct prefetch_batch *a, const struct keyspace *k, const struct shard *s, struct chain_walk *w)
+static bool chain_step(struct prefetch_batch *a, const struct keyspace *k, const struct stripe *s, struct chain_walk *w)
 {
-    const struct key_index *x = shard_index(k, s);
+    const struct key_index *x = stripe_index(k, s);
     if (x->count == 0 || w->number > x->used) return false;
     const struct collection *coll = w->number > 0 ? index_slot(x, w->number) : NULL;
     if (coll && coll->hash == w->hash) {
@@ -101,7 +101,7 @@ static void walk_chains(struct prefetch_batch *a, const struct keyspace *k, stru
         uint32_t kept = 0;
         lines_load(&a->lines);
         for (uint32_t i = 0; i < count; i++) {
-            struct shard *s = keyspace_shard(k, walks[i].hash);
+            struct stripe *s = keyspace_stripe(k, walks[i].hash);
             spinlock_take(&s->lock);
             if (chain_step(a, k, s, &walks[i])) walks[kept++] = walks[i];
             spinlock_give(&s->lock);
@@ -116,19 +116,19 @@ void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_
     struct chain_walk walks[PREFETCH_COUNT_MAX];
     uint32_t walks_count = 0;
     REQUIRE(count <= PREFETCH_COUNT_MAX);
-    for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&keyspace_shard(k, hashes[i])->lock, 1);
-    for (uint32_t i = 0; i < count; i++) a.lines.at[i] = shard_slot_address(keyspace_shard(k, hashes[i]), hashes[i]);
+    for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&keyspace_stripe(k, hashes[i])->lock, 1);
+    for (uint32_t i = 0; i < count; i++) a.lines.at[i] = stripe_slot_address(keyspace_stripe(k, hashes[i]), hashes[i]);
     a.lines.count = count;
     a.pointing_count = 0;
     lines_load(&a.lines);
     for (uint32_t i = 0; i < count; i++) {
-        struct shard *s = keyspace_shard(k, hashes[i]);
+        struct stripe *s = keyspace_stripe(k, hashes[i]);
         spinlock_take(&s->lock);
         const cell_ref guess = cell_ref_of(k, s, table_guess(s, hashes[i]));
         batch_add(&a, s, guess);
         /* A caller that wants guesses has the hashes of cells, not of keys. */
-        if ((uint32_t)guess == 0 && !ret_guesses && shard_index(k, s)->count > CACHED_COLLECTIONS_MAX) {
-            lines_add(&a.lines, index_bucket(shard_index(k, s), hashes[i]), sizeof(uint32_t));
+        if ((uint32_t)guess == 0 && !ret_guesses && stripe_index(k, s)->count > CACHED_COLLECTIONS_MAX) {
+            lines_add(&a.lines, index_bucket(stripe_index(k, s), hashes[i]), sizeof(uint32_t));
             walks[walks_count++] = (struct chain_walk){ hashes[i], 0 };
         }
         spinlock_give(&s->lock);
@@ -144,7 +144,7 @@ void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, ui
     REQUIRE(count <= PREFETCH_COUNT_MAX);
     a.lines.count = a.pointing_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct shard *s = cell_ref_shard(k, cells[i]);
+        struct stripe *s = cell_ref_stripe(k, cells[i]);
         spinlock_take(&s->lock);
         batch_add(&a, s, cells[i]);
         spinlock_give(&s->lock);

@@ -7,7 +7,7 @@
 
 #define BLOCK_BYTES_PER_STORED_BYTE 20u /* the worst case is the bound for a closed part */
 
-size_t cell_sealed_bytes(const struct shard *s, const struct cell *c)
+size_t cell_sealed_bytes(const struct stripe *s, const struct cell *c)
 {
     static struct extras some;
     struct entry entry = { 0 };
@@ -18,15 +18,15 @@ size_t cell_sealed_bytes(const struct shard *s, const struct cell *c)
 }
 
 /* ERR_TOO_LONG: the counter must be expanded. */
-static enum err serialized_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry_room *room,
+static enum err serialized_seal(struct stripe *s, uint32_t number, uint64_t seq, struct entry_room *room,
                                 struct entry *ret_entry)
 {
-    struct cell *c = shard_cell(s, number);
-    struct pending_record *record = shard_pending_record(s, c->pending);
+    struct cell *c = stripe_cell(s, number);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
     uint8_t bytes[SERIALIZED_ENTRY_BYTES_MAX + SERIALIZED_LISTS_BYTES_MAX];
     struct entry_place place;
     const struct serialized data = cell_serialized(s, c);
-    struct replica_entry own = { shard_own(s), serialized_find(data, shard_own(s), room, &place) };
+    struct replica_entry own = { stripe_own(s), serialized_find(data, stripe_own(s), room, &place) };
     if (record->state == OWN_COMMITTED && versions_save(s, record, &own.entry, data) != ERR_OK) return ERR_NOMEM;
     if (c->has_increments) cell_apply_increments(s, c, &own.entry);
     if (!net_is_narrow(own.entry.net)) return ERR_TOO_LONG;
@@ -34,7 +34,7 @@ static enum err serialized_seal(struct shard *s, uint32_t number, uint64_t seq, 
     if (!entry_needs_extras(&own.entry)) own.entry.extras = NULL;
     const uint32_t len = serialized_write_entry(&place, &own, bytes);
     const bool is_longer = place.from + len > place.to;
-    const enum err err = is_longer ? shard_reserve_entry(s, number, &place, len) : ERR_OK;
+    const enum err err = is_longer ? stripe_reserve_entry(s, number, &place, len) : ERR_OK;
     if (err != ERR_OK) return err;
     serialized_splice(is_longer ? cell_serialized(s, c) : data, &place, bytes_of(bytes, len));
     place.to = place.from + len;
@@ -45,17 +45,17 @@ static enum err serialized_seal(struct shard *s, uint32_t number, uint64_t seq, 
     return ERR_OK;
 }
 
-enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry_room *room, struct entry *ret_entry)
+enum err cell_seal(struct stripe *s, uint32_t number, uint64_t seq, struct entry_room *room, struct entry *ret_entry)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     if (cell_seal_plain(c, seq, ret_entry, &(uint64_t){ 0 })) return ERR_OK;
     if (cell_is_serialized(c)) {
         enum err err = serialized_seal(s, number, seq, room, ret_entry);
-        if (err == ERR_TOO_LONG) err = shard_force_expand(s, c);
+        if (err == ERR_TOO_LONG) err = stripe_force_expand(s, c);
         if (err != ERR_OK || cell_is_serialized(c)) return err;
     }
     const enum err err = expanded_seal(c->expanded, seq);
-    shard_resized(s, c->expanded);
+    stripe_resized(s, c->expanded);
     *ret_entry = *expanded_own(c->expanded);
     return err;
 }
@@ -116,19 +116,19 @@ static inline struct entry_mark replace_durable(struct cell *c, struct pending_r
 }
 
 /* Not inlined, so that publishing without the feed needs no large stack frame. */
-__attribute__((noinline)) static struct entry_mark replace_and_notify(struct shard *s, struct cell *c, uint64_t commit,
+__attribute__((noinline)) static struct entry_mark replace_and_notify(struct stripe *s, struct cell *c, uint64_t commit,
                                                                       const struct batch_item *item,
                                                                       struct own_version **ret_dropped)
 {
     struct entry_room rooms[2];
     const struct entry before = cell_durable(s, c, &rooms[0]);
-    const struct entry_mark old = replace_durable(c, shard_pending_record(s, c->pending), commit, item, ret_dropped);
+    const struct entry_mark old = replace_durable(c, stripe_pending_record(s, c->pending), commit, item, ret_dropped);
     const struct entry after = cell_durable(s, c, &rooms[1]);
-    shard_notify_own(s, (uint32_t)item->cell, &before, &after);
+    stripe_notify_own(s, (uint32_t)item->cell, &before, &after);
     return old;
 }
 
-struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_record *record, uint64_t commit,
+struct entry_mark cell_publish(struct stripe *s, struct cell *c, struct pending_record *record, uint64_t commit,
                                const struct batch_item *item)
 {
     struct own_version *dropped = NULL;
@@ -137,14 +137,14 @@ struct entry_mark cell_publish(struct shard *s, struct cell *c, struct pending_r
     if (record->commit == (commit & PENDING_COMMIT_MASK)) record->is_in_flight = false;
     if (cell_is_inline(c) && !notifies) {
         const struct entry_mark old = inline_publish(c, record, item);
-        shard_end_pending(s, c);
+        stripe_end_pending(s, c);
         return old;
     }
     const struct entry_mark old = notifies ? replace_and_notify(s, c, commit, item, &dropped)
                                            : replace_durable(c, record, commit, item, &dropped);
-    if (!notifies && !item->is_quiet) shard_skip_notify(s, (uint32_t)item->cell);
+    if (!notifies && !item->is_quiet) stripe_skip_notify(s, (uint32_t)item->cell);
     if (dropped) (void)version_free(s, dropped);
-    shard_end_pending(s, c);
-    if (cell_is_expanded(c)) shard_serialize(s, (uint32_t)item->cell);
+    stripe_end_pending(s, c);
+    if (cell_is_expanded(c)) stripe_serialize(s, (uint32_t)item->cell);
     return old;
 }

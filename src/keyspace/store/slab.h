@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* slab: the cells of a shard by number, from 1 up, in chunks. Used under the shard's lock.
+/* slab: the cells of a stripe by number, from 1 up, in chunks. Used under the stripe's lock.
  *
  * In a wide chunk each cell fills a cache line, and keeps short serialized entries in its tail, which saves a cache
  * miss. A cell moves only in slab_set_wide. */

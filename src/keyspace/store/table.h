@@ -4,7 +4,7 @@
 #define QUIPU_KEYSPACE_STORE_TABLE_H
 
 #include "base/short.h"
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 /* The first slot to probe. At any table size it is monotonic in the hash's low half, which incremental growth relies
  * on. */
@@ -13,26 +13,26 @@ static inline uint32_t table_home(uint32_t cap, uint64_t hash)
     return (uint32_t)((hash & UINT32_MAX) * cap >> 32);
 }
 
-void table_init(struct shard *s);
-void table_release(struct shard *s);
-size_t table_bytes(const struct shard *s);
+void table_init(struct stripe *s);
+void table_release(struct stripe *s);
+size_t table_bytes(const struct stripe *s);
 
 /* 0 if there is no counter of this name. */
-uint32_t table_find(const struct shard *s, uint64_t hash, struct bytes name);
+uint32_t table_find(const struct stripe *s, uint64_t hash, struct bytes name);
 /* The same for a member or a head, without composing its name. */
-uint32_t table_find_member(const struct shard *s, uint64_t hash, const struct name_parts *name);
+uint32_t table_find_member(const struct stripe *s, uint64_t hash, const struct name_parts *name);
 /* keyspace_hash of the cell's name. */
-uint64_t shard_cell_hash(const struct shard *s, const struct cell *c);
+uint64_t stripe_cell_hash(const struct stripe *s, const struct cell *c);
 /* The first probed cell with the hash's tag, which is nearly always the right one. It reads no cell. */
-uint32_t table_guess(const struct shard *s, uint64_t hash);
+uint32_t table_guess(const struct stripe *s, uint64_t hash);
 /* Call it before creating a counter: it starts or continues growing the table. After ERR_OK the next table_insert
  * cannot fail. *ret_retired is set to any table that is no longer used. Free it after unlocking, since that can be
  * slow. */
-MUST_USE enum err table_reserve(const struct keyspace *k, struct shard *s, void **ret_retired);
-void table_insert(struct shard *s, uint64_t hash, uint32_t number);
+MUST_USE enum err table_reserve(const struct keyspace *k, struct stripe *s, void **ret_retired);
+void table_insert(struct stripe *s, uint64_t hash, uint32_t number);
 
 /* Returns false, without erasing, while the table is growing; each call advances that. *ret_retired as above. */
-bool table_erase(struct shard *s, uint64_t hash, uint32_t number, void **ret_retired);
+bool table_erase(struct stripe *s, uint64_t hash, uint32_t number, void **ret_retired);
 
 /* Never true of a member or a head. */
 static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes name)
@@ -43,9 +43,9 @@ static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes nam
 }
 
 /* As table_find, but faster if `number` is the right cell. Any number is safe. */
-static inline uint32_t table_find_guessed(const struct shard *s, uint64_t hash, struct bytes name, uint32_t number)
+static inline uint32_t table_find_guessed(const struct stripe *s, uint64_t hash, struct bytes name, uint32_t number)
 {
-    const bool is_right = number > 0 && number <= s->cells.used && cell_is(shard_cell(s, number), hash, name);
+    const bool is_right = number > 0 && number <= s->cells.used && cell_is(stripe_cell(s, number), hash, name);
     return is_right ? number : table_find(s, hash, name);
 }
 

@@ -5,7 +5,7 @@
 #include "base/short.h"
 #include "keyspace/store/encoding.h"
 
-enum err versions_save(struct shard *s, struct pending_record *record, const struct entry *own, struct serialized data)
+enum err versions_save(struct stripe *s, struct pending_record *record, const struct entry *own, struct serialized data)
 {
     REQUIRE(record->state == OWN_COMMITTED);
     const bool is_decoded = data.len == 0 && (own->seq > 0 || record->is_in_flight); /* see has_inline_commits */
@@ -31,7 +31,7 @@ enum err versions_save(struct shard *s, struct pending_record *record, const str
     return ERR_OK;
 }
 
-struct own_version *version_free(struct shard *s, struct own_version *version)
+struct own_version *version_free(struct stripe *s, struct own_version *version)
 {
     struct own_version *next = version->next;
     s->heap_bytes -= version->bytes;
@@ -40,12 +40,12 @@ struct own_version *version_free(struct shard *s, struct own_version *version)
     return next;
 }
 
-struct entry version_entry(const struct shard *s, const struct own_version *version, struct entry_room *room)
+struct entry version_entry(const struct stripe *s, const struct own_version *version, struct entry_room *room)
 {
     if (version->seq == 0) return (struct entry){ 0 };
     if (version->is_decoded) return *version->entry;
     struct entry_place place;
     const struct serialized data = { (uint8_t *)(uintptr_t)version->entry, version->bytes - (uint32_t)sizeof *version,
                                      version->is_timed, version->base };
-    return serialized_find(data, shard_own(s), room, &place);
+    return serialized_find(data, stripe_own(s), room, &place);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* versions: the earlier versions of a counter's own entry, while it has a pending write. Private to the store; call
- * under the shard's lock.
+ * under the stripe's lock.
  *
  * A counter stores the newest version, which local readers see. Only a durable one may leave the node, so a committed
  * version is saved here before the stored one changes. An inline cell needs none of this: it keeps its durable seq, and
@@ -12,13 +12,13 @@
 #ifndef QUIPU_KEYSPACE_STORE_VERSIONS_H
 #define QUIPU_KEYSPACE_STORE_VERSIONS_H
 
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 struct own_version {
     struct own_version *next;
     uint64_t seq;       /* 0: there was no own entry */
     generation_id base; /* with is_timed, as in struct serialized */
-    uint32_t bytes;     /* its part of the shard's heap_bytes */
+    uint32_t bytes;     /* its part of the stripe's heap_bytes */
     /* Commits in flight sealed the cell while it was inline. Each replaces this version's seq and net. */
     uint32_t last_inline_commit : 25; /* as in struct pending_record */
     bool has_inline_commits : 1;
@@ -29,12 +29,12 @@ struct own_version {
 
 /* Appends `own`, the last committed version, and sets OWN_SAVED. `data` is the serialized counter that holds it, if
  * that has no baselines; otherwise it is empty. ERR_NOMEM changes nothing. */
-MUST_USE enum err versions_save(struct shard *s, struct pending_record *record, const struct entry *own,
+MUST_USE enum err versions_save(struct stripe *s, struct pending_record *record, const struct entry *own,
                                 struct serialized data);
 /* Frees a version that is on no list, and returns its `next`. */
-struct own_version *version_free(struct shard *s, struct own_version *version);
+struct own_version *version_free(struct stripe *s, struct own_version *version);
 /* Its extras are the version's, or in *room. */
-struct entry version_entry(const struct shard *s, const struct own_version *version, struct entry_room *room);
+struct entry version_entry(const struct stripe *s, const struct own_version *version, struct entry_room *room);
 
 /* NULL unless the version is decoded and has extras. */
 static inline struct extras *version_extras(const struct own_version *version)
@@ -43,13 +43,13 @@ static inline struct extras *version_extras(const struct own_version *version)
 }
 
 /* The first version of the cell's list, or NULL. */
-static inline struct own_version *cell_versions(const struct shard *s, const struct cell *c)
+static inline struct own_version *cell_versions(const struct stripe *s, const struct cell *c)
 {
-    return c->pending && !cell_is_inline(c) ? shard_pending_record(s, c->pending)->versions : NULL;
+    return c->pending && !cell_is_inline(c) ? stripe_pending_record(s, c->pending)->versions : NULL;
 }
 
-/* Their part of the shard's heap_bytes. */
-static inline size_t cell_versions_bytes(const struct shard *s, const struct cell *c)
+/* Their part of the stripe's heap_bytes. */
+static inline size_t cell_versions_bytes(const struct stripe *s, const struct cell *c)
 {
     size_t bytes = 0;
     for (const struct own_version *version = cell_versions(s, c); version; version = version->next)

@@ -33,7 +33,7 @@ static uint64_t collection_latest_timestamp(const struct collection *coll, const
 }
 
 /* Leaves the survey and the evaluation of a plain counter unset. */
-static void key_state_begin(struct key_state *state, const struct shard *s, const struct cell *c,
+static void key_state_begin(struct key_state *state, const struct stripe *s, const struct cell *c,
                             struct counter_view view, struct reader_view by)
 {
     uint64_t latest = entries_latest_timestamp(view.entries, view.count);
@@ -49,7 +49,7 @@ static void key_state_begin(struct key_state *state, const struct shard *s, cons
     state->timestamp = timestamp_after(by, latest);
 }
 
-static void key_state_init(struct key_state *state, const struct shard *s, const struct cell *c,
+static void key_state_init(struct key_state *state, const struct stripe *s, const struct cell *c,
                            struct counter_view view, struct reader_view by)
 {
     key_state_begin(state, s, c, view, by);
@@ -72,7 +72,7 @@ static generation_id join_generation(struct key_state *state, bool sets_ttl)
     return sets_ttl ? state->survey.longest : state->survey.joined;
 }
 
-generation_id shard_next_generation(const struct shard *s, const struct collection *coll, struct reader_view by)
+generation_id stripe_next_generation(const struct stripe *s, const struct collection *coll, struct reader_view by)
 {
     if (!coll) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
     struct counter_room room;
@@ -80,8 +80,8 @@ generation_id shard_next_generation(const struct shard *s, const struct collecti
     return lifetime_start(&l, timestamp_after(by, collection_latest_timestamp(coll, &l)));
 }
 
-generation_id shard_joined_generation(const struct shard *s, const struct collection *coll, generation_id g,
-                                      struct reader_view by)
+generation_id stripe_joined_generation(const struct stripe *s, const struct collection *coll, generation_id g,
+                                       struct reader_view by)
 {
     struct counter_room room;
     const struct lifetime l = collection_lifetime(s, coll, by, &room);
@@ -89,7 +89,7 @@ generation_id shard_joined_generation(const struct shard *s, const struct collec
     return survey.longest == g ? survey.joined : g;
 }
 
-generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by)
+generation_id stripe_first_generation(struct stripe *s, const struct cell *c, struct reader_view by)
 {
     if (!cell_is_in_collection(c)) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
     struct key_state state;
@@ -99,7 +99,7 @@ generation_id shard_first_generation(struct shard *s, const struct cell *c, stru
 }
 
 /* The record after a TTL that covers `g`, which is about to live, and the generations that already do. */
-static struct ttl_record record_with(const struct shard *s, const struct key_state *state, const struct entry *own,
+static struct ttl_record record_with(const struct stripe *s, const struct key_state *state, const struct entry *own,
                                      generation_id g, struct ttl_request request)
 {
     static const struct ttl_record none;
@@ -115,19 +115,19 @@ static struct ttl_record record_with(const struct shard *s, const struct key_sta
 
 /* TTLs */
 
-enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                       struct ttl_request ttl)
+enum err stripe_set_ttl(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                        struct ttl_request ttl)
 {
     struct own_change own;
     struct key_state state;
-    enum err err = shard_begin_own(k, s, number, by, &own);
+    enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    key_state_init(&state, s, shard_cell(s, number), own.view, by);
+    key_state_init(&state, s, stripe_cell(s, number), own.view, by);
     const struct ttl_record record = record_with(s, &state, own.entry, join_generation(&state, true), ttl);
     err = entry_renew(own.entry, own.pending_seq);
     if (err == ERR_OK) own.entry->extras->ttls = record;
     own.has_changed = err == ERR_OK;
-    shard_end_own(k, s, number, &own);
+    stripe_end_own(k, s, number, &own);
     return err;
 }
 
@@ -144,26 +144,26 @@ static enum err entry_create(struct entry *own, uint64_t pending_seq, struct ass
     return ERR_OK;
 }
 
-static uint32_t position_assigned(const struct shard *s, const struct cell *c, struct counter_view view,
+static uint32_t position_assigned(const struct stripe *s, const struct cell *c, struct counter_view view,
                                   const struct lifetime *l, const struct assign_request *request)
 {
     if (!cell_is_field(c) || request->kind == ASSIGN_DELETE || request->kind == ASSIGN_REMOVE) return 0;
     return request->position ? *request->position : position_after_write(s, c, view, l, FIELD_IS_ASSIGNED);
 }
 
-enum err own_assign(const struct shard *s, uint32_t number, const struct own_change *change, struct entry *entry,
+enum err own_assign(const struct stripe *s, uint32_t number, const struct own_change *change, struct entry *entry,
                     const struct assign_request *request)
 {
     struct key_state state;
     const struct counter_view view = change->view;
     const bool sets_ttl = request->ttl.kind != TTL_KEEP;
     if (sets_ttl || (request->kind != ASSIGN_SET && request->kind != ASSIGN_DELETE))
-        key_state_init(&state, s, shard_cell(s, number), view, change->by);
+        key_state_init(&state, s, stripe_cell(s, number), view, change->by);
     else
-        key_state_begin(&state, s, shard_cell(s, number), view, change->by); /* it joins no generation */
+        key_state_begin(&state, s, stripe_cell(s, number), view, change->by); /* it joins no generation */
     struct assignment assigned = { .timestamp = { state.timestamp, view.entries[view.count - 1].replica } };
     if (request->time > 0) assigned.timestamp.time = request->time;
-    const uint32_t position = position_assigned(s, shard_cell(s, number), view, &state.lifetime, request);
+    const uint32_t position = position_assigned(s, stripe_cell(s, number), view, &state.lifetime, request);
     if (request->kind == ASSIGN_REMOVE) {
         assigned.timestamp = entries_observed_timestamp(change->by.replicas, view.entries, view.count);
     } else if (request->kind != ASSIGN_DELETE) {
@@ -200,10 +200,10 @@ static bool only_replaces_text(const struct cell *c, const struct own_change *ow
     return !view_has_baselines(own->view);
 }
 
-static enum err own_replace_text(struct keyspace *k, struct shard *s, uint32_t number, struct own_change *own,
+static enum err own_replace_text(struct keyspace *k, struct stripe *s, uint32_t number, struct own_change *own,
                                  const struct assign_request *request)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     struct collection *coll = collection_of(s, c);
     struct assignment assigned = { .timestamp.time = request->time, .generation = request->generation };
     enum err err = assignment_set_value(&assigned, &request->value);
@@ -211,22 +211,22 @@ static enum err own_replace_text(struct keyspace *k, struct shard *s, uint32_t n
     own->has_changed = err == ERR_OK;
     coll->estimate = 0;
     derived_index_update(s, c, number, own->by);
-    shard_resized(s, c->expanded);
+    stripe_resized(s, c->expanded);
     if (collection_group(coll, c).state >= GROUP_MIXED || !gc_is_idle(own->view)) gc_queue_add(s, number);
-    shard_store_own(k, s, number, own);
+    stripe_store_own(k, s, number, own);
     return err;
 }
 
-enum err shard_assign(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                      const struct assign_request *request)
+enum err stripe_assign(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                       const struct assign_request *request)
 {
     struct own_change own;
-    enum err err = shard_begin_own(k, s, number, by, &own);
+    enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    if (only_replaces_text(shard_cell(s, number), &own, request)) return own_replace_text(k, s, number, &own, request);
+    if (only_replaces_text(stripe_cell(s, number), &own, request)) return own_replace_text(k, s, number, &own, request);
     err = own_assign(s, number, &own, own.entry, request);
     own.has_changed = err == ERR_OK;
-    shard_end_own(k, s, number, &own);
+    stripe_end_own(k, s, number, &own);
     return err;
 }
 
@@ -270,7 +270,7 @@ static enum err may_add(const struct own_change *own, const struct evaluation *e
     return (value > INT64_MAX && units > 0) || (value < INT64_MIN && units < 0) ? ERR_RANGE : ERR_OK;
 }
 
-static enum err own_add(const struct shard *s, struct key_state *state, struct own_change *own, int128 delta,
+static enum err own_add(const struct stripe *s, struct key_state *state, struct own_change *own, int128 delta,
                         const struct add_request *request)
 {
     const bool sets_ttl = request->ttl.kind != TTL_KEEP;
@@ -289,7 +289,7 @@ static enum err own_add(const struct shard *s, struct key_state *state, struct o
     return entry_add(own->entry, own->pending_seq, units_of(own->entry, delta, request->fraction));
 }
 
-static enum err place_field(const struct shard *s, const struct cell *c, struct own_change *own,
+static enum err place_field(const struct stripe *s, const struct cell *c, struct own_change *own,
                             const struct lifetime *l)
 {
     const uint32_t position = position_after_write(s, c, own->view, l, FIELD_IS_INCREMENTED);
@@ -300,33 +300,33 @@ static enum err place_field(const struct shard *s, const struct cell *c, struct 
     return err;
 }
 
-enum err shard_add_general(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                           const struct add_request *request)
+enum err stripe_add_general(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                            const struct add_request *request)
 {
     struct own_change own;
     struct key_state state;
-    enum err err = shard_begin_own(k, s, number, by, &own);
+    enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    key_state_init(&state, s, shard_cell(s, number), own.view, by);
-    const struct cell *c = shard_cell(s, number);
+    key_state_init(&state, s, stripe_cell(s, number), own.view, by);
+    const struct cell *c = stripe_cell(s, number);
     if (cell_is_in_collection(c)) state.evaluation = counter_evaluate(by.replicas, own.view, &state.lifetime);
     err = may_add(&own, &state.evaluation, request);
     if (err == ERR_OK && cell_is_field(c)) err = place_field(s, c, &own, &state.lifetime);
     if (err == ERR_OK) err = own_add(s, &state, &own, request->delta, request);
-    shard_end_own(k, s, number, &own);
+    stripe_end_own(k, s, number, &own);
     return err;
 }
 
 /* Drains */
 
-enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, bool subtracts,
-                           int64_t *ret_amount)
+enum err stripe_drain_local(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                            bool subtracts, int64_t *ret_amount)
 {
     struct own_change own;
     struct key_state state;
-    enum err err = shard_begin_own(k, s, number, by, &own);
+    enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    key_state_init(&state, s, shard_cell(s, number), own.view, by);
+    key_state_init(&state, s, stripe_cell(s, number), own.view, by);
     const struct contribution total =
         entries_local(by.replicas, own.view, own.view.entries[own.view.count - 1].replica, &state.lifetime);
     const int64_t amount = value_clamped(total.amount);
@@ -336,7 +336,7 @@ enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number,
     } else if (amount != 0) { /* a fraction, or an excess over 64 bits, stays in the counter */
         err = own_add(s, &state, &own, -(int128)amount, &(struct add_request){ 0 });
     }
-    shard_end_own(k, s, number, &own);
+    stripe_end_own(k, s, number, &own);
     if (err == ERR_OK) *ret_amount = amount;
     return err;
 }

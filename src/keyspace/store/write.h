@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* write: clients' writes to one stored counter, by the rules of crdt/lifetime.h. The cell is a plain counter, a member
- * or, for a TTL, a head. Under the shard's lock. After an error, no reader sees a difference.
+ * or, for a TTL, a head. Under the stripe's lock. After an error, no reader sees a difference.
  *
  *  (1) A write joins the live generation of its key that lasts longest (`joined` in crdt/lifetime.h), and
  *      starts one if none lives.
@@ -49,28 +49,28 @@ static inline struct add_request add_request_of_decimal(decimal amount)
         struct add_request){ .delta = decimal_whole(amount), .fraction = decimal_fraction(amount), .is_decimal = true };
 }
 
-MUST_USE enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                                struct ttl_request ttl);
-MUST_USE enum err shard_assign(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                               const struct assign_request *request);
+MUST_USE enum err stripe_set_ttl(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                                 struct ttl_request ttl);
+MUST_USE enum err stripe_assign(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                                const struct assign_request *request);
 /* The same within a change, applied to `entry`: the own one, or a copy. */
-MUST_USE enum err own_assign(const struct shard *s, uint32_t number, const struct own_change *change,
+MUST_USE enum err own_assign(const struct stripe *s, uint32_t number, const struct own_change *change,
                              struct entry *entry, const struct assign_request *request);
 /* The general path of an increment. ERR_RANGE if it would overflow. ERR_NOT_INTEGER, ERR_NOT_NUMBER: the
  * value cannot take it; this is not checked for a request that names its generation. */
-MUST_USE enum err shard_add_general(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                                    const struct add_request *request);
+MUST_USE enum err stripe_add_general(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                                     const struct add_request *request);
 /* Removes this node's increments that count, except for a fraction. `subtracts` leaves them in place and adds their
  * negative instead. */
-MUST_USE enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                                    bool subtracts, int64_t *ret_amount);
+MUST_USE enum err stripe_drain_local(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                                     bool subtracts, int64_t *ret_amount);
 struct collection;
 /* The generation that a write to this collection, or to a key without one, starts if none lives. */
-generation_id shard_next_generation(const struct shard *s, const struct collection *coll, struct reader_view by);
+generation_id stripe_next_generation(const struct stripe *s, const struct collection *coll, struct reader_view by);
 /* The generation that a write enters instead of `g`, the longest of its type in the collection; usually `g`. */
-generation_id shard_joined_generation(const struct shard *s, const struct collection *coll, generation_id g,
-                                      struct reader_view by);
+generation_id stripe_joined_generation(const struct stripe *s, const struct collection *coll, generation_id g,
+                                       struct reader_view by);
 /* Rule (1) for a cell that was created just now. */
-generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by);
+generation_id stripe_first_generation(struct stripe *s, const struct cell *c, struct reader_view by);
 
 #endif

@@ -62,7 +62,7 @@ static bool cursor_read(struct bytes text, struct walk *ret_walk)
         if (digit > 9 || __builtin_mul_overflow(cursor, 10, &cursor) || __builtin_add_overflow(cursor, digit, &cursor))
             return false;
     }
-    *ret_walk = (struct walk){ .shard = (uint32_t)(cursor >> 32), .cell = (uint32_t)cursor };
+    *ret_walk = (struct walk){ .stripe = (uint32_t)(cursor >> 32), .cell = (uint32_t)cursor };
     return true;
 }
 
@@ -113,7 +113,7 @@ static void scan_reply(struct resp_session *s)
         return;
     }
     char cursor[24];
-    snprintf(cursor, sizeof cursor, "%" PRIu64, (uint64_t)c->walk.shard << 32 | c->walk.cell);
+    snprintf(cursor, sizeof cursor, "%" PRIu64, (uint64_t)c->walk.stripe << 32 | c->walk.cell);
     reply_array(&s->reply, 2);
     reply_bulk_text(&s->reply, cursor);
     glob_filter_reply(&c->filter, s);
@@ -294,7 +294,7 @@ void scan_randomkey(struct resp_session *s, const struct request *q)
 {
     (void)q;
     const uint64_t random = random_u64(s->service->random);
-    s->incremental.walk = (struct walk){ .shard = (uint32_t)random, .cell = (uint32_t)(random >> 32) };
+    s->incremental.walk = (struct walk){ .stripe = (uint32_t)random, .cell = (uint32_t)(random >> 32) };
     if (randomkey_slice(s))
         incremental_release(s);
     else

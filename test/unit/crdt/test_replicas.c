@@ -196,7 +196,7 @@ static void test_failed_allocation_interns_nothing(void **state)
     assert_true(each_allocation_fails(fill, &count) >= 3 + 2 + 4);
 }
 
-/* The single writer passes each index through an atomic, as merging a block passes it to a shard. */
+/* The single writer passes each index through an atomic, as merging a block passes it to a stripe. */
 struct handover {
     struct replicas *replicas;
     _Atomic uint32_t index;

@@ -34,7 +34,7 @@ static inline void world_init(struct world *w)
     static const struct site site = { .is_shared = true }; /* accepts host names without a dot */
     *w = (struct world){ 0 };
     REQUIRE(replicas_new(&w->replicas) == ERR_OK);
-    struct keyspace_options options = { .shards = 1, .hash_seed = 5, .replicas = w->replicas };
+    struct keyspace_options options = { .stripes = 1, .hash_seed = 5, .replicas = w->replicas };
     REQUIRE(keyspace_new(&options, &w->service.keyspace) == ERR_OK);
     uint32_t own;
     struct id128 id = { { 1 } };

@@ -60,7 +60,7 @@ static struct disk *disk_with_snapshot(void)
     bool done = false;
     assert_ok(world_open(&w));
     assert_ok(replicas_new(&replicas));
-    struct keyspace_options keys = { .shards = 1, .replicas = replicas };
+    struct keyspace_options keys = { .stripes = 1, .replicas = replicas };
     assert_ok(keyspace_new(&keys, &keyspace));
     struct snapshot_options options = {
         .journal = w.journal, .keyspace = keyspace, .replicas = replicas, .entries_kind = 9
@@ -160,7 +160,7 @@ static void test_a_snapshot_is_larger_than_the_window_it_is_read_through(void **
     struct keyspace *keyspace;
     struct snapshot *snapshot;
     assert_ok(replicas_new(&replicas));
-    struct keyspace_options keys = { .shards = 1, .replicas = replicas };
+    struct keyspace_options keys = { .stripes = 1, .replicas = replicas };
     assert_ok(keyspace_new(&keys, &keyspace));
     assert_ok(world_open(&w));
     struct snapshot_options options = {

@@ -73,7 +73,7 @@ static enum err node_start(struct node *n)
     n->metas = 0;
     enum err err = replicas_new(&n->replicas);
     if (err == ERR_OK) err = replicas_intern(n->replicas, &id, &n->own);
-    struct keyspace_options keys = { .shards = 2, .hash_seed = 3, .replicas = n->replicas };
+    struct keyspace_options keys = { .stripes = 2, .hash_seed = 3, .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keys, &n->keyspace);
     if (err != ERR_OK) return err;
     keyspace_set_own(n->keyspace, n->own);

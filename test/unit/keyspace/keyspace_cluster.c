@@ -12,7 +12,7 @@ void cluster_start(struct node *n, uint32_t index, int64_t skew_us)
         assert_ok(replicas_intern(n->replicas, &(struct id128){ { (uint8_t)i } }, &replica));
         assert_int_equal(replica, i);
     }
-    assert_ok(keyspace_new(&(struct keyspace_options){ .shards = 1, .replicas = n->replicas }, &n->keyspace));
+    assert_ok(keyspace_new(&(struct keyspace_options){ .stripes = 1, .replicas = n->replicas }, &n->keyspace));
     keyspace_set_own(n->keyspace, index + 1);
 }
 

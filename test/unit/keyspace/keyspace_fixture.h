@@ -31,7 +31,7 @@ static inline struct id128 fixture_id(uint32_t replica)
     return (struct id128){ { (uint8_t)replica } };
 }
 
-static inline enum err fixture_new(uint32_t shards, struct fixture *ret_fixture)
+static inline enum err fixture_new(uint32_t stripes, struct fixture *ret_fixture)
 {
     struct fixture f = { 0 };
     *ret_fixture = f; /* for compilers that do not know that a failure ends the test */
@@ -42,7 +42,7 @@ static inline enum err fixture_new(uint32_t shards, struct fixture *ret_fixture)
         err = replicas_intern(f.replicas, &id, &index);
         if (err == ERR_OK) assert_int_equal(index, i);
     }
-    struct keyspace_options options = { .shards = shards, .hash_seed = 99, .replicas = f.replicas };
+    struct keyspace_options options = { .stripes = stripes, .hash_seed = 99, .replicas = f.replicas };
     if (err == ERR_OK) err = keyspace_new(&options, &f.keyspace);
     if (err == ERR_OK) {
         keyspace_set_own(f.keyspace, OWN);

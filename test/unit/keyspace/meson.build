@@ -35,5 +35,5 @@ unit_tests = {
   'before_image': { 'link': keyspace, 'threaded': false },
   'serialized': { 'link': keyspace, 'threaded': false },
   'sketch': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
-  'shard': { 'link': keyspace, 'threaded': false },
+  'stripe': { 'link': keyspace, 'threaded': false },
 }

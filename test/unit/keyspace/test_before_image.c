@@ -210,7 +210,7 @@ static void test_image_superseded_by_a_commit_in_flight_is_kept(void **state)
     incarnations_release(&history);
 }
 
-/* Growing the table blocks the shard's clients, so each step must be small. */
+/* Growing the table blocks the stripe's clients, so each step must be small. */
 static void test_table_grows_in_small_steps_and_stays_searchable(void **state)
 {
     (void)state;

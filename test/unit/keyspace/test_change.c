@@ -3,7 +3,7 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 #include <stdio.h>
 
@@ -406,7 +406,7 @@ static void test_flush_deletes_every_counter(void **state)
     assert_int_equal(add(f, "a", 1).value, 1);
 }
 
-static void test_a_flush_waits_until_a_commit_has_reached_its_shard(void **state)
+static void test_a_flush_waits_until_a_commit_has_reached_its_stripe(void **state)
 {
     struct fixture *f = *state;
     for (int i = 0; i < 12000; i++) {
@@ -542,7 +542,7 @@ int main(void)
         TEST(test_msetnx_sets_all_or_nothing),
         TEST(test_an_mset_over_the_memory_limit_allocates_nothing),
         TEST(test_flush_deletes_every_counter),
-        TEST(test_a_flush_waits_until_a_commit_has_reached_its_shard),
+        TEST(test_a_flush_waits_until_a_commit_has_reached_its_stripe),
         TEST(test_no_counter_is_created_at_the_memory_limit),
         TEST(test_memory_limit_is_exceeded_only_slightly),
     };

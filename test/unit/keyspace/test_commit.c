@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#define SHARDS 8u
+#define STRIPES 8u
 #define NAMES 4096u
 #define NAME_BYTES 32
 
@@ -123,7 +123,7 @@ static void test_workers_add_while_commits_are_taken(void **state)
     struct fixture f;
     char text[NAME_BYTES];
     int64_t commits = 0;
-    assert_ok(fixture_new(SHARDS, &f));
+    assert_ok(fixture_new(STRIPES, &f));
     for (uint32_t i = 0; i < WORKERS; i++) {
         workers[i] = (struct worker){ .keyspace = f.keyspace, .index = i };
         assert_int_equal(pthread_create(&workers[i].thread, NULL, worker_run, &workers[i]), 0);
@@ -181,7 +181,7 @@ static void test_a_write_holds_at_most_200_bytes_until_it_is_durable(void **stat
     };
     for (size_t i = 0; i < sizeof hits / sizeof *hits; i++) {
         struct fixture f;
-        assert_ok(fixture_new(SHARDS, &f));
+        assert_ok(fixture_new(STRIPES, &f));
         for (uint64_t round = 0; round < 3; round++) { /* the first creates the keys */
             keyspace_set_clock(f.keyspace, UINT64_C(1795394852186623) + round * 1234567);
             for (size_t j = 0; j < 2 && hits[i][j]; j++) change_all(&f, hits[i][j]);

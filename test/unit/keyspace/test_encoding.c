@@ -7,7 +7,7 @@
 
 #include "base/force.h"
 #include "keyspace/store/encoding.h"
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 #define HISTORIES 2500
 #define NAMES 3u
@@ -49,11 +49,11 @@ static void check_expanded(struct expanded *f, struct reader_view by)
 
 static void check_sums(const struct keyspace *k)
 {
-    const struct shard *s = &k->shards[0];
+    const struct stripe *s = &k->stripes[0];
     uint64_t heap = 0, existing = 0;
     uint32_t vacant = 0, records = 0;
     for (uint32_t number = 1; number <= s->cells.used; number++) {
-        const struct cell *c = shard_cell(s, number);
+        const struct cell *c = stripe_cell(s, number);
         vacant += cell_is_free(c);
         if (cell_is_free(c)) continue;
         heap += cell_heap_bytes(c) + cell_versions_bytes(s, c);
@@ -61,10 +61,10 @@ static void check_sums(const struct keyspace *k)
         records += c->pending > 0;
         if (cell_is_expanded(c)) check_expanded(c->expanded, keyspace_view(k, s));
         if (!cell_is_serialized(c)) continue;
-        struct shard scratch = *s;
+        struct stripe scratch = *s;
         struct cell copy = *c;
         copy.has_increments = false; /* applying them would save a version in the real record */
-        assert_ok(shard_force_expand(&scratch, &copy));
+        assert_ok(stripe_force_expand(&scratch, &copy));
         if (c->has_increments) cell_apply_increments(s, c, &copy.expanded->entries[copy.expanded->own].entry);
         check_expanded(copy.expanded, keyspace_view(k, s));
         expanded_free(copy.expanded);

@@ -54,12 +54,12 @@ struct state {
 static struct state state_of(const struct node *n)
 {
     struct state state = { 0 };
-    struct shard *s = &n->keyspace->shards[0];
+    struct stripe *s = &n->keyspace->stripes[0];
     const struct reader_view by = keyspace_view(n->keyspace, s);
     for (uint32_t number = 1; number <= s->cells.used; number++) {
-        const struct cell *c = shard_cell(s, number);
+        const struct cell *c = stripe_cell(s, number);
         struct read_result reading;
-        shard_read(n->keyspace, s, number, by, &reading);
+        stripe_read(n->keyspace, s, number, by, &reading);
         for (uint32_t i = 0; i < FIELDS && reading.exists && cell_is_field(c); i++) {
             if (!bytes_equal(cell_stored_bytes(c), bytes_of_text(fields[i]))) continue;
             state.positions[i] = position_of_field(s, c, by);

@@ -450,7 +450,7 @@ static struct key_job *start_rename(struct fixture *f, const char *from, const c
     return job;
 }
 
-static void test_a_job_waits_until_a_commit_has_reached_its_shard(void **state)
+static void test_a_job_waits_until_a_commit_has_reached_its_stripe(void **state)
 {
     (void)state;
     struct fixture f = with_hash("h", LARGE, 0);
@@ -674,7 +674,7 @@ int main(void)
         cmocka_unit_test(test_the_writer_and_its_peer_report_events_of_the_key),
         cmocka_unit_test(test_a_hash_that_returns_is_reported_as_new),
         cmocka_unit_test(test_replies_wait_for_the_commit_of_the_data_they_return),
-        cmocka_unit_test(test_a_job_waits_until_a_commit_has_reached_its_shard),
+        cmocka_unit_test(test_a_job_waits_until_a_commit_has_reached_its_stripe),
         cmocka_unit_test(test_a_large_hash_is_deleted_in_slices_with_bounded_memory),
         cmocka_unit_test(test_set_hides_a_large_hash_at_once),
         cmocka_unit_test(test_a_large_rename_loses_no_concurrent_increment),

@@ -472,7 +472,7 @@ static void test_a_walk_during_growth_visits_each_existing_counter_once(void **s
 
 static void test_a_counter_with_a_short_name_costs_at_most_56_bytes(void **state)
 {
-    struct fixture *f = *state; /* 4 shards */
+    struct fixture *f = *state; /* 4 stripes */
     char name[24];
     uint64_t empty = keyspace_bytes(f->keyspace);
     for (int i = 0; i < 40000; i++) {
@@ -486,10 +486,10 @@ static void test_a_counter_with_a_short_name_costs_at_most_56_bytes(void **state
 #define fixture_test(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 /* A commit takes every dirty counter, however small the block limit. Its blocks are valid, contiguous and bounded. */
-static void check_commit_is_split_into_blocks(uint32_t shards)
+static void check_commit_is_split_into_blocks(uint32_t stripes)
 {
     struct fixture fixture, *f = &fixture;
-    assert_ok(fixture_new(shards, f));
+    assert_ok(fixture_new(stripes, f));
     char name[600];
     memset(name, 'n', sizeof name);
     for (int i = 0; i < 300; i++) {
@@ -529,7 +529,7 @@ static void test_a_commit_is_split_into_blocks(void **state)
 {
     (void)state;
     check_commit_is_split_into_blocks(16);
-    check_commit_is_split_into_blocks(1); /* all fields of a hash are in one shard */
+    check_commit_is_split_into_blocks(1); /* all fields of a hash are in one stripe */
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The invariant checker accepts a valid shard and names each kind of corruption. */
+/* The invariant checker accepts a valid stripe and names each kind of corruption. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
@@ -19,7 +19,7 @@ static void expect_violation(const struct keyspace *k, const char *words)
 static struct cell *cell_named(struct fixture *f, const char *text)
 {
     const struct bytes name = bytes_of_text(text);
-    return shard_cell(f->keyspace->shards, table_find(f->keyspace->shards, hash_of(f, name), name));
+    return stripe_cell(f->keyspace->stripes, table_find(f->keyspace->stripes, hash_of(f, name), name));
 }
 
 static void test_each_kind_of_corruption_is_reported(void **state)
@@ -39,12 +39,12 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     (void)add(&f, "pending", 1);
     assert_null(keyspace_check(k));
 
-    struct shard *s = k->shards;
+    struct stripe *s = k->stripes;
     struct cell *shared = cell_named(&f, "shared"), *pending = cell_named(&f, "pending");
     struct cell *timed = cell_named(&f, "expiring");
     assert_true(cell_is_serialized(timed));
     EXPECT_CAUGHT(k, k->expiry_indexes->times[0], 1 << 20, "expiry index");
-    assert_ok(shard_expand(s, table_find(s, hash_of(&f, name), name)));
+    assert_ok(stripe_expand(s, table_find(s, hash_of(&f, name), name)));
     struct expanded *expanded = timed->expanded;
     const uint32_t to_same_replica = expanded->entries[0].replica ^ expanded->entries[1].replica;
     EXPECT_CAUGHT(k, shared->name[0], 1, "by its name");
@@ -53,19 +53,19 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     EXPECT_CAUGHT(k, shared->kind, CELL_LISTED_ODD, "no pending-write record");
     EXPECT_CAUGHT(k, pending->replica, 0x4000, "unknown replica");
     EXPECT_CAUGHT(k, pending->kind, CELL_DIRTY_EVEN | CELL_LISTED_EVEN, "leaked");
-    EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->cell, 1, "another counter");
-    EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->next[0], pending->pending, "dirty list is broken");
+    EXPECT_CAUGHT(k, stripe_pending_record(s, pending->pending)->cell, 1, "another counter");
+    EXPECT_CAUGHT(k, stripe_pending_record(s, pending->pending)->next[0], pending->pending, "dirty list is broken");
     EXPECT_CAUGHT(k, expanded->value, 1, "cached value");
     EXPECT_CAUGHT(k, expanded->entries[0].replica, to_same_replica, "two entries");
     EXPECT_CAUGHT(k, timed->has_increments, 1, "pending writes");
-    EXPECT_CAUGHT(k, shard_pending_record(s, pending->pending)->state, 1, "version of an own entry");
+    EXPECT_CAUGHT(k, stripe_pending_record(s, pending->pending)->state, 1, "version of an own entry");
     EXPECT_CAUGHT(k, k->expiry_indexes->count, 1, "number of expiring");
     EXPECT_CAUGHT(k, expanded->until_ms, 8, "expiry index");
     EXPECT_CAUGHT(k, timed->queue_next, 2, "GC queue");
     EXPECT_CAUGHT(k, s->existing, 1, "number of counters");
     EXPECT_CAUGHT(k, s->heap_bytes, 8, "memory accounting");
     EXPECT_CAUGHT(k, s->cells_free, 1, "free list");
-    EXPECT_CAUGHT(k, k->marks[0], 1, "skip a dirty shard");
+    EXPECT_CAUGHT(k, k->marks[0], 1, "skip a dirty stripe");
     fixture_release(&f);
 }
 

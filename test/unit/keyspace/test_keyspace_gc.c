@@ -371,7 +371,7 @@ static void test_gc_emits_no_events(void **state)
     fixture_release(&f);
 }
 
-/* One surviving counter keeps its shard from freeing memory, but the freed cells must still count as available. */
+/* One surviving counter keeps its stripe from freeing memory, but the freed cells must still count as available. */
 static void test_collected_cells_are_reusable_at_the_memory_limit(void **state)
 {
     (void)state;

@@ -118,7 +118,7 @@ static void test_a_commit_resumes_after_a_failed_allocation(void **state)
         last = c.batch.count;
         if (err == ERR_OK) break;
         assert_true(keyspace_is_dirty(f->keyspace));
-        /* All shards were drained by the first call. */
+        /* All stripes were drained by the first call. */
         for (int i = 0; i < 300; i += 7) {
             snprintf(name, sizeof name, "%d", i);
             assert_int_equal(add(f, name, 1).commit, 2);

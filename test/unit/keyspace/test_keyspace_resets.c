@@ -219,9 +219,9 @@ static void step_add(struct world *w, struct node *n, uint32_t name)
 static uint64_t own_reset_time(const struct node *n, uint32_t name)
 {
     const uint64_t hash = keyspace_hash(n->keyspace, name_of(name));
-    const struct shard *s = keyspace_shard(n->keyspace, hash);
+    const struct stripe *s = keyspace_stripe(n->keyspace, hash);
     struct counter_room room;
-    const struct counter_view view = shard_view(s, table_find(s, hash, name_of(name)), &room);
+    const struct counter_view view = stripe_view(s, table_find(s, hash, name_of(name)), &room);
     return view_find(view, n->replica_of[n->index])->entry.extras->assigned.timestamp.time;
 }
 
@@ -464,7 +464,7 @@ static void node_init(struct world *w, struct node *n, uint32_t index)
         const struct id128 id = { { (uint8_t)(other + 1) } };
         assert_ok(replicas_intern(n->replicas, &id, &n->replica_of[other]));
     }
-    struct keyspace_options options = { .shards = 1u << draw(w, 2), .hash_seed = index, .replicas = n->replicas };
+    struct keyspace_options options = { .stripes = 1u << draw(w, 2), .hash_seed = index, .replicas = n->replicas };
     assert_ok(keyspace_new(&options, &n->keyspace));
     keyspace_set_own(n->keyspace, n->replica_of[index]);
     n->bytes_first = keyspace_bytes(n->keyspace);

@@ -7,7 +7,7 @@
 #include "base/random.h"
 #include "keyspace/change.h"
 #include "keyspace/replica.h"
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 
 #include <pthread.h>
 #include <sched.h>
@@ -317,7 +317,7 @@ static void test_refusing_writes_waits_for_a_write_in_progress(void **state)
     pthread_t thread;
     assert_ok(fixture_new(2, &f));
     struct refusing r = { .keyspace = f.keyspace };
-    struct shard *s = keyspace_shard(f.keyspace, 0);
+    struct stripe *s = keyspace_stripe(f.keyspace, 0);
     spinlock_take(&s->lock); /* a slow worker that has passed the refusal check */
     assert_int_equal(pthread_create(&thread, NULL, refuse_run, &r), 0);
     while (keyspace_writes_refused(f.keyspace) == ERR_OK) sched_yield();

@@ -189,7 +189,7 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
         commit_all(&f);
         assert_int_equal(get(&f, "hits").value, hits);
         assert_int_equal(get(&f, "hits").expires_ms, now_ms + hour_ms);
-        assert_in_range(f.keyspace->shards->heap_bytes, 1, 14);
+        assert_in_range(f.keyspace->stripes->heap_bytes, 1, 14);
     }
     keyspace_set_clock(f.keyspace, (now_ms + hour_ms) * 1000);
     for (uint64_t nth = 1; nth <= 2; nth++) {
@@ -199,8 +199,8 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
     }
     mem_fail_at(0);
     assert_false(get(&f, "hits").exists);
-    assert_int_equal(f.keyspace->shards->existing, 0);
-    assert_true(cell_is_serialized(shard_cell(f.keyspace->shards, 1)));
+    assert_int_equal(f.keyspace->stripes->existing, 0);
+    assert_true(cell_is_serialized(stripe_cell(f.keyspace->stripes, 1)));
     fixture_release(&f);
 }
 
@@ -225,7 +225,7 @@ static void test_increments_and_merges_need_no_working_copy(void **state)
             other = (int64_t)number() / 64;
             merge(&f, 2, name, 3 * run + 1 + i, other);
         }
-        assert_true(cell_is_serialized(shard_cell(f.keyspace->shards, f.keyspace->shards->cells.used)));
+        assert_true(cell_is_serialized(stripe_cell(f.keyspace->stripes, f.keyspace->stripes->cells.used)));
         for (uint32_t i = 0; i < 2; i++) commit_publish(&f, &commits[i]);
         assert_int_equal(get(&f, name).value, own + other);
     }

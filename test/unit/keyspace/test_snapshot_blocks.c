@@ -58,7 +58,7 @@ static enum err world_init(struct world *w, uint32_t names)
         struct id128 id = { { (uint8_t)(i + 1) } };
         err = replicas_intern(w->replicas, &id, &w->indices[i]);
     }
-    struct keyspace_options options = { .shards = 4, .hash_seed = 1, .replicas = w->replicas };
+    struct keyspace_options options = { .stripes = 4, .hash_seed = 1, .replicas = w->replicas };
     if (err == ERR_OK) err = keyspace_new(&options, &w->keyspace);
     if (err == ERR_OK) keyspace_set_own(w->keyspace, w->indices[0]);
     for (uint32_t name = 0; err == ERR_OK && name < names; name++) {

@@ -30,7 +30,7 @@ static inline struct node_options mock_options(struct mock_env *w, const char *n
                                   .backoff_ms_max = 30000,
                                   .durability_sync = true,
                                   .gc_enabled = true,
-                                  .shards = 2,
+                                  .stripes = 2,
                                   .hash_seed = number,
                                   .random_seed = number,
                                   .incarnation_id = 0x1000u + number,

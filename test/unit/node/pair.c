@@ -270,7 +270,7 @@ enum err pair_start(struct pair *p, uint32_t which)
                                     .backoff_ms_max = 500,
                                     .durability_sync = true,
                                     .gc_enabled = true,
-                                    .shards = p->shards,
+                                    .stripes = p->stripes,
                                     .snapshot_bytes = p->snapshot_bytes,
                                     .hash_seed = random_u64(&p->random),
                                     .random_seed = random_u64(&p->random),
@@ -399,7 +399,7 @@ void pair_expect_exact(struct pair *p, uint32_t which)
 
 void pair_new(uint64_t seed, struct pair *ret_pair)
 {
-    *ret_pair = (struct pair){ .now_ms = 1000, .snapshot_bytes = 20000, .shards = 8 };
+    *ret_pair = (struct pair){ .now_ms = 1000, .snapshot_bytes = 20000, .stripes = 8 };
     random_init(&ret_pair->random, seed);
     for (uint32_t i = 0; i < 2; i++) ret_pair->nodes[i].disk = disk_new(seed * 2 + i, 0);
 }

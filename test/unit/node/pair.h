@@ -40,7 +40,7 @@ struct pair {
     bool is_partitioned; /* all dials fail */
     bool snapshots_fail;
     uint64_t now_ms, link_last, snapshot_bytes;
-    uint32_t shards; /* for nodes started from now on */
+    uint32_t stripes; /* for nodes started from now on */
     struct random random;
     struct pair_wire *wires;
     uint32_t wires_count;

@@ -37,11 +37,11 @@ static void record_error(struct plan *plan, enum err err)
     plan->has_failed = true;
 }
 
-/* Uses few shards, because each shard's pools would only repeat the same failures. */
+/* Uses few stripes, because each stripe's pools would only repeat the same failures. */
 static void pair_of(const struct plan *plan, struct pair *p)
 {
     pair_new(plan->nth, p);
-    p->shards = 2;
+    p->stripes = 2;
     p->snapshot_bytes = 1000;
 }
 

@@ -26,7 +26,7 @@ static struct node *node_make(const char *cluster)
                                     .peer_timeout_ms = 3000,
                                     .backoff_ms_min = 500,
                                     .backoff_ms_max = 30000,
-                                    .shards = 1,
+                                    .stripes = 1,
                                     .incarnation_id = 0x0102030405060708,
                                     .replica = example_id(0xa0),
                                     .stats = &stats };

@@ -96,7 +96,7 @@ static inline void resp_fixture_init(struct resp_fixture *f)
     uint32_t index;
     REQUIRE(replicas_new(&f->replicas) == ERR_OK);
     REQUIRE(replicas_intern(f->replicas, &own, &index) == ERR_OK);
-    const struct keyspace_options options = { .shards = 16, .hash_seed = 7, .replicas = f->replicas };
+    const struct keyspace_options options = { .stripes = 16, .hash_seed = 7, .replicas = f->replicas };
     f->service =
         (struct service){ .ops = &fixture_ops, .server = f, .worker = f, .stats = &f->stats, .random = &f->random };
     random_init(&f->random, 5);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/store/shard.h"
+#include "keyspace/store/stripe.h"
 #include "keyspace/store/counter.h"
 
 #include "base/alloc.h"
@@ -45,7 +45,7 @@ static bool entry_holds_nothing(const struct entry *entry)
     return x && !entry_has_open_part(entry) && x->parts.count == 0 && !x->assigned.has_value;
 }
 
-static void shard_note(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t events)
+static void stripe_note(const struct keyspace *k, const struct stripe *s, uint32_t number, uint32_t events)
 {
     if (feed_is_on(k->feed)) index_notify(s, number, events);
 }
@@ -57,9 +57,9 @@ static void cell_set_feed_exists(struct cell *c, bool feed_exists)
 }
 
 /* The cached value may include later changes, which are reported with their own commits. */
-void shard_notify_own(const struct shard *s, uint32_t number, const struct entry *before, const struct entry *after)
+void stripe_notify_own(const struct stripe *s, uint32_t number, const struct entry *before, const struct entry *after)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     const bool feed_exists = cell_is_inline(c)     ? before->seq > 0
                              : cell_is_expanded(c) ? c->expanded->feed_exists
                                                    : c->feed_exists;
@@ -69,15 +69,15 @@ void shard_notify_own(const struct shard *s, uint32_t number, const struct entry
     const bool creates = events & (FEED_SET | FEED_INCRBY), deletes = events & FEED_DEL;
     if (creates && !feed_exists) events |= FEED_NEW;
     if (creates || deletes) cell_set_feed_exists(c, creates && deletes ? cell_exists(c) : creates);
-    shard_note(s->keyspace, s, number, events);
+    stripe_note(s->keyspace, s, number, events);
 }
 
-void shard_notify_merged(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                         const struct read_result *before, uint32_t events)
+void stripe_notify_merged(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                          const struct read_result *before, uint32_t events)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     struct read_result after;
-    shard_read(k, s, number, by, &after);
+    stripe_read(k, s, number, by, &after);
     const bool appears = after.exists && !before->exists, disappears = before->exists && !after.exists;
     if (appears) events |= FEED_NEW;
     if (disappears) events = (cell_is_member(c) ? 0 : events) | FEED_DEL;
@@ -87,48 +87,48 @@ void shard_notify_merged(const struct keyspace *k, struct shard *s, uint32_t num
     const bool is_same_value =
         is_integer ? after.value == before->value : after.form == before->form && !(events & (FEED_SET | FEED_INCRBY));
     const bool is_same = is_same_value && after.expires_ms == before->expires_ms;
-    if (appears || disappears || !is_same || cell_name_kind(c) == NAME_HEAD) shard_note(k, s, number, events);
+    if (appears || disappears || !is_same || cell_name_kind(c) == NAME_HEAD) stripe_note(k, s, number, events);
 }
 
-void shard_skip_notify(const struct shard *s, uint32_t number)
+void stripe_skip_notify(const struct stripe *s, uint32_t number)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     cell_set_feed_exists(c, cell_exists(c));
 }
 
-static void shard_notify_expiry(const struct keyspace *k, const struct shard *s, uint32_t number, bool existed)
+static void stripe_notify_expiry(const struct keyspace *k, const struct stripe *s, uint32_t number, bool existed)
 {
-    struct expanded *copy = shard_cell(s, number)->expanded;
+    struct expanded *copy = stripe_cell(s, number)->expanded;
     const bool has_expired = existed && !copy->exists;
     if (has_expired) copy->feed_exists = false;
-    shard_note(k, s, number, has_expired ? FEED_EXPIRED : 0);
+    stripe_note(k, s, number, has_expired ? FEED_EXPIRED : 0);
 }
 
 /* Cells */
 
 /* The commit that will make all pending changes durable. */
-static uint64_t shard_commit_of(const struct shard *s, const struct cell *c)
+static uint64_t stripe_commit_of(const struct stripe *s, const struct cell *c)
 {
     if (!c->pending) return 0;
     if (c->kind & dirty_bit(s->number)) return s->number;
     if (c->kind & dirty_bit(s->number - 1)) return s->number - 1; /* its list is taken, but not encoded yet */
-    return s->number - ((s->number - shard_pending_record(s, c->pending)->commit) & PENDING_COMMIT_MASK);
+    return s->number - ((s->number - stripe_pending_record(s, c->pending)->commit) & PENDING_COMMIT_MASK);
 }
 
-bool shard_reevaluate(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+bool stripe_reevaluate(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     const bool was_serialized = cell_is_serialized(c);
     if ((cell_times(s, c).until_ms == EXPIRY_NEVER && expiry_index_reserve(keyspace_expiry_index(k, s)) != ERR_OK) ||
-        shard_expand(s, number) != ERR_OK) {
+        stripe_expand(s, number) != ERR_OK) {
         mem_tolerate_failure();
         return false;
     }
     const struct counter_summary before = expanded_summary(c->expanded);
-    shard_changed(s, number, by, before);
+    stripe_changed(s, number, by, before);
     if (before.exists && !c->expanded->exists) keyspace_expiry_index(k, s)->expired++;
-    shard_notify_expiry(k, s, number, before.exists);
-    if (was_serialized) shard_serialize(s, number); /* otherwise the caller may be using the entries */
+    stripe_notify_expiry(k, s, number, before.exists);
+    if (was_serialized) stripe_serialize(s, number); /* otherwise the caller may be using the entries */
     return true;
 }
 
@@ -137,11 +137,12 @@ int128 cell_exact_value(const struct cell *c)
     return cell_whole(c);
 }
 
-void shard_read(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                struct read_result *ret_reading)
+void stripe_read(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                 struct read_result *ret_reading)
 {
-    const struct cell *c = shard_cell(s, number);
-    *ret_reading = (struct read_result){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
+    const struct cell *c = stripe_cell(s, number);
+    *ret_reading =
+        (struct read_result){ .value = c->net, .exists = !cell_is_free(c), .commit = stripe_commit_of(s, c) };
     if (cell_is_member(c)) {
         reading_set_value(ret_reading, cell_form(c), cell_exact_value(c));
         collection_read_member(s, c, by, ret_reading);
@@ -150,7 +151,7 @@ void shard_read(const struct keyspace *k, struct shard *s, uint32_t number, stru
     if (!cell_is_expanded(c) && !cell_is_serialized(c)) return;
     struct counter_times times = cell_times(s, c);
     if (!times_are_current(times, by)) {
-        if (!shard_reevaluate(k, s, number, by) && cell_is_serialized(c)) {
+        if (!stripe_reevaluate(k, s, number, by) && cell_is_serialized(c)) {
             cell_read_uncached(s, c, by, ret_reading); /* so that it expires on time even without memory */
             return;
         }
@@ -161,34 +162,34 @@ void shard_read(const struct keyspace *k, struct shard *s, uint32_t number, stru
     ret_reading->expires_ms = times.expires_ms;
 }
 
-static enum err cell_store_bytes(struct shard *s, struct cell *c, struct bytes bytes, size_t inline_max)
+static enum err cell_store_bytes(struct stripe *s, struct cell *c, struct bytes bytes, size_t inline_max)
 {
     if (bytes.len <= inline_max) {
         if (bytes.len > 0) (void)short_copy(c->name, bytes.ptr, bytes.len);
         return ERR_OK;
     }
     arena_ref ref;
-    if (arena_alloc(&s->arena, shard_next_cell(s), bytes.len, &ref) != ERR_OK) return ERR_NOMEM;
+    if (arena_alloc(&s->arena, stripe_next_cell(s), bytes.len, &ref) != ERR_OK) return ERR_NOMEM;
     c->name_long.bytes = memcpy(arena_at(&s->arena, ref), bytes.ptr, bytes.len);
     c->name_long.len = (uint16_t)bytes.len;
     return ERR_OK;
 }
 
-static enum err cell_set_key(struct shard *s, struct cell *c, uint64_t hash, struct bytes name)
+static enum err cell_set_key(struct stripe *s, struct cell *c, uint64_t hash, struct bytes name)
 {
     c->name_len = name.len <= NAME_INLINE_MAX ? (uint8_t)name.len : NAME_IS_LONG;
     if (cell_has_long_name(c)) c->name_long.hash = (uint32_t)hash;
     return cell_store_bytes(s, c, name, NAME_INLINE_MAX);
 }
 
-static enum err cell_join_collection(struct shard *s, struct cell *c, const struct name_parts *name)
+static enum err cell_join_collection(struct stripe *s, struct cell *c, const struct name_parts *name)
 {
     const bool is_long = name->field.len > MEMBER_INLINE_MAX;
     uint32_t collection;
     c->name_len = (uint8_t)(NAME_IN_COLLECTION + 16 * name->kind + (is_long ? MEMBER_IS_LONG : name->field.len));
     if (cell_store_bytes(s, c, name->field, MEMBER_INLINE_MAX) != ERR_OK) return ERR_NOMEM;
-    if (index_add_cell(s, shard_next_cell(s), name, &collection) != ERR_OK) {
-        if (is_long) arena_free(&s->arena, shard_next_cell(s), name->field.len);
+    if (index_add_cell(s, stripe_next_cell(s), name, &collection) != ERR_OK) {
+        if (is_long) arena_free(&s->arena, stripe_next_cell(s), name->field.len);
         return ERR_NOMEM;
     }
     if (is_long)
@@ -199,17 +200,17 @@ static enum err cell_join_collection(struct shard *s, struct cell *c, const stru
     return ERR_OK;
 }
 
-static uint32_t shard_take_cell(const struct keyspace *k, struct shard *s)
+static uint32_t stripe_take_cell(const struct keyspace *k, struct stripe *s)
 {
     const uint32_t number = s->cells_free;
     if (number == 0) return slab_take(&s->cells);
-    s->cells_free = (uint32_t)shard_cell(s, number)->net;
-    k->gc_queues[s - k->shards].free_count--;
+    s->cells_free = (uint32_t)stripe_cell(s, number)->net;
+    k->gc_queues[s - k->stripes].free_count--;
     return number;
 }
 
-enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, uint32_t *ret_number,
-                      void **ret_retired)
+enum err stripe_create(const struct keyspace *k, struct stripe *s, uint64_t hash, struct bytes name,
+                       uint32_t *ret_number, void **ret_retired)
 {
     *ret_retired = NULL;
     enum err err = table_reserve(k, s, ret_retired);
@@ -220,17 +221,17 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
         err = parts.kind == NAME_COUNTER ? cell_set_key(s, &cell, hash, name) : cell_join_collection(s, &cell, &parts);
     if (err != ERR_OK) return err;
     if (cell_has_long_name(&cell)) s->heap_bytes += cell.name_long.len;
-    *ret_number = shard_take_cell(k, s);
-    *shard_cell(s, *ret_number) = cell;
+    *ret_number = stripe_take_cell(k, s);
+    *stripe_cell(s, *ret_number) = cell;
     keyspace_expiry_index(k, s)->cells = s->cells.used;
     table_insert(s, hash, *ret_number);
     memory_usage_update(k, s);
     return ERR_OK;
 }
 
-static void counter_refresh(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
+static void counter_refresh(struct stripe *s, uint32_t number, struct reader_view by, struct counter_summary before)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     struct expanded *copy = c->expanded;
     struct expiry_index *index = keyspace_expiry_index(s->keyspace, s);
     const uint64_t scheduled_ms = copy->until_ms;
@@ -245,9 +246,9 @@ static void counter_refresh(struct shard *s, uint32_t number, struct reader_view
 }
 
 /* Returns whether all that the cell holds is in use. */
-static bool collection_cell_refresh(struct shard *s, uint32_t number, struct reader_view by)
+static bool collection_cell_refresh(struct stripe *s, uint32_t number, struct reader_view by)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     struct collection *coll = collection_of(s, c);
     if (!cell_is_member(c)) {
         (void)expanded_refresh(c->expanded, ROLE_HEAD, by);
@@ -259,9 +260,9 @@ static bool collection_cell_refresh(struct shard *s, uint32_t number, struct rea
     return collection_group(coll, c).state < GROUP_MIXED;
 }
 
-void shard_changed(struct shard *s, uint32_t number, struct reader_view by, struct counter_summary before)
+void stripe_changed(struct stripe *s, uint32_t number, struct reader_view by, struct counter_summary before)
 {
-    const struct cell *c = shard_cell(s, number);
+    const struct cell *c = stripe_cell(s, number);
     bool is_in_use;
     if (cell_is_in_collection(c)) {
         is_in_use = collection_cell_refresh(s, number, by);
@@ -270,14 +271,14 @@ void shard_changed(struct shard *s, uint32_t number, struct reader_view by, stru
         counter_refresh(s, number, by, before);
         is_in_use = c->expanded->exists && !c->expanded->has_ended;
     }
-    shard_resized(s, c->expanded);
+    stripe_resized(s, c->expanded);
     if (!is_in_use || !gc_is_idle(expanded_view(c->expanded))) gc_queue_add(s, number);
 }
 
-void shard_created_plain(struct shard *s, uint32_t number, generation_id generation, uint32_t position,
-                         struct reader_view by)
+void stripe_created_plain(struct stripe *s, uint32_t number, generation_id generation, uint32_t position,
+                          struct reader_view by)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     if (cell_is_in_collection(c)) {
         struct replica_entry writer = { .entry = { .seq = 1, .generation = generation, .position = position } };
         collection_regroup(s, c, (struct counter_view){ &writer, 1 }, by);
@@ -288,107 +289,107 @@ void shard_created_plain(struct shard *s, uint32_t number, generation_id generat
     derived_index_update(s, c, number, by);
 }
 
-enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
-                            uint32_t *ret_number, void **ret_retired)
+enum err stripe_create_empty(const struct keyspace *k, struct stripe *s, uint64_t hash, struct bytes name,
+                             uint32_t *ret_number, void **ret_retired)
 {
     struct expanded *copy = expanded_new(1);
     if (!copy) return ERR_NOMEM;
-    enum err err = shard_create(k, s, hash, name, ret_number, ret_retired);
+    enum err err = stripe_create(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) {
         expanded_free(copy);
         return err;
     }
-    shard_set_expanded(s, shard_cell(s, *ret_number), copy);
+    stripe_set_expanded(s, stripe_cell(s, *ret_number), copy);
     gc_queue_add(s, *ret_number); /* so that it is freed if it gets no entry */
     return ERR_OK;
 }
 
-enum err shard_reserve_pending(struct shard *s)
+enum err stripe_reserve_pending(struct stripe *s)
 {
     return pending_pool_reserve(&s->pending_pool, &s->pending_stock);
 }
 
-void shard_begin_pending(struct shard *s, uint32_t number, struct cell *c)
+void stripe_begin_pending(struct stripe *s, uint32_t number, struct cell *c)
 {
     const uint32_t pending = pending_pool_take(&s->pending_pool, &s->pending_stock);
-    struct pending_record *record = shard_pending_record(s, pending);
+    struct pending_record *record = stripe_pending_record(s, pending);
     *record = (struct pending_record){ .cell = number, .net_stored = cell_is_expanded(c) ? 0 : c->net };
     c->pending = pending & INT32_MAX;
 }
 
-void shard_end_pending(struct shard *s, struct cell *c)
+void stripe_end_pending(struct stripe *s, struct cell *c)
 {
     if (!c->pending || c->kind & CELL_LISTED) return;
-    struct pending_record *record = shard_pending_record(s, c->pending);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
     if (record->is_in_flight) return;
     for (struct own_version *version = cell_versions(s, c); version;) version = version_free(s, version);
     pending_pool_give(&s->pending_pool, &s->pending_stock, c->pending);
     c->pending = 0;
 }
 
-enum err shard_begin_rewrite(struct shard *s, uint32_t number, struct cell *c)
+enum err stripe_begin_rewrite(struct stripe *s, uint32_t number, struct cell *c)
 {
     /* An expanded cell keeps these bytes until it is serialized again. */
     struct serialized data = cell_is_serialized(c) ? cell_serialized(s, c) : (struct serialized){ 0 };
-    enum err err = c->pending ? ERR_OK : shard_reserve_pending(s);
-    if (err == ERR_OK) err = shard_force_expand(s, c);
-    if (err == ERR_OK) err = expanded_make_own(&c->expanded, shard_own(s), keyspace_dropped_seq(s->keyspace));
+    enum err err = c->pending ? ERR_OK : stripe_reserve_pending(s);
+    if (err == ERR_OK) err = stripe_force_expand(s, c);
+    if (err == ERR_OK) err = expanded_make_own(&c->expanded, stripe_own(s), keyspace_dropped_seq(s->keyspace));
     if (err != ERR_OK) return err;
-    if (!c->pending) shard_begin_pending(s, number, c);
-    struct pending_record *record = shard_pending_record(s, c->pending);
+    if (!c->pending) stripe_begin_pending(s, number, c);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
     if (record->state != OWN_COMMITTED) return ERR_OK;
     struct expanded *copy = c->expanded;
     if (view_has_baselines(expanded_view(copy))) data.len = 0;
     err = versions_save(s, record, &copy->entries[copy->own].entry, data);
     if (err == ERR_OK) return ERR_OK;
-    shard_resized(s, copy);
-    shard_end_pending(s, c);
+    stripe_resized(s, copy);
+    stripe_end_pending(s, c);
     return err;
 }
 
-enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                         struct own_change *ret_change)
+enum err stripe_begin_own(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                          struct own_change *ret_change)
 {
-    struct cell *c = shard_cell(s, number);
+    struct cell *c = stripe_cell(s, number);
     enum err err =
         cell_is_in_collection(c)
             ? ERR_OK
             : expiry_index_reserve(keyspace_expiry_index(k, s)); /* a TTL may start to apply, also another replica's */
-    if (err == ERR_OK) err = shard_begin_rewrite(s, number, c);
+    if (err == ERR_OK) err = stripe_begin_rewrite(s, number, c);
     if (err != ERR_OK) return err;
     struct expanded *copy = c->expanded;
     struct entry *entry = expanded_own(copy);
     *ret_change = (struct own_change){ .by = by,
                                        .view = expanded_view(copy),
                                        .entry = entry,
-                                       .pending_seq = shard_pending_seq(k, c, entry),
+                                       .pending_seq = stripe_pending_seq(k, c, entry),
                                        .before = expanded_summary(copy) };
     return ERR_OK;
 }
 
-void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
+void stripe_end_own(struct keyspace *k, struct stripe *s, uint32_t number, const struct own_change *change)
 {
-    shard_changed(s, number, change->by, change->before);
-    shard_store_own(k, s, number, change);
+    stripe_changed(s, number, change->by, change->before);
+    stripe_store_own(k, s, number, change);
 }
 
-void shard_store_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
+void stripe_store_own(struct keyspace *k, struct stripe *s, uint32_t number, const struct own_change *change)
 {
-    struct cell *c = shard_cell(s, number);
-    struct pending_record *record = shard_pending_record(s, c->pending);
+    struct cell *c = stripe_cell(s, number);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
     record->is_quiet = change->is_quiet;
     if (record->rewrites < REWRITES_HOT) record->rewrites++;
     if (change->has_changed)
-        shard_mark_dirty(k, s, c);
+        stripe_mark_dirty(k, s, c);
     else
-        shard_end_pending(s, c);
+        stripe_end_pending(s, c);
     if (change->has_changed && cell_is_in_collection(c) && !change->is_quiet) collection_of(s, c)->commit = s->number;
-    shard_serialize(s, number);
+    stripe_serialize(s, number);
 }
 
-void shard_report_dirty(struct keyspace *k, const struct shard *s)
+void stripe_report_dirty(struct keyspace *k, const struct stripe *s)
 {
-    const size_t at = (size_t)(s - k->shards);
+    const size_t at = (size_t)(s - k->stripes);
     atomic_fetch_or(&k->marks[at / 64], UINT64_C(1) << at % 64);
     if (!atomic_load(&k->dirty)) atomic_store(&k->dirty, true);
 }
@@ -396,17 +397,17 @@ void shard_report_dirty(struct keyspace *k, const struct shard *s)
 /* Assigns the empty dirty list to a commit. This sets the mark and then reads the number, while keyspace_take raises
  * the number and then reads the marks. So a commit finds the marks of all its lists. It may also find a list of the
  * next commit, and leaves it. */
-static void shard_begin_list(struct keyspace *k, struct shard *s)
+static void stripe_begin_list(struct keyspace *k, struct stripe *s)
 {
-    shard_report_dirty(k, s);
+    stripe_report_dirty(k, s);
     const uint64_t next = atomic_load(&k->next);
     REQUIRE(s->taken == 0 || s->number == next);
     s->number = next;
 }
 
-void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
+void stripe_mark_dirty(struct keyspace *k, struct stripe *s, struct cell *c)
 {
-    if (s->dirty == 0) shard_begin_list(k, s);
+    if (s->dirty == 0) stripe_begin_list(k, s);
     if (c->kind & dirty_bit(s->number)) return;
     c->kind |= dirty_bit(s->number);
     s->dirty_count++;
@@ -414,7 +415,7 @@ void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
     c->kind |= listed_bit(s->number);
     const bool has_extras = cell_is_expanded(c) && c->expanded->has_extras;
     const struct entry entry = { .extras = has_extras ? c->expanded->entries[c->expanded->own].entry.extras : NULL };
-    shard_pending_record(s, c->pending)->next[s->number % 2] = s->dirty;
+    stripe_pending_record(s, c->pending)->next[s->number % 2] = s->dirty;
     s->dirty = c->pending;
     s->dirty_bytes += cell_block_bytes(s, c, &entry);
 }

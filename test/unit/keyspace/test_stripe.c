@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A shard with many counters: compaction of its arena, its expiry index, and lookups. */
+/* A stripe with many counters: compaction of its arena, its expiry index, and lookups. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/alloc.h"
@@ -47,7 +47,7 @@ static void test_compaction_keeps_pending_increments_and_survives_failed_allocat
         for (uint32_t i = 0; i < CELLS; i++) assert_int_equal(get(&f, name_of(i)).value, net + (round + 1) * (i + 1));
         assert_null(keyspace_check(f.keyspace));
     }
-    const struct shard *s = f.keyspace->shards;
+    const struct stripe *s = f.keyspace->stripes;
     assert_int_equal(s->cells.wide, 3);
     for (uint32_t round = 0; round < 4; round++) { /* nearly all entries outgrow the cells' tails */
         for (uint32_t i = 0; i < CELLS; i++) {
@@ -82,7 +82,7 @@ static void test_counters_expire_on_time_without_being_read(void **state)
         while (keyspace_expire(f.keyspace, 3)) continue;
         uint32_t live = 0;
         for (uint32_t i = 0; i < CELLS; i++) live += expires_ms[i] > now_ms;
-        assert_int_equal(f.keyspace->shards->existing, live);
+        assert_int_equal(f.keyspace->stripes->existing, live);
     }
     fixture_release(&f);
 }
@@ -124,7 +124,7 @@ static void test_a_large_table_grows_over_many_new_counters(void **state)
     (void)state;
     struct fixture f;
     assert_ok(fixture_new(1, &f));
-    const struct shard *s = f.keyspace->shards;
+    const struct stripe *s = f.keyspace->stripes;
     const uint32_t cap = 1u << 16;
     uint32_t count = 0;
     while (atomic_load(&s->table.cap) <= cap) add_number(&f, count++, 1);
