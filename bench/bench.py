@@ -75,19 +75,24 @@ def fdatasync_ms() -> float:
     return median(times)
 
 
-def print_header(products: list[Product], size: Size) -> None:
+def describe_disk() -> str:
     folder = tempfile.gettempdir()
     file_system = run_together([["findmnt", "-n", "-o", "FSTYPE", "-T", folder]])[0].split()[-1]
     if file_system in ("tmpfs", "ramfs"):
         raise BenchError(f"{folder} is on {file_system}, where fsync costs nothing; choose a disk with --dir")
+    return f"{file_system} with an fdatasync of {fdatasync_ms():.2f} ms"
+
+
+def print_header(rows: list[Workload], products: list[Product], size: Size) -> None:
+    disk = "tmpfs with delayed syncs" if all(row.config.sync_ms for row in rows) else describe_disk()
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     outputs = run_together([[product.command[0], "--version"] for product in products])
     versions = [" ".join([product.name, *re.findall(r"\d+\.\d+\S*", output)[:1]])
                 for product, output in zip(products, outputs)]
     print(textwrap.fill(
         f"{', '.join(versions)}; {time.strftime('%Y-%m-%d')}. {len(os.sched_getaffinity(0))} cores of "
-        f"{model[1] if model else platform.machine()}, load average {os.getloadavg()[0]:.1f}, {file_system} with an "
-        f"fdatasync of {fdatasync_ms():.2f} ms. Median (range) of {size.runs} alternating runs of about "
+        f"{model[1] if model else platform.machine()}, load average {os.getloadavg()[0]:.1f}, {disk}. "
+        f"Median (range) of {size.runs} alternating runs of about "
         f"{size.seconds:g} s, with {size.counters:,} counters.", 120), end="\n\n")
     columns = ["Quipu", *(title for other in products[1:] for title in (other.name, f"Quipu / {other.name}"))]
     print_cells(["Workload", "Unit", *columns])
@@ -101,9 +106,15 @@ def rival(text: str) -> Product:
     return Product(name, shlex.split(command), is_quipu=False)
 
 
+def matching(pattern: str) -> list[str]:
+    names = [row.name for row in ROWS]
+    return fnmatch.filter(names, pattern) or fnmatch.filter(names, f"{pattern}-*")
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__)
-    parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW", help="a name, or a pattern such as 'memory*'")
+    parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW",
+                        help="a name, a group such as cloud, or a pattern such as 'memory*'")
     parser.add_argument("--list", action="store_true", help="list the rows")
     parser.add_argument("--counters", type=int, default=1_000_000, metavar="N", help="number of keys (%(default)s)")
     parser.add_argument("--runs", type=int, default=5, metavar="N", help="runs per row and server (%(default)s)")
@@ -116,7 +127,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--dir", type=Path, default=BUILD, help="parent of the temporary data directories (build)")
     arguments = parser.parse_intermixed_args()
     for pattern in arguments.rows:
-        if not fnmatch.filter([row.name for row in ROWS], pattern):
+        if not matching(pattern):
             parser.error(f"no row matches '{pattern}'; see --list")
     for option in ("counters", "runs", "seconds"):
         if not 0 < getattr(arguments, option) < math.inf:
@@ -128,15 +139,15 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     arguments = parse_arguments()
-    rows = [row for row in ROWS if any(fnmatch.fnmatch(row.name, pattern) for pattern in arguments.rows)]
+    rows = [row for row in ROWS if any(row.name in matching(pattern) for pattern in arguments.rows)]
     if arguments.list:
-        print("\n".join(f"{row.name:16} {row.title}" for row in rows))
+        print("\n".join(f"{row.name:18} {row.title}" for row in rows))
         return
     products = [Product("Quipu", [arguments.program], True), Product("Redis", [arguments.redis], False)]
     products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])
     size, failed = Size(arguments.counters, arguments.runs, arguments.seconds), []
     tempfile.tempdir = str(arguments.dir.resolve())
-    print_header(products, size)
+    print_header(rows, products, size)
     for row in rows:
         try:
             print_row(row, measure(row, products, size))

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A load generator that takes little CPU, for commands whose replies are integers.
+/* A load generator that takes little CPU, for commands whose replies are integers, statuses or arrays of them.
  *
  *   integer_load RATE PIPELINE SECONDS CONNECTIONS KEYS PORT[,PORT...] WORD...
  *
  * With a RATE above 0 it is open-loop: requests are due at even intervals, whether or not earlier ones were answered,
  * and latency is timed from when a request was due. With 0, each connection keeps PIPELINE requests in flight, and
  * sends the next ones when all are answered. Twelve '#' in a word become a random key number, and the word ';'
- * separates the commands of a request. It prints the requests, the seconds, p50 and p99 in ms, and its own CPU
- * seconds. */
+ * separates the commands of a request. It prints the requests, the error replies, the seconds, p50 and p99 in ms and
+ * its own CPU seconds, and on the next line the first error. */
 #include "base/random.h"
 
 #include <arpa/inet.h>
 #include <err.h>
 #include <netinet/tcp.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +26,7 @@
 #define PIPELINE_MAX 256u
 #define IN_FLIGHT_MAX 4096u
 #define REQUEST_BYTES_MAX 256u
+#define LINE_BYTES_MAX 200u
 #define CONNECTIONS_MAX 256u
 #define NS_PER_S 1000000000u
 #define DRAIN_TIMEOUT_NS (UINT64_C(30) * NS_PER_S)
@@ -32,12 +34,16 @@
 struct connection {
     int fd;
     uint64_t sent, answered;
-    uint32_t replies; /* to the oldest unanswered request */
+    uint32_t replies;  /* to the oldest unanswered request */
+    uint32_t elements; /* that the current array still lacks */
+    size_t line_len;
+    char line[LINE_BYTES_MAX + 1]; /* the start of the current line */
     uint64_t due_ns[IN_FLIGHT_MAX];
 };
 
 struct load {
-    uint64_t rate, keys, sent, answered;
+    uint64_t rate, keys, sent, answered, errors;
+    char first_error[LINE_BYTES_MAX + 1];
     uint32_t count, pipeline, commands;
     int poll;
     char request[REQUEST_BYTES_MAX];
@@ -109,17 +115,33 @@ static void note_latency(struct load *l, uint64_t ns)
     l->latencies_ns[l->answered] = ns;
 }
 
+/* Returns whether the line that has just ended is the last of a reply. */
+static bool end_line(struct load *l, struct connection *c)
+{
+    const size_t len = c->line_len;
+    c->line[len] = '\0';
+    c->line_len = 0;
+    if (c->line[0] == '-') {
+        if (l->errors++ == 0) memcpy(l->first_error, c->line, len + 1);
+    } else if (c->line[0] == '*' && c->elements == 0) {
+        c->elements = (uint32_t)strtoul(c->line + 1, NULL, 10);
+        return c->elements == 0;
+    } else if (c->line[0] != ':' && c->line[0] != '+') {
+        errx(1, "unexpected reply: %s", c->line);
+    }
+    return c->elements == 0 || --c->elements == 0;
+}
+
 static void read_replies(struct load *l, struct connection *c)
 {
     char bytes[1 << 14];
-    const ssize_t len = read(c->fd, bytes, sizeof bytes - 1);
+    const ssize_t len = read(c->fd, bytes, sizeof bytes);
     if (len <= 0) errx(1, "the server closed a connection");
-    bytes[len] = '\0';
-    if (strchr(bytes, '-')) errx(1, "unexpected reply: %.200s", strchr(bytes, '-'));
     const uint64_t now_ns = clock_ns(CLOCK_MONOTONIC);
     for (ssize_t i = 0; i < len; i++) {
-        if (bytes[i] != '\n') continue;
-        if (c->answered == c->sent) errx(1, "a reply is not an integer");
+        if (c->line_len < LINE_BYTES_MAX) c->line[c->line_len++] = bytes[i];
+        if (bytes[i] != '\n' || !end_line(l, c)) continue;
+        if (c->answered == c->sent) errx(1, "a reply has no request");
         if (++c->replies < l->commands) continue;
         if (l->pipeline == 1) note_latency(l, now_ns - c->due_ns[c->answered % IN_FLIGHT_MAX]);
         c->replies = 0;
@@ -195,7 +217,8 @@ int main(int argc, char **argv)
     }
     const double seconds = (double)(clock_ns(CLOCK_MONOTONIC) - began_ns) / NS_PER_S;
     if (l.latencies_ns) qsort(l.latencies_ns, l.answered, sizeof *l.latencies_ns, compare_numbers);
-    printf("%llu %f %f %f %f\n", (unsigned long long)l.answered, seconds, percentile_ms(&l, 50), percentile_ms(&l, 99),
-           (double)clock_ns(CLOCK_PROCESS_CPUTIME_ID) / NS_PER_S);
+    printf("%llu %llu %f %f %f %f\n%s", (unsigned long long)l.answered, (unsigned long long)l.errors, seconds,
+           percentile_ms(&l, 50), percentile_ms(&l, 99), (double)clock_ns(CLOCK_PROCESS_CPUTIME_ID) / NS_PER_S,
+           l.first_error);
     return 0;
 }

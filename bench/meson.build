@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-# Microbenchmarks and a load generator. `ninja -C build/release bench/<name>` builds one with release flags; test builds
-# compile them all.
+# Microbenchmarks, and the helpers of ./dev bench. `ninja -C build/release bench/<name>` builds one with release flags;
+# test builds compile them all.
 
 bench_programs = {
   'hot_paths': [resp, allocator],
   'integer_load': [base, []],
   'keyspace_bench': [keyspace, []],
+  'link_delay': [[], []],
 }
 
 foreach name, needs : bench_programs
@@ -16,3 +17,8 @@ foreach name, needs : bench_programs
     dependencies: needs[1],
     build_by_default: get_option('tests').allowed())
 endforeach
+
+shared_library('slow_sync', 'slow_sync.c',
+  c_args: '-D_GNU_SOURCE',
+  build_by_default: get_option('tests').allowed(),
+  override_options: ['b_sanitize=none', 'b_lto=false'])

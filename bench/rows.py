@@ -5,6 +5,7 @@ Defaults: one node, async durability, 50 connections, pipelines of 64, and --cou
 import math
 
 from bad_link import BadLink
+from cloud import CLOUD_ROWS
 from meters import METER_ROWS
 from request_log import RequestLog
 from servers import Config
@@ -30,6 +31,7 @@ HIT_MULTI = "MULTI; INCR {key}; EXPIRE {key} 3600 NX; EXEC"
 HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
 
 ROWS: list[Workload] = [
+    *CLOUD_ROWS,
     Steady("steady-5k", "5,000 a second, sync", SYNC, rate=5000),
     Steady("steady-15k", "15,000 a second, sync", SYNC, rate=15000),
     Steady("steady-5k-3", "5,000 a second, sync, 3 nodes", SYNC_CLUSTER, rate=5000),

@@ -8,22 +8,30 @@ import socket
 import subprocess
 import tempfile
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Callable, Iterator, Optional
 
 import redis
 
-from delay import Delay
-
 HOST = "127.0.0.1"
 TIMEOUT_S = 300
 DIE_WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
 CPUCLOCK_SCHED = 2  # linux/posix-timers.h
+TMPFS = "/dev/shm"
 
 
 class BenchError(Exception):
     pass
+
+
+def helper(name: str) -> str:
+    """A program or library that is built from this folder. $BENCH_HELPERS selects another build than build/quipu's."""
+    default = (Path(__file__).resolve().parents[1] / "build" / "quipu").resolve().parents[1] / "bench"
+    path = Path(os.environ.get("BENCH_HELPERS", default)).resolve() / name
+    if not path.exists():
+        raise BenchError(f"{path} is missing; ./dev bench builds it")
+    return str(path)
 
 
 @dataclass(frozen=True)
@@ -42,18 +50,37 @@ class Config:
     aof: bool = True  # Redis only
     consistency: str = ""  # Quipu only
     round_trip_ms: float = 0  # added between the servers
+    sync_ms: float = 0  # if set, the data is on tmpfs and each sync takes this long
+    last_sync_ms: float = 0  # replaces sync_ms on the last server
     max_memory: int = 0  # Quipu only
     id_window_s: int = 0  # 0: the default
 
 
+class LinkDelay:
+    """A proxy in front of a server's port, for the other servers. Clients connect directly."""
+
+    def __init__(self, target_port: int, round_trip_ms: float):
+        command = [helper("link_delay"), str(target_port), str(round(round_trip_ms * 500))]
+        with socket.create_server((HOST, 0)) as listener:
+            self.port: int = listener.getsockname()[1]
+            self.process = subprocess.Popen(DIE_WITH_PARENT + command, stdin=listener.fileno())
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+
 class Server:
     def __init__(self, product: Product, config: Config, folder: Path, primary: Optional["Server"]):
+        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("QUIPU_")}
+        if config.sync_ms:
+            self.environment.update(LD_PRELOAD=helper("libslow_sync.so"), SLOW_SYNC_US=f"{config.sync_ms * 1000:.0f}")
         # Bound but not listening: the server can bind the port too, and the kernel gives it to no other socket.
         self.reservation = socket.socket()
         self.reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.reservation.bind((HOST, 0))
         self.port = self.reservation.getsockname()[1]
-        self.delay = Delay(HOST, self.port, config.round_trip_ms) if config.round_trip_ms else None
+        self.delay = LinkDelay(self.port, config.round_trip_ms) if config.round_trip_ms else None
         self.peer_port: int = self.delay.port if self.delay else self.port
         if product.is_quipu:
             options = ["serve", "--node-id", f"{HOST}:{self.peer_port}", "--listen", f"{HOST}:{self.port}",
@@ -75,10 +102,9 @@ class Server:
                                                              socket_timeout=TIMEOUT_S).execute_command
 
     def start(self) -> None:
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("QUIPU_")}
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(DIE_WITH_PARENT + self.command, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, env=environment, start_new_session=True)
+                                            stderr=log, env=self.environment, start_new_session=True)
 
     def stop(self) -> None:
         self.process.terminate()
@@ -133,9 +159,11 @@ def running(product: Product, config: Config, primary: Optional[Server] = None) 
     """Starts config.nodes empty servers, which join the primary or else the first of them."""
     servers: list[Server] = []
     with contextlib.ExitStack() as stack:
-        for _ in range(config.nodes):
-            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="quipu-bench-"))
-            server = Server(product, config, Path(folder), primary)
+        last = replace(config, sync_ms=config.last_sync_ms or config.sync_ms)
+        for own in [config] * (config.nodes - 1) + [last]:
+            parent = TMPFS if own.sync_ms else None
+            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="quipu-bench-", dir=parent))
+            server = Server(product, own, Path(folder), primary)
             server.start()
             stack.callback(server.kill)
             server.wait_for("its first reply", lambda: server.call("PING"))

@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Workloads for integer_load.c, a generator that leaves the cores to the servers."""
 from dataclasses import dataclass
-from pathlib import Path
 
 from load import fill, run_together
-from servers import BenchError, Server, wait_replicated, writable
+from servers import BenchError, Server, helper, wait_replicated, writable
 from workloads import CPU, P99, RATE, Results, Size, Workload, with_script
 
-BUILD = Path(__file__).resolve().parents[1] / "build"
 LIMITER = """local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return n"""
@@ -20,11 +18,13 @@ class Load:
     connections: int
     rate: int = 0  # requests per second; 0: as many as possible
     pipeline: int = 1  # without a rate
+    allows_errors: bool = False  # otherwise an error reply fails the row
 
 
 @dataclass(frozen=True)
 class Run:
     requests: float
+    errors: float
     seconds: float
     p50_ms: float
     p99_ms: float
@@ -32,18 +32,27 @@ class Run:
     servers_cpu_s: float
 
 
-def run(servers: list[Server], load: Load, seconds: float) -> Run:
-    generator = (BUILD / "quipu").resolve().parents[1] / "bench" / "integer_load"
-    if not generator.exists():
-        raise BenchError(f"{generator} is missing; ./dev bench builds it")
-    ports = ",".join(str(server.port) for server in writable(servers))
+def run_groups(servers: list[Server], groups: list[tuple[list[Server], Load]], seconds: float) -> list[Run]:
+    """Runs several loads at once, each on some of the servers."""
     before = sum(server.cpu_seconds() for server in servers)
-    output, = run_together([[str(generator), str(load.rate), str(load.pipeline), str(seconds), str(load.connections),
-                             str(load.keys), ports, *load.command.replace("{n}", "#" * 12).split()]])
+    outputs = run_together([
+        [helper("integer_load"), str(load.rate), str(load.pipeline), str(seconds), str(load.connections),
+         str(load.keys), ",".join(str(server.port) for server in writable(group)),
+         *load.command.replace("{n}", "#" * 12).split()] for group, load in groups])
     used = sum(server.cpu_seconds() for server in servers) - before
     wait_replicated(servers)
-    requests, took, p50_ms, p99_ms, generator_cpu_s = map(float, output.split())
-    return Run(requests, took, p50_ms, p99_ms, generator_cpu_s, used)
+    runs = []
+    for (_, load), output in zip(groups, outputs):
+        figures, _, first_error = output.partition("\n")
+        requests, errors, took, p50_ms, p99_ms, generator_cpu_s = map(float, figures.split())
+        if errors and not load.allows_errors:
+            raise BenchError(f"{servers[0].product.name} failed '{load.command}': {first_error.strip()}")
+        runs.append(Run(requests, errors, took, p50_ms, p99_ms, generator_cpu_s, used))
+    return runs
+
+
+def run(servers: list[Server], load: Load, seconds: float) -> Run:
+    return run_groups(servers, [(servers, load)], seconds)[0]
 
 
 @dataclass(frozen=True)

@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """./dev bench at a tiny size: the shape of its table, not its figures."""
+import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 from cluster import QUIPU, ROOT
 from test_partition import network  # noqa: F401 (fixture)
 
 
 def bench(*arguments):
+    environment = {**os.environ, "BENCH_HELPERS": str(Path(QUIPU).resolve().parents[1] / "bench")}
     return subprocess.run([sys.executable, ROOT / "bench" / "bench.py", "--program", QUIPU, "--counters", "500",
-                           "--runs", "2", "--seconds", "0.01", *arguments], capture_output=True, text=True, timeout=120)
+                           "--runs", "2", "--seconds", "0.01", *arguments], capture_output=True, text=True, timeout=120,
+                          env=environment)
 
 
 def test_selected_rows_have_a_column_for_every_server():
@@ -28,6 +32,19 @@ def test_bad_link_row_compares_with_the_healthy_cluster(network):  # noqa: F811 
     assert result.returncode == 0, result.stderr
     for unit in "rate afterwards / healthy", "longest wait ms":
         assert re.search(rf"\| {unit} \| \d", result.stdout), result.stdout
+
+
+def test_cloud_selects_its_group_of_rows():
+    names = [line.split()[0] for line in bench("cloud", "--list").stdout.splitlines()]
+    assert "cloud-strict-slow" in names and all(name.startswith("cloud-") for name in names)
+
+
+def test_cloud_rows_delay_the_syncs_of_both_servers():
+    result = bench("cloud-exact", "cloud-slow", "--runs", "1")
+    assert result.returncode == 0, result.stderr
+    ours, theirs = re.search(r"`cloud-exact`:.*\| p50 ms \| (\S+) \S+ \| (\S+)", result.stdout).groups()
+    assert min(float(ms.replace(",", "")) for ms in (ours, theirs)) >= 2  # no machine shortens the delay
+    assert re.search(r"\| p50 / healthy \| \d", result.stdout), result.stdout
 
 
 def test_shards_row_compares_with_an_unsharded_node():
