@@ -78,7 +78,6 @@ static void collect_answers(struct mock_link *l, struct buffer *out)
     }
 }
 
-/* A peer of the current release: the first scoped name would close the link to an older one (format.h). */
 static struct mock_link *meet_friend(struct mock_env *w)
 {
     struct mock_link *l;
@@ -103,7 +102,7 @@ static bool has_hello_of_friend(struct bytes stream)
 static void offer_relay(struct mock_env *w, struct mock_link *l)
 {
     struct buffer body = { 0 };
-    options_put(&body, OPTION_FORMAT_4 | OPTION_RELAY);
+    options_put(&body, OPTIONS_REQUIRED);
     REQUIRE(mock_send_buffer(w, l, FRAME_RANGE_REQUEST, &body) == ERR_OK);
     member_put(&body, &(struct member_item){ .node = bytes_of_text("p2:1") });
     REQUIRE(mock_send_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);

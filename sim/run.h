@@ -90,7 +90,7 @@ enum speed_kind {
 /* A fault-free load that measures simulation speed: five nodes, 100 increments per second each, 1,000 counters. */
 void run_speed(uint64_t seed, uint32_t seconds, enum speed_kind kind, struct tally *tally);
 
-/* The other seeds cover longer chains of links, and clusters in which release 0.4.0 still runs. */
+/* The other seeds cover longer chains of links. */
 static inline bool run_has_relays(uint64_t seed)
 {
     return seed % 11 < 8;

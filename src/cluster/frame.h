@@ -45,7 +45,7 @@
     X(CHECKPOINT, 23)   /* fingerprints that end a transfer */                                                         \
     X(RESYNC, 24)       /* which of these entries were collected? */                                                   \
     X(QUERY, 25)        /* a question about the running process, or its answer */                                      \
-    X(RELAY, 26)        /* a message between two other members; to peers with OPTION_RELAY */                          \
+    X(RELAY, 26)        /* a message between two other members */                                                      \
     X(VOTE, 27)         /* a request for a vote on a strict turn, or the reply; to peers with OPTION_STRICT */
 
 #define X(name, number) FRAME_##name = number,

@@ -73,11 +73,9 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_LEAVING 2u      /* it is leaving the cluster, so no data may be handed to it */
 #define OPTION_DISKLESS 8u     /* its `durable` entries are only in memory */
 #define OPTION_SCRIPTS 64u     /* it takes FRAME_SCRIPTS */
-#define OPTION_FORMAT_4 256u   /* required: the sender reads format version 4, and takes lock requests */
-#define OPTION_RELAY 512u      /* it takes and forwards FRAME_RELAY */
+#define OPTIONS_REQUIRED 768u  /* every release since 0.5.0 sends both of these bits */
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 #define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
-/* Release 0.4.0 also sends 4, 16 and 128, which must not get a new meaning. */
 void options_put(struct buffer *out, uint64_t options);
 /* If so, `from` holds the options. */
 bool range_request_is_options(const struct range_request *request);

@@ -42,7 +42,7 @@ struct node_options {
     bool is_diskless;        /* its journal ends with the process */
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */
     bool gc_enabled;         /* GC runs (crdt/gc/rules.h), provided that all members enable it */
-    bool no_relay;           /* for tests: it takes no part in relaying (peers/relay.h), like release 0.4.0 */
+    bool no_relay;           /* for tests: it does not relay (peers/relay.h), so a cut link stays cut */
     bool serves_partial;     /* clients do not wait for the initial sync */
     uint32_t stripes;        /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */

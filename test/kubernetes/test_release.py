@@ -7,9 +7,7 @@ import ssl
 import pytest
 
 from certificates import Authority
-from cluster import ROOT
 from release import CHART, Load, Release, run, wait
-from test_versions import commit_of, git, listed_versions
 
 
 @pytest.fixture
@@ -102,19 +100,11 @@ def test_scaling_under_strict(release):
             release.deploy("upgrade", {"replicas": replicas})
 
 
-def test_takeover(release, tmp_path):
-    commit = commit_of(dict(listed_versions())["0.4.0"])
-    manifest = git("show", f"{commit}:packaging/containers/kubernetes.yaml").decode()
-    manifest = manifest.replace("quipu:0.3.0", "localhost/quipu:old")
-    old = ROOT / "build" / "versions" / commit / "build" / "src" / "quipu"
-    release.password = run(old, "create-token", tmp_path / "users", "app", "writer").strip()
-    release.kubectl("create", "secret", "generic", "quipu", f"--from-file={tmp_path}/users",
-                    f"--from-literal=peers.secret={'s' * 64}")
-    release.kubectl("apply", "-f", "-", stdin=manifest)
+def test_upgrade_from_the_previous_release(release):
+    release.deploy("install", {"image.tag": "old"})
     release.wait_until_synced()
-    with step(Load(release)):  # the commands in docs/VERSIONS.md
-        release.kubectl("delete", "statefulset", "quipu", "--cascade=orphan")
-        release.deploy("install", {}, "--take-ownership")
+    with step(Load(release)):
+        release.deploy("upgrade", {"image.tag": "new"})
     members = release.get(release.service, "/v1/cluster").json["members"]
     assert len(members) == 3 and f"appVersion: {members[0]['version']}\n" in (CHART / "Chart.yaml").read_text()
     release.helm("test", "quipu")

@@ -17,8 +17,8 @@ from typing import NamedTuple, TypeVar
 
 VARIANTS = {
     "receiver": "the rules as implemented; the only variant without a counterexample",
-    "pins": "release 0.4.0: the sender keeps the resets that are pending when it excuses the member",
-    "no-copy": "the member does not copy resets, because it runs 0.4.0 or refuses writes",
+    "pins": "the sender keeps the resets that are pending when it excuses the member",
+    "no-copy": "the member does not copy resets, because it refuses writes",
     "crash": "the member crashes after it has journaled a merge, and before it has journaled the copy",
     "no-wait": "GC does not wait for a returned member to remove the entries that were collected without it",
 }

@@ -12,7 +12,7 @@ from waiting import eventually
 
 # 0.1.0 has neither backups nor TTLs, and a test of its own.
 COMMITS = {name: commit for name, commit in listed_versions() + listed_formats() if name != "0.1.0"}
-NEWEST_FORMAT = {"0.2.0": 1, "0.3.0": 3, "0.4.0": 4}
+NEWEST_FORMAT = {"0.2.0": 1, "0.3.0": 3, "0.4.0": 4, "0.5.0": 4}
 EXPIRY = 4_000_000_000
 # A command, which also names its key, and what read_value returns.
 OTHER_TYPES = [(("INCRBYFLOAT", "0.1"), b"0.1"), (("SET", b"text\xff"), b"text\xff"), (("SADD", "a"), {b"a"}),

@@ -225,7 +225,7 @@ def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines,
     nodes = []
     for _ in range(3):
         nodes.append(cluster.new(*flags, peers=nodes[:1]))
-        nodes[-1].program = release("0.4.0")
+        nodes[-1].program = release("0.5.0")
         nodes[-1].start()
     wait_mesh(nodes)
     for upgraded, node in enumerate(nodes, 1):

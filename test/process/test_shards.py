@@ -18,7 +18,6 @@ from sharding import (Shard, all_nodes, new_shards, run_shards, slot_of, start_s
                       write_shards_file)
 from test_tokens import quipu
 from test_users import hash_of
-from test_versions import release
 from waiting import eventually
 
 CROSS_SLOT = b"-CROSSSLOT Keys in request don't hash to the same slot\r\n"
@@ -333,18 +332,17 @@ def test_misconfigured_node_is_not_named_a_primary(cluster, text, flags, logged)
 
 def test_shards_never_merge(cluster):
     shards = start_shards(cluster, 2, 1, *Cluster.QUICK, discover="loopback")
-    plain, older = (cluster.new(*Cluster.QUICK, discover="loopback") for _ in range(2))
-    older.program = release("0.4.0")
-    wait_mesh([plain.start(), older.start()])  # discovery works
+    plain, peer = (cluster.new(*Cluster.QUICK, discover="loopback") for _ in range(2))
+    wait_mesh([plain.start(), peer.start()])  # discovery works
     for shard in shards:
         assert shard.nodes[0].redis().incr(shard.key())
     node, other = all_nodes(shards)
-    for caller, called in (node, other), (node, plain), (plain, other), (node, older), (older, other):
+    for caller, called in (node, other), (node, plain), (plain, other):
         assert caller.http.post("/join", {"id": called.id}).status == 200
-        eventually(lambda: caller.log_lines(f"{called.id} refused: it belongs to another (shard|cluster)"), 10)
+        eventually(lambda: caller.log_lines(f"{called.id} refused: it belongs to another shard"), 10)
     assert node.log_lines("another shard; check --shards-file")
     assert [list(some.members()) for some in (node, other)] == [[node.id], [other.id]]
-    assert [some.redis().dbsize() for some in (node, other, plain, older)] == [1, 1, 0, 0]
+    assert [some.redis().dbsize() for some in (node, other, plain, peer)] == [1, 1, 0, 0]
     assert node.http.get("/v1/cluster").json["cluster"] == cluster.name
 
 

@@ -14,7 +14,6 @@ from sharding import start_shards
 from test_bad_links import cut, start_hosts  # noqa: F401 (fixture)
 from test_exact import PATIENT, TOKEN_BUCKET, connect, on_all
 from test_partition import network  # noqa: F401 (fixture)
-from test_versions import earlier, start_earlier, upgrade  # noqa: F401 (fixture)
 from waiting import SLOW, eventually
 
 STRICT = ("--consistency", "strict")
@@ -265,16 +264,3 @@ def test_each_shard_has_its_own_majority(cluster):
     second.nodes[0].start()
     eventually(lambda: ask(alone, "GET", other) == b"$-1\r\n", 15)
     assert ask(alone, "INCR", other) == b":1\r\n"
-
-
-def test_it_is_refused_until_all_members_are_upgraded(cluster, earlier):  # noqa: F811
-    nodes = start_earlier(cluster, earlier, 3)
-    assert nodes[2].redis().incr("k") == 1
-    for node in nodes[:2]:
-        upgrade(node)
-    wait_mesh(nodes)
-    answer = nodes[0].http.post("/v1/counters/k/increment?consistency=strict", {})
-    assert answer.status == 503 and "release 0.5.0" in answer.json["detail"]
-    upgrade(nodes[2])
-    wait_strict(nodes)
-    assert nodes[0].http.post("/v1/counters/k/increment?consistency=strict", {}).json["value"] == 2

@@ -20,7 +20,6 @@ from books import count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
 from programs import missing, needs
-from test_cli import out
 from test_meter_ids import pass_window, send, total
 from waiting import SLOW, always, eventually
 
@@ -214,7 +213,7 @@ class Traffic:
         return True
 
 
-@pytest.mark.parametrize("data, level", [(None, "local"), ("none", "local"), (None, "exact")])
+@pytest.mark.parametrize("data, level", [(None, "local"), ("none", "local"), (None, "exact"), (None, "strict")])
 def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data, level):
     nodes = start_earlier(cluster, earlier, 3, "--consistency", level, "--barrier-timeout-ms", 5000, data=data)
     traffic = Traffic(nodes)
@@ -240,7 +239,7 @@ def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data,
             traffic.over.set()
         running.result()
     eventually(lambda: all(traffic.is_shown_by(node) for node in nodes), 10)
-    assert level != "exact" or traffic.replies == list(range(1, len(traffic.replies) + 1))
+    assert level == "local" or traffic.replies == list(range(1, len(traffic.replies) + 1))
     wait_digests(nodes)
     assert all(0 < node.redis().ttl("user:0") <= 600 for node in nodes)
     assert not any(node.log_lines("broken|divergent|rolled back") for node in nodes)
@@ -410,56 +409,22 @@ def test_older_releases_are_refused_but_their_directories_open(cluster, version)
     old = cluster.new(*Cluster.QUICK, peers=[new])
     old.program = release(version)
     old.start().increment(7)
-    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.4.0 cannot join"), 10)
+    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.5.0 cannot join"), 10)
     assert new.redis().dbsize() == 0
     old.kill()
     old.program = QUIPU
     old.start()
     wait_counts([old, new], 7)
-    assert_earlier_refuses(old, release(version))
+    if version != "0.4.0":  # it reads the current format
+        assert_earlier_refuses(old, release(version))
 
 
-def test_fine_scores_and_stored_sets_converge_with_the_earlier_release(cluster, earlier):
-    nodes = old, new = start_earlier(cluster, earlier, 2)
-    old.redis().zadd("board", {"ann": 0.8201421999999})
+def test_ids_of_meters_are_remembered_across_releases(cluster, earlier):
+    nodes = new, old = start_earlier(cluster, earlier, 2, "--id-window-ms", 1000)
+    assert send(old, range(1000)) == 1000
     upgrade(new)
-    new.redis().zadd("board", {"bob": 0.8201421999998})
-    new.redis().pipeline().sadd("day", "ann").sunionstore("week", "day").execute()
-    wait_digests(nodes)
-    for node in nodes:
-        node.redis().pipeline().zincrby("board", 5, "ann").zincrby("board", 5, "bob").execute()
-    wait_digests(nodes)
-    expected = [(b"ann", 0.8201421999999 + 10), (b"bob", 0.8201421999998 + 10)]
-    assert new.redis().zrevrange("board", 0, -1, withscores=True) == expected
-    assert old.redis().zscore("board", "bob") == pytest.approx(expected[1][1], abs=1e-12)
-    assert old.redis().smembers("week") == {b"ann"}
-    upgrade(old)
-    assert old.redis().zrevrange("board", 0, -1, withscores=True) == expected
-
-
-def test_ids_of_meters_pass_through_the_earlier_release(cluster, earlier):
-    """It stores, relays and recovers them without using them. Only the member with the lowest name hands them over."""
-    nodes = new, old = sorted(start_earlier(cluster, earlier, 2), key=lambda node: node.id)
-    upgrade(new)
-    assert send(new, range(2000)) == 2000
-    wait_digests(nodes)
-    assert send(old, range(5)) == 0
-    old.kill()
-    new.kill()
-    assert send(new.start(), range(5)) == 0  # these leave witnesses
-    new.kill()
-    for node in nodes:
-        node.start("--id-window-ms", 1000)
+    wait_one_primary(nodes)
+    assert send(new, range(1000, 2000)) == 1000
     pass_window(nodes)
+    assert [send(node, range(2000)) for node in nodes] == [0, 0]
     assert [total(node) for node in nodes] == [2000] * 2
-    exports = [out("export", "--types", "meter", node=node) for node in nodes]
-    assert '"ids:day:' in exports[0] and '"ids:' not in exports[1] and '"field"' in exports[1]
-    assert old.redis().rename("m", "billed")
-    wait_digests(nodes)
-    assert send(new, range(2010), "billed") == 10
-    new.stop()
-    new.program = earlier
-    new.start().wait_ready()
-    assert total(new, "billed") == 2010
-    upgrade(old)
-    assert send(old, range(2000), "billed") == 0

@@ -70,12 +70,8 @@ static void inspect_node(struct event_sender *s, size_t shard)
     buffer_u8(&s->awaits_peer,
               !s->report->is_dry_run && strstr(text, "quipu_peers:") && !strstr(text, "quipu_peers:0"));
     if (s->awaits_peer.failed) pipeline_fail(&s->node, "%s", err_text(ERR_NOMEM));
-    const bool is_old = strstr(text, "quipu_version:0.4.");
-    if (is_old && s->report->is_dry_run) pipeline_fail(&s->node, "%s runs release 0.4", s->node.server);
-    if (is_old)
-        output_error(s->report->out,
-                     "warning: %s runs release 0.4, so a run after its --id-window-ms counts the events again",
-                     s->node.server);
+    if (strstr(text, "quipu_version:0.4.")) /* it would count the events again in a later run */
+        pipeline_fail(&s->node, "%s runs release 0.4; upgrade it first", s->node.server);
     freeReplyObject(info);
 }
 

@@ -147,9 +147,7 @@ static void read_result(struct loader *l, struct row *row)
     if (row->starts_key && !pipeline_expect_integer(&l->node, "DEL", &deleted)) return;
     redisReply *reply = pipeline_read(&l->node);
     if (!reply) return;
-    if (row->is_receipt && redis_reply_is_error(reply, "ERR unknown command"))
-        l->lost_receipts++;
-    else if (row->is_receipt && reply->type == REDIS_REPLY_ERROR)
+    if (row->is_receipt && reply->type == REDIS_REPLY_ERROR)
         refuse_receipt(l, row, reply->str);
     else if (reply->type == REDIS_REPLY_ERROR)
         refuse(l, row, reply->str);
@@ -391,9 +389,6 @@ bool loader_close(struct loader *l, bool is_complete)
     if (old_buckets > 0)
         output_error(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
                      l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
-    if (l->lost_receipts > 0)
-        output_error(l->out, "warning: dropped %" PRIu64 " recent id%s, which this release of the node cannot load",
-                     l->lost_receipts, output_plural(l->lost_receipts));
     if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
     mem_free(l->filling.rows);

@@ -44,9 +44,8 @@ struct loader {
     uint32_t db;
     struct row_batch filling, sent;
     uint64_t acknowledged_line, refused;
-    uint64_t tolerated;     /* refused rows that do not stop the loader, so that it can name all of them */
-    uint64_t old_buckets;   /* of meters, which the node has dropped */
-    uint64_t lost_receipts; /* the node's release cannot load them */
+    uint64_t tolerated;   /* refused rows that do not stop the loader, so that it can name all of them */
+    uint64_t old_buckets; /* of meters, which the node has dropped */
     struct meter_check meters;
     struct {
         const struct row *next; /* only compared */

@@ -33,13 +33,11 @@ static void queue_dry_run(struct pipeline *node, struct bytes name, struct bucke
     pipeline_bytes(node, bytes_of_text("DRYRUN"));
 }
 
-/* Release 0.4.0 has no DRYRUN, so the loader learns of its dropped buckets only when it writes. */
 static bool read_is_dropped(const struct meter_batch *b, struct row *row)
 {
     redisReply *reply = pipeline_read(b->node);
     const bool is_dropped = reply && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0;
-    if (redis_reply_is_error(reply, "") && !redis_reply_is_error(reply, "ERR wrong number of arguments"))
-        b->rejecter.refuse(b->rejecter.context, row, reply->str);
+    if (redis_reply_is_error(reply, "")) b->rejecter.refuse(b->rejecter.context, row, reply->str);
     freeReplyObject(reply);
     return is_dropped;
 }

@@ -118,7 +118,7 @@ static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
 }
 
 /* A DEL from before a member was excused has to beat that member's earlier SET. The baselines stay with it for a member
- * on release 0.4.0, which does not copy resets (receiver.h). */
+ * that cannot copy the reset (receiver.h), because it refuses writes or crashes first. */
 static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 {
     const struct watermarks *marks = g->marks;

@@ -11,8 +11,7 @@
  *      them therefore hides all, and a concurrent write is deleted whole, as if it had come first. By (4), part of
  *      that write may be stored only in the chunks that the DEL saw.
  *  (6) A DEL writes only the members that its node has. A node that merges a chunk of another member of that
- *      generation, or the DEL itself, deletes the rest with the same timestamp. The repair is an ordinary write, so
- *      older releases, which do not know this rule, get the same result.
+ *      generation, or the DEL itself, deletes the rest with the same timestamp. The repair is an ordinary write.
  *  (7) GC keeps a DEL while an excused member may know the generation. */
 #ifndef QUIPU_KEYSPACE_HYPERLOGLOG_SKETCH_H
 #define QUIPU_KEYSPACE_HYPERLOGLOG_SKETCH_H

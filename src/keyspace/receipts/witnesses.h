@@ -3,7 +3,7 @@
  *
  * A witness belongs to an increment of 0, which shows whether a deletion has seen it. It takes two positions: a receipt
  * with the event's amount and its id, masked by a nonce, and then a correction with the nonce and the event's time.
- * Their ids are unique, so no lookup finds them, and release 0.4.0 stores and relays them without using them. */
+ * Their ids are unique, so no lookup finds them. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_WITNESSES_H
 #define QUIPU_KEYSPACE_RECEIPTS_WITNESSES_H
 

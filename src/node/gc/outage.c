@@ -5,7 +5,6 @@
 #include "base/little_endian.h"
 #include "node/context.h"
 #include "node/gc/horizon.h"
-#include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/skew.h"
 
@@ -303,7 +302,7 @@ void outage_send(struct node *n, struct peer_link *l)
         if (m->absence.state < ABSENCE_OVERDUE) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, FORMAT_3); /* unused, but release 0.4.0 expects the byte */
+        buffer_u8(&body, 3); /* unused, but release 0.5.0 expects the byte */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage->version;

@@ -33,10 +33,10 @@ uint32_t link_monitor_period_ms(const struct node *n)
 
 /* --- Checks --- */
 
-static bool leads_to(const struct peer_link *carrier, uint32_t member)
+static bool leads_to(const struct node *n, const struct peer_link *carrier, uint32_t member)
 {
     if (!node_may_answer(carrier)) return false;
-    return carrier->member == member ? carrier->stage == LINK_STANDBY : relay_can_carry(carrier);
+    return carrier->member == member ? carrier->stage == LINK_STANDBY : relay_can_carry(n, carrier);
 }
 
 /* A probe is as long as the link's backlog, up to a bound. Otherwise it would outrun any queue, even if the relay has
@@ -72,7 +72,7 @@ static void send_probes(struct node *n, struct member *m)
     c->unanswered = 0;
     for (uint32_t i = 0; i < count && c->unanswered < most; i++) {
         struct peer_link *carrier = n->links[(first + i) % count];
-        if (!leads_to(carrier, member)) continue;
+        if (!leads_to(n, carrier, member)) continue;
         relay_send(n, carrier, member, probe);
         c->unanswered++;
     }
@@ -148,7 +148,7 @@ static void switch_to(struct node *n, struct member *m, struct peer_link *carrie
     if (carrier->stage == LINK_STANDBY) {
         carrier->watch.is_chosen = true;
         relay_wake_by(n, n->now_ms);
-    } else if (relay_can_carry(carrier) && carrier->member != index_of(n, m)) {
+    } else if (relay_can_carry(n, carrier) && carrier->member != index_of(n, m)) {
         tunnel_open(n, carrier, index_of(n, m), cause);
     }
 }

@@ -9,9 +9,9 @@ void relay_wake_by(struct node *n, uint64_t at_ms)
     if (at_ms < n->wake.relay_ms) n->wake.relay_ms = at_ms;
 }
 
-bool relay_can_carry(const struct peer_link *l)
+bool relay_can_carry(const struct node *n, const struct peer_link *l)
 {
-    return l->stage == LINK_ESTABLISHED && !link_is_tunnel(l) && (l->options & OPTION_RELAY);
+    return l->stage == LINK_ESTABLISHED && !link_is_tunnel(l) && (l->options & OPTIONS_REQUIRED) && n->config.relays;
 }
 
 static void transmit(struct node *n, struct peer_link *l, const struct relay_message *message)
@@ -57,7 +57,7 @@ static void forward(struct node *n, struct peer_link *origin, uint32_t destinati
     const struct member *m = destination == MEMBER_NONE ? NULL : &n->members.members[destination];
     struct peer_link *onward = m ? region_link(n, m) : NULL;
     if (m && message.type == RELAY_PROBE && may_be_running(m, onward)) return; /* the origin probes again */
-    if (!onward || !relay_can_carry(onward) || onward->outstanding >= RELAY_QUEUE_BYTES_MAX) {
+    if (!onward || !relay_can_carry(n, onward) || onward->outstanding >= RELAY_QUEUE_BYTES_MAX) {
         report_dropped(n, origin, &message);
         return;
     }

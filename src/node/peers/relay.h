@@ -19,7 +19,7 @@
 void relay_wake_by(struct node *n, uint64_t at_ms);
 
 /* Whether the link's peer can forward messages for this node. */
-bool relay_can_carry(const struct peer_link *l);
+bool relay_can_carry(const struct node *n, const struct peer_link *l);
 /* Sets the addressing fields. The carrier may also be a link to the member itself. */
 void relay_send(struct node *n, struct peer_link *carrier, uint32_t member, struct relay_message message);
 /* Forwards a FRAME_RELAY and returns MEMBER_NONE, or returns the member that has sent it to this node. */

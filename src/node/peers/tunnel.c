@@ -36,7 +36,7 @@ static struct peer_link *tunnel_new(struct node *n, const struct peer_link *carr
 
 void tunnel_open(struct node *n, struct peer_link *carrier, uint32_t member, const char *cause)
 {
-    REQUIRE(relay_can_carry(carrier) && carrier->member != member);
+    REQUIRE(relay_can_carry(n, carrier) && carrier->member != member);
     struct peer_link *l = tunnel_new(n, carrier, member, true);
     if (!l) return;
     l->tunnel.id = n->incarnation_id + n->tunnels->made; /* differs from those of the peer and of earlier processes */
@@ -72,7 +72,7 @@ static void take_data(struct node *n, struct peer_link *carrier, struct tunnel *
 
 void tunnel_receive(struct node *n, struct peer_link *carrier, uint32_t member, const struct relay_message *message)
 {
-    if (!relay_can_carry(carrier) || carrier->member == member) return;
+    if (!relay_can_carry(n, carrier) || carrier->member == member) return;
     struct peer_link *l = tunnel_find(n, carrier->id, member, message->id);
     relay_wake_by(n, n->now_ms);
     if (!l && message->type == RELAY_OPEN && !n->stopping) {

@@ -168,16 +168,15 @@ static void greet(struct node *n, struct peer_link *l)
 
 static void take_options(struct node *n, struct peer_link *l, uint64_t options)
 {
-    if (!(options & OPTION_FORMAT_4)) { /* release 0.3.0, whose HELLO is the same as that of later ones */
+    if ((options & OPTIONS_REQUIRED) != OPTIONS_REQUIRED) { /* the HELLO of 0.3.0 and 0.4.0 does not reveal them */
         link_close_refused(n, l, link_name(n, l), FORMAT_REFUSAL);
         return;
     }
-    const bool could_carry = relay_can_carry(l);
+    const bool could_carry = relay_can_carry(n, l);
     l->options = n->config.gc_enabled ? options : options & ~(uint64_t)(OPTION_GC | OPTION_STRICT);
-    if (!n->config.relays) l->options &= ~(uint64_t)OPTION_RELAY;
     l->digest.omits_tombstones = l->options & OPTION_GC;
     n->wake.readiness = true;
-    if (!could_carry && relay_can_carry(l)) link_monitor_carrier_added(n);
+    if (!could_carry && relay_can_carry(n, l)) link_monitor_carrier_added(n);
     if (l->options & OPTION_GC) horizons_send(n, l); /* before the digest confirms entries */
     greet(n, l);
 }

@@ -60,8 +60,8 @@ void sync_send_options(struct node *n, struct peer_link *l)
 {
     const bool is_on_probation = l->stage == LINK_ESTABLISHED && !link_is_present(n, l);
     struct buffer body = { 0 };
-    options_put(&body, OPTION_FORMAT_4 | (n->config.gc_enabled ? OPTION_GC | OPTION_STRICT : 0) |
-                           (n->config.relays ? OPTION_RELAY : 0) | (n->leave != LEAVE_NONE ? OPTION_LEAVING : 0) |
+    options_put(&body, OPTIONS_REQUIRED | (n->config.gc_enabled ? OPTION_GC | OPTION_STRICT : 0) |
+                           (n->leave != LEAVE_NONE ? OPTION_LEAVING : 0) |
                            (n->config.is_diskless ? OPTION_DISKLESS : 0) |
                            (sharing_is_enabled(n) ? OPTION_SCRIPTS : 0) | (is_on_probation ? OPTION_PROBATION : 0));
     node_send_body(n, l, FRAME_RANGE_REQUEST, &body);

@@ -150,18 +150,18 @@ static void test_refused_peer_gets_the_reason(void **state)
     expect_refusal(&hello, "it requires features that this version lacks; upgrade this node", false);
     hello = peer_hello("bad:1", 3);
     hello.reads_scoped = false;
-    expect_refusal(&hello, "releases before 0.4.0 cannot join this cluster; upgrade the older node", false);
+    expect_refusal(&hello, "releases before 0.5.0 cannot join this cluster; upgrade the older node", false);
     hello = peer_hello(NODE_UNDER_TEST, 3);
     expect_refusal(&hello, "another process uses the same node ID; give each node its own --node-id", true);
 }
 
-static void test_a_peer_that_cannot_read_format_4_is_refused(void **state)
+static void test_a_peer_of_release_0_4_is_refused(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     struct mock_link *l = connect_bad_peer(s);
     struct buffer body = { 0 };
-    options_put(&body, OPTION_GC);
+    options_put(&body, OPTION_GC | 4 | 16 | 128 | 256);
     assert_ok(mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
     assert_true(is_closed(l));
     assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].node, "bad:1");
@@ -444,7 +444,7 @@ int main(void)
         cmocka_unit_test(test_flipped_bit_closes_only_its_link),
         cmocka_unit_test(test_a_second_hello_ends_the_link),
         cmocka_unit_test(test_refused_peer_gets_the_reason),
-        cmocka_unit_test(test_a_peer_that_cannot_read_format_4_is_refused),
+        cmocka_unit_test(test_a_peer_of_release_0_4_is_refused),
         cmocka_unit_test(test_longer_hello_of_a_later_version_is_refused_cleanly),
         cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
         cmocka_unit_test(test_invalid_digest_closes_the_link),

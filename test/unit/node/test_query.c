@@ -23,8 +23,8 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
-    a = connect_peer("a:1", 2, OPTION_FORMAT_4);
-    b = connect_peer("b:1", 3, OPTION_FORMAT_4);
+    a = connect_peer("a:1", 2, OPTIONS_REQUIRED);
+    b = connect_peer("b:1", 3, OPTIONS_REQUIRED);
     const struct hello hello = peer_hello("c:1", 4);
     assert_ok(mock_accept(&w, &unchecked));
     assert_ok(mock_send_hello(&w, unchecked, &hello));

@@ -11,12 +11,12 @@
 static struct mock_env w;
 static struct mock_link *a, *b;
 
-static struct mock_link *connect_peer(const char *name, uint8_t number, uint64_t options)
+static struct mock_link *connect_peer(const char *name, uint8_t number)
 {
     struct mock_link *l;
     struct buffer body = { 0 };
     assert_ok(mock_connect_peer(&w, name, number, &l));
-    options_put(&body, OPTION_FORMAT_4 | options);
+    options_put(&body, OPTIONS_REQUIRED);
     assert_ok(mock_send_buffer(&w, l, FRAME_RANGE_REQUEST, &body));
     return l;
 }
@@ -26,8 +26,8 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
-    a = connect_peer("a:1", 2, OPTION_RELAY);
-    b = connect_peer("b:1", 3, OPTION_RELAY);
+    a = connect_peer("a:1", 2);
+    b = connect_peer("b:1", 3);
     assert_ok(mock_run_ms(&w, 200));
     return 0;
 }
@@ -90,13 +90,14 @@ static void test_the_relay_names_the_origin_itself(void **state)
     assert_true(message.id == TUNNEL && message.count == 5 && bytes_equal(message.data, bytes_of("xy", 2)));
 }
 
-static void test_only_members_of_this_release_are_destinations(void **state)
+static void test_only_members_that_sent_their_options_are_destinations(void **state)
 {
     (void)state;
     struct relay_message message;
-    struct mock_link *older = connect_peer("older:1", 4, 0);
+    struct mock_link *silent;
+    assert_ok(mock_connect_peer(&w, "silent:1", 4, &silent));
     for (uint32_t i = 0; i < 2; i++) {
-        const char *name = i == 0 ? "older:1" : "unknown:1";
+        const char *name = i == 0 ? "silent:1" : "unknown:1";
         send_message(a, name, (struct relay_message){ .type = RELAY_PROBE, .id = 9 });
         assert_true(receive_message(a, RELAY_UNREACHABLE, &message));
         assert_true(message.id == 9 && message.peer == member_name_hash(name));
@@ -104,7 +105,7 @@ static void test_only_members_of_this_release_are_destinations(void **state)
         assert_true(receive_message(a, RELAY_CLOSE, &message));
     }
     struct frame frame;
-    assert_false(mock_receive(older, FRAME_RELAY, &frame));
+    assert_false(mock_receive(silent, FRAME_RELAY, &frame));
 }
 
 static void test_nothing_is_forwarded_before_the_handshake(void **state)
@@ -217,7 +218,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         RELAY_TEST(test_the_relay_names_the_origin_itself),
-        RELAY_TEST(test_only_members_of_this_release_are_destinations),
+        RELAY_TEST(test_only_members_that_sent_their_options_are_destinations),
         RELAY_TEST(test_nothing_is_forwarded_before_the_handshake),
         RELAY_TEST(test_a_full_queue_ends_the_tunnel_and_not_the_link),
         RELAY_TEST(test_a_tunnel_replaces_the_direct_link),

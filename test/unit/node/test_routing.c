@@ -139,7 +139,7 @@ static bool confirms_primary(struct sim *s, uint32_t node)
 static void test_returning_node_confirms_no_primary_until_it_reaches_the_right_one(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster(false); /* as during an upgrade */
+    struct sim *s = slow_cluster(false);
     const uint32_t primary = primary_at(s, 0), returning = (primary + 1) % 3, other = (primary + 2) % 3;
     sim_kill(s, returning);
     sim_partition(s, returning, primary);

@@ -391,7 +391,7 @@ static void test_gc_waits_while_a_peer_keeps_before_images(void **state)
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 };
     struct flush flush = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     assert_ok(count_one(&s->w, "ours"));
     while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
@@ -438,7 +438,7 @@ static void test_tombstone_is_collected_once_its_owner_reports_it_replicated(voi
     struct keyspace *k = node_keyspace(s->w.node);
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 }, replicated = { 0 }, other = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     send_tombstone(s);
     for (uint32_t i = 0; i < 5; i++) confirm_all(s, 1);
@@ -475,7 +475,7 @@ static void test_new_members_are_announced_before_the_stability_watermark(void *
     struct peer_fixture *s = peer_fixture_new();
     struct mock_env *w = &s->w;
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     assert_ok(mock_send_buffer(w, s->good, FRAME_RANGE_REQUEST, &options));
     uint32_t watermarks = 0;
     for (uint8_t i = 0; i < 60; i++) {

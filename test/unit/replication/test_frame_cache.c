@@ -27,7 +27,7 @@ static struct peer_fixture *peer_fixture_busy(struct mock_link **ret_other)
     struct peer_fixture *s = peer_fixture_new();
     struct buffer body = { 0 };
     assert_ok(mock_connect_peer(&s->w, "other:1", 3, ret_other));
-    options_put(&body, OPTION_FORMAT_4);
+    options_put(&body, OPTIONS_REQUIRED);
     assert_ok(mock_send_buffer(&s->w, *ret_other, FRAME_RANGE_REQUEST, &body));
     assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
     assert_ok(count_one(&s->w, "first"));

@@ -62,7 +62,7 @@ static struct peer_fixture *returns_while_hot_is_counted(void)
     struct peer_fixture *s = peer_fixture_new();
     struct buffer options = { 0 }, horizons = { 0 };
     const struct horizon_item horizon = { peer_id(DEAD), 50 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     assert_ok(mock_send_buffer(&s->w, s->good, FRAME_RANGE_REQUEST, &options));
     const struct item had[] = { { "cold", 5, 5 }, { "gone", 6, 6 }, { "hot", 10, 1000 } };
     assert_ok(send_items(s, s->good, 0, 10, 0, had, 3));
@@ -258,7 +258,7 @@ static void test_longest_possible_entry_is_accepted(void **state)
 static enum err send_options(struct peer_fixture *s, const struct mock_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     return mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
 }
 

@@ -15,7 +15,7 @@
 static enum err send_options(struct peer_fixture *s, const struct mock_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     return mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options);
 }
 
@@ -484,7 +484,7 @@ static struct mock_link *current_peer(struct peer_fixture *s)
 {
     struct mock_link *l = connect_bad_peer(s);
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | OPTION_GC);
+    options_put(&options, OPTIONS_REQUIRED | OPTION_GC);
     assert_ok(mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &options));
     return l;
 }
