@@ -7,25 +7,22 @@ between the first node, `a`, and the last, `c`.
 import contextlib
 import re
 import subprocess
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import ROOT, wait_digests, wait_mesh
+from cluster import wait_digests, wait_mesh
 from programs import needs
 from raw_resp import Raw
+from support.hosts import cut, cut_inbound, cut_outbound, slow, start_hosts  # noqa: F401 (fixture)
+from support.levels import EXACT, on_all, start, wait_exact
+from support.primary import agreed_primary
+from support.signals import reload
 from test_cli import quipu
-from test_exact import EXACT, on_all, start, wait_exact
-from test_partition import cut_one_way, mend_one_way, network, new_node  # noqa: F401 (fixture)
-from test_reload import reload
-from test_routing import agreed_primary
+from test_partition import network  # noqa: F401 (fixture)
 from test_secret import NEW, OLD
 from waiting import always, eventually, pass_time
-
-sys.path.append(str(ROOT / "bench"))
-from netns import Endpoint, delayed, inside  # noqa: E402
 
 PATIENT = ("--barrier-timeout-ms", 2000)  # so that a busy machine causes no fallback
 LIMITER = "if tonumber(redis.call('GET', KEYS[1]) or 0) < 100 then return redis.call('INCR', KEYS[1]) end"
@@ -33,54 +30,10 @@ MEMORY = "quipu_counters_memory_bytes"
 three_and_five = pytest.mark.parametrize("count", [3, 5])
 
 
-@pytest.fixture
-def start_hosts(cluster, network):  # noqa: F811
-    def start_all(count, *flags, flags_of=lambda node: ()):
-        nodes = [new_node(cluster, network, number, "--workers", 2, *flags) for number in range(1, count + 1)]
-        for node in nodes:
-            node.http.end()
-            node.http = node.new_http()
-            node.flags += ["--peers", ",".join(peer.id for peer in nodes), *flags_of(node)]
-            node.start(wait=False)
-        for node in nodes:
-            node.wait_live()
-        wait_mesh(nodes)
-        return wait_exact(nodes) if "exact" in flags else nodes
-    with inside(network.add_host(100)):
-        yield start_all
-
-
 # --- Faults, as contexts
 
 def run_on(node, program, *words):
     subprocess.run(["ip", "netns", "exec", node.namespace, needs(program), *words], check=True, capture_output=True)
-
-
-@contextlib.contextmanager
-def cut_outbound(a, c):
-    cut_one_way(a, c)
-    yield
-    mend_one_way(a, c)
-
-
-def cut_inbound(a, c):
-    return cut_outbound(c, a)
-
-
-@contextlib.contextmanager
-def cut(a, c):
-    with cut_outbound(a, c), cut_inbound(a, c):
-        yield
-
-
-@contextlib.contextmanager
-def isolated(node, nodes):
-    """The node reaches no peer, but clients still reach it."""
-    with contextlib.ExitStack() as cuts:
-        for peer in nodes:
-            if peer is not node:
-                cuts.enter_context(cut(node, peer))
-        yield
 
 
 @contextlib.contextmanager
@@ -92,10 +45,6 @@ def rejected(a, c):
     yield
     for node in a, c:
         run_on(node, "nft", "delete table ip firewall")
-
-
-def slow(a, c):
-    return delayed(Endpoint(a.namespace, a.host), Endpoint(c.namespace, c.host), 0.05)
 
 
 # --- What clients and operators expect
@@ -161,7 +110,7 @@ def wait_direct(a, c):
 
 @three_and_five
 @pytest.mark.parametrize("fault", [cut, cut_outbound, cut_inbound, rejected, slow])
-def test_exact_stays_exact_with_one_bad_link(start_hosts, count, fault):
+def test_exact_stays_exact_with_one_bad_link(start_hosts, count, fault):  # noqa: F811
     a, *_, c = nodes = start_hosts(count, *EXACT, *PATIENT)
     with contextlib.ExitStack() as faults, no_fallback(nodes), incrementing(nodes):
         faults.enter_context(fault(a, c))
@@ -172,7 +121,7 @@ def test_exact_stays_exact_with_one_bad_link(start_hosts, count, fault):
 
 
 @three_and_five
-def test_exact_stays_exact_while_a_link_flaps(start_hosts, count):
+def test_exact_stays_exact_while_a_link_flaps(start_hosts, count):  # noqa: F811
     """The longest pause lets the nodes return to the direct link, and the last cut outlasts the barrier timeout."""
     a, *_, c = nodes = start_hosts(count, *EXACT, *PATIENT, "--backoff-min-ms", 50, "--backoff-max-ms", 200)
     with no_fallback(nodes), incrementing(nodes):
@@ -183,7 +132,7 @@ def test_exact_stays_exact_while_a_link_flaps(start_hosts, count):
 
 
 @three_and_five
-def test_exact_stays_exact_when_a_node_restarts_behind_a_cut_link(start_hosts, count):
+def test_exact_stays_exact_when_a_node_restarts_behind_a_cut_link(start_hosts, count):  # noqa: F811
     a, *_, c = nodes = start_hosts(count, *EXACT, *PATIENT)
     with cut(a, c):
         for node, end in (c, c.kill), (a, a.stop):
@@ -218,7 +167,7 @@ def test_log_reports_each_episode_without_a_peer_once(cluster, fault):
 # --- Garbage collection
 
 @three_and_five
-def test_expired_keys_are_freed_with_one_link_cut(start_hosts, count):
+def test_expired_keys_are_freed_with_one_link_cut(start_hosts, count):  # noqa: F811
     """Together, the rounds write more than the memory limit. Collection begins one maximum backoff and one peer
     timeout after the start."""
     a, b, *_, c = nodes = start_hosts(count, "--max-memory", "2mb", "--backoff-max-ms", 500, "--peer-timeout-ms", 2000)
@@ -239,7 +188,7 @@ def test_expired_keys_are_freed_with_one_link_cut(start_hosts, count):
 
 # --- Monitoring
 
-def test_relay_is_reported_until_the_link_is_direct_again(start_hosts):
+def test_relay_is_reported_until_the_link_is_direct_again(start_hosts):  # noqa: F811
     a, b, c = nodes = start_hosts(3, "--backoff-max-ms", 500)
     with cut(a, c):
         wait_relayed(nodes)
@@ -279,7 +228,7 @@ def agreed_routes(nodes):
 
 
 @three_and_five
-def test_routing_agrees_through_a_reset_and_a_cut(start_hosts, count):
+def test_routing_agrees_through_a_reset_and_a_cut(start_hosts, count):  # noqa: F811
     nodes = start_hosts(count, "--sentinel", "mymaster", "--slot-map", "--backoff-max-ms", 500)
     expected, a = agreed_routes(nodes), agreed_primary(nodes)
     c = next(node for node in nodes if node is not a)
@@ -311,7 +260,7 @@ def test_routing_agrees_through_a_reset_and_a_cut(start_hosts, count):
 
 # --- Authentication
 
-def test_member_with_a_removed_secret_is_not_relayed(start_hosts, tmp_path):
+def test_member_with_a_removed_secret_is_not_relayed(start_hosts, tmp_path):  # noqa: F811
     """b accepts both secrets, so it could pass on what a refuses."""
     def secret_file(node, *secrets):
         (tmp_path / node.host).write_text("\n".join(secrets))

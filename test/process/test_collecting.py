@@ -10,7 +10,7 @@ import pytest
 
 from cluster import wait_digests, wait_mesh
 from raw_resp import Raw
-from test_exact import PATIENT, level, wait_exact
+from support.levels import PATIENT, level, wait_exact
 from waiting import eventually, pass_time
 
 TYPE_TABLE = Path(__file__).resolve().parents[2] / "src/keyspace/key_type.h"

@@ -7,42 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster import wait_mesh
-from raw_resp import Raw, encode
+from raw_resp import encode
+from support.levels import EXACT, PATIENT, STALL_S, TOKEN_BUCKET, connect, level, on_all, start, wait_exact
 from test_cli import on_terminal
 from waiting import SLOW, eventually, pass_time
-
-EXACT = ("--consistency", "exact")
-PATIENT = ("--barrier-timeout-ms", 60000, "--peer-timeout-ms", 60000)  # so that a busy machine causes no fallback
-STALL_S = 0.9  # longer than an idle node can overlook
-TOKEN_BUCKET = """local left = tonumber(redis.call('GET', KEYS[1]) or ARGV[1])
-    if left == 0 then return 0 end
-    redis.call('SET', KEYS[1], left - 1, 'EX', 600) return 1"""
-
-
-def level(node, wanted="exact"):
-    return node.http.get(f"/count?consistency={wanted}").headers["Quipu-Consistency"]
-
-
-def wait_exact(nodes):
-    for node in nodes:
-        node.wait_ready()
-        eventually(lambda: level(node) == "exact", 15, f"{node.id} has the whole region's permission")
-    return nodes
-
-
-def start(cluster, count, *flags):
-    return wait_exact(cluster.start(count, *flags))
-
-
-def connect(node):
-    return Raw(node.host, node.port)
-
-
-def on_all(nodes, function, clients_per_node=4):
-    """Calls function with each of several concurrent clients, and joins the lists that it returns."""
-    clients = [node.redis() for node in nodes for _ in range(clients_per_node)]
-    with ThreadPoolExecutor(len(clients)) as pool:
-        return [item for items in pool.map(function, clients) for item in items]
 
 
 def stall(node, meanwhile):

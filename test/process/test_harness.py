@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rules of the process tests themselves: missing dependencies, and which files stay."""
+"""The rules of the process tests themselves: missing dependencies, which files stay, and the index."""
 import os
+import re
 import subprocess
 import sys
 
@@ -8,10 +9,12 @@ import pytest
 
 from programs import ROOT
 
+FOLDER = ROOT / "test" / "process"
+
 
 def run_tests(folder, source, **variables):
     (folder / "test_sample.py").write_text(f"from programs import needs, needs_module\n{source}")
-    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "test" / "process"), **variables}
+    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(FOLDER), **variables}
     return subprocess.run([sys.executable, "-m", "pytest", "-q", "-p", "conftest", "--basetemp", folder / "files"],
                           cwd=folder, env=environment, capture_output=True, text=True, timeout=120).stdout
 
@@ -29,3 +32,9 @@ def test_only_a_failed_test_leaves_files(tmp_path, passes, left):
     assert f"{1 + passes} passed" in run_tests(tmp_path, source)
     assert [path.name for path in (tmp_path / "files").rglob("*") if path.is_file()] == left
     assert (tmp_path / "files").exists() != passes
+
+
+def test_the_index_lists_each_test_file_once():
+    rows = re.findall(r"^\|.*", (FOLDER / "README.md").read_text(), re.MULTILINE)
+    listed = [f"test_{name}.py" for row in rows for name in re.findall(r"`(\w+)`", row)]
+    assert sorted(listed) == sorted(path.name for path in FOLDER.glob("test_*.py"))

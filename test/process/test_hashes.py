@@ -12,14 +12,8 @@ import redis
 from cluster import QUIPU, Cluster, clean_environment, wait_digests, wait_mesh
 from events import Watch
 from raw_resp import Raw, read_reply
+from support.cli import output_at as quipu
 from waiting import eventually
-
-
-def quipu(node, *words, status=0, stdin=""):
-    run = subprocess.run([QUIPU, *map(str, words), "--node", node.id], input=stdin, capture_output=True, text=True,
-                         env=clean_environment(), timeout=60)
-    assert run.returncode == status, run.stderr
-    return run.stderr if status else run.stdout
 
 
 def test_increments_add_up_and_survive_backup_and_restore(cluster):

@@ -21,7 +21,8 @@ import redis
 from cluster import Cluster
 from holds import SCRIPT, SOURCE, Holds, amount_below, connect, keys_of
 from npm_clients import start_node_js
-from test_bad_links import isolated, network, start_hosts  # noqa: F401 (fixtures)
+from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
+from test_partition import network  # noqa: F401 (fixture)
 from waiting import SLOW, eventually
 
 SEEDS = os.environ.get("HOLDS_SEEDS", "1").split(",")

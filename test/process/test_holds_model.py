@@ -10,7 +10,8 @@ import pytest
 
 from cluster import Cluster, wait_mesh
 from holds import Clock, Holds, amount_below
-from test_bad_links import cut, network, start_hosts  # noqa: F401 (fixtures)
+from support.hosts import cut, start_hosts  # noqa: F401 (fixture)
+from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually
 
 SEEDS = os.environ.get("HOLDS_SEEDS", "1").split(",")

@@ -1,27 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """import and export: files as people save them, round trips, and copies from a real Redis."""
-import contextlib
 import csv
 import http.server
 import json
 import select
 import socket
-import subprocess
 import threading
 
 import pytest
-import redis
 
 from certificates import Authority
 from cluster import free_port
-from programs import needs
+from support.primary import agreed_primary
+from support.redis_source import NAMES, contents, expiries, redis_server
 from test_cli import fails, out, quipu
-from test_routing import agreed_primary
 from test_users import hash_of
-from waiting import eventually
 
-NAMES = [b"plain", b"=1+1", b"'=x", b" @a ", b"-1", b'"q"', b"a,b;c", b"\\x41", b"\xfb\x00\r\n\t", b"# x", b"name",
-         "zähler".encode(), b"\x01" * 1024, "\x9b31m\u202e\x7f\U000e0041".encode(), b"\\N", b"NULL"]
 A_IS_ONE = [b"\xef\xbb\xbfa\t1\n", b"a\t1\r\n", b"name\tvalue\na\t1", b"a\t1 \n", b"a,1", b'"a";"1,00"\r\n;\r\n',
             b'"a"\t"1"', b"key,count\ra, +1\r", b"sep=;\na;1", b"Report,,\n,,\n,Value,Name\n,1,a\n",
             "a\t1\r\n".encode("utf-16"), "a,1".encode("utf-16-be"), b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
@@ -49,37 +43,12 @@ REFUSED = [(b"a\t1\t60000", 1, "more than two columns"), (b"a\t\t1", 1, "more th
            (b'"a\nb",1', 1, "spans lines")]
 
 
-def contents(client):
-    return {name: client.hgetall(name) if client.type(name) == b"hash" else client.get(name) for name in client.keys()}
-
-
-def expiries(client):
-    return {name: client.execute_command("PEXPIRETIME", name) for name in client.keys()}
-
-
 def fill(client):
     client.mset({**{name: at for at, name in enumerate(NAMES)}, "min": -2**63, "max": 2**63 - 1})
     client.hset(b"hash\xff", mapping=dict.fromkeys([b"", *NAMES], 0))
     client.hset("large", mapping={at: at for at in range(12000)})
     for name, ttl_ms in (("plain", 900000), ("large", 800000), ("max", 10**15)):
         assert client.pexpire(name, ttl_ms)
-
-
-@contextlib.contextmanager
-def redis_server(folder, *flags, password=None, db=3):
-    port = free_port()
-    command = [needs("redis-server"), "--bind", "127.0.0.1", "--port", str(port), "--save", "", *map(str, flags)]
-    with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
-        try:
-            client = redis.Redis("127.0.0.1", port, db=db, password=password)
-
-            def answers():
-                with contextlib.suppress(redis.ConnectionError):
-                    return client.ping()
-            eventually(answers, 10)
-            yield client, f"redis://127.0.0.1:{port}"
-        finally:
-            process.kill()
 
 
 @pytest.fixture

@@ -8,9 +8,8 @@ from pathlib import Path
 import pytest
 
 from cluster import free_port
+from support.redis_source import as_user, dry_run_near_maxmemory, redis_server, source_server
 from test_cli import out, quipu
-from test_import import redis_server
-from test_import_redis import as_user, dry_run_near_maxmemory, source_server
 
 TABLE = (Path(__file__).resolve().parents[2] / "src/command/data_type.h").read_text()
 TYPES = re.search(r'DATA_TYPE_NAMES "(.*)"', TABLE)[1].split(", ")

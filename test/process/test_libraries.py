@@ -8,8 +8,6 @@ import contextlib
 import functools
 import json
 import select
-import subprocess
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
@@ -17,14 +15,12 @@ from types import SimpleNamespace
 import pytest
 import redis
 
-from cluster import ROOT, Cluster, Process, clean_environment, free_port, wait_digests
-from npm_clients import start_node_js
-from programs import needs, needs_module
+from cluster import Cluster, Process, clean_environment, free_port, wait_digests
+from programs import needs
 from raw_resp import Raw
+from support.limiters import LIMIT, LONG_WINDOW_S, start_driver
 from waiting import eventually
 
-LIMIT = 10
-LONG_WINDOW_S = 1_000_000
 DRIVERS = {"flexible": "js", "express": "js", "fastify": "js", "limits": "py", "django": "py", "laravel": "php",
            "rack": "rb", "async": "js", "rolling": "js"}
 # These open a window with an increment, or by setting 0.
@@ -36,17 +32,6 @@ SET_FIRST = ["express-ioredis", "express-node-redis", "laravel-throttle", "rack-
 LIBRARIES = ADDITIVE + SET_FIRST
 # These decide in one request and write in the next, so concurrent hits exceed the limit on Redis too.
 NOT_ATOMIC = ["laravel", "rack-attack-rails-cache"]
-
-
-def start_driver(language):
-    script, pipes = f"libraries/limiters.{language}", {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    if language == "js":
-        return start_node_js(script, **pipes)
-    if language == "py":
-        needs_module("limits")
-        needs_module("django_redis")
-    program = needs({"py": sys.executable, "php": "/usr/bin/php", "rb": "/usr/bin/ruby"}[language])
-    return subprocess.Popen([program, ROOT / "test" / "clients" / script], text=True, env=clean_environment(), **pipes)
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,8 @@ import redis
 
 from cluster import Cluster
 from raw_resp import Raw, encode
-from test_meters import DAY, HOUR, MINUTE, NOW, THIS_HOUR, TODAY, ask, leaves, quipu, record, rfc3339, usage
+from support.cli import run_at as quipu
+from support.meters import DAY, HOUR, MINUTE, NOW, THIS_HOUR, TODAY, ask, leaves, record, rfc3339, usage
 from waiting import eventually
 
 UNITS = {"hour": HOUR, "minute": MINUTE}

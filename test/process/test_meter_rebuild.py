@@ -5,9 +5,10 @@ import contextlib
 import pytest
 
 from cluster import wait_digests
-from test_bad_links import cut, network, slow, start_hosts  # noqa: F401 (fixtures)
+from support.hosts import cut, slow, start_hosts  # noqa: F401 (fixture)
+from support.meter_events import DAY, TODAY, pass_window, send, total
 from test_cli import out, quipu
-from test_meter_ids import DAY, TODAY, pass_window, send, total
+from test_partition import network  # noqa: F401 (fixture)
 
 
 def delete_in_pipeline(node):

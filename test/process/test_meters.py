@@ -7,20 +7,18 @@ import os
 import pty
 import subprocess
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta
 from decimal import Decimal
-from urllib.parse import urlencode
 from zoneinfo import ZoneInfo
 
 import pytest
 import redis
 
 from cluster import QUIPU, Cluster, clean_environment, wait_digests, wait_mesh
+from support.cli import run_at as quipu
+from support.meters import DAY, HOUR, MINUTE, NOW, THIS_HOUR, TODAY, ask, leaves, record, rfc3339, usage
 from waiting import always, eventually
 
-MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
-NOW = int(time.time() * 1000)
-TODAY, THIS_HOUR = NOW - NOW % DAY, NOW - NOW % HOUR
 LONG_MINUTES = ("--meter-minute-retention", "7d")
 
 
@@ -32,40 +30,12 @@ def node(cluster):
     return node.start()
 
 
-def record(node, name, amount, at, *options):
-    return node.redis().execute_command("QUIPU.RECORD", name, amount, "AT", at, *options)
-
-
-def ask(node, name, start, end, **options):
-    return node.http.get(f"/v1/meters/{name}?" + urlencode({"from": start, "to": end, **options}))
-
-
-def usage(node, name, start, end, **options):
-    answer = ask(node, name, start, end, **options)
-    assert answer.status == 200, answer
-    return answer.json
-
-
 def values(reply):
     return [bucket["value_string"] for bucket in reply["buckets"]]
 
 
-def leaves(node, name):
-    flat = node.redis(decode_responses=True).execute_command("QUIPU.BUCKETS", name, 0)[1]
-    return dict(zip(flat[::2], flat[1::2]))
-
-
 def stored_counters(node):
     return node.metric("quipu_counters")
-
-
-def quipu(node, *words, environment=None):
-    return subprocess.run([QUIPU, *map(str, words), "--node", node.id], capture_output=True, text=True, timeout=60,
-                          env=clean_environment(environment or {}))
-
-
-def rfc3339(ms):
-    return datetime.fromtimestamp(ms / 1000, timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def test_events_are_summed_in_every_resolution(node):

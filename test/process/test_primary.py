@@ -7,7 +7,7 @@ import redis
 
 from cluster import Cluster, wait_mesh
 from raw_resp import Raw
-from test_routing import agreed_primary
+from support.primary import agreed_primary
 from waiting import eventually
 
 FLAGS = (*Cluster.QUICK, "--sentinel", "mymaster")

@@ -2,14 +2,14 @@
 """SIGHUP reloads users and peer secrets, and reports changes of the config file."""
 import base64
 import os
-import signal
 
 import pytest
 
 from cluster import Cluster, wait_counts, wait_mesh
 from raw_resp import Raw
+from support.signals import reload
 from test_secret import NEW, OLD
-from test_users import hash_of, http_as, password, users_text  # noqa: F401
+from test_users import hash_of, http_as, password, users_text  # noqa: F401 (fixture)
 from waiting import eventually
 
 
@@ -17,12 +17,6 @@ from waiting import eventually
 def users(tmp_path, users_text):  # noqa: F811
     (tmp_path / "users").write_text(users_text)
     return tmp_path / "users"
-
-
-def reload(node, expected):
-    before = len(node.log_lines(expected))
-    node.process.signal(signal.SIGHUP)
-    eventually(lambda: len(node.log_lines(expected)) > before, 10, expected)
 
 
 def resp_connection(node, name):

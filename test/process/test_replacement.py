@@ -4,8 +4,8 @@ import re
 import signal
 
 from cluster import Cluster, Node, free_port, wait_counts, wait_mesh
+from support.primary import agreed_primary
 from test_cli import on_terminal, quipu
-from test_routing import agreed_primary
 from test_users import hash_of
 from waiting import always, eventually
 

@@ -25,6 +25,7 @@ from cluster import QUIPU, ROOT, Cluster, Http, NoAnswer, Node, Process, clean_e
 from npm_clients import start_node_js
 from programs import needs
 from raw_resp import Raw
+from support.primary import agreed_primary
 from waiting import SLOW, eventually
 
 CONFIGS = ROOT / "packaging" / "proxy"
@@ -58,16 +59,6 @@ def start_group(cluster, count, *flags, host="127.0.0.1", authority=None):
         node.start()
     agreed_primary(nodes)
     return nodes
-
-
-def agreed_primary(nodes):
-    """Waits until exactly these nodes are synced in each one's view."""
-    def check():
-        views = [node.members() for node in nodes]
-        for view in views:
-            assert {name for name in view if view[name].get("synced")} == {node.id for node in nodes}, view
-        return next((node for node in nodes if all(view[node.id]["primary"] for view in views)), None)
-    return eventually(check, 15, "the nodes agree on a primary")
 
 
 def one_by_one(increment):

@@ -16,7 +16,7 @@ import pytest
 from cluster import wait_digests
 from programs import compile_go_redis_cluster
 from sharding import all_nodes, start_shards, wait_routes
-from test_libraries import LIMIT, LONG_WINDOW_S, start_driver
+from support.limiters import LIMIT, LONG_WINDOW_S, start_driver
 from waiting import eventually
 
 LIMITERS = {"py": ["limits-cluster", "transaction"],

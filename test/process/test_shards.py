@@ -14,9 +14,8 @@ from certificates import Authority, Visitor
 from cluster import Cluster, free_port, wait_mesh
 from programs import needs
 from raw_resp import Raw
-from sharding import (Shard, all_nodes, new_shards, run_shards, slot_of, start_shards, wait_routes,
-                      write_shards_file)
-from test_tokens import quipu
+from sharding import Shard, all_nodes, new_shards, run_shards, slot_of, start_shards, wait_routes, write_shards_file
+from support.cli import run_quipu as quipu
 from test_users import hash_of
 from waiting import eventually
 

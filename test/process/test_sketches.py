@@ -7,7 +7,7 @@ import redis
 
 from cluster import wait_digests, wait_mesh
 from raw_resp import Raw, read_reply
-from test_exact import EXACT, PATIENT, wait_exact
+from support.levels import EXACT, PATIENT, wait_exact
 from waiting import eventually
 
 DENSE_BYTES = 12304

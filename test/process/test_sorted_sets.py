@@ -13,7 +13,7 @@ import redis
 
 from cluster import Cluster, wait_digests, wait_mesh
 from raw_resp import Raw, encode
-from test_hashes import quipu
+from support.cli import output_at as quipu
 from waiting import eventually, pass_time
 
 LARGE = 10_000  # over twice what is handled atomically

@@ -11,9 +11,9 @@ import pytest
 from certificates import Visitor
 from cluster import ROOT, Cluster, wait_digests
 from raw_resp import Raw, encode
-from test_exact import PATIENT, STALL_S, connect, start
-from test_routing import agreed_primary
-from test_tls import authority, flags_of  # noqa: F401, a fixture
+from support.levels import PATIENT, STALL_S, connect, start
+from support.primary import agreed_primary
+from test_tls import authority, flags_of  # noqa: F401 (fixture)
 from waiting import eventually, pass_time
 
 every_level = pytest.mark.parametrize("level", ["local", "fresh", "exact"])

@@ -11,7 +11,7 @@ import redis
 from certificates import Authority, Visitor
 from cluster import PRELOAD, wait_counts
 from raw_resp import encode
-from test_joining import quipu
+from support.cli import run_at as quipu
 from waiting import eventually
 
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"

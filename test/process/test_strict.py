@@ -11,8 +11,8 @@ import pytest
 from cluster import wait_mesh
 from raw_resp import encode
 from sharding import start_shards
-from test_bad_links import cut, start_hosts  # noqa: F401 (fixture)
-from test_exact import PATIENT, TOKEN_BUCKET, connect, on_all
+from support.hosts import cut, start_hosts  # noqa: F401 (fixture)
+from support.levels import PATIENT, TOKEN_BUCKET, connect, on_all
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import SLOW, eventually
 

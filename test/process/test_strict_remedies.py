@@ -5,7 +5,8 @@ import redis
 
 from cluster import Cluster, wait_digests, wait_mesh
 from holds import connect
-from test_bad_links import isolated, network, start_hosts  # noqa: F401 (fixtures)
+from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
+from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually
 
 GUARDED_CHARGE = "if redis.call('SET', KEYS[1], 1, 'NX') then redis.call('INCRBY', KEYS[2], 5) end return 1"

@@ -12,12 +12,8 @@ import pytest
 
 from cluster import QUIPU, clean_environment, free_port
 from raw_resp import Raw
+from support.cli import run_quipu as quipu
 from waiting import eventually
-
-
-def quipu(*words):
-    return subprocess.run([QUIPU, *map(str, words)], capture_output=True, text=True, timeout=30, check=False,
-                          env=clean_environment(), stdin=subprocess.DEVNULL)
 
 
 def increment(node, token, name="page:a"):
