@@ -4,8 +4,9 @@
 
 core_forced = static_library('core_forced',
   base_sources, force_sources, crdt_sources, keyspace_sources, journal_sources, cluster_sources, node_sources,
-  claim_sources,
-  include_directories: root, dependencies: [xxhash, lz4, libm], c_args: '-DQUIPU_FORCE', build_by_default: false)
+  access_sources, command_sources,
+  include_directories: root, dependencies: [xxhash, lz4, libm, crypt, gnutls],
+  c_args: '-DQUIPU_FORCE', build_by_default: false)
 
 sim_sources = files(
   'cell.c',

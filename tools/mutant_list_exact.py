@@ -15,7 +15,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("lock_needs_no_unlinked_member", "a lost link is not silence", LOCK,
      "if (!l && region_has_stopped(m, n->lock->resumed_ms)) {", "if (!l) {"),
     ("lock_granted_while_held", "a node grants a request only when it has no holders", LOCK,
-     "if (atomic_load(&k->shared.holders) > 0 || (", "if (atomic_load(&k->shared.holders) > 9 || ("),
+     "if (atomic_load(&k->shared.turns.holders) > 0 || (", "if (atomic_load(&k->shared.turns.holders) > 9 || ("),
     ("lock_always_deferred", "a node grants a request that is older than its waiters", LOCK,
      "return own > 0 && (own != peer ? own < peer :", "return own > 0 && (own != peer ? true :"),
     ("lock_stays_open", "while a peer waits, new clients queue", LOCK,

@@ -11,41 +11,12 @@
 
 static const char *const key_names[BOARD_KEYS] = { "monday", "tuesday", "shown", "next" };
 
-/* The worker */
-
-static void *waker_new(void *worker, void (*call)(void *context), void *context)
+void board_client_connect(struct board_client *c, struct boards *b)
 {
-    (void)worker;
-    struct board_client *c = ((struct command_context *)context)->blocked.wake_context;
-    c->wake = call;
-    return c;
-}
-
-static void waker_wake(void *client)
-{
-    ((struct board_client *)client)->is_woken = true;
-}
-
-static void waker_free(void *client)
-{
-    ((struct board_client *)client)->is_woken = false;
-}
-
-void boards_connect(struct boards *b, uint32_t node)
-{
-    static const struct service_ops ops = { .waker_new = waker_new,
-                                            .waker_wake = waker_wake,
-                                            .waker_free = waker_free };
-    b->node = node;
-    key_claims_init(&b->claims);
-    b->service = (struct service){
-        .ops = &ops, .keyspace = node_keyspace(sim_node(b->sim, node)), .claims = &b->claims, .stats = &b->stats
-    };
-}
-
-void board_client_init(struct board_client *c, struct boards *b)
-{
-    *c = (struct board_client){ .boards = b, .context = { .service = &b->service, .blocked.wake_context = c } };
+    c->boards = b;
+    sim_session_close(&c->session);
+    sim_session_open(&c->session, b->sim, b->node);
+    c->session.service.claims = &b->claims;
 }
 
 /* The model */
@@ -113,7 +84,7 @@ static void apply_to_model(struct board_client *c, enum err err)
 static struct key_ref ref_of(const struct board_client *c, enum board_key key)
 {
     const struct bytes name = bytes_of_text(key_names[key]);
-    return key_in_db(name, keyspace_hash_key(c->boards->service.keyspace, name), 0);
+    return key_in_db(name, keyspace_hash_key(c->session.service.keyspace, name), 0);
 }
 
 static enum err add_groups(const struct board_client *c, struct keyspace *k, const struct key_ref *key)
@@ -137,8 +108,8 @@ static enum err add_groups(const struct board_client *c, struct keyspace *k, con
 static enum err handle(struct board_client *c)
 {
     const struct board_command *q = &c->command;
-    struct keyspace *k = c->boards->service.keyspace;
-    struct key_job **job = &c->context.jobs;
+    struct keyspace *k = c->session.service.keyspace;
+    struct key_job **job = &c->session.context.jobs;
     const struct key_ref key = ref_of(c, q->key);
     const struct weighted_key sources[] = { { ref_of(c, q->sources[0]), 1 }, { ref_of(c, q->sources[1]), 1 } };
     struct combination what = { q->kind, c->boards->type, AGGREGATE_MAX, sources, .count = 2 };
@@ -191,22 +162,27 @@ static void reply(struct board_client *c, enum err err)
     apply_to_model(c, err);
     if (c->listing) combiner_free(c->listing);
     c->listing = NULL;
-    command_release_keys(&c->context);
+    command_release_keys(&c->session.context);
     c->state = CLIENT_IDLE;
 }
 
 static void dispatch(struct board_client *c)
 {
-    enum err err =
-        key_claims_exist(c->context.service) ? command_await_keys(&c->context, list_keys, &c->command) : ERR_OK;
-    if (err == ERR_PARTIAL) return;
-    if (err == ERR_OK) err = handle(c);
+    const struct request_profile request = {
+        .use = USES_ALL_VALUES, .writes = c->command.verb >= BOARD_ADD, .list_keys = list_keys, .request = &c->command
+    };
+    const enum request_verdict verdict =
+        c->state == CLIENT_WAITING ? sim_session_poll(&c->session) : sim_session_send(&c->session, request);
+    c->state = CLIENT_WAITING;
+    if (verdict == ADMIT_WAIT) return;
+    REQUIRE(verdict == ADMIT_RUN);
+    enum err err = handle(c);
     if (err == ERR_OK && c->listing) err = combiner_step(c->listing, &(uint64_t){ 0 });
-    if (err != ERR_PARTIAL && !c->context.jobs) {
+    if (err != ERR_PARTIAL && !c->session.context.jobs) {
         reply(c, err);
         return;
     }
-    command_hold_keys(&c->context, list_keys, &c->command);
+    command_hold_keys(&c->session.context, list_keys, &c->command);
     c->state = CLIENT_SLICING;
 }
 
@@ -221,13 +197,12 @@ void board_client_step(struct board_client *c)
 {
     const struct boards *b = c->boards;
     sim_tick_clock(b->sim, b->node);
-    if (c->is_woken) c->wake(&c->context);
-    c->is_woken = false;
     if (c->state == CLIENT_SLICING) {
-        const enum err err = c->listing ? combiner_step(c->listing, &(uint64_t){ 0 }) : command_step_jobs(&c->context);
+        const enum err err =
+            c->listing ? combiner_step(c->listing, &(uint64_t){ 0 }) : command_step_jobs(&c->session.context);
         if (err != ERR_PARTIAL) reply(c, err);
-    } else if (c->state == CLIENT_DISPATCHING && c->context.claim.state != CLAIM_WAITING) {
+    } else if (c->state != CLIENT_IDLE) {
         dispatch(c);
     }
-    if (keyspace_is_dirty(b->service.keyspace)) sim_event(b->sim, b->node, &(struct event){ .kind = EVENT_DIRTY });
+    sim_session_end_feed(&c->session);
 }

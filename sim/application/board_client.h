@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* board_client: a client of a boards run, with a session that stands in for resp/session.c. It claims keys and steps
- * jobs with the code of src/command, and compares each reply with a model in which commands are atomic. */
+/* board_client: a client of a boards run, which claims keys and steps jobs with the code of src/command. It
+ * compares each reply with a model in which commands are atomic. */
 #ifndef QUIPU_SIM_APPLICATION_BOARD_CLIENT_H
 #define QUIPU_SIM_APPLICATION_BOARD_CLIENT_H
 
-#include "command/context.h"
 #include "keyspace/algebra/algebra.h"
+#include "sim/world/session.h"
 
 #define BOARD_BLOCKS 3u
 #define BOARD_GROUPS 32u
@@ -22,9 +22,7 @@ struct boards {
     uint32_t node;
     enum key_type type;
     board_groups model[BOARD_KEYS];
-    struct service service;
     struct key_claims claims;
-    struct stats stats;
 };
 
 enum board_verb { BOARD_COUNT, BOARD_LIST, BOARD_ADD, BOARD_STORE, BOARD_COPY, BOARD_RENAME, BOARD_DELETE };
@@ -38,18 +36,15 @@ struct board_command {
 
 struct board_client {
     struct boards *boards;
-    struct command_context context;
-    enum { CLIENT_IDLE, CLIENT_DISPATCHING, CLIENT_SLICING } state;
+    struct sim_session session;
+    enum { CLIENT_IDLE, CLIENT_DISPATCHING, CLIENT_WAITING, CLIENT_SLICING } state;
     struct board_command command;
     struct combiner *listing;
     struct scored_page stored;
-    void (*wake)(void *context);
-    bool is_woken;
 };
 
-/* The node is running, and must not stop while a client is busy. */
-void boards_connect(struct boards *b, uint32_t node);
-void board_client_init(struct board_client *c, struct boards *b);
+/* The node is running, and must not stop while a client is busy. The client is zeroed or idle. */
+void board_client_connect(struct board_client *c, struct boards *b);
 /* The client is idle. */
 void board_client_send(struct board_client *c, struct board_command command);
 /* One turn of its worker's event loop. */

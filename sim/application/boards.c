@@ -88,6 +88,12 @@ static void ask(struct boards_run *r, struct board_command command)
     await_replies(r);
 }
 
+static void connect_clients(struct boards_run *r, uint32_t node)
+{
+    r->boards.node = node;
+    for (uint32_t i = 0; i < CLIENTS; i++) board_client_connect(&r->clients[i], &r->boards);
+}
+
 void scenario_boards(uint64_t seed, struct tally *tally)
 {
     struct boards_run r = { .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true } };
@@ -95,10 +101,10 @@ void scenario_boards(uint64_t seed, struct tally *tally)
     cluster_draw(&r.run, 2, &(struct client){ 0 });
     struct sim *s = r.boards.sim = r.run.sim;
     r.boards.type = draw(&r, 2) == 0 ? KEY_SET : KEY_SORTED_SET;
-    for (uint32_t i = 0; i < CLIENTS; i++) board_client_init(&r.clients[i], &r.boards);
+    key_claims_init(&r.boards.claims);
     sim_start_all(s);
     sim_run_ms(s, FOUNDED_MS);
-    boards_connect(&r.boards, 0);
+    connect_clients(&r, 0);
     ask(&r, (struct board_command){ BOARD_ADD, BOARD_MONDAY, .added = 1 | 2 });
     ask(&r, (struct board_command){ BOARD_ADD, BOARD_TUESDAY, .added = 2 | 4 });
     for (const uint64_t since_ms = sim_now_ms(s); r.replacements < REPLACEMENTS; expect_progress(&r, since_ms)) {
@@ -109,7 +115,7 @@ void scenario_boards(uint64_t seed, struct tally *tally)
     run_heal(&r.run);
     run_converge(&r.run, "the boards are rebuilt");
     for (uint32_t node = 0; node < s->options.nodes; node++) {
-        boards_connect(&r.boards, node);
+        connect_clients(&r, node);
         for (enum board_key key = BOARD_SHOWN; key < BOARD_KEYS; key++) {
             ask(&r, (struct board_command){ BOARD_COUNT, .key = key });
             ask(&r, (struct board_command){ BOARD_LIST, .key = key });

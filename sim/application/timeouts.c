@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/application/timeouts.h"
 
-#include "node/admission.h"
+#include "sim/world/session.h"
 #include "sim/world/world.h"
 
 #define TIMEOUT_MS_MAX 2000u
@@ -54,7 +54,13 @@ static bool discards(struct timeouts *t, uint32_t node, struct stall_client *c, 
     if (stall_begin_check(watch, c, now_ms, true))
         stall_check_read(watch, c, status, now_ms, stall_needs_wait(watch, now_ms) ? waited_ms : 0);
     stall_check_closed(c, is_closed);
-    return c->state == INPUT_ABANDONED;
+    struct sim_session session = { 0 };
+    sim_session_open(&session, t->client->sim, node);
+    session.service.input = c->state;
+    const struct request_profile write = { .use = USES_NO_VALUES, .writes = true };
+    const enum request_verdict verdict = sim_session_send(&session, write);
+    sim_session_close(&session);
+    return verdict == ADMIT_ABANDONED;
 }
 
 /* DEL, or PEXPIREAT with a time that has passed. */

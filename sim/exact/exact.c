@@ -35,6 +35,7 @@ struct exact {
     struct bad_link bad_link;
     struct workload loads[EXACT_NODES_MAX];
     struct sim_worker workers[EXACT_NODES_MAX * WORKERS_PER_NODE];
+    struct sim_session readers[EXACT_NODES_MAX]; /* of the level `local` */
 };
 
 static uint32_t pick(struct sim *s, const uint32_t *choices, uint32_t count)
@@ -45,8 +46,12 @@ static uint32_t pick(struct sim *s, const uint32_t *choices, uint32_t count)
 static void read_local(struct exact *e, uint32_t node)
 {
     const struct machine *m = sim_machine(e->sim, node);
-    if (m->up && !m->paused && !catch_up_is_needed(node_admission(m->node).catch_up, sim_node_ms(e->sim, node)))
-        linearizability_read_local(&e->history, node);
+    struct sim_session *reader = &e->readers[node];
+    if (!m->up || m->paused) return;
+    if (!sim_session_is_open(reader)) sim_session_open(reader, e->sim, node);
+    if (reader->verdict != ADMIT_WAIT)
+        (void)sim_session_send(reader, (struct request_profile){ .use = USES_ALL_VALUES });
+    if (sim_session_poll(reader) == ADMIT_RUN) linearizability_read_local(&e->history, node);
 }
 
 /* Workers run first, so after a stall they act before their node has noticed it. */
@@ -317,7 +322,7 @@ static struct costs costs_so_far(struct sim *s)
 {
     struct costs c = { .transactions = s->tally->checks[CHECK_LINEARIZABLE] };
     for (uint32_t node = 0; node < s->options.nodes; node++) {
-        c.turns += atomic_load(&node_admission(sim_node(s, node)).lock->turn);
+        c.turns += atomic_load(&node_admission(sim_node(s, node)).lock->turns.begun);
         c.syncs += stats_get(&sim_machine(s, node)->stats, STAT_journal_syncs);
     }
     return c;
@@ -338,7 +343,7 @@ static struct costs measure(struct exact *e, uint32_t think_ms_max, uint32_t len
         const struct region_lock *lock = node_admission(n).lock;
         if (requested <= round) continue;
         round = requested;
-        reservations += atomic_load(&lock->waiters) == 0 && atomic_load(&lock->valid_until_ms) == 0;
+        reservations += atomic_load(&lock->turns.waiters) == 0 && atomic_load(&lock->valid_until_ms) == 0;
     }
     const struct costs after = costs_so_far(e->sim);
     return (struct costs){ after.turns - before.turns, after.syncs - before.syncs,

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* worker: simulates a worker thread of the server and one client, which it admits as command/consistency.c does. */
+/* worker: a client of the level `exact` with a worker of its own, and the checks of how long it waits. */
 #ifndef QUIPU_SIM_EXACT_WORKER_H
 #define QUIPU_SIM_EXACT_WORKER_H
 
 #include "sim/exact/linearizability.h"
+#include "sim/world/session.h"
 
 enum worker_state { WORKER_IDLE, WORKER_WAITING, WORKER_RUNNING };
 
@@ -16,7 +17,7 @@ struct workload {
 struct sim_worker {
     uint32_t node;
     enum worker_state state;
-    uint64_t turn;
+    struct sim_session session;
     uint64_t due_ms;        /* of the next request, or of the end of the running one */
     uint64_t waits_from_ms; /* the request, or the end of its node's fault */
     bool is_resting;        /* it sends no new request */

@@ -2,7 +2,6 @@
 #include "sim/strict/strict_clients.h"
 
 #include "node/context.h"
-#include "node/strict_gate.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -48,11 +47,6 @@ static void check_acknowledged(struct strict_clients *c, uint32_t node, const st
     add_write(&c->acknowledged, client->write);
 }
 
-static void step_node(struct sim *s, uint32_t node)
-{
-    sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
-}
-
 static void reply(struct strict_clients *c, uint32_t node, struct strict_client *client, enum strict_reply result)
 {
     sim_trace(c->sim, node, "strict reply: kind, write", result, client->write);
@@ -87,41 +81,52 @@ static void maybe_write(struct strict_clients *c, uint32_t node, struct strict_c
     add_write(&client->shown, write);
 }
 
-/* Each stage ends with at most one step of the node, in which it may crash. */
-static void advance(struct strict_clients *c, uint32_t node, struct strict_client *client)
+static void send_request(struct strict_clients *c, uint32_t node, struct strict_client *client)
+{
+    const struct request_profile request = { .level = CONSISTENCY_STRICT, .use = USES_ALL_VALUES, .writes = true };
+    if (!sim_session_is_open(&client->session)) sim_session_open(&client->session, c->sim, node);
+    client->stage = CLIENT_WAITING;
+    client->sent_ms = c->sim->now_ms;
+    client->write = 0;
+    (void)sim_session_send(&client->session, request);
+}
+
+static void await_admission(struct strict_clients *c, uint32_t node, struct strict_client *client)
 {
     struct sim *s = c->sim;
-    struct strict_gate *gate = node_strict_gate(sim_node(s, node));
-    if (client->stage == CLIENT_HELD && strict_gate_has_ended(gate, client->turn)) {
-        reply(c, node, client, strict_gate_is_confirmed(gate, client->turn) ? REPLY_ACKNOWLEDGED : REPLY_UNCONFIRMED);
-    } else if (client->stage == CLIENT_THINKING && s->now_ms >= client->due_ms) {
-        *client = (struct strict_client){ .stage = CLIENT_WAITING,
-                                          .incarnation = sim_machine(s, node)->incarnation,
-                                          .turn = strict_gate_request(gate),
-                                          .sent_ms = s->now_ms };
-        step_node(s, node);
-    } else if (client->stage == CLIENT_WAITING && strict_gate_has_begun(gate, client->turn)) {
-        if (gate->refusal != STRICT_ADMITTED) {
-            sim_trace(s, node, "strict refusal", gate->refusal, 0);
-            reply(c, node, client, REPLY_NOREPLICAS);
-            if (strict_gate_leave(gate)) step_node(s, node);
-            return;
-        }
+    const enum request_verdict verdict = sim_session_poll(&client->session);
+    if (verdict == ADMIT_RUN) {
         client->stage = CLIENT_RUNNING;
         client->due_ms = s->now_ms + (sim_random(s, 99) == 0 ? sim_random(s, c->script_ms_max) : 0);
-    } else if (client->stage == CLIENT_RUNNING && s->now_ms >= client->due_ms) {
+    } else if (verdict != ADMIT_WAIT) {
+        sim_trace(s, node, "strict refusal: verdict, cause", verdict, client->session.context.waits.refusal);
+        reply(c, node, client, REPLY_NOREPLICAS);
+    }
+}
+
+/* The node may crash in any stage. */
+static void advance(struct strict_clients *c, uint32_t node, struct strict_client *client)
+{
+    const bool is_due = c->sim->now_ms >= client->due_ms;
+    if (client->stage == CLIENT_THINKING && is_due) send_request(c, node, client);
+    if (client->stage == CLIENT_WAITING) {
+        await_admission(c, node, client);
+    } else if (client->stage == CLIENT_RUNNING && is_due) {
         read_all(c, node, client);
         maybe_write(c, node, client);
         client->stage = CLIENT_HELD;
-        if (strict_gate_leave(gate) || client->write > 0) step_node(s, node);
+        if (sim_session_is_open(&client->session)) sim_session_end_feed(&client->session);
+    } else if (client->stage == CLIENT_HELD) {
+        const enum reply_verdict verdict = sim_session_reply(&client->session);
+        if (verdict != REPLIES_WAIT)
+            reply(c, node, client, verdict == REPLIES_LEAVE ? REPLY_ACKNOWLEDGED : REPLY_UNCONFIRMED);
     }
 }
 
 /* The server closes its connections before it stops the node. */
-static void disconnect(struct sim *s, uint32_t node, struct strict_client *client)
+static void disconnect(struct strict_client *client)
 {
-    struct strict_gate *gate = node_strict_gate(sim_node(s, node));
-    if (client->stage == CLIENT_WAITING || client->stage == CLIENT_RUNNING) strict_gate_cancel(gate, client->turn);
+    sim_session_close(&client->session);
     client->stage = CLIENT_THINKING;
 }
 
@@ -133,10 +138,10 @@ void strict_clients_step(struct strict_clients *c)
         const uint32_t node = i / 2;
         const struct machine *m = sim_machine(s, node);
         struct strict_client *client = &c->clients[i];
-        if (!m->up || m->incarnation != client->incarnation) client->stage = CLIENT_THINKING;
+        if (!sim_session_is_open(&client->session)) client->stage = CLIENT_THINKING;
         if (!m->up || m->paused || c->idle_nodes >> node & 1) continue;
         if (m->node->stopping || c->is_resting)
-            disconnect(s, node, client);
+            disconnect(client);
         else
             advance(c, node, client);
         if (client->stage != CLIENT_THINKING && c->observe) c->observe(c, node, client->sent_ms, NULL);

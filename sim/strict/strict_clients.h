@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* strict_clients: clients of the level `strict`, admitted as in command/strict.c, and the check of what they are told.
+/* strict_clients: clients of the level `strict`, and the check of what they are told.
  *
  * Each write sets a bit of its own in a few counters, so a read names exactly the writes that it shows. No fault
  * excuses anything:
@@ -8,7 +8,7 @@
 #ifndef QUIPU_SIM_STRICT_STRICT_CLIENTS_H
 #define QUIPU_SIM_STRICT_STRICT_CLIENTS_H
 
-#include "sim/sim.h"
+#include "sim/world/session.h"
 
 #define STRICT_NODES_MAX 10u
 #define STRICT_CLIENTS (2 * STRICT_NODES_MAX)
@@ -23,8 +23,8 @@ enum strict_reply { REPLY_ACKNOWLEDGED, REPLY_NOREPLICAS, REPLY_UNCONFIRMED };
 
 struct strict_client {
     enum client_stage stage;
-    uint32_t incarnation; /* of its node, when it sent the request */
-    uint64_t turn, sent_ms, due_ms;
+    struct sim_session session;
+    uint64_t sent_ms, due_ms;
     uint32_t write; /* 0: it only reads */
     struct write_set expected, shown;
 };

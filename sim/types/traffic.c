@@ -4,6 +4,7 @@
 #include "keyspace/section.h"
 #include "sim/dump.h"
 #include "sim/types/expectations.h"
+#include "sim/world/session.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -34,7 +35,8 @@ struct key {
 /* A script that has read its key, and writes it after some time. */
 struct script {
     struct key *key; /* NULL: the slot is free */
-    uint32_t member, node, incarnation, ticket;
+    uint32_t member, node, incarnation;
+    struct sim_session session;
     uint64_t due_ms;
     struct typed_view view;
 };
@@ -397,21 +399,19 @@ static void write_key(struct transaction *x, uint32_t member, uint32_t delete_on
     client_end(x->t->client, &x->request);
 }
 
-/* Scripts. The clock is not frozen here, so they use only keys that do not expire. */
-
-static struct merge_gate *gate_of(const struct traffic *t, uint32_t node)
-{
-    return keyspace_merge_gate(node_keyspace(sim_node(t->client->sim, node)));
-}
+/* Scripts. They lock no stripe, since other clients go on using the same ones. So their clock is not frozen, and they
+ * use only keys that do not expire. */
 
 static bool begin_script(const struct transaction *x, uint32_t member)
 {
     struct traffic *t = x->t;
     struct script *s = &t->scripts[draw(t, SCRIPTS_MAX)];
     const uint32_t node = x->request.node;
-    if (s->key || x->k->ttl_ms != LONG_TTL_MS || merge_gate_is_closed(gate_of(t, node))) return false;
-    *s = (struct script){ x->k, member, node, x->request.incarnation, .view = x->view };
-    s->ticket = merge_gate_enter(gate_of(t, node));
+    if (s->key || x->k->ttl_ms != LONG_TTL_MS) return false;
+    *s = (struct script){ .member = member, .node = node, .incarnation = x->request.incarnation, .view = x->view };
+    sim_session_open(&s->session, t->client->sim, node);
+    if (!sim_session_begin_section(&s->session, 0)) return false;
+    s->key = x->k;
     s->due_ms = t->client->now_ms + draw(t, draw(t, 16) == 0 ? SCRIPT_MS_MAX : SCRIPT_MS_MAX / 16);
     return true;
 }
@@ -438,8 +438,8 @@ static void end_script(struct traffic *t, struct script *s, bool writes)
     s->key = NULL;
     /* The step after the write may have killed the node. */
     if (!is_running || !sim_is_up(sim, s->node)) return;
-    if (merge_gate_leave(gate_of(t, s->node), s->ticket))
-        sim_event(sim, s->node, &(struct event){ .kind = EVENT_DIRTY });
+    sim_session_end_section(&s->session);
+    sim_session_end_feed(&s->session);
 }
 
 void traffic_end_scripts(struct traffic *t)

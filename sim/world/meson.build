@@ -14,6 +14,7 @@ sim_sources += files(
   'machine.c',
   'network.c',
   'schedule.c',
+  'session.c',
   'tunnels.c',
   'world.c',
 )

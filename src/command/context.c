@@ -3,7 +3,6 @@
 
 #include "access/token.h"
 #include "command/audit.h"
-#include "node/meters.h"
 
 void command_set_user(struct command_context *c, const struct user *user)
 {
@@ -76,21 +75,4 @@ enum err command_await_replicas(struct command_context *c, struct ack_wanted wan
     if (c->is_atomic) wanted.timeout_ms = 1;
     blocked_prepare(&c->blocked);
     return blocked_on(&c->blocked, ops->ack(c->service->worker, &wanted, on_acked, &c->blocked), ops->ack_cancel);
-}
-
-/* A member that has just lost its link may still answer replays without a witness (node/ids/id_lease.h). */
-static bool may_hold_lease(const struct view_member *m)
-{
-    return !m->is_self && ((m->heard && !m->is_stopped) || m->last_heard_ms < METER_LEASE_MS);
-}
-
-bool command_await_connected_peers(struct command_context *c, uint64_t commit)
-{
-    c->has_replaced_meter = false;
-    if (!c->service->barriers) return false;
-    struct ack_wanted wanted = { .commit = commit, .timeout_ms = METER_LEASE_MS };
-    const struct view *view = c->service->ops->view(c->service->server);
-    for (uint32_t i = 0; i < view->ring_count; i++) wanted.peers += may_hold_lease(view->ring[i]);
-    view_drop(view);
-    return wanted.peers > 0 && command_await_replicas(c, wanted) == ERR_OK;
 }

@@ -12,10 +12,10 @@
 #include "access/access.h"
 #include "access/rules.h"
 #include "command/blocked.h"
-#include "command/consistency.h"
 #include "command/key_claims.h"
 #include "command/sample.h"
 #include "command/service.h"
+#include "command/waits.h"
 
 struct command_context {
     const struct service *service;
@@ -26,20 +26,18 @@ struct command_context {
     bool is_atomic;                 /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;         /* an atomic section with writes has begun and must run to its end */
     bool has_replay;                /* an increment of this connection was a replay */
-    bool has_replaced_meter;        /* the session has yet to call command_await_connected_peers */
+    bool has_replaced_meter;        /* the replies have yet to wait for the peers (admission.h) */
     uint32_t db;                    /* the selected database */
     uint32_t tickets[SAMPLE_KINDS]; /* the latest ticket of each kind (sample.h) */
     uint32_t merge_ticket;          /* of the atomic section (keyspace/merge_gate.h) */
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
-    uint64_t loading_timeout_ms;    /* when a wait for the initial sync last timed out */
     struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
     uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM */
     enum admin_result confirmation; /* the result of that request */
     struct blocked blocked;
-    struct barrier_wait barrier;
+    struct client_waits waits;
     struct key_claim claim;
-    struct strict_client strict;
 };
 
 void command_set_user(struct command_context *c, const struct user *user);
@@ -47,13 +45,6 @@ void command_set_user(struct command_context *c, const struct user *user);
  * as it is, because a login lasts for a connection in RESP and for a request in HTTP. ERR_NOMEM. */
 MUST_USE enum err command_log_in(struct command_context *c, const struct access *access, struct bytes name,
                                  struct bytes password);
-
-/* Whether the context waits for nothing, and holds no lock or unfinished work. */
-static inline bool command_context_is_idle(const struct command_context *c)
-{
-    return !c->blocked.handle && c->barrier.round == 0 && c->barrier.hold == HOLD_NONE && !c->jobs &&
-           !c->has_atomic_writes && c->claim.state == CLAIM_NONE && !strict_holds_replies(&c->strict);
-}
 
 static inline bool key_name_is_valid(struct bytes name)
 {
@@ -97,10 +88,5 @@ static inline void command_depend_on(struct command_context *c, uint64_t commit)
 /* Blocks until wanted.commit and wait_commit are on the disks asked for, or until the timeout, and sets
  * blocked.result.acked. Inside an atomic section it reports the current state, as Redis does. ERR_NOMEM. */
 MUST_USE enum err command_await_replicas(struct command_context *c, struct ack_wanted wanted);
-/* Call before the reply to a command that has deleted or replaced a meter, or imported its ids. A peer that lacks that
- * write would check the client's next events against the old ids. True: the client is blocked as by
- * command_await_replicas, for a limited time. False: there is no peer, or no memory to wait with; the write is applied,
- * so that is not an error. */
-MUST_USE bool command_await_connected_peers(struct command_context *c, uint64_t commit);
 
 #endif

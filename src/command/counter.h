@@ -48,7 +48,7 @@ static inline lock_set command_lock_of(const struct command_context *c, uint64_t
     return keyspace_lock_of(c->service->keyspace, hash);
 }
 
-/* For HTTP, which does not lock a request's keys at dispatch. The key stays locked until the next one is. */
+/* For HTTP, where a listing or a stream learns its keys as it runs. The key stays locked until the next one is. */
 static inline struct key command_lock_key(const struct command_context *c, struct bytes name)
 {
     const struct key key = command_key(c, name);

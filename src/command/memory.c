@@ -16,7 +16,7 @@ struct write_cost command_flush_cost(const struct command_context *c)
     return (struct write_cost){ .working = cost_of_members(counters, 0, 0).working };
 }
 
-enum err command_admit(struct command_context *c, struct write_cost cost)
+enum err command_reserve(struct command_context *c, struct write_cost cost)
 {
     if (command_can_store(c, cost.stored) && keyspace_reserve(c->service->keyspace, cost.working)) return ERR_OK;
     command_audit_refusal(c, ERR_NOMEM);

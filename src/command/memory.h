@@ -35,6 +35,6 @@ struct write_cost command_write_cost(const struct command_context *c, struct key
 struct write_cost command_flush_cost(const struct command_context *c);
 
 /* Reserves the working memory. ERR_NOMEM. */
-MUST_USE enum err command_admit(struct command_context *c, struct write_cost cost);
+MUST_USE enum err command_reserve(struct command_context *c, struct write_cost cost);
 
 #endif

@@ -1,23 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
-# The simulator runs these too.
-claim_sources = files('audit.c', 'blocked.c', 'jobs.c', 'key_claims.c', 'key_locks.c')
-command_sources = claim_sources + files(
+command_sources = files(
   'activity.c',
   'admin.c',
+  'admission.c',
   'algebra.c',
   'atomic.c',
+  'audit.c',
+  'blocked.c',
   'bucket_text.c',
-  'consistency.c',
   'context.c',
   'counter.c',
   'data_type.c',
+  'dispatcher.c',
   'fields.c',
   'glob.c',
-  'dispatcher.c',
   'hyperloglog.c',
+  'jobs.c',
+  'key_claims.c',
+  'key_locks.c',
   'key_ranking.c',
   'listing.c',
-  'loading.c',
   'memory.c',
   'metric.c',
   'prefix_counts.c',
@@ -26,10 +28,10 @@ command_sources = claim_sources + files(
   'remainder.c',
   'sample.c',
   'scan.c',
-  'sets.c',
   'score_text.c',
+  'sets.c',
   'shard_table.c',
   'sorted_sets.c',
-  'strict.c',
+  'waits.c',
 )
 subdir('meter')

@@ -113,7 +113,6 @@ struct service_ops {
     void (*audit)(const struct audit_event *event);
 };
 
-struct barrier_queue;
 struct dispatcher;
 struct key_claims;
 struct key_locks;
@@ -123,6 +122,7 @@ struct sample;
 struct shard_table;
 struct command_stats;
 struct site;
+struct wait_queue;
 
 /* One per worker. */
 struct service {
@@ -137,7 +137,7 @@ struct service {
     struct sample *sample;               /* of the keys in use; sample.h. NULL: there is none */
     struct key_locks *locks;             /* NULL: this is the only worker */
     struct key_claims *claims;           /* NULL: other clients may see a command between its slices */
-    struct barrier_queue *barriers;      /* NULL: the node never has peers */
+    struct wait_queue *waits;            /* NULL: the node never has peers */
     struct shard_table *shard_table;     /* NULL: there is no --shards-file */
     enum consistency consistency;        /* --consistency */
     enum input_state input;              /* of the session that is being fed */

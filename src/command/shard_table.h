@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shard_table: the shards of --shards-file, each a cluster that owns a range of slots, and the one rule that decides
- * whether a request may run on this node. They are unrelated to the keyspace's shards, which are lock stripes.
+ * whether a request may run on this node.
  *
  *  (1) The ranges are in order, cover every slot once, and never change while the process runs.
  *  (2) Each line always has a report with at least one node, so there is always an address to redirect to.

@@ -2,8 +2,11 @@
 #include "http/exchange.h"
 
 #include "base/random.h"
+#include "command/memory.h"
 
 #include <stdatomic.h>
+
+#define BATCH_ITEM_BYTES_MIN 32u /* of JSON, approximately */
 
 uint32_t process_tag(const struct service *service)
 {
@@ -14,17 +17,57 @@ uint32_t process_tag(const struct service *service)
     return atomic_compare_exchange_strong(&tag, &old, generated) ? generated : old;
 }
 
-bool exchange_is_current(struct exchange *x)
+static void list_keys(struct command_context *context, const void *exchange)
 {
-    if (x->context->is_atomic) return true; /* a section was admitted before it began */
-    if (status_is_loading(x->service)) {
-        x->is_deferred = command_await_loaded(x->context);
-        if (!x->is_deferred) answer_fail(x->answer, FAULT_LOADING, LOADING_TEXT);
-        return false;
-    }
-    if (!x->service->may_be_behind) return true;
-    x->is_deferred = command_await_catch_up(x->context);
-    return !x->is_deferred;
+    const struct exchange *x = exchange;
+    const enum method method = x->request->method;
+    const bool replaces = (method == METHOD_PUT || method == METHOD_DELETE) && x->field_segment.len == 0;
+    const enum claim_mode shared = method == METHOD_GET || method == METHOD_HEAD ? CLAIM_READ : CLAIM_UPDATE;
+    for (struct reader r = reader_of(buffer_view(x->names)); reader_left(&r) > 0;)
+        command_claim_key(context, reader_string(&r, SIZE_MAX), replaces || context->jobs ? CLAIM_EXCLUSIVE : shared);
+}
+
+static struct request_profile describe(const struct exchange *x, bool uses_values)
+{
+    const enum method method = x->request->method;
+    struct request_profile profile = {
+        .level = x->level,
+        .use = uses_values ? USES_ALL_VALUES : x->use,
+        .writes = method == METHOD_POST || method == METHOD_PUT || method == METHOD_DELETE,
+        .is_followed = x->is_followed,
+        .list_keys = list_keys,
+        .request = x,
+    };
+    for (struct reader r = reader_of(buffer_view(x->names)); key_locks_are_on(x->service) && reader_left(&r) > 0;)
+        profile.locks |= command_lock_of(x->context, command_hash(x->context, reader_string(&r, SIZE_MAX)));
+    /* A batch is applied item by item, so the keyspace cannot admit it as a whole. */
+    const size_t len = x->names_key ? 0 : x->request->body.len;
+    if (len > 0 && command_is_capped(x->context))
+        profile.cost.working = cost_of_members(len / BATCH_ITEM_BYTES_MIN, 0, len).working;
+    return profile;
+}
+
+bool exchange_admit(struct exchange *x, bool uses_values)
+{
+    static const enum fault faults[] = {
+        [ADMIT_ABANDONED] = FAULT_CLOSING, [ADMIT_LOADING] = FAULT_LOADING, [ADMIT_NO_REPLICAS] = FAULT_NO_REPLICAS
+    };
+    if (x->is_admitted) return true;
+    const struct request_profile profile = describe(x, uses_values);
+    const enum request_verdict verdict = command_admit(x->context, &profile);
+    x->is_deferred = verdict == ADMIT_WAIT;
+    x->is_admitted = verdict == ADMIT_RUN;
+    if (verdict == ADMIT_NO_MEMORY) return exchange_succeeded(x, ERR_NOMEM);
+    if (!x->is_admitted && !x->is_deferred)
+        answer_fail(x->answer, faults[verdict], command_refusal_text(x->context, verdict));
+    if (x->is_admitted && x->level != CONSISTENCY_LOCAL)
+        x->answer->consistency = consistency_name(x->context->waits.fell_back ? CONSISTENCY_LOCAL : x->level);
+    return x->is_admitted;
+}
+
+void exchange_hold_keys(struct exchange *x)
+{
+    if (x->names_key) command_hold_keys(x->context, list_keys, x);
 }
 
 bool exchange_check_key(struct exchange *x)
@@ -120,13 +163,14 @@ static void route_key(struct exchange *x, struct bytes name)
 bool exchange_permits_item(struct exchange *x, struct bytes name)
 {
     const bool is_allowed = command_authorize_key(x->context, name);
+    if (is_allowed && (!x->is_admitted || x->names->len == 0)) buffer_string(x->names, name);
     if (is_allowed && x->service->shard_table)
         route_key(x, name);
     else if (is_allowed && !x->is_observer)
         command_record_request(x->context, name);
     if (!is_allowed) x->answer->style = STYLE_PROBLEM;
     if (!is_allowed) answer_fail(x->answer, FAULT_FORBIDDEN, "the key is outside the user's allowed prefixes");
-    return is_allowed;
+    return is_allowed && exchange_succeeded(x, buffer_end(x->names));
 }
 
 bool exchange_owns_keys(struct exchange *x)

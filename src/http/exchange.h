@@ -3,8 +3,8 @@
 #ifndef QUIPU_HTTP_EXCHANGE_H
 #define QUIPU_HTTP_EXCHANGE_H
 
+#include "command/admission.h"
 #include "command/listing.h"
-#include "command/loading.h"
 #include "command/shard_table.h"
 #include "command/status.h"
 #include "http/answer.h"
@@ -43,7 +43,8 @@ struct exchange {
     bool is_unchecked;          /* there is no user because the password could not be verified in time */
     bool is_admin;              /* set by router_find: the route needs RIGHT_ADMIN */
     bool is_observer;           /* set by a handler whose keys are not to count as requests in the sample */
-    struct key_route keys;      /* those that were authorized; only with a shard table */
+    struct key_route keys;      /* of the keys that were authorized; only with a shard table */
+    struct buffer *names;       /* of those keys, as strings; the session's */
     const char *login_error;    /* as in struct credentials */
     struct bytes segment;       /* the {name} in the path, still encoded */
     struct bytes field_segment; /* the {field}, likewise */
@@ -54,11 +55,14 @@ struct exchange {
     handler *finish;         /* set by exchange_block: the answer comes later */
     bool preconditions_met;  /* a batch has tested them for all its counters, in its atomic section */
     bool names_key;          /* set by the router: `segment` is a key */
-    bool needs_data;         /* set by the router: the request depends on existing values */
-    enum consistency level;  /* set by the router */
-    bool is_deferred;        /* set by exchange_is_current: the handler runs again later */
-    bool streams;            /* set by a finish handler whose body is streamed by backup_take */
-    struct watch *watch;     /* set by the handler of an event stream */
+    enum data_use use;       /* set by the router */
+    bool parses_first;       /* set by the router: the handler calls exchange_admit */
+    bool is_followed;        /* by a pipelined request */
+    bool is_admitted;
+    enum consistency level; /* set by the router */
+    bool is_deferred;       /* the client is blocked, and the handler runs again later */
+    bool streams;           /* set by a finish handler whose body is streamed by backup_take */
+    struct watch *watch;    /* set by the handler of an event stream */
 };
 
 handler basic_ping, basic_peers, basic_join, basic_increment, basic_count;
@@ -82,8 +86,11 @@ void ack_begin(struct exchange *x);
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Lets other clients run before `next`, which is NULL if the response is already complete. */
 void exchange_yield(struct exchange *x, handler *next);
-/* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
-bool exchange_is_current(struct exchange *x);
+/* Asks command_admit, unless the request is admitted already. Call it after authorizing the keys, and before using any.
+ * uses_values: the body has a condition. False: the exchange was answered or deferred. */
+bool exchange_admit(struct exchange *x, bool uses_values);
+/* For a request that continues in slices. */
+void exchange_hold_keys(struct exchange *x);
 /* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
 bool exchange_check_key(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);

@@ -14,7 +14,8 @@ struct route {
     bool needs_body;        /* a POST; a PUT always does */
     bool has_acks;          /* POST, PUT and DELETE change counters, and take ?ack= */
     const char *query;      /* the allowed parameters, separated by ", "; NULL: none */
-    bool needs_data;        /* waits for the initial sync; increments decide by their body */
+    bool needs_data;        /* depends on existing values; increments decide by their body */
+    bool parses_first;      /* the handler calls exchange_admit, once it knows its keys and conditions */
     bool has_db;            /* takes ?db= */
     bool repeats;           /* query parameters may repeat */
     bool any_host;          /* for monitoring, so any Host is accepted; reveals no counters */
@@ -33,23 +34,23 @@ static void probe_root(struct exchange *x)
 }
 
 static const struct route routes[] = {
-    { "/increment", STYLE_BASIC, .post = basic_increment, .needs_body = true, .has_acks = true,
+    { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
       .write_right = RIGHT_WRITE },
-    { "/count", STYLE_BASIC, .get = basic_count, .needs_data = true, .read_right = RIGHT_READ },
-    { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .has_db = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
+    { "/count", STYLE_BASIC, .get = basic_count, .parses_first = true, .needs_data = true, .read_right = RIGHT_READ },
+    { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .parses_first = true, .has_db = true,
+      .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .has_db = true, .put = route_set, .delete = route_delete,
       .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
-    { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .has_db = true, .needs_body = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
+    { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .parses_first = true, .has_db = true,
+      .needs_body = true, .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .has_db = true, .needs_data = true, .has_acks = true,
       .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .has_db = true, .needs_data = true,
       .read_right = RIGHT_READ },
     { "/v1/counters", STYLE_PROBLEM, .get = route_list, .has_db = true, .needs_data = true,
       .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, .has_db = true,
-      .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, .parses_first = true,
+      .has_db = true, .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/hashes/{}/fields/{}", STYLE_PROBLEM, .get = route_field_get, .put = route_field_set,
       .delete = route_field_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
       .write_right = RIGHT_WRITE },
@@ -57,24 +58,24 @@ static const struct route routes[] = {
       .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
     { "/v1/hashes", STYLE_PROBLEM, .get = route_list_hashes, .has_db = true, .needs_data = true,
       .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/keys/{}/increment", STYLE_PROBLEM, .post = route_key_increment, .has_db = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
-    { "/v1/keys/{}/members/{}/increment", STYLE_PROBLEM, .post = route_member_increment, .has_db = true,
+    { "/v1/keys/{}/increment", STYLE_PROBLEM, .post = route_key_increment, .parses_first = true, .has_db = true,
       .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/keys/{}/members/{}/increment", STYLE_PROBLEM, .post = route_member_increment, .parses_first = true,
+      .has_db = true, .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/keys/{}/members/{}", STYLE_PROBLEM, .get = route_member_get, .put = route_member_set,
       .delete = route_member_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
       .write_right = RIGHT_WRITE },
-    { "/v1/keys/{}/members", STYLE_PROBLEM, .post = route_members_add, .has_db = true, .needs_body = true,
-      .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/keys/{}/members", STYLE_PROBLEM, .post = route_members_add, .parses_first = true, .has_db = true,
+      .needs_body = true, .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/keys/{}", STYLE_PROBLEM, .get = route_key_get, .query = "limit, cursor, order", .put = route_key_set,
       .delete = route_key_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
       .write_right = RIGHT_WRITE },
     { "/v1/keys", STYLE_PROBLEM, .get = route_list_keys, .has_db = true, .needs_data = true,
       .query = "prefix, types, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, .has_db = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
-    { "/v1/records", STYLE_PROBLEM, .post = route_records, .has_db = true, .needs_body = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
+    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, .parses_first = true, .has_db = true,
+      .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/records", STYLE_PROBLEM, .post = route_records, .parses_first = true, .has_db = true, .needs_body = true,
+      .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/meters/{}", STYLE_PROBLEM, .get = route_meter_get, .query = "from, to, step, tz, round",
       .delete = route_meter_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
       .write_right = RIGHT_WRITE },
@@ -82,8 +83,8 @@ static const struct route routes[] = {
       .query = "match, from, to, step, tz, round, limit, cursor", .read_right = RIGHT_READ },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
       .repeats = true, .read_right = RIGHT_READ },
-    { "/v1/top", STYLE_PROBLEM, .get = route_top, .has_db = true, .query = "sort, match, types, limit, prefixes_under",
-      .repeats = true, .read_right = RIGHT_READ },
+    { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,
+      .query = "sort, match, types, limit, prefixes_under", .repeats = true, .read_right = RIGHT_READ },
     { "/ping", STYLE_BASIC, .get = basic_ping, .any_host = true, .read_right = RIGHT_OPEN },
     { "/peers", STYLE_BASIC, .get = basic_peers, .read_right = RIGHT_READ },
     { "/join", STYLE_BASIC, .post = basic_join, .needs_body = true, .write_right = RIGHT_ADMIN },
@@ -324,7 +325,9 @@ handler *router_find(struct exchange *x)
                                            : refuse(x, FAULT_MALFORMED, NULL);
     }
     if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
-    x->needs_data = route->needs_data || (route->has_acks && request_is_conditional(r));
+    const bool uses_values = route->needs_data || (route->has_acks && request_is_conditional(r));
+    x->use = uses_values ? USES_ALL_VALUES : route->has_acks ? USES_NO_VALUES : USES_NO_DATA;
+    x->parses_first = route->parses_first;
     x->names_key = route->has_db && x->segment.len > 0;
     x->ack->is_given = false;
     if (r->method == METHOD_OPTIONS && route->probe && r->origin.len == 0) {

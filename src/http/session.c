@@ -10,7 +10,6 @@
 #include "base/buffer_move.h"
 #include "command/audit.h"
 #include "command/jobs.h"
-#include "command/memory.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
@@ -22,7 +21,6 @@
 
 #define FEED_BYTES_MAX (64u << 10)  /* approximate input limit of one call */
 #define FEED_OUT_BYTES (256u << 10) /* approximate output limit; a response can be far longer than its request */
-#define BATCH_ITEM_BYTES_MIN 32u    /* of JSON, approximately */
 
 enum phase {
     PHASE_HEAD,
@@ -30,10 +28,10 @@ enum phase {
     PHASE_BODY,
     PHASE_CHUNKS,
     PHASE_TRAILER,
-    PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or to be admitted */
+    PHASE_DEFERRED, /* the request is complete, and waits to be admitted */
     PHASE_JOBS,     /* the request is executed, except for the jobs that it left */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
-    PHASE_OUTCOME,  /* the answer is ready, and waits for its strict turn to be confirmed */
+    PHASE_HELD,     /* the answer is ready, but may not leave yet */
     PHASE_STREAM,   /* the final response, whose body is streamed */
     PHASE_WATCH,    /* the final response, an endless event stream */
     PHASE_CLOSED
@@ -58,6 +56,7 @@ struct http_session {
     struct ack_option ack;
     struct listing listing;
     struct task task;
+    struct buffer names;        /* for exchange.names */
     enum consistency job_level; /* in PHASE_JOBS */
     handler *finish;            /* in PHASE_WAIT */
     struct watch *watch;
@@ -83,9 +82,8 @@ void http_session_free(struct http_session *s)
     if (!s) return;
     blocked_cancel(&s->context.blocked);
     command_release_jobs(&s->context);
-    command_release_keys(&s->context);
-    command_end_feed(&s->context, false);
-    strict_drop_outcome(&s->context);
+    command_end_client(&s->context);
+    buffer_release(&s->names);
     listing_release(&s->listing);
     task_end(&s->task);
     watch_free(s->watch);
@@ -143,6 +141,7 @@ static struct exchange session_exchange(struct http_session *s)
         .is_unchecked = s->credentials.is_unchecked,
         .answer = &s->answer,
         .ack = &s->ack,
+        .names = &s->names,
         .listing = &s->listing,
         .task = &s->task,
     };
@@ -219,6 +218,7 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
 static void session_defer(struct http_session *s, struct feed_state *f)
 {
     s->phase = PHASE_DEFERRED;
+    waits_drop_outcome(&s->context); /* this attempt has changed nothing */
     const enum fault fault = request_keep_whole(&s->request);
     if (fault == FAULT_NONE) return;
     blocked_cancel(&s->context.blocked);
@@ -243,8 +243,8 @@ static void session_conclude(struct http_session *s, const struct exchange *x, s
     if (x->finish && !reads_in_slices(s, x)) command_release_keys(&s->context);
     if (x->finish)
         s->phase = PHASE_WAIT;
-    else if (strict_holds_replies(&s->context.strict))
-        s->phase = PHASE_OUTCOME;
+    else if (command_holds_replies(&s->context))
+        s->phase = PHASE_HELD;
     else
         session_answer(s, f);
 }
@@ -262,109 +262,36 @@ static void session_run_jobs(struct http_session *s, struct feed_state *f)
     session_conclude(s, &x, f);
 }
 
-/* Whether the request is a write in input that was abandoned during a stall; see node/stall.h. */
-static bool is_discarded(const struct exchange *x)
+/* Authorizes and routes the key in the path, unless admission has no use for it. False: the exchange was answered. */
+static bool read_key(struct exchange *x)
 {
-    if (x->service->input != INPUT_ABANDONED || x->is_admin) return false;
-    const enum method method = x->request->method;
-    return method == METHOD_POST || method == METHOD_PUT || method == METHOD_DELETE;
-}
-
-struct claimed_key {
+    const struct service *service = x->service;
+    if (!x->names_key || !(service->shard_table || key_locks_are_on(service) || key_claims_exist(service))) return true;
     struct name name;
-    enum claim_mode mode;
-};
-
-static void list_key(struct command_context *context, const void *request)
-{
-    const struct claimed_key *key = request;
-    command_claim_key(context, bytes_of(key->name.ptr, key->name.len), key->mode);
-}
-
-/* False: the exchange was answered. */
-static bool read_claimed_key(struct exchange *x, struct claimed_key *ret_key)
-{
-    const enum method method = x->request->method;
-    const bool replaces = (method == METHOD_PUT || method == METHOD_DELETE) && x->field_segment.len == 0;
-    const enum claim_mode shared = method == METHOD_GET || method == METHOD_HEAD ? CLAIM_READ : CLAIM_UPDATE;
-    ret_key->mode = replaces || x->context->jobs ? CLAIM_EXCLUSIVE : shared;
-    const bool was_observer = x->is_observer;
     x->is_observer = true; /* the handler counts the request */
-    const bool is_valid = exchange_counter(x, x->segment, false, &ret_key->name);
-    x->is_observer = was_observer;
+    const bool is_valid = exchange_counter(x, x->segment, false, &name);
+    x->is_observer = false;
     return is_valid;
-}
-
-/* Waits for a command that works on the key in slices (command/key_claims.h). False: answered or deferred. */
-static bool key_is_free(struct exchange *x)
-{
-    if (!x->names_key || !(key_locks_are_on(x->service) || key_claims_exist(x->service))) return true;
-    struct claimed_key key;
-    if (!read_claimed_key(x, &key)) return false;
-    (void)command_lock_key(x->context, bytes_of(key.name.ptr, key.name.len));
-    const enum err err = key_claims_exist(x->service) ? command_await_keys(x->context, list_key, &key) : ERR_OK;
-    x->is_deferred = err == ERR_PARTIAL;
-    return !x->is_deferred && exchange_succeeded(x, err);
-}
-
-static void hold_key(struct exchange *x)
-{
-    struct claimed_key key;
-    if (x->names_key && read_claimed_key(x, &key)) command_hold_keys(x->context, list_key, &key);
-}
-
-/* Redirects before any wait, because the region lock would otherwise move to this node for nothing. */
-static bool is_redirected(struct exchange *x)
-{
-    struct claimed_key key;
-    return x->service->shard_table && x->names_key && !read_claimed_key(x, &key);
-}
-
-/* A batch is applied item by item, so its memory is reserved here. False: the exchange was answered. */
-static bool has_memory(struct exchange *x)
-{
-    const size_t len = x->names_key || x->is_admin ? 0 : x->request->body.len;
-    if (len == 0 || !command_is_capped(x->context)) return true;
-    const struct write_cost cost = { .working = cost_of_members(len / BATCH_ITEM_BYTES_MIN, 0, len).working };
-    return exchange_succeeded(x, command_admit(x->context, cost));
-}
-
-/* False: answered or deferred. */
-static bool is_admitted(struct exchange *x)
-{
-    struct command_context *c = x->context;
-    strict_drop_outcome(c); /* an attempt that was deferred has changed nothing */
-    x->is_deferred = command_await_level(c, x->level);
-    if (x->is_deferred) return false;
-    if (x->level == CONSISTENCY_STRICT && c->strict.refusal != STRICT_ADMITTED) {
-        stats_add(x->service->stats, STAT_strict_refusals, 1);
-        answer_fail(x->answer, FAULT_NO_REPLICAS, strict_refusal_text(c->strict.refusal));
-        return false;
-    }
-    x->answer->consistency = consistency_name(c->barrier.fell_back ? CONSISTENCY_LOCAL : x->level);
-    return true;
 }
 
 /* Produces a response, or sets x->is_deferred. */
 static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
 {
-    if (is_discarded(x)) {
-        stats_add(x->service->stats, STAT_requests_discarded, 1);
-        answer_fail(x->answer, FAULT_CLOSING, DISCARDED_TEXT);
-        return;
-    }
-    if (x->level != CONSISTENCY_LOCAL && (is_redirected(x) || !is_admitted(x))) return;
+    buffer_clear(&s->names);
+    if (x->use != USES_NO_DATA && !x->parses_first && !(read_key(x) && exchange_admit(x, false))) return;
     if (x->is_admin) audit(s);
-    if (x->needs_data && !exchange_is_current(x)) return;
-    if (key_is_free(x) && has_memory(x)) handle(x);
-    if (s->context.jobs || reads_in_slices(s, x)) hold_key(x);
+    handle(x);
+    REQUIRE(x->use == USES_NO_DATA || x->is_admitted || x->is_deferred || s->answer.status >= 300);
+    if (s->context.jobs || reads_in_slices(s, x)) exchange_hold_keys(x);
     if (s->answer.is_fenced) x->is_deferred = command_await_unfenced(&s->context);
+    if (s->names.cap > NAME_BYTES_MAX) buffer_release(&s->names);
 }
 
 /* The request is complete. */
 static void session_execute(struct http_session *s, struct feed_state *f)
 {
     struct exchange x = session_exchange(s);
+    x.is_followed = f->rest.len > 0;
     handler *handle = router_find(&x);
     if (handle) session_handle(s, &x, handle);
     if (x.is_deferred) {
@@ -408,9 +335,8 @@ static void session_begin_body(struct http_session *s, struct feed_state *f)
     if (has_body && needs_admission && !session_admit(s, f)) return;
     if (is_whole) {
         enum fault fault = FAULT_NONE; /* nothing is copied, so nothing can fail */
-        size_t used = request_read_body(r, f->rest, &fault);
+        feed_consume(f, request_read_body(r, f->rest, &fault));
         session_execute(s, f);
-        feed_consume(f, used);
         return;
     }
     s->phase = r->is_chunked ? PHASE_CHUNKS : PHASE_BODY;
@@ -554,7 +480,7 @@ static bool step_jobs(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = f->result.is_working = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
-    if (!command_await_slice(&s->context, s->job_level)) session_run_jobs(s, f);
+    if (command_admit_slice(&s->context, s->job_level)) session_run_jobs(s, f);
     return true;
 }
 
@@ -571,13 +497,13 @@ static bool step_wait(struct http_session *s, struct feed_state *f)
     return true;
 }
 
-static bool step_outcome(struct http_session *s, struct feed_state *f)
+static bool step_held(struct http_session *s, struct feed_state *f)
 {
     command_release_keys(&s->context); /* or the client would keep the turn */
-    const enum strict_outcome outcome = strict_take_outcome(&s->context);
-    f->result.wait = outcome == STRICT_PENDING;
+    const enum reply_verdict verdict = command_release_replies(&s->context, 0, true);
+    f->result.wait = verdict == REPLIES_WAIT;
     if (f->result.wait) return false;
-    if (outcome == STRICT_UNCONFIRMED) {
+    if (verdict == REPLIES_UNCONFIRMED) {
         stats_add(s->context.service->stats, STAT_strict_unconfirmed, 1);
         answer_fail(&s->answer, FAULT_UNCONFIRMED, UNCONFIRMED_TEXT);
         s->answer.consistency = NULL;
@@ -623,8 +549,8 @@ static bool session_step(struct http_session *s, struct feed_state *f)
         return step_jobs(s, f);
     case PHASE_WAIT:
         return step_wait(s, f);
-    case PHASE_OUTCOME:
-        return step_outcome(s, f);
+    case PHASE_HELD:
+        return step_held(s, f);
     case PHASE_STREAM:
         return step_stream(s, f);
     case PHASE_WATCH:
@@ -642,7 +568,7 @@ static bool session_step(struct http_session *s, struct feed_state *f)
 static bool session_yields(const struct http_session *s, const struct feed_state *f, size_t out_bytes)
 {
     const bool must_report_wait = s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_JOBS ||
-                                  s->phase == PHASE_WAIT || s->phase == PHASE_OUTCOME || s->phase == PHASE_STREAM;
+                                  s->phase == PHASE_WAIT || s->phase == PHASE_HELD || s->phase == PHASE_STREAM;
     if (must_report_wait || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
     return f->result.consumed >= FEED_BYTES_MAX || out_bytes >= FEED_OUT_BYTES;
 }
@@ -654,14 +580,14 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     struct feed_state f = { .rest = input.len > 0 ? input : bytes_of(nothing, 0), .out = out };
     size_t out_start = out->len;
     s->context.blocked.is_awake = true;
-    barrier_note_input(&s->context.barrier, input.len);
+    command_note_input(&s->context, input.len);
     while (session_step(s, &f)) {
         if (out->failed || f.result.close) break; /* execute nothing whose response cannot be sent */
         if (session_yields(s, &f, out->len - out_start)) break;
     }
     s->context.blocked.is_awake = false;
-    barrier_note_input(&s->context.barrier, f.rest.len);
-    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, s->context.claim.state == CLAIM_HELD);
+    command_note_input(&s->context, f.rest.len);
+    command_end_feed(&s->context, s->context.claim.state == CLAIM_HELD);
     *ret_result = f.result;
     ret_result->memory_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
 }

@@ -6,9 +6,9 @@
 #ifndef QUIPU_NODE_ADMISSION_H
 #define QUIPU_NODE_ADMISSION_H
 
-#include "base/lock.h"
 #include "node/barrier_rounds.h"
 #include "node/stall.h"
+#include "node/turn_queue.h"
 
 struct catch_up_status {
     /* A round ends once the node has caught up and takes writes. It is incomplete if writes are still fenced. */
@@ -25,50 +25,23 @@ static inline bool catch_up_is_needed(const struct catch_up_status *s, uint64_t 
 /* The node keeps the lock while it has holders. A thread counts itself first and then reads is_open; the node clears
  * is_open first and then counts the holders. One of the two sees the other. */
 struct region_lock {
-    atomic_uint holders;
+    struct turn_queue turns;
     atomic_bool is_open;    /* no peer is waiting, so a client may enter without a turn */
     atomic_bool is_partial; /* it lacks the permission of some member of the region */
     atomic_bool was_used;
     atomic_uint_fast64_t valid_until_ms;
-    struct spinlock queue; /* guards writes to the next two */
-    atomic_uint waiters;
-    atomic_uint_fast64_t turn; /* the latest that has begun */
 };
-
-/* Returns the turn to wait for. When it begins, the caller is a holder and has to leave. The caller has the node
- * stepped with EVENT_DIRTY. */
-static inline uint64_t region_lock_request(struct region_lock *k)
-{
-    spinlock_take(&k->queue);
-    atomic_fetch_add(&k->waiters, 1);
-    const uint64_t turn = atomic_load(&k->turn) + 1;
-    spinlock_give(&k->queue);
-    return turn;
-}
-
-static inline bool region_lock_has_begun(const struct region_lock *k, uint64_t turn)
-{
-    return atomic_load(&k->turn) >= turn;
-}
 
 /* True: the caller has to have the node stepped. */
 static inline bool region_lock_leave(struct region_lock *k)
 {
-    return atomic_fetch_sub(&k->holders, 1) == 1 && !atomic_load(&k->is_open);
-}
-
-/* In place of waiting for the turn and leaving. */
-static inline void region_lock_cancel(struct region_lock *k, uint64_t turn)
-{
-    spinlock_take(&k->queue);
-    atomic_fetch_sub(region_lock_has_begun(k, turn) ? &k->holders : &k->waiters, 1);
-    spinlock_give(&k->queue);
+    return turn_leave(&k->turns) && !atomic_load(&k->is_open);
 }
 
 /* Makes the caller a holder, which has to leave whatever the result. True: it may run commands. */
 static inline bool region_lock_enter(struct region_lock *k, uint64_t now_ms, bool has_turn)
 {
-    atomic_fetch_add(&k->holders, 1);
+    atomic_fetch_add(&k->turns.holders, 1);
     if (!atomic_load(&k->was_used)) atomic_store(&k->was_used, true);
     return (has_turn || atomic_load(&k->is_open)) && now_ms < atomic_load(&k->valid_until_ms);
 }

@@ -5,12 +5,6 @@
 #include "resp/consistency.h"
 #include "resp/locking.h"
 
-struct claimant {
-    const struct request *request;
-    const struct command *command;
-    bool replaces;
-};
-
 bool command_may_replace(const struct command *c)
 {
     if (c->traits & TRAIT_RUNS_SCRIPT) return !(c->flags & COMMAND_READONLY);
@@ -25,7 +19,7 @@ bool command_only_reads(const struct command *c, uint32_t index)
     return c->flags & COMMAND_DENYOOM && !(c->categories & CATEGORY_STRING) && index > (uint32_t)c->key_first;
 }
 
-static void list_keys(struct command_context *context, const void *request)
+void claimant_list_keys(struct command_context *context, const void *request)
 {
     const struct claimant *r = request;
     const struct key_range keys = request_keys(r->request, r->command);
@@ -38,7 +32,7 @@ static void list_keys(struct command_context *context, const void *request)
 
 void request_claim_keys(struct command_context *context, const struct request *q, const struct command *c)
 {
-    list_keys(context, &(struct claimant){ q, c, command_may_replace(c) });
+    claimant_list_keys(context, &(struct claimant){ q, c, command_may_replace(c) });
 }
 
 bool claims_defer(struct resp_session *s, claim_lister *list, const void *request)
@@ -52,13 +46,13 @@ bool claims_defer(struct resp_session *s, claim_lister *list, const void *reques
 
 bool claims_defer_request(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    return claims_defer(s, list_keys, &(struct claimant){ q, c, command_may_replace(c) });
+    return claims_defer(s, claimant_list_keys, &(struct claimant){ q, c, command_may_replace(c) });
 }
 
 void claims_end_dispatch(struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (s->incremental.slice)
-        command_hold_keys(&s->context, list_keys, &(struct claimant){ q, c, c->flags & COMMAND_WRITE });
+        command_hold_keys(&s->context, claimant_list_keys, &(struct claimant){ q, c, c->flags & COMMAND_WRITE });
     else if (s->context.claim.state == CLAIM_WOKEN)
         command_release_keys(&s->context);
 }

@@ -10,10 +10,17 @@
 bool command_may_replace(const struct command *c);
 /* Whether a write only reads the key at this index. */
 bool command_only_reads(const struct command *c, uint32_t index);
-/* For a claim_lister. */
+
+struct claimant {
+    const struct request *request;
+    const struct command *command;
+    bool replaces; /* it needs the keys that it writes exclusively */
+};
+claim_lister claimant_list_keys;
+/* For a claim_lister of several requests. */
 void request_claim_keys(struct command_context *context, const struct request *q, const struct command *c);
 
-/* For a command that has been counted and has changed nothing, under its key locks. True: it must not run now, and
+/* For a script or EXEC that has begun its atomic section and has changed nothing. True: it must not run now, and
  * either runs again later or has been refused. */
 bool claims_defer(struct resp_session *s, claim_lister *list, const void *request);
 bool claims_defer_request(struct resp_session *s, const struct request *q, const struct command *c);

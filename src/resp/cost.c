@@ -141,7 +141,7 @@ static struct write_cost estimate_cost(struct resp_session *s, request_lister *l
 
 bool requests_are_admitted(struct resp_session *s, request_lister *list, const void *requests)
 {
-    return command_admit(&s->context, estimate_cost(s, list, requests)) == ERR_OK;
+    return command_reserve(&s->context, estimate_cost(s, list, requests)) == ERR_OK;
 }
 
 static void list_one(struct resp_session *s, const void *request, struct estimate *e)
@@ -150,9 +150,9 @@ static void list_one(struct resp_session *s, const void *request, struct estimat
     estimate_add(e, request);
 }
 
-bool request_is_admitted(struct resp_session *s, const struct request *q)
+struct write_cost request_cost(struct resp_session *s, const struct request *q)
 {
-    return requests_are_admitted(s, list_one, q);
+    return estimate_cost(s, list_one, q);
 }
 
 bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
@@ -169,7 +169,7 @@ bool script_is_admitted(struct resp_session *s, const struct request *script, co
     if (ignores_limit) cost.stored = 0;
     if (first.working > cost.working) cost.working = first.working;
     ret_budget->bytes = (int64_t)cost.working;
-    return command_admit(&s->context, cost) == ERR_OK;
+    return command_reserve(&s->context, cost) == ERR_OK;
 }
 
 bool script_write_is_admitted(struct resp_session *s, const struct request *q, struct script_budget *budget)
@@ -184,7 +184,7 @@ bool script_write_is_admitted(struct resp_session *s, const struct request *q, s
         return true;
     }
     if (service->ops->commit) service->ops->commit(service->server); /* that frees the earlier writes' memory */
-    if (command_admit(&s->context, (struct write_cost){ .working = (uint64_t)-left }) != ERR_OK) return false;
+    if (command_reserve(&s->context, (struct write_cost){ .working = (uint64_t)-left }) != ERR_OK) return false;
     budget->bytes = 0;
     return true;
 }

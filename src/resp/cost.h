@@ -13,7 +13,7 @@ void estimate_add(struct estimate *estimate, const struct request *q);
 
 /* Reserves the memory for all the requests. False if there is not enough. */
 bool requests_are_admitted(struct resp_session *s, request_lister *list, const void *requests);
-bool request_is_admitted(struct resp_session *s, const struct request *q);
+struct write_cost request_cost(struct resp_session *s, const struct request *q);
 
 /* A script's writes are not known in advance. So its first write also reserves for the script's arguments, and under a
  * memory cap each later write is admitted separately. */

@@ -4,6 +4,7 @@
 #define QUIPU_RESP_HANDLER_H
 
 #include "base/bytes.h"
+#include "command/admission.h"
 #include "command/counter.h"
 #include "command/status.h"
 #include "resp/clients.h"
@@ -33,7 +34,6 @@ struct pause {
     bool repeats;        /* the command stays in the input and runs again after the wait */
     bool is_silent;      /* CLIENT REPLY suppresses the reply */
     resp_finish *finish; /* writes the reply of a blocked command */
-    struct buffer held;  /* replies that wait for the peers */
     uint8_t version;     /* protocol version requested by a HELLO that waits for its login */
     bool sets_name;      /* that HELLO has SETNAME */
     struct buffer name;  /* its argument, which applies only if the login succeeds */
@@ -55,11 +55,10 @@ struct resp_session {
     const struct command *last;          /* the last command executed */
     uint64_t last_calls, errors_counted; /* its unflushed consecutive calls; errors already attributed */
     bool times_all, times_long;          /* for SLOWLOG: time all commands, or those that may take long */
-    bool is_loading;                     /* the node was loading when this input arrived */
     bool may_defer;                      /* loading, catching up or a consistency level: one test on the hot path */
     bool is_script_call;                 /* the running command comes from redis.call */
     bool is_monitored;                   /* a monitor existed when this input arrived */
-    bool needs_slow_path;                /* for timing, a monitor, a restricted user, or loading */
+    bool needs_slow_path;                /* for timing, a monitor, a restricted user, or key locks */
     bool has_synced_scripts;             /* the retried command has already waited for the peers */
     bool close;                          /* nothing more is read or executed */
     struct pause pause;

@@ -47,15 +47,19 @@ static void write_unconfirmed(struct resp_session *s)
 }
 
 /* A session that keeps the turn, or is in the middle of a reply, has to go on first. */
+static bool must_go_on(const struct resp_session *s)
+{
+    return s->held.is_open || command_holds_strict_turn(&s->context);
+}
+
 static bool try_to_release(struct resp_session *s)
 {
     struct held_replies *h = &s->held;
-    if (h->is_open || s->context.strict.is_holder) return true;
-    const enum strict_outcome outcome = strict_take_outcome(&s->context);
-    if (outcome == STRICT_PENDING) return false;
+    const enum reply_verdict verdict = command_release_replies(&s->context, s->last_commit, !s->pause.waits);
+    if (verdict == REPLIES_WAIT) return false;
     if (h->bytes.failed || h->bounds.failed)
         s->reply.out->failed = true;
-    else if (outcome == STRICT_CONFIRMED)
+    else if (verdict == REPLIES_LEAVE)
         buffer_move(s->reply.out, &h->bytes);
     else
         write_unconfirmed(s);
@@ -66,15 +70,14 @@ static bool try_to_release(struct resp_session *s)
 
 bool held_replies_begin_feed(struct resp_session *s)
 {
-    s->held.out_start = s->reply.out->len;
-    return try_to_release(s);
+    return must_go_on(s) || try_to_release(s);
 }
 
-void held_replies_end_feed(struct resp_session *s)
+bool held_replies_end_feed(struct resp_session *s)
 {
     struct held_replies *h = &s->held;
     struct buffer *out = s->reply.out;
     if (out->len > h->out_start) buffer_bytes(&h->bytes, bytes_of(out->ptr + h->out_start, out->len - h->out_start));
     out->len = h->out_start;
-    (void)try_to_release(s);
+    return !must_go_on(s) && try_to_release(s);
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* held_replies: a session's output from its first strict command on, until the outcome is known (command/strict.h). If
- * that is UNCONFIRMED, an error replaces the reply of each strict command, and the other replies stay. Private to
- * resp. */
+/* held_replies: a session's output while command_release_replies (command/admission.h) holds it back. If the outcome
+ * is UNCONFIRMED, an error replaces the reply of each strict command, and the other replies stay. Private to resp. */
 #ifndef QUIPU_RESP_HELD_REPLIES_H
 #define QUIPU_RESP_HELD_REPLIES_H
 
@@ -20,9 +19,9 @@ void held_replies_release(struct held_replies *h);
 /* Before a strict command runs, and before whatever follows it. */
 void held_replies_open(struct resp_session *s);
 void held_replies_close(struct resp_session *s);
-/* For the start and the end of a feed, while strict_holds_replies. Both release the replies if they can. False: the
- * session has to wait for the outcome. */
+/* For the start and the end of a feed, while command_holds_replies. Both release the replies if they can. False: the
+ * session has to wait. */
 bool held_replies_begin_feed(struct resp_session *s);
-void held_replies_end_feed(struct resp_session *s);
+bool held_replies_end_feed(struct resp_session *s);
 
 #endif

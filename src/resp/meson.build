@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources = files(
+  'admission.c',
   'call.c',
   'held_replies.c',
   'incremental.c',
@@ -7,7 +8,6 @@ resp_sources = files(
   'clients.c',
   'consistency.c',
   'cost.c',
-  'loading.c',
   'locking.c',
   'members_reply.c',
   'parser.c',

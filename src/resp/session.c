@@ -6,18 +6,14 @@
 #include "resp/session.h"
 
 #include "base/alloc.h"
-#include "base/buffer_move.h"
 #include "command/fields.h"
-#include "command/memory.h"
+#include "resp/admission.h"
 #include "resp/call.h"
 #include "resp/claims.h"
 #include "resp/commands/counter.h"
 #include "resp/commands/login.h"
-#include "resp/consistency.h"
-#include "resp/cost.h"
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
-#include "resp/loading.h"
 #include "resp/locking.h"
 #include "resp/pubsub/subscriptions.h"
 #include "resp/shared.h"
@@ -86,16 +82,13 @@ void resp_session_free(struct resp_session *s)
     if (!s) return;
     blocked_cancel(&s->context.blocked);
     incremental_release(s);
-    command_release_keys(&s->context);
     subscriptions_release(s);
     monitor_stop(s);
     transaction_discard(s);
-    command_end_feed(&s->context, false);
-    strict_drop_outcome(&s->context);
+    command_end_client(&s->context);
     held_replies_release(&s->held);
     clients_remove(&s->service->resp->clients, &s->client);
     parser_release(&s->parser);
-    buffer_release(&s->pause.held);
     buffer_release(&s->pause.name);
     mem_free(s);
 }
@@ -167,33 +160,10 @@ static bool is_refused_while_subscribed(struct resp_session *s, const struct com
     return true;
 }
 
-/* A write whose client disconnected during a stall is not executed (node/stall.h). */
-static bool is_discarded(const struct resp_session *s, const struct command *c)
-{
-    if (s->service->input != INPUT_ABANDONED || !c) return false;
-    return c->traits & TRAIT_RUNS_QUEUE ? transaction_writes(s) : command_may_write(c);
-}
-
-static void reply_discarded(struct resp_session *s, const struct command *c)
-{
-    stats_add(s->service->stats, STAT_requests_discarded, 1);
-    reply_errorf(&s->reply, "%s " DISCARDED_TEXT, refuse(s, c));
-}
-
-/* Refusing EXEC discards its transaction. The error keeps its code, by which clients know that they may retry. */
-static void reply_no_replicas(struct resp_session *s, const struct command *c, enum strict_refusal refusal)
-{
-    if (c->traits & TRAIT_RUNS_QUEUE) transaction_discard(s);
-    stats_add(s->service->stats, STAT_strict_refusals, 1);
-    reply_error(&s->reply, strict_refusal_text(refusal));
-}
-
 /* Returns the command or subcommand to run; NULL after an error reply. */
 static const struct command *command_resolve(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command, *parent = NULL;
-    const enum strict_refusal refusal = s->context.strict.refusal;
-    s->context.strict.refusal = STRICT_ADMITTED;
     if (c && c->children && q->argc > 1) {
         parent = c;
         c = command_find_child(parent, request_arg(q, 1));
@@ -204,50 +174,47 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         reply_unknown(s, q);
     else if (!command_takes(c, q->argc))
         reply_arity(s, parent, c);
-    else if (is_discarded(s, c))
-        reply_discarded(s, c);
     else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
              (s->service->shard_table && redirect_refuses_keys(s, q, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
         return NULL;
     else if (c->flags & COMMAND_NO_MULTI && transaction_length(s) >= 0)
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
-    else if (s->is_loading && loading_forbids(s, q, c))
-        reply_error(&s->reply, "LOADING " LOADING_TEXT);
-    else if (refusal != STRICT_ADMITTED)
-        reply_no_replicas(s, c, refusal);
     else if (!s->subscriptions || !is_refused_while_subscribed(s, parent, c))
         return c;
     return NULL;
 }
 
-static bool awaits_keys(struct resp_session *s, const struct request *q, const struct command *c)
+/* After the error reply to a command that has not run. */
+static void count_rejection(struct resp_session *s, const struct request *q)
 {
-    if (!key_claims_exist(s->service) || c->traits & TRAIT_RUNS_QUEUE) return false;
-    session_note_call(s, c);
-    if (claims_defer_request(s, q, c)) return true;
-    s->last_calls--; /* command_call counts it */
+    s->errors_counted = s->reply.errors;
+    if (q->command) count_add(&s->service->command_stats->commands[command_number(q->command)].rejected, 1);
+    if (s->transaction) transaction_mark_failed(s);
+}
+
+/* Refusing EXEC discards its transaction. NOREPLICAS keeps its code, by which clients know that they may retry. */
+static void reply_not_admitted(struct resp_session *s, const struct command *c, enum request_verdict verdict)
+{
+    const char *start = refuse(s, c);
+    if (verdict == ADMIT_NO_MEMORY)
+        reply_refused(s, ERR_NOMEM);
+    else if (verdict == ADMIT_NO_REPLICAS)
+        reply_error(&s->reply, command_refusal_text(&s->context, verdict));
+    else
+        reply_errorf(&s->reply, "%s %s", verdict == ADMIT_LOADING ? "LOADING" : start,
+                     command_refusal_text(&s->context, verdict));
+}
+
+/* False: the request waits, or has been refused. */
+static bool is_admitted(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    const enum request_verdict verdict = request_admit(s, q, c);
+    if (verdict == ADMIT_RUN || verdict == ADMIT_WAIT) return verdict == ADMIT_RUN;
+    session_flush_calls(s);
+    reply_not_admitted(s, c, verdict);
+    count_rejection(s, q);
     return false;
-}
-
-/* DEL works key by key, so the keyspace cannot admit it as a whole. */
-static bool lacks_memory(struct resp_session *s, const struct request *q, const struct command *c)
-{
-    if (c->handler != keys_del || !command_is_capped(&s->context) || request_is_admitted(s, q)) return false;
-    session_note_call(s, c);
-    reply_refused(s, ERR_NOMEM);
-    return true;
-}
-
-/* Scripts and EXEC take their own locks, and may switch locking on. */
-static void call_with_locks(struct resp_session *s, const struct request *q, const struct command *c)
-{
-    if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT))
-        key_locks_take(s->service, request_locks(s, q, c));
-    if (!awaits_keys(s, q, c) && !lacks_memory(s, q, c)) command_call(s, q, c);
-    if (s->incremental.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
-    key_locks_release(s->service);
-    s->needs_slow_path |= key_locks_are_on(s->service);
 }
 
 static void command_run_slow_path(struct resp_session *s, const struct request *q)
@@ -255,29 +222,38 @@ static void command_run_slow_path(struct resp_session *s, const struct request *
     session_flush_calls(s);
     const struct command *c = command_resolve(s, q);
     if (!c) {
-        s->errors_counted = s->reply.errors;
-        if (q->command) count_add(&s->service->command_stats->commands[command_number(q->command)].rejected, 1);
-        if (s->transaction) transaction_mark_failed(s);
+        count_rejection(s, q);
         command_release_keys(&s->context); /* it may have waited for them */
-    } else if (s->transaction && transaction_try_queue(s, q, c)) {
-        s->last = c;
-    } else {
-        call_with_locks(s, q, c);
+        return;
     }
+    if (is_admitted(s, q, c)) {
+        if (s->transaction && transaction_try_queue(s, q, c))
+            s->last = c;
+        else
+            command_call(s, q, c);
+        if (s->incremental.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
+    }
+    key_locks_release(s->service);
+    s->needs_slow_path |= key_locks_are_on(s->service); /* scripts and EXEC may switch locking on */
 }
 
 /* Also refreshes the sample limit, which can fall during a long pipeline. */
 __attribute__((noinline)) static void sample_key(struct resp_session *s, const struct request *q)
 {
-    if (s->context.barrier.round == 0) command_sample_key(&s->context, SAMPLE_REQUESTS, request_arg(q, 1));
+    if (s->context.waits.request.number == 0) command_sample_key(&s->context, SAMPLE_REQUESTS, request_arg(q, 1));
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
 }
 
+/* A plain request skips admission while nothing could hold or refuse it. */
 static inline void command_run(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command;
     const bool is_plain =
         q->hash != 0 && !s->subscriptions && !s->transaction && !s->needs_slow_path && command_takes(c, q->argc);
+    if (__builtin_expect(s->may_defer, 0)) {
+        held_replies_close(s);
+        if (is_plain && !is_admitted(s, q, c)) return;
+    }
     if (__builtin_expect(is_plain, 1)) {
         session_note_call(s, c);
         c->handler(s, q);
@@ -408,18 +384,6 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
     command_prefetch(&s->context, hashes, count);
 }
 
-static bool is_deferred(struct resp_session *s, const struct request *q)
-{
-    held_replies_close(s);
-    if (is_discarded(s, q->command)) {
-        s->needs_slow_path = true; /* so that command_resolve refuses it */
-        return false;
-    }
-    if (q->hash == 0 && s->service->shard_table && redirect_is_misrouted(s, q)) return false; /* it needs no data */
-    if (s->is_loading && loading_defers(s, q)) return true;
-    return consistency_defers(s, q, transaction_length(s) >= 0);
-}
-
 /* Returns how many commands were executed. */
 static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, size_t out_len_max)
 {
@@ -430,7 +394,6 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
     while (i < p->count && !s->close && !s->pause.waits && !out->failed && out->len < out_len_max) {
         struct request *q = &p->requests[i];
         q->spans = s->parser.spans + p->first[i];
-        if (__builtin_expect(s->may_defer, 0) && is_deferred(s, q)) break;
         i++;
         s->commands++;
         if (__builtin_expect(s->mode == REPLY_ON, 1)) {
@@ -475,7 +438,7 @@ static bool pause_step(struct resp_session *s)
     const uint64_t saved_commit = s->context.wait_commit;
     const bool is_silent = s->pause.is_silent;
     if (s->incremental.slice) {
-        if (command_await_slice(&s->context, s->consistency)) return false;
+        if (!command_admit_slice(&s->context, s->consistency)) return false;
         key_locks_take(s->service, LOCKS_ALL);
         const bool is_done = incremental_step(s);
         key_locks_release(s->service);
@@ -503,63 +466,39 @@ static bool pause_is_over(struct resp_session *s)
     return true;
 }
 
-static void release_replies(struct resp_session *s)
-{
-    buffer_move(s->reply.out, &s->pause.held);
-    command_depend_on(&s->context, s->last_commit);
-}
-
-/* Holds back the replies of this feed, so that a pipeline waits once. A client that receives messages does not wait,
- * because those would overtake its replies. */
-static void hold_replies_for_peers(struct resp_session *s, size_t out_start)
-{
-    struct buffer *out = s->reply.out;
-    if (s->close || out->failed || out->len == out_start || session_is_subscribed(s) || s->monitor) return;
-    if (!command_await_connected_peers(&s->context, s->last_commit)) return;
-    record_wait_commit(s);
-    session_flush_calls(s);
-    buffer_bytes(&s->pause.held, bytes_of(out->ptr + out_start, out->len - out_start));
-    out->len = out_start;
-    session_block(s, ERR_OK, release_replies);
-    (void)pause_is_over(s);
-}
-
 /* A client that was woken but cannot be fed now gives up its place in the claim queue. */
 static void end_holds(struct resp_session *s)
 {
     struct command_context *c = &s->context;
     if (c->claim.state == CLAIM_WOKEN && !s->pause.waits) command_release_keys(c);
-    if (c->barrier.hold != HOLD_NONE) command_end_feed(c, transaction_is_running(s) || c->claim.state == CLAIM_HELD);
+    if (c->waits.hold != HOLD_NONE) command_end_feed(c, transaction_is_running(s) || c->claim.state == CLAIM_HELD);
 }
 
-static void finish_output(struct resp_session *s, size_t out_start)
+/* True if the replies of this feed stay with the session, so that a pipeline waits once. A client that receives
+ * messages does not wait for the peers, because the messages would overtake its replies. */
+static bool hold_replies(struct resp_session *s)
 {
-    if (strict_holds_replies(&s->context.strict)) {
-        if (!s->pause.waits || s->pause.repeats) held_replies_close(s);
-    } else if (s->context.has_replaced_meter && !s->pause.waits) {
-        hold_replies_for_peers(s, out_start);
-    }
-    if (s->monitor) monitor_deliver(s);
+    if (s->close || session_is_subscribed(s) || s->monitor) s->context.has_replaced_meter = false;
+    return !held_replies_end_feed(s);
 }
 
 void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer *out,
                        struct session_result *ret_result)
 {
     s->reply.out = out;
-    const size_t out_start = out->len;
-    if (!s->incremental.slice) s->context.wait_commit = 0; /* an incremental reply depends on all its slices */
-    const bool may_run = !strict_holds_replies(&s->context.strict) || held_replies_begin_feed(s);
-    s->input_bytes = input.len;
-    barrier_note_input(&s->context.barrier, input.len);
+    const size_t out_start = s->held.out_start = out->len;
     s->context.blocked.is_awake = true;
+    if (!s->incremental.slice) s->context.wait_commit = 0; /* an incremental reply depends on all its slices */
+    const bool may_run = !command_holds_replies(&s->context) || held_replies_begin_feed(s);
+    s->input_bytes = input.len;
+    command_note_input(&s->context, input.len);
     s->times_all = slowlog_wants(&s->service->resp->slowlog, 0);
     s->times_long = slowlog_wants(&s->service->resp->slowlog, UINT64_MAX) ||
                     latency_is_spike(&s->service->resp->latency, UINT64_MAX);
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
-    s->is_loading = status_is_loading(s->service);
-    s->may_defer = s->is_loading | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
-    s->needs_slow_path = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
+    s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
+    s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name) redirect_begin(s);
     if (s->subscriptions) subscriptions_flush(s);
     const bool is_sampled = s->service->command_stats->batches++ % TIMING_SAMPLE_PERIOD == 0;
@@ -578,9 +517,9 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         is_unpaused = pause_is_over(s);
     }
     if (s->redirect.view) redirect_end(s);
-    finish_output(s, out_start);
-    s->context.blocked.is_awake = false;
-    barrier_note_input(&s->context.barrier, input.len - used);
+    if (s->held.is_open && (!s->pause.waits || s->pause.repeats)) held_replies_close(s);
+    if (s->monitor) monitor_deliver(s);
+    command_note_input(&s->context, input.len - used);
     record_wait_commit(s);
     if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all calls were of one command */
         count_add(&s->service->command_stats->commands[command_number(s->last)].us,
@@ -589,8 +528,8 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     client_publish(s, s->last);
     if (out->failed) s->close = true;
     end_holds(s);
-    if (strict_holds_replies(&s->context.strict)) held_replies_end_feed(s);
-    const bool holds_replies = strict_holds_replies(&s->context.strict);
+    const bool holds_replies = command_holds_replies(&s->context) && hold_replies(s);
+    s->context.blocked.is_awake = false;
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
         .memory_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed) + s->held.bytes.cap,

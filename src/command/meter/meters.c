@@ -201,7 +201,7 @@ static void on_confirmed(void *context, enum admin_result result)
 
 static bool confirmation_applies(const struct command_context *c, uint64_t end_ms)
 {
-    if (!c->barrier.confirms_input) return false;
+    if (!c->waits.confirms_input) return false;
     if (c->confirmation == ADMIN_RESULT_DONE) return end_ms <= c->confirmed_ms;
     return c->confirmation != ADMIN_RESULT_NOT_YET || end_ms >= c->confirmed_ms;
 }
@@ -225,7 +225,7 @@ enum err command_confirm_range(struct command_context *c, const struct usage_ran
     blocked_prepare(&c->blocked);
     void *handle = service->ops->admin_request(service->worker, ADMIN_CONFIRM, bytes_of_text(time), on_confirmed, c);
     const enum err err = blocked_on(&c->blocked, handle, service->ops->admin_request_cancel);
-    c->barrier.confirms_input = err == ERR_OK;
+    c->waits.confirms_input = err == ERR_OK;
     return err == ERR_OK ? ERR_PARTIAL : err;
 }
 

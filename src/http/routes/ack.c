@@ -47,12 +47,7 @@ static void ack_finish(struct exchange *x)
 
 void ack_begin(struct exchange *x)
 {
-    if (x->finish || x->answer->status >= 300) return;
-    if (x->context->has_replaced_meter && command_await_connected_peers(x->context, 0)) {
-        x->finish = ack_begin;
-        return;
-    }
-    if (!x->ack->is_given) return;
+    if (x->finish || x->answer->status >= 300 || !x->ack->is_given) return;
     if (command_await_replicas(x->context, x->ack->wanted) == ERR_OK) {
         x->finish = ack_finish;
         return;

@@ -130,7 +130,7 @@ static const char *increment(struct exchange *x, const struct json_object *objec
     struct name name;
     if (!increment_complete(x, &i, &name)) return NULL;
     struct read_result reading;
-    if (!exchange_permits(x, i.counter) || !exchange_check_key(x)) return NULL;
+    if (!exchange_permits(x, i.counter) || !exchange_check_key(x) || !exchange_admit(x, false)) return NULL;
     const enum fault fault = precondition_add(x, i.counter, i.count, &reading);
     if (fault == FAULT_NONE) {
         buffer_text(&x->answer->body, "{\"success\":true,\"count\":");
@@ -158,7 +158,7 @@ void basic_count(struct exchange *x)
     if (!query_read_counter(x, &name)) return;
     const struct bytes counter = name.len > 0 ? bytes_of(name.ptr, name.len) : bytes_of_text(name_default);
     struct read_result reading;
-    if (!exchange_permits(x, counter)) return;
+    if (!exchange_permits(x, counter) || !exchange_admit(x, true)) return;
     if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, counter), &reading))) return;
     if (reading.form != VALUE_INTEGER) {
         answer_fail(x->answer, FAULT_NOT_INTEGER, NULL);

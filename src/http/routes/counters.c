@@ -157,7 +157,7 @@ void route_increment(struct exchange *x)
     struct name name;
     struct request_body args;
     if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_INCREMENT, &args)) return;
-    if (has_condition(&args) && !exchange_is_current(x)) return;
+    if (!exchange_admit(x, has_condition(&args))) return;
     if (x->request->key.state != KEY_ABSENT) {
         if (!exchange_check_key(x)) return;
         if (!request_body_default_id(&args, exchange_header_id(x))) {
@@ -200,7 +200,7 @@ static void batch_read_item(const struct batch *batch, size_t at, struct request
     REQUIRE(request_body_default_id(ret_args, id));
 }
 
-/* Validates every item before any is applied. False: answered. */
+/* Validates every item before any is applied. False: the exchange was answered or deferred. */
 static bool batch_check(struct batch *batch)
 {
     struct exchange *x = batch->exchange;
@@ -212,13 +212,14 @@ static bool batch_check(struct batch *batch)
     if (x->request->key.state == KEY_VALID &&
         !exchange_succeeded(x, batch_ids_init(&batch->ids, json_array_size(items))))
         return false;
+    bool uses_values = false;
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct request_body args;
         if (item_read(json_array_get(items, at), &args) && request_body_default_id(&args, exchange_header_id(x))) {
             const struct bytes name = bytes_of(args.name.ptr, args.name.len);
             if (!exchange_permits_item(x, name)) return false;
             if (derives_id(x, &args) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
-            if (has_condition(&args) && !exchange_is_current(x)) return false;
+            uses_values |= has_condition(&args);
             continue;
         }
         char detail[sizeof args.error + 64];
@@ -226,7 +227,7 @@ static bool batch_check(struct batch *batch)
         answer_fail(x->answer, FAULT_INVALID, detail);
         return false;
     }
-    if (!exchange_owns_keys(x)) return false;
+    if (!exchange_owns_keys(x) || !exchange_admit(x, uses_values)) return false;
     enum err refused = status_writes_refused(x->service);
     if (refused != ERR_OK) answer_fail(x->answer, fault_of_err(refused), NULL);
     return refused == ERR_OK;

@@ -77,7 +77,7 @@ static void change_field(struct exchange *x, uint32_t members)
     struct target t;
     struct request_body args;
     if (!target_read(x, &t) || !exchange_read_body(x, members, &args)) return;
-    if (args.only_new && !exchange_is_current(x)) return;
+    if (!exchange_admit(x, args.only_new)) return;
     const struct change change = request_body_to_change(&args);
     t.field.value = change.amount;
     const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = args.only_new };

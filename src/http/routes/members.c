@@ -170,7 +170,7 @@ static bool apply(struct member_request *r)
 {
     struct exchange *x = r->exchange;
     const bool is_conditional = request_is_conditional(x->request);
-    if (r->write.keeps_ttl && !exchange_is_current(x)) return false;
+    if (!exchange_admit(x, r->write.keeps_ttl)) return false;
     void *room = mem_alloc_zero(r->count, writers[r->type].item_bytes);
     bool ok = exchange_succeeded(x, room ? ERR_OK : ERR_NOMEM);
     if (ok && is_conditional)

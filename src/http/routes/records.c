@@ -154,11 +154,9 @@ void route_record(struct exchange *x)
     struct item item;
     struct record_result result;
     const char *detail;
-    if (!exchange_counter(x, x->segment, false, &item.name) || !read_body(x, &item) || !exchange_check_key(x) ||
-        !meets_precondition(x, &item))
-        return;
+    if (!exchange_counter(x, x->segment, false, &item.name) || !read_body(x, &item) || !exchange_check_key(x)) return;
     if (uses_header_id(x, &item)) take_header_id(x, &item, x->request->key.id);
-    if (event_is_remembered(x->service, &item.event) && !exchange_is_current(x)) return;
+    if (!exchange_admit(x, event_is_remembered(x->service, &item.event)) || !meets_precondition(x, &item)) return;
     const enum fault fault = record(x, &item, &result, &detail);
     if (fault != FAULT_NONE) answer_fail(x->answer, fault, detail);
 }
@@ -191,7 +189,7 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
         item.event.has_id |= uses_header_id(x, &item);
         needs_ids |= event_is_remembered(x->service, &item.event);
     }
-    if (!exchange_owns_keys(x) || (needs_ids && !exchange_is_current(x))) return false;
+    if (!exchange_owns_keys(x) || !exchange_admit(x, needs_ids)) return false;
     if (!request_is_conditional(x->request)) return exchange_succeeded(x, status_writes_refused(x->service));
     answer_fail(x->answer, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
     return false;

@@ -252,7 +252,7 @@ static void begin_query(struct exchange *x, struct top *t)
 
 void route_top(struct exchange *x)
 {
-    if (!exchange_is_current(x)) return;
+    if (!exchange_admit(x, true)) return;
     struct top *t = mem_alloc_zero(1, sizeof *t);
     if (!exchange_succeeded(x, t ? ERR_OK : ERR_NOMEM) || !t) return;
     *x->task = (struct task){ t, top_free };

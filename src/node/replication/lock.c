@@ -230,12 +230,7 @@ static void join_queue(struct node *n)
 static void begin_turn(struct node *n)
 {
     struct lock *k = n->lock;
-    struct region_lock *shared = &k->shared;
-    spinlock_take(&shared->queue);
-    const unsigned waiters = atomic_exchange(&shared->waiters, 0);
-    atomic_fetch_add(&shared->holders, waiters);
-    atomic_fetch_add(&shared->turn, 1);
-    spinlock_give(&shared->queue);
+    const unsigned waiters = turn_begin(&k->shared.turns);
     k->timestamp = 0;
     k->is_reserved = false;
     k->expects_clients = waiters > 0 && 2 * k->requested_us < k->granted_us + n->now_us;
@@ -261,7 +256,7 @@ static void answer(struct node *n, struct peer_link *l, struct lock_state *s)
 {
     struct lock *k = n->lock;
     struct member *m = &n->members.members[l->member];
-    if (atomic_load(&k->shared.holders) > 0 || (!s->is_withdrawn && precedes(n, l))) {
+    if (atomic_load(&k->shared.turns.holders) > 0 || (!s->is_withdrawn && precedes(n, l))) {
         if (!s->is_disk_stuck) barrier_send_busy(n, l);
         k->is_timed = true;
         return;
@@ -292,7 +287,7 @@ static void reserve_with_grant(struct node *n, struct lock_state *s)
 void lock_step(struct node *n)
 {
     struct lock *k = n->lock;
-    const bool has_waiters = atomic_load(&k->shared.waiters) > 0;
+    const bool has_waiters = atomic_load(&k->shared.turns.waiters) > 0;
     k->is_active |= has_waiters || barrier_has_lock_request(n);
     if (!k->is_active) return;
     detect_stall(n);

@@ -55,13 +55,10 @@ static bool is_overdue(struct node *n, uint32_t timeouts)
 static void begin_turn(struct turns *t, enum strict_refusal refusal)
 {
     struct strict_gate *g = &t->gate;
-    REQUIRE(atomic_load(&g->holders) == 0);
+    REQUIRE(atomic_load(&g->turns.holders) == 0);
     t->deadline_ms = 0;
     g->refusal = refusal;
-    spinlock_take(&g->queue);
-    atomic_fetch_add(&g->holders, atomic_exchange(&g->waiters, 0));
-    atomic_fetch_add(&g->begun, 1);
-    spinlock_give(&g->queue);
+    (void)turn_begin(&g->turns);
 }
 
 /* What is known to stand in the way of a majority. */
@@ -92,15 +89,15 @@ static void refuse_waiters(struct node *n)
 static bool request_lock(struct node *n)
 {
     struct turns *t = n->turns;
-    const bool has_waiters = atomic_load(&t->gate.waiters) > 0;
+    const bool has_waiters = atomic_load(&t->gate.turns.waiters) > 0;
     voter_set_urgent(n, has_waiters);
     if (!has_waiters) t->deadline_ms = 0;
-    if (!has_waiters || atomic_load(&t->gate.holders) > 0) return false;
+    if (!has_waiters || atomic_load(&t->gate.turns.holders) > 0) return false;
     if (!electorate_is_enrolled(n)) {
         if (is_overdue(n, ADMISSION_TIMEOUTS)) refuse_waiters(n);
         return false;
     }
-    t->lock_turn = region_lock_request(node_admission(n).lock);
+    t->lock_turn = turn_request(&node_admission(n).lock->turns);
     t->stage = TURN_LOCKING;
     return true;
 }
@@ -134,8 +131,8 @@ static bool take_lock(struct node *n)
 {
     struct turns *t = n->turns;
     const struct region_lock *lock = node_admission(n).lock;
-    if (!region_lock_has_begun(lock, t->lock_turn)) return false;
-    if (!electorate_is_enrolled(n) || atomic_load(&t->gate.waiters) == 0) return leave_lock(n);
+    if (!turn_has_begun(&lock->turns, t->lock_turn)) return false;
+    if (!electorate_is_enrolled(n) || atomic_load(&t->gate.turns.waiters) == 0) return leave_lock(n);
     if (lock_is_bypassed(n)) { /* a turn would displace that of the node which really has the lock */
         begin_turn(t, STRICT_BEHIND);
         return leave_lock(n);
@@ -159,7 +156,7 @@ static bool take_lock(struct node *n)
 void turns_seal(struct node *n)
 {
     struct turns *t = n->turns;
-    if (t->stage == TURN_RUNNING && atomic_load(&t->gate.holders) == 0) {
+    if (t->stage == TURN_RUNNING && atomic_load(&t->gate.turns.holders) == 0) {
         t->append = n->commits.appended + keyspace_is_dirty(n->keyspace);
         if (t->append > n->commits.synced) staging_expedite(n, t->append);
         t->stage = TURN_SYNCING;
@@ -217,7 +214,7 @@ static bool end_turn(struct node *n)
     const bool is_confirmed = !is_late && is_majority(n, tally.accepted);
     const bool may_win = t->has_own_vote && is_majority(n, electorate_size(n) - tally.refused);
     if (!is_confirmed && !is_late && may_win) return false;
-    const uint64_t turn = atomic_load(&t->gate.begun);
+    const uint64_t turn = atomic_load(&t->gate.turns.begun);
     if (!is_confirmed) atomic_store(&t->gate.failed, turn);
     if (!is_confirmed) voter_note_failure(n);
     atomic_store(&t->gate.ended, turn);
@@ -239,7 +236,7 @@ bool turns_step(struct node *n)
 
 bool turns_is_timed(const struct node *n)
 {
-    return n->turns->stage != TURN_IDLE || atomic_load(&n->turns->gate.waiters) > 0;
+    return n->turns->stage != TURN_IDLE || atomic_load(&n->turns->gate.turns.waiters) > 0;
 }
 
 static void release(struct node *n)

@@ -95,7 +95,7 @@ static void put_persistence(struct buffer *out, const struct sources *from)
 {
     const struct service_info *info = &from->info;
     bool full = status_writes_refused(from->session->service) == ERR_FULL;
-    put_number(out, "loading", from->session->is_loading);
+    put_number(out, "loading", status_is_loading(from->session->service));
     put_number(out, "async_loading", 0);
     put_number(out, "rdb_changes_since_last_save", 0);
     put_number(out, "rdb_bgsave_in_progress", 0);

@@ -15,7 +15,7 @@ static const char wrong_pass[] = "WRONGPASS invalid username-password pair or us
 static void set_user(struct resp_session *s, const struct user *user)
 {
     command_set_user(&s->context, user);
-    s->needs_slow_path = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
+    s->needs_slow_path |= !s->context.is_unrestricted;
     atomic_store(&s->client.user, user);
 }
 

@@ -3,9 +3,9 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "command/consistency.h"
 #include "command/dispatcher.h"
 #include "command/key_locks.h"
+#include "command/waits.h"
 #include "os/clock.h"
 #include "os/loop.h"
 #include "resp/shared.h"
@@ -57,7 +57,7 @@ struct worker {
     struct verifier verifier;
     struct scheduler scheduler;
     struct key_locks locks;
-    struct barrier_queue barriers;
+    struct wait_queue waits;
     struct dispatcher *values, *events; /* as in struct service */
     uint64_t dispatch_ms;               /* when the dispatchers are due */
     uint64_t announced;                 /* the last feed change that this thread has announced */
@@ -104,7 +104,7 @@ static void finish_begin(struct worker *w, uint64_t deadline_ms)
 static void quit(struct worker *w)
 {
     connections_close_all(&w->connections);
-    barrier_queue_close(&w->barriers);
+    wait_queue_close(&w->waits);
     uv_close((uv_handle_t *)&w->async, NULL);
     uv_close((uv_handle_t *)&w->sweep, NULL);
     uv_close((uv_handle_t *)&w->dispatch_timer, NULL);
@@ -206,7 +206,7 @@ static void sync_fed(struct worker *w)
     if (!standby_claim(server->standby)) return;
     count_busy(w, w->connections.fed_at_us);
     (void)watermark_unregister(w->waiter); /* the next thread to run the loop sends replies and registers again */
-    w->barriers.needs_step = false;        /* the commit is that step */
+    w->waits.needs_step = false;           /* the commit is that step */
     standby_leave(server->standby, &w->async, WATERMARK_BLOCK_US);
     node_thread_commit(server->node_thread, FLUSH_SYNCING_WORKER);
     standby_return(server->standby);
@@ -246,11 +246,17 @@ static void on_commit_early(void *context)
     commit_fed(context, false);
 }
 
+static uint64_t node_clock_ms(void *server)
+{
+    (void)server;
+    return clock_ms();
+}
+
 /* If the turn was reserved, there is nothing to send, and an inline step saves waking the node thread. A commit that
  * commit_fed has left to that thread may be too large for one. */
-static void step_for_barriers(struct worker *w)
+static void step_for_waits(struct worker *w)
 {
-    w->barriers.needs_step = false;
+    w->waits.needs_step = false;
     if (keyspace_is_dirty(w->server->keyspace))
         node_thread_note_dirty(w->server->node_thread);
     else
@@ -265,7 +271,7 @@ static void on_prepare(uv_prepare_t *prepare)
     const struct feed *feed = keyspace_feed(w->server->keyspace);
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
-    if (w->barriers.needs_step) step_for_barriers(w);
+    if (w->waits.needs_step) step_for_waits(w);
     arm_dispatchers(w);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->announced) {
@@ -304,7 +310,7 @@ static void on_async(uv_async_t *async)
     take_arrivals(w, arrivals, moved);
     if (asked_to_end_killed) connections_end_killed(&w->connections);
     send_replies(w);
-    barrier_queue_resume(&w->barriers);
+    wait_queue_resume(&w->waits);
     finish_begin(w, finish_deadline_ms);
     if (asked_to_quit) quit(w);
 }
@@ -357,7 +363,7 @@ static enum err connections_open(struct worker *w)
                      .sample = &server->sample,
                      .locks = w->locks.users ? &w->locks : NULL,
                      .claims = &server->claims,
-                     .barriers = &w->barriers,
+                     .waits = &w->waits,
                      .shard_table = server->settings->shard_table,
                      .consistency = server->settings->consistency,
                      .ignores_id_header = server->settings->ignores_id_header,
@@ -411,8 +417,8 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     w->waiter = &w->server->watermark.waiters[options->number];
     w->locks.users = big_reader_key_lock_users(w->server->big_reader_lock);
     random_init(&w->random, options->random_seed);
-    barrier_queue_init(&w->barriers, &(struct barrier_queue_options){ w->server->admission, clock_ms,
-                                                                      connection_is_closed, w->server->strict_gate });
+    wait_queue_init(&w->waits, &(struct wait_queue_options){ w->server->admission, w->server->strict_gate,
+                                                             node_clock_ms, connection_is_closed });
     verifier_init(&w->verifier, &w->loop, options->server);
     w->command_stats = command_stats_new(&w->server->resp->stats);
     if (!w->command_stats || dispatchers_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
@@ -487,7 +493,7 @@ void worker_end_killed(struct worker *w)
 void worker_notify(struct worker *w)
 {
     if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_wake(&w->async);
-    if (barrier_queue_claim_wakeup(&w->barriers)) loop_wake(&w->async);
+    if (wait_queue_claim_wakeup(&w->waits)) loop_wake(&w->async);
 }
 
 void worker_quit(struct worker *w)

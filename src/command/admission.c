@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/admission.h"
+
+#include "command/key_locks.h"
+#include "command/memory.h"
+#include "node/meters.h"
+
+static bool may_wait_for_peers(const struct command_context *c)
+{
+    const struct wait_queue *q = c->service->waits;
+    return q && !c->is_atomic && !atomic_load(&q->options.admission.reads->is_alone);
+}
+
+/* --- The initial sync (node/peers/initial_sync.h) --- */
+
+static uint64_t wall_ms(const struct command_context *c)
+{
+    return c->service->ops->wall_us(c->service->server) / 1000;
+}
+
+static void on_loading_wait_ended(void *context)
+{
+    struct command_context *c = context;
+    c->waits.loading_timeout_ms = status_is_loading(c->service) ? wall_ms(c) : 0;
+    blocked_complete(&c->blocked);
+}
+
+/* A client whose wait has just timed out is refused at once, so that a pipeline waits once. */
+static enum request_verdict await_initial_sync(struct command_context *c)
+{
+    const struct service *service = c->service;
+    if (wall_ms(c) - c->waits.loading_timeout_ms < LOADING_WAIT_MS) return ADMIT_LOADING;
+    blocked_prepare(&c->blocked);
+    void *handle =
+        service->ops->await_clear(service->worker, service->is_loading, LOADING_WAIT_MS, on_loading_wait_ended, c);
+    return blocked_on(&c->blocked, handle, service->ops->await_clear_cancel) == ERR_OK ? ADMIT_WAIT : ADMIT_LOADING;
+}
+
+/* --- Stalls, restarts and fences (node/replication/catch_up.h) --- */
+
+/* A node gets a turn only after it has caught up. A delayed pipeline waits as a whole: if its client gave up between an
+ * INCR that ran and an EXPIRE that waited, the key would be left without a TTL. */
+static bool needs_catch_up(const struct command_context *c, const struct request_profile *r)
+{
+    const struct service *service = c->service;
+    if (!service->may_be_behind || r->level >= CONSISTENCY_EXACT || c->waits.hold == HOLD_FEED) return false;
+    if (r->use == USES_NO_VALUES && !(service->input == INPUT_DELAYED && r->is_followed)) return false;
+    return may_wait_for_peers(c) && catch_up_is_needed(service->waits->options.admission.catch_up, waits_now_ms(c));
+}
+
+static enum request_verdict await_catch_up(struct command_context *c)
+{
+    stats_add(c->service->stats, STAT_catch_up_waits, 1);
+    waits_await_round(c, WAIT_CATCH_UP);
+    return ADMIT_WAIT;
+}
+
+bool command_await_unfenced(struct command_context *c)
+{
+    if (!c->service->waits || c->is_atomic || waits_now_ms(c) < c->waits.fence_wait_ms) return false;
+    waits_await_round(c, WAIT_CATCH_UP);
+    return true;
+}
+
+/* --- Consistency levels --- */
+
+bool command_needs_barrier(const struct command_context *c)
+{
+    return !c->waits.covers_input && c->waits.hold == HOLD_NONE && may_wait_for_peers(c);
+}
+
+bool command_await_barrier(struct command_context *c)
+{
+    if (!c->waits.covers_input) c->waits.fell_back = false;
+    if (!command_needs_barrier(c)) return false;
+    c->waits.covers_input = true;
+    stats_add(c->service->stats, STAT_barrier_waits, 1);
+    waits_await_round(c, WAIT_BARRIER);
+    return true;
+}
+
+/* A node without peers needs no region lock, but its strict turns still decide whether it is a majority. */
+static enum request_verdict await_level(struct command_context *c, enum consistency level)
+{
+    if (level == CONSISTENCY_LOCAL) return ADMIT_RUN;
+    if (level == CONSISTENCY_FRESH) return command_await_barrier(c) ? ADMIT_WAIT : ADMIT_RUN;
+    const enum wait_kind kind = level == CONSISTENCY_STRICT ? WAIT_STRICT : WAIT_LOCK;
+    if (c->waits.hold == HOLD_FEED && c->waits.held == kind) return ADMIT_RUN;
+    command_end_feed(c, false);
+    c->waits.fell_back = false;
+    if (kind == WAIT_LOCK ? !may_wait_for_peers(c) : !c->service->waits) return ADMIT_RUN;
+    if (waits_await_turn(c, kind)) return ADMIT_WAIT;
+    return c->waits.hold == HOLD_NONE ? ADMIT_NO_REPLICAS : ADMIT_RUN;
+}
+
+/* The reply to a strict command waits for the outcome of the turn in which it runs. */
+static void note_turn(struct command_context *c, enum consistency level)
+{
+    if (level != CONSISTENCY_STRICT || !command_holds_strict_turn(c)) return;
+    c->waits.last_turn = atomic_load(&c->service->waits->options.strict->turns.begun);
+    if (c->waits.first_turn == 0) c->waits.first_turn = c->waits.last_turn;
+}
+
+/* --- Requests --- */
+
+static enum request_verdict await_keys(struct command_context *c, const struct request_profile *r)
+{
+    if (r->locks != 0) key_locks_take(c->service, r->locks);
+    if (!r->list_keys || !key_claims_exist(c->service)) return ADMIT_RUN;
+    const enum err err = command_await_keys(c, r->list_keys, r->request);
+    return err == ERR_OK ? ADMIT_RUN : err == ERR_PARTIAL ? ADMIT_WAIT : ADMIT_NO_MEMORY;
+}
+
+static enum request_verdict decide(struct command_context *c, const struct request_profile *r)
+{
+    if (r->use == USES_NO_DATA) return ADMIT_RUN;
+    /* The client closed its connection during a stall, and may have retried elsewhere (node/stall.h). */
+    if (r->writes && c->service->input == INPUT_ABANDONED) return ADMIT_ABANDONED;
+    if (r->use == USES_ALL_VALUES && status_is_loading(c->service)) return await_initial_sync(c);
+    if (r->is_queued) return ADMIT_RUN;
+    if (needs_catch_up(c, r)) return await_catch_up(c);
+    enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
+    if (verdict == ADMIT_RUN) verdict = await_keys(c, r);
+    if (verdict != ADMIT_RUN) return verdict;
+    if ((r->cost.stored > 0 || r->cost.working > 0) && command_reserve(c, r->cost) != ERR_OK) return ADMIT_NO_MEMORY;
+    note_turn(c, r->level);
+    return ADMIT_RUN;
+}
+
+enum request_verdict command_admit(struct command_context *c, const struct request_profile *r)
+{
+    REQUIRE(!c->is_atomic);
+    const enum request_verdict verdict = decide(c, r);
+    if (verdict == ADMIT_RUN || verdict == ADMIT_WAIT) return verdict;
+    stats_add(c->service->stats, STAT_requests_discarded, verdict == ADMIT_ABANDONED);
+    stats_add(c->service->stats, STAT_strict_refusals, verdict == ADMIT_NO_REPLICAS);
+    command_release_keys(c); /* it may have waited for them */
+    return verdict;
+}
+
+/* A command that has begun has to finish, with a majority or without. */
+bool command_admit_slice(struct command_context *c, enum consistency level)
+{
+    struct client_waits *w = &c->waits;
+    if (level < CONSISTENCY_EXACT || w->hold != HOLD_NONE) return true;
+    if (level == CONSISTENCY_STRICT && (w->first_turn == 0 || w->ran_unadmitted)) return true;
+    const enum request_verdict verdict = w->request.number > 0 ? ADMIT_WAIT : await_level(c, level);
+    w->ran_unadmitted |= verdict == ADMIT_NO_REPLICAS;
+    note_turn(c, level);
+    return verdict != ADMIT_WAIT;
+}
+
+const char *command_refusal_text(const struct command_context *c, enum request_verdict verdict)
+{
+    static const char *const no_replicas[] = {
+        [STRICT_NO_MAJORITY] = "NOREPLICAS no majority of the region's members answers; the command has not run",
+        [STRICT_NOT_ENROLLED] = "NOREPLICAS this node has yet to catch up with enough members, or in a new cluster "
+                                "with all of --peers; the command has not run",
+        [STRICT_BEHIND] =
+            "NOREPLICAS this node is still catching up, or its disk is full or stuck; the command has not run",
+        [STRICT_UNSUPPORTED] = "NOREPLICAS strict needs --reclaim on, on all members of the region; the command has "
+                               "not run",
+    };
+    if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
+    if (verdict == ADMIT_LOADING) return "this node is still receiving the cluster's data; retry, or use another node";
+    REQUIRE(verdict == ADMIT_NO_REPLICAS && c->waits.refusal != STRICT_ADMITTED);
+    return no_replicas[c->waits.refusal];
+}
+
+/* --- Replies --- */
+
+/* A member that has just lost its link may still answer replays without a witness (node/ids/id_lease.h). */
+static bool may_hold_lease(const struct view_member *m)
+{
+    return !m->is_self && ((m->heard && !m->is_stopped) || m->last_heard_ms < METER_LEASE_MS);
+}
+
+/* A peer that lacks the deletion or replacement of a meter would check the client's next events against the old ids.
+ * The wait is limited, and is skipped without memory, since the write has been applied. */
+static bool await_connected_peers(struct command_context *c, uint64_t commit)
+{
+    c->has_replaced_meter = false;
+    if (!c->service->waits) return false;
+    struct ack_wanted wanted = { .commit = commit, .timeout_ms = METER_LEASE_MS };
+    const struct view *view = c->service->ops->view(c->service->server);
+    for (uint32_t i = 0; i < view->ring_count; i++) wanted.peers += may_hold_lease(view->ring[i]);
+    view_drop(view);
+    return wanted.peers > 0 && command_await_replicas(c, wanted) == ERR_OK;
+}
+
+enum reply_verdict command_release_replies(struct command_context *c, uint64_t commit, bool may_block)
+{
+    struct client_waits *w = &c->waits;
+    if (c->has_replaced_meter && may_block) w->awaits_peers = await_connected_peers(c, commit);
+    if (w->awaits_peers && !c->blocked.is_ready) return REPLIES_WAIT;
+    w->awaits_peers = false;
+    if (w->first_turn == 0) return REPLIES_LEAVE;
+    if (waits_await_outcome(c)) return REPLIES_WAIT;
+    const bool is_confirmed =
+        !w->ran_unadmitted && strict_gate_is_confirmed(c->service->waits->options.strict, w->first_turn);
+    waits_drop_outcome(c);
+    return is_confirmed ? REPLIES_LEAVE : REPLIES_UNCONFIRMED;
+}
+
+/* --- Connections --- */
+
+void command_end_client(struct command_context *c)
+{
+    command_release_keys(c);
+    command_end_feed(c, false);
+    waits_drop_outcome(c);
+}
+
+bool command_client_has_closed(const struct command_context *c)
+{
+    return c->service->waits && c->service->waits->options.is_closed(c->blocked.wake_context);
+}

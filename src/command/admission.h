@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admission: decides when a request may run, and when its reply may leave. Both protocols and the simulator use it.
+ *
+ * A protocol validates, authorizes and routes a request, describes it, and calls command_admit. It runs the handler,
+ * and then holds the reply for as long as command_release_replies says. Those two functions list the checks in order.
+ *
+ *  (1) A request that waits or is refused has changed nothing. One that waits is dispatched again when it wakes.
+ *  (2) A read barrier covers all input that had arrived when it was requested, so a pipeline waits once.
+ *  (3) An atomic section never waits; its request is admitted before it begins.
+ *  (4) A request waits for its keys last, so that it holds no key lock while it waits for the node. */
+#ifndef QUIPU_COMMAND_ADMISSION_H
+#define QUIPU_COMMAND_ADMISSION_H
+
+#include "command/context.h"
+
+#define LOADING_WAIT_MS 1000u
+#define UNCONFIRMED_TEXT                                                                                               \
+    "UNCONFIRMED the command ran, but no majority of the region confirmed it; it may count later, so retry only with " \
+    "an id"
+
+/* How a request depends on the values that the node holds. */
+enum data_use {
+    USES_NO_DATA,      /* such as PING */
+    USES_NO_VALUES,    /* an increment without conditions, which may run on a node that is behind */
+    USES_KNOWN_VALUES, /* it needs recent values, but only of keys that have arrived during an initial sync */
+    USES_ALL_VALUES,
+};
+
+struct request_profile {
+    enum consistency level;
+    enum data_use use;
+    bool writes;
+    bool is_queued;          /* it runs later, in a transaction that is admitted as a whole */
+    bool is_followed;        /* by more of the client's input */
+    lock_set locks;          /* of its keys; needed only while key_locks_are_on */
+    claim_lister *list_keys; /* lists its keys and their modes; NULL: it has none, or claims them itself */
+    const void *request;     /* for list_keys */
+    struct write_cost cost;  /* to reserve, for writes that the keyspace does not see as one */
+};
+
+enum request_verdict {
+    ADMIT_RUN,  /* under the request's key locks */
+    ADMIT_WAIT, /* the client is blocked */
+    ADMIT_ABANDONED,
+    ADMIT_LOADING,
+    ADMIT_NO_REPLICAS,
+    ADMIT_NO_MEMORY,
+};
+
+MUST_USE enum request_verdict command_admit(struct command_context *c, const struct request_profile *r);
+/* The message for a verdict that refuses, other than ADMIT_NO_MEMORY. */
+const char *command_refusal_text(const struct command_context *c, enum request_verdict verdict);
+/* Before each further slice of a request. False: the client is blocked. Under `exact` and `strict`, other nodes take
+ * their turns between the slices, unless the client has kept the turn. */
+bool command_admit_slice(struct command_context *c, enum consistency level);
+
+enum reply_verdict {
+    REPLIES_LEAVE,       /* once wait_commit is durable (context.h) */
+    REPLIES_WAIT,        /* ask again when the session is woken */
+    REPLIES_UNCONFIRMED, /* they leave, but UNCONFIRMED_TEXT replaces those of strict commands */
+};
+
+/* Whether the session has to ask command_release_replies before it sends more output. */
+static inline bool command_holds_replies(const struct command_context *c)
+{
+    return c->waits.first_turn > 0 || c->has_replaced_meter || c->waits.awaits_peers;
+}
+/* `commit` covers the writes of the held replies. may_block: no command of the client is blocked. */
+MUST_USE enum reply_verdict command_release_replies(struct command_context *c, uint64_t commit, bool may_block);
+
+static inline bool command_holds_strict_turn(const struct command_context *c)
+{
+    return c->waits.hold != HOLD_NONE && c->waits.held == WAIT_STRICT;
+}
+
+/* A session reports its input before and after each feed, for rule (2). */
+static inline void command_note_input(struct command_context *c, size_t bytes)
+{
+    c->waits.covers_input &= bytes <= c->waits.input_bytes;
+    c->waits.confirms_input &= bytes <= c->waits.input_bytes;
+    c->waits.input_bytes = bytes;
+}
+
+/* Call at the end of each feed: the client leaves its turn, unless its command has slices left. */
+static inline void command_end_feed(struct command_context *c, bool has_slices_left)
+{
+    if (c->waits.hold != HOLD_NONE && has_slices_left)
+        c->waits.hold = HOLD_SLICES;
+    else if (c->waits.hold != HOLD_NONE)
+        waits_leave_turn(c);
+}
+/* For a client that has gone: ends its waits, and gives up its keys and its turn. */
+void command_end_client(struct command_context *c);
+
+/* Whether the context waits for nothing, and holds no lock or unfinished work. */
+static inline bool command_context_is_idle(const struct command_context *c)
+{
+    return !c->blocked.handle && c->waits.hold == HOLD_NONE && !c->jobs && !c->has_atomic_writes &&
+           c->claim.state == CLAIM_NONE && !command_holds_replies(c);
+}
+
+static inline bool status_is_loading(const struct service *service)
+{
+    return service->is_loading && atomic_load(service->is_loading);
+}
+
+/* --- For a handler that has changed nothing. If the last two return true, the client is blocked. --- */
+
+/* False if a read barrier would add nothing, or is not possible here. */
+bool command_needs_barrier(const struct command_context *c);
+bool command_await_barrier(struct command_context *c);
+/* After ERR_FENCED. False: report the error. */
+bool command_await_unfenced(struct command_context *c);
+
+/* Whether the client has closed its end of the connection. It costs a system call. */
+bool command_client_has_closed(const struct command_context *c);
+
+#endif

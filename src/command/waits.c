@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/waits.h"
+
+#include "command/context.h"
+
+#define FENCE_PAUSE_MS 1000u /* so that a pipeline times out once, and not once per write */
+
+static bool is_turn(enum wait_kind kind)
+{
+    return kind == WAIT_LOCK || kind == WAIT_STRICT;
+}
+
+static struct turn_queue *turns_of(const struct wait_queue *q, enum wait_kind kind)
+{
+    REQUIRE(is_turn(kind));
+    return kind == WAIT_LOCK ? &q->options.admission.lock->turns : &q->options.strict->turns;
+}
+
+static struct barrier_rounds *rounds_of(const struct wait_queue *q, enum wait_kind kind)
+{
+    REQUIRE(kind == WAIT_BARRIER || kind == WAIT_CATCH_UP);
+    return kind == WAIT_BARRIER ? q->options.admission.reads : &q->options.admission.catch_up->rounds;
+}
+
+void wait_queue_init(struct wait_queue *q, const struct wait_queue_options *options)
+{
+    *q = (struct wait_queue){ .options = *options };
+    for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) {
+        TAILQ_INIT(&q->lists[kind].waits);
+        q->lists[kind].reached = is_turn(kind)          ? &turns_of(q, kind)->begun
+                                 : kind == WAIT_OUTCOME ? &options->strict->ended
+                                                        : &rounds_of(q, kind)->ended;
+    }
+}
+
+void wait_queue_close(struct wait_queue *q)
+{
+    for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) {
+        struct wait_list *list = &q->lists[kind];
+        if (is_turn(kind) && list->requested > 0) turn_cancel(turns_of(q, kind), list->requested);
+        list->requested = 0;
+    }
+}
+
+bool wait_queue_claim_wakeup(struct wait_queue *q)
+{
+    bool wakes = false;
+    for (struct wait_list *list = q->lists; list < q->lists + WAIT_KINDS; list++) {
+        const uint64_t number = atomic_load(&list->awaited);
+        wakes |= number > 0 && atomic_load(list->reached) >= number && atomic_exchange(&list->awaited, 0) > 0;
+    }
+    return wakes;
+}
+
+/* A thread that saw an earlier number may have claimed this one's wakeup, so the worker asks for it again. */
+static bool is_reached_or_arm(struct wait_list *list, uint64_t number)
+{
+    if (atomic_load(list->reached) >= number) return true;
+    atomic_store(&list->awaited, number);
+    return atomic_load(list->reached) >= number;
+}
+
+static void enqueue(struct command_context *c, struct client_wait *w, enum wait_kind kind, uint64_t number)
+{
+    REQUIRE(w->number == 0);
+    *w = (struct client_wait){ .context = c, .kind = kind, .number = number };
+    TAILQ_INSERT_TAIL(&c->service->waits->lists[kind].waits, w, entry);
+}
+
+static void dequeue(void *wait)
+{
+    struct client_wait *w = wait;
+    if (w->number > 0) TAILQ_REMOVE(&w->context->service->waits->lists[w->kind].waits, w, entry);
+    w->number = 0;
+}
+
+static void block(struct command_context *c, enum wait_kind kind)
+{
+    enqueue(c, &c->waits.request, kind, c->service->waits->lists[kind].requested);
+    blocked_prepare(&c->blocked);
+    REQUIRE(blocked_on(&c->blocked, &c->waits.request, dequeue) == ERR_OK);
+}
+
+uint64_t waits_now_ms(const struct command_context *c)
+{
+    return c->service->waits->options.now_ms(c->service->server);
+}
+
+/* --- Rounds --- */
+
+void waits_await_round(struct command_context *c, enum wait_kind kind)
+{
+    struct wait_queue *q = c->service->waits;
+    struct wait_list *list = &q->lists[kind];
+    const uint64_t round = barrier_request(rounds_of(q, kind));
+    if (TAILQ_EMPTY(&list->waits)) atomic_store(&list->awaited, round);
+    q->needs_step |= TAILQ_EMPTY(&list->waits) || round > list->requested;
+    list->requested = round;
+    block(c, kind);
+}
+
+static void note_round(struct wait_queue *q, const struct client_wait *w)
+{
+    struct command_context *c = w->context;
+    const bool is_complete = barrier_is_complete(rounds_of(q, w->kind), w->number);
+    if (w->kind == WAIT_BARRIER) {
+        c->waits.fell_back = !is_complete;
+        stats_add(c->service->stats, STAT_barrier_fallbacks, !is_complete);
+    } else if (!is_complete) {
+        c->waits.fence_wait_ms = waits_now_ms(c) + FENCE_PAUSE_MS;
+    }
+}
+
+/* --- Turns --- */
+
+static void leave(struct wait_queue *q, enum wait_kind kind)
+{
+    q->needs_step |= kind == WAIT_LOCK ? region_lock_leave(q->options.admission.lock) : turn_leave(turns_of(q, kind));
+}
+
+static bool enter_lock(struct command_context *c)
+{
+    struct wait_queue *q = c->service->waits;
+    struct region_lock *lock = q->options.admission.lock;
+    const bool has_entered = region_lock_enter(lock, waits_now_ms(c), q->lists[WAIT_LOCK].has_turn);
+    if (!has_entered) leave(q, WAIT_LOCK);
+    c->waits.fell_back = has_entered && atomic_load(&lock->is_partial);
+    stats_add(c->service->stats, STAT_lock_fallbacks, c->waits.fell_back);
+    stats_add(c->service->stats, STAT_lock_waits, !has_entered);
+    return has_entered;
+}
+
+bool waits_await_turn(struct command_context *c, enum wait_kind kind)
+{
+    struct wait_queue *q = c->service->waits;
+    struct wait_list *list = &q->lists[kind];
+    REQUIRE(c->waits.hold == HOLD_NONE);
+    if (kind == WAIT_STRICT && list->has_turn) {
+        c->waits.refusal = q->options.strict->refusal;
+        if (c->waits.refusal != STRICT_ADMITTED) return false;
+        atomic_fetch_add(&turns_of(q, kind)->holders, 1);
+    } else if (kind == WAIT_STRICT || !enter_lock(c)) {
+        if (list->requested == 0) {
+            list->requested = turn_request(turns_of(q, kind));
+            atomic_store(&list->awaited, list->requested);
+            q->needs_step = true;
+        }
+        block(c, kind);
+        return true;
+    }
+    c->waits.hold = HOLD_FEED;
+    c->waits.held = kind;
+    return false;
+}
+
+void waits_leave_turn(struct command_context *c)
+{
+    REQUIRE(c->waits.hold != HOLD_NONE);
+    c->waits.hold = HOLD_NONE;
+    leave(c->service->waits, c->waits.held);
+}
+
+/* Turns do not overlap, so any earlier one that a client waits for has ended, and has woken the worker. */
+bool waits_await_outcome(struct command_context *c)
+{
+    struct client_waits *w = &c->waits;
+    if (is_reached_or_arm(&c->service->waits->lists[WAIT_OUTCOME], w->last_turn)) return false;
+    if (w->outcome.number == 0) enqueue(c, &w->outcome, WAIT_OUTCOME, w->last_turn);
+    return true;
+}
+
+void waits_drop_outcome(struct command_context *c)
+{
+    dequeue(&c->waits.outcome);
+    c->waits.first_turn = c->waits.last_turn = 0;
+    c->waits.ran_unadmitted = false;
+}
+
+/* --- Resuming --- */
+
+/* The turn belongs to the worker, so it ends even if its clients have gone or cannot be fed. */
+static void resume_turn(struct wait_queue *q, enum wait_kind kind)
+{
+    struct wait_list *list = &q->lists[kind];
+    const uint64_t turn = list->requested;
+    if (turn == 0 || !is_reached_or_arm(list, turn)) return;
+    list->requested = 0;
+    list->has_turn = true;
+    for (struct client_wait *w; (w = TAILQ_FIRST(&list->waits)) != NULL && w->number == turn;) {
+        dequeue(w);
+        blocked_complete(&w->context->blocked);
+    }
+    list->has_turn = false;
+    leave(q, kind);
+}
+
+static void resume_waits(struct wait_queue *q, enum wait_kind kind)
+{
+    struct wait_list *list = &q->lists[kind];
+    for (struct client_wait *w; (w = TAILQ_FIRST(&list->waits)) != NULL && is_reached_or_arm(list, w->number);) {
+        if (kind != WAIT_OUTCOME) note_round(q, w);
+        dequeue(w);
+        (kind == WAIT_OUTCOME ? blocked_wake : blocked_complete)(&w->context->blocked);
+    }
+}
+
+void wait_queue_resume(struct wait_queue *q)
+{
+    for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) (is_turn(kind) ? resume_turn : resume_waits)(q, kind);
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/admission.h"
+
+#include "command/memory.h"
+#include "resp/call.h"
+#include "resp/claims.h"
+#include "resp/consistency.h"
+#include "resp/cost.h"
+#include "resp/locking.h"
+#include "resp/transaction.h"
+
+#define EVENT_WORDS_MAX 7u /* with AT and ID */
+
+static bool increment_is_conditional(const struct request *q, const struct command *c)
+{
+    if (c->traits & TRAIT_RECORDS_EVENT) return q->argc == EVENT_WORDS_MAX;
+    return c->traits & TRAIT_TTL_OPTION &&
+           (request_has_word(q, "lbound") || request_has_word(q, "ubound") || request_has_word(q, "enx"));
+}
+
+/* Clients send EXPIRE once, after the INCR that created the counter. That INCR was accepted during the initial sync, so
+ * rejecting the EXPIRE would leave a rate limit that never resets. A transaction is rejected whole, which has no such
+ * effect. */
+static bool sets_ttl_of_known_key(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    struct read_result reading;
+    int64_t ttl;
+    if (!(c->traits & TRAIT_SETS_TTL) || c->flags & COMMAND_DENYOOM) return false; /* not SETEX */
+    if (transaction_length(s) >= 0 || bytes_to_int64(request_arg(q, 2), &ttl) != ERR_OK || ttl <= 0) return false;
+    return command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &reading) == ERR_OK && reading.exists;
+}
+
+static enum data_use data_use_of(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (c->traits & TRAIT_INCREMENTS) {
+        if (increment_is_conditional(q, c)) return USES_ALL_VALUES;
+        /* A delayed INCREX compares expiry times (commands/expiry.c). */
+        return c->traits & TRAIT_TTL_OPTION && s->service->input == INPUT_DELAYED ? USES_KNOWN_VALUES : USES_NO_VALUES;
+    }
+    /* The commands of a transaction were checked against the initial sync when they were queued. */
+    if (c->traits & TRAIT_RUNS_QUEUE) return transaction_length(s) >= 0 ? USES_KNOWN_VALUES : USES_NO_DATA;
+    if (command_scope(c) == SCOPE_NONE) return USES_NO_DATA;
+    return status_is_loading(s->service) && sets_ttl_of_known_key(s, q, c) ? USES_KNOWN_VALUES : USES_ALL_VALUES;
+}
+
+enum request_verdict request_admit(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    const struct claimant claimant = { q, c, command_may_replace(c) };
+    const bool is_exec = c->traits & TRAIT_RUNS_QUEUE;
+    struct request_profile profile = {
+        .level = s->consistency,
+        .use = data_use_of(s, q, c),
+        .writes = is_exec ? transaction_writes(s) : command_may_write(c),
+        .is_queued = s->transaction && !is_exec && transaction_length(s) >= 0,
+        .is_followed = q->end < s->input_bytes,
+        .list_keys = is_exec ? NULL : claimant_list_keys,
+        .request = &claimant,
+    };
+    /* Scripts and EXEC take their locks in their atomic section, and check the claims under them. */
+    if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT)) profile.locks = request_locks(s, q, c);
+    /* DEL works key by key, so the keyspace cannot admit it as a whole. */
+    if (c->handler == keys_del && command_is_capped(&s->context)) profile.cost = request_cost(s, q);
+    const enum request_verdict verdict = command_admit(&s->context, &profile);
+    if (verdict == ADMIT_WAIT) {
+        session_note_call(s, c);
+        consistency_repeat_later(s);
+    } else if (verdict == ADMIT_RUN && profile.level == CONSISTENCY_STRICT && profile.use != USES_NO_DATA &&
+               !profile.is_queued && command_holds_strict_turn(&s->context)) {
+        held_replies_open(s);
+    }
+    return verdict;
+}

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admission: describes a request to command_admit (command/admission.h), from its row in the command table. Private to
+ * resp. */
+#ifndef QUIPU_RESP_ADMISSION_H
+#define QUIPU_RESP_ADMISSION_H
+
+#include "resp/handler.h"
+
+/* c is the request's command or subcommand, and its arity has been checked. After ADMIT_WAIT the session is paused,
+ * and parses the request again when it wakes. */
+MUST_USE enum request_verdict request_admit(struct resp_session *s, const struct request *q, const struct command *c);
+
+#endif
