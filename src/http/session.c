@@ -278,7 +278,9 @@ static bool read_key(struct exchange *x)
 static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
 {
     buffer_clear(&s->names);
-    if (x->use != USES_NO_DATA && !x->parses_first && !(read_key(x) && exchange_admit(x, false))) return;
+    /* An abandoned write is refused whatever its body holds. */
+    const bool is_described = !x->parses_first || x->service->input == INPUT_ABANDONED;
+    if (x->use != USES_NO_DATA && is_described && !(read_key(x) && exchange_admit(x, false))) return;
     if (x->is_admin) audit(s);
     handle(x);
     REQUIRE(x->use == USES_NO_DATA || x->is_admitted || x->is_deferred || s->answer.status >= 300);
