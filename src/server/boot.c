@@ -2,6 +2,7 @@
 #include "server/boot.h"
 
 #include "node/cluster_id.h"
+#include "node/pod.h"
 #include "os/entropy.h"
 #include "os/log.h"
 #include "os/loop.h"
@@ -97,6 +98,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .stats = stats,
     };
     enum err err = node_new(&options, &b->node);
+    if (err == ERR_OK && s->kubernetes_account[0] != '\0') node_runs_in_pod(b->node);
     if (err == ERR_OK) keyspace_limit_bytes(node_keyspace(b->node), s->max_memory);
     if (err == ERR_OK) keyspace_limit_ids(node_keyspace(b->node), s->id_window_ms, s->id_memory);
     if (err != ERR_OK) (void)snprintf(ret_error, BOOT_ERROR_BYTES, "cannot start: %s", err_text(err));

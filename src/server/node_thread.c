@@ -5,6 +5,7 @@
 #include "net/links.h"
 #include "net/names.h"
 #include "node/barrier_rounds.h"
+#include "node/pod.h"
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/loop.h"
@@ -664,6 +665,14 @@ enum err node_thread_seed(struct node_thread *nt, const char *address, bool from
         (struct event){ .kind = EVENT_SEED, .as.seed = { .address = post->address, .from_discovery = from_discovery } };
     inbox_post(nt, post);
     return ERR_OK;
+}
+
+void node_thread_report_pods(struct node_thread *nt, uint64_t count)
+{
+    uv_mutex_lock(&nt->lock);
+    node_report_pods(nt->node, count);
+    uv_mutex_unlock(&nt->lock);
+    node_thread_note_dirty(nt);
 }
 
 enum err node_thread_admin_request(struct node_thread *nt, enum admin_request_kind kind, struct bytes name,

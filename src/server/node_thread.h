@@ -68,6 +68,8 @@ MUST_USE enum err node_thread_admin_request(struct node_thread *nt, enum admin_r
 /* Waits for peers to acknowledge writes. A second call from the same thread, with NULL for `wanted`, ends the wait. */
 MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted,
                                   struct node_request *request);
+/* As node_report_pods. */
+void node_thread_report_pods(struct node_thread *nt, uint64_t count);
 /* Refuses writes from now on. */
 void node_thread_refuse_writes(struct node_thread *nt);
 /* Notifies the peers and syncs the journal, then calls `stopped`. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/scaling.h"
 
+#include "node/pod.h"
 #include "os/log.h"
 
 #include <stddef.h>
@@ -88,8 +89,11 @@ static void on_read(uv_work_t *work, int status)
     REQUIRE(status == 0); /* it is never cancelled */
     s->is_reading = false;
     if (s->result != ERR_OK && (!s->has_failed || s->phase == SCALING_DECIDING))
-        log_event(LOG_WARN, "cannot read the StatefulSet's replicas, so removed pods remain members: {detail}",
-                  log_kind("replicas_unknown"), log_text("detail", s->error));
+        log_event(
+            LOG_WARN,
+            "cannot read the StatefulSet's replicas, so removed pods remain members, and an empty pod waits for a "
+            "peer: {detail}",
+            log_kind("replicas_unknown"), log_text("detail", s->error));
     s->has_failed = s->result != ERR_OK;
     const bool is_known = s->result == ERR_OK && s->replicas > 0;
     const bool is_removed = is_known && s->source->pod.ordinal >= s->replicas;
@@ -97,6 +101,7 @@ static void on_read(uv_work_t *work, int status)
     case SCALING_OFF:
         break;
     case SCALING_RUNNING:
+        if (!is_removed) node_thread_report_pods(s->node_thread, is_known ? (uint64_t)s->replicas : PODS_UNKNOWN);
         if (is_known && !is_removed) forget_removed(s);
         break;
     case SCALING_SIGNALLED:
@@ -132,11 +137,11 @@ void scaling_tick(struct scaling *s)
 {
     if (s->phase != SCALING_RUNNING || s->is_reading) return;
     const struct view *view = node_thread_view(s->node_thread);
-    bool may_be_removed = false;
+    bool is_needed = view->awaits_first_peer;
     for (uint32_t i = 0; i < view->members_count; i++)
-        may_be_removed |= is_down_from(s, &view->members[i], s->source->pod.ordinal);
+        is_needed |= is_down_from(s, &view->members[i], s->source->pod.ordinal);
     view_drop(view);
-    if (may_be_removed) begin_read(s);
+    if (is_needed) begin_read(s);
 }
 
 void scaling_terminate(struct scaling *s)

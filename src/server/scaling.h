@@ -5,8 +5,10 @@
  *  (1) On SIGTERM, a removed node leaves the cluster. It retries until a remaining peer has all its data on disk.
  *  (2) A remaining node forgets a removed member that is down: one that had crashed, or could not leave in time.
  *  (3) If the number is 0 or cannot be read, no pod counts as removed.
+ *  (4) The node is told the number, since a pod may found a cluster alone only if it is 1 (node/pod.h).
  *
- * It runs on the main loop, and reads the number at startup, on SIGTERM and while a higher ordinal is down. */
+ * It runs on the main loop, and reads the number at startup, on SIGTERM, while a higher ordinal is down, and until the
+ * node has met a peer. */
 #ifndef QUIPU_SERVER_SCALING_H
 #define QUIPU_SERVER_SCALING_H
 

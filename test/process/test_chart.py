@@ -91,6 +91,17 @@ def test_a_node_accepts_the_flags_and_the_secret(cluster, tmp_path):
         assert node.redis(password=(tmp_path / key).read_text()).info("memory")["maxmemory"] == 100000000
 
 
+@pytest.mark.parametrize("values, name", [("replicas=1", "quipu"), ("shards=2", "quipu-shard1")])
+def test_pods_may_read_their_number_and_find_peers_that_are_not_ready(values, name):
+    """An empty pod needs one or the other to become ready (test_stateful_set.py)."""
+    objects = render(values)
+    assert "QUIPU_KUBERNETES_ACCOUNT" in [item["name"] for item in pod_of(objects, name)["containers"][0]["env"]]
+    rule, = objects["Role", "quipu"]["rules"]
+    assert "statefulsets/scale" in rule["resources"] and name in rule["resourceNames"]
+    assert objects["StatefulSet", name]["spec"]["podManagementPolicy"] == "Parallel"
+    assert objects["Service", "quipu-peers"]["spec"]["publishNotReadyAddresses"]
+
+
 def test_shards_cover_the_slots_and_scaling_restarts_no_pod():
     small, large = render("shards=3,replicas=1"), render("shards=3,replicas=4")
     assert pod_of(small, "quipu-shard2") == pod_of(large, "quipu-shard2")

@@ -2,6 +2,7 @@
 """--kubernetes-account, against a mock of the Kubernetes API. `./dev test kubernetes` uses the real one."""
 import http.server
 import json
+import shutil
 import signal
 import ssl
 import subprocess
@@ -11,6 +12,7 @@ import pytest
 
 from certificates import Authority
 from cluster import QUIPU, Cluster, Node, clean_environment, wait_counts, wait_mesh
+from support.levels import REFUSED, STRICT, TOLERANT, ask, wait_strict
 from test_names import with_own
 from waiting import eventually
 
@@ -18,6 +20,7 @@ from waiting import eventually
 class Scale(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         api = self.server
+        api.requests += 1
         status, body = 200, {"kind": "Scale", "spec": {"replicas": api.replicas} if api.replicas else {}}
         if self.path != "/apis/apps/v1/namespaces/shop/statefulsets/my-quipu/scale":
             status, body = 404, {"kind": "Status", "message": "not found"}
@@ -44,27 +47,44 @@ def api(tmp_path):
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Scale) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
         server.replicas, server.token, server.account = 0, "first", authority.folder
+        server.requests = 0
         threading.Thread(target=server.serve_forever, args=[0.05]).start()
         yield server
         server.shutdown()
 
 
-def start_pods(cluster, api, count):
-    """Pods share a port, so each has its own loopback address. Pod N has counted N + 1."""
+def publish(cluster, pods):
+    """The DNS records of the pods that are not pending: one for each, and one of the Service for all."""
+    (cluster.folder / "hosts").write_text("".join(f"{pod.host} {pod.id.split(':')[0]} peers\n" for pod in pods))
+
+
+def new_pods(cluster, api, count, *settings):
+    """Pods share a port, so each has its own loopback address. Their peers are those that the chart sets."""
     api.replicas, port = count, cluster.new().port
     hosts = {f"my-quipu-{ordinal}.peers": f"127.0.1.{ordinal + 1}" for ordinal in range(count)}
-    (cluster.folder / "hosts").write_text("".join(f"{address} {name}\n" for name, address in hosts.items()))
+    publish(cluster, [])
+    (cluster.folder / "nsswitch.conf").write_text("hosts: files\n")
+    prefix = [*with_own(cluster.folder / "hosts", "/etc/hosts"),
+              *with_own(cluster.folder / "nsswitch.conf", "/etc/nsswitch.conf")]
     variables = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(api.server_port)}
     pods = []
     for name, address in hosts.items():
-        flags = ["--node-id", f"{name}:{port}", "--listen", f"{address}:{port}", "--peers", f"my-quipu-0.peers:{port}",
-                 "--discover", "off", "--kubernetes-account", api.account, *Cluster.QUICK]
-        pod = Node(cluster, port, flags, variables, name, with_own(cluster.folder / "hosts", "/etc/hosts"))
+        flags = ["--node-id", f"{name}:{port}", "--listen", f"{address}:{port}", "--discover", "off",
+                 "--peers", f"my-quipu-0.peers:{port},peers:{port}", "--kubernetes-account", api.account,
+                 *Cluster.QUICK, *settings]
+        pod = Node(cluster, port, flags, variables, name, prefix)
         pod.host = address
         pod.http = pod.new_http()
         cluster.nodes.append(pod)
-        pods.append(pod.start())
-    wait_mesh(pods)
+        pods.append(pod)
+    return pods
+
+
+def start_pods(cluster, api, count, *settings):
+    """Pod N has counted N + 1."""
+    pods = new_pods(cluster, api, count, *settings)
+    publish(cluster, pods)
+    wait_mesh([pod.start() for pod in pods])
     for ordinal, pod in enumerate(pods):
         pod.wait_ready()
         pod.increment(ordinal + 1)
@@ -122,6 +142,50 @@ def test_other_pods_stop_without_leaving(cluster, api, replicas, token):
     second.stop()
     eventually(lambda: states(first) == ["alive", "down"])
     assert bool(second.log_lines("cannot read .* status 403: forbidden by the test")) == (token != "first")
+
+
+def reserve(pod):
+    return ask(pod, "INCREX", "budget", "BYINT", 100, "UBOUND", 100)
+
+
+@pytest.mark.parametrize("ordinal, token", [(0, "first"), (0, "another"), (1, "first")],
+                         ids=["first pod", "without the API", "second pod"])
+def test_an_empty_pod_waits_for_its_pending_peers(cluster, api, ordinal, token):
+    pods = new_pods(cluster, api, 3, *STRICT, *TOLERANT)
+    publish(cluster, pods)
+    empty = wait_strict([pod.start() for pod in pods])[ordinal]
+    assert reserve(empty) == b"*2\r\n:100\r\n:100\r\n"
+    for pod in pods:
+        pod.kill()
+    shutil.rmtree(empty.data)
+    publish(cluster, [empty])
+    api.token, api.requests = token, 0
+    empty.start()
+    eventually(lambda: api.requests > 0)
+    assert reserve(empty).startswith(REFUSED)
+    answer = empty.http.get("/readyz")
+    assert answer.status == 503 and b"no peer reached yet" in answer.body
+    publish(cluster, pods)
+    wait_strict([pod if pod is empty else pod.start() for pod in pods])
+    empty.wait_ready()
+    assert reserve(empty) == b"*2\r\n:100\r\n:0\r\n"
+
+
+def test_a_single_pod_founds_a_cluster_and_then_needs_no_api(cluster, api):
+    pod, = start_pods(cluster, api, 1, *STRICT)
+    pod.stop()
+    api.token = "another"
+    pod.start().wait_ready()
+    assert wait_strict([pod])[0].count() == 1
+
+
+def test_scaling_to_one_replica_ends_the_wait_for_peers(cluster, api):
+    pod = new_pods(cluster, api, 3, *STRICT)[0]
+    publish(cluster, [pod])
+    assert reserve(pod.start()).startswith(REFUSED)
+    api.replicas = 1
+    pod.wait_ready()
+    assert reserve(pod) == b"*2\r\n:100\r\n:100\r\n"
 
 
 @pytest.mark.parametrize("node_id, message", [("localhost", "must start with the pod's name"),

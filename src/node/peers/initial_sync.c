@@ -2,6 +2,7 @@
 #include "node/peers/initial_sync.h"
 
 #include "node/context.h"
+#include "node/pod.h"
 
 #define CONNECT_WAIT_MS 750u  /* less than a client waits, so an unreachable peer causes no error */
 #define NO_PROGRESS_MS 60000u /* a peer scans its whole keyspace before it sends the first block */
@@ -12,8 +13,10 @@ struct initial_sync {
     atomic_bool is_loading; /* initial_sync_blocks, for other threads */
     bool serves_partial;    /* the setting: clients never wait */
     bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
-    bool needs_peer;        /* (6): it started empty, and has had no digest */
+    bool needs_peer;        /* (6), (7): it started empty, and has had no digest */
     bool is_first_seed;     /* its list of peers starts with its own name */
+    bool was_empty;         /* at the start */
+    bool has_other_pods;    /* (7): as far as it knows */
     bool is_unfinished;     /* the marker of (5) */
     bool marker_due;        /* ... has changed and is not in the journal yet */
     uint64_t connect_by_ms; /* first connection attempts are awaited until then */
@@ -83,7 +86,9 @@ void initial_sync_start(struct node *n)
     struct initial_sync *s = n->initial_sync;
     const uint64_t held = sequences_held(n);
     s->is_new = s->is_unfinished || held == replicas_version(n->replicas, n->own)->known;
-    s->needs_peer = held == 0 && n->members.forget_after_ms > 0 && !s->serves_partial;
+    s->was_empty = held == 0;
+    s->has_other_pods &= n->members.members_count == 0;
+    s->needs_peer = s->was_empty && (n->members.forget_after_ms > 0 || s->has_other_pods) && !s->serves_partial;
     s->began_ms = n->now_ms;
     s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS;
     if (s->is_unfinished || (held == 0 && !membership_is_alone(&n->members))) set_state(n, SYNC_CONNECTING);
@@ -171,7 +176,9 @@ static bool awaits_digest(const struct node *n, bool untried_only)
 bool initial_sync_awaits_peer(const struct node *n)
 {
     const struct membership *m = &n->members;
-    if (!n->initial_sync->needs_peer || m->contacts_count == 0) return false;
+    if (!n->initial_sync->needs_peer) return false;
+    if (n->initial_sync->has_other_pods) return true;
+    if (m->contacts_count == 0) return false;
     const bool is_founder = n->initial_sync->is_first_seed || m->contacts[0].reached_self; /* seeds are added first */
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
@@ -179,6 +186,28 @@ bool initial_sync_awaits_peer(const struct node *n)
         if (contact_is_configured(c) && !c->reached_self && !(is_founder && c->is_seed)) return true;
     }
     return false;
+}
+
+bool initial_sync_awaits_first_member(const struct node *n)
+{
+    return membership_awaits_first_peer(&n->members) ||
+           (n->initial_sync->has_other_pods && n->members.members_count == 0);
+}
+
+void node_runs_in_pod(struct node *n)
+{
+    REQUIRE(!n->started);
+    n->initial_sync->has_other_pods = true;
+}
+
+void node_report_pods(struct node *n, uint64_t count)
+{
+    struct initial_sync *s = n->initial_sync;
+    REQUIRE(n->started);
+    if (!s->has_other_pods || count > 1 || (count == PODS_UNKNOWN && s->was_empty)) return;
+    s->has_other_pods = s->needs_peer = false;
+    n->wake.readiness = true;
+    n->view_version++;
 }
 
 /* --- Transitions --- */

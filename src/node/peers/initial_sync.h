@@ -10,7 +10,9 @@
  *  (5) The journal marks a sync as unfinished before its first block, so it resumes after a restart.
  *  (6) Where machines are replaced automatically, an empty node is not ready before it has a peer's digest. Otherwise a
  *      rollout with a wrong peer name would replace every node by an empty one. The node that its own list of peers
- *      names first is exempt, so that a cluster can be founded one node at a time. */
+ *      names first is exempt, so that a cluster can be founded one node at a time.
+ *  (7) A pod (node/pod.h) that has never had a member has no majority, and is not ready if it is empty, unless its
+ *      StatefulSet has one replica. If that number cannot be read, only a pod with data counts as alone. */
 #ifndef QUIPU_NODE_PEERS_INITIAL_SYNC_H
 #define QUIPU_NODE_PEERS_INITIAL_SYNC_H
 
@@ -31,8 +33,10 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l);
 void initial_sync_step(struct node *n, bool timed);
 /* Whether reads, resets and conditional writes must wait. */
 bool initial_sync_blocks(const struct node *n);
-/* Whether (6) keeps the node from being ready. */
+/* Whether (6) or (7) keeps the node from being ready. */
 bool initial_sync_awaits_peer(const struct node *n);
+/* Whether the node has never had a member, although it has configured peers or (7) applies. */
+bool initial_sync_awaits_first_member(const struct node *n);
 /* By sequence numbers, so an estimate. 100 only if no sync is pending. */
 uint32_t initial_sync_percent(const struct node *n);
 enum sync_state initial_sync_state(const struct node *n);

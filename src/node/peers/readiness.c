@@ -102,7 +102,7 @@ static void review_members(struct node *n)
         reachable += member_is_reachable(m);
         review_settings(n, m);
     }
-    const bool awaits_first_peer = membership_awaits_first_peer(&n->members);
+    const bool awaits_first_peer = initial_sync_awaits_first_member(n);
     const bool is_refused = membership_is_refused(&n->members);
     n->view_version += awaits_first_peer != r->awaits_first_peer || is_refused != r->is_refused;
     r->awaits_first_peer = awaits_first_peer;

@@ -2,6 +2,7 @@
 #include "node/strict/electorate.h"
 
 #include "node/context.h"
+#include "node/peers/initial_sync.h"
 #include "node/peers/region.h"
 #include "node/staging.h"
 
@@ -83,7 +84,7 @@ uint32_t electorate_size(const struct node *n)
 bool electorate_is_enrolled(const struct node *n)
 {
     const struct electorate *e = n->electorate;
-    return e->size == 1 ? !membership_awaits_first_peer(&n->members) : e->enrolled_id == e->id;
+    return e->size == 1 ? !initial_sync_awaits_first_member(n) : e->enrolled_id == e->id;
 }
 
 bool electorate_was_ever_enrolled(const struct node *n)

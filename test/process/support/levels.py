@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clusters and clients for tests of the consistency levels."""
+import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
 from raw_resp import Raw
@@ -7,6 +8,9 @@ from waiting import eventually
 
 EXACT = ("--consistency", "exact")
 PATIENT = ("--barrier-timeout-ms", 60000, "--peer-timeout-ms", 60000)  # so that a busy machine causes no fallback
+STRICT = ("--consistency", "strict")
+TOLERANT = ("--barrier-timeout-ms", 1000)  # so that a busy machine does not count as a second failure
+REFUSED, UNCONFIRMED = b"-NOREPLICAS ", b"-UNCONFIRMED "
 STALL_S = 0.9  # longer than an idle node can overlook
 TOKEN_BUCKET = """local left = tonumber(redis.call('GET', KEYS[1]) or ARGV[1])
     if left == 0 then return 0 end
@@ -30,6 +34,17 @@ def start(cluster, count, *flags):
 
 def connect(node):
     return Raw(node.host, node.port)
+
+
+def ask(node, *command):
+    with contextlib.closing(connect(node)) as client:
+        return client.ask(*command)
+
+
+def wait_strict(nodes):
+    for node in nodes:
+        eventually(lambda: node.http.get("/count?consistency=strict").status == 200, 15, f"{node.id} has a majority")
+    return nodes
 
 
 def on_all(nodes, function, clients_per_node=4):
