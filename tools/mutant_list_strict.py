@@ -31,7 +31,7 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
     ("strict_one_source", "a node enrols with half of the members", ELECTORATE,
      "2 * enrolled_sources < e->size) return;", "2 * enrolled_sources + 1 < e->size) return;"),
     ("strict_fresh_node_is_alone", "a node that has not met its configured peers runs no turn", ELECTORATE,
-     "e->size == 1 ? !membership_awaits_first_peer(&n->members) :", "e->size == 1 ? true :"),
+     "e->size == 1 ? !initial_sync_awaits_first_member(n) :", "e->size == 1 ? true :"),
     ("strict_backup_stays_enrolled", "a restored directory has no enrolment", "src/node/identity.c",
      "    if (may_be_outdated) electorate_discard(n);\n", ""),
     ("strict_empty_sources_count", "only members that have enrolled before count as sources", ELECTORATE,
@@ -66,9 +66,22 @@ MEMBERS = tuple(Mutant(*fields, scenario="SIM-43f") for fields in (
      ": e->enrolled_id == e->id;", ": e->enrolled_id != 0;"),
 ))
 
+LEARNERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
+    ("strict_joiner_counts", "a member that joins is a learner", ELECTORATE,
+     ".is_learner = hash != 0 && admits_learners };", ".is_learner = hash != 0 && admits_learners && n->failed };"),
+    ("strict_joiner_asks_early", "a new node asks for floors once it has caught up", ELECTORATE,
+     "state != SYNC_CONNECTING && state != SYNC_LOADING;", "state != SYNC_CONNECTING;"),
+    ("strict_forgets_learners", "a restarted node still knows the learners", ELECTORATE,
+     "if (e->seats[i].is_learner) put_marker(", "if (e->seats[i].is_learner && n->failed) put_marker("),
+    ("strict_promotes_too_many", "learners are promoted only if they can enrol", ELECTORATE,
+     "2 * voters >= full_size ||", "2 * voters + 1 >= full_size ||"),
+    ("strict_promotion_unannounced", "a voter that has missed a promotion learns of it", ELECTORATE,
+     "    if (e->size <= EAGER_MEMBERS_MAX) announce(n);\n", "    if (n->failed) announce(n);\n"),
+))
+
 PARTIAL_DELTA = tuple(Mutant(*fields, scenario="SIM-43g") for fields in (
     ("strict_trusts_version", "a version without `complete` does not prove that a node has a write", FRONTIER,
      "return p.known >= other.known && p.complete >= other.complete;", "return p.known >= other.known;"),
 ))
 
-STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY + RACES + MEMBERS + PARTIAL_DELTA
+STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY + RACES + MEMBERS + LEARNERS + PARTIAL_DELTA

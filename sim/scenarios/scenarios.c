@@ -133,6 +133,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43e", "a node that fails in its strict turn causes no error on the others", scenario_strict_races },
     { "SIM-43f", "strict commands follow changes and returns of members", scenario_strict_with_changed_members },
     { "SIM-43g", "... and for the writes that an interrupted delta omits", scenario_strict_with_partial_delta },
+    { "SIM-43h", "a joining member counts toward the majority once it has caught up", scenario_strict_with_learners },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

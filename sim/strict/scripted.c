@@ -145,7 +145,7 @@ void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
     run_return(seed, tally);
 }
 
-/* --- Interrupted deltas --- */
+/* --- Learners --- */
 
 static void write_usage(struct sim *s, uint32_t first, uint32_t count)
 {
@@ -155,6 +155,100 @@ static void write_usage(struct sim *s, uint32_t first, uint32_t count)
         REQUIRE(sim_add(s, 0, name, 1) == ERR_OK);
     }
 }
+
+static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
+{
+    if (node > 1) return;
+    scenario_expect(c->sim, !reply || *reply == REPLY_ACKNOWLEDGED, "a join causes no error on n0 and n1");
+    scenario_expect(c->sim, c->sim->now_ms - sent_ms < 1000, "their clients wait under a second");
+}
+
+/* n2 is down, and the data takes seconds to transfer. */
+static struct strict_clients start_with_backlog(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients =
+        start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
+    clients.is_resting = true;
+    serve(&clients, 100);
+    write_usage(clients.sim, 0, 20000);
+    sim_run_ms(clients.sim, 10000);
+    sim_kill(clients.sim, 2);
+    clients.is_resting = false;
+    serve(&clients, 1000);
+    return clients;
+}
+
+static bool is_loading(struct sim *s, uint32_t node)
+{
+    return atomic_load(node_loading_flag(sim_node(s, node)));
+}
+
+static void run_replacement(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients = start_with_backlog(seed, tally);
+    struct sim *s = clients.sim;
+    clients.observe = expect_no_error;
+    sim_start(s, sim_add_node(s));
+    serve(&clients, 1000);
+    scenario_expect(s, is_loading(s, 3), "the new node is still catching up");
+    scenario_expect(s, serves(&clients, 3, 60000), "it serves once it has caught up");
+    serve(&clients, SIM_PEER_TIMEOUT_MS);
+    sim_forget(s, 0, "n2:1");
+    serve(&clients, 1000);
+    sim_kill(s, 0);
+    serve(&clients, 1000);
+    scenario_expect(s, serves(&clients, 3, 1000), "it votes");
+    finish(&clients);
+}
+
+/* Two of five could not vouch for the new nodes, so those stay learners until n2 is back. */
+static void run_two_joins(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = clients.sim;
+    sim_kill(s, 2);
+    serve(&clients, 1000);
+    clients.observe = expect_no_error;
+    sim_start(s, sim_add_node(s));
+    sim_start(s, sim_add_node(s));
+    serve(&clients, 2000);
+    clients.observe = NULL;
+    sim_kill(s, 1);
+    sim_start(s, 1);
+    scenario_expect(s, serves(&clients, 1, 3000), "a restart does not promote the learners");
+    sim_start(s, 2);
+    scenario_expect(s, serves(&clients, 3, REPAIR_MS_MAX) && serves(&clients, 4, 1000), "the third member does");
+    finish(&clients);
+}
+
+/* n3 is promoted while n2 is cut off, and dies before n2 returns. Only n2 has clients then. */
+static void run_missed_promotion(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = clients.sim;
+    const uint32_t added = sim_add_node(s);
+    sim_isolate(s, 2);
+    serve(&clients, 2 * SIM_PEER_TIMEOUT_MS);
+    sim_start(s, added);
+    scenario_expect(s, serves(&clients, added, REPAIR_MS_MAX) && serves(&clients, 0, 1000), "three of four serve");
+    clients.is_resting = true;
+    serve(&clients, 1000);
+    sim_kill(s, added);
+    sim_heal_all(s);
+    clients.is_resting = false;
+    clients.idle_nodes = 1u << 0 | 1u << 1;
+    scenario_expect(s, serves(&clients, 2, REPAIR_MS_MAX), "the returning node learns of the promotion");
+    finish(&clients);
+}
+
+void scenario_strict_with_learners(uint64_t seed, struct tally *tally)
+{
+    run_replacement(seed, tally);
+    run_two_joins(seed, tally);
+    run_missed_promotion(seed, tally);
+}
+
+/* --- Interrupted deltas --- */
 
 static uint64_t version_of_n0(struct sim *s, uint32_t node)
 {

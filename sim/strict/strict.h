@@ -20,6 +20,8 @@ void scenario_strict_races(uint64_t seed, struct tally *tally);
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally);
 /* Nodes that disagree on the members, or have not enrolled since a removal, acknowledge nothing. */
 void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally);
+/* One of three members is down, and the others serve without an error while new nodes catch up. */
+void scenario_strict_with_learners(uint64_t seed, struct tally *tally);
 /* A node dies in the middle of a delta, so the survivors' versions cover entries that they lack. */
 void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally);
 

@@ -13,7 +13,7 @@ from typing import Optional
 STEPS = 150
 MUTATIONS = ("half_suffices", "floor_unchecked", "only_own_writes", "votes_before_sync", "restart_clears_floor",
              "empty_disk_votes", "one_source_fewer", "any_member_list", "fresh_node_is_alone",
-             "empty_sources_count")
+             "empty_sources_count", "new_node_has_learners")
 
 Writes = frozenset[int]
 Members = frozenset[int]
@@ -33,6 +33,8 @@ class Turn:
 class Node:
     joined: Members
     removed: Members = frozenset()
+    learners: Members = frozenset()    # they have joined, but do not count yet
+    promoted: Members = frozenset()    # the former learners
     held: Writes = frozenset()
     disk: Writes = frozenset()
     floor: Writes = frozenset()        # a turn must have seen these to get this node's vote
@@ -41,7 +43,7 @@ class Node:
     turn: Optional[Turn] = None
 
     def members(self) -> Members:
-        return self.joined - self.removed
+        return self.joined - self.removed - self.learners
 
 
 class World:
@@ -56,14 +58,19 @@ class World:
     def is_enrolled(self, node: Node) -> bool:
         if len(node.joined) == 1:  # it has configured peers, and has met none
             return self.mutation == "fresh_node_is_alone"
-        return node.enrolled_for == node.members()
+        return node.enrolled_for == node.members() or len(node.members()) == 1
 
     def agree(self, a: Node, b: Node) -> bool:
         return a.members() == b.members() or self.mutation == "any_member_list"
 
     def learn(self, node: Node, joined: Members, removed: Members) -> None:
         before = node.members()
+        if self.is_enrolled(node) or self.mutation == "new_node_has_learners":
+            node.learners |= joined - node.joined
         node.joined, node.removed = node.joined | joined, node.removed | removed
+        self.note_change(node, before)
+
+    def note_change(self, node: Node, before: Members) -> None:
         if node.members() != before:
             node.sources = {}
             if node.turn:
@@ -73,6 +80,13 @@ class World:
 
     def gossip(self, name: int, peer: int) -> None:
         self.learn(self.nodes[name], self.nodes[peer].joined, self.nodes[peer].removed)
+
+    def promote(self, name: int, _: int) -> None:
+        """At any time: waiting until the learners have caught up serves only availability."""
+        node = self.nodes[name]
+        before = node.members()
+        node.promoted, node.learners = node.promoted | node.learners, frozenset()
+        self.note_change(node, before)
 
     def replicate(self, name: int, peer: int) -> None:
         self.nodes[name].held |= self.nodes[peer].disk
@@ -130,6 +144,8 @@ class World:
         node = self.nodes[name]
         node.held, node.turn, node.sources = node.disk, None, {}
         node.floor = frozenset() if self.mutation == "restart_clears_floor" else node.disk
+        if self.mutation == "promotion_not_journaled":
+            node.learners |= node.promoted
 
     def partition(self, name: int, _: int) -> None:
         self.group = [other for other in self.nodes if other == name or self.random.random() < 0.6]
@@ -162,11 +178,14 @@ class World:
             self.learn(self.nodes[name], frozenset(), frozenset({peer}))
 
     def is_right(self) -> bool:
-        steps = (self.gossip, self.replicate, self.enrol, self.run, self.vote, self.whole_turn, self.restart,
-                 self.partition, self.lose_disk, self.join, self.remove)
-        weights = [8, 8, 16, 3, 6, 8, 1, 4] + [self.random.choice((0, 1, 2)) for _ in range(3)]
+        steps = (self.gossip, self.promote, self.replicate, self.enrol, self.run, self.vote, self.whole_turn,
+                 self.restart, self.partition, self.lose_disk, self.join, self.remove)
+        weights = [8, 6, 8, 16, 3, 6, 8, 1, 4] + [self.random.choice((0, 1, 2)) for _ in range(3)]
         for step in self.random.choices(steps, weights, k=STEPS):
             step(self.random.choice(self.group), self.random.choice(self.group))
+        return self.satisfies_oracle()
+
+    def satisfies_oracle(self) -> bool:
         writers = [turn for turn in self.acknowledged if turn.write is not None]
         return (all(turn.acknowledged <= turn.shown for turn in self.acknowledged)
                 and all(a.write in b.shown or b.write in a.shown for a in writers for b in writers))

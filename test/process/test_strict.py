@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The level `strict` on real nodes: it keeps every acknowledged write through failures, or says that it cannot."""
-import contextlib
 import shutil
 import threading
 import time
@@ -12,24 +11,10 @@ from cluster import wait_mesh
 from raw_resp import encode
 from sharding import start_shards
 from support.hosts import cut, start_hosts  # noqa: F401 (fixture)
-from support.levels import PATIENT, TOKEN_BUCKET, connect, on_all
+from support.levels import (PATIENT, REFUSED, STRICT, TOKEN_BUCKET, TOLERANT, UNCONFIRMED, ask, connect, on_all,
+                            wait_strict)
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import SLOW, eventually
-
-STRICT = ("--consistency", "strict")
-TOLERANT = ("--barrier-timeout-ms", 1000)  # so that a busy machine does not count as a second failure
-REFUSED, UNCONFIRMED = b"-NOREPLICAS ", b"-UNCONFIRMED "
-
-
-def ask(node, *command):
-    with contextlib.closing(connect(node)) as client:
-        return client.ask(*command)
-
-
-def wait_strict(nodes):
-    for node in nodes:
-        eventually(lambda: node.http.get("/count?consistency=strict").status == 200, 15, f"{node.id} has a majority")
-    return nodes
 
 
 def start(cluster, count, *flags):
@@ -193,6 +178,23 @@ def test_a_new_node_replaces_a_dead_one(cluster):
     wait_strict([a, b, d])
     a.kill()
     assert ask(d, "INCR", "k") == b":2\r\n"
+
+
+def test_a_joining_member_does_not_count_until_it_has_caught_up(cluster):
+    a, b, c = start(cluster, 3, *TOLERANT)
+    assert ask(a, "INCR", "k") == b":1\r\n"
+    c.kill()
+    a.freeze()  # so that d can send its greeting, but gets no data
+    d = cluster.new(*STRICT, *TOLERANT, peers=[a]).start()
+    connect(d).ask_all([("QUIPU.CONSISTENCY", "local"), ("GET", "k")])  # waits for the first attempt to connect
+    d.freeze()
+    a.thaw()
+    eventually(lambda: d.id in a.members() and d.id in b.members())
+    wait_strict([a, b])
+    with Counting([a, b]):
+        d.thaw()
+        wait_strict([d])
+    assert ask(d, "GET", "busy") == ask(a, "GET", "busy")
 
 
 def test_a_node_that_has_never_met_its_peers_refuses(cluster):

@@ -7,10 +7,14 @@
  *  (3) To enrol, it merges the floors (voter.h) of other members: of half of the electorate, counting only those that
  *      have enrolled before. Every majority includes one of them. In a new cluster there are none, so the floors of
  *      all members also suffice, once every configured peer has answered.
- *  (4) A node that has configured peers and has never met one has no electorate. */
+ *  (4) A node that expects peers and has never met one has no electorate.
+ *  (5) For a node that is enrolled, a member that joins is a learner, and not part of the electorate. A new node asks
+ *      for floors only once it has caught up. The learners are promoted when all that are connected have asked and
+ *      can enrol, or when a voter counts them. The journal records that before the node reveals its floor. */
 #ifndef QUIPU_NODE_STRICT_ELECTORATE_H
 #define QUIPU_NODE_STRICT_ELECTORATE_H
 
+#include "cluster/membership.h"
 #include "cluster/message.h"
 #include "node/strict/frontier.h"
 
@@ -21,10 +25,11 @@ void electorate_enrol(struct node *n, struct frontier *floor, bool is_urgent);
 
 uint64_t electorate_id(const struct node *n);   /* a hash, never 0 */
 uint32_t electorate_size(const struct node *n); /* including this node */
+bool electorate_includes(const struct node *n, const struct member *m);
 bool electorate_is_enrolled(const struct node *n);
 bool electorate_was_ever_enrolled(const struct node *n);
 
-/* The enrolment is an item of the members record. */
+/* The enrolment and each learner are items of the members record. */
 void electorate_write(const struct node *n, struct buffer *out);
 bool electorate_recover(struct node *n, const struct member_item *item); /* false: it is another item */
 void electorate_discard(struct node *n);

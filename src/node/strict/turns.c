@@ -67,7 +67,7 @@ static enum strict_refusal find_obstacle(const struct node *n)
     uint32_t connected = 1, able = 1;
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        if (!region_includes(m) || m->coordination.is_silent) continue;
+        if (!electorate_includes(n, m) || m->coordination.is_silent) continue;
         connected++;
         able += (l->options & OPTION_STRICT) != 0;
     }
@@ -177,7 +177,7 @@ static struct tally collect_votes(struct node *n)
     if (!t->has_own_vote || !electorate_is_enrolled(n)) return tally;
     t->request.id.electorate = electorate_id(n);
     FOR_EACH_PEER (n, l) {
-        if (!region_includes(&n->members.members[l->member])) continue;
+        if (!electorate_includes(n, &n->members.members[l->member])) continue;
         vote_link_ask(n, l, &t->request);
         const enum vote_message reply = vote_link_reply_to(&l->votes, t->request.id);
         tally.accepted += reply == VOTE_ACCEPT;
