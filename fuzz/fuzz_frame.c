@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A peer sends a node arbitrary bytes. The node must keep accepting increments, and must keep a second peer's link
- * unless a replica was reassigned or that peer was removed. The replies, notices and state must not depend on how the
- * stream is split.
+ * unless a replica was reassigned or that peer was removed.
+ *
+ * The node commits and schedules its requests after each read, so its replies may depend on which frames a read
+ * completes. The stream is therefore fed in three ways:
+ *
+ *  (1) It is split at arbitrary bytes, and at the frame boundaries before those. Everything must be the same.
+ *  (2) It is fed whole. The notices, the state and the replies that do not depend on commits must be the same.
  *
  * Input: a byte of HOW flags, a byte that selects the split, and then the raw stream or, with HOW_FRAMED, a list of
  * frames without headers: kind, length (two bytes), body. The mutator edits that list and forges bodies. */
@@ -12,6 +17,8 @@
 #include "test/unit/node/mock_peer.h"
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_RELAY = 16 };
+
+enum feeding { FEED_WHOLE, FEED_SPLIT, FEED_FRAMES, FEED_COUNT };
 
 #define KINDS (FRAME_VOTE + 1) /* including the invalid kind 0 */
 
@@ -43,6 +50,16 @@ static enum frame_kind kind_of(uint8_t byte)
     return (enum frame_kind)(byte % KINDS);
 }
 
+/* A horizon makes the node trim a block to what it has not merged yet. That changes the result only if the peer's
+ * blocks contradict each other, as forged ones do. */
+static bool has_collected(const struct mock_env *w)
+{
+    for (uint32_t i = 1; i < replicas_count(w->node->replicas); i++) {
+        if (version_collected(replicas_version(w->node->replicas, i)) > 0) return true;
+    }
+    return false;
+}
+
 /* Builds the byte stream from the input. */
 static void stream_from(struct bytes input, bool framed, struct buffer *out)
 {
@@ -62,19 +79,28 @@ static void stream_from(struct bytes input, bool framed, struct buffer *out)
     }
 }
 
-/* Collects the node's replies, except those that depend on commit timing or on which names were new in a step. */
-static void collect_answers(struct mock_link *l, struct buffer *out)
+static bool depends_on_commits(enum frame_kind kind)
+{
+    return kind == FRAME_DIGEST || kind == FRAME_BLOCK || kind == FRAME_HISTORY || kind == FRAME_STABLE ||
+           kind == FRAME_REPLICATED || kind == FRAME_LZ4 || kind == FRAME_STATUS || kind == FRAME_SCRIPTS ||
+           kind == FRAME_BARRIER || kind == FRAME_VOTE || kind == FRAME_MEMBERS || kind == FRAME_RANGE_REQUEST ||
+           kind == FRAME_RESYNC || kind == FRAME_CHECKPOINT || kind == FRAME_HORIZONS;
+}
+
+/* What the node has sent to the peer by the end of the stream. */
+struct replies {
+    struct buffer all, independent; /* the latter without those that depend on commits */
+};
+
+static void collect_replies(const struct mock_link *l, struct replies *out)
 {
     struct frame frame;
     size_t len;
     struct bytes rest = bytes_of(l->sent, l->len);
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
-        bool depends_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK ||
-                                  frame.kind == FRAME_HISTORY || frame.kind == FRAME_STABLE ||
-                                  frame.kind == FRAME_REPLICATED || frame.kind == FRAME_LZ4 ||
-                                  frame.kind == FRAME_STATUS || frame.kind == FRAME_SCRIPTS ||
-                                  frame.kind == FRAME_BARRIER || frame.kind == FRAME_RELAY || frame.kind == FRAME_VOTE;
-        if (!depends_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
+        if (frame.kind == FRAME_RELAY) continue; /* a probe reports the bytes received, even of a partial frame */
+        buffer_bytes(&out->all, bytes_of(rest.ptr, len));
+        if (!depends_on_commits(frame.kind)) buffer_bytes(&out->independent, bytes_of(rest.ptr, len));
     }
 }
 
@@ -118,10 +144,45 @@ static void check_served(struct mock_env *w, struct mock_link *l)
     REQUIRE(served && l->id != 0);
 }
 
-/* Feeds the stream whole, or in the pieces that `cut` selects. Returns false if the outcome may depend on the split:
- * after a divergence, or if the other peer's link closed between two pieces. */
-static bool run_stream(struct mock_env *w, unsigned how, const uint8_t *cut, struct bytes stream,
-                       struct buffer *answers)
+/* The length of the piece without its last frame, if that is incomplete. */
+static size_t without_partial_frame(struct bytes piece)
+{
+    struct frame frame;
+    size_t at = 0, len = 0;
+    enum err err = ERR_OK;
+    while (at < piece.len && (err = frame_read(bytes_of(piece.ptr + at, piece.len - at), &frame, &len)) == ERR_OK)
+        at += len;
+    return err == ERR_PARTIAL ? at : piece.len;
+}
+
+/* FEED_FRAMES makes as many reads as FEED_SPLIT, and each completes the same frames. Some of them are empty. */
+static void feed_stream(struct mock_env *w, const struct mock_link *l, enum feeding feed, uint8_t cut,
+                        struct bytes stream)
+{
+    struct cuts cuts;
+    cuts_init(&cuts, cut, stream.len);
+    for (size_t at = 0; at < stream.len;) {
+        const size_t end = feed == FEED_WHOLE ? stream.len : cuts_next(&cuts);
+        struct bytes piece = bytes_of(stream.ptr + at, end - at);
+        if (feed == FEED_FRAMES && end < stream.len) piece.len = without_partial_frame(piece);
+        REQUIRE(mock_bytes(w, l, fence_copy(0, piece)) == ERR_OK);
+        at += piece.len;
+    }
+}
+
+/* The friend keeps talking, since the node drops a silent peer whose writes another peer claims to have. */
+static void pass_time(struct mock_env *w, struct mock_link *good)
+{
+    for (uint32_t i = 0; i < 15; i++) {
+        REQUIRE(mock_send(w, good, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
+        REQUIRE(mock_run_ms(w, 100) == ERR_OK);
+    }
+}
+
+/* Returns false if the outcome may depend on which frames arrive together: after a divergence, or if the other peer's
+ * link closed between two reads. */
+static bool run_stream(struct mock_env *w, unsigned how, enum feeding feed, uint8_t cut, struct bytes stream,
+                       struct replies *replies)
 {
     struct mock_link *good, *l;
     memset(w, 0, sizeof *w);
@@ -136,14 +197,9 @@ static bool run_stream(struct mock_env *w, unsigned how, const uint8_t *cut, str
     if (how & HOW_HELLO) REQUIRE(mock_send_hello(w, l, &hello) == ERR_OK);
     if (how & HOW_DIGEST) REQUIRE(mock_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
     if (how & HOW_RELAY) offer_relay(w, l);
-    struct cuts cuts;
-    cuts_init(&cuts, cut ? *cut : 0, stream.len);
-    while (cuts.at < stream.len) {
-        size_t at = cuts.at, end = cut ? cuts_next(&cuts) : (cuts.at = stream.len);
-        REQUIRE(mock_bytes(w, l, fence_copy(0, bytes_of(stream.ptr + at, end - at))) == ERR_OK);
-    }
-    collect_answers(l, answers);
-    if (how & HOW_LATER) REQUIRE(mock_run_ms(w, 1500) == ERR_OK);
+    feed_stream(w, l, feed, cut, stream);
+    collect_replies(l, replies);
+    if (how & HOW_LATER) pass_time(w, good);
     /* Any member may announce that it has left, and a new process with its name replaces its link. */
     const bool was_forgotten = good->id == 0 && (w->notices[NOTICE_PEER_LEFT] > 0 || has_hello_of_friend(stream));
     if (has_reassigned(w) && !was_forgotten) good = meet_friend(w);
@@ -161,22 +217,30 @@ static bool run_stream(struct mock_env *w, unsigned how, const uint8_t *cut, str
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2) return 0;
-    static struct mock_env whole, split;
-    struct buffer stream = { 0 }, answers[2] = { { 0 }, { 0 } };
+    static struct mock_env runs[FEED_COUNT];
+    struct mock_env *whole = &runs[FEED_WHOLE], *split = &runs[FEED_SPLIT], *frames = &runs[FEED_FRAMES];
+    struct replies replies[FEED_COUNT] = { 0 };
+    struct buffer stream = { 0 };
     stream_from(bytes_of(data + 2, size - 2), (data[0] & HOW_FRAMED) != 0, &stream);
     REQUIRE(buffer_end(&stream) == ERR_OK);
-    const bool is_whole_plain = run_stream(&whole, data[0], NULL, buffer_view(&stream), &answers[0]);
-    const bool is_split_plain = run_stream(&split, data[0], &data[1], buffer_view(&stream), &answers[1]);
-    if (is_whole_plain && is_split_plain) {
-        REQUIRE(bytes_equal(buffer_view(&answers[0]), buffer_view(&answers[1])));
-        REQUIRE(node_state(whole.node) == node_state(split.node));
-        REQUIRE(memcmp(whole.notices, split.notices, sizeof whole.notices) == 0);
+    bool is_plain = true;
+    for (enum feeding feed = 0; feed < FEED_COUNT; feed++)
+        is_plain &= run_stream(&runs[feed], data[0], feed, data[1], buffer_view(&stream), &replies[feed]);
+    REQUIRE(bytes_equal(buffer_view(&replies[FEED_FRAMES].all), buffer_view(&replies[FEED_SPLIT].all)));
+    REQUIRE(node_state(frames->node) == node_state(split->node));
+    REQUIRE(memcmp(frames->notices, split->notices, sizeof split->notices) == 0);
+    if (is_plain) {
+        REQUIRE(
+            bytes_equal(buffer_view(&replies[FEED_WHOLE].independent), buffer_view(&replies[FEED_SPLIT].independent)));
+        REQUIRE(has_collected(split) || node_state(whole->node) == node_state(split->node));
+        REQUIRE(memcmp(whole->notices, split->notices, sizeof split->notices) == 0);
     }
-    mock_end(&whole);
-    mock_end(&split);
+    for (enum feeding feed = 0; feed < FEED_COUNT; feed++) {
+        mock_end(&runs[feed]);
+        buffer_release(&replies[feed].all);
+        buffer_release(&replies[feed].independent);
+    }
     buffer_release(&stream);
-    buffer_release(&answers[0]);
-    buffer_release(&answers[1]);
     return 0;
 }
 
@@ -193,7 +257,10 @@ static void put_forged(struct random *random, struct buffer *out)
     struct buffer body = { 0 };
     enum frame_kind kind = (enum frame_kind)(1 + random_below(random, KINDS - 1));
     if (random_below(random, 3) == 0) kind = FRAME_BLOCK;
-    forge_body(random, kind, &body);
+    if (kind == FRAME_RANGE_REQUEST && random_below(random, 2) == 0)
+        options_put(&body, OPTIONS_REQUIRED | (random_u64(random) & UINT16_MAX));
+    else
+        forge_body(random, kind, &body);
     put_frame(out, (uint8_t)kind, buffer_view(&body));
     buffer_release(&body);
 }
