@@ -105,7 +105,7 @@ static enum err resolve_nodes(struct options *o, struct given nodes, char ret_er
 /* A password without a name logs in as `default`, as with Redis. */
 static enum err resolve_user(struct options *o, char ret_error[OPTIONS_ERROR_BYTES])
 {
-    const struct connection_flags *flags = &o->flags;
+    const struct option_flags *flags = &o->flags;
     const bool names_user = flags->user || flags->password_file;
     if (names_user && flags->token_file)
         return options_fail(ret_error, "--token-file: cannot be combined with --user or --password-file");
@@ -127,7 +127,7 @@ static enum err resolve_user(struct options *o, char ret_error[OPTIONS_ERROR_BYT
 static enum err resolve_tls(struct options *o, const struct client_settings *config,
                             char ret_error[OPTIONS_ERROR_BYTES])
 {
-    const struct connection_flags *flags = &o->flags;
+    const struct option_flags *flags = &o->flags;
     const struct given ca = flag_or_variable("--tls-ca", flags->tls_ca, "QUIPU_TLS_CA"),
                        cert = flag_or_variable("--tls-cert", flags->tls_cert, "QUIPU_TLS_CERT"),
                        key = flag_or_variable("--tls-key", flags->tls_key, "QUIPU_TLS_KEY"),

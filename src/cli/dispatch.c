@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/dispatch.h"
 
-#include "cli/commands/bench.h"
 #include "cli/connection.h"
 #include "cli/help.h"
 #include "cli/kubernetes.h"
 #include "cli/login.h"
 #include "cli/meters/subcommands.h"
 #include "cli/shard_set.h"
-#include "cli/transfer/arguments.h"
 #include "config/settings.h"
 #include "config/shards_file.h"
 #include "config/users_file.h"
@@ -40,130 +38,114 @@ static const struct subcommand subcommands[] = {
       "is used. BYTES and MS accept units, as in 2gb, 512MiB, 30s and 7d. A switch accepts true and false.",
       "  quipu serve --port 8001 --max-memory 2gb\n"
       "  NODE_ID=localhost:8002 PEERS=localhost:8001 quipu serve\n"
-      "  quipu serve --config /etc/quipu/quipu.conf\n",
-      NULL },
+      "  quipu serve --config /etc/quipu/quipu.conf\n" },
     { "get", "NAME...", subcommand_get, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "print the values of counters",
       "With --types, a single hash, sorted set or set is printed with its members.",
       "  quipu get hits\n"
       "  quipu get --hash views home about\n"
-      "  quipu get --types all ranking\n",
-      NULL },
+      "  quipu get --types all ranking\n" },
     { "incr", "NAME [N]", subcommand_incr, 1, 2, ON_KEYS | TAKES_HASH | TAKES_ID | TAKES_TTL | TAKES_TYPES,
       "add N (default: 1) to a counter and print the new value",
       "N may have a fraction. With --types zset, --hash names a sorted set.",
       "  quipu incr hits\n"
       "  quipu incr spent:acme 0.25\n"
       "  quipu incr logins:ann 1 --ttl 60s\n"
-      "  quipu incr usage:acme 250 --id order-17\n",
-      NULL },
+      "  quipu incr usage:acme 250 --id order-17\n" },
     { "set", "NAME N [TTL]", subcommand_set, 2, 3, ON_KEYS | TAKES_HASH | TAKES_TTL | TAKES_TYPES,
       "set a counter, optionally with a TTL",
       "N may have a fraction; with --types string, it is any text. TTL is a duration such as 60s or 7d, or a number of "
       "milliseconds.",
       "  quipu set stock 100\n"
       "  quipu set plan:ann premium --types string\n"
-      "  quipu set quota:ann 5 60s\n",
-      NULL },
+      "  quipu set quota:ann 5 60s\n" },
     { "del", "NAME...", subcommand_del, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "delete counters",
-      "With --types all, a key may have any type.", "  quipu del hits stock\n", NULL },
-    { "record", "NAME [AMOUNT]", subcommand_record, 0, INT_MAX, ON_KEYS | TAKES_ID,
+      "With --types all, a key may have any type.", "  quipu del hits stock\n" },
+    { "record", "NAME [AMOUNT]", subcommand_record, 0, 2, ON_KEYS | TAKES_ID,
       "add AMOUNT (default: 1) to a meter, or load a file of events",
       "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds; without an offset, it is "
       "in UTC. A file has a header with the columns name, amount, time and optionally id, and needs --tz for times "
       "without an offset. Loading it again records nothing twice. The exit status is 1 if any row was refused.",
       "  quipu record usage:acme 250 --id order-17\n"
       "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n"
-      "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n",
-      RECORD_OPTIONS },
+      "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n" },
     { "usage", "[GLOB]", subcommand_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
       "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "
       "--last ends with the last "
       "whole hour, or day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
-      "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n",
-      USAGE_OPTIONS },
+      "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n" },
     { "drain", "NAME", subcommand_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
-      "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n",
-      NULL },
+      "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n" },
     { "explain", "KEY", subcommand_explain, 1, 1, ON_KEYS, "print a key's value, TTL and each node's contribution",
-      "The remainder is the part that no member can drain.", "  quipu explain limit:ann\n", NULL },
+      "The remainder is the part that no member can drain.", "  quipu explain limit:ann\n" },
     { "list", "[PREFIX|PATTERN]", subcommand_list, 0, 1, ON_KEYS | TAKES_HASH | TAKES_MATCH | TAKES_TYPES,
       "list all counters, or those with a prefix or pattern", LIST_DETAILS,
       "  quipu list usage:\n"
       "  quipu list '*:acme' --types all\n"
-      "  quipu list --match 'user:[0-9]'\n",
-      NULL },
+      "  quipu list --match 'user:[0-9]'\n" },
     { "hashes", "[PREFIX|PATTERN]", subcommand_list, 0, 1, ON_KEYS | TAKES_MATCH,
-      "list hashes with their number of fields", LIST_DETAILS, "  quipu hashes 'views:*:2026'\n", NULL },
+      "list hashes with their number of fields", LIST_DETAILS, "  quipu hashes 'views:*:2026'\n" },
     { "del-hash", "NAME...", subcommand_del, 1, INT_MAX, ON_KEYS, "delete hashes with all their fields", NULL,
-      "  quipu del-hash views\n", NULL },
+      "  quipu del-hash views\n" },
     { "watch", "[NAME|PATTERN...]", subcommand_watch, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_TYPES,
-      "print counters as they change", WATCH_DETAILS, "  quipu watch hits 'user:*' '*:acme'\n", NULL },
+      "print counters as they change", WATCH_DETAILS, "  quipu watch hits 'user:*' '*:acme'\n" },
     { "top", "[NAME|PATTERN...]", subcommand_top, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_SORT,
       "show the busiest or the most limited keys of the cluster",
       "Requests, and increments that a bound rejected, cover the last minute on all nodes. Under heavy traffic they "
       "are estimates. " WATCH_DETAILS,
       "  quipu top\n"
-      "  quipu top 'limit:*' --sort rejections\n",
-      NULL },
-    { "import", "[FILE|URL]", subcommand_import, 0, INT_MAX, ON_KEYS | TAKES_TYPES,
+      "  quipu top 'limit:*' --sort rejections\n" },
+    { "import", "[FILE|URL]", subcommand_import, 0, 1, ON_KEYS | TAKES_TYPES,
       "load a CSV, TSV or JSON Lines file, or copy from Redis",
       "The rows of a file, or of standard input, are added to the counters. A URL has the form "
       "redis://HOST:PORT/DB, or rediss:// for TLS.",
       "  quipu import counters.csv\n"
-      "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n",
-      IMPORT_OPTIONS },
-    { "export", "", subcommand_export, 0, INT_MAX, CONNECTS | TAKES_DB | TAKES_TYPES,
+      "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n" },
+    { "export", "", subcommand_export, 0, 0, CONNECTS | TAKES_DB | TAKES_TYPES,
       "write counters and hashes to standard output", "Without --db, all databases are exported.",
       "  quipu export --types all > keys.jsonl\n"
-      "  quipu export --format csv --match '*:acme'\n",
-      EXPORT_OPTIONS },
+      "  quipu export --format csv --match '*:acme'\n" },
     { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers",
-      "In a sharded cluster, these are the other nodes of its shard.", "  quipu peers --node 10.0.0.1\n", NULL },
+      "In a sharded cluster, these are the other nodes of its shard.", "  quipu peers --node 10.0.0.1\n" },
     { "join", "HOST:PORT", subcommand_join, 1, 1, ON_NODE | NEEDS_ONE_NODE | TAKES_CHECK,
-      "connect the node to another node and its cluster", NULL, "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n", NULL },
+      "connect the node to another node and its cluster", NULL, "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n" },
     { "leave", "", subcommand_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE,
       "hand over the node's data, leave the cluster and stop",
       "A node that is started again rejoins. If a supervisor would restart it, as in a container, stop it there and"
       " use forget instead.",
-      "  quipu leave --node 10.0.0.3\n", NULL },
+      "  quipu leave --node 10.0.0.3\n" },
     { "forget", "NODE", subcommand_forget, 1, 1, ON_NODE,
       "remove a member that is permanently down; its counts are kept", NULL,
-      "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n", NULL },
+      "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n" },
     { "status", "", subcommand_status, 0, 0, ON_NODE | TAKES_CHECK,
       "show the members of the cluster as the node sees them", NULL,
       "  quipu status --node 10.0.0.1,10.0.0.2 --token-file root.token\n"
-      "  quipu status --config /etc/quipu/quipu.conf --check\n",
-      NULL },
+      "  quipu status --config /etc/quipu/quipu.conf --check\n" },
     { "verify", "", subcommand_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",
-      "The exit status is 1 if they differ.", "  quipu verify --check\n", NULL },
+      "The exit status is 1 if they differ.", "  quipu verify --check\n" },
     { "bench", "[http|resp]", subcommand_bench, 0, INT_MAX, ON_NODE,
       "measure increment throughput, latency and replication lag",
-      "In a sharded cluster, it measures the node's shard.", "  quipu bench resp --pipeline 16 --seconds 10\n",
-      BENCH_OPTIONS },
+      "In a sharded cluster, it measures the node's shard.", "  quipu bench resp --pipeline 16 --seconds 10\n" },
     { "backup", "[FILE]", subcommand_backup, 0, 1, ON_NODE, "write a backup of the node's data",
       "Without FILE, or with -, the backup goes to standard output. Of a sharded cluster, it holds one node of each "
       "shard.",
-      "  quipu backup counters.tar\n", NULL },
+      "  quipu backup counters.tar\n" },
     { "restore", "FILE DIR [SHARD]", subcommand_restore, 2, 3, TAKES_JSON, "create a data directory from a backup",
       "If FILE is -, the backup is read from standard input. For a sharded cluster, SHARD is the node's range of "
       "slots.",
       "  quipu restore counters.tar /var/lib/quipu\n"
-      "  quipu restore counters.tar /var/lib/quipu 0-8191\n",
-      NULL },
+      "  quipu restore counters.tar /var/lib/quipu 0-8191\n" },
     { "check", "DIR", subcommand_check, 1, 1, TAKES_JSON, "validate a stopped node's data directory",
-      "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n", NULL },
+      "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n" },
     { "hash-password", "", subcommand_hash_password, 0, 0, 0, "hash a password from standard input for the users file",
-      NULL, "  quipu hash-password < password.txt\n", NULL },
+      NULL, "  quipu hash-password < password.txt\n" },
     { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", subcommand_create_token, 2, 4, TAKES_JSON | TAKES_REPLACE,
       "add a user to the users file and print its token",
       "ROLE is reader, writer or admin. PREFIXES is a comma-separated list; the default is all keys. Copy the file "
       "to every node and reload it.",
       "  quipu create-token users web writer page:,user: > web.token\n"
-      "  quipu create-token --replace users web > new.token\n",
-      NULL },
-    { "help", "[SUBCOMMAND]", subcommand_help, 0, 1, 0, "show help for a subcommand", NULL, "  quipu help serve\n",
-      NULL },
+      "  quipu create-token --replace users web > new.token\n" },
+    { "help", "[SUBCOMMAND]", subcommand_help, 0, 1, 0, "show help for a subcommand", NULL, "  quipu help serve\n" },
 };
 #define SUBCOMMANDS_COUNT (sizeof subcommands / sizeof *subcommands)
 
@@ -192,15 +174,9 @@ static int report_unknown(const struct output *out, const char *name)
 static const char *misplaced_option(const struct subcommand *subcommand, const struct options *o)
 {
     const unsigned lacks = ~subcommand->traits;
-    if (o->id && lacks & TAKES_ID) return "--id";
-    if (o->ttl && lacks & TAKES_TTL) return "--ttl";
-    if (o->match && lacks & TAKES_MATCH) return "--match";
-    if (o->sort && lacks & TAKES_SORT) return "--sort";
-    if (o->check && lacks & TAKES_CHECK) return "--check";
-    if (o->replace && lacks & TAKES_REPLACE) return "--replace";
-    if (o->types && lacks & TAKES_TYPES) return "--types";
-    if (o->hash && lacks & TAKES_HASH) return "--hash";
-    return o->db > 0 && lacks & TAKES_DB ? "--db" : NULL;
+    if (o->db > 0 && lacks & TAKES_DB) return "--db";
+    return options_find_given(o, lacks & (TAKES_ID | TAKES_TTL | TAKES_MATCH | TAKES_SORT | TAKES_CHECK |
+                                          TAKES_REPLACE | TAKES_TYPES | TAKES_HASH));
 }
 
 /* Help */
@@ -296,7 +272,8 @@ static int run_connected(const struct subcommand *subcommand, const struct optio
     struct shard_set shards = { 0 };
     char error[OPTIONS_ERROR_BYTES];
     resolved.shards = &shards;
-    const enum err err = connection_resolve(&resolved, &config, error);
+    enum err err = connection_resolve(&resolved, &config, error);
+    if (err == ERR_OK) err = options_parse_own(&resolved, error);
     if (err != ERR_OK) {
         output_error(out, "%s", error);
         return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;

@@ -10,6 +10,7 @@ cli_sources = files(
   'kubernetes.c',
   'login.c',
   'nodes.c',
+  'option_table.c',
   'options.c',
   'output.c',
   'replies.c',

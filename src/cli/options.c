@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/options.h"
 
+#include "cli/option_table.h"
+#include "cli/subcommand.h"
 #include "os/text.h"
 
 #include <stdarg.h>
@@ -8,6 +10,7 @@
 #include <string.h>
 
 #define VALUE_SHOWN_BYTES 72
+#define NAMES_MAX 64 /* of the options that one subcommand can be given */
 #define DB_ALLOWED "0 to 15"
 #define HASH_ALLOWED "a name of 1 to 1024 bytes"
 #define TYPES_ALLOWED "all, or a comma-separated list of " DATA_TYPE_NAMES
@@ -27,126 +30,110 @@ static bool looks_like_option(const char *word)
     return word[0] == '-' && word[1] != '\0' && !(word[1] >= '0' && word[1] <= '9');
 }
 
-bool options_is_option(const struct options *o, int at)
+static bool subcommand_is(const struct options *o, const char *name)
 {
-    return at < o->words_count - o->literal_count && looks_like_option(o->words[at]);
+    return o->subcommand && name && strcmp(o->subcommand, name) == 0;
 }
 
-/* Options with a value, and where in struct options its text goes. */
-static const struct {
-    const char *name, *allowed;
-    size_t offset;
-} valued[] = {
-    { "--node", ENDPOINT_ALLOWED, offsetof(struct options, flags.node) },
-    { "--port", "1 to 65535", offsetof(struct options, flags.port) },
-    { "--config", "a path", offsetof(struct options, flags.config) },
-    { "--user", "a user name", offsetof(struct options, flags.user) },
-    { "--password-file", "a path", offsetof(struct options, flags.password_file) },
-    { "--token-file", "a path", offsetof(struct options, flags.token_file) },
-    { "--tls-ca", "a path", offsetof(struct options, flags.tls_ca) },
-    { "--tls-cert", "a path", offsetof(struct options, flags.tls_cert) },
-    { "--tls-key", "a path", offsetof(struct options, flags.tls_key) },
-    { "--db", DB_ALLOWED, offsetof(struct options, db_text) },
-    { "--hash", HASH_ALLOWED, offsetof(struct options, hash) },
-    { "--id", "1 to 255 bytes", offsetof(struct options, id) },
-    { "--ttl", "a duration such as 60s", offsetof(struct options, ttl) },
-    { "--match", "a glob pattern", offsetof(struct options, match) },
-    { "--types", TYPES_ALLOWED, offsetof(struct options, types_text) },
-    { "--sort", TOP_SORTS, offsetof(struct options, sort) },
-};
-#define VALUES_COUNT (sizeof valued / sizeof *valued)
-
-static const char **value_at(struct options *o, size_t index)
+static bool has_own_options(const struct options *o)
 {
-    return (const char **)(void *)((char *)o + valued[index].offset);
+    const struct option_row *row = option_table;
+    while (row->name && !subcommand_is(o, row->subcommand)) row++;
+    return row->name != NULL;
 }
 
-/* Parses "--node x" and "--node=x". ERR_NOT_FOUND: argv[*at] is not an option with a value. */
-static enum err take_value(char **argv, int *at, struct options *o, bool has_own_match,
-                           char ret_error[OPTIONS_ERROR_BYTES])
+static bool is_given(const struct options *o, const struct option_row *row)
 {
-    const char *word = argv[*at];
-    for (size_t i = 0; i < VALUES_COUNT; i++) {
-        const size_t len = strlen(valued[i].name);
-        const char **value = value_at(o, i);
-        if (value == &o->match && has_own_match) continue;
-        if (strncmp(word, valued[i].name, len) != 0 || (word[len] != '\0' && word[len] != '=')) continue;
-        *value = word[len] == '=' ? word + len + 1 : argv[++*at];
-        if (*value) return ERR_OK;
-        return options_fail(ret_error, "%s: a value is missing; allowed: %s", valued[i].name, valued[i].allowed);
+    const void *field = (const char *)o + row->offset;
+    return row->value_name ? *(const char *const *)field != NULL : *(const bool *)field;
+}
+
+const char *options_find_given(const struct options *o, unsigned traits)
+{
+    for (const struct option_row *row = option_table; row->name; row++) {
+        if (row->subcommand && !subcommand_is(o, row->subcommand)) continue;
+        if (row->traits & traits && is_given(o, row)) return row->name;
     }
-    return ERR_NOT_FOUND;
+    return NULL;
 }
 
-static bool is_either(const char *word, const char *name, const char *letter)
+/* Looks up "--name" or "--name=value" among the subcommand's own options, or else the common ones. May return NULL. */
+static const struct option_row *find_row(const struct options *o, const char *word, bool is_own)
 {
-    return strcmp(word, name) == 0 || strcmp(word, letter) == 0;
+    if (strcmp(word, "-h") == 0) word = "--help";
+    if (strcmp(word, "-V") == 0) word = "--version";
+    for (const struct option_row *row = option_table; row->name; row++) {
+        if (is_own ? !subcommand_is(o, row->subcommand) : row->subcommand != NULL) continue;
+        if (row->traits == TAKES_MATCH && has_own_options(o)) continue; /* import and export have their own */
+        const size_t len = row->value_name ? strcspn(word, "=") : strlen(word);
+        if (bytes_equal(bytes_of(word, len), bytes_of_text(row->name))) return row;
+    }
+    return NULL;
 }
 
-static enum err fail_unknown(const char *word, char ret_error[OPTIONS_ERROR_BYTES])
+/* Stores the option at words[*at]. If its value is the next word, *at moves to that. */
+static enum err take_option(struct options *o, const struct option_row *row, char **words, int *at,
+                            char ret_error[OPTIONS_ERROR_BYTES])
 {
-    const char *names[VALUES_COUNT + 6] = { "--json", "--tls", "--help", "--version", "--check", "--replace" };
-    for (size_t i = 0; i < VALUES_COUNT; i++) names[6 + i] = valued[i].name;
-    char shown[VALUE_SHOWN_BYTES];
-    text_show(bytes_of_text(word), shown, sizeof shown);
-    const char *nearest = text_nearest(word, names, sizeof names / sizeof *names);
-    return options_fail(ret_error, "%s: unknown option; %s %s", shown, nearest ? "did you mean" : "see",
-                        nearest ? nearest : "quipu --help");
+    void *field = (char *)o + row->offset;
+    if (row->traits & ONLY_ONCE && is_given(o, row))
+        return options_fail(ret_error, "%s can be given only once", row->name);
+    if (!row->value_name) {
+        *(bool *)field = true;
+        return ERR_OK;
+    }
+    const char *equals = strchr(words[*at], '='), *value = equals ? equals + 1 : words[++*at];
+    if (!value)
+        return options_fail(ret_error, "%s: a value is missing; usage: %s %s (%s)", row->name, row->name,
+                            row->value_name, row->help);
+    *(const char **)field = value;
+    return ERR_OK;
+}
+
+static enum err fail_unknown(const struct options *o, const char *word, char ret_error[OPTIONS_ERROR_BYTES])
+{
+    const char *names[NAMES_MAX];
+    size_t count = 0;
+    for (const struct option_row *row = option_table; row->name; row++) {
+        REQUIRE(count < NAMES_MAX);
+        if (!row->subcommand || subcommand_is(o, row->subcommand)) names[count++] = row->name;
+    }
+    char name[VALUE_SHOWN_BYTES]; /* without the value, which may be a secret */
+    text_show(bytes_of(word, strcspn(word, "=")), name, sizeof name);
+    if (find_row(o, name, true) || find_row(o, name, false)) return options_fail(ret_error, "%s takes no value", name);
+    const char *nearest = text_nearest(name, names, count), *owner = has_own_options(o) ? o->subcommand : "";
+    if (nearest && strcmp(nearest, name) == 0) nearest = NULL; /* --match, where it does not apply */
+    return options_fail(ret_error, "%s: unknown option; %s%s%ssee quipu %s%s--help", name,
+                        nearest ? "did you mean " : "", nearest ? nearest : "", nearest ? "? Or " : "", owner,
+                        owner[0] ? " " : "");
 }
 
 static enum err resolve_keys(struct options *o, char ret_error[OPTIONS_ERROR_BYTES])
 {
     char shown[VALUE_SHOWN_BYTES];
     int64_t db = 0;
-    o->has_db = o->db_text != NULL;
-    if (o->has_db && (bytes_to_int64(bytes_of_text(o->db_text), &db) != ERR_OK || db < 0 || db >= DATABASES)) {
-        text_show(bytes_of_text(o->db_text), shown, sizeof shown);
+    o->has_db = o->flags.db != NULL;
+    if (o->has_db && (bytes_to_int64(bytes_of_text(o->flags.db), &db) != ERR_OK || db < 0 || db >= DATABASES)) {
+        text_show(bytes_of_text(o->flags.db), shown, sizeof shown);
         return options_fail(ret_error, "--db: \"%s\" is not a database; allowed: " DB_ALLOWED, shown);
     }
     o->db = (uint32_t)db;
-    if (o->types_text && !data_types_parse(bytes_of_text(o->types_text), &o->types)) {
-        text_show(bytes_of_text(o->types_text), shown, sizeof shown);
+    if (o->flags.types && !data_types_parse(bytes_of_text(o->flags.types), &o->types)) {
+        text_show(bytes_of_text(o->flags.types), shown, sizeof shown);
         return options_fail(ret_error, "--types: \"%s\" is invalid; allowed: " TYPES_ALLOWED, shown);
     }
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
     return options_fail(ret_error, "--hash: the name is %zu bytes long; allowed: " HASH_ALLOWED, strlen(o->hash));
 }
 
-/* The words of serve are not options but settings, which it parses itself. */
-static bool subcommand_parses_itself(const struct options *o)
-{
-    return o->subcommand && strcmp(o->subcommand, "serve") == 0;
-}
-
-/* These subcommands have options of their own, so unknown options are passed on to them. */
-static bool subcommand_has_options(const struct options *o)
-{
-    return o->subcommand && (strcmp(o->subcommand, "bench") == 0 || is_either(o->subcommand, "import", "export") ||
-                             is_either(o->subcommand, "record", "usage"));
-}
-
-/* False if the word is not a known switch. */
-static bool take_switch(struct options *o, const char *word)
-{
-    bool *value = strcmp(word, "--json") == 0          ? &o->json
-                  : strcmp(word, "--check") == 0       ? &o->check
-                  : strcmp(word, "--replace") == 0     ? &o->replace
-                  : strcmp(word, "--tls") == 0         ? &o->tls
-                  : is_either(word, "--help", "-h")    ? &o->help
-                  : is_either(word, "--version", "-V") ? &o->version
-                                                       : NULL;
-    if (value) *value = true;
-    return value != NULL;
-}
-
 enum err options_parse(int argc, char **argv, struct options *ret_options, char ret_error[OPTIONS_ERROR_BYTES])
 {
     struct options o = { .words = argv };
-    const char *misplaced = NULL;
     bool options_ended = false;
     int at = 1;
-    for (; at < argc && !subcommand_parses_itself(&o); at++) {
+    for (; at < argc && !subcommand_is(&o, "serve"); at++) { /* serve parses its settings itself */
         char *word = argv[at];
+        const struct option_row *row = find_row(&o, word, false);
         if (options_ended || !looks_like_option(word)) {
             o.literal_count += o.subcommand && options_ended;
             if (o.subcommand)
@@ -155,23 +142,42 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
                 o.subcommand = word;
         } else if (strcmp(word, "--") == 0) {
             options_ended = true;
-        } else if (!take_switch(&o, word)) {
-            const enum err err = take_value(argv, &at, &o, subcommand_has_options(&o), ret_error);
-            if (err == ERR_NOT_FOUND && subcommand_has_options(&o))
-                argv[o.words_count++] = word;
-            else if (err != ERR_OK)
-                return err == ERR_NOT_FOUND ? fail_unknown(word, ret_error) : err;
+        } else if (row) {
+            if (take_option(&o, row, argv, &at, ret_error) != ERR_OK) return ERR_INVALID;
+        } else if (has_own_options(&o)) {
+            argv[o.words_count++] = word;
+        } else {
+            return fail_unknown(&o, word, ret_error);
         }
     }
-    if (o.json || o.tls) misplaced = o.json ? "--json" : "--tls";
-    for (size_t i = VALUES_COUNT; i > 0; i--)
-        if (*value_at(&o, i - 1)) misplaced = valued[i - 1].name;
-    if (subcommand_parses_itself(&o) && misplaced)
+    const char *misplaced = options_find_given(&o, ~0u);
+    if (subcommand_is(&o, "serve") && misplaced)
         return options_fail(ret_error, "%s: client options do not apply to serve; put its settings after \"serve\"",
                             misplaced);
     for (; at < argc; at++) argv[o.words_count++] = argv[at];
     if (argc > 0) argv[o.words_count] = NULL;
     if (o.subcommand && !o.help && !o.version && resolve_keys(&o, ret_error) != ERR_OK) return ERR_INVALID;
     *ret_options = o;
+    return ERR_OK;
+}
+
+enum err options_parse_own(struct options *o, char ret_error[OPTIONS_ERROR_BYTES])
+{
+    if (!has_own_options(o)) return ERR_OK;
+    /* No operand of bench starts with a dash, and all releases take its options after "--" too. */
+    const int options_end = o->words_count - (subcommand_is(o, "bench") ? 0 : o->literal_count);
+    int operands = 0;
+    for (int at = 0; at < o->words_count; at++) {
+        char *word = o->words[at];
+        if (at >= options_end || !looks_like_option(word)) {
+            o->words[operands++] = word;
+            continue;
+        }
+        const struct option_row *row = find_row(o, word, true);
+        if (!row) return fail_unknown(o, word, ret_error);
+        if (take_option(o, row, o->words, &at, ret_error) != ERR_OK) return ERR_INVALID;
+    }
+    o->words_count = operands;
+    o->words[operands] = NULL;
     return ERR_OK;
 }

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* options: the options common to all client subcommands, at any position on the command line. */
+/* options: parses the command line of the client subcommands by option_table.h. Common options may appear at any
+ * position, and a subcommand's own options anywhere after it.
+ *
+ * getopt_long would not do: it takes the operand -5 for an option, and it accepts abbreviations, which every new option
+ * could make ambiguous. */
 #ifndef QUIPU_CLI_OPTIONS_H
 #define QUIPU_CLI_OPTIONS_H
 
@@ -13,9 +17,18 @@
 #define OPTIONS_ERROR_BYTES 512
 #define TOP_SORTS "requests, rejections or change"
 
-/* As given on the command line, or NULL. connection.h resolves them. */
-struct connection_flags {
-    const char *node, *port, *config, *user, *password_file, *token_file, *tls_ca, *tls_cert, *tls_key;
+/* As given on the command line. A string that was not given is NULL. */
+struct option_flags {
+    const char *node, *port, *config, *user, *password_file, *token_file, *tls_ca, *tls_cert,
+        *tls_key; /* connection.h */
+    const char *db, *types;
+    /* record, usage, import and export */
+    const char *at, *file, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip, *timeout;
+    const char *from, *to, *month, *last, *by, *round, *match, *source_password_file, *source_tls_ca;
+    bool dry_run, complete, set, single_shard;
+    /* bench */
+    const char *connections, *pipeline, *counters, *seconds;
+    bool keep;
 };
 
 struct options {
@@ -23,10 +36,9 @@ struct options {
     bool help, version, json;
     bool check;   /* status, verify and join: a warning is a failure */
     bool replace; /* create-token */
-    struct connection_flags flags;
-    const char *db_text, *types_text; /* as given, or NULL */
-    struct endpoint node;             /* from here to tls_files: set by connection_resolve */
-    const char *nodes;                /* the list that `node` is chosen from: see nodes.h */
+    struct option_flags flags;
+    struct endpoint node; /* from here to tls_files: set by connection_resolve */
+    const char *nodes;    /* the list that `node` is chosen from: see nodes.h */
     uint32_t nodes_count;
     uint16_t port;                    /* for hosts in the list that have none */
     const char *token_file;           /* or NULL */
@@ -49,13 +61,15 @@ struct options {
     char **words;                     /* words[words_count] is NULL */
 };
 
-/* Compacts argv in place. ERR_INVALID with one line in ret_error: exit status 2. */
+/* Takes the common options, and compacts argv in place. ERR_INVALID with one line in ret_error: exit status 2. */
 MUST_USE enum err options_parse(int argc, char **argv, struct options *ret_options,
                                 char ret_error[OPTIONS_ERROR_BYTES]);
 /* Writes the message. Always ERR_INVALID. */
 MUST_USE enum err options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* Whether words[at] is an option that the subcommand parses itself. */
-bool options_is_option(const struct options *o, int at);
+/* Then takes the subcommand's own options from o->words, which leaves the operands. Fails as above. */
+MUST_USE enum err options_parse_own(struct options *o, char ret_error[OPTIONS_ERROR_BYTES]);
+/* The name of an option that was given and has one of these traits (subcommand.h), or NULL. */
+const char *options_find_given(const struct options *o, unsigned traits);
 
 #endif

@@ -105,6 +105,14 @@ void output_error(const struct output *out, const char *format, ...)
     buffer_release(&line);
 }
 
+bool output_refuse(const struct output *out, const char *what, const char *value, const char *allowed)
+{
+    char shown[72];
+    text_show(bytes_of_text(value), shown, sizeof shown);
+    output_error(out, "%s: \"%s\" is invalid; allowed: %s", what, shown, allowed);
+    return false;
+}
+
 static void buffer_shown(struct buffer *b, struct bytes text)
 {
     while (text.len > 0) {

@@ -30,6 +30,8 @@ MUST_USE enum err output_write(int fd, struct bytes text);
 
 /* One line on standard error: "quipu get: ...". */
 void output_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Reports an invalid value of an option or operand. Always false. */
+bool output_refuse(const struct output *out, const char *what, const char *value, const char *allowed);
 /* Shows a line on standard error, if that is a terminal, replacing the previous one. NULL erases it. */
 void output_progress(const char *text);
 

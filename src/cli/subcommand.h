@@ -20,6 +20,11 @@ enum subcommand_trait {
     TAKES_SETTINGS = 1 << 10,
     TAKES_TYPES = 1 << 11,
     TAKES_SORT = 1 << 12,
+    /* A common option has one of the traits above, and applies to the subcommands that have it too. The following are
+     * for a subcommand's own options. */
+    ONLY_ONCE = 1 << 13,  /* repeating it is an error; otherwise the last value is used */
+    NEEDS_FILE = 1 << 14, /* it applies only if the input is a file */
+    NEEDS_URL = 1 << 15,  /* it applies only if the input is a Redis URL */
 };
 
 struct subcommand {
@@ -27,10 +32,9 @@ struct subcommand {
     int (*run)(const struct options *o, struct output *out);
     int words_min, words_max;
     unsigned traits;
-    const char *summary;     /* one line of the overview */
-    const char *details;     /* or NULL */
-    const char *examples;    /* lines, already indented */
-    const char *own_options; /* lines of "  OPTION  description" for options that it parses itself; or NULL */
+    const char *summary;  /* one line of the overview */
+    const char *details;  /* or NULL */
+    const char *examples; /* lines, already indented */
 };
 
 #endif

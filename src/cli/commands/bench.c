@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* quipu bench: measures a node's increment throughput and the replication lag. A node's entries replicate in order, so
  * a member that shows one last increment has caught up with all earlier ones. */
-#include "cli/commands/bench.h"
-
 #include "cli/ask.h"
 #include "cli/commands/load.h"
 #include "cli/dispatch.h"
@@ -12,6 +10,7 @@
 
 #include <inttypes.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,65 +23,43 @@ struct bench {
     struct output *out;
     struct load_options load;
     struct load_result result;
-    bool keeps;
     struct sheet members;
     json_t *members_json;
 };
 
 /* Options */
 
-static const struct number_option {
-    const char *name;
-    uint64_t min, max, default_value;
-} numbers[] = {
-    { "--connections", 1, 10000, 50 },
-    { "--pipeline", 1, 10000, 1 },
-    { "--counters", 1, 1000000000, 1000 },
-    { "--seconds", 1, 86400, 5 },
-};
-#define NUMBERS_COUNT (sizeof numbers / sizeof *numbers)
-
-/* Parses the option at words[*at] and leaves *at on its value. False after a message. */
-static bool read_number(struct output *out, char **words, int *at, uint64_t values[static NUMBERS_COUNT])
+/* Leaves *value unchanged if the option was not given. False after a message. */
+static bool read_number(const struct output *out, const char *name, const char *text, uint32_t max, uint32_t *value)
 {
-    const char *word = words[*at];
-    char shown[72], *end = NULL;
-    for (size_t i = 0; i < NUMBERS_COUNT; i++) {
-        const size_t len = strlen(numbers[i].name);
-        if (strncmp(word, numbers[i].name, len) != 0 || (word[len] != '\0' && word[len] != '=')) continue;
-        const char *value = word[len] == '=' ? word + len + 1 : words[++*at];
-        if (value && value[0] >= '0' && value[0] <= '9') values[i] = strtoull(value, &end, 10);
-        if (end && *end == '\0' && values[i] >= numbers[i].min && values[i] <= numbers[i].max) return true;
-        text_show(bytes_of_text(value ? value : ""), shown, sizeof shown);
-        output_error(out, "%s: \"%s\" is invalid; allowed: %" PRIu64 " to %" PRIu64, numbers[i].name, shown,
-                     numbers[i].min, numbers[i].max);
-        return false;
-    }
-    text_show(bytes_of_text(word), shown, sizeof shown);
-    output_error(out, "unknown argument %s; see quipu bench --help", shown);
-    return false;
+    if (!text) return true;
+    char allowed[32], *end = NULL;
+    const uint64_t number = strtoull(text, &end, 10);
+    snprintf(allowed, sizeof allowed, "1 to %" PRIu32, max);
+    if (text[0] < '0' || text[0] > '9' || *end != '\0' || number < 1 || number > max)
+        return output_refuse(out, name, text, allowed);
+    *value = (uint32_t)number;
+    return true;
 }
 
 static bool read_words(struct bench *b)
 {
-    uint64_t values[NUMBERS_COUNT];
-    for (size_t i = 0; i < NUMBERS_COUNT; i++) values[i] = numbers[i].default_value;
-    for (int i = 0; i < b->o->words_count; i++) {
-        const char *word = b->o->words[i];
-        if (strcmp(word, "http") == 0)
-            b->load.protocol = LOAD_HTTP;
-        else if (strcmp(word, "resp") == 0)
-            b->load.protocol = LOAD_RESP;
-        else if (strcmp(word, "--keep") == 0)
-            b->keeps = true;
-        else if (!read_number(b->out, b->o->words, &i, values))
-            return false;
+    for (char **word = b->o->words; *word; word++) {
+        if (strcmp(*word, "http") != 0 && strcmp(*word, "resp") != 0)
+            return output_refuse(b->out, "unknown protocol", *word, "http, resp");
+        b->load.protocol = strcmp(*word, "http") == 0 ? LOAD_HTTP : LOAD_RESP;
     }
-    b->load.connections = (uint32_t)values[0];
-    b->load.pipeline = (uint32_t)values[1];
-    b->load.counters = values[2];
-    b->load.seconds = (uint32_t)values[3];
-    return true;
+    const struct option_flags *flags = &b->o->flags;
+    uint32_t counters = 1000;
+    b->load.connections = 50;
+    b->load.pipeline = 1;
+    b->load.seconds = 5;
+    const bool are_valid = read_number(b->out, "--connections", flags->connections, 10000, &b->load.connections) &&
+                           read_number(b->out, "--pipeline", flags->pipeline, 10000, &b->load.pipeline) &&
+                           read_number(b->out, "--counters", flags->counters, 1000000000, &counters) &&
+                           read_number(b->out, "--seconds", flags->seconds, 86400, &b->load.seconds);
+    b->load.counters = counters;
+    return are_valid;
 }
 
 /* The load */
@@ -293,6 +270,6 @@ int subcommand_bench(const struct options *o, struct output *out)
         text_show(bytes_of_text(b.result.refusal), shown, sizeof shown);
         output_error(out, "%" PRIu64 " increments were refused; first error: %s", b.result.refused, shown);
     }
-    if (!b.keeps && ok) ok = delete_all(&b);
+    if (!o->flags.keep && ok) ok = delete_all(&b);
     return ok && b.result.refused == 0 ? EXIT_OK : EXIT_FAILED;
 }

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
-  'arguments.c',
   'event_reader.c',
   'event_report.c',
   'event_sender.c',

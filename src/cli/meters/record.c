@@ -4,9 +4,9 @@
 #include "cli/meters/subcommands.h"
 
 #include "cli/ask.h"
-#include "cli/meters/arguments.h"
 #include "cli/meters/record_file.h"
 #include "cli/nodes.h"
+#include "cli/subcommand.h"
 #include "command/meter/calendar.h"
 #include "command/meter/meters.h"
 #include "os/entropy.h"
@@ -61,11 +61,11 @@ static bool are_valid(const struct options *o, const struct output *out, const c
         output_error(out, "missing argument; usage: quipu record NAME [AMOUNT], or quipu record --file FILE");
         return false;
     }
-    if (!key_name_is_valid(bytes_of_text(name))) return arguments_refuse(out, "NAME", name, "1 to 1024 bytes");
+    if (!key_name_is_valid(bytes_of_text(name))) return output_refuse(out, "NAME", name, "1 to 1024 bytes");
     if (decimal_parse(bytes_of_text(amount), &number) != ERR_OK)
-        return arguments_refuse(out, "AMOUNT", amount, AMOUNT_ALLOWED);
-    if (at && !calendar_parse(bytes_of_text(at), &time)) return arguments_refuse(out, "--at", at, TIME_ALLOWED);
-    return !o->id || id_is_valid(bytes_of_text(o->id)) || arguments_refuse(out, "--id", o->id, "1 to 255 bytes");
+        return output_refuse(out, "AMOUNT", amount, AMOUNT_ALLOWED);
+    if (at && !calendar_parse(bytes_of_text(at), &time)) return output_refuse(out, "--at", at, TIME_ALLOWED);
+    return !o->id || id_is_valid(bytes_of_text(o->id)) || output_refuse(out, "--id", o->id, "1 to 255 bytes");
 }
 
 static int record_one(const struct options *o, struct output *out, const char *const words[2], const char *at)
@@ -86,33 +86,16 @@ static int record_one(const struct options *o, struct output *out, const char *c
 
 int subcommand_record(const struct options *o, struct output *out)
 {
-    const char *words[] = { NULL, "1" };
-    struct record_arguments a = { 0 };
-    const struct own_option options[] = {
-        { "--at", &a.at, false },
-        { "--file", &a.file, false },
-        { "--dry-run", &a.dry_run, true },
-        { "--tz", &a.zone, false },
-        { "--date-order", &a.date_order, false },
-        { "--decimal", &a.decimal, false },
-        { "--amount", &a.amount, false },
-        { "--source", &a.source, false },
-        { "--format", &a.format, false },
-        { "--encoding", &a.encoding, false },
-        { "--skip", &a.skip, false },
-        { "--timeout", &a.timeout, false },
-        { 0 },
-    };
-    if (!arguments_parse(o, out, options, words, 2)) return EXIT_USAGE;
-    if (a.file && (words[0] || o->id)) {
+    if (o->flags.file && (o->words_count > 0 || o->id)) {
         output_error(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
         return EXIT_USAGE;
     }
-    if (a.file) return record_file(o, out, &a);
-    for (const struct own_option *option = options; option->name; option++) {
-        if (!*option->value || option->value == &a.at) continue;
-        output_error(out, "%s needs --file", option->name);
+    if (o->flags.file) return record_file(o, out);
+    const char *misplaced = options_find_given(o, NEEDS_FILE);
+    if (misplaced) {
+        output_error(out, "%s needs --file", misplaced);
         return EXIT_USAGE;
     }
-    return record_one(o, out, words, a.at);
+    const char *const words[] = { o->words[0], o->words_count > 1 ? o->words[1] : "1" };
+    return record_one(o, out, words, o->flags.at);
 }

@@ -3,7 +3,6 @@
 
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
-#include "cli/meters/arguments.h"
 #include "cli/meters/event_sender.h"
 #include "cli/transfer/arguments.h"
 #include "cli/transfer/row_reader.h"
@@ -26,7 +25,7 @@
 #define ROOM_TIMEOUT_MS (ID_WINDOW_MS_DEFAULT * 3 / 2)
 
 struct recording {
-    const struct record_arguments *arguments;
+    const struct option_flags *arguments;
     struct output *out;
     int fd;
     struct time_zone zone;
@@ -44,17 +43,16 @@ static bool read_time_options(struct recording *r)
     static const char *const orders[] = {
         [DATE_ORDER_DMY] = "dmy", [DATE_ORDER_MDY] = "mdy", [DATE_ORDER_YMD] = "ymd"
     };
-    const struct record_arguments *a = r->arguments;
+    const struct option_flags *a = r->arguments;
     struct time_rules *rules = &r->reader.times;
     char detail[METER_DETAIL_BYTES];
     for (enum date_order order = DATE_ORDER_DMY; a->date_order && order <= DATE_ORDER_YMD; order++)
         if (bytes_equal_folded(bytes_of_text(a->date_order), orders[order])) rules->order = order;
     if (a->date_order && rules->order == DATE_ORDER_UNKNOWN)
-        return arguments_refuse(r->out, "--date-order", a->date_order, "dmy, mdy, ymd");
+        return output_refuse(r->out, "--date-order", a->date_order, "dmy, mdy, ymd");
     if (a->zone && time_zone_load(bytes_of_text(a->zone), zone_file_read, &r->zone_file, &r->zone, detail) != ERR_OK)
-        return arguments_refuse(
-            r->out, "--tz", a->zone,
-            "UTC, an offset such as +02:00, or a name in this machine's tzdata such as Europe/Berlin");
+        return output_refuse(r->out, "--tz", a->zone,
+                             "UTC, an offset such as +02:00, or a name in this machine's tzdata such as Europe/Berlin");
     if (a->zone) rules->zone = &r->zone;
     if (!a->at) return true;
     struct event_time time;
@@ -66,32 +64,32 @@ static bool read_time_options(struct recording *r)
 
 static bool read_amount_options(struct recording *r)
 {
-    const struct record_arguments *a = r->arguments;
+    const struct option_flags *a = r->arguments;
     decimal amount;
     if (a->decimal) {
         r->reader.decimal_mark = strcmp(a->decimal, "point") == 0 ? '.' : strcmp(a->decimal, "comma") == 0 ? ',' : 0;
-        if (!r->reader.decimal_mark) return arguments_refuse(r->out, "--decimal", a->decimal, "point, comma");
+        if (!r->reader.decimal_mark) return output_refuse(r->out, "--decimal", a->decimal, "point, comma");
     }
     if (!a->amount) return true;
     if (decimal_parse(bytes_of_text(a->amount), &amount) != ERR_OK)
-        return arguments_refuse(r->out, "--amount", a->amount, AMOUNT_ALLOWED);
+        return output_refuse(r->out, "--amount", a->amount, AMOUNT_ALLOWED);
     r->reader.default_amount = decimal_format(amount, &r->amount);
     return true;
 }
 
 static bool read_options(struct recording *r)
 {
-    const struct record_arguments *a = r->arguments;
+    const struct option_flags *a = r->arguments;
     struct transfer_arguments layout = { 0 };
     int64_t timeout_ms = 0;
     if (!transfer_arguments_read_layout(r->out, a->format, a->skip, &layout)) return false;
     r->reader.input.format = layout.format;
     r->reader.input.skip = layout.skip;
     if (a->source && (a->source[0] == '\0' || strlen(a->source) > EVENT_SOURCE_BYTES_MAX))
-        return arguments_refuse(r->out, "--source", a->source, "1 to 128 bytes");
+        return output_refuse(r->out, "--source", a->source, "1 to 128 bytes");
     if (a->source) r->reader.source = bytes_of_text(a->source);
     if (a->timeout && spelling_duration(bytes_of_text(a->timeout), &timeout_ms) != ERR_OK)
-        return arguments_refuse(r->out, "--timeout", a->timeout, "a duration such as 30s or 5m");
+        return output_refuse(r->out, "--timeout", a->timeout, "a duration such as 30s or 5m");
     r->sender.failure_timeout_ms = a->timeout ? (uint64_t)timeout_ms : FAILURE_TIMEOUT_MS;
     r->sender.room_timeout_ms = a->timeout ? (uint64_t)timeout_ms : ROOM_TIMEOUT_MS;
     return read_time_options(r) && read_amount_options(r);
@@ -181,14 +179,14 @@ static bool open_and_load(struct recording *r)
     return ok;
 }
 
-int record_file(const struct options *o, struct output *out, const struct record_arguments *arguments)
+int record_file(const struct options *o, struct output *out)
 {
     struct recording r = {
-        .arguments = arguments,
+        .arguments = &o->flags,
         .out = out,
         .reader = { .input = { .warn = warn, .context = &r }, .consume = take_row, .seed = entropy_u64() },
         .sender = { .options = o, .report = &r.report },
-        .report = { .out = out, .input = &r.reader.input, .is_dry_run = arguments->dry_run != NULL },
+        .report = { .out = out, .input = &r.reader.input, .is_dry_run = o->flags.dry_run },
     };
     const int status = !read_options(&r) ? EXIT_USAGE : open_and_load(&r) ? EXIT_OK : EXIT_FAILED;
     buffer_release(&r.zone_file);

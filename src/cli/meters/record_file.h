@@ -8,13 +8,7 @@
 #include "cli/options.h"
 #include "cli/output.h"
 
-/* As given, or NULL. */
-struct record_arguments {
-    const char *file, *dry_run, *at, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip,
-        *timeout;
-};
-
 /* Returns the exit status. */
-int record_file(const struct options *o, struct output *out, const struct record_arguments *arguments);
+int record_file(const struct options *o, struct output *out);
 
 #endif

@@ -3,7 +3,6 @@
 #include "cli/meters/subcommands.h"
 
 #include "cli/ask.h"
-#include "cli/meters/arguments.h"
 #include "cli/meters/report.h"
 #include "cli/shard_set.h"
 #include "command/meter/calendar.h"
@@ -22,9 +21,9 @@
 
 struct usage_command {
     const struct options *o;
+    const struct option_flags *flags;
     struct output *out;
-    const char *pattern, *from, *to, *month, *last, *by, *zone, *round, *format, *complete,
-        *timeout; /* as given, or NULL */
+    const char *pattern, *from, *to; /* the last two as given or derived, or NULL */
     char from_text[32], to_text[32];
     int64_t timeout_ms;
     int64_t last_days_ms; /* the length of --last, if it is in days of the time zone; otherwise 0 */
@@ -39,9 +38,9 @@ struct usage_command {
 static bool read_month(struct usage_command *u)
 {
     struct parsed_time first;
-    const int len = snprintf(u->from_text, sizeof u->from_text, "%s-01", u->month);
+    const int len = snprintf(u->from_text, sizeof u->from_text, "%s-01", u->flags->month);
     if (len != 10 || !calendar_parse(bytes_of_text(u->from_text), &first))
-        return arguments_refuse(u->out, "--month", u->month, "YYYY-MM");
+        return output_refuse(u->out, "--month", u->flags->month, "YYYY-MM");
     const struct date_parts date = calendar_date(first.ms / (int64_t)DAY_MS);
     snprintf(u->to_text, sizeof u->to_text, "%04d-%02d-01", date.year + date.month / 12, date.month % 12 + 1);
     return true;
@@ -52,19 +51,20 @@ static bool read_last(struct usage_command *u)
 {
     const uint64_t now_ms = clock_wall_us() / 1000;
     int64_t length_ms;
-    if (spelling_duration(bytes_of_text(u->last), &length_ms) != ERR_OK || length_ms < (int64_t)MINUTE_MS ||
+    if (spelling_duration(bytes_of_text(u->flags->last), &length_ms) != ERR_OK || length_ms < (int64_t)MINUTE_MS ||
         (uint64_t)length_ms > now_ms - 2 * DAY_MS)
-        return arguments_refuse(u->out, "--last", u->last, "a duration of at least a minute, such as 24h or 7d");
-    const bool is_fine = (uint64_t)length_ms < LAST_BY_MINUTES_BELOW_MS || (u->by && strcmp(u->by, "minute") == 0);
+        return output_refuse(u->out, "--last", u->flags->last, "a duration of at least a minute, such as 24h or 7d");
+    const bool is_fine =
+        (uint64_t)length_ms < LAST_BY_MINUTES_BELOW_MS || (u->flags->by && strcmp(u->flags->by, "minute") == 0);
     const bool is_coarse = (uint64_t)length_ms > LAST_BY_HOURS_MS_MAX;
-    if (!is_fine && u->by && strcmp(u->by, "day") == 0) u->last_days_ms = length_ms;
+    if (!is_fine && u->flags->by && strcmp(u->flags->by, "day") == 0) u->last_days_ms = length_ms;
     const enum resolution unit = is_fine ? RESOLUTION_MINUTE : is_coarse ? RESOLUTION_DAY : RESOLUTION_HOUR;
     const struct bucket present = bucket_at(unit, now_ms);
-    const uint64_t from_ms =
-        bucket_start_ms(bucket_at(unit, (u->complete ? bucket_start_ms(present) : now_ms) - (uint64_t)length_ms));
+    const uint64_t from_ms = bucket_start_ms(
+        bucket_at(unit, (u->flags->complete ? bucket_start_ms(present) : now_ms) - (uint64_t)length_ms));
     snprintf(u->from_text, sizeof u->from_text, "%" PRIu64, from_ms);
     snprintf(u->to_text, sizeof u->to_text, "%" PRIu64,
-             u->complete ? bucket_start_ms(present) : bucket_end_ms(present));
+             u->flags->complete ? bucket_start_ms(present) : bucket_end_ms(present));
     return true;
 }
 
@@ -79,63 +79,56 @@ static void widen_last_to_days(struct usage_command *u, int64_t local_ms)
 {
     const int64_t day_ms = (int64_t)DAY_MS;
     const int64_t today_ms = local_ms - local_ms % day_ms;
-    write_date(u->from_text, sizeof u->from_text, (u->complete ? today_ms : local_ms) - u->last_days_ms);
-    write_date(u->to_text, sizeof u->to_text, u->complete ? today_ms : today_ms + day_ms);
+    write_date(u->from_text, sizeof u->from_text, (u->flags->complete ? today_ms : local_ms) - u->last_days_ms);
+    write_date(u->to_text, sizeof u->to_text, u->flags->complete ? today_ms : today_ms + day_ms);
 }
 
 static bool read_range(struct usage_command *u)
 {
     struct parsed_time time;
-    if (!!u->from + !!u->month + !!u->last != 1 || (u->to && !u->from)) {
+    if (!!u->from + !!u->flags->month + !!u->flags->last != 1 || (u->to && !u->from)) {
         output_error(u->out, "give one range: --from with an optional --to, --month or --last");
         return false;
     }
     if (u->from && !calendar_parse(bytes_of_text(u->from), &time))
-        return arguments_refuse(u->out, "--from", u->from, TIME_ALLOWED);
+        return output_refuse(u->out, "--from", u->from, TIME_ALLOWED);
     if (u->to && !calendar_parse(bytes_of_text(u->to), &time))
-        return arguments_refuse(u->out, "--to", u->to, TIME_ALLOWED);
+        return output_refuse(u->out, "--to", u->to, TIME_ALLOWED);
     if (u->from) return true;
     u->from = u->from_text;
     u->to = u->to_text;
-    return u->month ? read_month(u) : read_last(u);
+    return u->flags->month ? read_month(u) : read_last(u);
 }
 
 static bool read_layout(struct usage_command *u)
 {
     static const char *const formats[] = { [REPORT_TABLE] = "table", [REPORT_CSV] = "csv", [REPORT_JSON] = "json" };
-    const char *format = u->format ? u->format : u->o->json ? "json" : "table";
+    const char *format = u->flags->format ? u->flags->format : u->o->json ? "json" : "table";
     enum usage_step step = 0;
-    while (u->by && step < STEP_NONE && strcmp(u->by, usage_step_name(step)) != 0) step++;
-    if (step == STEP_NONE) return arguments_refuse(u->out, "--by", u->by, "minute, hour, day, month");
-    u->report.has_periods = u->by != NULL;
+    while (u->flags->by && step < STEP_NONE && strcmp(u->flags->by, usage_step_name(step)) != 0) step++;
+    if (step == STEP_NONE) return output_refuse(u->out, "--by", u->flags->by, "minute, hour, day, month");
+    u->report.has_periods = u->flags->by != NULL;
     for (u->report.format = u->o->json ? REPORT_JSON : 0; u->report.format <= REPORT_JSON; u->report.format++) {
         if (bytes_equal_folded(bytes_of_text(format), formats[u->report.format])) return true;
     }
-    return arguments_refuse(u->out, "--format", format,
-                            u->o->json ? "json, since --json is given" : "table, csv, json");
+    return output_refuse(u->out, "--format", format, u->o->json ? "json, since --json is given" : "table, csv, json");
 }
 
 static bool read_arguments(struct usage_command *u)
 {
-    const struct own_option options[] = {
-        { "--from", &u->from, false },
-        { "--to", &u->to, false },
-        { "--month", &u->month, false },
-        { "--last", &u->last, false },
-        { "--by", &u->by, false },
-        { "--tz", &u->zone, false },
-        { "--format", &u->format, false },
-        { "--complete", &u->complete, true },
-        { "--timeout", &u->timeout, false },
-        { "--round", &u->round, false },
-        { 0 },
-    };
-    if (!arguments_parse(u->o, u->out, options, &u->pattern, 1) || !read_range(u) || !read_layout(u)) return false;
-    if (u->pattern[0] == '\0') return arguments_refuse(u->out, "GLOB", "", "a name or a pattern such as 'usage:*'");
-    if (u->round && strcmp(u->round, "hour") != 0 && strcmp(u->round, "minute") != 0)
-        return arguments_refuse(u->out, "--round", u->round, "hour, minute");
-    if (u->timeout && spelling_duration(bytes_of_text(u->timeout), &u->timeout_ms) != ERR_OK)
-        return arguments_refuse(u->out, "--timeout", u->timeout, "a duration such as 30s or 5m");
+    if (u->o->words_count > 1) {
+        output_error(u->out, "too many arguments; quote a pattern so that the shell leaves it alone");
+        return false;
+    }
+    if (u->o->words_count == 1) u->pattern = u->o->words[0];
+    u->from = u->flags->from;
+    u->to = u->flags->to;
+    if (!read_range(u) || !read_layout(u)) return false;
+    if (u->pattern[0] == '\0') return output_refuse(u->out, "GLOB", "", "a name or a pattern such as 'usage:*'");
+    if (u->flags->round && strcmp(u->flags->round, "hour") != 0 && strcmp(u->flags->round, "minute") != 0)
+        return output_refuse(u->out, "--round", u->flags->round, "hour, minute");
+    if (u->flags->timeout && spelling_duration(bytes_of_text(u->flags->timeout), &u->timeout_ms) != ERR_OK)
+        return output_refuse(u->out, "--timeout", u->flags->timeout, "a duration such as 30s or 5m");
     return true;
 }
 
@@ -156,9 +149,9 @@ static json_t *ask_page(const struct usage_command *u, const struct options *o, 
     add_parameter(&path, "match", u->pattern);
     add_parameter(&path, "from", u->from);
     add_parameter(&path, "to", u->to);
-    add_parameter(&path, "step", u->by);
-    add_parameter(&path, "tz", u->zone);
-    add_parameter(&path, "round", u->round);
+    add_parameter(&path, "step", u->flags->by);
+    add_parameter(&path, "tz", u->flags->zone);
+    add_parameter(&path, "round", u->flags->round);
     add_parameter(&path, "cursor", cursor);
     json_t *page = ask(o, u->out, &(struct question){ .db = o->db, .path = ask_path(&path) });
     buffer_release(&path);
@@ -169,7 +162,7 @@ static json_t *ask_page(const struct usage_command *u, const struct options *o, 
  * the last time that is rounded to it. */
 static void fix_end(struct usage_command *u)
 {
-    const uint64_t unit_ms = !u->round ? 1 : strcmp(u->round, "hour") == 0 ? HOUR_MS : MINUTE_MS;
+    const uint64_t unit_ms = !u->flags->round ? 1 : strcmp(u->flags->round, "hour") == 0 ? HOUR_MS : MINUTE_MS;
     snprintf(u->to_text, sizeof u->to_text, "%" PRIu64, (uint64_t)u->to_ms + unit_ms - 1);
     u->to = u->to_text;
 }
@@ -203,7 +196,7 @@ static bool read_pages(struct usage_command *u, const struct options *o)
         is_read = next && take_page(u, o, next, ask_text(page, "cursor"));
         json_decref(page);
         page = next;
-    } while (is_read && ask_text(page, "cursor") && !(u->complete && u->incomplete[0]));
+    } while (is_read && ask_text(page, "cursor") && !(u->flags->complete && u->incomplete[0]));
     json_decref(page);
     return is_read;
 }
@@ -214,7 +207,7 @@ static bool read_report(struct usage_command *u)
     report_release(&u->report);
     buffer_clear(&u->unreachable);
     u->incomplete[0] = '\0';
-    for (size_t i = 0; i < shard_count(u->o) && !(u->complete && u->incomplete[0]); i++) {
+    for (size_t i = 0; i < shard_count(u->o) && !(u->flags->complete && u->incomplete[0]); i++) {
         struct options shard;
         struct failure failure;
         if (!shard_select(u->o, i, &shard, &failure)) {
@@ -241,17 +234,17 @@ static bool await_report(struct usage_command *u)
                       ends_in_ms = u->to_ms - (int64_t)(clock_wall_us() / 1000);
         output_progress(NULL);
         if (!u->incomplete[0]) return true;
-        if (!u->complete && ends_in_ms > 0 && u->unreachable.len == 0) {
-            if (!u->last) /* --last includes the present on purpose */
+        if (!u->flags->complete && ends_in_ms > 0 && u->unreachable.len == 0) {
+            if (!u->flags->last) /* --last includes the present on purpose */
                 output_error(u->out, "warning: the range has not ended, so its sums can grow until %s",
                              local_time(u, u->to_ms).text);
             return true;
         }
-        if (!u->complete || left_ms <= 0 || ends_in_ms > left_ms) {
+        if (!u->flags->complete || left_ms <= 0 || ends_in_ms > left_ms) {
             const struct bytes why =
                 u->unreachable.len > 0 ? buffer_view(&u->unreachable) : bytes_of_text(u->incomplete);
             output_error(u->out, "not complete: %.*s", (int)why.len, (const char *)why.ptr);
-            return !u->complete;
+            return !u->flags->complete;
         }
         output_progress("waiting until the usage is complete");
         (void)poll(NULL, 0, RETRY_MS);
@@ -291,23 +284,25 @@ static bool resolve_range(struct usage_command *u, bool has_zone)
 int subcommand_usage(const struct options *o, struct output *out)
 {
     struct time_zone zone = { 0 };
-    struct usage_command u = { .o = o, .out = out, .pattern = "*", .timeout_ms = 60000, .report.zone = &zone };
+    struct usage_command u = {
+        .o = o, .flags = &o->flags, .out = out, .pattern = "*", .timeout_ms = 60000, .report.zone = &zone
+    };
     if (!read_arguments(&u)) return EXIT_USAGE;
     struct buffer file = { 0 };
     char detail[METER_DETAIL_BYTES];
     /* The node decides whether the zone exists. */
     const bool has_zone =
-        !u.zone || time_zone_load(bytes_of_text(u.zone), zone_file_read, &file, &zone, detail) == ERR_OK;
+        !o->flags.zone || time_zone_load(bytes_of_text(o->flags.zone), zone_file_read, &file, &zone, detail) == ERR_OK;
     if (!has_zone) zone = (struct time_zone){ 0 };
     const bool is_done = ask_shards(o, out, 0) && resolve_range(&u, has_zone) && await_report(&u) &&
                          report_print(&u.report, !u.incomplete[0], out);
-    if (is_done && u.round)
+    if (is_done && o->flags.round)
         output_error(out, "range used: %s to %s", local_time(&u, u.from_ms).text, local_time(&u, u.to_ms).text);
-    if (is_done && !has_zone && u.by)
+    if (is_done && !has_zone && o->flags.by)
         output_error(out,
                      "warning: this machine lacks the time zone %s, so the starts of its periods are shown in UTC; "
                      "install tzdata",
-                     u.zone);
+                     o->flags.zone);
     if (is_done && u.report.meters.len == 0 && u.unreachable.len == 0)
         output_error(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
     const bool has_all_shards = u.unreachable.len == 0;

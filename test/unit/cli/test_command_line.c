@@ -132,7 +132,7 @@ static void test_usage_errors_are_one_line(void **state)
         { "--json serve", "--json: client options do not apply to serve" },
         { "--node h:1 serve", "--node: client options do not apply to serve" },
         { "--tls serve", "--tls: client options do not apply to serve" },
-        { "get a --tls-ca", "--tls-ca: a value is missing; allowed: a path" },
+        { "get a --tls-ca", "--tls-ca: a value is missing; usage: --tls-ca FILE" },
         { "get a --tls-cert c", "--tls-cert: also requires --tls-key" },
         { "get a --tls-key=k", "--tls-key: also requires --tls-cert" },
         { "get --\x1b[31m", "--\\x1b[31m: unknown option" },
