@@ -8,6 +8,7 @@
 #include "sim/world/world.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #define REPAIR_MS_MAX 15000u
 
@@ -23,23 +24,27 @@ static void serve(struct strict_clients *c, uint32_t ms)
 }
 
 /* Starts a cluster that has served its first commands. */
-static struct strict_clients start(struct sim_options options, struct tally *tally)
+static struct strict_clients *start(struct sim_options options, struct tally *tally)
 {
     options.unchecked = options.has_gc = true;
     options.seeds = 2;
     if (options.backoff_ms_max == 0) options.backoff_ms_max = 1000;
-    struct strict_clients clients = { .sim = sim_new(&options), .think_ms_max = 40 };
-    clients.sim->tally = tally;
-    sim_start_all(clients.sim);
-    sim_run_ms(clients.sim, 3000);
-    serve(&clients, 200);
-    return clients;
+    struct strict_clients *c = calloc(1, sizeof *c); /* its sessions must not move */
+    REQUIRE(c);
+    c->sim = sim_new(&options);
+    c->think_ms_max = 40;
+    c->sim->tally = tally;
+    sim_start_all(c->sim);
+    sim_run_ms(c->sim, 3000);
+    serve(c, 200);
+    return c;
 }
 
 static void finish(struct strict_clients *c)
 {
     strict_clients_release(c);
     sim_free(c->sim);
+    free(c);
 }
 
 /* Whether the node acknowledges a command within that time. */
@@ -54,13 +59,13 @@ static bool serves(struct strict_clients *c, uint32_t node, uint32_t within_ms)
 
 static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
 {
-    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
-    struct sim *s = clients.sim;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = c->sim;
     sim_keep_image(s, 1);
     sim_kill(s, 2);
-    serve(&clients, 700);
+    serve(c, 700);
     sim_machine(s, 1)->stalls = loss == LOSS_UNSYNCED;
-    serve(&clients, 100);
+    serve(c, 100);
     sim_kill(s, 0);
     sim_power_cut(s, 1);
     if (loss == LOSS_ROLLBACK) sim_restore_image(s, 1);
@@ -71,10 +76,10 @@ static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
     sim_start(s, 1);
     sim_start(s, 2);
     if (loss == LOSS_DISK_AND_JOIN) sim_start(s, sim_add_node(s));
-    serve(&clients, 3000);
-    scenario_expect(s, (clients.acknowledged_ms[1] > failed_ms) == (loss <= LOSS_UNSYNCED),
+    serve(c, 3000);
+    scenario_expect(s, (c->acknowledged_ms[1] > failed_ms) == (loss <= LOSS_UNSYNCED),
                     "two of three nodes serve if, and only if, both have kept their disks");
-    finish(&clients);
+    finish(c);
 }
 
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally)
@@ -87,55 +92,54 @@ void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally)
 /* n3 and n4 are a majority of what is left of five nodes, but only n2 has the latest writes. */
 static void run_removals(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 5 }, tally);
-    struct sim *s = clients.sim;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 5 }, tally);
+    struct sim *s = c->sim;
     sim_kill(s, 3);
     sim_kill(s, 4);
-    serve(&clients, 1000);
+    serve(c, 1000);
     for (uint32_t node = 0; node < 3; node++) sim_kill(s, node);
     sim_start(s, 3);
     sim_start(s, 4);
-    serve(&clients, 2 * SIM_PEER_TIMEOUT_MS);
+    serve(c, 2 * SIM_PEER_TIMEOUT_MS);
     sim_forget(s, 3, "n0:1");
-    serve(&clients, 200);
+    serve(c, 200);
     sim_forget(s, 3, "n1:1");
-    scenario_expect(s, !serves(&clients, 3, 2000), "two of the three remaining members cannot enrol");
+    scenario_expect(s, !serves(c, 3, 2000), "two of the three remaining members cannot enrol");
     sim_start(s, 2);
-    scenario_expect(s, serves(&clients, 3, REPAIR_MS_MAX), "all three can");
-    finish(&clients);
+    scenario_expect(s, serves(c, 3, REPAIR_MS_MAX), "all three can");
+    finish(c);
 }
 
 /* Gossip ends most disagreements within moments. This one lasts: only n0 hears that n2 has moved to another region. */
 static void run_disagreement(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
-    struct sim *s = clients.sim;
-    clients.idle_nodes = 1u << 2;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = c->sim;
+    c->idle_nodes = 1u << 2;
     sim_kill(s, 2);
     sim_partition(s, 1, 2);
     sim_start(s, 2);
     snprintf(sim_node(s, 2)->status.region, sizeof sim_node(s, 2)->status.region, "far");
-    serve(&clients, 2000);
-    scenario_expect(s, !serves(&clients, 0, 1000) && !serves(&clients, 1, 1000),
+    serve(c, 2000);
+    scenario_expect(s, !serves(c, 0, 1000) && !serves(c, 1, 1000),
                     "nodes that disagree on the members do not vote for each other");
     sim_heal_all(s);
-    scenario_expect(s, serves(&clients, 0, REPAIR_MS_MAX) && serves(&clients, 1, 1000), "they do once they agree");
-    finish(&clients);
+    scenario_expect(s, serves(c, 0, REPAIR_MS_MAX) && serves(c, 1, 1000), "they do once they agree");
+    finish(c);
 }
 
 static void run_return(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients =
-        start((struct sim_options){ .seed = seed, .nodes = 3, .backoff_ms_max = 30000 }, tally);
-    sim_isolate(clients.sim, 2);
-    clients.is_resting = true;
-    serve(&clients, 1500);
-    sim_run_ms(clients.sim, 100000);
-    clients.is_resting = false;
-    serve(&clients, 2000);
-    sim_heal_all(clients.sim);
-    scenario_expect(clients.sim, serves(&clients, 2, 5000), "a node with clients does not wait for its backoff");
-    finish(&clients);
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .backoff_ms_max = 30000 }, tally);
+    sim_isolate(c->sim, 2);
+    c->is_resting = true;
+    serve(c, 1500);
+    sim_run_ms(c->sim, 100000);
+    c->is_resting = false;
+    serve(c, 2000);
+    sim_heal_all(c->sim);
+    scenario_expect(c->sim, serves(c, 2, 5000), "a node with clients does not wait for its backoff");
+    finish(c);
 }
 
 void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
@@ -164,18 +168,17 @@ static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t se
 }
 
 /* n2 is down, and the data takes seconds to transfer. */
-static struct strict_clients start_with_backlog(uint64_t seed, struct tally *tally)
+static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients =
-        start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
-    clients.is_resting = true;
-    serve(&clients, 100);
-    write_usage(clients.sim, 0, 20000);
-    sim_run_ms(clients.sim, 10000);
-    sim_kill(clients.sim, 2);
-    clients.is_resting = false;
-    serve(&clients, 1000);
-    return clients;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
+    c->is_resting = true;
+    serve(c, 100);
+    write_usage(c->sim, 0, 20000);
+    sim_run_ms(c->sim, 10000);
+    sim_kill(c->sim, 2);
+    c->is_resting = false;
+    serve(c, 1000);
+    return c;
 }
 
 static bool is_loading(struct sim *s, uint32_t node)
@@ -185,60 +188,60 @@ static bool is_loading(struct sim *s, uint32_t node)
 
 static void run_replacement(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients = start_with_backlog(seed, tally);
-    struct sim *s = clients.sim;
-    clients.observe = expect_no_error;
+    struct strict_clients *c = start_with_backlog(seed, tally);
+    struct sim *s = c->sim;
+    c->observe = expect_no_error;
     sim_start(s, sim_add_node(s));
-    serve(&clients, 1000);
+    serve(c, 1000);
     scenario_expect(s, is_loading(s, 3), "the new node is still catching up");
-    scenario_expect(s, serves(&clients, 3, 60000), "it serves once it has caught up");
-    serve(&clients, SIM_PEER_TIMEOUT_MS);
+    scenario_expect(s, serves(c, 3, 60000), "it serves once it has caught up");
+    serve(c, SIM_PEER_TIMEOUT_MS);
     sim_forget(s, 0, "n2:1");
-    serve(&clients, 1000);
+    serve(c, 1000);
     sim_kill(s, 0);
-    serve(&clients, 1000);
-    scenario_expect(s, serves(&clients, 3, 1000), "it votes");
-    finish(&clients);
+    serve(c, 1000);
+    scenario_expect(s, serves(c, 3, 1000), "it votes");
+    finish(c);
 }
 
 /* Two of five could not vouch for the new nodes, so those stay learners until n2 is back. */
 static void run_two_joins(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
-    struct sim *s = clients.sim;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = c->sim;
     sim_kill(s, 2);
-    serve(&clients, 1000);
-    clients.observe = expect_no_error;
+    serve(c, 1000);
+    c->observe = expect_no_error;
     sim_start(s, sim_add_node(s));
     sim_start(s, sim_add_node(s));
-    serve(&clients, 2000);
-    clients.observe = NULL;
+    serve(c, 2000);
+    c->observe = NULL;
     sim_kill(s, 1);
     sim_start(s, 1);
-    scenario_expect(s, serves(&clients, 1, 3000), "a restart does not promote the learners");
+    scenario_expect(s, serves(c, 1, 3000), "a restart does not promote the learners");
     sim_start(s, 2);
-    scenario_expect(s, serves(&clients, 3, REPAIR_MS_MAX) && serves(&clients, 4, 1000), "the third member does");
-    finish(&clients);
+    scenario_expect(s, serves(c, 3, REPAIR_MS_MAX) && serves(c, 4, 1000), "the third member does");
+    finish(c);
 }
 
 /* n3 is promoted while n2 is cut off, and dies before n2 returns. Only n2 has clients then. */
 static void run_missed_promotion(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
-    struct sim *s = clients.sim;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct sim *s = c->sim;
     const uint32_t added = sim_add_node(s);
     sim_isolate(s, 2);
-    serve(&clients, 2 * SIM_PEER_TIMEOUT_MS);
+    serve(c, 2 * SIM_PEER_TIMEOUT_MS);
     sim_start(s, added);
-    scenario_expect(s, serves(&clients, added, REPAIR_MS_MAX) && serves(&clients, 0, 1000), "three of four serve");
-    clients.is_resting = true;
-    serve(&clients, 1000);
+    scenario_expect(s, serves(c, added, REPAIR_MS_MAX) && serves(c, 0, 1000), "three of four serve");
+    c->is_resting = true;
+    serve(c, 1000);
     sim_kill(s, added);
     sim_heal_all(s);
-    clients.is_resting = false;
-    clients.idle_nodes = 1u << 0 | 1u << 1;
-    scenario_expect(s, serves(&clients, 2, REPAIR_MS_MAX), "the returning node learns of the promotion");
-    finish(&clients);
+    c->is_resting = false;
+    c->idle_nodes = 1u << 0 | 1u << 1;
+    scenario_expect(s, serves(c, 2, REPAIR_MS_MAX), "the returning node learns of the promotion");
+    finish(c);
 }
 
 void scenario_strict_with_learners(uint64_t seed, struct tally *tally)
@@ -260,17 +263,16 @@ static uint64_t version_of_n0(struct sim *s, uint32_t node)
 /* n2 gets a higher version of n0 than n1 has, without the counter that holds the acknowledged writes. */
 static void run_omitted_write(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients clients =
-        start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200 }, tally);
-    struct sim *s = clients.sim;
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200 }, tally);
+    struct sim *s = c->sim;
     sim_kill(s, 2);
-    clients.is_resting = true;
-    serve(&clients, 100);
-    clients.is_resting = false;
-    clients.idle_nodes = 1u << 1;
-    serve(&clients, 500);
-    clients.is_resting = true;
-    serve(&clients, 100);
+    c->is_resting = true;
+    serve(c, 100);
+    c->is_resting = false;
+    c->idle_nodes = 1u << 1;
+    serve(c, 500);
+    c->is_resting = true;
+    serve(c, 100);
     sim_isolate(s, 1);
     write_usage(s, 0, 10000);
     sim_run_ms(s, 50);
@@ -284,9 +286,9 @@ static void run_omitted_write(uint64_t seed, struct tally *tally)
     scenario_expect(s, sim_value(s, 2, "strict:0") < sim_value(s, 1, "strict:0"), "the delta has omitted writes");
     sim_heal(s, 1, 2);
     sim_heal(s, 2, 1);
-    clients.is_resting = false;
-    scenario_expect(s, serves(&clients, 2, REPAIR_MS_MAX), "anti-entropy repairs the copy");
-    finish(&clients);
+    c->is_resting = false;
+    scenario_expect(s, serves(c, 2, REPAIR_MS_MAX), "anti-entropy repairs the copy");
+    finish(c);
 }
 
 /* A documented limit: the survivors may refuse commands until anti-entropy has made their copies equal. */
@@ -295,16 +297,16 @@ static void run_backlog(uint64_t seed, struct tally *tally)
     const struct sim_options options = {
         .seed = seed, .nodes = 3, .link_bytes_per_ms = seed % 2 ? 1000 : 20000, .relays = true
     };
-    struct strict_clients clients = start(options, tally);
-    struct sim *s = clients.sim;
+    struct strict_clients *c = start(options, tally);
+    struct sim *s = c->sim;
     for (uint32_t left = 20 + sim_random(s, 20); left > 0; left--) {
         write_usage(s, sim_random(s, 10000), 1000);
-        serve(&clients, 2);
+        serve(c, 2);
     }
     (seed / 4 % 2 ? sim_power_cut : sim_kill)(s, 0);
-    serve(&clients, 500);
-    scenario_expect(s, serves(&clients, 1, REPAIR_MS_MAX) && serves(&clients, 2, 1000), "the survivors serve again");
-    finish(&clients);
+    serve(c, 500);
+    scenario_expect(s, serves(c, 1, REPAIR_MS_MAX) && serves(c, 2, 1000), "the survivors serve again");
+    finish(c);
 }
 
 void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally)
