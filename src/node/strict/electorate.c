@@ -152,8 +152,9 @@ void electorate_enrol(struct node *n, struct frontier *floor, bool is_urgent)
     const struct vote_request query = { .id = { e->id, BALLOT_QUERY } };
     uint32_t sources = 0, enrolled_sources = 0;
     FOR_EACH_PEER (n, l) {
-        if (!electorate_includes(n, &n->members.members[l->member]) || !has_caught_up(n, l)) continue;
-        vote_link_ask(n, l, &query);
+        if (!electorate_includes(n, &n->members.members[l->member])) continue;
+        const bool is_counted = l->votes.request.id.electorate == e->id; /* so it is no learner, and is needed soon */
+        if (is_counted || has_caught_up(n, l)) vote_link_ask(n, l, &query);
         const enum vote_message reply = vote_link_reply_to(&l->votes, query.id);
         if (reply < VOTE_REFUSE || !frontier_is_held(n, &l->votes.floor)) continue;
         frontier_raise(n, floor, &l->votes.floor);
