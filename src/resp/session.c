@@ -178,8 +178,6 @@ static const struct command *command_resolve(struct resp_session *s, const struc
              (s->service->shard_table && redirect_refuses_keys(s, q, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
         return NULL;
-    else if (c->flags & COMMAND_NO_MULTI && transaction_length(s) >= 0)
-        reply_error(&s->reply, "ERR Command not allowed inside a transaction");
     else if (!s->subscriptions || !is_refused_while_subscribed(s, parent, c))
         return c;
     return NULL;
@@ -217,6 +215,18 @@ static bool is_admitted(struct resp_session *s, const struct request *q, const s
     return false;
 }
 
+static void queue_or_call(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (c->flags & COMMAND_NO_MULTI && transaction_length(s) >= 0) {
+        reply_error(&s->reply, "ERR Command not allowed inside a transaction");
+        count_rejection(s, q);
+    } else if (s->transaction && transaction_try_queue(s, q, c)) {
+        s->last = c;
+    } else {
+        command_call(s, q, c);
+    }
+}
+
 static void command_run_slow_path(struct resp_session *s, const struct request *q)
 {
     session_flush_calls(s);
@@ -227,10 +237,7 @@ static void command_run_slow_path(struct resp_session *s, const struct request *
         return;
     }
     if (is_admitted(s, q, c)) {
-        if (s->transaction && transaction_try_queue(s, q, c))
-            s->last = c;
-        else
-            command_call(s, q, c);
+        queue_or_call(s, q, c);
         if (s->incremental.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
     }
     key_locks_release(s->service);
