@@ -103,7 +103,8 @@ def build_locked(commit: str) -> Path:
     folder.mkdir(parents=True)
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         tar.extractall(folder)  # git made it from our own tree
-    run_quietly("/usr/bin/meson", "setup", folder / "build", folder, "-Doptimization=1", "-Dtests=disabled",
+    level = int(commit == listed_versions()[-1][1])  # only the previous release runs under load
+    run_quietly("/usr/bin/meson", "setup", folder / "build", folder, f"-Doptimization={level}", "-Dtests=disabled",
                 "-Ddebug=false", "-Dwerror=false", "-Db_lto=false", *llhttp_options(folder))
     run_quietly("ninja", "-C", folder / "build", "src/quipu")
     return program
