@@ -7,6 +7,7 @@
 #include "sim/application/bad_link_run.h"
 #include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
+#include "sim/application/stalled_disk.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
@@ -88,6 +89,8 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (bad_link_has_seed(seed)) bad_link_run_applications(seed, tally);
     if (crash_loop_has_seed(seed)) crash_loop_run(seed, tally);
     if (crash_loop_has_seed(seed)) scenario_applications_in_a_crash_loop(seed, tally);
+    if (stalled_disk_has_seed(seed)) stalled_disk_run(seed, tally);
+    if (stalled_disk_has_seed(seed)) scenario_applications_with_a_stalled_disk(seed, tally);
     if (types_has_seed(seed)) types_run(seed, ROUNDS_OF_ANY_KIND, tally);
     if (types_has_stores_seed(seed)) types_run(seed, ROUNDS_WITH_STORES, tally);
     if (strict_has_seed(seed)) scenario_strict_safety(seed, tally);

@@ -3,6 +3,7 @@
 
 #include "sim/application/cluster.h"
 #include "sim/application/crash_loop.h"
+#include "sim/application/stalled_disk.h"
 #include "sim/application/workloads.h"
 #include "sim/dump.h"
 #include "sim/world/bad_link.h"
@@ -115,6 +116,15 @@ static void fail_link(struct application *a)
     bad_link_end(s, &link);
 }
 
+static void stall_disk(struct application *a)
+{
+    struct sim *s = a->run.sim;
+    const uint32_t node = draw(a, s->options.nodes);
+    stalled_disk_begin(s, node, (enum disk_stall)draw(a, DISK_STALL_COUNT));
+    run_ticks(&a->run, 5000, 30000);
+    stalled_disk_end(s, node);
+}
+
 static void expect_memory_freed(struct sim *s)
 {
     s->tally->checks[CHECK_NOTHING_LEFT]++;
@@ -149,6 +159,7 @@ void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
     cluster_draw(&a.run, draw(&a, 2) == 0 ? 3 : 2 + draw(&a, CLIENT_NODES_MAX - 1), &a.client);
     cluster_draw_faults(&a.run, fault_keeps_writes);
     struct sim *s = a.run.sim;
+    if (kinds & WORKLOADS_STALLED_DISKS) s->options.segment_bytes = STALLED_DISK_SEGMENT_BYTES;
     a.workloads = workloads_new(&a.client, kinds, random_u64(&a.run.random));
     sim_plan(s, planned, &a);
     sim_start_all(s);
@@ -162,6 +173,8 @@ void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
             crash_loop(&a);
         else if (kinds & WORKLOADS_BAD_LINKS)
             fail_link(&a);
+        else if (kinds & WORKLOADS_STALLED_DISKS)
+            stall_disk(&a);
         else
             (draw(&a, 2) == 0 ? outage : random_faults)(&a);
         run_heal(&a.run);

@@ -29,6 +29,8 @@ typedef uint32_t workload_set;
 #define WORKLOADS_CRASH_LOOPS (2u << WORKLOAD_COUNT)
 /* With this bit, it is one bad link. */
 #define WORKLOADS_BAD_LINKS (4u << WORKLOAD_COUNT)
+/* With this bit, it is a disk that is full or stuck. */
+#define WORKLOADS_STALLED_DISKS (8u << WORKLOAD_COUNT)
 
 /* Ends the process with an explanation when a check fails. */
 void application_run(uint64_t seed, workload_set kinds, struct tally *tally);

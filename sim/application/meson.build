@@ -11,6 +11,7 @@ sim_sources += files(
   'client_history.c',
   'memory.c',
   'sequential.c',
+  'stalled_disk.c',
   'timeouts.c',
   'typed.c',
   'workloads.c',

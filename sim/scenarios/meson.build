@@ -11,6 +11,7 @@ sim_sources += files(
   'scenario_ids.c',
   'scenario_ids_random.c',
   'scenario_partial_transfer.c',
+  'scenario_stalled_member.c',
   'scenario_standalone.c',
   'scenario_outage.c',
   'scenario_outage_resets.c',

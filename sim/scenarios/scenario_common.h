@@ -101,6 +101,10 @@ void scenario_overwritten_before_an_outage(uint64_t seed, struct tally *tally);
 void scenario_expired_and_collected_on_the_other_side(uint64_t seed, struct tally *tally);
 void scenario_random_outages(uint64_t seed, struct tally *tally);
 
+/* scenario_stalled_member.c */
+void scenario_stalled_member(uint64_t seed, struct tally *tally);
+void scenario_applications_with_a_stalled_disk(uint64_t seed, struct tally *tally);
+
 /* scenario_crash_loop.c */
 void scenario_memory_in_a_crash_loop(uint64_t seed, struct tally *tally);
 void scenario_memory_with_a_lasting_backlog(uint64_t seed, struct tally *tally);

@@ -4,6 +4,7 @@
 #include "sim/application/bad_link_run.h"
 #include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
+#include "sim/application/stalled_disk.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
@@ -171,6 +172,9 @@ static const struct scenario scenarios[] = {
       scenario_memory_with_a_lasting_backlog },
     { "SIM-50y", "... but catches up if each run makes progress", scenario_catching_up_in_several_runs },
     { "SIM-50z", "a TTL from before an outage holds while the member catches up", scenario_expired_before_an_outage },
+    { "SIM-51", "a member whose disk is full or stuck is excused, and recovers", scenario_stalled_member },
+    { "SIM-51b", "... and the other nodes' memory levels off meanwhile", stalled_disk_run },
+    { "SIM-51c", "... and applications read what they expect", scenario_applications_with_a_stalled_disk },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       scenario_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", scenario_last_copy_returns },

@@ -319,7 +319,7 @@ const struct row settings_rows[ROW_COUNT] = {
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       CHOICE(reclaims) },
     [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "10s", "0 to 604800000",
-                           "time until garbage collection continues without an unreachable member; 0 always waits",
+                           "time until garbage collection skips an unreachable or stalled member; 0 always waits",
                            NUMBER(outage_grace_ms, 0, 604800000) },
     [ROW_FORGET_AFTER] = { "--forget-after-ms", "QUIPU_FORGET_AFTER_MS", "MS", "0", "0 to 365d",
                            "remove a member that has been down this long, unless this node may be in a minority; 0 "

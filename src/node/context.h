@@ -17,6 +17,7 @@
 #include "node/peers/peer_link.h"
 
 #define OWN_SEQ_MAX (UINT64_MAX / 2) /* a million a second for 290,000 years */
+#define GOSSIP_MS 1000u              /* between the rounds of anti-entropy */
 #define GOSSIP_JITTER_PERCENT 20u
 #define READY_AFTER_MS 10000u
 

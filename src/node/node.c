@@ -262,9 +262,11 @@ static void take_event(struct node *n, const struct event *event)
 static void pump_link(struct node *n, struct peer_link *l)
 {
     outage_send(n, l);
+    if (l->progress.state == PROGRESS_STALLED) send_scheduler_abandon(l);
     if (outage_holds_link(n, l)) return;
     sharing_send(n, l);
     if (receipt_sync_send(n, l)) send_scheduler_pump(n, l);
+    progress_note_backlog(l, send_scheduler_has_backlog(n, l));
     uint64_t at_ms = send_scheduler_wake_at_ms(n, l);
     if (at_ms < n->wake.pump_ms) n->wake.pump_ms = at_ms;
 }

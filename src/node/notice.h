@@ -38,6 +38,7 @@
     X(GUESSED, ERROR)     /* ... number: replicas whose incarnation history was lost */                                \
     X(RECONCILED, INFO)   /* entries were removed that this peer had collected */                                      \
     X(EXCUSED, WARN)      /* garbage collection continues without this member */                                       \
+    X(STALLED, WARN)      /* it is connected and stores no entries, so it gets none */                                 \
     X(PROBATION, WARN)    /* it keeps restarting; number: how long it gets no entries, in ms */                        \
     X(AWAITED, INFO)      /* garbage collection includes it again */                                                   \
     X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \

@@ -43,6 +43,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_FORMAT_UPGRADED] = "moved to format version %u: older releases can no longer read this data directory",
     [NOTICE_EXCUSED] = "member %n is excused: expired and deleted counters are freed without it until it returns",
     [NOTICE_PROBATION] = "member %n keeps restarting: it gets this node's writes once it has stayed up for %u ms",
+    [NOTICE_STALLED] = "member %n does not store this node's writes, and gets none until it recovers; check its disk",
     [NOTICE_AWAITED] = "member %n is no longer excused",
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",

@@ -3,7 +3,8 @@
 """Garbage collection while a member is excused, and that member's return one replica at a time.
 
 One counter has two writers, A and B, which stay in sync. A third node receives their entries one by one, leaves, is
-excused, and returns. The search visits every state up to a number of client commands, and checks two invariants:
+excused, and returns. Instead of leaving, it may stall with an entry that it has received and not merged, and merge that
+at any later time. The search visits every state up to a number of client commands, and checks two invariants:
 
   1. Nothing that the third node has seen cleared counts there again.
   2. What it copies into its own entry changes no value on the writers.
@@ -21,6 +22,7 @@ VARIANTS = {
     "no-copy": "the member does not copy resets, because it refuses writes",
     "crash": "the member crashes after it has journaled a merge, and before it has journaled the copy",
     "no-wait": "GC does not wait for a returned member to remove the entries that were collected without it",
+    "no-drain": "GC does not wait for a member that has stalled to merge what it had received",
 }
 WRITERS = (0, 1)
 OWN = 2  # the member's replica
@@ -50,6 +52,7 @@ class State(NamedTuple):
     phase: str = PRESENT
     kept: tuple[int, ...] = (0, 0)  # for each writer, the latest timestamp of a reset that it keeps for the member
     seen_cleared: frozenset[Item] = frozenset()
+    unmerged: tuple[int, Entry] | None = None  # a writer and its entry, which wait for the member's disk
 
 
 def put(values: tuple[T, ...], index: int, value: T) -> tuple[T, ...]:
@@ -155,7 +158,11 @@ def receive(state: State, what: str, member: Counter, variant: str) -> Iterator[
 def steps(state: State, limit: int, variant: str) -> Iterator[tuple[str, State]]:
     stale = [replica for replica in WRITERS if state.member[replica].seq and not state.writers[replica].seq]
     holds_stale = any(state.member[replica]._replace(seq=0) != Entry() for replica in stale)
+    holds_stale |= state.unmerged is not None and variant != "no-drain"
     may_collect = state.phase == EXCUSED or not holds_stale or variant == "no-wait"
+    if state.unmerged:
+        member = put(state.member, *state.unmerged)
+        yield from receive(state._replace(unmerged=None), "the member's disk recovers", member, variant)
     for replica, name in zip(WRITERS, "AB"):
         own = state.writers[replica]
         if state.commands < limit and state.phase != RETURNED and (state.commands > 0 or replica == 0):
@@ -166,9 +173,12 @@ def steps(state: State, limit: int, variant: str) -> Iterator[tuple[str, State]]
         is_tombstone = own.seq and own._replace(seq=0) == Entry() and not baseline(state.writers, replica)
         if is_tombstone and may_collect and is_replicated(state, replica):
             yield f"{name}'s tombstone is dropped", state._replace(writers=put(state.writers, replica, Entry()))
-        if state.phase != EXCUSED and own.seq > state.member[replica].seq:
+        if state.phase != EXCUSED and own.seq > state.member[replica].seq and not state.unmerged:
             yield from receive(state, f"the member merges {name}", put(state.member, replica, own), variant)
-    if state.phase != EXCUSED and stale:
+            if state.phase == PRESENT:
+                yield f"the member stalls on {name} and is excused", excuse(
+                    state._replace(unmerged=(replica, own)), variant)
+    if state.phase != EXCUSED and stale and not state.unmerged:
         left = tuple(Entry() if replica in stale else entry for replica, entry in enumerate(state.member))
         yield from receive(state, "the member reconciles", left, variant)
     if state.phase == PRESENT:

@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Memory is freed while a member is down, restarts do not multiply it, and copied directories still merge."""
+"""Memory is freed while a member is down or stalled, restarts do not multiply it, and copied directories merge."""
+import contextlib
 import shutil
 import subprocess
 
-from cluster import QUIPU, Cluster, wait_counts, wait_digests
+import pytest
+
+from cluster import QUIPU, Cluster, wait_counts, wait_digests, wait_mesh
+from power import PoweredNode
+from test_disk import fill_until_refused
 from waiting import eventually, pass_time
 
 FLAGS = (*Cluster.QUICK, "--outage-grace-ms", 2500)
@@ -93,3 +98,42 @@ def test_a_stalled_node_does_not_renew_a_hash_by_an_outdated_ttl(cluster):
     for node in nodes:
         assert node.redis().hgetall("shortened") == {}
         assert node.redis().hgetall("kept") == {b"field": b"5"}
+
+
+def stored_counters(node):
+    return node.metric("quipu_counters") + node.metric("quipu_tombstones")
+
+
+@contextlib.contextmanager
+def full_disk(powered):
+    powered.fault("full", on=True)
+    fill_until_refused(powered.node)
+    yield
+    powered.fault("full", on=False)
+    powered.node.wait_ready()
+
+
+@pytest.mark.parametrize("fault", [full_disk, PoweredNode.stuck])
+def test_expired_counters_are_freed_while_a_member_cannot_write_to_its_disk(cluster, fault):
+    powered = PoweredNode(cluster, *FLAGS)
+    stalled = powered.node.start()
+    healthy = [cluster.new(*FLAGS, "--peers", stalled.id).start() for _ in range(2)]
+    first, nodes = healthy[0], [*healthy, stalled]
+    wait_mesh(nodes)
+    first.increment(100, "deleted")
+    wait_counts(nodes, 100, counter="deleted")
+    with fault(powered):
+        first.increment()
+        eventually(lambda: all(node.members()[stalled.id].get("excused") for node in healthy), 30, "it is excused")
+        assert first.log_lines(f"member {stalled.id} does not store") and stalled.id in first.peers()
+        pass_time(4.6)  # a DEL is kept for the member if it precedes the contact time plus the grace period
+        stored = stored_counters(first)
+        first.redis().delete("deleted")
+        increment_many(first, "brief", ttl_ms=500)
+        eventually(lambda: max(map(stored_counters, healthy)) == stored - 1, 30, "the counters are freed")
+    client = stalled.redis()
+    client.execute_command("QUIPU.CONSISTENCY", "exact")
+    assert client.incr("deleted") == 1
+    wait_counts(nodes, 1, within=20)
+    wait_digests(nodes, within=20)
+    eventually(lambda: "excused" not in first.members()[stalled.id], 5, "the member is awaited again")

@@ -200,6 +200,7 @@ static void admit(struct node *n, struct peer_link *l)
         a->backlog_min = a->backlog;
     a->run_incarnation_id = l->incarnation_id;
     a->probation_link = 0;
+    l->outage.is_stalled = false;
     l->outage.awaited_total = lag_of(n, l).total;
     evaluate_run(n, l, a);
     end_absence(n, a);
@@ -228,10 +229,16 @@ static uint64_t probation_length_ms(const struct node *n, const struct member *m
     return m->status_link != 0 && m->status.is_ready ? base_probation_ms(n) : m->absence.probation_ms;
 }
 
+static bool is_probation_over(const struct node *n, const struct peer_link *l)
+{
+    if (l->outage.is_stalled) return l->progress.state != PROGRESS_STALLED;
+    const uint64_t length_ms = probation_length_ms(n, &n->members.members[l->member]);
+    return l->heard_ms >= l->established_ms + length_ms || barrier_is_awaited(&l->barrier);
+}
+
 static void continue_probation(struct node *n, struct peer_link *l)
 {
-    const uint64_t length_ms = probation_length_ms(n, &n->members.members[l->member]);
-    if (l->heard_ms < l->established_ms + length_ms && !barrier_is_awaited(&l->barrier)) {
+    if (!is_probation_over(n, l)) {
         if (node_may_answer(l)) heartbeat_send(n, l); /* its clients wait only while it hears this node */
         return;
     }
@@ -261,6 +268,31 @@ static void track_progress(struct node *n, struct peer_link *l)
         m->absence.overdue_at_ms = 0;
 }
 
+/* Rule (7). The grace period has passed already. */
+static void suspend(struct node *n, struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    m->absence.probation_link = l->id;
+    m->absence.overdue_at_ms = n->now_ms;
+    l->outage.is_stalled = true;
+    l->outage.caught_up_ms = 0;
+    resync_forget_peer(l);
+    n->wake.pump_ms = 0; /* which ends the link's transfers */
+    sync_send_options(n, l);
+    node_notice(n, NOTICE_STALLED, m->name, 0, "");
+}
+
+static void step_link(struct node *n, struct peer_link *l)
+{
+    if (n->config.gc_enabled) progress_step(n, l, lag_of(n, l).missing > 0, outage_holds_link(n, l));
+    if (!link_is_present(n, l))
+        continue_probation(n, l);
+    else if (l->progress.state == PROGRESS_STALLED)
+        suspend(n, l);
+    else
+        track_progress(n, l);
+}
+
 void outage_step(struct node *n)
 {
     if (n->config.grace_ms == 0) return;
@@ -273,7 +305,7 @@ void outage_step(struct node *n)
             end_membership(n, &m->absence);
     }
     n->outage->is_hurried = false;
-    FOR_EACH_PEER (n, l) (link_is_present(n, l) ? track_progress : continue_probation)(n, l);
+    FOR_EACH_PEER (n, l) step_link(n, l);
     excuse_overdue(n);
 }
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* outage: which absent members garbage collection and finalization no longer wait for (docs/internals/GC.md).
+/* outage: which members garbage collection and finalization no longer wait for (docs/internals/GC.md).
  *
- *  (1) A member's grace period starts when its link ends, and only progress ends it: the member has caught up, and has
- *      then stayed for a few rounds of GC. After that period, a node reports the member as overdue whenever it has no
- *      link that gets entries. The member is excused while this node and all its peers with such a link report it. It
- *      remains a member and is still dialled.
+ *  (1) A member's grace period starts when it stops making progress: its link ends, or it does not store what it gets
+ *      (progress.h). The period ends once the member has caught up, and has then stayed for a few rounds of GC. After
+ *      the period, a member that makes no progress gets no entries, and the node reports it as overdue. It is excused
+ *      while this node and all its peers that get entries report it. It remains a member and is still dialled.
  *  (2) A member has seen no TTL whose timestamp is later than its contact time. Reports carry that time, and nodes
  *      keep the maximum.
  *  (3) The members record holds the absences. After a start, a member without one counts as just contacted. So a
@@ -16,7 +16,8 @@
  *      gaining. It gets no entries, and counts as absent, until the link has lasted long enough. Meanwhile its own
  *      entries are accepted. A read barrier ends the probation, as does a peer that awaits the member.
  *  (6) A member that reports ready has only the shortest probation, during which its clients wait (catch_up.h). It is
- *      told of a probation (OPTION_PROBATION), and does not become ready by timeout meanwhile. */
+ *      told of a probation (OPTION_PROBATION), and does not become ready by timeout meanwhile.
+ *  (7) The link of a stalled member is on probation too, until the member shows progress. */
 #ifndef QUIPU_NODE_GC_OUTAGE_H
 #define QUIPU_NODE_GC_OUTAGE_H
 
@@ -28,6 +29,7 @@ struct outage_link {
     uint64_t version_sent;
     uint64_t awaited_total; /* (1): the sum of this node's version vector when the link began to get entries */
     uint64_t caught_up_ms;  /* (1): when the peer had that, and held nothing that is collected here; 0: not yet */
+    bool is_stalled;        /* (7): the reason for its probation */
 };
 
 void outage_step(struct node *n);
@@ -39,7 +41,7 @@ uint64_t outage_contact_ms(const struct node *n);
 void outage_link_up(struct node *n, struct peer_link *l);
 /* Rule (6): whether a peer has put this node on probation. */
 bool outage_is_on_probation(const struct node *n);
-/* Rules (3) and (5): nothing but control frames may be sent on the link yet. */
+/* Rules (3), (5) and (7): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
 /* Sends the report if it has changed. Call before sending stability watermarks, which are interpreted by it. */
 void outage_send(struct node *n, struct peer_link *l);

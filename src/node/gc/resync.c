@@ -99,6 +99,11 @@ bool resync_peer_is_current(const struct node *n, const struct peer_link *l)
     return !(l->options & OPTION_GC) || l->resync.is_peer_current || has_reached_horizons(n, l);
 }
 
+void resync_forget_peer(struct peer_link *l)
+{
+    l->resync.is_peer_current = false;
+}
+
 /* A peer stays current while GC raises the horizons, since GC drops only tombstones that the peer has. */
 bool resync_awaits_peer(struct node *n)
 {

@@ -46,6 +46,8 @@ bool resync_is_pending(const struct node *n);
 bool resync_peer_is_stale(const struct node *n, const struct peer_link *l, uint32_t replica);
 /* Whether the peer has removed all that is collected here, or takes no part in GC. */
 bool resync_peer_is_current(const struct node *n, const struct peer_link *l);
+/* The peer may miss a collection from now on, as if its link had ended. */
+void resync_forget_peer(struct peer_link *l);
 /* Whether a connected peer may still hold entries that are gone here. The TTLs that have ended them must stay until it
  * does not, since the peer cannot copy a TTL as it can a reset (crdt/gc/receiver.h). */
 bool resync_awaits_peer(struct node *n);

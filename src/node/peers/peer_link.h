@@ -5,6 +5,7 @@
 
 #include "cluster/digest.h"
 #include "node/gc/outage.h"
+#include "node/gc/progress.h"
 #include "node/gc/resync.h"
 #include "node/gc/watermarks.h"
 #include "node/ids/receipt_sync.h"
@@ -87,6 +88,9 @@ struct peer_link {
 
     /* Written by outage.c. */
     struct outage_link outage;
+
+    /* Written by progress.c. */
+    struct progress_link progress;
 
     /* Written by checkpoint.c, send_scheduler.c, reconcile.c, resync.c. */
     struct resync_link resync;

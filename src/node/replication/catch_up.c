@@ -127,7 +127,8 @@ static void advance(struct node *n)
     struct catch_up *c = n->catch_up;
     bool waits = false;
     FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
-    if (!waits && c->state == CATCH_UP_BLOCKING) waits = catch_up_awaits_relay(n, limit_ms_of(n));
+    if (!waits && c->state == CATCH_UP_BLOCKING)
+        waits = catch_up_awaits_relay(n, limit_ms_of(n)) || resync_is_pending(n);
     n->wake.barrier |= waits; /* so that a new link is polled at once */
     if (!waits) {
         c->state = CATCH_UP_DONE;

@@ -2,11 +2,12 @@
 /* catch_up: a node that may have missed writes holds back the commands that depend on existing values, until it has
  * merged what its reachable peers hold. It uses a poll (barrier.h). Private to src/node; clients see node/admission.h.
  *
- *  (1) It starts after a restart, and after a stall: a step that comes STALL_MS later than the node had planned.
- *      It tells the workers of a stall (node/stall.h) even if it has no peers to catch up with.
+ *  (1) It starts after a restart, after a probation (node/gc/outage.h), and after a stall: a step that comes STALL_MS
+ *      later than the node had planned. It tells the workers of a stall (node/stall.h) even if it has no peers.
  *  (2) It waits one barrier timeout for a member, and longer only while that member's entries keep arriving. It does
  *      not wait for a member that has stopped.
- *  (3) It also fetches what peers hold from members that this node cannot reach.
+ *  (3) It also fetches what peers hold from members that this node cannot reach, and waits until the node has removed
+ *      what they have collected (node/gc/resync.h).
  *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
  *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds. */
 #ifndef QUIPU_NODE_REPLICATION_CATCH_UP_H

@@ -172,6 +172,8 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
         link_close_refused(n, l, link_name(n, l), FORMAT_REFUSAL);
         return;
     }
+    const bool ends_probation = l->options & ~options & OPTION_PROBATION;
+    if (ends_probation && catch_up_state(n) != CATCH_UP_BLOCKING) catch_up_begin(n);
     const bool could_carry = relay_can_carry(n, l);
     l->options = n->config.gc_enabled ? options : options & ~(uint64_t)(OPTION_GC | OPTION_STRICT);
     l->digest.omits_tombstones = l->options & OPTION_GC;
@@ -221,9 +223,11 @@ void gossip_range_requests(struct node *n, struct peer_link *l, struct bytes bod
         if (range_request_is_options(&request)) take_options(n, l, request.from);
         uint32_t replica = replicas_find(n->replicas, &request.replica);
         if (replica == REPLICA_NONE) continue;
-        if (request.from == RANGE_REQUEST_CANCEL)
+        if (request.from == RANGE_REQUEST_CANCEL) {
             send_scheduler_cancel(n, l, replica);
-        else if (divergence_request_matches(n, l, &request, replica))
+        } else if (divergence_request_matches(n, l, &request, replica)) {
+            progress_note_request(n, l, replica, request.from);
             send_scheduler_serve(n, l, replica, request.from);
+        }
     }
 }

@@ -7,7 +7,6 @@
 #include "node/replication/finalize.h"
 #include "node/replication/salvage.h"
 
-#define GOSSIP_MS 1000u
 #define STALLED_ROUNDS 3u
 #define AWAITED_MS 30000u
 #define ASKS_COUNTED 2u /* the pauses last 3 rounds, then 6, then always 12 */

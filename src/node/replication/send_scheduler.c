@@ -83,6 +83,19 @@ static void scan_end(struct peer_link *l)
     l->scheduler.scan_continues = false;
 }
 
+void send_scheduler_abandon(struct peer_link *l)
+{
+    scan_end(l);
+    l->scheduler.to_scan.count = l->scheduler.serving.count = 0;
+}
+
+bool send_scheduler_has_backlog(const struct node *n, const struct peer_link *l)
+{
+    const struct send_scheduler *s = &l->scheduler;
+    const bool is_burst_late = l->cursor < own_top(n) && n->now_ms - s->burst_ms > 2 * BURST_INTERVAL_MS;
+    return is_burst_late || s->scan || s->to_scan.count > 0 || s->serving.count > 0;
+}
+
 /* Stops sending another node's replica, without marking an end. */
 void send_scheduler_cancel(struct node *n, struct peer_link *l, uint32_t replica)
 {

@@ -38,5 +38,9 @@ void send_scheduler_cancel(struct node *n, struct peer_link *l, uint32_t replica
 uint64_t send_scheduler_wake_at_ms(const struct node *n, const struct peer_link *l);
 /* The peer gets none of this node's entries any more. */
 void send_scheduler_suspend(struct peer_link *l);
+/* Ends the transfers that are under way. Own entries resume at the cursor, and the peer requests the others again. */
+void send_scheduler_abandon(struct peer_link *l);
+/* Whether a transfer is under way, or this node's entries have missed their burst. */
+bool send_scheduler_has_backlog(const struct node *n, const struct peer_link *l);
 
 #endif
