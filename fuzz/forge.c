@@ -302,6 +302,17 @@ static void forge_compressed(struct random *r, struct buffer *out)
     buffer_release(&block);
 }
 
+static void forge_part(struct random *r, struct buffer *out)
+{
+    const bool is_compressed = one_in(r, 4);
+    buffer_u64(out, forge_seq(r));
+    buffer_u8(out, is_compressed ? FRAME_LZ4 : FRAME_BLOCK);
+    if (is_compressed)
+        forge_compressed(r, out);
+    else
+        forge_block(r, false, out);
+}
+
 static void forge_overdue(struct random *r, struct buffer *out)
 {
     buffer_string(out, bytes_of_text("good:1"));
@@ -481,7 +492,8 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_relay(r, out);
         break;
     case FRAME_LZ4:
-        forge_compressed(r, out);
+    case FRAME_PART:
+        (kind == FRAME_LZ4 ? forge_compressed : forge_part)(r, out);
         break;
     case FRAME_HISTORY:
         forge_incarnations(r, out);

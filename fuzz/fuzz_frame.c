@@ -47,7 +47,7 @@ static bool has_diverged(const struct mock_env *w)
 
 static enum frame_kind kind_of(uint8_t byte)
 {
-    return (enum frame_kind)(byte % KINDS);
+    return byte == FRAME_PART ? FRAME_PART : (enum frame_kind)(byte % KINDS);
 }
 
 /* A horizon makes the node trim a block to what it has not merged yet. That changes the result only if the peer's
@@ -84,7 +84,7 @@ static bool depends_on_commits(enum frame_kind kind)
     return kind == FRAME_DIGEST || kind == FRAME_BLOCK || kind == FRAME_HISTORY || kind == FRAME_STABLE ||
            kind == FRAME_REPLICATED || kind == FRAME_LZ4 || kind == FRAME_STATUS || kind == FRAME_SCRIPTS ||
            kind == FRAME_BARRIER || kind == FRAME_VOTE || kind == FRAME_MEMBERS || kind == FRAME_RANGE_REQUEST ||
-           kind == FRAME_RESYNC || kind == FRAME_CHECKPOINT || kind == FRAME_HORIZONS;
+           kind == FRAME_RESYNC || kind == FRAME_CHECKPOINT || kind == FRAME_HORIZONS || kind == FRAME_PART;
 }
 
 /* What the node has sent to the peer by the end of the stream. */
@@ -256,7 +256,7 @@ static void put_forged(struct random *random, struct buffer *out)
 {
     struct buffer body = { 0 };
     enum frame_kind kind = (enum frame_kind)(1 + random_below(random, KINDS - 1));
-    if (random_below(random, 3) == 0) kind = FRAME_BLOCK;
+    if (random_below(random, 3) == 0) kind = random_below(random, 3) == 0 ? FRAME_PART : FRAME_BLOCK;
     if (kind == FRAME_RANGE_REQUEST && random_below(random, 2) == 0)
         options_put(&body, OPTIONS_REQUIRED | (random_u64(random) & UINT16_MAX));
     else

@@ -8,6 +8,7 @@
 #include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
 #include "sim/application/stalled_disk.h"
+#include "sim/application/transfers.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
@@ -96,6 +97,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (strict_has_seed(seed)) scenario_strict_safety(seed, tally);
     if (strict_has_seed(seed)) scenario_strict_in_churn(seed, tally);
     if (strict_has_seed(seed)) scenario_strict_availability(seed, tally);
+    if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     return tally->trace;
 }

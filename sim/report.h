@@ -51,6 +51,7 @@
     X(FIELD_ORDER, "a hash lists its fields in the order of their creation")                                           \
     X(SCORE_ORDER, "a sorted set's ranges and ranks follow its scores")                                                \
     X(SCRIPT_ISOLATED, "no write of a peer appears during a script")                                                   \
+    X(TRANSACTION_WHOLE, "a node has all of a script's writes or none")                                                \
     X(KEY_WHOLE, "a large key is seen whole while it is rebuilt or renamed")                                           \
     X(SKETCH_WHOLE, "a write to a HyperLogLog counts whole or not at all")                                             \
     X(SKETCH_UNION, "a HyperLogLog equals the union of the added elements")                                            \

@@ -39,6 +39,7 @@ struct sim_options {
     uint32_t grace_ms;                       /* until an absent member is excused [never] */
     uint32_t forget_after_ms;                /* [never] */
     uint32_t retention_ms;                   /* of deleted entries without an owner [nothing is retired] */
+    uint32_t held_bytes_max, held_ms_max;    /* beyond these a node merges a delta in parts [its defaults] */
     uint32_t segment_bytes;                  /* of the journal [64 Ki] */
     bool grow_only;        /* increments are positive, so reads must be monotonic unless data is lost */
     bool no_seeds;         /* otherwise the first nodes are every node's seeds */

@@ -144,8 +144,8 @@ TYPE_MUTANTS = (
         "merge_during_script",
         "peers' writes wait for the scripts that are running",
         "src/node/replication/merge_queue.c",
-        "    while (q->unmerged && merge_gate_close(gate)) {",
-        "    while (q->unmerged) merge_next(n);\n    while (q->unmerged && merge_gate_close(gate)) {",
+        "    while (q->unmerged && gate_close(gate)) {",
+        "    while (q->unmerged) merge_next(n);\n    while (q->unmerged && gate_close(gate)) {",
         scenario="SIM-82b"),
     Mutant(
         "snapshot_before_merge",

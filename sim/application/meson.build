@@ -13,6 +13,7 @@ sim_sources += files(
   'sequential.c',
   'stalled_disk.c',
   'timeouts.c',
+  'transfers.c',
   'typed.c',
   'workloads.c',
 )

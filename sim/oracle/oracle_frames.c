@@ -54,6 +54,7 @@ static const char *frame_name(enum frame_kind kind)
 
 struct frame oracle_frame_expanded(struct sim *s, struct frame frame)
 {
+    if (frame.kind == FRAME_PART) REQUIRE(frame_part_read(frame.body, &(uint64_t){ 0 }, &frame) == ERR_OK);
     if (frame.kind != FRAME_LZ4) return frame;
     buffer_clear(&s->expanded);
     REQUIRE(frame_expand(frame.body, &s->expanded) == ERR_OK);

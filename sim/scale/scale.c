@@ -63,7 +63,7 @@ static struct totals totals_now(const struct bench *b)
         t.sent += sum(member->sent);
         t.received += sum(member->received);
         t.digests += member->received[FRAME_DIGEST];
-        t.blocks += member->received[FRAME_BLOCK] + member->received[FRAME_LZ4];
+        t.blocks += member->received[FRAME_BLOCK] + member->received[FRAME_LZ4] + member->received[FRAME_PART];
     }
     return t;
 }

@@ -224,7 +224,8 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     case FRAME_RELAY:
     case FRAME_VOTE:
     case FRAME_SCRIPTS:
-    case FRAME_LZ4: /* stubs do not offer compression */
+    case FRAME_LZ4:  /* stubs do not offer compression */
+    case FRAME_PART: /* nor this */
     case FRAME_REFUSE:
     case FRAME_PONG:
     case FRAME_MEMBERS:

@@ -15,6 +15,7 @@ static struct sim *begin(uint64_t seed, struct tally *tally)
                                          .backoff_ms_max = 1000,
                                          .unchecked = true,
                                          .catches_up = true,
+                                         .held_bytes_max = 1,
                                          .link_bytes_per_ms = 100 };
     return scenario_begin(&options, tally);
 }

@@ -5,6 +5,7 @@
 #include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
 #include "sim/application/stalled_disk.h"
+#include "sim/application/transfers.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
@@ -190,6 +191,7 @@ static const struct scenario scenarios[] = {
     { "SIM-65d", "a random run in which members are forgotten automatically", scenario_random_removals },
     { "SIM-65e", "a node rejoins while the only member that finalized its writes is down",
       scenario_rejoin_after_finalization },
+    { "SIM-66", "a script's writes survive and replicate whole or not at all", scenario_transfers },
     { "SIM-70", "expired and deleted entries of a replaced disk are freed", scenario_retirement },
     { "SIM-70b", "... not while their TTL can be extended", scenario_retirement_awaits_extensions },
     { "SIM-70c", "a forgotten node returns after its entries were retired", scenario_retired_owner_returns },

@@ -263,7 +263,8 @@ static uint64_t version_of_n0(struct sim *s, uint32_t node)
 /* n2 gets a higher version of n0 than n1 has, without the counter that holds the acknowledged writes. */
 static void run_omitted_write(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200 }, tally);
+    struct strict_clients *c =
+        start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200, .held_bytes_max = 1 }, tally);
     struct sim *s = c->sim;
     sim_kill(s, 2);
     c->is_resting = true;

@@ -52,6 +52,7 @@ static bool may_tamper_with(const struct frame *frame)
         return !has_options(frame->body);
     case FRAME_BLOCK:
     case FRAME_LZ4:
+    case FRAME_PART:
     case FRAME_DIGEST:
     case FRAME_MEMBERS:
     case FRAME_ASK:

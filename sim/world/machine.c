@@ -50,6 +50,8 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .no_relay = !s->options.relays,
                                     .gc_enabled = s->options.has_gc,
                                     .stripes = SIM_STRIPES,
+                                    .held_bytes_max = s->options.held_bytes_max,
+                                    .held_ms_max = s->options.held_ms_max,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),
                                     .random_seed = random_u64(&s->random),

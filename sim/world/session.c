@@ -170,7 +170,7 @@ enum reply_verdict sim_session_reply(struct sim_session *x)
 
 bool sim_session_begin_section(struct sim_session *x, lock_set keys)
 {
-    if (merge_gate_is_closed(keyspace_merge_gate(x->service.keyspace))) return false;
+    if (gate_is_closed(keyspace_merge_gate(x->service.keyspace))) return false;
     REQUIRE(!keyspace_in_section());
     REQUIRE(command_atomic_begin(&x->context, keys, NULL, NULL) == ERR_OK);
     sim_session_leave_section(x);

@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #define LENGTH_BYTES 4u
+#define PART_HEADER_BYTES 9u
 
 static bool kind_is_known(uint8_t kind)
 {
@@ -93,5 +94,29 @@ enum err frame_expand(struct bytes body, struct buffer *out)
     const int got = LZ4_decompress_safe((const char *)r.ptr, (char *)room, (int)reader_left(&r), (int)len);
     if (got != (int)len) return ERR_CORRUPT;
     out->len += len;
+    return ERR_OK;
+}
+
+struct shared *frame_part_new(const struct shared *frame, uint64_t boundary)
+{
+    const size_t len = frame->len - FRAME_HEADER_BYTES;
+    struct shared *part = shared_new(frame->len + PART_HEADER_BYTES);
+    if (!part) return NULL;
+    uint8_t *body = part->ptr + FRAME_HEADER_BYTES;
+    little_endian_store(body, boundary, sizeof boundary);
+    body[sizeof boundary] = frame->ptr[LENGTH_BYTES];
+    memcpy(body + PART_HEADER_BYTES, frame->ptr + FRAME_HEADER_BYTES, len);
+    frame_seal(part->ptr, FRAME_PART, bytes_of(body, PART_HEADER_BYTES + len));
+    return part;
+}
+
+enum err frame_part_read(struct bytes body, uint64_t *ret_boundary, struct frame *ret_frame)
+{
+    struct reader r = reader_of(body);
+    const uint64_t boundary = reader_u64(&r);
+    const uint8_t kind = reader_u8(&r);
+    if (r.failed || (kind != FRAME_BLOCK && kind != FRAME_LZ4)) return ERR_CORRUPT;
+    *ret_boundary = boundary;
+    *ret_frame = (struct frame){ (enum frame_kind)kind, reader_bytes(&r, reader_left(&r)) };
     return ERR_OK;
 }

@@ -46,7 +46,8 @@
     X(RESYNC, 24)       /* which of these entries were collected? */                                                   \
     X(QUERY, 25)        /* a question about the running process, or its answer */                                      \
     X(RELAY, 26)        /* a message between two other members */                                                      \
-    X(VOTE, 27)         /* a request for a vote on a strict turn, or the reply; to peers with OPTION_STRICT */
+    X(VOTE, 27)         /* a request for a vote on a strict turn, or the reply; to peers with OPTION_STRICT */         \
+    X(PART, 29)         /* a block that does not end at a commit boundary; to peers with OPTION_PARTS */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };
@@ -72,5 +73,11 @@ MUST_USE struct shared *frame_new(enum frame_kind kind, struct bytes body);
 MUST_USE struct shared *frame_compress(struct shared *frame);
 /* Appends the decompressed body of a FRAME_LZ4. ERR_CORRUPT: close the link. ERR_NOMEM. */
 MUST_USE enum err frame_expand(struct bytes body, struct buffer *out);
+
+/* The body of FRAME_PART is the seq of a later commit boundary, u64, and then the kind, u8, and the body of a
+ * FRAME_BLOCK or FRAME_LZ4. This wraps one of those two. NULL without memory. */
+MUST_USE struct shared *frame_part_new(const struct shared *frame, uint64_t boundary);
+/* ERR_CORRUPT: close the link. */
+MUST_USE enum err frame_part_read(struct bytes body, uint64_t *ret_boundary, struct frame *ret_frame);
 
 #endif

@@ -76,6 +76,7 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTIONS_REQUIRED 768u  /* every release since 0.5.0 sends both of these bits */
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 #define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
+#define OPTION_PARTS 8192u     /* it takes FRAME_PART */
 void options_put(struct buffer *out, uint64_t options);
 /* If so, `from` holds the options. */
 bool range_request_is_options(const struct range_request *request);

@@ -2,6 +2,7 @@
 #include "command/atomic.h"
 
 #include "command/counter.h"
+#include "command/write_group.h"
 #include "node/meters.h"
 
 bool command_would_create(const struct command_context *c, struct bytes name)
@@ -41,6 +42,7 @@ enum err command_atomic_begin_writes(struct command_context *c, write_preflight 
     const enum err err = check_limits(c->service->keyspace, preflight, context);
     if (err != ERR_OK) command_audit_refusal(c, err);
     if (err != ERR_OK) keyspace_end_work(c->service->keyspace);
+    if (err == ERR_OK) write_group_begin(c);
     c->has_atomic_writes = err == ERR_OK;
     return err;
 }
@@ -59,8 +61,9 @@ void command_atomic_suspend(struct command_context *c)
     REQUIRE(c->is_atomic);
     const struct service *service = c->service;
     c->is_atomic = false;
+    write_group_suspend(c);
     keyspace_end_section(service->keyspace, c->section);
-    const bool wakes_node = merge_gate_leave(keyspace_merge_gate(service->keyspace), c->merge_ticket);
+    const bool wakes_node = gate_leave(keyspace_merge_gate(service->keyspace), c->merge_ticket);
     if (wakes_node && service->ops->commit) service->ops->commit(service->server);
     /* Catch the clock up for waiting clients. All workers read it, so it is written only if the millisecond changed. */
     const uint64_t wall_us = service->ops->wall_us(service->server);
@@ -74,13 +77,16 @@ void command_atomic_resume(struct command_context *c)
     c->is_atomic = true;
     key_locks_switch_on(c->service);
     key_locks_take(c->service, c->section);
-    c->merge_ticket = merge_gate_enter(keyspace_merge_gate(c->service->keyspace));
+    c->merge_ticket = gate_enter(keyspace_merge_gate(c->service->keyspace));
+    write_group_resume(c);
     keyspace_begin_section(c->service->keyspace, c->section);
 }
 
 void command_atomic_end(struct command_context *c)
 {
     if (c->is_atomic) command_atomic_suspend(c);
-    if (c->has_atomic_writes) keyspace_end_work(c->service->keyspace);
+    if (!c->has_atomic_writes) return;
+    write_group_end(c);
+    keyspace_end_work(c->service->keyspace);
     c->has_atomic_writes = false;
 }

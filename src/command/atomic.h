@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* atomic: a section of several operations that neither another client of this node nor a peer's write
- * (keyspace/merge_gate.h) can interleave with. Inside a section:
+ * (keyspace/gate.h) can interleave with. Inside a section:
  *
  *  (1) The clock is frozen, so no counter expires between two operations.
  *  (2) No write is refused for shutdown, a full disk, the memory limit or clock skew. Those are checked once, at the
  *      start, so that the section is not applied in part.
+ *  (3) One commit takes all writes (write_group.h), unless the section is suspended between them or has a job that
+ *      waits for a commit (jobs.h).
  *
  * A section names all its keys at the start; clients that use other keys continue (key_locks.h).
  * Sections do not nest. A session must suspend or end its section before it returns to the event loop. */
@@ -31,7 +33,7 @@ MUST_USE enum err command_atomic_begin(struct command_context *c, lock_set keys,
                                        void *context);
 /* Turns a read-only section into one that writes; does nothing if it is one already. A failure leaves it open. */
 MUST_USE enum err command_atomic_begin_writes(struct command_context *c, write_preflight *preflight, void *context);
-/* Lets other clients and the clock run while the section is blocked. Shutdown still waits for its end. */
+/* Lets other clients, commits and the clock run while the section is blocked. Shutdown still waits for its end. */
 void command_atomic_suspend(struct command_context *c);
 void command_atomic_resume(struct command_context *c);
 /* Also ends a suspended section; does nothing if none is open. */

@@ -17,6 +17,12 @@
 #include "command/service.h"
 #include "command/waits.h"
 
+/* Private to write_group.c. */
+struct write_group {
+    uint32_t depth, ticket;
+    bool is_inside; /* the commit gate */
+};
+
 struct command_context {
     const struct service *service;
     const struct peer_info *peer;
@@ -29,12 +35,13 @@ struct command_context {
     bool has_replaced_meter;        /* the replies have yet to wait for the peers (admission.h) */
     uint32_t db;                    /* the selected database */
     uint32_t tickets[SAMPLE_KINDS]; /* the latest ticket of each kind (sample.h) */
-    uint32_t merge_ticket;          /* of the atomic section (keyspace/merge_gate.h) */
+    uint32_t merge_ticket;          /* of the atomic section (keyspace/gate.h) */
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
     struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
     uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM */
     enum admin_result confirmation; /* the result of that request */
+    struct write_group group;
     struct blocked blocked;
     struct client_waits waits;
     struct key_claim claim;

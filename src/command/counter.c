@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "command/jobs.h"
+#include "command/write_group.h"
 
 static struct key stored_key(const struct command_context *c, struct key key, struct name_buffer *room)
 {
@@ -107,8 +108,10 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     if (err != ERR_OK) return err;
     struct named_amount *stored = with_stored_names(c->db, items, count);
     struct key_job *jobs = NULL;
+    write_group_begin(c);
     err =
         stored ? keyspace_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit, &jobs) : ERR_NOMEM;
+    write_group_end(c);
     mem_free(stored);
     command_depend_on(c, commit);
     return conclude_write(c, err, jobs);
@@ -140,7 +143,9 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
     struct key_job *job = NULL;
     const bool has_meter = err == ERR_OK && command_copy_has_meter(c, request);
+    write_group_begin(c);
     if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit, &job);
+    write_group_end(c);
     c->has_replaced_meter |= has_meter && err == ERR_OK;
     command_depend_on(c, commit);
     return conclude_write(c, err, job);

@@ -5,6 +5,7 @@
 #include "command/audit.h"
 #include "command/counter.h"
 #include "command/key_locks.h"
+#include "command/write_group.h"
 
 /* About five seconds. A full or hung disk must not block a worker forever. */
 #define COMMIT_PAUSES_MAX 50000u
@@ -56,9 +57,11 @@ enum err command_finish_jobs(struct command_context *c)
         if (!awaits_commit(c)) {
             pauses = 0;
         } else if (service->ops->commit && pauses < COMMIT_PAUSES_MAX) {
+            write_group_suspend(c); /* or the job would need working memory for all members at once */
             if (pauses++ == 0) service->ops->commit(service->server);
             continue;
         }
+        write_group_resume(c);
         err = step(c);
     }
     return err;

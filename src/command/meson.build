@@ -33,5 +33,6 @@ command_sources = files(
   'shard_table.c',
   'sorted_sets.c',
   'waits.c',
+  'write_group.c',
 )
 subdir('meter')

@@ -2,6 +2,7 @@
 #include "command/sets.h"
 
 #include "command/jobs.h"
+#include "command/write_group.h"
 
 enum err command_set_contains(struct command_context *c, struct key key, struct member_value *members, uint32_t count,
                               struct read_result *ret_set)
@@ -33,7 +34,9 @@ enum err command_set_move(struct command_context *c, struct key from, struct key
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, to.name);
     if (err != ERR_OK) return err;
     uint64_t commit;
+    write_group_begin(c);
     err = keyspace_set_move(c->service->keyspace, &from_ref, &to_ref, member, &commit);
+    write_group_end(c);
     return command_conclude_write(c, err, commit, NULL);
 }
 

@@ -66,6 +66,9 @@ void block_put_with_images(struct block_writer *w, const struct replicas *replic
                            const struct entry *entry, const struct entry *images, uint32_t count);
 /* The same for a plain entry (entry.h) without before-images. Its seq is less than 2^63 from the previous one. */
 void block_put_plain(struct block_writer *w, struct bytes name, const struct entry *entry);
+/* Adds the entries of a valid delta that continues this one in the same incarnation, without decoding them, and takes
+ * its votes. seq_last is that of its last entry. */
+void block_put_delta(struct block_writer *w, const struct block_header *header, struct bytes block, uint64_t seq_last);
 /* Writes the count and `to` into the header. */
 void block_end(struct block_writer *w, uint64_t to);
 

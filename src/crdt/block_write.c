@@ -8,6 +8,8 @@
 
 #include <stdlib.h>
 
+#define AT_FINALIZED (1 + 16 + 2 * 8)
+#define AT_VOTED (AT_FINALIZED + 8)
 #define AT_TO (1 + 16 + 5 * 8)
 #define AT_COUNT (AT_TO + 8)
 #define NUMBER_BYTES_MAX 19
@@ -351,11 +353,30 @@ void block_put(struct block_writer *w, const struct replicas *replicas, struct b
     block_put_with_images(w, replicas, name, entry, NULL, 0);
 }
 
+static void patch_u64(const struct block_writer *w, size_t at, uint64_t value)
+{
+    buffer_patch_u32(w->out, w->at + at, (uint32_t)value);
+    buffer_patch_u32(w->out, w->at + at + 4, (uint32_t)(value >> 32));
+}
+
+/* Only the first entry's seq is relative to anything outside the block. */
+void block_put_delta(struct block_writer *w, const struct block_header *header, struct bytes block, uint64_t seq_last)
+{
+    REQUIRE(header->kind == BLOCK_DELTA && header->from >= w->seq_max);
+    patch_u64(w, AT_FINALIZED, header->finalized);
+    patch_u64(w, AT_VOTED, header->voted);
+    if (header->count == 0) return;
+    struct reader entries = reader_of(bytes_after(block, BLOCK_HEADER_BYTES));
+    buffer_signed(w->out, reader_signed(&entries) + (header->from - w->seq_last));
+    buffer_bytes(w->out, reader_bytes(&entries, reader_left(&entries)));
+    w->seq_last = w->seq_max = seq_last;
+    w->count += header->count;
+}
+
 void block_end(struct block_writer *w, uint64_t to)
 {
     REQUIRE(to >= w->seq_max);
-    buffer_patch_u32(w->out, w->at + AT_TO, (uint32_t)to);
-    buffer_patch_u32(w->out, w->at + AT_TO + 4, (uint32_t)(to >> 32));
+    patch_u64(w, AT_TO, to);
     buffer_patch_u32(w->out, w->at + AT_COUNT, w->count);
 }
 

@@ -40,7 +40,7 @@ enum err journal_open(const struct journal_options *options, journal_sink *sink,
     *ret_report = (struct journal_report){ 0 };
     struct journal *j = NULL;
     enum err err = journal_new(options, &j);
-    if (err == ERR_OK) err = recovery_run(j, sink, context, ret_report);
+    if (err == ERR_OK) err = recovery_run(j, options, sink, context, ret_report);
     if (err == ERR_OK) err = reserve_if_possible(j);
     if (err != ERR_OK) {
         journal_close(j);

@@ -16,6 +16,8 @@
  *  (6) Valid data on both sides of a corrupt range is kept. A corrupt file is left unchanged and reread at each
  *      startup, with the same result, until a snapshot replaces it. It is then renamed and kept for inspection.
  *  (7) A marker file names the newest segment, so a missing last segment is detected as corruption too.
+ *  (8) A record that the caller calls continued is never the last of its write. If a torn tail follows it, it is part
+ *      of that tail, so a run of such records is recovered whole or not at all.
  *
  * One thread at a time, usually the writer thread, except where noted. It uses no clock, and files only via
  * storage.h. */
@@ -39,6 +41,8 @@ struct journal_options {
     struct storage storage;
     struct id128 id;        /* random; used only if the directory holds no journal yet */
     uint32_t segment_bytes; /* 0: JOURNAL_SEGMENT_BYTES */
+    /* (8). It gets the sink's context. NULL: no record is continued. */
+    bool (*is_continued)(void *context, uint8_t kind, size_t record_bytes);
 };
 
 /* Called for each record during recovery: the snapshot first, then the segments in order. An error aborts recovery. Two

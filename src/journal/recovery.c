@@ -228,9 +228,10 @@ static enum err remove_stale(struct recovery *r)
     return ERR_OK;
 }
 
-enum err recovery_run(struct journal *j, journal_sink *sink, void *context, struct journal_report *report)
+enum err recovery_run(struct journal *j, const struct journal_options *options, journal_sink *sink, void *context,
+                      struct journal_report *report)
 {
-    struct recovery r = { .j = j, .sink = sink, .context = context, .report = report };
+    struct recovery r = { .j = j, .options = options, .sink = sink, .context = context, .report = report };
     enum err err = recovery_list(&r);
     if (err == ERR_OK) err = recovery_read(&r);
     if (err == ERR_OK) err = recovery_begin(&r);

@@ -19,7 +19,8 @@
 #include "journal/state.h"
 
 /* Needs j's storage, id (for a new journal) and segment_bytes. On success, j lacks only the spare. */
-MUST_USE enum err recovery_run(struct journal *j, journal_sink *sink, void *context, struct journal_report *report);
+MUST_USE enum err recovery_run(struct journal *j, const struct journal_options *options, journal_sink *sink,
+                               void *context, struct journal_report *report);
 
 enum found_kind { FOUND_SEGMENT, FOUND_SNAPSHOT, FOUND_TEMPORARY };
 
@@ -36,6 +37,7 @@ struct found {
 
 struct recovery {
     struct journal *j;
+    const struct journal_options *options;
     journal_sink *sink;
     void *context;
     struct journal_report *report;

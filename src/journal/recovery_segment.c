@@ -19,17 +19,40 @@ struct segment_reader {
     size_t at;
 };
 
+/* False unless a valid block with this number starts at the offset. */
+static bool read_block(const struct recovery *r, const struct segment_reader *s, size_t at, uint64_t number,
+                       struct segment_block *ret_block, struct bytes *ret_record)
+{
+    const struct bytes here = bytes_of(r->image.ptr + at, r->image.len - at);
+    return segment_get_block(here, &s->file_id, at, ret_block) && ret_block->number == number &&
+           ret_block->kind <= SEGMENT_KIND_MAX && segment_get_record(here, ret_block, ret_record);
+}
+
+static bool is_continued(const struct recovery *r, const struct segment_block *block)
+{
+    return r->options->is_continued && r->options->is_continued(r->context, block->kind, block->record_bytes);
+}
+
+/* Whether the run of continued records that starts with this block ends in a torn tail: (8) in journal.h. */
+static bool is_cut_short(const struct recovery *r, const struct segment_reader *s, struct segment_block block)
+{
+    struct bytes record;
+    for (size_t at = s->at; s->is_last && is_continued(r, &block);) {
+        at += SEGMENT_BLOCK_BYTES + block.record_bytes;
+        if (read_block(r, s, at, block.number + 1, &block, &record)) continue;
+        return s->last_synced < r->expected && segment_synced(buffer_view(&r->image), at, &s->file_id) < r->expected;
+    }
+    return false;
+}
+
 /* Passes consecutive valid blocks to the sink. */
 static enum err read_run(struct recovery *r, struct segment_reader *s)
 {
-    struct bytes image = buffer_view(&r->image);
     enum err err = ERR_OK;
-    while (err == ERR_OK && s->at < image.len) {
-        struct bytes here = bytes_of(image.ptr + s->at, image.len - s->at), record;
+    while (err == ERR_OK && s->at < r->image.len) {
+        struct bytes record;
         struct segment_block block;
-        if (!segment_get_block(here, &s->file_id, s->at, &block)) break;
-        if (block.number != r->expected || block.kind > SEGMENT_KIND_MAX) break;
-        if (!segment_get_record(here, &block, &record)) break;
+        if (!read_block(r, s, s->at, r->expected, &block, &record) || is_cut_short(r, s, block)) break;
         err = recovery_deliver(r, block.kind, record);
         if (err != ERR_OK) return recovery_fail_at(r, s->f->name, s->at, err);
         s->at += SEGMENT_BLOCK_BYTES + record.len;

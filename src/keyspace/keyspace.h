@@ -10,6 +10,7 @@
  *  (4) Under its lock, a stripe knows the number of the commit that will take its dirty list. The `commit` in a result
  *      is that number, or that of an unpublished commit that has taken the change. That commit always happens.
  *  (5) Several commits may be in flight; they are published in order.
+ *  (6) One commit takes all that is written under one hold of a stripe's lock, or inside the commit gate (section.h).
  * A counter keeps its cell, so a cell reference is valid while the counter is stored. Any thread may call these
  * functions; those for the node thread are in replica.h. */
 #ifndef QUIPU_KEYSPACE_KEYSPACE_H

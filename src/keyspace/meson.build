@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources = files(
   'feed.c',
-  'merge_gate.c',
+  'gate.c',
 )
 subdir('algebra')
 subdir('gc')

@@ -32,7 +32,7 @@ void batch_release(struct batch *b);
 
 /* Takes all dirty lists for commit number `commit` (consecutive, from 1), assigns seqs from seq_first on, and adds each
  * entry to the block and the batch. Later changes belong to commit + 1. The block writer was begun with from =
- * seq_first - 1. If nothing is dirty, both stay empty.
+ * seq_first - 1. If nothing is dirty, both stay empty. The node closes the commit gate (section.h) first.
  *
  * By invariant (4), a commit cannot leave anything to the next: a reply that waits for this commit would be sent before
  * its change is on disk. So only blocks are bounded, not commits. A block that has reached batch->block_bytes_max is

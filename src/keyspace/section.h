@@ -2,13 +2,13 @@
 /* section: the keyspace's part in scripts and transactions. Any worker may call these.
  *
  * A key lock covers one stripe, or several if there are over 64. Unlike a stripe's own lock it may be held for long,
- * and only workers take it (command/key_locks.h), so commits and heartbeats never wait for a script. Peers' writes wait
- * at the merge gate. */
+ * and only workers take it (command/key_locks.h), so heartbeats never wait for a script. Peers' writes and commits
+ * wait at a gate. */
 #ifndef QUIPU_KEYSPACE_SECTION_H
 #define QUIPU_KEYSPACE_SECTION_H
 
+#include "keyspace/gate.h"
 #include "keyspace/keyspace.h"
-#include "keyspace/merge_gate.h"
 
 /* One bit per key lock. */
 typedef uint64_t lock_set;
@@ -20,7 +20,11 @@ lock_set keyspace_lock_of(const struct keyspace *k, uint64_t hash);
 void keyspace_lock_keys(struct keyspace *k, lock_set locks);
 void keyspace_unlock_keys(struct keyspace *k, lock_set locks);
 
-struct merge_gate *keyspace_merge_gate(struct keyspace *k);
+/* Keeps peers' writes out of sections, so that a reset in one clears only what its reads could see. */
+struct gate *keyspace_merge_gate(struct keyspace *k);
+/* Keeps commits out of a group of writes to several stripes, so that one commit takes all of them. Nobody waits for a
+ * key lock or the merge gate while inside it. */
+struct gate *keyspace_commit_gate(struct keyspace *k);
 
 /* Freezes the clock for the calling thread, and for every thread's view of these keys. Until the end, the calling
  * thread's writes are not refused for shutdown, a full disk, clock skew or the memory limit. */

@@ -7,6 +7,7 @@
  *   seqs        reported; `async` replies go    `sync` replies go; versions become durable
  *
  * The next append begins when the previous one is synced (`sync`) or written (`async`), so batches grow with the load.
+ * It also waits for the clients that are halfway through a script or another group of writes (keyspace/section.h).
  * A counter that changes a million times between two appends costs one entry.
  *
  * No reply waits for an append that holds only peer blocks, which are on their owner's disk already. So under `sync`
@@ -15,14 +16,13 @@
 
 #include "base/force.h"
 #include "keyspace/replica.h"
+#include "keyspace/section.h"
 #include "node/context.h"
 #include "node/records.h"
 #include "node/replication/frame_cache.h"
 
 #define HISTORY_EACH_BYTES (8u << 10) /* over a sector, so losing one cannot erase an incarnation's start */
 #define HISTORY_AGAIN_BYTES (64u << 10)
-/* A commit starts another block at this size, because journal records have a size limit and commits do not. */
-#define COMMIT_BLOCK_BYTES_MAX (32u << 20)
 
 struct commit_queue {
     struct commit *items; /* the unsynced appends: a ring of cap, oldest first */
@@ -228,22 +228,31 @@ bool commit_holds_reassignment(const struct node *n)
     return n->commit_queue->held_count > 0;
 }
 
+/* True: no client is halfway through a group of writes, and none begins one until gate_open. A request that is no
+ * longer due is withdrawn, because the node may now be waiting for those clients. */
+static bool exclude_writers(struct node *n, bool is_due)
+{
+    struct gate *gate = keyspace_commit_gate(n->keyspace);
+    if (!is_due && n->commits.awaits_writers) gate_open(gate);
+    n->commits.awaits_writers = is_due && !gate_close(gate);
+    return is_due && !n->commits.awaits_writers;
+}
+
 struct commit *commit_prepare(struct node *n, enum commit_demand demand)
 {
     struct commit_queue *c = n->commit_queue;
-    if (n->failed || !append_may_begin(n) || demand == COMMIT_PAUSED) return NULL;
-    const bool is_own =
-        demand == COMMIT_NOW || c->held_count > 0 || staging_has_requests(n) || keyspace_is_dirty(n->keyspace);
-    if (!is_own && staging_blocks(n)->bytes == 0 && !receipt_sync_needs_append(n)) return NULL;
-    if (c->count == c->cap && commits_grow(c) != ERR_OK) {
-        n->failed = true;
-        return NULL;
-    }
+    const bool may_begin = !n->failed && append_may_begin(n) && demand != COMMIT_PAUSED;
+    const bool is_own = may_begin && (demand == COMMIT_NOW || c->held_count > 0 || staging_has_requests(n) ||
+                                      keyspace_is_dirty(n->keyspace));
+    const bool is_due = is_own || (may_begin && (staging_blocks(n)->bytes > 0 || receipt_sync_needs_append(n)));
+    if (is_due && c->count == c->cap) node_fail(n, commits_grow(c));
+    if (!exclude_writers(n, is_due && !n->failed)) return NULL;
     struct commit *next = commit_at(c, c->count);
     *next = (struct commit){ .number = ++n->commits.appended, .incoming = staging_take_blocks(n) };
     c->count++;
     n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
+    gate_open(keyspace_commit_gate(n->keyspace));
     next->may_defer_sync = !is_own && next->batch.count == 0 && next->number > node_urgent_append(n);
     if (n->config.durability_sync && !next->may_defer_sync) c->awaited = next->number;
     return next;

@@ -7,6 +7,10 @@
 #include "node/part.h"
 #include "node/staging.h"
 
+/* A commit starts another block at this size, because journal records have a size limit and commits do not. An append
+ * never ends with a block of this size: the next block or the own history follows. */
+#define COMMIT_BLOCK_BYTES_MAX (32u << 20)
+
 /* An append in flight. */
 struct commit {
     uint64_t number;

@@ -40,8 +40,9 @@ NODE_PARTS(X)
 /* The options that several parts need. */
 struct node_config {
     uint32_t heartbeat_ms, barrier_timeout_ms;
-    uint32_t grace_ms;          /* until an absent member is excused; 0: never */
-    uint32_t barrier_period_ms; /* between the steps of a node that waits for a peer, or makes one wait */
+    uint32_t grace_ms;                    /* until an absent member is excused; 0: never */
+    uint32_t barrier_period_ms;           /* between the steps of a node that waits for a peer, or makes one wait */
+    uint32_t held_bytes_max, held_ms_max; /* reassembly.h */
     bool durability_sync, is_diskless, gc_enabled, relays;
 };
 
@@ -50,6 +51,7 @@ struct commit_progress {
     uint64_t appended, written, synced;
     uint64_t merged;               /* at most `written`: its peer blocks are in the keyspace (merge_queue.h) */
     uint64_t began_ms, seq_before; /* of the latest append: when it began, and own_seq at that time */
+    bool awaits_writers;           /* the next append is due, but clients are inside the commit gate */
 };
 
 /* When work is due. Any part may bring a time forward or set a flag; the part that does the work resets it. */

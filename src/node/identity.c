@@ -2,6 +2,7 @@
 #include "node/identity.h"
 
 #include "keyspace/replica.h"
+#include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
 #include "node/journal.h"
@@ -250,6 +251,13 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
     default:
         return ERR_CORRUPT;
     }
+}
+
+/* Releases before format 4 may have ended an append with such a block. */
+bool node_record_is_continued(void *node, uint8_t kind, size_t record_bytes)
+{
+    const struct node *n = node;
+    return kind == RECORD_OWN && record_bytes >= COMMIT_BLOCK_BYTES_MAX && !n->recovery->has_older_format;
 }
 
 static enum err take_identity(struct node *n)

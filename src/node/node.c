@@ -55,10 +55,12 @@ static void take_options(struct node *n, const struct node_options *o)
     n->config = (struct node_config){ .heartbeat_ms = o->heartbeat_ms,
                                       .barrier_timeout_ms = barrier_timeout_ms,
                                       .barrier_period_ms = (barrier_timeout_ms + 4) / 5,
+                                      .held_ms_max = o->held_ms_max ? o->held_ms_max : HELD_MS_MAX_DEFAULT,
                                       .durability_sync = o->durability_sync,
                                       .is_diskless = o->is_diskless,
                                       .gc_enabled = o->gc_enabled,
                                       .grace_ms = o->grace_ms,
+                                      .held_bytes_max = o->held_bytes_max ? o->held_bytes_max : HELD_BYTES_MAX_DEFAULT,
                                       .relays = !o->no_relay };
     n->incarnation_id = o->incarnation_id;
     n->stats = o->stats;

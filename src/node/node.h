@@ -8,7 +8,7 @@
  *      be sent once it is written (`async`) or synced (`sync`), even before the shell reports that to the node.
  *  (3) The node's own entries are sent only after their append is synced.
  *  (4) A peer's block becomes visible, and is reported in digests, after its append is written, and never during an
- *      atomic section (keyspace/merge_gate.h). */
+ *      atomic section (keyspace/gate.h). */
 #ifndef QUIPU_NODE_NODE_H
 #define QUIPU_NODE_NODE_H
 
@@ -46,6 +46,8 @@ struct node_options {
     bool serves_partial;     /* clients do not wait for the initial sync */
     uint32_t stripes;        /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */
+    /* Limits on a peer's blocks that wait for the rest of their commit; 0: the default. */
+    uint32_t held_bytes_max, held_ms_max;
     /* Entropy from outside. */
     uint64_t hash_seed, random_seed, incarnation_id; /* the incarnation ID must not be 0 */
     struct id128 replica;                            /* the id to take if the journal holds none */
@@ -61,6 +63,8 @@ const struct replicas *node_replicas(const struct node *n);
 /* As journal_sink: ERR_CORRUPT for a record this version could not have written, ERR_INVALID when the journal belongs
  * to another cluster, ERR_NOMEM. */
 MUST_USE enum err node_recover(void *node, uint8_t kind, struct bytes record);
+/* As journal_options.is_continued: a block that may not be the last of its commit. */
+bool node_record_is_continued(void *node, uint8_t kind, size_t record_bytes);
 
 /* After recovery of a backup that held `replica` up to `seq`. The original may have written on from there, so this
  * node's later writes are reassigned to a new replica as soon as it has a member. */

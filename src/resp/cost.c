@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "command/memory.h"
+#include "command/write_group.h"
 #include "resp/claims.h"
 #include "resp/commands/zadd_options.h"
 #include "resp/locking.h"
@@ -172,6 +173,10 @@ bool script_is_admitted(struct resp_session *s, const struct request *script, co
     return command_reserve(&s->context, cost) == ERR_OK;
 }
 
+/* Under a cap, a script whose writes exceed its estimate by this much no longer waits for one commit to take them all.
+ * Otherwise it might be refused halfway for lack of memory that a commit would free. */
+#define UNCOMMITTED_BYTES_MAX (16u << 20)
+
 bool script_write_is_admitted(struct resp_session *s, const struct request *q, struct script_budget *budget)
 {
     const struct service *service = s->service;
@@ -183,6 +188,8 @@ bool script_write_is_admitted(struct resp_session *s, const struct request *q, s
         budget->bytes = left;
         return true;
     }
+    budget->excess_bytes += (uint64_t)-left;
+    if (budget->excess_bytes > UNCOMMITTED_BYTES_MAX) write_group_suspend(&s->context);
     if (service->ops->commit) service->ops->commit(service->server); /* that frees the earlier writes' memory */
     if (command_reserve(&s->context, (struct write_cost){ .working = (uint64_t)-left }) != ERR_OK) return false;
     budget->bytes = 0;

@@ -18,7 +18,8 @@ struct write_cost request_cost(struct resp_session *s, const struct request *q);
 /* A script's writes are not known in advance. So its first write also reserves for the script's arguments, and under a
  * memory cap each later write is admitted separately. */
 struct script_budget {
-    int64_t bytes; /* working memory reserved and not used yet; negative: used and not reserved yet */
+    int64_t bytes;         /* working memory reserved and not used yet; negative: used and not reserved yet */
+    uint64_t excess_bytes; /* reserved beyond the estimate at its first write */
 };
 bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
                         bool ignores_limit, struct script_budget *ret_budget);

@@ -136,7 +136,9 @@ static bool describe_other_slots(const struct settings *s, struct files *files, 
 static enum err recover(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
 {
     uint64_t began_ns = uv_hrtime();
-    struct journal_options options = { .storage = b->storage, .id = entropy_id() };
+    struct journal_options options = { .storage = b->storage,
+                                       .id = entropy_id(),
+                                       .is_continued = node_record_is_continued };
     struct journal_report report = { 0 };
     enum err err = journal_open(&options, node_recover, b->node, &b->journal, &report);
     if (err != ERR_OK) {

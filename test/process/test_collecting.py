@@ -113,19 +113,21 @@ def test_a_reset_clears_only_what_the_script_or_transaction_could_read(cluster, 
     assert wrong == {}
 
 
-def start_endless_script(node):
-    """Returns once it runs. Its connection is new, so it has a worker to itself."""
+def start_endless_script(node, command):
+    """Returns once it runs. Its connection is new, so it has a worker to itself. A write also holds up commits."""
     script = Raw(node.host, node.port)
-    script.send("EVAL", "redis.log(redis.LOG_WARNING, 'looping') redis.call('GET', KEYS[1]) while true do end", 1, "k")
+    source = f"redis.call({lua(command, 'KEYS[1]')}) redis.log(redis.LOG_WARNING, 'looping') while true do end"
+    script.send("EVAL", source, 1, "k")
     eventually(lambda: "looping" in node.log_text(), 10, "the script runs")
     return script
 
 
-def test_a_long_script_delays_only_the_merging(cluster):
+@pytest.mark.parametrize("command", ["GET k", "INCRBY k 0"])
+def test_a_long_script_delays_only_the_merging(cluster, command):
     """The backlog exceeds the node's queue, and the script outlasts the peer timeout."""
     a, b = cluster.start(2, "--script-timeout-ms", 2500, "--heartbeat-ms", 100, "--peer-timeout-ms", 2000)
     writer, value = b.redis(), b"%d" + bytes(range(38, 256)) * 2000
-    script = start_endless_script(a)
+    script = start_endless_script(a, command)
     for index in range(50):
         writer.set(f"large:{index}", value % index)
         writer.incr("k")
@@ -137,11 +139,12 @@ def test_a_long_script_delays_only_the_merging(cluster):
 
 
 @pytest.mark.parametrize("wanted", ["fresh", "exact"])
-def test_a_peer_is_not_blamed_for_a_long_script(cluster, wanted):
+@pytest.mark.parametrize("command", ["GET k", "INCRBY k 0"])
+def test_a_peer_is_not_blamed_for_a_long_script(cluster, wanted, command):
     flags = ("--script-timeout-ms", 2000, "--barrier-timeout-ms", 1000)
     a, b = wait_exact(cluster.start(2, *flags))
     fallbacks = [a.metric(name) for name in ("quipu_barrier_timeouts_total", "quipu_lock_fallbacks_total")]
-    script = start_endless_script(a)
+    script = start_endless_script(a, command)
     b.increment(7)
     answer = a.new_http(60).get(f"/count?consistency={wanted}")
     assert (answer.json["count"], answer.headers["Quipu-Consistency"]) == (7, wanted)

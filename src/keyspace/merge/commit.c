@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commits: encoding and publishing this node's changes. merge.c handles incoming entries.
  *
- * A commit detaches a stripe's dirty list and advances the stripe's commit number in one short critical section, and
- * then encodes the list in slices. If a worker changes a listed counter in between, this commit includes the change.
- * The worker's reply waits for the next commit, which skips the counter unless it has changed again (cell.h). If memory
- * runs out, the stripes keep the rest for a retry. */
+ * A commit detaches a stripe's dirty list, advances the stripe's commit number and encodes the list, all under one hold
+ * of the stripe's lock. So it takes all or none of what a worker writes under that lock. If memory runs out, the stripe
+ * keeps the rest of the list for a retry, which includes any change to those counters in between (pending_record.h). */
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/block.h"
@@ -204,28 +203,25 @@ static enum err stripe_encode_slice(struct keyspace *k, struct stripe *s, const 
     return ERR_OK;
 }
 
-/* Takes the stripe's dirty list, unless that belongs to the next commit. */
-static void stripe_drain(struct keyspace *k, uint32_t stripe, const struct encoder *encoder)
+/* Detaches the stripe's dirty list, unless that belongs to the next commit. Returns its estimated size in a block. */
+static size_t stripe_drain(struct keyspace *k, struct stripe *s, const struct encoder *encoder)
 {
-    struct stripe *s = &k->stripes[stripe];
-    spinlock_take(&s->lock);
+    size_t bytes = 0;
     const bool is_due = s->dirty > 0 && s->number == encoder->commit;
     REQUIRE(s->dirty == 0 || is_due || s->number == encoder->commit + 1);
     if (is_due) {
         REQUIRE(s->taken == 0);
         /* Each entry may carry its durable version as a before-image, which is about as long as the new one. */
-        k->drained.bytes += encoder->provisional
-                                ? 2 * s->dirty_bytes + before_images_block_bytes(keyspace_before_images(k, s))
-                                : s->dirty_bytes;
+        bytes = encoder->provisional ? 2 * s->dirty_bytes + before_images_block_bytes(keyspace_before_images(k, s))
+                                     : s->dirty_bytes;
         k->drained.entries += s->dirty_count;
-        k->drained.stripes[k->drained.count++] = stripe;
         s->number = encoder->commit + 1;
         s->taken = s->dirty;
         s->dirty = s->dirty_count = 0;
         s->dirty_bytes = 0;
     }
     if (s->dirty > 0) stripe_report_dirty(k, s); /* the list is the next commit's, so restore the cleared mark */
-    spinlock_give(&s->lock);
+    return bytes < RESERVE_BYTES_MAX ? bytes : RESERVE_BYTES_MAX;
 }
 
 /* Ends a block that is long enough, and begins the next. */
@@ -245,36 +241,37 @@ static enum err batch_split_block(struct batch *b, struct block_writer *block)
     return ERR_OK;
 }
 
-static enum err stripe_take(struct keyspace *k, uint32_t stripe, const struct encoder *encoder)
+static enum err stripe_take(struct keyspace *k, struct stripe *s, const struct encoder *encoder)
 {
-    struct stripe *s = &k->stripes[stripe];
-    enum err err = ERR_OK;
-    while (err == ERR_OK && s->taken > 0) { /* only this thread changes `taken` */
-        err = batch_split_block(encoder->batch, encoder->block);
+    struct batch *batch = encoder->batch;
+    spinlock_take(&s->lock);
+    const size_t bytes = stripe_drain(k, s, encoder);
+    enum err err = batch_reserve(batch, k->drained.entries - batch->count) ? ERR_OK : ERR_NOMEM;
+    if (err == ERR_OK && bytes > 0 && !block_reserve(encoder->block->out, bytes)) err = ERR_NOMEM;
+    while (err == ERR_OK && s->taken > 0) {
+        err = batch_split_block(batch, encoder->block);
         if (err != ERR_OK) break;
-        spinlock_take(&s->lock);
-        const uint32_t first = encoder->batch->count;
+        const uint32_t first = batch->count;
         err = stripe_encode_slice(k, s, encoder);
-        if (keyspace_has_pending_receipts(k)) stripe_seal_receipts(k, s, encoder->batch, first);
-        spinlock_give(&s->lock);
+        if (keyspace_has_pending_receipts(k)) stripe_seal_receipts(k, s, batch, first);
     }
+    spinlock_give(&s->lock);
     return err;
 }
 
-/* Takes all dirty lists that belong to this commit. */
-static void stripes_drain(struct keyspace *k, const struct encoder *encoder)
+/* Lists the stripes that may have a dirty list for this commit. Lists that begin later are the next commit's. */
+static void stripes_list(struct keyspace *k, uint64_t commit)
 {
     k->drained = (struct drained){ .stripes = k->drained.stripes };
     /* In this order: see stripe_begin_list. */
-    atomic_store(&k->next, encoder->commit + 1);
+    atomic_store(&k->next, commit + 1);
     atomic_store(&k->dirty, false);
     for (uint32_t word = 0; word < marks_words(k->count); word++) {
-        uint64_t marks = atomic_exchange(&k->marks[word], 0);
-        for (uint64_t rest = marks; rest > 0; rest &= rest - 1) { /* prefetch the locks, which other cores wrote last */
-            const uint32_t stripe = 64 * word + (uint32_t)__builtin_ctzll(rest);
-            __builtin_prefetch(&k->stripes[stripe].lock, 1);
+        for (uint64_t marks = atomic_exchange(&k->marks[word], 0); marks > 0; marks &= marks - 1) {
+            const uint32_t stripe = 64 * word + (uint32_t)__builtin_ctzll(marks);
+            __builtin_prefetch(&k->stripes[stripe].lock, 1); /* other cores wrote it last */
+            k->drained.stripes[k->drained.count++] = stripe;
         }
-        for (; marks > 0; marks &= marks - 1) stripe_drain(k, 64 * word + (uint32_t)__builtin_ctzll(marks), encoder);
     }
 }
 
@@ -290,12 +287,10 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
         encoder.image_seq_max = encoder.provisional->incarnations[encoder.provisional->count - 1].start;
     struct drained *drained = &k->drained;
     batch->commit = commit;
-    if (drained->done == drained->count) stripes_drain(k, &encoder); /* otherwise this is a retry */
-    enum err err = batch_reserve(batch, drained->entries - batch->count) ? ERR_OK : ERR_NOMEM;
-    const size_t bytes = drained->bytes < RESERVE_BYTES_MAX ? drained->bytes : RESERVE_BYTES_MAX;
-    if (err == ERR_OK && bytes > 0 && !block_reserve(block->out, bytes)) err = ERR_NOMEM;
+    if (drained->done == drained->count) stripes_list(k, commit); /* otherwise this is a retry */
+    enum err err = ERR_OK;
     while (err == ERR_OK && drained->done < drained->count) {
-        err = stripe_take(k, drained->stripes[drained->done], &encoder);
+        err = stripe_take(k, &k->stripes[drained->stripes[drained->done]], &encoder);
         drained->done += err == ERR_OK;
     }
     if (err != ERR_OK) atomic_store(&k->dirty, true);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* pending_record: the state of a counter's pending writes. Private to the keyspace.
  *
- * A counter has a pending-write record while any of its changes is not durable. A commit detaches a dirty list under
- * the lock and encodes it later in slices, while workers put the same counters on the next list. At most two
+ * A counter has a pending-write record while any of its changes is not durable. A commit that runs out of memory keeps
+ * a detached dirty list for its retry, while workers put the same counters on the next list. At most two
  * consecutive commits use the lists at a time, so a record has one link, and a cell a listed and a dirty bit, for each
  * parity of the commit number. The bits are in the cell because encoding touches that anyway, and an increment of a
  * dirty counter then need not touch the record.

@@ -37,9 +37,14 @@ void keyspace_unlock_keys(struct keyspace *k, lock_set locks)
     for (struct stripe *s; (s = take_lowest(k, &locks));) spinlock_give(&s->key_lock);
 }
 
-struct merge_gate *keyspace_merge_gate(struct keyspace *k)
+struct gate *keyspace_merge_gate(struct keyspace *k)
 {
     return &k->merge_gate;
+}
+
+struct gate *keyspace_commit_gate(struct keyspace *k)
+{
+    return &k->commit_gate;
 }
 
 static uint64_t running_clock(const struct keyspace *k)

@@ -23,7 +23,7 @@
 #include <stdatomic.h>
 
 #define LINE_BYTES 64
-/* Cells, records or entries handled per lock acquisition, which takes a few microseconds. */
+/* Cells, records or entries handled at a time, which takes a few microseconds. */
 #define SLICE_ITEMS 32u
 
 /* Open addressing. keyspace_prefetch reads slots and cap without the lock, but dereferences nothing. */
@@ -62,12 +62,11 @@ struct stripe {
 _Static_assert(offsetof(struct stripe, heap_bytes) < LINE_BYTES, "what an increment writes is on one line");
 _Static_assert(sizeof(struct stripe) == 4 * LINE_BYTES, "two pairs of lines, which it shares with no neighbour");
 
-/* The dirty lists that the current commit has taken. */
+/* The stripes that the current commit visits. */
 struct drained {
     uint32_t *stripes;
     uint32_t count, done; /* stripes in all, and those that are encoded */
-    uint32_t entries;
-    size_t bytes; /* estimated size of the entries in a block */
+    uint32_t entries;     /* of the lists that it has taken */
 };
 
 struct keyspace {
@@ -106,7 +105,7 @@ struct keyspace {
     _Atomic(uint64_t) dropped_seq; /* the highest seq of an own entry that GC dropped; written under a stripe's lock */
     struct drained drained;
     uint8_t more_padding[LINE_BYTES];
-    struct merge_gate merge_gate; /* changes with every atomic section */
+    struct gate merge_gate, commit_gate; /* change with every atomic section */
 };
 
 static inline uint32_t marks_words(uint32_t stripes)

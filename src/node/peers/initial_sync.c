@@ -141,7 +141,7 @@ static struct missing find_missing(struct node *n)
         if (!is_wanted(n, i) || (sync->initial.has_ended && known >= sync->initial.target)) continue;
         missing.any = true;
         missing.below_target |= known < sync->initial.target;
-        missing.accepted += sync->accepted;
+        missing.accepted += sync_progress(sync);
         if (!missing.has_source)
             missing.has_source = known < sync->accepted || link_of_owner(n, i) || sync_best_source(n, i, known);
     }

@@ -65,6 +65,7 @@ struct peer_link *link_new(struct node *n, link_id id, const char *remote)
 static void link_free(struct peer_link *l)
 {
     send_scheduler_release(&l->scheduler);
+    reassembly_release(&l->reassembly);
     digest_release(&l->digest);
     receipt_link_release(&l->receipts);
     peering_link_release(&l->peering);

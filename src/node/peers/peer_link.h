@@ -15,6 +15,7 @@
 #include "node/peers/tunnel.h"
 #include "node/replication/acks.h"
 #include "node/replication/barrier.h"
+#include "node/replication/reassembly.h"
 #include "node/replication/replica_sync.h"
 #include "node/replication/send_scheduler.h"
 #include "node/scripts/sharing.h"
@@ -99,6 +100,7 @@ struct peer_link {
     struct peering_link peering;
     struct readiness_link readiness;
     struct send_scheduler scheduler;
+    struct reassembly reassembly;
     struct confirm_link confirm;
     struct acks_link acks;
     struct watermarks_link watermarks;

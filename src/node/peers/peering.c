@@ -260,6 +260,7 @@ static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
     [FRAME_DIGEST] = gossip_digest,
     [FRAME_BLOCK] = gossip_block,
     [FRAME_LZ4] = gossip_compressed,
+    [FRAME_PART] = gossip_part,
     [FRAME_RANGE_REQUEST] = gossip_range_requests,
     [FRAME_MEMBERS] = roster_members,
     [FRAME_ASK] = roster_ask,

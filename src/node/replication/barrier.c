@@ -64,12 +64,29 @@ bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l)
            replicas_version(n->replicas, n->own)->durable >= in->seq;
 }
 
-void barrier_send_busy(struct node *n, struct peer_link *l)
+static void send_busy(struct node *n, struct peer_link *l, uint64_t round)
 {
     struct barrier_lock_link *lock = &l->barrier.lock;
     if (n->now_ms - lock->busy_ms < n->config.barrier_period_ms || !node_may_answer(l)) return;
     lock->busy_ms = n->now_ms;
-    send_message(n, l, BARRIER_BUSY, BARRIER_LOCK, lock->deferred);
+    send_message(n, l, BARRIER_BUSY, BARRIER_LOCK, round);
+}
+
+void barrier_send_busy(struct node *n, struct peer_link *l)
+{
+    send_busy(n, l, l->barrier.lock.deferred);
+}
+
+void barrier_commit_is_blocked(struct node *n, struct peer_link *l, bool has_locked_writes)
+{
+    struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
+    if (in->round == 0 || in->append <= n->commits.appended) return;
+    if (has_locked_writes) {
+        send_busy(n, l, in->round);
+        return;
+    }
+    in->append = n->commits.appended;
+    n->wake.pump_ms = 0;
 }
 
 void barrier_reply(struct node *n, struct peer_link *l)
@@ -170,7 +187,8 @@ bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind 
 
 bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum barrier_kind kind)
 {
-    return l->barrier.out[kind].reply != BARRIER_REPLY_NONE && n->commits.merged < n->commits.written;
+    return l->barrier.out[kind].reply != BARRIER_REPLY_NONE &&
+           (n->commits.merged < n->commits.written || n->commits.awaits_writers);
 }
 
 /* Returns whether the running round has to wait for this peer. */

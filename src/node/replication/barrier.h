@@ -91,6 +91,9 @@ void barrier_grant_lock(struct node *n, struct peer_link *l);
 bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l);
 /* Tells the peer that its request is still deferred, once per period. */
 void barrier_send_busy(struct node *n, struct peer_link *l);
+/* A script holds up the next commit. A grant keeps waiting for that commit, with BARRIER_BUSY, only if it may have
+ * writes that were made under the lock. */
+void barrier_commit_is_blocked(struct node *n, struct peer_link *l, bool has_locked_writes);
 
 struct barrier_poll {
     uint64_t round, members_version;

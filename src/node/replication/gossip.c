@@ -22,15 +22,15 @@ _Static_assert((ROTATION_PROVISIONAL_MAX + 3) * TEXT_BYTES_MAX <= PEER_ENTRY_BYT
 
 /* Validates the whole block and adds every replica that it names to the table, so that merging cannot fail once it is
  * in the journal. ERR_TOO_LONG: the table is full. */
-static enum err block_inspect(struct node *n, struct bytes block, struct incoming *item)
+static enum err block_inspect(struct node *n, struct received_block *block)
 {
     struct block_reader reader;
     struct bytes name;
     struct entry entry;
-    enum err err = block_open(&reader, block);
+    enum err err = block_open(&reader, block->bytes);
     if (err == ERR_OK && reader.header.kind != BLOCK_DELTA) err = ERR_CORRUPT;
     if (err != ERR_OK) return err;
-    item->header = reader.header;
+    block->header = reader.header;
     for (;;) {
         block_skip_plain(&reader); /* plain entries name no replica, and are short */
         const size_t left = reader_left(&reader.rest);
@@ -44,7 +44,8 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
         if (err != ERR_OK) return err;
         if (left - reader_left(&reader.rest) > PEER_ENTRY_BYTES_MAX) return ERR_CORRUPT;
     }
-    return err == ERR_STALE ? replicas_intern(n->replicas, &item->header.replica, &item->replica) : err;
+    block->seq_last = reader.seq_last;
+    return err == ERR_STALE ? replicas_intern(n->replicas, &block->header.replica, &block->replica) : err;
 }
 
 /* A connected owner sends all its new entries itself. Another peer's block may omit entries that were superseded after
@@ -55,13 +56,17 @@ static bool must_come_from_owner(const struct node *n, struct peer_link *l, uint
     return link_replica(n, l) != replica && link_of_owner(n, replica);
 }
 
+static bool takes_blocks_of(struct node *n, uint32_t replica)
+{
+    if (replica == n->own) return false; /* only this node writes its entries */
+    if (n->journal_full) return false;   /* it is requested again when there is room */
+    if (n->stopping) return false;       /* or the writes would never end */
+    return !merge_queue_refuses(n);
+}
+
 static bool block_is_accepted(struct node *n, struct peer_link *l, const struct incoming *item, uint64_t accepted)
 {
     const struct block_header *header = &item->header;
-    if (item->replica == n->own) return false; /* only this node writes its entries */
-    if (n->journal_full) return false;         /* it is requested again when there is room */
-    if (n->stopping) return false;             /* or the writes would never end */
-    if (merge_queue_refuses(n)) return false;
     if (n->syncs[item->replica].reassignment_due || n->syncs[item->replica].is_unmergeable) return false;
     if (must_come_from_owner(n, l, item->replica)) {
         pull_cancel(n, l, item->replica);
@@ -88,21 +93,12 @@ static bool resembles_provenance(const struct node *n, uint32_t replica)
     return false;
 }
 
-void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
+static void accept_block(struct node *n, struct peer_link *l, uint32_t replica, struct bytes body)
 {
-    struct incoming item = { 0 };
-    enum err err = block_inspect(n, body, &item);
-    struct replica_sync *sync = err == ERR_OK ? sync_of(n, item.replica) : NULL;
-    if (!sync) {
-        if (err == ERR_NOMEM) n->failed = true;
-        const char *what = err == ERR_TOO_LONG ? "too many replicas" : "malformed entry block";
-        if (!n->failed) link_broken(n, l, what);
-        return;
-    }
-    if (sync->accepted == 0 && resembles_provenance(n, item.replica)) {
-        link_broken(n, l, "invalid replica ID");
-        return;
-    }
+    struct block_reader reader;
+    REQUIRE(block_open(&reader, body) == ERR_OK);
+    struct incoming item = { .replica = replica, .header = reader.header };
+    struct replica_sync *sync = &n->syncs[replica];
     if (!block_is_accepted(n, l, &item, sync->accepted)) return;
     if (item.header.to <= version_collected(replicas_version(n->replicas, item.replica))) return;
     item.bytes = horizon_trim_block(n, &item, body);
@@ -115,14 +111,69 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
     if (item.header.to > sync->accepted) sync->accepted = item.header.to;
 }
 
-void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body)
+static void reassemble(struct node *n, struct peer_link *l, const struct received_block *block)
+{
+    struct buffer ready;
+    if (!reassembly_take(n, l, block, &ready)) {
+        accept_block(n, l, block->replica, block->bytes);
+        return;
+    }
+    if (ready.len == 0 && block->replica == link_replica(n, l)) l->entries_ms = n->now_ms;
+    struct reader blocks = reader_of(buffer_view(&ready));
+    while (reader_left(&blocks) > 0 && l->stage == LINK_ESTABLISHED && !n->failed)
+        accept_block(n, l, block->replica, reader_bytes(&blocks, reader_u32(&blocks)));
+    buffer_release(&ready);
+}
+
+/* boundary: as in struct received_block. */
+static void receive_block(struct node *n, struct peer_link *l, struct bytes body, uint64_t boundary)
+{
+    struct received_block block = { .bytes = body, .boundary = boundary };
+    enum err err = block_inspect(n, &block);
+    struct replica_sync *sync = err == ERR_OK ? sync_of(n, block.replica) : NULL;
+    if (!sync) {
+        if (err == ERR_NOMEM) n->failed = true;
+        const char *what = err == ERR_TOO_LONG ? "too many replicas" : "malformed entry block";
+        if (!n->failed) link_broken(n, l, what);
+        return;
+    }
+    if (sync->accepted == 0 && resembles_provenance(n, block.replica)) {
+        link_broken(n, l, "invalid replica ID");
+        return;
+    }
+    if (takes_blocks_of(n, block.replica)) reassemble(n, l, &block);
+}
+
+static void receive_compressed(struct node *n, struct peer_link *l, struct bytes body, uint64_t boundary)
 {
     struct buffer block = { 0 };
     const enum err err = frame_expand(body, &block);
-    if (err == ERR_OK) gossip_block(n, l, buffer_view(&block));
+    if (err == ERR_OK) receive_block(n, l, buffer_view(&block), boundary);
     if (err == ERR_CORRUPT) link_broken(n, l, "malformed entry block");
     if (err == ERR_NOMEM) n->failed = true;
     buffer_release(&block);
+}
+
+void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
+{
+    receive_block(n, l, body, 0);
+}
+
+void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body)
+{
+    receive_compressed(n, l, body, 0);
+}
+
+void gossip_part(struct node *n, struct peer_link *l, struct bytes body)
+{
+    uint64_t boundary;
+    struct frame frame;
+    if (frame_part_read(body, &boundary, &frame) != ERR_OK)
+        link_broken(n, l, "malformed entry block");
+    else if (frame.kind == FRAME_LZ4)
+        receive_compressed(n, l, frame.body, boundary);
+    else
+        receive_block(n, l, frame.body, boundary);
 }
 
 /* Checks each item of the digest against the local history. Returns whether the one for this node's replica matches. */

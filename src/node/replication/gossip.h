@@ -13,5 +13,6 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_range_requests(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
+void gossip_part(struct node *n, struct peer_link *l, struct bytes body);       /* one of those two, as FRAME_PART */
 
 #endif

@@ -13,6 +13,7 @@ struct lock {
     bool is_bypass_logged;             /* in this episode of rule (8) */
     bool expects_clients;              /* rule (9): the next grant comes with a reservation */
     bool is_reserved;                  /* ... which lasts until the turn begins */
+    bool has_locked_writes;            /* rule (10): writes under the lock may be waiting for a commit */
     uint64_t granted_us, requested_us; /* when the latest grant was sent, and when the timestamp was drawn */
     uint64_t clock;
     uint64_t timestamp; /* of the waiters; 0: there are none */
@@ -284,6 +285,17 @@ static void reserve_with_grant(struct node *n, struct lock_state *s)
     }
 }
 
+/* Rule (10). The dirty lists are checked last, when no client can add to them under the lock. */
+static void bypass_blocked_commit(struct node *n)
+{
+    struct lock *k = n->lock;
+    const bool is_held = atomic_load(&k->shared.valid_until_ms) > 0 || atomic_load(&k->shared.turns.holders) > 0;
+    k->has_locked_writes = is_held || (k->has_locked_writes && keyspace_is_dirty(n->keyspace));
+    if (!n->commits.awaits_writers) return;
+    FOR_EACH_PEER (n, l) barrier_commit_is_blocked(n, l, k->has_locked_writes);
+    k->is_timed = true;
+}
+
 void lock_step(struct node *n)
 {
     struct lock *k = n->lock;
@@ -309,10 +321,12 @@ void lock_step(struct node *n)
         s.is_partial = true;
     }
     k->is_timed = has_waiters || s.is_wanted || s.skips_member || k->withdrawn_ms > 0;
+    k->has_locked_writes |= s.valid_until_ms > 0;
     admit(n, &s);
     FOR_EACH_PEER (n, l) {
         if (l->barrier.lock.deferred > 0) answer(n, l, &s);
     }
+    bypass_blocked_commit(n);
     reserve_with_grant(n, &s);
 }
 

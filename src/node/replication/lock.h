@@ -18,7 +18,9 @@
  *  (8) A node that catches up, or whose disk is stuck, does not compete for the lock. If that lasts for
  *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it.
  *  (9) If a node's clients came back soon after its previous turn, it reserves its next one: it sends the request
- *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients. */
+ *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients.
+ * (10) If a script without the lock holds up the next commit, a grant does not wait for that commit, unless it may have
+ *      writes that were made under the lock. The node then sends BARRIER_BUSY. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 

@@ -61,7 +61,8 @@ static void release(struct node *n)
 bool merge_queue_refuses(struct node *n)
 {
     struct merge_queue *q = n->merge_queue;
-    const bool is_full = q->unmerged && (q->unmerged_bytes >= UNMERGED_BYTES_MAX || FORCE(INCOMING_FULL));
+    const uint64_t blocked_bytes = q->unmerged_bytes + (n->commits.awaits_writers ? staging_blocks(n)->bytes : 0);
+    const bool is_full = blocked_bytes > 0 && (blocked_bytes >= UNMERGED_BYTES_MAX || FORCE(INCOMING_FULL));
     q->has_dropped |= is_full;
     return is_full;
 }
@@ -90,15 +91,15 @@ static void merge_next(struct node *n)
 static void merge_slice(struct node *n)
 {
     struct merge_queue *q = n->merge_queue;
-    struct merge_gate *gate = keyspace_merge_gate(n->keyspace);
+    struct gate *gate = keyspace_merge_gate(n->keyspace);
     const uint64_t before = q->unmerged_bytes;
-    while (q->unmerged && merge_gate_close(gate)) {
+    while (q->unmerged && gate_close(gate)) {
         if (q->merging_to == 0) q->merging_to = n->commits.written;
         if (before - q->unmerged_bytes >= INCOMING_BYTES_GOAL) return;
         merge_next(n);
         if (q->unmerged && q->unmerged->append <= q->merging_to) continue;
         q->merging_to = 0;
-        merge_gate_open(gate);
+        gate_open(gate);
         if (q->has_dropped) request_dropped(n);
     }
 }
@@ -136,11 +137,13 @@ bool node_takes_bytes(const struct node *n)
     return commit_unwritten_bytes(n) + n->merge_queue->bytes < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
 }
 
-/* If the disk stalls, reading resumes before a peer's silence could count against it. */
+/* If the disk stalls, reading resumes before a peer's silence could count against it. A script does not pause the
+ * links at all, since they carry lock requests. */
 enum intake node_intake(const struct node *n)
 {
     if (!node_takes_bytes(n)) return INTAKE_NONE;
-    const bool is_stalled = n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
+    const bool is_stalled =
+        n->commits.awaits_writers || n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
     return staging_blocks(n)->bytes >= INCOMING_BYTES_GOAL && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
 }
 

@@ -2,12 +2,13 @@
 /* merge queue: peers' blocks from their journal write until they are both merged and synced. Private to src/node.
  *
  * Blocks are merged in the step that reports their write, unless a script or transaction is running
- * (keyspace/merge_gate.h). Commits, heartbeats and the region lock go on meanwhile.
+ * (keyspace/gate.h). Heartbeats and the region lock go on meanwhile.
  *
  *  (1) Blocks are merged in journal order. commits.merged is the append up to which all are.
  *  (2) A block counts as durable once it is both merged and synced.
  *  (3) The queue is bounded: while it is full, the node drops new blocks and asks for them again later. It keeps
- *      reading its links, which also carry heartbeats and lock requests.
+ *      reading its links, which also carry heartbeats and lock requests. Blocks whose append waits for a script count
+ *      as queued.
  *  (4) A backlog is merged over several steps. The gate stays closed for what was written when the first began. */
 #ifndef QUIPU_NODE_REPLICATION_MERGE_QUEUE_H
 #define QUIPU_NODE_REPLICATION_MERGE_QUEUE_H

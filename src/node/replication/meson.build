@@ -13,6 +13,7 @@ node_sources += files(
   'send_scheduler.c',
   'lock.c',
   'merge_queue.c',
+  'reassembly.c',
   'replica_sync.c',
   'salvage.c',
 )

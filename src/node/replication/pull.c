@@ -126,8 +126,8 @@ static void pull_replica(struct node *n, uint32_t replica)
     if (!sync || sync->reassignment_due || sync->is_unmergeable) return;
     if (sync->lacks_entries) repair_from_owner(n, replica);
     struct peer_link *source = sync_best_source(n, replica, sync->accepted);
-    bool moved = sync->accepted != sync->pull.seen_accepted;
-    sync->pull.seen_accepted = sync->accepted;
+    bool moved = sync_progress(sync) != sync->pull.seen_progress;
+    sync->pull.seen_progress = sync_progress(sync);
     if (moved) sync->pull.compared = false;
     sync->pull.stalled_rounds = source && !moved ? sync->pull.stalled_rounds + 1 : 0;
     if (source || moved)
@@ -159,6 +159,7 @@ void pull_step(struct node *n)
     pull_plan_round(n);
     uint32_t peers = 0, chosen = 0;
     FOR_EACH_PEER (n, l) peers++;
+    FOR_EACH_PEER (n, l) reassembly_prune(n, l);
     finalize_round(n);
     checkpoint_round(n);
     if (peers == 0) return;

@@ -7,7 +7,7 @@
 #include "node/staging.h"
 
 struct pull_replica {
-    uint64_t seen_accepted; /* at the last gossip round */
+    uint64_t seen_progress; /* at the last gossip round */
     uint32_t stalled_rounds;
     uint32_t spent_rounds;    /* consecutive rounds with unclaimed entries in which no peer had more */
     uint32_t ask_round, asks; /* the stalled round of the next request; requests so far */

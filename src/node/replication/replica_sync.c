@@ -60,7 +60,7 @@ void sync_send_options(struct node *n, struct peer_link *l)
 {
     const bool is_on_probation = l->stage == LINK_ESTABLISHED && !link_is_present(n, l);
     struct buffer body = { 0 };
-    options_put(&body, OPTIONS_REQUIRED | (n->config.gc_enabled ? OPTION_GC | OPTION_STRICT : 0) |
+    options_put(&body, OPTIONS_REQUIRED | OPTION_PARTS | (n->config.gc_enabled ? OPTION_GC | OPTION_STRICT : 0) |
                            (n->leave != LEAVE_NONE ? OPTION_LEAVING : 0) |
                            (n->config.is_diskless ? OPTION_DISKLESS : 0) |
                            (sharing_is_enabled(n) ? OPTION_SCRIPTS : 0) | (is_on_probation ? OPTION_PROBATION : 0));
@@ -104,6 +104,13 @@ void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica)
     sync->request.at_ms = n->now_ms;
     sync->request.link = l->id;
     sync->request.accepted = sync->accepted;
+}
+
+void sync_note_held_block(struct node *n, uint32_t replica)
+{
+    struct replica_sync *sync = &n->syncs[replica];
+    sync->held_blocks++;
+    if (sync->request.at_ms > 0) sync->request.at_ms = n->now_ms;
 }
 
 void sync_send_end(struct node *n, struct peer_link *l, uint32_t replica)

@@ -29,8 +29,9 @@ struct replica_sync {
     uint64_t accepted; /* `known`, plus the blocks that wait for the journal */
 
     /* Written by pull.c, replica_sync.c. */
-    uint64_t reported;   /* no connected peer reports a higher version */
-    link_id repair_link; /* old entries are accepted on this link; 0: none */
+    uint64_t reported;    /* no connected peer reports a higher version */
+    uint64_t held_blocks; /* so far (reassembly.h) */
+    link_id repair_link;  /* old entries are accepted on this link; 0: none */
 
     /* Written by divergence.c. */
     bool reassignment_due; /* after seq `divergence`; no block is accepted until then */
@@ -77,6 +78,13 @@ void sync_send_range_request(struct node *n, struct peer_link *l, uint32_t repli
                              uint64_t incarnation_id);
 /* Requests the entries after `accepted`, unless the same request has just been sent. */
 void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica);
+/* A block has arrived that waits for the rest of its commit. Repeating a request would restart that transfer. */
+void sync_note_held_block(struct node *n, uint32_t replica);
+/* Rises as long as the replica's entries are arriving. */
+static inline uint64_t sync_progress(const struct replica_sync *sync)
+{
+    return sync->accepted + sync->held_blocks;
+}
 /* Sends the replica's digest item even if it is unchanged, to mark the end of a transfer. */
 void sync_send_end(struct node *n, struct peer_link *l, uint32_t replica);
 

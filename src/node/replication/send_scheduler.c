@@ -127,6 +127,19 @@ static struct shared *delta_frame(struct node *n, uint32_t replica, uint64_t *cu
     return frame;
 }
 
+/* Sends a delta that was read from the keyspace and ends at `to`. It lacks the entries that were superseded since, so
+ * the peer has whole commits only once it has reached this node's version. Takes over the frame, which may be NULL. */
+static void send_delta(struct node *n, struct peer_link *l, uint32_t replica, uint64_t to, struct shared *frame)
+{
+    const uint64_t boundary = n->syncs[replica].backlog.top;
+    if (frame && to < boundary && l->options & OPTION_PARTS) {
+        struct shared *part = frame_part_new(frame, boundary);
+        shared_drop(frame);
+        frame = part;
+    }
+    node_send(n, l, frame);
+}
+
 /* Merging commits costs time, and saves their headers and superseded entries. A merged frame does not end at a commit
  * boundary, so all later frames must be merged too. One small commit among large ones does not justify that. */
 static bool is_sent_unchanged(const struct node *n, const struct cached_frame *f)
@@ -149,8 +162,10 @@ static void send_own(struct node *n, struct peer_link *l)
         f = frame_cache_add(n->frame_cache, merged, l->cursor, to, true);
     }
     if (f->is_merged && !f->compressed) f->compressed = frame_compress(f->frame);
-    struct shared *frame = f->is_merged ? f->compressed : f->frame;
-    node_send(n, l, frame ? shared_hold(frame) : NULL);
+    if (f->is_merged)
+        send_delta(n, l, n->own, f->to, f->compressed ? shared_hold(f->compressed) : NULL);
+    else
+        node_send(n, l, shared_hold(f->frame));
     l->cursor = f->to;
     l->resync.is_checkpoint_due |= f->is_merged;
 }
@@ -198,7 +213,7 @@ static void pump_serving(struct node *n, struct peer_link *l)
             set_range(n, &l->scheduler.to_scan, s->replica, s->from);
         } else {
             struct shared *frame = delta_frame(n, s->replica, &s->from);
-            if (frame) node_send(n, l, frame);
+            if (frame) send_delta(n, l, s->replica, s->from, frame);
         }
     }
 }
@@ -227,7 +242,8 @@ static void scan_send(struct node *n, struct peer_link *l)
         struct buffer body = { 0 };
         const struct full_scan_range *range = full_scan_current(l->scheduler.scan);
         node_fail(n, full_scan_write_delta(l->scheduler.scan, frame_goal(), &body, &done));
-        node_send_body(n, l, FRAME_BLOCK, &body);
+        send_delta(n, l, range->replica, range->from, n->failed ? NULL : frame_new(FRAME_BLOCK, buffer_view(&body)));
+        buffer_release(&body);
         if (range->from == range->to && range->replica != n->own)
             set_range(n, &l->scheduler.serving, range->replica, range->to);
     }

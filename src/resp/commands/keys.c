@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "command/admin.h"
 #include "command/jobs.h"
+#include "command/write_group.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
@@ -79,8 +80,11 @@ void keys_del(struct resp_session *s, const struct request *q)
     struct deletion d = { 0 };
     enum err err = ERR_OK;
     uint32_t i = 1;
+    const bool has_several_keys = q->argc > 2;
+    if (has_several_keys) write_group_begin(&s->context);
     while (err == ERR_OK && i < q->argc && (s->context.is_atomic || !slice_is_exceeded(&d.slice)))
         err = delete_key(s, &d, request_arg(q, i++));
+    if (has_several_keys) write_group_end(&s->context);
     if (err == ERR_OK && i < q->argc) {
         err = delete_later(s, q, i, d.count);
         if (err == ERR_OK) return;

@@ -13,7 +13,7 @@ unit_tests = {
   'sorted_set': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'partitions': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
-  'merge_gate': { 'link': keyspace, 'threaded': true },
+  'gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
   'meter_ids': { 'link': keyspace, 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },

@@ -118,10 +118,10 @@ static void test_a_commit_resumes_after_a_failed_allocation(void **state)
         last = c.batch.count;
         if (err == ERR_OK) break;
         assert_true(keyspace_is_dirty(f->keyspace));
-        /* All stripes were drained by the first call. */
+        /* A stripe that the commit has not reached yet still takes writes for it. */
         for (int i = 0; i < 300; i += 7) {
             snprintf(name, sizeof name, "%d", i);
-            assert_int_equal(add(f, name, 1).commit, 2);
+            assert_in_range(add(f, name, 1).commit, 1, 2);
         }
         assert_false(c.out.failed);
         assert_true(calls < 100);

@@ -14,6 +14,7 @@ unit_tests = {
   'frame_cache': { 'link': node, 'threaded': false },
   'hot': { 'link': sim, 'threaded': false },
   'send_scheduler': { 'link': node, 'threaded': false },
+  'reassembly': { 'link': node, 'threaded': false },
   'replication': { 'link': node, 'threaded': false },
   'returning': { 'link': sim, 'threaded': false },
   'rotation': { 'link': sim, 'threaded': false },

@@ -11,5 +11,6 @@ unit_tests = {
   'script_vm': { 'link': resp, 'threaded': false, 'needs': lua },
   'fast_paths': { 'link': resp, 'threaded': false },
   'topology': { 'link': resp, 'threaded': false },
+  'write_groups': { 'link': resp, 'threaded': true },
   'transaction': { 'link': resp, 'threaded': false },
 }
