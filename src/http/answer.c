@@ -76,9 +76,13 @@ void answer_release(struct answer *a)
 
 void answer_fail(struct answer *a, enum fault fault, const char *detail)
 {
+    answer_fail_with(a, fault, bytes_of_text(detail ? detail : faults[fault].title));
+}
+
+void answer_fail_with(struct answer *a, enum fault fault, struct bytes text)
+{
     REQUIRE(fault > FAULT_NONE && fault < FAULT_COUNT);
     struct buffer *body = &a->body;
-    struct bytes text = bytes_of_text(detail ? detail : faults[fault].title);
     buffer_clear(body);
     a->status = faults[fault].status;
     a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP ||
@@ -87,9 +91,9 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     a->is_fenced = fault == FAULT_FENCED;
     a->is_endless = false;
     a->body_follows = 0;
-    if (a->style == STYLE_BASIC) {
+    if (a->style != STYLE_PROBLEM) {
         a->media = media_json;
-        buffer_text(body, "{\"success\":false,\"error\":");
+        buffer_text(body, a->style == STYLE_BASIC ? "{\"success\":false,\"error\":" : "{\"error\":");
         json_write_text(body, text);
         buffer_text(body, "}");
         return;
@@ -212,6 +216,15 @@ static void location_write(const struct answer *a, struct buffer *out)
     buffer_text(out, "\r\n");
 }
 
+static const char *allowed_headers(const struct answer *a)
+{
+    if (a->style == STYLE_REDIS) /* Upstash's clients send a token even to a node without users */
+        return "Authorization, Content-Type, Upstash-Encoding, Upstash-Sync-Token, Upstash-Telemetry-Platform, "
+               "Upstash-Telemetry-Retry, Upstash-Telemetry-Runtime, Upstash-Telemetry-Sdk";
+    return a->has_users ? "Authorization, Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key"
+                        : "Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key";
+}
+
 /* The CORS headers. The methods and allowed headers are sent only in reply to a preflight (OPTIONS). */
 static void origin_write(const struct answer *a, struct buffer *out)
 {
@@ -223,9 +236,7 @@ static void origin_write(const struct answer *a, struct buffer *out)
     if (a->ignored_key) field_write(out, "Access-Control-Expose-Headers", "Quipu-Idempotency");
     if (a->status != 204 || !a->allow) return;
     field_write(out, "Access-Control-Allow-Methods", a->allow);
-    field_write(out, "Access-Control-Allow-Headers",
-                a->has_users ? "Authorization, Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key"
-                             : "Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key");
+    field_write(out, "Access-Control-Allow-Headers", allowed_headers(a));
     field_write(out, "Access-Control-Max-Age", "600");
 }
 

@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The error format: problem+json (RFC 9457), or that of the basic API. */
-enum style { STYLE_PROBLEM, STYLE_BASIC };
+/* The error format: problem+json (RFC 9457), that of the basic API, or {"error":…} for Redis commands. */
+enum style { STYLE_PROBLEM, STYLE_BASIC, STYLE_REDIS };
 
 struct page;
 
@@ -38,6 +38,7 @@ void answer_begin(struct answer *a, enum style style);
 void answer_release(struct answer *a);
 /* Turns it into an error response. `detail` is for humans, and NULL if the title is enough. */
 void answer_fail(struct answer *a, enum fault fault, const char *detail);
+void answer_fail_with(struct answer *a, enum fault fault, struct bytes text);
 /* Turns it into a 307 to the same path and query, still encoded, on another node. */
 void answer_redirect(struct answer *a, bool uses_tls, const char *node, struct bytes path, struct bytes query);
 

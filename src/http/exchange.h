@@ -9,6 +9,7 @@
 #include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
+#include "http/redis_call.h"
 #include "http/request.h"
 #include "http/site.h"
 
@@ -52,7 +53,9 @@ struct exchange {
     struct ack_option *ack;
     struct listing *listing; /* the session's, for a response that takes several slices */
     struct task *task;       /* the session's */
-    handler *finish;         /* set by exchange_block: the answer comes later */
+    struct redis_call *call; /* the session's */
+    handler *finish;         /* set by exchange_block and exchange_call: the answer comes later */
+    bool calls;              /* set by exchange_call */
     bool preconditions_met;  /* a batch has tested them for all its counters, in its atomic section */
     bool names_key;          /* set by the router: `segment` is a key */
     enum data_use use;       /* set by the router */
@@ -71,6 +74,7 @@ handler route_hash_get, route_hash_delete, route_field_get, route_field_set, rou
 handler route_list, route_list_hashes, route_explain, route_top;
 handler route_list_keys, route_key_get, route_key_set, route_key_delete, route_key_increment;
 handler route_members_add, route_member_get, route_member_set, route_member_delete, route_member_increment;
+handler route_redis, route_redis_pipeline, route_redis_transaction;
 handler watch_get;
 handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_get, synced_get, primary_get,
     metrics_get;
@@ -86,6 +90,12 @@ void ack_begin(struct exchange *x);
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Lets other clients run before `next`, which is NULL if the response is already complete. */
 void exchange_yield(struct exchange *x, handler *next);
+/* Has the session run the commands in x->call, and then `finish`, for which the request no longer has its body. */
+static inline void exchange_call(struct exchange *x, handler *finish)
+{
+    x->calls = true;
+    x->finish = finish;
+}
 /* Asks command_admit, unless the request is admitted already. Call it after authorizing the keys, and before using any.
  * uses_values: the body has a condition. False: the exchange was answered or deferred. */
 bool exchange_admit(struct exchange *x, bool uses_values);

@@ -20,17 +20,22 @@ static uint8_t plain_peek(struct reader *r)
     return r->ptr < r->end ? *r->ptr : 0;
 }
 
-static bool plain_take(struct reader *r, uint8_t byte)
+bool json_take(struct reader *r, uint8_t punctuation)
 {
-    if (plain_peek(r) != byte) return false;
+    if (plain_peek(r) != punctuation) return false;
     r->ptr++;
     return true;
+}
+
+bool json_is_at_end(struct reader *r)
+{
+    return plain_peek(r) == 0 && r->ptr == r->end;
 }
 
 /* Printable ASCII without escapes. */
 static bool plain_text(struct reader *r, struct bytes *ret_text)
 {
-    if (!plain_take(r, '"')) return false;
+    if (!json_take(r, '"')) return false;
     const uint8_t *const start = r->ptr, *const end = r->end, *at = start;
     while (at < end && *at >= ' ' && *at <= '~' && *at != '"' && *at != '\\') at++;
     if (at == end || *at != '"') return false;
@@ -50,7 +55,7 @@ static bool plain_integer(struct reader *r, int64_t *ret_integer)
 
 static bool plain_field(struct reader *r, struct json_field *field)
 {
-    if (!plain_text(r, &field->key) || !plain_take(r, ':')) return false;
+    if (!plain_text(r, &field->key) || !json_take(r, ':')) return false;
     uint8_t next = plain_peek(r);
     field->kind = next == '"' ? JSON_KIND_TEXT : JSON_KIND_INTEGER;
     return next == '"' ? plain_text(r, &field->text) : plain_integer(r, &field->integer);
@@ -68,16 +73,16 @@ bool json_read_plain(struct bytes body, struct json_object *ret_object)
 {
     struct reader r = reader_of(body);
     ret_object->count = 0;
-    if (!plain_take(&r, '{')) return false;
+    if (!json_take(&r, '{')) return false;
     bool more = plain_peek(&r) != '}';
     while (more) {
         struct json_field field = { 0 };
         if (ret_object->count == JSON_FIELDS_MAX || !plain_field(&r, &field)) return false;
         if (has_key(ret_object, field.key)) return false;
         ret_object->fields[ret_object->count++] = field;
-        more = plain_take(&r, ',');
+        more = json_take(&r, ',');
     }
-    return plain_take(&r, '}') && plain_peek(&r) == 0 && r.ptr == r.end;
+    return json_take(&r, '}') && json_is_at_end(&r);
 }
 
 /* jansson */
@@ -258,6 +263,43 @@ void json_quote_reals(struct bytes json, struct buffer *out)
         buffer_bytes(out, token);
         if (quotes) buffer_u8(out, '"');
     }
+}
+
+/* Scalars */
+
+static bool take_word(struct reader *r, const char *word)
+{
+    const bool is_next = bytes_starts_with(bytes_of(r->ptr, reader_left(r)), word);
+    if (is_next) r->ptr += strlen(word);
+    return is_next;
+}
+
+/* jansson decodes escapes and validates UTF-8. */
+static enum err take_escaped(struct reader *r, struct bytes *ret_text, json_t **ret_root)
+{
+    const uint8_t *const start = r->ptr++;
+    const char *detail;
+    take_string(r);
+    const enum err err = json_read_tree(bytes_of(start, (size_t)(r->ptr - start)), ret_root, &detail);
+    if (err == ERR_OK) *ret_text = bytes_of(json_string_value(*ret_root), json_string_length(*ret_root));
+    return err;
+}
+
+enum err json_take_scalar(struct reader *r, struct bytes *ret_text, json_t **ret_root)
+{
+    const uint8_t first = plain_peek(r), *const start = r->ptr;
+    enum err err = ERR_INVALID;
+    *ret_root = NULL;
+    if (first == '"') {
+        if (plain_text(r, ret_text)) return ERR_OK;
+        r->ptr = start;
+        err = take_escaped(r, ret_text, ret_root);
+    } else if (first == 't' ? take_word(r, "true") : first == 'f' ? take_word(r, "false") : take_number(r)) {
+        *ret_text = bytes_of(start, (size_t)(r->ptr - start));
+        err = ERR_OK;
+    }
+    if (err != ERR_OK) r->ptr = start;
+    return err;
 }
 
 /* Strings */

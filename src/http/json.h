@@ -46,6 +46,13 @@ MUST_USE enum err json_read_object(json_t *value, struct json_object *ret_object
 /* Copies JSON, with quotes around each number that is not a 64-bit integer. jansson would round those to doubles. */
 void json_quote_reals(struct bytes json, struct buffer *out);
 
+/* For a parser that streams over arrays. These skip white space first, and consume no token if they fail. */
+bool json_take(struct reader *r, uint8_t punctuation);
+bool json_is_at_end(struct reader *r);
+/* Takes a string, or a number or boolean as it is written. *ret_root is NULL, or the tree that the text points into,
+ * for json_decref. ERR_INVALID, ERR_NOMEM. */
+MUST_USE enum err json_take_scalar(struct reader *r, struct bytes *ret_text, json_t **ret_root);
+
 void json_write_text(struct buffer *out, struct bytes utf8); /* quoted; invalid UTF-8 becomes U+FFFD */
 /* Writes "name":"…" or, for invalid UTF-8, "name_base64":"…" */
 void json_write_name(struct buffer *out, struct bytes name);

@@ -11,6 +11,8 @@ http_sources = files(
   'key_json.c',
   'precondition.c',
   'query.c',
+  'redis_call.c',
+  'redis_error.c',
   'request.c',
   'response_counts.c',
   'router.c',

@@ -118,6 +118,12 @@ static enum fault take_idempotency_key(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
+static enum fault take_reply_encoding(struct request *r, struct bytes value)
+{
+    r->wants_base64 = bytes_equal_folded(value, "base64");
+    return FAULT_NONE;
+}
+
 static enum match match_of(struct bytes value)
 {
     return bytes_equal(value, bytes_of_text("*")) ? MATCH_ANY : MATCH_TAGS;
@@ -167,6 +173,7 @@ static enum fault take_field(struct request *r)
         { "if-none-match", take_if_none_match },
         { "authorization", take_authorization },
         { "idempotency-key", take_idempotency_key },
+        { "upstash-encoding", take_reply_encoding },
     };
     if (!r->name_complete) return FAULT_NONE;
     r->name_complete = false;

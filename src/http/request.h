@@ -37,6 +37,7 @@ struct request {
     enum match if_match, if_none_match;
     bool keep_alive, old_version; /* HTTP/1.0 */
     bool expects_continue;
+    bool wants_base64;           /* Upstash-Encoding */
     bool has_length, is_chunked; /* neither: there is no body */
     uint64_t length;
     struct bytes path, query;                 /* still encoded; the query without its '?' */

@@ -16,6 +16,7 @@ struct route {
     const char *query;      /* the allowed parameters, separated by ", "; NULL: none */
     bool needs_data;        /* depends on existing values; increments decide by their body */
     bool parses_first;      /* the handler calls exchange_admit, once it knows its keys and conditions */
+    bool runs_commands;     /* the handler calls exchange_call; the commands are admitted instead of the request */
     bool has_db;            /* takes ?db= */
     bool repeats;           /* query parameters may repeat */
     bool any_host;          /* for monitoring, so any Host is accepted; reveals no counters */
@@ -33,6 +34,9 @@ static void probe_root(struct exchange *x)
     buffer_clear(&x->answer->body);
 }
 
+/* Each command checks the right that it needs. */
+#define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
+
 static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
       .write_right = RIGHT_WRITE },
@@ -43,6 +47,9 @@ static const struct route routes[] = {
       .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
     { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .parses_first = true, .has_db = true,
       .needs_body = true, .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/redis", STYLE_REDIS, .post = route_redis, REDIS_ROUTE },
+    { "/v1/redis/pipeline", STYLE_REDIS, .post = route_redis_pipeline, REDIS_ROUTE },
+    { "/v1/redis/multi-exec", STYLE_REDIS, .post = route_redis_transaction, REDIS_ROUTE },
     { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .has_db = true, .needs_data = true, .has_acks = true,
       .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .has_db = true, .needs_data = true,
@@ -159,12 +166,13 @@ static handler *refuse_method(struct exchange *x, const char *allow)
     return refuse(x, FAULT_METHOD, NULL);
 }
 
-/* A POST or PUT body must be JSON or unlabelled. The basic API also accepts the form type that `curl -d` sends. */
+/* A POST or PUT body must be JSON or unlabelled. The basic API and the Redis routes also accept the form type that
+ * `curl -d` sends. */
 static handler *check_body(struct exchange *x, const struct route *route, handler *handle)
 {
     const struct request *r = x->request;
     const bool has_body = r->length > 0 || r->body.len > 0; /* many libraries label an empty POST as a form */
-    if (has_body && (r->media == MEDIA_OTHER || (r->media == MEDIA_FORM && route->style != STYLE_BASIC))) {
+    if (has_body && (r->media == MEDIA_OTHER || (r->media == MEDIA_FORM && route->style == STYLE_PROBLEM))) {
         return refuse(x, FAULT_MEDIA,
                       "the body must be application/json in UTF-8 (curl --json), without a Content-Encoding");
     }
@@ -180,7 +188,7 @@ static bool takes_acks(const struct exchange *x, const struct route *route)
 
 static bool uses_counters(const struct route *route)
 {
-    return route->needs_data || route->has_acks;
+    return route->needs_data || route->has_acks || route->runs_commands;
 }
 
 /* Only /v1 routes reject unknown parameters; the basic API has always ignored them. False: answered. */
@@ -288,7 +296,7 @@ static bool check_user(struct exchange *x, const struct route *route)
     const enum right right = is_read ? route->read_right : route->write_right;
     const bool is_allowed = command_authorize(x->context, right);
     x->is_admin = right == RIGHT_ADMIN;
-    if (!is_allowed) x->answer->style = STYLE_PROBLEM; /* the basic API has no format for this error */
+    if (!is_allowed && route->style == STYLE_BASIC) x->answer->style = STYLE_PROBLEM; /* it has no such error */
     if (!is_allowed)
         (void)refuse(x,
                      x->context->user  ? FAULT_FORBIDDEN
@@ -324,7 +332,8 @@ handler *router_find(struct exchange *x)
         return r->method == METHOD_OPTIONS ? answer_options(x, "GET, HEAD, POST, PUT, DELETE")
                                            : refuse(x, FAULT_MALFORMED, NULL);
     }
-    if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
+    if (!route || (route->runs_commands && !x->service->site->executor))
+        return refuse(x, FAULT_NOT_FOUND, "no such route");
     const bool uses_values = route->needs_data || (route->has_acks && request_is_conditional(r));
     x->use = uses_values ? USES_ALL_VALUES : route->has_acks ? USES_NO_VALUES : USES_NO_DATA;
     x->parses_first = route->parses_first;

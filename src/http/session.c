@@ -30,6 +30,7 @@ enum phase {
     PHASE_TRAILER,
     PHASE_DEFERRED, /* the request is complete, and waits to be admitted */
     PHASE_JOBS,     /* the request is executed, except for the jobs that it left */
+    PHASE_CALL,     /* the request is complete, and its Redis commands are running */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
     PHASE_HELD,     /* the answer is ready, but may not leave yet */
     PHASE_STREAM,   /* the final response, whose body is streamed */
@@ -56,9 +57,10 @@ struct http_session {
     struct ack_option ack;
     struct listing listing;
     struct task task;
-    struct buffer names;        /* for exchange.names */
-    enum consistency job_level; /* in PHASE_JOBS */
-    handler *finish;            /* in PHASE_WAIT */
+    struct redis_call call;
+    struct buffer names;    /* for exchange.names */
+    enum consistency level; /* in PHASE_JOBS and PHASE_CALL */
+    handler *finish;        /* in PHASE_CALL and PHASE_WAIT */
     struct watch *watch;
     struct date date;
 };
@@ -86,6 +88,7 @@ void http_session_free(struct http_session *s)
     buffer_release(&s->names);
     listing_release(&s->listing);
     task_end(&s->task);
+    redis_call_release(&s->call);
     watch_free(s->watch);
     request_release(&s->request);
     header_cache_release(&s->header_cache);
@@ -96,7 +99,12 @@ void http_session_free(struct http_session *s)
 
 bool http_session_must_finish(const struct http_session *s)
 {
-    return s->context.jobs != NULL;
+    return s->context.jobs || redis_call_must_finish(&s->call);
+}
+
+void http_session_abandon(struct http_session *s)
+{
+    redis_call_abandon(&s->call);
 }
 
 bool http_session_in_head(const struct http_session *s)
@@ -117,6 +125,7 @@ bool http_session_can_move(const struct http_session *s)
 void http_session_move(struct http_session *s, const struct service *service)
 {
     s->context.service = service;
+    redis_call_move(&s->call, service);
 }
 
 bool http_session_needs_login(const struct http_session *s)
@@ -144,6 +153,7 @@ static struct exchange session_exchange(struct http_session *s)
         .names = &s->names,
         .listing = &s->listing,
         .task = &s->task,
+        .call = &s->call,
     };
 }
 
@@ -185,6 +195,7 @@ static void session_answer(struct http_session *s, struct feed_state *f)
     s->phase = keeps ? PHASE_HEAD : PHASE_CLOSED;
     task_end(&s->task);
     if (s->context.claim.state != CLAIM_NONE) command_release_keys(&s->context);
+    redis_call_clear(&s->call);
     request_clear(&s->request);
     head_scan_init(&s->scan);
 }
@@ -262,6 +273,17 @@ static void session_run_jobs(struct http_session *s, struct feed_state *f)
     session_conclude(s, &x, f);
 }
 
+static void session_begin_call(struct http_session *s, struct exchange *x, struct feed_state *f)
+{
+    enum err err = request_keep(&s->request) == FAULT_NONE ? ERR_OK : ERR_NOMEM; /* a redirect needs the target */
+    if (err == ERR_OK) err = redis_call_begin(&s->call, x->service->site->executor, &s->context, x->level);
+    s->request.body = bytes_of(NULL, 0);
+    s->level = x->level;
+    s->finish = x->finish;
+    s->phase = PHASE_CALL;
+    if (!exchange_succeeded(x, err)) session_answer(s, f);
+}
+
 /* Authorizes and routes the key in the path, unless admission has no use for it. False: the exchange was answered. */
 static bool read_key(struct exchange *x)
 {
@@ -300,8 +322,12 @@ static void session_execute(struct http_session *s, struct feed_state *f)
         session_defer(s, f);
         return;
     }
+    if (x.calls) {
+        session_begin_call(s, &x, f);
+        return;
+    }
     if (s->context.jobs) {
-        s->job_level = x.level;
+        s->level = x.level;
         session_run_jobs(s, f);
         return;
     }
@@ -482,7 +508,22 @@ static bool step_jobs(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = f->result.is_working = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
-    if (command_admit_slice(&s->context, s->job_level)) session_run_jobs(s, f);
+    if (command_admit_slice(&s->context, s->level)) session_run_jobs(s, f);
+    return true;
+}
+
+static bool step_call(struct http_session *s, struct feed_state *f)
+{
+    const enum call_progress progress = redis_call_step(&s->call, &s->context);
+    f->out->failed |= progress == CALL_FAILED;
+    f->result.wait = progress != CALL_DONE;
+    f->result.is_working = progress == CALL_WORKS;
+    if (f->result.wait) return false;
+    if (s->level != CONSISTENCY_LOCAL)
+        s->answer.consistency = consistency_name(s->call.fell_back ? CONSISTENCY_LOCAL : s->level);
+    struct exchange x = session_exchange(s);
+    s->finish(&x);
+    session_conclude(s, &x, f);
     return true;
 }
 
@@ -549,6 +590,8 @@ static bool session_step(struct http_session *s, struct feed_state *f)
         return step_deferred(s, f);
     case PHASE_JOBS:
         return step_jobs(s, f);
+    case PHASE_CALL:
+        return step_call(s, f);
     case PHASE_WAIT:
         return step_wait(s, f);
     case PHASE_HELD:
@@ -570,7 +613,8 @@ static bool session_step(struct http_session *s, struct feed_state *f)
 static bool session_yields(const struct http_session *s, const struct feed_state *f, size_t out_bytes)
 {
     const bool must_report_wait = s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_JOBS ||
-                                  s->phase == PHASE_WAIT || s->phase == PHASE_HELD || s->phase == PHASE_STREAM;
+                                  s->phase == PHASE_CALL || s->phase == PHASE_WAIT || s->phase == PHASE_HELD ||
+                                  s->phase == PHASE_STREAM;
     if (must_report_wait || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
     return f->result.consumed >= FEED_BYTES_MAX || out_bytes >= FEED_OUT_BYTES;
 }
@@ -591,5 +635,6 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     command_note_input(&s->context, f.rest.len);
     command_end_feed(&s->context, s->context.claim.state == CLAIM_HELD);
     *ret_result = f.result;
-    ret_result->memory_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
+    ret_result->memory_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap +
+                               s->answer.body.cap + redis_call_memory_bytes(&s->call);
 }

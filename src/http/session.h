@@ -23,7 +23,8 @@ bool http_session_needs_login(const struct http_session *s);
 bool http_session_is_revoked(const struct http_session *s);
 /* Whether a write is in progress that must be fed to completion, even if the client has disconnected. */
 bool http_session_must_finish(const struct http_session *s);
-/* As resp_session_can_move and resp_session_move. */
+/* As resp_session_abandon, resp_session_can_move and resp_session_move. */
+void http_session_abandon(struct http_session *s);
 bool http_session_can_move(const struct http_session *s);
 void http_session_move(struct http_session *s, const struct service *service);
 void http_session_free(struct http_session *s); /* NULL is fine; cancels pending work */

@@ -18,11 +18,14 @@
 
 #include <stdbool.h>
 
+struct executor;
+
 struct site {
-    const char *own[2];          /* hosts of the node id and of the bind address */
-    const char *hosts, *origins; /* additionally allowed: comma-separated lists, or NULL */
-    bool is_shared;              /* listens beyond loopback */
-    const struct access *access; /* NULL: no login is required */
+    const char *own[2];              /* hosts of the node id and of the bind address */
+    const char *hosts, *origins;     /* additionally allowed: comma-separated lists, or NULL */
+    bool is_shared;                  /* listens beyond loopback */
+    const struct access *access;     /* NULL: no login is required */
+    const struct executor *executor; /* NULL: the routes that run Redis commands do not exist */
 };
 
 /* The result of the Host and Origin checks. */

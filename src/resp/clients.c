@@ -14,14 +14,17 @@ void clients_add(struct clients *all, struct client *c)
     else
         TAILQ_INSERT_HEAD(&all->list, c, entry);
     spinlock_give(&all->lock);
+    c->is_listed = true;
 }
 
 void clients_remove(struct clients *all, struct client *c)
 {
     client_block(all, c, false);
-    spinlock_take(&all->lock);
-    TAILQ_REMOVE(&all->list, c, entry);
-    spinlock_give(&all->lock);
+    if (c->is_listed) {
+        spinlock_take(&all->lock);
+        TAILQ_REMOVE(&all->list, c, entry);
+        spinlock_give(&all->lock);
+    }
     buffer_release(&c->labels.name);
     buffer_release(&c->labels.library);
     buffer_release(&c->labels.library_version);

@@ -32,6 +32,7 @@ struct client {
     _Atomic(const struct user *) user; /* NULL: not authenticated */
     atomic_bool is_killed;             /* its worker closes the connection at the next check */
     atomic_bool is_monitor;            /* it has sent MONITOR */
+    bool is_listed;                    /* by clients_add; private to its session */
     bool is_blocked;                   /* in WAIT or similar; private to its session, and counted in clients.blocked */
 };
 

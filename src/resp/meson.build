@@ -8,6 +8,7 @@ resp_sources = files(
   'clients.c',
   'consistency.c',
   'cost.c',
+  'executor.c',
   'locking.c',
   'members_reply.c',
   'parser.c',

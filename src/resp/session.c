@@ -33,7 +33,7 @@ struct pipeline {
     enum parsed end;
 };
 
-struct resp_session *resp_session_new(const struct service *service, const struct peer_info *peer)
+struct resp_session *resp_session_new_unlisted(const struct service *service, const struct peer_info *peer)
 {
     struct resp_session *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return NULL;
@@ -45,7 +45,13 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     s->client.peer = peer;
     s->redirect.demotions = atomic_load(&service->resp->failover.demotions);
     login_begin(s);
-    clients_add(&service->resp->clients, &s->client);
+    return s;
+}
+
+struct resp_session *resp_session_new(const struct service *service, const struct peer_info *peer)
+{
+    struct resp_session *s = resp_session_new_unlisted(service, peer);
+    if (s) clients_add(&service->resp->clients, &s->client);
     return s;
 }
 

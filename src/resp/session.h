@@ -11,6 +11,8 @@ struct resp_session;
 
 /* service and peer must outlive the session. NULL if out of memory. */
 MUST_USE struct resp_session *resp_session_new(const struct service *service, const struct peer_info *peer);
+/* The same for a session that CLIENT LIST and CLIENT KILL do not see. */
+MUST_USE struct resp_session *resp_session_new_unlisted(const struct service *service, const struct peer_info *peer);
 /* wake is called on the worker's loop when a pending reply (session_result.wait) is ready. Feed the session again then,
  * even without input. Blocking commands require a wake function. */
 typedef void resp_wake(void *context);

@@ -68,22 +68,23 @@ enum category { COMMAND_CATEGORIES(X) };
 
 /* Properties that dispatch needs beyond the flags that COMMAND shows. */
 enum command_trait {
-    TRAIT_NOT_QUEUED = 1 << 0,       /* runs at once after MULTI */
-    TRAIT_RUNS_QUEUE = 1 << 1,       /* EXEC: refusing it aborts the transaction */
-    TRAIT_WHILE_SUBSCRIBED = 1 << 2, /* allowed on a subscribed RESP2 connection */
-    TRAIT_SETS_TTL = 1 << 3,         /* always sets a TTL */
-    TRAIT_TTL_OPTION = 1 << 4,       /* sets one if given EX, PX, EXAT or PXAT */
-    TRAIT_CREDENTIALS = 1 << 5,      /* all arguments are secret */
-    TRAIT_AUTH_OPTION = 1 << 6,      /* the two arguments after AUTH are secret */
-    TRAIT_INCREMENTS = 1 << 7,       /* without bounds or conditions, it does not depend on the current value */
-    TRAIT_NOT_AUDITED = 1 << 8,      /* needs an admin, but only reads, and monitoring tools poll it */
-    TRAIT_AUDIT_NO_VALUES = 1 << 9,  /* only its first argument is logged; the others may be passwords */
-    TRAIT_RUNS_SCRIPT = 1 << 10,     /* its keys follow a count, and it may read or write anything */
-    TRAIT_SELECTS_DB = 1 << 11,      /* decides where later commands write */
-    TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
-    TRAIT_NODE_LOCAL = 1 << 13,      /* concerns this node's part of a key, so it is never redirected */
-    TRAIT_STORES_RESULT = 1 << 14,   /* replaces its first key with a result that it reads from the others */
-    TRAIT_RECORDS_EVENT = 1 << 15,   /* with a time and an id, it depends on the ids that its meter has */
+    TRAIT_NOT_QUEUED = 1 << 0,        /* runs at once after MULTI */
+    TRAIT_RUNS_QUEUE = 1 << 1,        /* EXEC: refusing it aborts the transaction */
+    TRAIT_WHILE_SUBSCRIBED = 1 << 2,  /* allowed on a subscribed RESP2 connection */
+    TRAIT_SETS_TTL = 1 << 3,          /* always sets a TTL */
+    TRAIT_TTL_OPTION = 1 << 4,        /* sets one if given EX, PX, EXAT or PXAT */
+    TRAIT_CREDENTIALS = 1 << 5,       /* all arguments are secret */
+    TRAIT_AUTH_OPTION = 1 << 6,       /* the two arguments after AUTH are secret */
+    TRAIT_INCREMENTS = 1 << 7,        /* without bounds or conditions, it does not depend on the current value */
+    TRAIT_NOT_AUDITED = 1 << 8,       /* needs an admin, but only reads, and monitoring tools poll it */
+    TRAIT_AUDIT_NO_VALUES = 1 << 9,   /* only its first argument is logged; the others may be passwords */
+    TRAIT_RUNS_SCRIPT = 1 << 10,      /* its keys follow a count, and it may read or write anything */
+    TRAIT_SELECTS_DB = 1 << 11,       /* decides where later commands write */
+    TRAIT_CHANGES_TTL = 1 << 12,      /* of an existing key; a miss takes the read barrier */
+    TRAIT_NODE_LOCAL = 1 << 13,       /* concerns this node's part of a key, so it is never redirected */
+    TRAIT_STORES_RESULT = 1 << 14,    /* replaces its first key with a result that it reads from the others */
+    TRAIT_RECORDS_EVENT = 1 << 15,    /* with a time and an id, it depends on the ids that its meter has */
+    TRAIT_NEEDS_CONNECTION = 1 << 16, /* uses, changes or closes the connection, so HTTP does not offer it */
 };
 
 struct command {
@@ -94,7 +95,7 @@ struct command {
     uint8_t key_step;           /* 2: every second argument from key_first on */
     uint8_t right;              /* enum right, required of the user */
     uint16_t flags, categories; /* categories that flags do not imply */
-    uint16_t traits;            /* enum command_trait */
+    uint32_t traits;            /* enum command_trait */
     command_handler *handler;   /* in a container: runs without a subcommand; NULL if one is required */
     const struct command *children;
     uint32_t children_count;

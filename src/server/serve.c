@@ -22,6 +22,7 @@
 #include "os/log.h"
 #include "os/loop.h"
 #include "os/notify.h"
+#include "resp/executor.h"
 #include "resp/shared.h"
 #include "server/boot.h"
 #include "server/reload.h"
@@ -443,6 +444,7 @@ static struct site site_of(const struct settings *settings, const struct access 
 {
     return (struct site){
         .access = access,
+        .executor = &resp_executor,
         .own = { settings->node.host, settings->listen.host },
         .hosts = settings->allow_host,
         .origins = settings->allow_origin,

@@ -101,6 +101,22 @@ def test_commands_that_stop_the_node_do_so_cleanly(cluster, name, version):
     assert node.wait_end(20) == 0
 
 
+@pytest.mark.parametrize("route", ["pipeline", "multi-exec"])
+def test_every_reply_can_be_sent_over_http(nodes, route):
+    client = Http(nodes[0].host, nodes[0].port, contract=None)
+    for name, arity, first_key in commands_of(nodes[0]):
+        if name in STOP_THE_NODE:
+            continue
+        calls = [[word.decode("latin-1") if isinstance(word, bytes) else word for word in call]
+                 for call in calls_of(name, arity, first_key) if arity < 0 or len(call) == arity]
+        body = [["SET", "counter", 5], ["HSET", "hash", "field", 5], *calls]
+        answer = client.post(f"/v1/redis/{route}", body)
+        if answer.status == 200:
+            assert len(answer.json) == len(body), name
+        else:
+            assert route == "multi-exec" or "needs a connection" in answer.json["error"], name
+
+
 def test_every_route(nodes):
     client = Http(nodes[0].host, nodes[0].port, contract=None)
     fields = ("delta", "value", "upper", "ttl_ms", "saturate", "increment_count", "counter", "name", "id")

@@ -112,6 +112,18 @@ def ask_about_meters(http: Http) -> None:
     assert http.post("/v1/meters/u/record").status == 200
 
 
+def ask_for_redis_commands(http: Http) -> None:
+    assert [http.post("/v1/redis", [name, "r"]).status for name in ("INCR", "INCRBY")] == [200, 400]
+    for path in "/v1/redis/pipeline", "/v1/redis/multi-exec":
+        assert [http.post(path, body).status for body in ([["GET", "r"], ["HLEN", "r"]], [])] == [200, 400]
+    assert [http.post("/v1/redis", ["INCREX", "r", "BYINT", n, "ID", "x"]).status for n in (1, 2)] == [200, 422]
+
+
+def ask_redis_writes(http: Http, status: int) -> None:
+    assert http.post("/v1/redis", ["INCR", "r"]).status == status
+    assert http.post("/v1/redis/multi-exec", [["INCR", "r"]]).status == status
+
+
 def ask_what_is_there(node: Node, http: Http) -> None:
     ask_all(http, 200)
     ask_all(http, 200, "?ack=0")
@@ -120,6 +132,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
     ask_about_hashes(http)
     ask_about_keys(http)
     ask_about_meters(http)
+    ask_for_redis_commands(http)
     for path, field in (("/v1/counters/a/increment", "delta"), ("/increment", "increment_count")):
         assert [http.post(path, {field: n}, Idempotency_Key="x").status for n in (1, 1, 2)] == [200, 200, 422]
     http("PUT", "/v1/counters/a", {"value": MAX})
@@ -166,6 +179,7 @@ def ask_while_leaving(node: Node, http: Http, other: Http) -> None:
         for path in "/readyz", "/readyz/synced", "/readyz/primary":
             assert http.get(path).status == 503
         ask_all(http, 503)
+        ask_redis_writes(http, 503)
         assert leaving.result(30).status == 409
 
 
@@ -182,6 +196,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
         waiting = pool.submit(node.new_http(30).post, "/increment", {})
         eventually(lambda: node.log_lines("writes are refused"), 5)
         ask_all(http, 507)
+        ask_redis_writes(http, 507)
         assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 507
         powered.mend()
         assert waiting.result(10).status == 200

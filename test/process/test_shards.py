@@ -161,6 +161,22 @@ def test_every_route_with_a_key_redirects(shards, level):
     assert node.redis(db=1).dbsize() == 0
 
 
+def test_redis_commands_over_http_redirect_only_as_a_whole(shards):
+    [node], [owner] = shards[0].nodes, shards[1].nodes
+    own, foreign, third = (["INCR", shard.key("rest")] for shard in shards)
+    for route, body in ("", foreign), ("/pipeline", [foreign, foreign]), ("/multi-exec", [foreign, foreign]):
+        answer = node.http.post(f"/v1/redis{route}?db=2", body)
+        assert (answer.status, answer.headers["Location"]) == (307, f"http://{owner.id}/v1/redis{route}?db=2")
+    for commands in [own, foreign], [foreign, own], [foreign, third]:
+        answer = node.http.post("/v1/redis/multi-exec?db=2", commands)
+        assert answer.status == 400 and answer.json["error"].startswith("CROSSSLOT")
+    assert node.http.post("/v1/redis/pipeline?db=2", [foreign, own]).json == [
+        {"error": moved(foreign[1], owner)[1:-2].decode()}, {"result": 1}]
+    forged = f"return redis.error_reply('MOVED {slot_of(own[1])} elsewhere:1')"
+    assert node.http.post("/v1/redis", ["EVAL", forged, 0]).status == 400
+    node.redis(db=2).flushdb()
+
+
 def test_keys_in_a_query_or_body_redirect(shards):
     [node], key = shards[0].nodes, shards[1].key("basic")
     for method, target, body in (("GET", f"/count?counter={key}", None), ("GET", f"/v1/watch?name={key}", None),

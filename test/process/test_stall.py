@@ -25,7 +25,9 @@ WRITES = [line.split() for line in """
     DEL n; INCR n; SET text older; PERSIST text; HSET hash f 1; SADD set older; SREM set m; ZADD zset 1 m;
     PFADD hll older; QUIPU.RECORD meter 1; FLUSHALL""".split(";")]
 HTTP_WRITES = [("PUT", "/v1/counters/n", {"value": 1}), ("POST", "/v1/increments", [{"name": "n"}]),
-               ("POST", "/v1/keys/set/members", {"type": "set", "members": ["older"]})]
+               ("POST", "/v1/keys/set/members", {"type": "set", "members": ["older"]}),
+               ("POST", "/v1/redis", ["INCR", "n"]), ("POST", "/v1/redis/pipeline", [["DEL", "n"]]),
+               ("POST", "/v1/redis/multi-exec", [["DEL", "n"]])]
 
 
 def resp(*commands):
@@ -83,7 +85,7 @@ def writing_routes():
     paths = json.loads((ROOT / "src/http/routes/openapi.json").read_text())["paths"]
     return [(method.upper(), re.sub("{.*?}", "n", path), None if method == "delete" else {})
             for path in paths for method in ("put", "post", "delete")
-            if method in paths[path] and not path.startswith(("/join", "/v1/cluster"))]
+            if method in paths[path] and not path.startswith(("/join", "/v1/cluster", "/v1/redis"))]
 
 
 @every_level

@@ -17,6 +17,7 @@ http_sources += files(
   'pages.c',
   'paging.c',
   'records.c',
+  'redis.c',
   'shards.c',
   'top.c',
   'watch.c',

@@ -49,6 +49,13 @@ static bool refuse(struct reply *reply, const char *problem, struct bytes word)
     return false;
 }
 
+/* allow-key-locking is Upstash's. It permits locking only a script's keys, which analysis.c decides by itself. */
+static bool is_ignored(struct bytes flag)
+{
+    return is(flag, "allow-stale") || is(flag, "no-cluster") || is(flag, "allow-cross-slot-keys") ||
+           is(flag, "allow-key-locking");
+}
+
 static bool parse_option(struct bytes option, struct reply *reply, struct shebang *shebang)
 {
     struct bytes flags = option;
@@ -60,7 +67,7 @@ static bool parse_option(struct bytes option, struct reply *reply, struct sheban
             shebang->no_writes = true;
         else if (is(flag, "allow-oom"))
             shebang->allow_oom = true;
-        else if (!is(flag, "allow-stale") && !is(flag, "no-cluster") && !is(flag, "allow-cross-slot-keys"))
+        else if (!is_ignored(flag))
             return refuse(reply, "Unexpected flag in script shebang", flag);
     }
     return true;

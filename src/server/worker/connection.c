@@ -79,6 +79,8 @@ void connection_close(struct connection *c)
         session_free(c);
     else if (c->protocol == PROTOCOL_RESP)
         resp_session_abandon(c->session.resp);
+    else
+        http_session_abandon(c->session.http);
     uv_close((uv_handle_t *)&c->tcp, on_closed);
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every mechanism that holds or refuses a request or its reply, against both protocols. The test plays the node. */
+/* Every mechanism that holds or refuses a request or its reply, against RESP, HTTP, and Redis commands over HTTP. The
+ * test plays the node. */
 #include "test/unit/testing.h"
 
 #include "command/admission.h"
@@ -8,11 +9,12 @@
 #include "command/shard_table.h"
 #include "http/session.h"
 #include "http/site.h"
+#include "resp/executor.h"
 #include "test/unit/resp/resp_fixture.h"
 
 #include <stdio.h>
 
-enum protocol { RESP, HTTP, PROTOCOLS };
+enum protocol { RESP, HTTP, REDIS_OVER_HTTP, PROTOCOLS };
 
 struct world {
     struct resp_fixture f;
@@ -34,6 +36,7 @@ struct world {
     struct buffer in, out;
     struct session_result result;
     uint64_t wait_commit;
+    bool sends_script;
 };
 
 static bool starts_with(const struct buffer *b, const char *text)
@@ -84,7 +87,7 @@ static void *await_clear(void *world, const atomic_bool *flag, uint32_t timeout_
 static void *waker_new(void *world, void (*call)(void *context), void *context)
 {
     const struct world *w = world;
-    assert_true(!key_locks_are_on(&w->f.service) || w->locks.held != 0 || starts_with(&w->in, "EVAL"));
+    assert_true(!key_locks_are_on(&w->f.service) || w->locks.held != 0 || w->sends_script);
     return remember_callback(world, call, context);
 }
 
@@ -104,7 +107,7 @@ static void run_resp(struct world *w, const char *commands)
 
 static void world_init(struct world *w)
 {
-    static const struct site site = { .is_shared = true };
+    static const struct site site = { .is_shared = true, .executor = &resp_executor };
     memset(w, 0, sizeof *w);
     resp_fixture_init(&w->f);
     struct service *service = &w->f.service;
@@ -130,12 +133,18 @@ static void world_init(struct world *w)
 
 static void open_connection(struct world *w, enum protocol protocol)
 {
-    if (protocol == HTTP) {
+    if (protocol != RESP) {
         w->http = http_session_new(&w->f.service, &w->f.peer, feed, w);
     } else {
         w->resp = resp_session_new(&w->f.service, &w->f.peer);
         resp_session_set_wake(w->resp, feed, w);
     }
+}
+
+static void add_post(struct world *w, const char *path, const char *body)
+{
+    buffer_printf(&w->in, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %zu\r\n\r\n%s", path, strlen(body),
+                  body);
 }
 
 static void world_release(struct world *w)
@@ -334,38 +343,49 @@ static void confirm_period(struct world *w)
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: localhost\r\n\r\n"
 #define POST(path, length, body) "POST " path " HTTP/1.1\r\nHost: localhost\r\nContent-Length: " #length "\r\n\r\n" body
 
-struct request_pair {
-    const char *text[PROTOCOLS];
+struct request_forms {
+    const char *text[PROTOCOLS]; /* for REDIS_OVER_HTTP, only the body */
     const char *key;
     int64_t after; /* the key's value once the request has run; -1: the key is gone */
 };
 
-static const struct request_pair
-    increment = { { "INCR k\r\n", POST("/v1/counters/k/increment", 0, "") }, "k", 11 },
-    basic = { { "INCRBY k 1\r\n", POST("/increment", 15, "{\"counter\":\"k\"}") }, "k", 11 },
-    bounded = { { "INCREX k UBOUND 20\r\n", POST("/v1/counters/k/increment", 12, "{\"upper\":20}") }, "k", 11 },
-    reading = { { "GET k\r\n", GET("/v1/counters/k") }, "k", 10 },
+static const struct request_forms
+    increment = { { "INCR k\r\n", POST("/v1/counters/k/increment", 0, ""), "[\"INCR\",\"k\"]" }, "k", 11 },
+    basic = { { "INCRBY k 1\r\n", POST("/increment", 15, "{\"counter\":\"k\"}"), "[\"INCRBY\",\"k\",1]" }, "k", 11 },
+    bounded = { { "INCREX k UBOUND 20\r\n", POST("/v1/counters/k/increment", 12, "{\"upper\":20}"),
+                  "[\"INCREX\",\"k\",\"UBOUND\",20]" },
+                "k",
+                11 },
+    reading = { { "GET k\r\n", GET("/v1/counters/k"), "[\"GET\",\"k\"]" }, "k", 10 },
     batch = { { "EVAL \"return redis.call('incr', KEYS[1])\" 1 k\r\n",
-                POST("/v1/increments", 25, "[{\"name\":\"k\",\"upper\":20}]") },
+                POST("/v1/increments", 25, "[{\"name\":\"k\",\"upper\":20}]"),
+                "[\"EVAL\",\"return redis.call('incr', KEYS[1])\",1,\"k\"]" },
               "k",
               11 },
-    pipeline = { { "INCR k\r\nGET k\r\n", POST("/v1/counters/k/increment", 0, "") GET("/v1/counters/k") }, "k", 11 },
-    ping = { { "PING\r\n", GET("/ping") }, "k", 10 },
-    replicated = { { "CLIENT REPLY SKIP\r\nINCR k\r\nWAIT 1 0\r\n", POST("/v1/counters/k/increment?ack=1", 0, "") },
+    pipeline = { { "INCR k\r\nGET k\r\n", POST("/v1/counters/k/increment", 0, "") GET("/v1/counters/k"),
+                   "[[\"INCR\",\"k\"],[\"GET\",\"k\"]]" },
+                 "k",
+                 11 },
+    ping = { { "PING\r\n", GET("/ping"), "[\"PING\"]" }, "k", 10 },
+    replicated = { { "CLIENT REPLY SKIP\r\nINCR k\r\nWAIT 1 0\r\n", POST("/v1/counters/k/increment?ack=1", 0, ""),
+                     "[[\"INCR\",\"k\"],[\"WAIT\",1,0]]" },
                    "k",
                    11 },
-    usage = { { "QUIPU.USAGE m 2026-01-01 2026-01-02\r\n", GET("/v1/meters/m?from=2026-01-01&to=2026-01-02") },
+    usage = { { "QUIPU.USAGE m 2026-01-01 2026-01-02\r\n", GET("/v1/meters/m?from=2026-01-01&to=2026-01-02"),
+                "[\"QUIPU.USAGE\",\"m\",\"2026-01-01\",\"2026-01-02\"]" },
               "k",
               10 },
-    meter_deletion = { { "DEL m\r\n", "DELETE /v1/meters/m HTTP/1.1\r\nHost: localhost\r\n\r\n" }, "m", -1 };
+    meter_deletion = { { "DEL m\r\n", "DELETE /v1/meters/m HTTP/1.1\r\nHost: localhost\r\n\r\n", "[\"DEL\",\"m\"]" },
+                       "m",
+                       -1 };
 
 struct row {
     const char *name;
     action *engage;
-    const struct request_pair *requests[6];
-    action *before[2];            /* the events that the request waits for, in order */
-    action *after;                /* the event that its reply waits for */
-    const char *error[PROTOCOLS]; /* how the reply starts; NULL: it succeeds */
+    const struct request_forms *requests[6];
+    action *before[2];    /* the events that the request waits for, in order */
+    action *after;        /* the event that its reply waits for */
+    const char *error[2]; /* how the reply starts, in RESP and in HTTP; NULL: it succeeds */
 };
 
 #define WRITES &increment, &basic, &bounded, &batch
@@ -408,36 +428,41 @@ static int64_t value_of(const struct world *w, const char *key)
 }
 
 /* Returns what is wrong, or NULL. */
-static const char *run_case(struct world *w, const struct row *row, const struct request_pair *q,
+static const char *run_case(struct world *w, const struct row *row, const struct request_forms *q,
                             enum protocol protocol)
 {
     const int64_t before = value_of(w, q->key);
     row->engage(w);
     open_connection(w, protocol);
-    buffer_text(&w->in, q->text[protocol]);
+    const char *const text = q->text[protocol], *const error = row->error[protocol != RESP];
+    w->sends_script = protocol != HTTP && q == &batch;
+    if (protocol == REDIS_OVER_HTTP)
+        add_post(w, text[1] == '[' ? "/v1/redis/pipeline" : "/v1/redis", text);
+    else
+        buffer_text(&w->in, text);
     feed(w);
     for (size_t i = 0; i < 2 && row->before[i]; i++) {
         if (!w->result.wait || w->out.len > 0 || value_of(w, q->key) != before) return "the request did not wait";
         row->before[i](w);
     }
-    const bool runs = !row->error[protocol] || row->after;
+    const bool runs = !error || row->after;
     if (value_of(w, q->key) != (runs ? q->after : before)) return runs ? "it has not run once" : "it has run";
     if (row->after && (!w->result.wait || w->out.len > 0)) return "the reply did not wait";
     if (row->after) row->after(w);
     if (w->result.wait || w->in.len > 0 || w->out.len == 0) return "it still waits";
-    if (row->error[protocol]) return starts_with(&w->out, row->error[protocol]) ? NULL : "it has the wrong error";
+    if (error) return starts_with(&w->out, error) ? NULL : "it has the wrong error";
     if (protocol == RESP ? starts_with(&w->out, "-") : !starts_with(&w->out, "HTTP/1.1 2")) return "it has failed";
     const bool has_written = q->after != before && q != &replicated; /* WAIT itself covers that commit */
     return has_written && w->wait_commit == 0 ? "the reply does not wait for its commit" : NULL;
 }
 
-static void test_both_protocols_are_admitted_alike(void **state)
+static void test_all_protocols_are_admitted_alike(void **state)
 {
     (void)state;
     static struct world w;
     for (const struct row *row = rows; row < rows + sizeof rows / sizeof *rows; row++) {
         for (size_t i = 0; i < 6 * PROTOCOLS && row->requests[i / PROTOCOLS]; i++) {
-            const struct request_pair *q = row->requests[i / PROTOCOLS];
+            const struct request_forms *q = row->requests[i / PROTOCOLS];
             world_init(&w);
             const char *fault = run_case(&w, row, q, i % PROTOCOLS);
             if (fault)
@@ -459,7 +484,7 @@ static void test_a_write_in_parts_is_refused_whole_under_a_memory_cap(void **sta
 {
     (void)state;
     static struct world w;
-    for (enum protocol protocol = RESP; protocol < PROTOCOLS; protocol++) {
+    for (enum protocol protocol = RESP; protocol <= HTTP; protocol++) {
         struct buffer keys = { 0 };
         world_init(&w);
         for (uint32_t i = 0; i < 8000; i++) {
@@ -541,14 +566,115 @@ static void test_a_client_that_disconnects_leaves_no_turn_open(void **state)
     }
 }
 
+/* Ends the output with a NUL, for strstr. */
+static const char *body_of(struct world *w)
+{
+    buffer_u8(&w->out, 0);
+    return strstr((const char *)w->out.ptr, "\r\n\r\n") + 4;
+}
+
+static void test_an_unconfirmed_turn_is_reported_for_each_command_over_http(void **state)
+{
+    (void)state;
+    static struct world w;
+    static const char *const cases[][3] = {
+        { "/v1/redis/pipeline", "HTTP/1.1 200", "[{\"result\":\"PONG\"},{\"error\":\"" UNCONFIRMED_TEXT "\"}]" },
+        { "/v1/redis/multi-exec", "HTTP/1.1 424", "{\"error\":\"" UNCONFIRMED_TEXT "\"}" },
+    };
+    for (size_t i = 0; i < 2; i++) {
+        world_init(&w);
+        strict(&w);
+        open_connection(&w, REDIS_OVER_HTTP);
+        add_post(&w, cases[i][0], "[[\"PING\"],[\"INCR\",\"k\"]]");
+        feed(&w);
+        begin_turn(&w);
+        assert_int_equal(w.out.len, 0);
+        fail_turn(&w);
+        assert_true(starts_with(&w.out, cases[i][1]));
+        assert_string_equal(body_of(&w), cases[i][2]);
+        world_release(&w);
+    }
+}
+
+static void test_an_http_client_that_disconnects_leaves_no_turn_open(void **state)
+{
+    (void)state;
+    static struct world w;
+    for (int has_run = 0; has_run < 2; has_run++) {
+        world_init(&w);
+        open_connection(&w, REDIS_OVER_HTTP);
+        add_post(&w, "/v1/redis?consistency=strict", "[\"INCR\",\"k\"]");
+        feed(&w);
+        if (has_run) begin_turn(&w);
+        assert_false(http_session_must_finish(w.http));
+        http_session_free(w.http);
+        w.http = NULL;
+        (has_run ? confirm_turn : begin_turn)(&w);
+        assert_int_equal(value_of(&w, "k"), 10 + has_run);
+        world_release(&w);
+    }
+}
+
+/* WAIT suspends the transaction, and FLUSHALL runs in slices. Only the pipeline may lose its last command. */
+static void test_a_write_over_http_is_completed_after_its_client_has_gone(void **state)
+{
+    (void)state;
+    static struct world w;
+    for (int is_transaction = 0; is_transaction < 2; is_transaction++) {
+        world_init(&w);
+        for (uint32_t i = 0; i < 20000 && !is_transaction; i++) {
+            char set[32];
+            snprintf(set, sizeof set, "SET k%u 1\r\n", i);
+            run_resp(&w, set);
+        }
+        slow_node(&w);
+        open_connection(&w, REDIS_OVER_HTTP);
+        if (is_transaction)
+            add_post(&w, "/v1/redis/multi-exec", "[[\"INCR\",\"k\"],[\"WAIT\",1,0],[\"INCR\",\"k\"]]");
+        else
+            add_post(&w, "/v1/redis/pipeline", "[[\"FLUSHALL\"],[\"INCR\",\"k\"]]");
+        feed(&w);
+        assert_true(w.result.is_working && http_session_must_finish(w.http));
+        http_session_abandon(w.http);
+        if (is_transaction) acknowledge(&w);
+        while (http_session_must_finish(w.http)) w.f.stubs.task(w.f.stubs.task_context);
+        assert_int_equal(value_of(&w, "k"), is_transaction ? 12 : -1);
+        assert_int_equal(w.out.len, 0);
+        world_release(&w);
+    }
+}
+
+static void test_a_long_pipeline_over_http_lets_other_clients_run(void **state)
+{
+    (void)state;
+    static struct world w;
+    struct buffer body = { 0 };
+    for (uint32_t i = 0; i < 10000; i++) buffer_text(&body, i == 0 ? "[[\"INCR\",\"k\"]" : ",[\"INCR\",\"k\"]");
+    buffer_bytes(&body, bytes_of("]", 2));
+    world_init(&w);
+    open_connection(&w, REDIS_OVER_HTTP);
+    add_post(&w, "/v1/redis/pipeline", (const char *)body.ptr);
+    feed(&w);
+    assert_in_range(value_of(&w, "k"), 11, 5000);
+    while (w.result.wait) w.f.stubs.task(w.f.stubs.task_context);
+    assert_non_null(strstr(body_of(&w), "{\"result\":10009},{\"result\":10010}]"));
+    assert_true(w.wait_commit > 0);
+    buffer_release(&body);
+    world_release(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_both_protocols_are_admitted_alike),
+        cmocka_unit_test(test_all_protocols_are_admitted_alike),
         cmocka_unit_test(test_a_write_in_parts_is_refused_whole_under_a_memory_cap),
         cmocka_unit_test(test_a_wakeup_that_comes_too_early_is_requested_again),
         cmocka_unit_test(test_an_unconfirmed_turn_replaces_only_the_replies_of_its_commands),
         cmocka_unit_test(test_a_client_that_disconnects_leaves_no_turn_open),
+        cmocka_unit_test(test_an_unconfirmed_turn_is_reported_for_each_command_over_http),
+        cmocka_unit_test(test_an_http_client_that_disconnects_leaves_no_turn_open),
+        cmocka_unit_test(test_a_write_over_http_is_completed_after_its_client_has_gone),
+        cmocka_unit_test(test_a_long_pipeline_over_http_lets_other_clients_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "http/redis_error.h"
+
+#include "node/routing.h"
+
+static bool take_prefix(struct bytes *text, const char *prefix)
+{
+    const bool has_prefix = bytes_starts_with(*text, prefix);
+    if (has_prefix) *text = bytes_after(*text, strlen(prefix));
+    return has_prefix;
+}
+
+static enum fault fault_of_error(struct bytes error)
+{
+    const struct {
+        const char *start;
+        enum fault fault;
+    } faults[] = {
+        { "NOPERM ", FAULT_FORBIDDEN },
+        { "The user executing the script can't", FAULT_FORBIDDEN },
+        { "CROSSSLOT ", FAULT_CROSS_SHARD },
+        { "IDREUSED ", FAULT_ID_REUSED },
+        { "UNCONFIRMED ", FAULT_UNCONFIRMED },
+        { "LOADING ", FAULT_LOADING },
+        { "NOREPLICAS ", FAULT_NO_REPLICAS },
+        { "request discarded", FAULT_CLOSING },
+        { "Server is shutting down", FAULT_CLOSING },
+        { err_text(ERR_FENCED), FAULT_FENCED },
+        { err_text(ERR_SKEWED), FAULT_SKEWED },
+        { "MISCONF ", FAULT_DISK_FULL },
+        { "OOM ", FAULT_MEMORY },
+    };
+    if (!take_prefix(&error, "ERR ")) (void)take_prefix(&error, "EXECABORT Transaction discarded because of: ");
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
+        if (bytes_starts_with(error, faults[i].start)) return faults[i].fault;
+    }
+    return FAULT_INVALID;
+}
+
+/* "MOVED slot node". False for any other text. */
+static bool moved_parse(struct bytes error, uint16_t *ret_slot, struct bytes *ret_node)
+{
+    int64_t slot;
+    const uint8_t *space = take_prefix(&error, "MOVED ") ? memchr(error.ptr, ' ', error.len) : NULL;
+    const size_t digits = space ? (size_t)(space - error.ptr) : 0;
+    if (bytes_to_int64(bytes_of(error.ptr, digits), &slot) != ERR_OK || slot < 0 || slot >= ROUTING_SLOTS) return false;
+    *ret_slot = (uint16_t)slot;
+    *ret_node = bytes_after(error, digits + 1);
+    return true;
+}
+
+struct bytes redis_error_moved_to(struct bytes error)
+{
+    uint16_t slot;
+    struct bytes node;
+    return moved_parse(error, &slot, &node) ? node : bytes_of(NULL, 0);
+}
+
+/* A script can return any error, so the target of a redirect comes from the shard table. */
+void redis_error_answer(struct exchange *x, struct bytes error)
+{
+    const struct shard_table *table = x->service->shard_table;
+    uint16_t slot;
+    struct bytes node;
+    if (table && moved_parse(error, &slot, &node) && !shard_table_owns(table, slot)) {
+        x->keys = (struct key_route){ slot, SPREAD_ONE_SLOT };
+        REQUIRE(!exchange_owns_keys(x));
+    } else {
+        answer_fail_with(x->answer, fault_of_error(error), error);
+    }
+    x->answer->consistency = NULL;
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/executor.h"
+
+#include "resp/consistency.h"
+#include "resp/handler.h"
+#include "resp/shared.h"
+
+static bool executor_needs_connection(struct bytes name)
+{
+    const struct command *c = command_find(name);
+    return c && c->traits & TRAIT_NEEDS_CONNECTION;
+}
+
+static struct resp_session *executor_open(const struct command_context *owner)
+{
+    struct resp_session *s = resp_session_new_unlisted(owner->service, owner->peer);
+    if (!s) return NULL;
+    resp_session_set_wake(s, owner->blocked.wake, owner->blocked.wake_context);
+    s->redirect.is_disabled = true; /* only cluster and Sentinel clients can follow a redirect within the shard */
+    return s;
+}
+
+static void executor_begin(struct resp_session *s, const struct command_context *owner, enum consistency level)
+{
+    REQUIRE(owner->user && resp_session_can_move(s));
+    command_set_user(&s->context, owner->user);
+    consistency_set(s, level);
+    s->context.db = owner->db;
+    s->context.has_replay = s->context.waits.fell_back = s->has_synced_scripts = false;
+    s->first_commit = s->last_commit = 0;
+}
+
+static bool executor_fell_back(const struct resp_session *s)
+{
+    return s->context.waits.fell_back;
+}
+
+const struct executor resp_executor = {
+    .needs_connection = executor_needs_connection,
+    .open = executor_open,
+    .begin = executor_begin,
+    .fell_back = executor_fell_back,
+    .feed = resp_session_feed,
+    .must_finish = resp_session_must_finish,
+    .abandon = resp_session_abandon,
+    .move = resp_session_move,
+    .free = resp_session_free,
+};
