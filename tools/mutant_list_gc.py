@@ -425,6 +425,20 @@ GC_MUTANTS = (
         "",
         scenario="SIM-51"),
     Mutant(
+        "receipts_in_one_append",
+        "a backlog of receipts is journaled in slices",
+        "src/node/ids/receipt_sync.c",
+        "UINT64_MAX : APPEND_RECEIPTS_GOAL",
+        "UINT64_MAX : UINT32_MAX",
+        scenario="SIM-51d"),
+    Mutant(
+        "receipts_without_backpressure",
+        "links wait while many receipts do",
+        "src/node/replication/merge_queue.c",
+        "receipt_sync_unjournaled(n) >= RECEIPTS_UNJOURNALED_MAX",
+        "false",
+        scenario="SIM-51d"),
+    Mutant(
         "ready_on_probation",
         "a member on probation becomes ready only by catching up",
         "src/node/peers/readiness.c",

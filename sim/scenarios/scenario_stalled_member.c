@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A member that is connected and makes no progress (docs/internals/GC.md). */
+#include "keyspace/receipts/receipts.h"
 #include "node/context.h"
 #include "node/counters.h"
 #include "sim/application/application.h"
@@ -62,6 +63,19 @@ static void recover(enum disk_stall stall, uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
+/* Increments k on node 0. */
+static void add_with_ids(struct sim *s, uint32_t count)
+{
+    struct keyspace *k = node_keyspace(sim_node(s, 0));
+    const struct bytes name = bytes_of_text("k");
+    const struct change add = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX };
+    struct changed changed;
+    for (uint32_t id = 1; id <= count; id++)
+        REQUIRE(keyspace_add_once(k, keyspace_hash(k, name), name, &add, (struct request_id){ .low = id }, &changed) ==
+                ERR_OK);
+    sim_event(s, 0, &(struct event){ .kind = EVENT_DIRTY });
+}
+
 /* The peer confirms nothing for longer than the grace period, because the receipts that come first cross a slow link.
  */
 static void wait_for_a_slow_link(uint64_t seed, struct tally *tally)
@@ -69,15 +83,8 @@ static void wait_for_a_slow_link(uint64_t seed, struct tally *tally)
     struct sim *s = outage_scenario_begin(2, seed, tally);
     s->options.unchecked = true; /* the other oracles do not know these commands */
     s->options.link_bytes_per_ms = 20;
-    struct keyspace *k = node_keyspace(sim_node(s, 0));
-    const struct bytes name = bytes_of_text("k");
-    const struct change add = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX };
     const uint32_t count = 75000;
-    struct changed changed;
-    for (uint32_t id = 1; id <= count; id++)
-        REQUIRE(keyspace_add_once(k, keyspace_hash(k, name), name, &add, (struct request_id){ .low = id }, &changed) ==
-                ERR_OK);
-    sim_event(s, 0, &(struct event){ .kind = EVENT_DIRTY });
+    add_with_ids(s, count);
     sim_run_ms(s, 2 * GRACE_MS);
     scenario_expect(s, sim_value(s, 1, "k") == 0, "the transfer outlasts the grace period");
     sim_run_ms(s, 3 * PHASE_MS);
@@ -90,6 +97,43 @@ void scenario_stalled_member(uint64_t seed, struct tally *tally)
 {
     for (enum disk_stall stall = 0; stall < DISK_STALL_COUNT; stall++) recover(stall, seed, tally);
     wait_for_a_slow_link(seed, tally);
+}
+
+static uint64_t journaled_receipts(const struct node *n)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < n->receipts->logs_count; i++) count += n->receipts->logs[i]->journaled;
+    return count;
+}
+
+/* Node 2 is sent the receipts faster than it can journal them. */
+static void receive_backlog_of_ids(enum disk_stall stall, uint64_t seed, struct tally *tally)
+{
+    const uint32_t count = 2 * RECEIPTS_UNJOURNALED_MAX, append_max = RECEIPTS_UNJOURNALED_MAX + 8192; /* one read */
+    struct sim *s = outage_scenario_begin(3, seed, tally);
+    s->options.unchecked = true;
+    stalled_disk_begin(s, 2, stall);
+    if (stall == DISK_STALL_FULL) fill_disk(s);
+    add_with_ids(s, count);
+    sim_run_ms(s, 2000);
+    stalled_disk_end(s, 2);
+    const struct node *n = sim_node(s, 2);
+    for (uint32_t ms = 0; sim_value(s, 2, "k") != count; ms++) {
+        const uint64_t receipts = journaled_receipts(n), appends = n->commits.appended;
+        scenario_expect(s, ms < PHASE_MS, "the node catches up");
+        scenario_expect(s, receipt_sync_unjournaled(n) <= append_max || !node_takes_bytes(n), "its links wait");
+        sim_run_ms(s, 1);
+        scenario_expect(s, journaled_receipts(n) - receipts <= (n->commits.appended - appends) * append_max,
+                        "no append grows with the backlog");
+        scenario_expect(s, stall == DISK_STALL_FULL || receipt_sync_unjournaled(n) <= append_max, "few receipts wait");
+    }
+    scenario_expect(s, journaled_receipts(n) == count, "the receipts precede the increment in the journal");
+    sim_free(s);
+}
+
+void scenario_backlog_of_ids(uint64_t seed, struct tally *tally)
+{
+    for (enum disk_stall stall = 0; stall < DISK_STALL_COUNT; stall++) receive_backlog_of_ids(stall, seed, tally);
 }
 
 void scenario_applications_with_a_stalled_disk(uint64_t seed, struct tally *tally)

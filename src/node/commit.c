@@ -195,7 +195,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
 void commit_emit(struct node *n, struct commit *c)
 {
     struct buffer list = { 0 };
-    receipt_sync_journal(n, &list);
+    receipt_sync_journal(n, c->incoming.count > 0, &list);
     const struct record *receipts = (void *)list.ptr;
     const uint32_t count = (uint32_t)(list.len / sizeof *receipts);
     if (!n->failed) emit_append(n, c, receipts, count);

@@ -4,7 +4,8 @@
 #include "keyspace/receipts/batch.h"
 #include "node/context.h"
 
-#define UNJOURNALED_MAX 8192u /* fewer receipts of a peer wait for the append of their entries */
+#define APPEND_RECEIPTS_MIN 8192u /* fewer receipts of peers wait for the append of their entries */
+#define APPEND_RECEIPTS_GOAL 16384u
 
 const char *receipt_sync_corrector(const struct node *n)
 {
@@ -82,15 +83,19 @@ enum err receipt_sync_recover(struct node *n, struct bytes record)
     return err;
 }
 
-void receipt_sync_journal(struct node *n, struct buffer *records)
+void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct buffer *records)
 {
     struct receipts *r = n->receipts;
     struct buffer batch = { 0 };
+    uint64_t budget = has_peer_blocks ? UINT64_MAX : APPEND_RECEIPTS_GOAL;
     n->failed |= r->seal_failed;
     for (uint32_t i = 0; i < r->logs_count; i++) {
         struct receipt_log *log = r->logs[i];
         if (n->journal_full && log != r->own) continue;
-        while (!n->failed && log->journaled < log->end && receipt_batch_write(r, log, &log->journaled, &batch)) {
+        const uint64_t count = log == r->own ? 0 : lesser(budget, log->end - log->journaled);
+        const uint64_t end = log == r->own ? log->end : log->journaled + count;
+        budget -= count;
+        while (!n->failed && log->journaled < end && receipt_batch_write(r, log, &log->journaled, &batch)) {
             struct record record = { .kind = RECORD_RECEIPTS };
             if (buffer_end(&batch) == ERR_OK && buffer_reserve(records, sizeof record))
                 record.bytes = shared_copy(buffer_view(&batch));
@@ -102,13 +107,17 @@ void receipt_sync_journal(struct node *n, struct buffer *records)
     buffer_release(&batch);
 }
 
-bool receipt_sync_needs_append(const struct node *n)
+uint64_t receipt_sync_unjournaled(const struct node *n)
 {
     const struct receipts *r = n->receipts;
-    for (uint32_t i = 0; i < r->logs_count; i++) {
-        if (r->logs[i]->end - r->logs[i]->journaled >= UNJOURNALED_MAX) return !n->journal_full && !n->stopping;
-    }
-    return false;
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < r->logs_count; i++) count += r->logs[i]->end - r->logs[i]->journaled;
+    return n->journal_full || n->stopping ? 0 : count;
+}
+
+bool receipt_sync_needs_append(const struct node *n)
+{
+    return receipt_sync_unjournaled(n) >= APPEND_RECEIPTS_MIN;
 }
 
 /* Sending */

@@ -4,11 +4,15 @@
  *  (1) Receipts precede entries, in each append and on each link. So a node that has an increment has its receipt.
  *  (2) A node pushes its own log to every peer. It relays another log to the peers that have no link to its writer.
  *  (3) A report says how much of each log its sender has. It is sent before a link's first digest, and then
- *      periodically while either side holds receipts. */
+ *      periodically while either side holds receipts.
+ *  (4) No append grows with a backlog of receipts. One without peer blocks takes a slice of them, and the node reads no
+ *      link, and so accepts no block, while RECEIPTS_UNJOURNALED_MAX wait for an append. */
 #ifndef QUIPU_NODE_IDS_RECEIPT_SYNC_H
 #define QUIPU_NODE_IDS_RECEIPT_SYNC_H
 
 #include "node/part.h"
+
+#define RECEIPTS_UNJOURNALED_MAX 65536u
 
 enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT };
 
@@ -38,8 +42,10 @@ MUST_USE enum err receipt_sync_recover(struct node *n, struct bytes record);
 void receipt_sync_set_writer(struct node *n);
 /* Tells the logs where their increments are, after the incarnation histories may have changed. */
 void receipt_sync_locate(struct node *n);
-/* Adds the receipts that are not in the journal to the append that is being emitted, as `struct record`. */
-void receipt_sync_journal(struct node *n, struct buffer *records);
+/* Adds receipts that are not in the journal to the append that is being emitted, as `struct record`. */
+void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct buffer *records);
+/* How many wait for an append; 0 while the node cannot journal them. */
+uint64_t receipt_sync_unjournaled(const struct node *n);
 bool receipt_sync_needs_append(const struct node *n);
 
 void receipt_sync_greet(struct node *n, struct peer_link *l); /* before the link's first digest */

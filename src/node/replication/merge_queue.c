@@ -134,6 +134,7 @@ bool merge_queue_is_merging(const struct node *n)
 
 bool node_takes_bytes(const struct node *n)
 {
+    if (receipt_sync_unjournaled(n) >= RECEIPTS_UNJOURNALED_MAX) return false;
     return commit_unwritten_bytes(n) + n->merge_queue->bytes < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
 }
 
@@ -144,7 +145,8 @@ enum intake node_intake(const struct node *n)
     if (!node_takes_bytes(n)) return INTAKE_NONE;
     const bool is_stalled =
         n->commits.awaits_writers || n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
-    return staging_blocks(n)->bytes >= INCOMING_BYTES_GOAL && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
+    const bool has_enough = staging_blocks(n)->bytes >= INCOMING_BYTES_GOAL || receipt_sync_needs_append(n);
+    return has_enough && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
 }
 
 static const char *check_merge_queue(const struct node *n)
