@@ -154,7 +154,7 @@ static uint32_t fields_of(const struct entry_place *p, const struct replica_entr
     const bool is_cleared = x->self_baseline.seq == writer->entry.seq && x->self_baseline.net == writer->entry.net;
     if (x->self_baseline.seq || x->self_baseline.net) fields |= is_cleared ? IS_CLEARED : HAS_SELF_BASELINE;
     if (x->parts.count > 0) fields |= HAS_PARTS;
-    if (list_header(&x->baselines)) fields |= HAS_BASELINES;
+    if (x->baselines.count > 0) fields |= HAS_BASELINES; /* the flags may outlast the items */
     if (x->is_decimal) fields |= IS_DECIMAL;
     if (x->legacy.set.time == 0) return fields;
     return fields | HAS_LEGACY | (x->legacy.is_exempt ? IS_EXEMPT : 0) | (x->legacy.observed.count ? HAS_OBSERVED : 0);
@@ -231,7 +231,7 @@ static inline uint8_t *put_entry(uint8_t *to, const struct entry_place *p, const
 
 static bool extras_have_lists(const struct extras *x)
 {
-    return x && (list_header(&x->baselines) || x->parts.count > 0 || x->legacy.observed.count > 0 || x->assigned.text);
+    return x && (extras_have_baselines(x) || x->parts.count > 0 || x->assigned.text);
 }
 
 bool entry_fits_in_place(const struct entry *entry)

@@ -85,7 +85,8 @@ static struct expanded *random_counter(uint32_t count)
 
 static void assert_same_list(const struct baseline_list *a, const struct baseline_list *b)
 {
-    SAME(count), SAME(has_provenance), SAME(has_divergent);
+    SAME(count);
+    if (a->count > 0) SAME(has_provenance), SAME(has_divergent);
     for (uint32_t i = 0; i < a->count; i++) {
         SAME(items[i].replica), SAME(items[i].resolved), SAME(items[i].incarnation_id);
         SAME(items[i].baseline.seq), SAME(items[i].baseline.net);
@@ -145,6 +146,23 @@ static struct expanded *counter_with_baselines(uint32_t count)
     f->entries[0].entry.extras->baselines = random_list(1);
     f->entries[0].entry.extras->legacy = (struct legacy_ttl){ .set = { 1, 1 }, .observed = random_list(count - 1) };
     return f;
+}
+
+static void test_a_list_whose_baselines_were_collected_is_not_stored(void **state)
+{
+    (void)state;
+    struct expanded *f = counter_with_baselines(2);
+    struct extras *x = f->entries[0].entry.extras;
+    struct serialized_draft draft;
+    struct entry_room room;
+    struct entry_place place;
+    x->baselines.count = x->legacy.observed.count = 0;
+    x->baselines.has_provenance = true;
+    assert_ok(serialized_write(f, GENERATION_FIRST, &draft));
+    assert_false(draft.has_baselines);
+    const struct serialized data = { draft.bytes, draft.len, draft.is_timed, GENERATION_FIRST };
+    assert_true(serialized_find(data, f->entries[0].replica, &room, &place).seq == f->entries[0].entry.seq);
+    expanded_free(f);
 }
 
 static void test_oversized_counters_are_refused(void **state)
@@ -238,6 +256,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_field_survives),
         cmocka_unit_test(test_increments_and_merges_need_no_working_copy),
+        cmocka_unit_test(test_a_list_whose_baselines_were_collected_is_not_stored),
         cmocka_unit_test(test_oversized_counters_are_refused),
         cmocka_unit_test(test_a_counter_with_a_ttl_is_small_and_expires_without_memory),
     };
