@@ -151,15 +151,6 @@ void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
 
 /* --- Learners --- */
 
-static void write_usage(struct sim *s, uint32_t first, uint32_t count)
-{
-    char name[24];
-    for (uint32_t i = first; i < first + count; i++) {
-        snprintf(name, sizeof name, "usage:%u", i);
-        REQUIRE(sim_add(s, 0, name, 1) == ERR_OK);
-    }
-}
-
 static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
 {
     if (node > 1) return;
@@ -173,8 +164,13 @@ static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *ta
     struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
     c->is_resting = true;
     serve(c, 100);
-    write_usage(c->sim, 0, 20000);
-    sim_run_ms(c->sim, 10000);
+    for (uint32_t i = 0; i < 20000; i++) { /* names that do not compress */
+        char name[72];
+        const unsigned long long a = random_u64(&c->sim->random), b = random_u64(&c->sim->random);
+        snprintf(name, sizeof name, "%llx%llx%llx", a, b, a * b);
+        REQUIRE(sim_add(c->sim, 0, name, 1) == ERR_OK);
+    }
+    sim_run_ms(c->sim, 3 * READY_AFTER_MS);
     sim_kill(c->sim, 2);
     c->is_resting = false;
     serve(c, 1000);
@@ -192,7 +188,7 @@ static void run_replacement(uint64_t seed, struct tally *tally)
     struct sim *s = c->sim;
     c->observe = expect_no_error;
     sim_start(s, sim_add_node(s));
-    serve(c, 1000);
+    serve(c, READY_AFTER_MS + 1000);
     scenario_expect(s, is_loading(s, 3), "the new node is still catching up");
     scenario_expect(s, serves(c, 3, 60000), "it serves once it has caught up");
     serve(c, SIM_PEER_TIMEOUT_MS);
@@ -252,6 +248,15 @@ void scenario_strict_with_learners(uint64_t seed, struct tally *tally)
 }
 
 /* --- Interrupted deltas --- */
+
+static void write_usage(struct sim *s, uint32_t first, uint32_t count)
+{
+    char name[24];
+    for (uint32_t i = first; i < first + count; i++) {
+        snprintf(name, sizeof name, "usage:%u", i);
+        REQUIRE(sim_add(s, 0, name, 1) == ERR_OK);
+    }
+}
 
 static uint64_t version_of_n0(struct sim *s, uint32_t node)
 {
