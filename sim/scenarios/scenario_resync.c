@@ -2,6 +2,8 @@
 /* Reconciliation after a missed garbage collection (docs/internals/COUNTERS.md, "Stale nodes"). */
 #include "sim/scenarios/scenario_common.h"
 
+#include "node/context.h"
+#include "node/gc/discards.h"
 #include "node/gc/resync.h"
 #include "sim/cell.h"
 #include "sim/world/lifecycle.h"
@@ -247,4 +249,25 @@ void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
     }
     scenario_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) > 0, "node 3 has reconciled");
     scenario_end(s);
+}
+
+/* Such lists need a divergence or a retirement at one exact moment, so they are applied directly. */
+void scenario_discards_spare_live_entries(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    struct node *owner = sim_node(s, 0), *peer = sim_node(s, 1);
+    struct buffer list = { 0 };
+    const struct counter_versions live = { bytes_of_text(LIVE), .count = 1, .versions = { { owner->own, .seq = 1 } } };
+    discards_put(owner, &list, &live);
+    REQUIRE(buffer_end(&list) == ERR_OK);
+    REQUIRE(discards_remove(owner, buffer_view(&list)) == ERR_OK);
+    scenario_expect(s, sim_value(s, 0, LIVE) == 7, "the owner keeps its entry");
+    list.ptr[list.len - 1] ^= 1; /* the incarnation ID */
+    REQUIRE(discards_remove(peer, buffer_view(&list)) == ERR_OK);
+    scenario_expect(s, sim_value(s, 1, LIVE) == 7, "a version from another history removes nothing");
+    list.ptr[list.len - 1] ^= 1;
+    REQUIRE(discards_remove(peer, buffer_view(&list)) == ERR_OK);
+    scenario_expect(s, sim_value(s, 1, LIVE) == 0, "the same version from this history does");
+    buffer_release(&list);
+    sim_free(s);
 }

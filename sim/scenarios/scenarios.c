@@ -186,6 +186,7 @@ static const struct scenario scenarios[] = {
       scenario_incomplete_nodes_keep_tombstones },
     { "SIM-60e", "deleted counters are written again while a node reconciles", scenario_writes_during_a_resync },
     { "SIM-60f", "a peer's horizons rise while a node reconciles with it", scenario_horizons_rise_during_a_query },
+    { "SIM-60g", "a list of discards spares own entries and other histories", scenario_discards_spare_live_entries },
     { "SIM-65", "machines are replaced faster than --forget-after-ms", scenario_rolling_replacement },
     { "SIM-65b", "the minority side of a partition forgets no member", scenario_minority_forgets_no_member },
     { "SIM-65c", "a member that a peer reaches is not forgotten", scenario_reachable_member_is_kept },

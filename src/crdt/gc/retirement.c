@@ -28,6 +28,12 @@ static bool is_empty_alone(const struct gc_subject *g, uint32_t which)
     return g->role != GC_HOLDS_DATA || !contents_next(&contents, &h);
 }
 
+static bool is_live(const struct gc_subject *g, struct counter_view view)
+{
+    const struct evaluation e = counter_evaluate(g->replicas, view, g->lifetime);
+    return survey_has_live(&e.survey);
+}
+
 /* Whether only another replica's reset keeps a part of the entry from counting. */
 static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
 {
@@ -36,9 +42,7 @@ static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
     for (struct holding h; contents_next(&contents, &h);) {
         if (h.entry_index == which) return false; /* it has expired */
     }
-    const struct counter_view alone = { &g->view.entries[which], 1 };
-    const struct evaluation e = counter_evaluate(g->replicas, alone, g->lifetime);
-    return survey_has_live(&e.survey);
+    return is_live(g, (struct counter_view){ &g->view.entries[which], 1 });
 }
 
 /* Rule (3). A drain leaves no timestamp, and neither does a DEL that an older release has partly collected. An
@@ -51,6 +55,22 @@ static bool is_retained(const struct gc_subject *g, uint32_t which, const struct
     const uint64_t deleted_ms = is_dated ? reset->entry.extras->assigned.timestamp.time / 1000
                                          : rules->ownerless_since_ms[g->view.entries[which].replica];
     return deleted_ms > rules->deleted_before_ms;
+}
+
+/* The rules once more, in terms of what a client would read. */
+static void check_due(const struct gc_subject *g, const struct retirement_rules *rules)
+{
+    if (g->role != GC_HOLDS_DATA) return;
+    const struct replica_entry *reset = entries_latest_reset(g->replicas, g->view.entries, g->view.count);
+    const bool is_reset_old = reset && reset->entry.extras->assigned.timestamp.time / 1000 <= rules->deleted_before_ms;
+    REQUIRE(!is_live(g, g->view)); /* rule (1) */
+    for (uint32_t i = 0; i < g->view.count; i++) {
+        const struct counter_view alone = { &g->view.entries[i], 1 };
+        if (!retirement_covers(rules, alone.entries))
+            REQUIRE(!is_live(g, alone)); /* rule (2) */
+        else if (depends_on_reset(g, i) && !is_reset_old)
+            REQUIRE(rules->ownerless_since_ms[alone.entries->replica] <= rules->deleted_before_ms); /* rule (3) */
+    }
 }
 
 enum retirement_verdict retirement_evaluate(const struct gc_subject *g, uint32_t own,
@@ -67,5 +87,6 @@ enum retirement_verdict retirement_evaluate(const struct gc_subject *g, uint32_t
             waits = true; /* for its owner's rewrite */
         }
     }
+    if (!waits) check_due(g, rules);
     return waits ? RETIREMENT_WAITS : RETIREMENT_DUE;
 }

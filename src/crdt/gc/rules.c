@@ -189,6 +189,15 @@ static bool is_outdated(struct counter_view view, const struct replica_entry *wr
     return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&writer->entry));
 }
 
+static void check_reset_plan(const struct gc_plan *p, const struct census *c, const struct rivals *r)
+{
+    const bool loses_none = p->removals & GC_TIMESTAMP && !r->supersede_timestamp;
+    REQUIRE(!(p->removals & GC_VALUE) || !(c->value & AGE_NOT_FINAL));    /* rule (1) */
+    REQUIRE(!(p->removals & GC_VALUE) || c->value != 0 || r->hide_value); /* rule (2) */
+    REQUIRE(!loses_none || !r->have_hidden_value);                        /* rule (3) */
+    REQUIRE(!loses_none || r->are_stable);                                /* rule (3) */
+}
+
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
 {
     REQUIRE(which < g->view.count);
@@ -202,6 +211,7 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
         const struct rivals r = rivals_of(g, which);
         waits |= plan_reset(&p, g, x, &c, &r);
         waits |= plan_ttls(&p, g, x, &c, &r);
+        check_reset_plan(&p, &c, &r);
         awaits_member = !c.exists && c.until_ms == 0 && r.are_stable &&
                         (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x));
     }

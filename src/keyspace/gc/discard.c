@@ -90,6 +90,12 @@ void keyspace_select_collected(struct keyspace *k, struct counter_versions *coun
     counter->count = kept;
 }
 
+static bool holds_version(const struct stripe *s, uint32_t number, struct entry_version version)
+{
+    struct counter_room room;
+    return cell_entry(s, stripe_cell(s, number), version.replica, &room).seq == version.seq;
+}
+
 static enum err stripe_discard(struct keyspace *k, struct stripe *s, uint32_t number,
                                const struct counter_versions *counter)
 {
@@ -102,16 +108,18 @@ static enum err stripe_discard(struct keyspace *k, struct stripe *s, uint32_t nu
     struct counter_view removed = { entries, 0 };
     for (uint32_t i = 0; i < counter->count; i++) {
         const struct entry_version version = counter->versions[i];
-        struct counter_room room;
         if (version.replica == own) continue;
-        if (cell_entry(s, stripe_cell(s, number), version.replica, &room).seq != version.seq) continue;
+        if (!holds_version(s, number, version)) continue;
         if (!view_find(removed, version.replica))
             entries[removed.count++] = (struct replica_entry){ .replica = version.replica };
     }
     if (stripe_copy_lost_resets(k, s, number, by, removed) != ERR_OK) return ERR_NOMEM;
     for (uint32_t i = 0; i < removed.count; i++) {
+        REQUIRE(entries[i].replica != own); /* node/gc/discards.h (3) */
         if (stripe_drop(k, s, number, entries[i].replica) != ERR_OK) return ERR_NOMEM;
     }
+    for (uint32_t i = 0; i < counter->count; i++)
+        REQUIRE(counter->versions[i].replica == own || !holds_version(s, number, counter->versions[i])); /* ... (2) */
     if (feed_is_on(k->feed))
         stripe_notify_merged(k, s, number, by, &before, 0);
     else

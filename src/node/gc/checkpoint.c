@@ -119,6 +119,8 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
                                                              : SOURCE_WITHOUT_OWNER;
     if (is_same_version && source == SOURCE_WITHOUT_OWNER && resync_is_retiring(n)) return;
     const unsigned repair = choose_repair(version, theirs, source, l->resync.futile > 0);
+    const bool has_missed_gc = is_same_version && checkpoint_collected(theirs) > version->complete;
+    REQUIRE(!has_missed_gc || repair & REPAIR_RECONCILE); /* rule (2) */
     if (repair & REPAIR_REFETCH) n->syncs[replica].lacks_entries = true;
     if (repair & REPAIR_ASK_PEER) l->resync.is_request_due = true;
     if (repair & REPAIR_RECONCILE) resync_request(n, l);
@@ -170,7 +172,9 @@ void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32
         replicas_set_tracked(n->replicas, replica, true);
         staging_request(n, RECORD_VECTOR);
     }
-    horizon_inherit(n, replica, digest_lookup(&l->digest, replica).gc_horizon);
+    const uint64_t gc_horizon = digest_lookup(&l->digest, replica).gc_horizon;
+    horizon_inherit(n, replica, gc_horizon);
+    REQUIRE(gc_horizon <= version->gc_horizon || gc_horizon <= version->complete); /* horizon.h (1) */
     if (version_is_partial(version)) resync_note_transfer(n);
 }
 
@@ -251,6 +255,7 @@ void checkpoint_finish_recovery(struct node *n, bool is_corrupt)
             replicas_raise_complete(n->replicas, i, version->gc_horizon);
         if (is_corrupt) replicas_reset_complete(n->replicas, i);
         if (i == n->own) replicas_raise_complete(n->replicas, i, version->known);
+        REQUIRE(!is_corrupt || i == n->own || version->complete == 0); /* rule (3) */
         n->checkpoints->is_unsaved |= !n->checkpoints->is_recorded && version->complete > 0;
     }
 }

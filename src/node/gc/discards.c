@@ -80,6 +80,7 @@ enum err discards_remove(struct node *n, struct bytes list)
     while (discards_next(n, &r, &counter)) {
         for (uint32_t i = 0; i < counter.count; i++) {
             const struct entry_version version = counter.versions[i];
+            REQUIRE(version.seq <= version_highest_seq(replicas_version(n->replicas, version.replica))); /* rule (1) */
             if (version.replica == n->own) continue;
             replicas_raise_gc_horizon(n->replicas, version.replica, version.seq);
             if (n->started && !link_of_owner(n, version.replica)) await_sync(n, version.replica);

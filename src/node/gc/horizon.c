@@ -92,6 +92,7 @@ struct shared *horizon_trim_block(struct node *n, struct incoming *item, struct 
     item->header.prev_incarnation_id = item->header.incarnation_id;
     block_begin(&writer, &out, &item->header);
     const enum err err = copy_entries(n, block, &writer);
+    REQUIRE(collected < item->header.to); /* rule (2): the caller has refused a delta without a rest */
     item->header.count = writer.count;
     block_end(&writer, item->header.to);
     struct shared *trimmed = err == ERR_OK && buffer_end(&out) == ERR_OK ? shared_copy(buffer_view(&out)) : NULL;

@@ -101,6 +101,7 @@ static void track(struct node *n, struct member *m, uint64_t clock_ms)
 {
     struct absence *a = &m->absence;
     if (a->state == ABSENCE_NONE) note_contact(a, clock_ms);
+    REQUIRE(a->state != ABSENCE_NONE || a->contact_ms >= clock_ms); /* rule (2) */
     if (m->link != 0 && m->link != a->probation_link) return;
     if (a->state == ABSENCE_NONE) {
         a->state = ABSENCE_IN_GRACE;
@@ -203,7 +204,9 @@ static void admit(struct node *n, struct peer_link *l)
     l->outage.is_stalled = false;
     l->outage.awaited_total = lag_of(n, l).total;
     evaluate_run(n, l, a);
+    const bool was_absent = a->state != ABSENCE_NONE;
     end_absence(n, a);
+    REQUIRE(!was_absent || outage_holds_link(n, l)); /* rule (3) */
 }
 
 void outage_link_up(struct node *n, struct peer_link *l)
@@ -219,6 +222,7 @@ void outage_link_up(struct node *n, struct peer_link *l)
         return;
     }
     a->probation_link = l->id;
+    REQUIRE(!link_is_present(n, l)); /* rule (5) */
     node_notice(n, NOTICE_PROBATION, m->name, a->probation_ms, "");
 }
 
@@ -232,7 +236,9 @@ static uint64_t probation_length_ms(const struct node *n, const struct member *m
 static bool is_probation_over(const struct node *n, const struct peer_link *l)
 {
     if (l->outage.is_stalled) return l->progress.state != PROGRESS_STALLED;
-    const uint64_t length_ms = probation_length_ms(n, &n->members.members[l->member]);
+    const struct member *m = &n->members.members[l->member];
+    const uint64_t length_ms = probation_length_ms(n, m);
+    REQUIRE(length_ms <= PROBATION_BASE_MS_MAX || m->status_link == 0 || !m->status.is_ready); /* rule (6) */
     return l->heard_ms >= l->established_ms + length_ms || barrier_is_awaited(&l->barrier);
 }
 
@@ -374,4 +380,16 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
 }
 
-const struct node_part outage_part = { .size = sizeof(struct outage) };
+static const char *check(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        const struct member *m = &n->members.members[l->member];
+        if (m->link != l->id || !link_is_present(n, l)) continue;
+        if (m->absence.state != ABSENCE_NONE) return "outage.h (1): a member that gets entries is not absent";
+        if (m->absence.is_verified) return "outage.h (4): a member that returns is no longer verified";
+        if (l->outage.is_stalled) return "outage.h (7): the link of a stalled member is on probation";
+    }
+    return NULL;
+}
+
+const struct node_part outage_part = { .size = sizeof(struct outage), .check = check };

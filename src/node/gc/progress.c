@@ -44,12 +44,17 @@ void progress_step(const struct node *n, struct peer_link *l, bool lacks_entries
     const bool is_behind = lacks_entries || !l->digest.received_full;
     const bool is_delayed_here = is_held || (p->state == PROGRESS_SENDING && l->answered_us != p->answered_us);
     p->answered_us = l->answered_us;
-    if (take_progress(n, l) || !is_behind || p->since_ms == 0 || (p->state != PROGRESS_STALLED && is_delayed_here)) {
+    const bool has_progress = take_progress(n, l), was_stalled = p->state == PROGRESS_STALLED;
+    if (has_progress || !is_behind || p->since_ms == 0 || (!was_stalled && is_delayed_here)) {
         restart_period(n, p);
     } else if (uptime_ms(n) >= p->since_ms + period_ms(n)) {
         p->state = PROGRESS_STALLED;
     }
     if (p->state == PROGRESS_SENDING && is_behind && !is_held && !p->has_backlog) p->state = PROGRESS_AWAITED;
+    if (p->state != PROGRESS_STALLED) return;
+    REQUIRE(was_stalled || uptime_ms(n) - p->since_ms >= n->config.grace_ms); /* rule (1) */
+    REQUIRE(!has_progress);                                                   /* rule (2) */
+    REQUIRE(was_stalled || !is_delayed_here);                                 /* rule (3) */
 }
 
 void progress_note_backlog(struct peer_link *l, bool has_backlog)
