@@ -4,6 +4,7 @@
  * up, however slow its links are, and only corruption is excluded, which loses single records. */
 #include "sim/application/transfers.h"
 
+#include "node/context.h"
 #include "sim/run.h"
 #include "sim/world/session.h"
 #include "sim/world/world.h"
@@ -100,6 +101,14 @@ static void check_sum(struct sim *sim, const struct transfers *t, uint32_t node)
     if (sum != 0) oracle_fail(sim, node, "TRANSACTION_WHOLE", "the accounts add up to %lld", (long long)sum);
 }
 
+/* A worker would block at the gate, possibly for ever. */
+static void check_gate(struct sim *sim, uint32_t node)
+{
+    struct node *n = sim_node(sim, node);
+    if (gate_is_closed(keyspace_commit_gate(n->keyspace)) && !n->commits.awaits_writers)
+        oracle_fail(sim, node, "TRANSACTION_WHOLE", "the commit gate is closed, but no commit is due");
+}
+
 static uint32_t tick(struct run *r)
 {
     struct transfers *t = r->options.extension;
@@ -112,7 +121,9 @@ static uint32_t tick(struct run *r)
         is_busy |= is_running(s);
     }
     for (uint32_t node = 0; node < r->sim->options.nodes; node++) {
-        if (sim_is_up(r->sim, node)) check_sum(r->sim, t, node);
+        if (!sim_is_up(r->sim, node)) continue;
+        check_sum(r->sim, t, node);
+        check_gate(r->sim, node);
     }
     return is_busy ? 1 + run_draw(r, 2 * TICK_MS_MAX) : IDLE_TICK_MS;
 }
@@ -124,7 +135,9 @@ static void shape(struct run *r)
     r->sim->options.held_bytes_max = r->sim->options.held_ms_max = UINT32_MAX;
     r->sim->options.unchecked = true; /* the checks of each step expect no script to defer a merge */
     r->counters = r->counters < ACCOUNTS ? r->counters : ACCOUNTS;
-    r->one_in[FORCE_FRAME_SMALL] = 1 + run_draw(r, 2);
+    r->one_in[FORCE_FRAME_SMALL] = run_draw(r, 3);
+    if (r->one_in[FORCE_FRAME_SMALL] == 0) /* scripts overtake a full scan that has one frame */
+        r->one_in[FORCE_SCAN_SLOW] = r->one_in[FORCE_BACKLOG_DROPPED] = r->one_in[FORCE_SERVE_BY_SCAN] = 1;
     r->hooks.tick = tick;
 }
 
