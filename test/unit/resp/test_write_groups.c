@@ -3,15 +3,11 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 #include "test/unit/resp/resp_client.h"
 
-#include "keyspace/section.h"
+#include "keyspace/store/stripe.h"
 #include "resp/table.h"
 
 #include <pthread.h>
 #include <sched.h>
-#include <stdio.h>
-
-#define MEMBERS 200u /* several slices of a commit */
-#define COMMITS 100u
 
 /* A client on another thread. */
 struct worker {
@@ -19,7 +15,7 @@ struct worker {
     struct fixture disk;
     pthread_t thread;
     const char *text;
-    atomic_bool is_done, should_stop;
+    atomic_bool is_done;
 };
 
 static void worker_init(struct worker *w, const char *text)
@@ -129,42 +125,63 @@ static void test_a_command_waits_for_a_commit_unless_it_writes_one_stripe(void *
 
 /* --- Several members --- */
 
-/* Each command gives all members a new value. */
-static void *write_members(void *worker)
+static void run_on_key(struct worker *w, const char *command, const char *key, const char *arguments)
 {
-    struct worker *w = worker;
-    const bool is_hash = strcmp(w->text, "HSET") == 0;
-    for (uint32_t value = 1; !atomic_load(&w->should_stop); value++) {
-        struct buffer input = { 0 };
-        buffer_printf(&input, "%s key", w->text);
-        for (uint32_t i = 0; i < MEMBERS; i++)
-            buffer_printf(&input, " %u %u", is_hash ? i : value, is_hash ? value : i);
-        buffer_text(&input, "\r\n");
-        run(w, buffer_view(&input));
-        buffer_release(&input);
-    }
+    struct buffer input = { 0 };
+    buffer_printf(&input, "%s %s %s\r\n", command, key, arguments);
+    run(w, buffer_view(&input));
+    buffer_release(&input);
+}
+
+static void *commit_once(void *worker)
+{
+    commit_all(&((struct worker *)worker)->disk);
     return NULL;
 }
 
+static struct stripe *stripe_of(struct keyspace *k, const char *key)
+{
+    return keyspace_stripe(k, keyspace_hash(k, bytes_of_text(key)));
+}
+
+static bool has_dirty_list(struct stripe *s)
+{
+    spinlock_take(&s->lock);
+    const bool has = s->dirty > 0;
+    spinlock_give(&s->lock);
+    return has;
+}
+
+/* A commit has taken one key's stripe, and waits for the lock of the next. The command then writes members that are in
+ * that commit, and others. */
 static void test_a_commit_takes_all_members_of_a_command(void **state)
 {
     (void)state;
-    static const char *const commands[] = { "HSET", "ZADD" };
-    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
+    static const struct {
+        const char *command, *before, *during;
+        uint32_t entries;
+    } writes[] = { { "HSET", "x 1", "x 2 y 2", 2 },
+                   { "SADD", "x", "x y", 2 },
+                   { "ZADD", "1 x", "2 x 2 y", 2 },
+                   { "QUIPU.RECORD", "1 AT 1795394700000", "1 AT 1795394760000", 3 } };
+    for (size_t i = 0; i < sizeof writes / sizeof *writes; i++) {
         struct worker w;
-        uint32_t partial = 0;
-        worker_init(&w, commands[i]);
-        assert_int_equal(pthread_create(&w.thread, NULL, write_members, &w), 0);
-        for (uint32_t commits = 0; commits < COMMITS; commits++) {
-            struct commit c;
-            while (!keyspace_is_dirty(w.disk.keyspace)) sched_yield();
-            assert_ok(commit_take(&w.disk, &c));
-            partial += c.batch.count % MEMBERS != 0;
-            commit_publish(&w.disk, &c);
-        }
-        atomic_store(&w.should_stop, true);
+        struct commit next;
+        worker_init(&w, NULL);
+        struct keyspace *k = w.disk.keyspace;
+        const bool is_a_first = stripe_of(k, "a") < stripe_of(k, "b");
+        const char *first = is_a_first ? "a" : "b", *second = is_a_first ? "b" : "a";
+        run_on_key(&w, writes[i].command, first, writes[i].before);
+        run_on_key(&w, "SET", second, "1");
+        spinlock_take(&stripe_of(k, second)->lock);
+        assert_int_equal(pthread_create(&w.thread, NULL, commit_once, &w), 0);
+        while (has_dirty_list(stripe_of(k, first))) sched_yield();
+        run_on_key(&w, writes[i].command, first, writes[i].during);
+        spinlock_give(&stripe_of(k, second)->lock);
         assert_int_equal(pthread_join(w.thread, NULL), 0);
-        assert_int_equal(partial, 0);
+        assert_ok(commit_take(&w.disk, &next));
+        assert_int_equal(next.batch.count, writes[i].entries);
+        commit_publish(&w.disk, &next);
         test_client_free(w.client);
     }
 }
