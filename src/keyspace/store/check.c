@@ -151,6 +151,15 @@ static bool gc_queue_is_valid(const struct stripe *s, const struct gc_queue *u, 
     return left == 0;
 }
 
+/* By the next commit, or by the retry of one that ran out of memory. */
+static bool will_be_visited(const struct keyspace *k, size_t stripe)
+{
+    for (uint32_t i = k->drained.done; i < k->drained.count; i++) {
+        if (k->drained.stripes[i] == stripe) return true;
+    }
+    return atomic_load(&k->marks[stripe / 64]) >> stripe % 64 & 1;
+}
+
 static const char *stripe_check(const struct keyspace *k, const struct stripe *s)
 {
     struct totals t = { 0 };
@@ -164,8 +173,7 @@ static const char *stripe_check(const struct keyspace *k, const struct stripe *s
     if (t.dirty != s->dirty_count || !dirty_list_is_valid(s, s->dirty, s->number, &t) ||
         !dirty_list_is_valid(s, s->taken, s->number - 1, &t))
         return "a dirty list is broken";
-    if (s->dirty > 0 && !(atomic_load(&k->marks[at / 64]) >> at % 64 & 1))
-        return "the next commit would skip a dirty stripe";
+    if (s->dirty > 0 && !will_be_visited(k, at)) return "the next commit would skip a dirty stripe";
     if (t.free != stripe_gc_queue(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
     if (!gc_queue_is_valid(s, stripe_gc_queue(k, s), t.queued)) return "the GC queue is broken";
     return keyspace_expiry_index(k, s)->count == t.expiring ? index_check(s)
