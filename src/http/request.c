@@ -154,31 +154,35 @@ bool request_has_tag(const struct request *r, const char *tag)
     return r->tags_len == 1 && r->tags[0] == '*';
 }
 
+#define NAME(text) (text), sizeof(text) - 1
+
 /* Handles the field that was just parsed. Unlisted fields are ignored; llhttp handles Connection. */
 static enum fault take_field(struct request *r)
 {
     static const struct {
         const char *name;
+        size_t len;
         enum fault (*take)(struct request *, struct bytes);
     } known[] = {
-        { "host", take_host },
-        { "origin", take_origin },
-        { "content-length", take_length },
-        { "content-type", take_media },
-        { "transfer-encoding", take_coding },
-        { "content-encoding", take_encoding },
-        { "expect", take_expectation },
-        { "last-event-id", take_event_id },
-        { "if-match", take_if_match },
-        { "if-none-match", take_if_none_match },
-        { "authorization", take_authorization },
-        { "idempotency-key", take_idempotency_key },
-        { "upstash-encoding", take_reply_encoding },
+        { NAME("host"), take_host },
+        { NAME("origin"), take_origin },
+        { NAME("content-length"), take_length },
+        { NAME("content-type"), take_media },
+        { NAME("transfer-encoding"), take_coding },
+        { NAME("content-encoding"), take_encoding },
+        { NAME("expect"), take_expectation },
+        { NAME("last-event-id"), take_event_id },
+        { NAME("if-match"), take_if_match },
+        { NAME("if-none-match"), take_if_none_match },
+        { NAME("authorization"), take_authorization },
+        { NAME("idempotency-key"), take_idempotency_key },
+        { NAME("upstash-encoding"), take_reply_encoding },
     };
     if (!r->name_complete) return FAULT_NONE;
     r->name_complete = false;
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-        if (bytes_equal_folded(r->name, known[i].name)) return known[i].take(r, bytes_trim(r->value));
+        if (r->name.len == known[i].len && bytes_equal_folded(r->name, known[i].name))
+            return known[i].take(r, bytes_trim(r->value));
     }
     return FAULT_NONE;
 }
