@@ -23,6 +23,7 @@ fuzz_targets = {
   'proof': access,
   'receipts': http,
   'recovery': sim,
+  'redis_http': config,
   'resp': resp,
   'score': command,
   'script': resp,
@@ -43,7 +44,7 @@ foreach name, library : fuzz_targets
   fuzz_program = executable('fuzz_' + name, 'fuzz_' + name + '.c', get_option('fuzzer') ? [] : ['replay.c'],
     name == 'operations' ? ['operations_model.c'] : [],
     include_directories: root,
-    dependencies: { 'json': jansson, 'lua_struct': lua }.get(name, []),
+    dependencies: { 'json': jansson, 'lua_struct': lua, 'redis_http': jansson }.get(name, []),
     link_with: [fuzz_harness, library],
     link_args: get_option('fuzzer') ? ['-fsanitize=fuzzer'] : [])
   if not get_option('fuzzer')

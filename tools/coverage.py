@@ -56,7 +56,7 @@ PARSERS = {
     "src/http/credentials.c": ["http"],
     "src/http/grammar.c": ["http"],
     "src/http/idempotency_key.c": ["receipts"],
-    "src/http/json.c": ["http", "json"],
+    "src/http/json.c": ["http", "json", "redis_http"],
     "src/http/query.c": ["http"],
     "src/http/request.c": ["http"],
     "src/journal/recovery.c": ["journal", "recovery"],
