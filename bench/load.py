@@ -81,12 +81,13 @@ def redis_benchmark(servers: list[Server], command: str, keys: int, pipeline: in
     return each * len(servers), each * len(servers) / seconds, max(float(result[-2]) for result in results)
 
 
-def wrk(server: Server, path: str, body: str, seconds: float) -> tuple[int, float]:
+def wrk(server: Server, path: str, body: str, seconds: float, headers: Sequence[str] = ()) -> tuple[int, float]:
     """Sends POST requests. Returns their number and rate."""
     with tempfile.NamedTemporaryFile("w", suffix=".lua") as script:
         script.write(f'wrk.method = "POST"; wrk.body = [=[{body}]=]; wrk.headers["Content-Type"] = "application/json"')
         script.flush()
         output, = run_together([["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{max(1, round(seconds))}s", "--timeout", "10s",
+                                 *(word for header in headers for word in ("-H", header)),
                                  "-s", script.name, f"http://{HOST}:{server.port}{path}"]])
     totals = re.search(r"(\d+) requests in .*Requests/sec:\s*(\S+)", output, re.DOTALL)
     if not totals or "Non-2xx" in output or "Socket errors" in output:

@@ -12,7 +12,7 @@ from servers import Config
 from sharded import Sharded
 from steady import FullLoad, Saturation, Steady
 from visitors import FullSketches, Visitors
-from workloads import Hits, Http, Ids, InitialSync, Memory, Restart, Throughput, Visibility, Workload
+from workloads import Hits, Http, HttpScript, Ids, InitialSync, Memory, Restart, Throughput, Visibility, Workload
 
 SYNC, CLUSTER = Config(sync=True), Config(nodes=3)
 WITH_TTL = "INCR k:{n}; EXPIRE k:{n} 3600"
@@ -99,6 +99,7 @@ ROWS: list[Workload] = [
     Ids("ids", "INCREX with an id (Redis: script), sync", SYNC),
     Ids("ids-steady", "a steady stream of ids that expire after 1 s", Config(id_window_s=1)),
     Http("http", "HTTP increment, one key"),
+    HttpScript("http-script", "limiter script over HTTP beside RESP (target: 1.5)", script=LIMITER),
     Visibility("visibility", "replication delay, 3 idle nodes", CLUSTER),
     Memory("memory", "counters without a TTL"),
     Memory("memory-fields", "fields of one hash", setup=FIELD),

@@ -2,6 +2,7 @@
 """The kinds of measurement. Each is a generator that prepares its servers and then yields one result per run, so that
 the caller can alternate between products."""
 import contextlib
+import json
 import random
 import statistics
 import time
@@ -9,7 +10,7 @@ from dataclasses import dataclass
 from typing import Iterator, Optional
 
 from load import CONNECTIONS, fill, redis_benchmark, spread, wrk
-from servers import Config, Product, Server, running, wait_replicated, writable
+from servers import BenchError, Config, Product, Server, running, wait_replicated, writable
 
 Results = Iterator[dict[str, float]]  # values by unit
 INCR = "INCR k:{n}"
@@ -111,6 +112,30 @@ class Http(Workload):
             before = server.cpu_seconds()
             requests, rate = wrk(server, self.path, self.body, size.seconds)
             yield {RATE: rate / 1000, CPU: (server.cpu_seconds() - before) * 1e6 / requests}
+
+
+@dataclass(frozen=True)
+class HttpScript(Workload):
+    """A script on one key, without a pipeline, alternately over RESP and over HTTP. The HTTP request has the route and
+    the headers that @upstash/ratelimit uses."""
+    script: str = ""
+    HEADERS = (f"Authorization: Bearer app.{'0' * 32}", "Connection: keep-alive", "Upstash-Sync-Token: 0",
+               "Accept: */*", "Accept-Language: *", "Sec-Fetch-Mode: cors", "User-Agent: node", "Pragma: no-cache",
+               "Cache-Control: no-cache", "Accept-Encoding: gzip, deflate")
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        server, = servers
+        command = with_script(servers, "EVALSHA {sha} 1 rate-limit:api:account:1 3600000", self.script)
+        body, rate = json.dumps([command.split()], separators=(",", ":")), 20_000.0
+        while server.product.is_quipu:
+            began = server.cpu_seconds()
+            over_resp, rate, _ = redis_benchmark(servers, command, 1, 1, CONNECTIONS, rate * size.seconds)
+            between, hits = server.cpu_seconds(), server.call("GET", command.split()[3])
+            over_http, _ = wrk(server, "/v1/redis/pipeline", body, size.seconds, self.HEADERS)
+            resp_us, http_us = (between - began) * 1e6 / over_resp, (server.cpu_seconds() - between) * 1e6 / over_http
+            if int(server.call("GET", command.split()[3])) < int(hits) + over_http:  # an error also has status 200
+                raise BenchError("some scripts failed over HTTP")
+            yield {"RESP CPU µs/request": resp_us, "HTTP CPU µs/request": http_us, "HTTP / RESP": http_us / resp_us}
 
 
 class Memory(Workload):
