@@ -20,8 +20,8 @@ ALGORITHMS = ("fixed", "sliding", "bucket")
 @pytest.fixture(scope="module")
 def run():
     with start_node_js("upstash.js", stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        def run_job(job, addresses, token="unused", **fields):
-            urls = [f"http://{address}/v1/redis" for address in addresses]
+        def run_job(job, addresses, token="unused", query="", **fields):
+            urls = [f"http://{address}/v1/redis{query}" for address in addresses]
             print(json.dumps({"job": job, "urls": urls, "token": token, **fields}), file=process.stdin, flush=True)
             return json.loads(process.stdout.readline())
         yield run_job
@@ -61,6 +61,14 @@ def test_limiters_admit_exactly_their_limit_through_a_killed_node(cluster, run, 
         assert run("hit", ids(nodes), algorithm=algorithm, limit=100, hits=4) == 0
         assert run("reset", [victim.id], algorithm=algorithm, limit=100) is True
         assert run("remaining", ids(nodes), algorithm=algorithm, limit=100) == [100, 100, 100]
+
+
+def test_single_commands_take_a_query_in_the_url(cluster, run):
+    node = cluster.new().start()
+    node.wait_ready()
+    assert run("hit", [node.id], query="?db=2&consistency=exact", options={"enableAutoPipelining": False},
+               algorithm="bucket", limit=3, hits=4) == 3
+    assert node.redis(db=2).hget("bucket:user", "tokens") == b"0"
 
 
 @contextlib.contextmanager
