@@ -58,7 +58,7 @@ PARSERS = {
     "src/http/idempotency_key.c": ["receipts"],
     "src/http/json.c": ["http", "json", "redis_http"],
     "src/http/query.c": ["http"],
-    "src/http/request.c": ["http"],
+    "src/http/request.c": ["http", "redis_http"],
     "src/journal/recovery.c": ["journal", "recovery"],
     "src/journal/recovery_segment.c": ["journal", "recovery"],
     "src/journal/recovery_snapshot.c": ["journal", "recovery"],
