@@ -320,6 +320,16 @@ static void forge_overdue(struct random *r, struct buffer *out)
     buffer_u8(out, (uint8_t)random_below(r, 5));
 }
 
+static void forge_unsynced(struct random *r, struct buffer *out)
+{
+    const uint64_t synced = random_below(r, 3);
+    unsynced_header_put(out, &(struct unsynced_header){ synced, random_below(r, 4) });
+    for (uint64_t items = random_below(r, 4); items > 0; items--) {
+        const struct id128 replica = forge_id(r);
+        unsynced_item_put(out, &(struct unsynced_item){ replica, forge_seq(r) });
+    }
+}
+
 static void forge_barrier(struct random *r, struct buffer *out)
 {
     const uint8_t message = (uint8_t)random_below(r, 3);
@@ -453,6 +463,14 @@ static void forge_gc(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_gc_horizons(r, out);
 }
 
+static void forge_entries(struct random *r, enum frame_kind kind, struct buffer *out)
+{
+    if (kind == FRAME_BLOCK) forge_block(r, one_in(r, 16), out);
+    if (kind == FRAME_LZ4) forge_compressed(r, out);
+    if (kind == FRAME_PART) forge_part(r, out);
+    if (kind == FRAME_UNSYNCED) forge_unsynced(r, out);
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -463,7 +481,10 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_digest(r, out);
         break;
     case FRAME_BLOCK:
-        forge_block(r, one_in(r, 16), out);
+    case FRAME_LZ4:
+    case FRAME_PART:
+    case FRAME_UNSYNCED:
+        forge_entries(r, kind, out);
         break;
     case FRAME_BARRIER:
         forge_barrier(r, out);
@@ -490,10 +511,6 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         break;
     case FRAME_RELAY:
         forge_relay(r, out);
-        break;
-    case FRAME_LZ4:
-    case FRAME_PART:
-        (kind == FRAME_LZ4 ? forge_compressed : forge_part)(r, out);
         break;
     case FRAME_HISTORY:
         forge_incarnations(r, out);

@@ -20,7 +20,7 @@ enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_REL
 
 enum feeding { FEED_WHOLE, FEED_SPLIT, FEED_FRAMES, FEED_COUNT };
 
-#define KINDS (FRAME_VOTE + 1) /* including the invalid kind 0 */
+#define KINDS (FRAME_UNSYNCED + 1) /* including the invalid kind 0 */
 
 static void count_one(struct mock_env *w)
 {

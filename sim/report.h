@@ -16,7 +16,8 @@
     X(VERSION_COVERED, "2: a node with version K holds everything up to K")                                            \
     X(SAME_BYTES, "3: an entry is what its owner wrote")                                                               \
     X(INCARNATION_VALID, "3: a version names an incarnation that can have written it")                                 \
-    X(SENT_DURABLE, "4: sent entries are durable at their owner")                                                      \
+    X(SENT_DURABLE, "4: sent entries are written at their owner, and keep their seq")                                  \
+    X(SENT_LOST, "... also if the owner then loses them in a power cut")                                               \
     X(DIGEST_TRUE, "4: a digest reports only held entries, and only synced ones as durable")                           \
     X(VOTE_DURABLE, "4: a finalization vote is on disk before it is sent")                                             \
     X(FINALIZATION, "4: a vote needs all members' digests, and finalization all their votes")                          \

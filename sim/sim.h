@@ -72,6 +72,7 @@ bool sim_is_up(const struct sim *s, uint32_t node);
 void sim_lose_disk(struct sim *s, uint32_t node); /* empties the disk of a node that is down */
 /* Simulates a hung disk: nothing is written or synced while it is held. */
 void sim_hold_disk(struct sim *s, uint32_t node, bool held);
+void sim_slow_disk(struct sim *s, uint32_t node, uint32_t extra_ms); /* for each sync; 0 ends that */
 /* Takes a backup of the disk, and rolls back to it. A rollback requires the node to be down. */
 void sim_keep_image(struct sim *s, uint32_t node);
 bool sim_has_image(const struct sim *s, uint32_t node);

@@ -173,7 +173,7 @@ MUTANTS = (
         "drain_skips_former_ids",
         "a drain also takes what the node counted under its former replica ids",
         "src/node/rotation.c",
-        "        replicas_set_former_to(n->replicas, i, last_seq(n, i));\n",
+        "        replicas_set_former_to(n->replicas, i, is_open ? OPEN_END : last_seq(n, i));\n",
         ""),
     Mutant(
         "new_id_at_every_start",
@@ -538,8 +538,8 @@ MUTANTS = (
         "unclaimed_has_no_history",
         "another history is found also where it differs from what is not claimed yet",
         "src/node/replication/divergence.c",
-        "version->durable : version_highest_seq(version);",
-        "version->durable : version->known;",
+        "return version_highest_seq(replicas_version(n->replicas, replica));",
+        "return replicas_version(n->replicas, replica)->known;",
         always=DAMAGE + FORKS),
     Mutant(
         "split_leaves_the_unclaimed",

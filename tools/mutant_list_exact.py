@@ -9,6 +9,10 @@ CATCH_UP = "src/node/replication/catch_up.c"
 COMMIT = "src/node/commit.c"
 FLUSH = "src/node/flush.c"
 STALL = "src/node/stall.c"
+EARLY = "src/node/replication/early_release.c"
+UNSYNCED = "src/node/replication/unsynced.c"
+MARKER = "src/node/boot_marker.c"
+ROTATION = "src/node/rotation.c"
 
 # name, rule, file, old text, new text
 EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
@@ -40,7 +44,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("lock_without_relay", "a node fetches what a peer has seen of a failed member", LOCK,
      "(!was_held && catch_up_awaits_relay(", "(!was_held && n->failed && catch_up_awaits_relay("),
     ("lock_ignores_stuck_disk", "a node whose disk is stuck does not blame its peers", LOCK,
-     "return k->sync_began_ms > 0 &&", "return n->failed &&"),
+     "return w->since_ms > 0 ?", "return n->failed ?"),
     ("lock_waits_for_backoff", "a lost link is redialled at once", "src/node/peers/region.c",
      "    membership_dial_extra(&n->members, m);\n", ""),
     ("stall_not_noticed", "a node catches up after a stall", CATCH_UP,
@@ -67,6 +71,48 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "2 * k->requested_us < k->granted_us + n->now_us;", "k->requested_us < k->granted_us + n->now_us;"),
     ("empty_turn_reserved_again", "no reservation follows a turn without clients", LOCK,
      "k->expects_clients = waiters > 0 && ", "k->expects_clients = "),
+)) + tuple(Mutant(*fields, scenario="SIM-41i") for fields in (
+    ("grant_awaits_sync", "a grant does not wait for the sync", EARLY,
+     "if (append > 0 && !early_release_publish(n))", "if (append > 0)"),
+    ("grant_awaits_previous_sync", "the commit that a grant needs does not wait for the previous sync", EARLY,
+     "commit_hurry(n, append > n->commits.appended || ", "commit_hurry(n, "),
+    ("turn_awaits_previous_sync", "nor do the peers' blocks that a turn needs", EARLY,
+     "has_blocks_to_merge = is_waiting &&", "has_blocks_to_merge = n->failed && is_waiting &&"),
+    ("turn_before_marker", "a node takes no turn until its boot marker is on disk", LOCK,
+     "(has_waiters || is_used) && early_release_awaits_marker(n);", "n->failed && early_release_awaits_marker(n);"),
+)) + tuple(Mutant(*fields, scenario="SIM-41j") for fields in (
+    ("reply_shows_unsynced_block", "a reply that shows a peer's unsynced block waits for a sync", UNSYNCED,
+     "if (item->header.from < n->syncs[item->replica].unsynced_to)",
+     "if (item->header.from > n->syncs[item->replica].unsynced_to && n->failed)"),
+    ("reply_shows_unsynced_commit", "so does one that shows a commit which was published early", COMMIT,
+     "    if (c->batch.count > 0) unsynced_delay_replies(n, c->number);\n", ""),
+    ("block_overtakes_its_cause", "an unsynced block is journaled after those that it depends on", UNSYNCED,
+     "if (!is_first && !has_accepted(n, &item)) return false;",
+     "if (!is_first && !has_accepted(n, &item)) return true;"),
+)) + tuple(Mutant(*fields, scenario="SIM-41k") for fields in (
+    ("power_loss_keeps_id", "a node that may have lost sent entries takes a new replica ID", MARKER,
+     "b->boot_id == 0 || b->found_boot_id != b->boot_id", "b->boot_id == 0"),
+    ("crash_costs_id", "a process crash costs no replica ID", MARKER,
+     "b->boot_id == 0 || b->found_boot_id != b->boot_id", "b->boot_id != 0"),
+    ("stop_keeps_marker", "a clean stop removes the boot marker", "src/node/peers/admin_requests.c",
+     "    boot_marker_remove(n);\n", ""),
+    ("lost_entries_not_drained", "a node drains the entries that it had lost", ROTATION,
+     "rotate(n, is_open ? OPEN_END : last_seq(n, n->own))", "rotate(n, last_seq(n, n->own))"),
+    ("clone_drains_original", "a clone leaves a replica to the member that writes under it", ROTATION,
+     "id128_equal(&m->replica, id)) return true;", "id128_equal(&m->replica, id)) return false;"),
+)) + tuple(Mutant(*fields, scenario="SIM-41l") for fields in (
+    ("older_release_gets_unsynced", "a peer without the option gets no unsynced entries", UNSYNCED,
+     "keyspace_unsynced_commit(n->keyspace) == 0;", "keyspace_unsynced_commit(n->keyspace) < UINT64_MAX;"),
+)) + tuple(Mutant(*fields, often=("POWER", "SYNC_STALLS")) for fields in (
+    ("release_before_marker", "the boot marker is on disk before an entry is sent unsynced", MARKER,
+     "n->boot_marker->append <= n->commits.synced;", "n->boot_marker->append <= n->commits.written;"),
+    ("forwarded_block_not_announced", "a node also announces the unsynced entries that it forwards",
+     "src/node/replication/send_scheduler.c", "            unsynced_announce(n, l, s->replica, s->from);\n", ""),
+    ("published_counts_as_durable", "a commit that is published early is not reported as durable", COMMIT,
+     "        commit_offer(n, c);\n",
+     "        replicas_raise_durable(n->replicas, n->own, c->seq_to);\n        commit_offer(n, c);\n"),
+    ("wait_ignores_published", "WAIT covers a commit that a read has shown before its sync",
+     "src/node/replication/acks.c", ".shown = n->commits.published };", ".shown = n->commits.synced };"),
 )) + tuple(Mutant(*fields, scenario="SIM-40d") for fields in (
     ("own_sync_deferred", "only the sync of peers' entries is deferred", COMMIT,
      "= !is_own && next->batch.count == 0 && next->number >", "= next->number > 1 && next->number >"),

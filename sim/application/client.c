@@ -157,8 +157,9 @@ struct key_view client_read(struct client *c, struct request *request, const str
     return view;
 }
 
-void client_end(struct client *c, const struct request *request)
+void client_end(struct client *c, struct request *request)
 {
+    request->commit = sim_reply_commit(c->sim, request->node, request->commit);
     sim_event(c->sim, request->node, &(struct event){ .kind = EVENT_DIRTY });
 }
 

@@ -80,7 +80,7 @@ struct request client_begin(const struct client *c, uint32_t node);
 MUST_USE enum err client_write(struct client *c, struct request *request, const struct client_key *key,
                                const struct client_command *command, bool *ret_done);
 struct key_view client_read(struct client *c, struct request *request, const struct client_key *key);
-void client_end(struct client *c, const struct request *request);
+void client_end(struct client *c, struct request *request);
 void client_update_outcome(const struct client *c, struct request *request);
 
 static inline struct key_ref client_key_ref(const struct keyspace *k, const struct client_key *key)

@@ -26,6 +26,8 @@ enum exact_fault {
     INJECT_STOP,
     INJECT_DISK,
     INJECT_BAD_LINK,
+    INJECT_SLOW_DISK,
+    INJECT_BLACKOUT,
     INJECT_COUNT
 };
 
@@ -149,6 +151,47 @@ static void fail_link(struct exact *e, uint32_t length_ms)
     serve(e, link->kind == BAD_LINK_SLOW ? 2 * link->ms : 0); /* until the delayed packets have arrived */
 }
 
+static void set_resting(struct exact *e, bool is_resting)
+{
+    for (uint32_t k = 0; k < e->sim->options.nodes * WORKERS_PER_NODE; k++) e->workers[k].is_resting = is_resting;
+}
+
+/* A slow sync excuses nothing. */
+static void slow_disk(struct exact *e, uint32_t node, uint32_t length_ms)
+{
+    sim_slow_disk(e->sim, node, 100 + sim_random(e->sim, 100));
+    serve(e, length_ms);
+    sim_slow_disk(e->sim, node, 0);
+}
+
+static void check_survivors(struct exact *e, bool is_after_blackout)
+{
+    scenario_expect(e->sim, sim_run_until(e->sim, sim_is_converged, 4 * RECONNECT_MS), "the nodes converge");
+    linearizability_check_survivors(&e->history, is_after_blackout);
+}
+
+/* All nodes lose power at once. Their disks are unevenly slow, so that each can be the only one with a write. */
+static void blackout(struct exact *e)
+{
+    struct sim *s = e->sim;
+    for (uint32_t node = 0; node < s->options.nodes; node++) sim_slow_disk(s, node, sim_random(s, 2) * 30);
+    serve(e, 50 + sim_random(s, 100));
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        linearizability_fault_begins(&e->history, node);
+        sim_power_cut(s, node);
+        sim_slow_disk(s, node, 0);
+    }
+    serve(e, 1);
+    sim_start_all(s);
+    check_survivors(e, true);
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        linearizability_restarted(&e->history, node, !s->options.async);
+        linearizability_fault_ends(&e->history, node, false);
+    }
+    sim_run_ms(s, RECONNECT_MS);
+    serve(e, 1);
+}
+
 static void inject_one(struct exact *e)
 {
     static const uint32_t lengths_ms[] = { 20, 110, 200, 300, 600, 1000, 4500 };
@@ -166,6 +209,12 @@ static void inject_one(struct exact *e)
     else if (fault == INJECT_BAD_LINK && nodes > 2 && !linearizability_is_partitioned(&e->history))
         fail_link(e, length_ms);
     else if (fault == INJECT_BAD_LINK)
+        serve(e, length_ms);
+    else if (fault == INJECT_SLOW_DISK)
+        slow_disk(e, node, length_ms);
+    else if (fault == INJECT_BLACKOUT && !linearizability_is_partitioned(&e->history))
+        blackout(e);
+    else if (fault == INJECT_BLACKOUT)
         serve(e, length_ms);
     else if (fault == INJECT_SHORT_PAUSE)
         stall_while_asking(e, node);
@@ -225,6 +274,9 @@ void scenario_exact(uint64_t seed, struct tally *tally)
         inject_one(&e);
         serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
     }
+    set_resting(&e, true);
+    serve(&e, 4 * SCRIPT_MS_MAX);
+    check_survivors(&e, false);
     sim_free(e.sim);
 }
 
@@ -298,11 +350,11 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     linearizability_fault_begins(&e.history, 2);
     sim_kill(e.sim, 2);
     serve(&e, SCRIPT_MS_MAX);
-    for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = true;
+    set_resting(&e, true);
     serve(&e, 4 * SCRIPT_MS_MAX);
     scenario_add_many(e.sim, 0, "backlog", BACKLOG_KEYS);
     sim_run_ms(e.sim, FOUNDED_MS);
-    for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = false;
+    set_resting(&e, false);
     e.loads[2].wait_ms_max += CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT;
     sim_start(e.sim, 2);
     linearizability_restarted(&e.history, 2, true);
@@ -358,14 +410,152 @@ void scenario_exact_costs(uint64_t seed, struct tally *tally)
     struct exact e;
     begin(&e, &options, tally);
     const struct costs busy = measure(&e, 3, 1000);
-    for (uint32_t k = 0; k < options.nodes * WORKERS_PER_NODE; k++) e.workers[k].is_resting = true;
+    set_resting(&e, true);
     const struct costs idle = measure(&e, 0, 500);
-    for (uint32_t k = 0; k < options.nodes * WORKERS_PER_NODE; k++) e.workers[k].is_resting = false;
+    set_resting(&e, false);
     const struct costs light = measure(&e, 1000, 20000);
     scenario_expect(e.sim, 10 * busy.syncs < 12 * busy.transactions, "peers' entries take no syncs of their own");
     scenario_expect(e.sim, 20 * busy.reservations > busy.turns, "a busy node asks for its next turn with its grant");
     scenario_expect(e.sim, light.turns <= light.transactions, "a node with few clients does not");
     scenario_expect(e.sim, idle.turns == 0, "without clients, the lock stays where it is");
+    sim_free(e.sim);
+}
+
+static uint64_t writes_of_healthy_nodes(struct exact *e, uint32_t length_ms)
+{
+    const struct node_history *nodes = e->history.nodes;
+    const uint64_t before = nodes[0].acknowledged + nodes[1].acknowledged;
+    serve(e, length_ms);
+    return nodes[0].acknowledged + nodes[1].acknowledged - before;
+}
+
+static void keep_busy(struct exact *e, uint32_t wait_ms_max)
+{
+    for (uint32_t node = 0; node < e->sim->options.nodes; node++)
+        e->loads[node] = (struct workload){ .think_ms_max = 3, .write_percent = 100, .wait_ms_max = wait_ms_max };
+}
+
+/* The disk is slow from before the node's first command, or becomes so later. */
+void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .seed = seed,
+                                         .nodes = 3,
+                                         .unchecked = true,
+                                         .async = seed % 4 == 3,
+                                         .latency_ms_min = 1,
+                                         .latency_ms_max = 1,
+                                         .sync_ms_max = 2,
+                                         .segment_bytes = 1u << 20 };
+    struct exact e;
+    begin(&e, &options, tally);
+    const uint32_t sync_ms = 100 + sim_random(e.sim, 100);
+    keep_busy(&e, WAIT_MS_MAX);
+    sim_slow_disk(e.sim, 2, seed % 2 * sync_ms);
+    serve(&e, WAIT_MS_MAX);
+    sim_slow_disk(e.sim, 2, sync_ms);
+    keep_busy(&e, 30);
+    const uint64_t slow = writes_of_healthy_nodes(&e, 1000);
+    sim_slow_disk(e.sim, 2, 0);
+    serve(&e, sync_ms);
+    scenario_expect(e.sim, 10 * slow > 9 * writes_of_healthy_nodes(&e, 1000), "the other nodes keep their rate");
+    sim_free(e.sim);
+}
+
+/* In some runs, node 2 has no clients, and gets the writes of node 0 later than those that node 1 has based on them. */
+void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .has_gc = true, .latency_ms_max = 1 },
+          tally);
+    keep_busy(&e, WAIT_MS_MAX);
+    for (uint32_t round = 0; round < 4; round++) {
+        e.workers[2].is_resting = e.workers[5].is_resting = seed % 2;
+        e.bad_link = (struct bad_link){ .a = 0, .b = 2, .kind = BAD_LINK_SLOW, .ms = 20 };
+        if (seed % 2) bad_link_begin(e.sim, &e.bad_link);
+        serve(&e, 100);
+        blackout(&e);
+        bad_link_end(e.sim, &e.bad_link);
+    }
+    sim_free(e.sim);
+}
+
+static struct id128 replica_of(struct sim *s, uint32_t node)
+{
+    return *replicas_id(sim_node(s, node)->replicas, sim_node(s, node)->own);
+}
+
+/* A clone of a running node looks like that node after a power loss, but must not drain the original's counts. */
+static void check_clone(struct sim *s)
+{
+    const struct id128 original = replica_of(s, 0);
+    const uint32_t clone = sim_add_copy(s, 0);
+    sim_start(s, clone);
+    const struct replicas *replicas = node_replicas(sim_node(s, clone));
+    const uint32_t former = replicas_find(replicas, &original);
+    scenario_expect(s, replicas_former_to(replicas, former) > replicas_version(replicas, former)->known,
+                    "a node drains what its peers return of its former ID");
+    sim_run_ms(s, FOUNDED_MS);
+    scenario_expect(s, replicas_former_to(replicas, former) == 0, "unless another member writes under that ID");
+}
+
+void scenario_exact_replica_ids(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 1 }, tally);
+    keep_busy(&e, WAIT_MS_MAX);
+    for (uint32_t round = 0; round < 4; round++) {
+        const bool is_clean = round % 2, loses_power = round / 2;
+        serve(&e, WAIT_MS_MAX);
+        const struct id128 before = replica_of(e.sim, 0);
+        linearizability_fault_begins(&e.history, 0);
+        (is_clean ? sim_stop : sim_kill)(e.sim, 0);
+        while (!is_down(&e, 0)) continue;
+        if (loses_power) sim_power_cut(e.sim, 0);
+        sim_start(e.sim, 0);
+        linearizability_restarted(&e.history, 0, true);
+        linearizability_fault_ends(&e.history, 0, true);
+        const struct id128 after = replica_of(e.sim, 0);
+        scenario_expect(e.sim, id128_equal(&before, &after) == (is_clean || !loses_power),
+                        "only a power loss without a clean stop costs a replica ID");
+    }
+    serve(&e, WAIT_MS_MAX);
+    check_clone(e.sim);
+    sim_free(e.sim);
+}
+
+static void expect_only_synced_entries(struct sim *s, uint32_t node)
+{
+    const struct replicas *held = node_replicas(sim_node(s, node));
+    for (uint32_t owner = 0; owner < node; owner++) {
+        const struct id128 id = replica_of(s, owner);
+        const uint64_t durable = replicas_version(sim_node(s, owner)->replicas, sim_node(s, owner)->own)->durable;
+        scenario_expect(s, replicas_version(held, replicas_find(held, &id))->known <= durable,
+                        "an older release gets only synced entries");
+    }
+}
+
+/* The others find, from one moment to the next, that node 2 lacks the option, as if it had just connected. */
+void scenario_exact_with_older_release(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e,
+          &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 1, .sync_ms_max = 10 },
+          tally);
+    keep_busy(&e, WAIT_MS_MAX);
+    serve(&e, 200);
+    for (uint32_t node = 0; node < 2; node++) {
+        struct node *n = sim_node(e.sim, node);
+        FOR_EACH_PEER (n, l) {
+            if (strcmp(link_name(n, l), "n2:1") != 0) continue;
+            l->options &= ~(uint64_t)OPTION_UNSYNCED;
+            send_scheduler_serve(n, l, n->own, 0);
+        }
+    }
+    serve(&e, 30);
+    for (uint32_t ms = 0; ms < 500; ms++) {
+        serve(&e, 1);
+        expect_only_synced_entries(e.sim, 2);
+    }
     sim_free(e.sim);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* exact: a random run in which clients on all nodes use the region lock, checked by linearizability.h. It injects one
- * fault at a time: a reset connection, a bad link, a partition, a stall, a crash, a shutdown, a stuck disk or a change
- * of replica ID. */
+ * fault at a time: a reset connection, a bad link, a partition, a stall, a crash, a shutdown, a stuck or slow disk, a
+ * power loss of one node or all, or a change of replica ID. */
 #ifndef QUIPU_SIM_EXACT_EXACT_H
 #define QUIPU_SIM_EXACT_EXACT_H
 
@@ -15,6 +15,11 @@ void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally);
 void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
 void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
 void scenario_exact_with_rotations(uint64_t seed, struct tally *tally);
+void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally);
+void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally);
+/* A node is killed or stopped, with and without a power loss. */
+void scenario_exact_replica_ids(uint64_t seed, struct tally *tally);
+void scenario_exact_with_older_release(uint64_t seed, struct tally *tally);
 /* Counts the turns, syncs and reservations of busy nodes, and then of nodes with few clients or none. */
 void scenario_exact_costs(uint64_t seed, struct tally *tally);
 /* Clients wait for a peer that is far away, or for one that is near. */

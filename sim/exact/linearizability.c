@@ -86,12 +86,50 @@ static void write_both(struct linearizability *h, uint32_t node, bool has_all)
     REQUIRE(keyspace_add(k, keyspace_hash(k, counter), counter, INT64_C(1) << node * DIGIT_BITS, &reading) == ERR_OK);
     REQUIRE(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed) == ERR_OK);
     h->sim->tally->commands++;
+    own->seen_by[own->last.of[node] % RECENT_WRITES] = own->last;
     h->register_value = value;
     h->register_writer = node;
     h->is_register_known = has_all && !is_failing(h, node);
     if (own->pending_commit > 0 && own->pending_commit < reading.commit) return;
     own->pending = own->last.of[node];
     own->pending_commit = reading.commit;
+}
+
+static void promise(struct linearizability *h, struct node_history *own)
+{
+    for (uint32_t i = 0; i < EXACT_NODES_MAX && !h->sim->options.async; i++) {
+        if (own->shown.of[i] > h->promised.of[i]) h->promised.of[i] = own->shown.of[i];
+    }
+    own->shown_commit = 0;
+}
+
+/* Follows one reply of the node at a time, and each one that does not wait. */
+static void reply(struct linearizability *h, uint32_t node)
+{
+    struct node_history *own = &h->nodes[node];
+    const uint64_t commit = sim_reply_commit(h->sim, node, sim_read(h->sim, node, COUNTER).commit);
+    const bool waits = commit > flush_acknowledged(&sim_machine(h->sim, node)->flush.state);
+    if (waits && own->shown_commit > 0) return;
+    own->shown = read_counts(h, node);
+    own->shown_commit = commit;
+    if (!waits) promise(h, own);
+}
+
+void linearizability_check_survivors(struct linearizability *h, bool is_after_blackout)
+{
+    const struct counts left = read_counts(h, 0);
+    for (uint32_t writer = 0; writer < h->sim->options.nodes; writer++) {
+        if (left.of[writer] < h->promised.of[writer])
+            oracle_fail(h->sim, writer, "LINEARIZABLE", "%u of its writes are left, but a reply has shown %u",
+                        left.of[writer], h->promised.of[writer]);
+        const struct counts *seen = &h->nodes[writer].seen_by[left.of[writer] % RECENT_WRITES];
+        for (uint32_t other = 0; is_after_blackout && other < h->sim->options.nodes; other++) {
+            if (seen->of[writer] != left.of[writer] || seen->of[other] <= left.of[other]) continue;
+            oracle_fail(h->sim, writer, "LINEARIZABLE",
+                        "its write %u is left, which saw %u writes of n%u, but only %u are", left.of[writer],
+                        seen->of[other], other, left.of[other]);
+        }
+    }
 }
 
 void linearizability_run(struct linearizability *h, uint32_t node, bool writes)
@@ -105,11 +143,13 @@ void linearizability_run(struct linearizability *h, uint32_t node, bool writes)
     h->nodes[node].has_run_since_fault = !is_failing(h, node);
     if (writes && keyspace_writes_refused(node_keyspace(sim_node(h->sim, node))) == ERR_OK)
         write_both(h, node, has_all);
+    reply(h, node);
 }
 
 void linearizability_read_local(struct linearizability *h, uint32_t node)
 {
     const struct counts seen = read_counts(h, node), *floor = &h->nodes[node].floor;
+    reply(h, node);
     for (uint32_t writer = 0; writer < h->sim->options.nodes; writer++) {
         if (floor->of[writer] == 0 || is_partitioned(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms))
             continue;
@@ -126,6 +166,7 @@ void linearizability_poll(struct linearizability *h)
     for (uint32_t node = 0; node < h->sim->options.nodes; node++) {
         struct node_history *own = &h->nodes[node];
         const struct machine *m = sim_machine(h->sim, node);
+        if (own->shown_commit > 0 && m->up && flush_acknowledged(&m->flush.state) >= own->shown_commit) promise(h, own);
         if (own->pending_commit == 0 || !m->up || flush_acknowledged(&m->flush.state) < own->pending_commit) continue;
         own->acknowledged = own->pending;
         own->pending_commit = 0;
@@ -158,7 +199,7 @@ void linearizability_restarted(struct linearizability *h, uint32_t node, bool ke
         oracle_fail(h->sim, node, "LINEARIZABLE", "it has kept %u of %u acknowledged writes", kept, own->acknowledged);
     own->last = (struct counts){ 0 };
     own->last.of[node] = own->acknowledged = kept;
-    own->pending_commit = 0;
+    own->pending_commit = own->shown_commit = 0;
     for (uint32_t other = 0; other < h->sim->options.nodes; other++) h->nodes[other].floor.of[node] = 0;
 }
 

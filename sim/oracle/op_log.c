@@ -170,14 +170,14 @@ void op_log_append(struct sim *s, uint32_t node, const struct action *action)
                     (unsigned long long)action->as.append.number, left);
 }
 
-void op_log_on_disk(struct sim *s, uint32_t node, uint64_t append)
+void op_log_publish(struct sim *s, uint32_t node, uint64_t append)
 {
     const struct op_log_machine *p = machine_log(s, node);
     for (uint32_t i = 0; i < p->appends_count; i++) {
         const struct op_log_append *a = &p->appends[i];
-        /* a running clone of the disk may have synced more */
-        uint64_t *synced = &s->op_log.incarnations[a->incarnation].synced;
-        if (a->number <= append && a->to > *synced) *synced = a->to;
+        /* a running clone of the disk may have published more */
+        uint64_t *published = &s->op_log.incarnations[a->incarnation].published;
+        if (a->number <= append && a->to > *published) *published = a->to;
     }
 }
 
@@ -208,10 +208,10 @@ void op_log_check_block(struct sim *s, uint32_t node, struct bytes block)
         extras_free(entry.extras);
         s->tally->checks[CHECK_SENT_DURABLE]++;
         if (reader.header.incarnation_id == 0) continue;
-        if (entry.seq <= b->start || entry.seq > b->synced)
-            oracle_fail(s, node, "SENT_DURABLE", "seq %llu of incarnation %llx, which has %llu to %llu on its disk",
+        if (entry.seq <= b->start || entry.seq > b->published)
+            oracle_fail(s, node, "SENT_DURABLE", "seq %llu of incarnation %llx, which has published %llu to %llu",
                         (unsigned long long)entry.seq, (unsigned long long)reader.header.incarnation_id,
-                        (unsigned long long)b->start + 1, (unsigned long long)b->synced);
+                        (unsigned long long)b->start + 1, (unsigned long long)b->published);
         if (b->ops[entry.seq - b->start - 1].counter != registry_counter(&s->registry, name))
             oracle_fail(s, node, "SAME_BYTES", "seq %llu of incarnation %llx is another counter's",
                         (unsigned long long)entry.seq, (unsigned long long)reader.header.incarnation_id);
@@ -358,7 +358,7 @@ static void mark_recovered(struct op_log *d, const struct held_ops *now)
     for (uint32_t incarnation = 1; incarnation < now->count; incarnation++) {
         for (uint32_t c = 0; c < now->caps[incarnation]; c++) {
             uint64_t to = now->rows[incarnation][c].to;
-            if (to > d->incarnations[incarnation].synced) d->incarnations[incarnation].synced = to;
+            if (to > d->incarnations[incarnation].published) d->incarnations[incarnation].published = to;
         }
     }
 }

@@ -36,7 +36,7 @@ struct incarnation_ops {
     uint32_t count, cap;
     uint32_t *last; /* by counter: index + 1 of its last operation */
     uint32_t last_cap;
-    uint64_t synced, acknowledged; /* seqs */
+    uint64_t published, acknowledged; /* seqs */
 };
 
 struct op_log {
@@ -88,7 +88,7 @@ void op_log_change(struct sim *s, uint32_t node, uint32_t counter, bool adds, in
 /* Records a reset. Without `all` it is a drain, which clears only the node's own writes. */
 void op_log_clear(struct sim *s, uint32_t node, uint32_t counter, bool all);
 void op_log_append(struct sim *s, uint32_t node, const struct action *action);
-void op_log_on_disk(struct sim *s, uint32_t node, uint64_t append);
+void op_log_publish(struct sim *s, uint32_t node, uint64_t append);
 void op_log_acknowledge(struct sim *s, uint32_t node); /* records the writes whose replies are released */
 /* Checks a block that the node is about to send. */
 void op_log_check_block(struct sim *s, uint32_t node, struct bytes block);

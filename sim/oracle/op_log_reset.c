@@ -304,7 +304,7 @@ static void hold_cleared(const struct op_log *d, uint32_t counter, const struct 
     }
 }
 
-/* An incarnation's last synced operation has all its resets that any other node can have seen. */
+/* An incarnation's last published operation has all its resets that any other node can have seen. */
 void cleared_hold(const struct op_log *d, struct held_ops *held)
 {
     for (uint32_t incarnation = 1; incarnation < d->count; incarnation++) {
@@ -315,7 +315,7 @@ void cleared_hold(const struct op_log *d, struct held_ops *held)
                 held_ops_raise(held, incarnation, b->ops[i].counter, (struct held_seqs){ seq, seq });
         }
         for (uint32_t counter = 0; counter < b->last_cap; counter++) {
-            const struct logged_op *last = logged_op_at(b, counter, b->synced);
+            const struct logged_op *last = logged_op_at(b, counter, b->published);
             if (last) hold_cleared(d, counter, last->cleared, held);
         }
     }

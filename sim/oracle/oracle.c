@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks each journal append as the node submits it. Its entries join the ledger once they are written (peers' entries)
- * or synced (its own). */
+ * or published (its own). */
 #include "sim/world/world.h"
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "node/context.h"
 #include "node/gc/discards.h"
 #include "node/rotation.h"
 #include "sim/cell.h"
@@ -87,16 +88,16 @@ bool oracle_block_next(struct sim *s, uint32_t node, struct block_reader *reader
     return true;
 }
 
-/* Invariants (3) and (4): the owner wrote exactly this entry, and has synced it. */
+/* Invariants (3) and (4): the owner wrote exactly this entry, and has published it. */
 void oracle_check_entry(struct sim *s, uint32_t node, uint32_t origin, uint64_t seq, const struct origin_entry *entry)
 {
     const struct origin_log *l = &s->registry.origins[origin];
     const struct origin_entry *truth = origin_entry_at(l, seq);
     s->tally->checks[CHECK_SENT_DURABLE]++;
     s->tally->checks[CHECK_SAME_BYTES]++;
-    if (!truth || seq > l->synced)
-        oracle_fail(s, node, "SENT_DURABLE", "origin %u seq %llu is not durable at its owner (%llu is)", origin,
-                    (unsigned long long)seq, (unsigned long long)l->synced);
+    if (!truth || seq > l->published)
+        oracle_fail(s, node, "SENT_DURABLE", "origin %u seq %llu is not published by its owner (%llu is)", origin,
+                    (unsigned long long)seq, (unsigned long long)l->published);
     if (truth->counter != entry->counter || truth->net != entry->net || truth->extras != entry->extras)
         oracle_fail(s, node, "SAME_BYTES", "origin %u seq %llu: %s %lld, expected %s %lld", origin,
                     (unsigned long long)seq, s->registry.counters[entry->counter].name, (long long)entry->net,
@@ -246,9 +247,30 @@ static void append_incarnation(struct sim *s, uint32_t node, struct bytes record
     origin_add_incarnation(&s->registry.origins[l->own], incarnation_id, after);
 }
 
+static bool has_boot_marker(struct bytes members)
+{
+    struct member_item item;
+    for (struct reader items = reader_of(members); member_next(&items, &item) == ERR_OK;) {
+        if (bytes_starts_with(bytes_of(item.replica.bytes, sizeof item.replica.bytes), "unsynced")) return true;
+    }
+    return false;
+}
+
+static void note_boot_marker(struct sim *s, uint32_t node, const struct action *action)
+{
+    for (uint32_t i = 0; i < action->as.append.count; i++) {
+        const struct record *r = &action->as.append.records[i];
+        if (r->kind != RECORD_MEMBERS || !has_boot_marker(bytes_of(r->bytes->ptr, r->bytes->len))) continue;
+        sim_machine(s, node)->marked_boot_id = sim_boot_id(s, node);
+        sim_machine(s, node)->marked_append = action->as.append.number;
+        s->has_boot_markers = true;
+    }
+}
+
 void oracle_append(struct sim *s, uint32_t node, const struct action *action)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
+    note_boot_marker(s, node, action);
     op_log_append(s, node, action);
     if (s->corruptions) oracle_note_incomplete(s, node, action);
     if (s->options.unchecked) l->append_last = action->as.append.number;
@@ -256,7 +278,7 @@ void oracle_append(struct sim *s, uint32_t node, const struct action *action)
     l->appends = sim_grow(l->appends, &l->appends_cap, l->appends_count, sizeof *l->appends);
     struct append_facts *a = &l->appends[l->appends_count++];
     a->number = action->as.append.number;
-    a->written = false;
+    a->written = a->published = false;
     a->facts_count = a->spans_count = 0;
     for (uint32_t i = 0; i < action->as.append.count; i++) {
         const struct record *r = &action->as.append.records[i];
@@ -286,7 +308,7 @@ void oracle_in_file(struct sim *s, uint32_t node, uint64_t append)
 void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    op_log_on_disk(s, node, append);
+    if (sim_machine(s, node)->marked_append == 0) sim_machine(s, node)->marked_boot_id = 0;
     if (append == 0 || s->options.unchecked) return;
     s->registry.origins[l->own].synced = l->own_to[append];
     votes_on_disk(s, node, append);
@@ -294,10 +316,10 @@ void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append)
 
 /* --- written and synced appends --- */
 
-/* Whether the owner has a newer durable entry for the counter, beyond `known`. */
+/* Whether the owner has published a newer entry for the counter, beyond `known`. */
 static bool is_superseded(const struct origin_log *l, uint32_t counter, uint64_t known)
 {
-    for (uint64_t seq = l->synced; seq > known; seq--) {
+    for (uint64_t seq = l->published; seq > known; seq--) {
         if (origin_entry_at(l, seq)->counter == counter) return true;
     }
     return false;
@@ -317,9 +339,9 @@ void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin)
     if (known < l->versions[origin])
         oracle_fail(s, node, "VERSION_COVERED", "origin %u was known up to %llu, now to %llu", origin,
                     (unsigned long long)l->versions[origin], (unsigned long long)known);
-    if (known > truth->synced)
-        oracle_fail(s, node, "VERSION_COVERED", "origin %u is known up to %llu, durable at its owner to %llu", origin,
-                    (unsigned long long)known, (unsigned long long)truth->synced);
+    if (known > truth->published)
+        oracle_fail(s, node, "VERSION_COVERED", "origin %u is known up to %llu, published by its owner to %llu", origin,
+                    (unsigned long long)known, (unsigned long long)truth->published);
     for (uint64_t seq = l->versions[origin] + 1; seq <= known; seq++) {
         uint32_t counter = origin_entry_at(truth, seq)->counter;
         struct held_version *version = ledger_held(l, origin, counter);
@@ -384,41 +406,48 @@ static void facts_drop(struct ledger *l)
     l->appends[l->appends_count] = oldest;
 }
 
-static void step_written(struct sim *s, uint32_t node, uint64_t append)
+/* Peers' entries become visible when their append is written, and the own ones when it is published. */
+static void step_visible(struct sim *s, uint32_t node, uint64_t written, uint64_t published)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    uint32_t first = 0, end = 0;
-    while (first < l->appends_count && l->appends[first].written) first++;
-    for (end = first; end < l->appends_count && l->appends[end].number <= append; end++) {
-        const struct append_facts *a = &l->appends[end];
-        l->appends[end].written = true;
-        for (uint32_t i = 0; i < a->spans_count; i++) ledger_fit_origin(l, a->spans[i].origin);
-        facts_apply(s, node, a, false);
+    struct append_facts *const end = l->appends + l->appends_count;
+    ledger_fit_origin(l, l->own);
+    for (const struct append_facts *a = l->appends; a < end && a->number <= written; a++) {
+        for (uint32_t i = 0; !a->written && i < a->spans_count; i++) ledger_fit_origin(l, a->spans[i].origin);
+        if (!a->written) facts_apply(s, node, a, false);
+        if (a->published || a->number > published) continue;
+        s->registry.origins[l->own].published = a->own_to;
+        facts_apply(s, node, a, true);
     }
-    for (uint32_t i = first; i < end; i++) facts_check(s, node, &l->appends[i], false);
+    for (struct append_facts *a = l->appends; a < end && a->number <= written; a++) {
+        if (!a->written) facts_check(s, node, a, false);
+        a->written = true;
+        if (a->published || a->number > published) continue;
+        a->published = true;
+        facts_check(s, node, a, true);
+        oracle_check_version(s, node, l->own);
+    }
 }
 
-static void step_synced(struct sim *s, uint32_t node, uint64_t append)
+static void step_synced(struct ledger *l, uint64_t append)
 {
-    struct ledger *l = &sim_machine(s, node)->ledger;
-    uint32_t count = 0;
-    ledger_fit_origin(l, l->own);
-    for (; count < l->appends_count && l->appends[count].number <= append; count++) {
-        facts_apply(s, node, &l->appends[count], true);
-        facts_durable(l, &l->appends[count]);
-    }
-    for (; count > 0; count--) {
-        facts_check(s, node, &l->appends[0], true);
+    while (l->appends_count > 0 && l->appends[0].number <= append) {
+        facts_durable(l, &l->appends[0]);
         facts_drop(l);
     }
-    oracle_check_version(s, node, l->own);
 }
 
 void oracle_stepped(struct sim *s, uint32_t node, const struct event *event)
 {
-    if (s->options.unchecked || (event->kind != EVENT_WRITTEN && event->kind != EVENT_SYNCED)) return;
-    step_written(s, node, event->as.done.append);
-    if (event->kind == EVENT_SYNCED) step_synced(s, node, event->as.done.append);
+    struct machine *m = sim_machine(s, node);
+    const uint64_t published = m->node->commits.published;
+    if (published > m->written)
+        oracle_fail(s, node, "SENT_DURABLE", "append %llu is published, but not written",
+                    (unsigned long long)published);
+    op_log_publish(s, node, published);
+    if (s->options.unchecked) return;
+    if (m->ledger.appends_count > 0) step_visible(s, node, m->written, published);
+    if (event->kind == EVENT_SYNCED) step_synced(&m->ledger, event->as.done.append);
 }
 
 /* --- starts and exits --- */
@@ -442,6 +471,8 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     if (how == END_LOST) op_log_lose_data(s, node, NULL);
     if (how == END_POWER && s->options.async) op_log_lose_data(s, node, &m->op_log.disk);
     l->appends_count = 0;
+    m->boots += how != END_KILL;
+    m->marked_append = 0;
     if (how > l->ended) l->ended = how;
     if (how == END_LOST || how == END_OLD || (how == END_POWER && s->options.async)) s->lossy = true;
     if (how != END_KILL || m->is_diverged) oracle_lost_data(s, node); /* a diverged disk may have been corrupted */
@@ -465,6 +496,9 @@ void oracle_started(struct sim *s, uint32_t node)
     m->ledger.is_corrupted = false;
     if (ended == END_OLD || ended == END_COPIED) oracle_diverged(s, node);
     if (m->is_diverged || m->image) m->diverged_incarnations++;
+    /* A kill must not cost a replica ID. An old or copied disk may have any marker. */
+    const bool has_rebooted = m->marked_boot_id != 0 && m->marked_boot_id != sim_boot_id(s, node);
+    s->ids_forced += has_rebooted || (m->is_diverged && s->has_boot_markers);
     check_history_limits(s, node);
     op_log_started(s, node);
     if (s->options.unchecked) return;

@@ -40,7 +40,7 @@ struct span {
 };
 struct append_facts {
     uint64_t number, own_to;
-    bool written;
+    bool written, published;
     struct fact *facts;
     struct span *spans;
     uint32_t facts_count, facts_cap, spans_count, spans_cap;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Some clients wait until their increment is on other nodes' disks. Every peer that the node counts must really have
  * it. */
+#include "node/context.h"
 #include "sim/world/world.h"
 
 #define WAIT_ONE_IN 16u /* one operation in this many waits */
@@ -11,8 +12,8 @@ void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
     if (s->options.no_waits || s->operations % WAIT_ONE_IN != 0 || !sim_is_up(s, node)) return;
     const uint64_t dice = s->operations / WAIT_ONE_IN;
     struct event event = { .kind = EVENT_ACK };
-    const uint64_t synced = sim_machine(s, node)->synced; /* a read may have shown a write from that commit */
-    event.as.ack.ticket = commit > synced ? commit : synced;
+    const uint64_t shown = sim_node(s, node)->commits.published; /* a read may have shown a write from that commit */
+    event.as.ack.ticket = commit > shown ? commit : shown;
     event.as.ack.wanted = (struct ack_wanted){ .commit = commit,
                                                .peers = 1 + (uint32_t)(dice % s->options.nodes),
                                                .local = dice % 2 == 0,

@@ -288,7 +288,7 @@ static void check_kept(struct sim *s, uint32_t node, const struct ledger *before
     }
 }
 
-/* Entries that the owner lost were never sent, so the origin is truncated to the owner's disk. */
+/* Truncates the origin to what is on the owner's disk or may have been sent. */
 static void truncate_own_origin(struct sim *s, uint32_t node, uint32_t own, bool killed)
 {
     struct machine *m = sim_machine(s, node);
@@ -301,7 +301,13 @@ static void truncate_own_origin(struct sim *s, uint32_t node, uint32_t own, bool
     if (recovered < safe || recovered > origin->count)
         oracle_fail(s, node, "RECOVERED", "own entries up to seq %llu came back, expected %llu to %llu",
                     (unsigned long long)recovered, (unsigned long long)safe, (unsigned long long)origin->count);
-    origin->count = origin->written = origin->synced = recovered;
+    if (recovered < origin->published && own == l->own)
+        oracle_fail(s, node, "SENT_DURABLE", "it continues after seq %llu, but has published up to %llu",
+                    (unsigned long long)recovered, (unsigned long long)origin->published);
+    s->tally->checks[CHECK_SENT_LOST] += recovered < origin->published;
+    if (recovered > origin->published) origin->published = recovered;
+    origin->count = origin->published;
+    origin->written = origin->synced = recovered;
     origin->owner = node;
     l->own_to = sim_grow(l->own_to, &l->own_to_cap, 0, sizeof *l->own_to);
     l->own_to[0] = recovered;

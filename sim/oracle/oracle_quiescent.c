@@ -194,7 +194,7 @@ uint64_t oracle_seqs_of(struct sim *s, uint32_t node)
     return seqs;
 }
 
-/* Each origin must be known to its end if its owner participates. */
+/* Each origin must be known as far as it is in its owner's journal, if its owner participates. */
 static void check_origins(struct sim *s, uint32_t node)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
@@ -204,10 +204,10 @@ static void check_origins(struct sim *s, uint32_t node)
         const struct machine *owner = sim_machine(s, truth->owner);
         bool is_there = takes_part(owner) && s->registry.origins[owner->ledger.own].first == truth->first;
         s->tally->checks[CHECK_QUIESCENT_EQUAL]++;
-        if (is_there && l->versions[origin] != truth->count)
+        if (is_there && l->versions[origin] < truth->written)
             oracle_fail(s, node, "QUIESCENT_EQUAL", "origin %u is known up to %llu, its owner n%u has written %llu",
                         origin, (unsigned long long)l->versions[origin], truth->owner,
-                        (unsigned long long)truth->count);
+                        (unsigned long long)truth->written);
     }
 }
 

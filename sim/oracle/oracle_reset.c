@@ -463,6 +463,9 @@ void reset_oracle_recover(struct sim *s, uint32_t node, uint32_t own)
         const struct held_version held = ledger_version(l, own, c);
         const struct origin_entry *entry =
             origin_entry_at(origin, held.collected > held.seq ? held.collected : held.seq);
+        for (uint64_t seq = origin->synced + 1; seq <= origin->count; seq++) { /* lost here, but peers may have it */
+            if (origin_entry_at(origin, seq)->counter == c) entry = origin_entry_at(origin, seq);
+        }
         struct command_log *p = &origin->command_logs[c];
         p->adds_count = entry ? entry->adds : 0;
         p->resets_count = entry ? entry->resets : 0;

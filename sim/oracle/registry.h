@@ -56,6 +56,7 @@ struct origin_log {
     struct origin_entry *entries;
     uint64_t count, cap;
     uint64_t written, synced; /* the last seq that its owner has written, and synced */
+    uint64_t published;       /* ... and may have sent. After a power cut, some of those may be on no node */
     uint64_t finalized;       /* some node has finalized the incarnations that start below */
     struct incarnation_mark *incarnations;
     uint32_t incarnations_count, incarnations_cap;

@@ -66,7 +66,7 @@ static void attempt(struct request_log *h, uint32_t node, uint32_t number)
     q->copies += !changed.is_replay;
     q->node = node;
     q->incarnation = sim_machine(h->s, node)->incarnation;
-    q->commit = changed.after.commit;
+    q->commit = sim_reply_commit(h->s, node, changed.after.commit);
 }
 
 static void collect_replies(struct request_log *h)

@@ -6,10 +6,12 @@
 
 #include <stdlib.h>
 
-static void operation_add(struct sim *s, struct machine *m, const struct operation *o)
+static void operation_add(struct sim *s, uint32_t node, const struct operation *o)
 {
+    struct machine *m = sim_machine(s, node);
     m->waiting = sim_grow(m->waiting, &m->waiting_cap, m->waiting_count, sizeof *m->waiting);
     m->waiting[m->waiting_count] = *o;
+    m->waiting[m->waiting_count].watermark = sim_reply_commit(s, node, o->watermark);
     m->waiting[m->waiting_count++].id = ++s->operations;
 }
 
@@ -27,14 +29,42 @@ static void check_shown(struct sim *s, uint32_t node, uint32_t counter, const st
                     (long long)reading->value, (long long)expected);
 }
 
+static bool is_on_a_disk(const struct sim *s, const struct fact *entry)
+{
+    bool is_found = entry->seq <= s->registry.origins[entry->origin].synced;
+    for (uint32_t i = 0; i < s->options.nodes && !is_found; i++) {
+        const struct ledger *l = &sim_machine(s, i)->ledger;
+        is_found = entry->origin < l->origins_cap && entry->seq <= l->durable[entry->origin];
+    }
+    return is_found;
+}
+
+/* The node's latest append with an entry of the counter that a power loss of all nodes could destroy; 0: none. The
+ * answer is unknown once a disk is gone, or a block has arrived without the frames that preceded it. */
+static uint64_t append_at_risk(const struct sim *s, const struct ledger *l, uint32_t counter)
+{
+    if (s->options.unchecked || s->disks_lost > 0 || s->has_stale_frames || !s->has_boot_markers) return 0;
+    for (uint32_t i = l->appends_count; i-- > 0;) {
+        const struct append_facts *a = &l->appends[i];
+        for (uint32_t k = 0; a->written && k < a->facts_count; k++) {
+            if (a->facts[k].counter == counter && !is_on_a_disk(s, &a->facts[k])) return a->number;
+        }
+    }
+    return 0;
+}
+
 /* A reply must wait for the commit that holds the local writes it shows: the next commit, or the last one that included
- * the counter. The ledger tracks the latter only in checked runs. */
+ * the counter. The ledger tracks the latter only in checked runs. The same goes for peers' entries that are on no disk.
+ */
 static void check_watermark(struct sim *s, uint32_t node, uint32_t counter, uint64_t watermark, bool is_change)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     uint64_t taken = l->taken_by[counter], done = sim_machine(s, node)->synced;
     bool is_next = is_change || (!s->options.unchecked && l->changed[counter]);
     uint64_t least = is_next ? l->append_last + 1 : !s->options.unchecked && taken > done ? taken : 0;
+    const uint64_t at_risk = append_at_risk(s, l, counter);
+    if (at_risk > least) least = at_risk;
+    watermark = sim_reply_commit(s, node, watermark);
     s->tally->checks[CHECK_REPLY_DURABLE]++;
     if (watermark < least)
         oracle_fail(s, node, "REPLY_DURABLE", "a reply about %s waits for commit %llu, and should for %llu",
@@ -91,7 +121,7 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
     if (s->options.commands) reset_oracle_add(s, node, counter, delta);
     check_shown(s, node, counter, &reading);
     check_watermark(s, node, counter, reading.commit, true);
-    operation_add(s, m,
+    operation_add(s, node,
                   &(struct operation){ .writes = true,
                                        .counter = counter,
                                        .delta = delta,
@@ -196,7 +226,7 @@ enum err oracle_change(struct sim *s, uint32_t node, struct bytes name, const st
     if (changed.done) record_change(s, node, counter, change, &changed);
     check_shown(s, node, counter, &changed.after);
     check_watermark(s, node, counter, changed.after.commit, changed.done);
-    operation_add(s, m,
+    operation_add(s, node,
                   &(struct operation){ .writes = changed.done,
                                        .counter = counter,
                                        .delta = change->kind == CHANGE_DRAIN ? -changed.applied : changed.applied,
@@ -224,8 +254,7 @@ static void record_set(struct sim *s, uint32_t node, const struct named_amount *
     if (!read_exists(s, node, item->name))
         oracle_fail(s, node, "EXISTS", "%s was set but does not exist", s->registry.counters[counter].name);
     check_watermark(s, node, counter, commit, true);
-    operation_add(s, sim_machine(s, node),
-                  &(struct operation){ .writes = true, .counter = counter, .watermark = commit });
+    operation_add(s, node, &(struct operation){ .writes = true, .counter = counter, .watermark = commit });
 }
 
 static enum err oracle_set_absent(struct sim *s, uint32_t node, const struct named_amount *items, uint32_t count)
@@ -263,7 +292,7 @@ enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
             if (!existed || reading[c].exists) continue;
             record_delete(s, node, c);
             check_shown(s, node, c, &reading[c]);
-            operation_add(s, m, &(struct operation){ .writes = true, .counter = c, .watermark = flush.commit });
+            operation_add(s, node, &(struct operation){ .writes = true, .counter = c, .watermark = flush.commit });
         }
         while (pass == 0 && err == ERR_OK && !flush.has_ended) err = keyspace_flush(k, &flush, cells_max);
     }
@@ -286,7 +315,7 @@ uint64_t oracle_read(struct sim *s, uint32_t node, struct bytes name)
     ledger_fit_counter(&m->ledger, counter);
     check_shown(s, node, counter, &reading);
     check_watermark(s, node, counter, reading.commit, false);
-    operation_add(s, m,
+    operation_add(s, node,
                   &(struct operation){ .counter = counter,
                                        .value = reading.value,
                                        .lower_bound = oracle_lower_bound(s, node, counter),

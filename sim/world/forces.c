@@ -13,7 +13,8 @@ static bool decide(enum force force)
 {
     uint32_t one_in = current_run->one_in[force];
     if (one_in == 0 || random_below(&current_run->random, one_in) != 0) return false;
-    if (force == FORCE_NEW_REPLICA_ID && current_run->sim->ids_forced >= NEW_IDS_MAX) return false;
+    const bool may_cost_id = force == FORCE_NEW_REPLICA_ID || force == FORCE_RELEASE_EARLY;
+    if (may_cost_id && current_run->sim->ids_forced >= NEW_IDS_MAX) return false;
     current_run->sim->ids_forced += force == FORCE_NEW_REPLICA_ID;
     current_run->sim->tally->forces[force]++;
     return true;
@@ -25,6 +26,8 @@ void forces_draw(struct run *r)
         if (run_draw(r, 100) < 40) r->one_in[i] = 2u << run_draw(r, ONE_IN_BITS_MAX);
     }
     if (r->one_in[FORCE_NEW_REPLICA_ID] > 0) r->one_in[FORCE_NEW_REPLICA_ID] = 2; /* a run has few starts */
+    if (r->one_in[FORCE_RELEASE_EARLY] > 0)
+        r->one_in[FORCE_RELEASE_EARLY] = 1 + run_draw(r, 4); /* ... and power cuts */
 }
 
 void forces_begin(struct run *r)

@@ -69,6 +69,7 @@ static bool may_tamper_with(const struct frame *frame)
     case FRAME_QUERY:
     case FRAME_RELAY:
     case FRAME_VOTE:
+    case FRAME_UNSYNCED:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:
     case FRAME_REFUSE:
@@ -125,6 +126,7 @@ static void deliver_stashed(struct sim *s, uint32_t wire, uint32_t end, struct s
         if (!is_due && !again) continue;
         count_fault(s, wire, end, is_due ? FAULT_FRAME_LATE : FAULT_FRAME_REPLAY);
         put(s, wire, end, k->frame);
+        s->has_stale_frames = true;
         k->due_ms = 0; /* it may be replayed later */
     }
 }

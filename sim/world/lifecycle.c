@@ -174,6 +174,11 @@ void sim_hold_disk(struct sim *s, uint32_t node, bool held)
     sim_machine(s, node)->disk_held = held;
 }
 
+void sim_slow_disk(struct sim *s, uint32_t node, uint32_t extra_ms)
+{
+    sim_machine(s, node)->extra_sync_ms = extra_ms;
+}
+
 void sim_stop(struct sim *s, uint32_t node)
 {
     sim_event(s, node, &(struct event){ .kind = EVENT_STOP });

@@ -123,6 +123,7 @@ enum err machine_start(struct sim *s, uint32_t node)
         return err;
     }
     apply_restore_marker(m);
+    node_set_boot_id(m->node, sim_boot_id(s, node));
     if (m->is_file_copy) node_was_copied(m->node);
     m->is_file_copy = false;
     s->options.catches_up |= report.corrupt_count > 0 && s->options.has_gc; /* an entry may have lost its reset */
@@ -166,6 +167,7 @@ void machine_end(struct sim *s, uint32_t node)
 /* Like the server, the process exits on a disk error. If the cause was a power cut, the machine goes down too. */
 static void disk_failed(struct sim *s, uint32_t node)
 {
+    sim_machine(s, node)->boots++;
     if (disk_has_lost_power(sim_machine(s, node)->disk))
         sim_power_cut(s, node);
     else
@@ -216,10 +218,11 @@ static bool report_progress(struct sim *s, uint32_t node, enum err err)
 static enum err schedule_sync(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    schedule_for(s, node, SIM_TASK_SYNC, sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max));
+    const uint32_t length_ms = sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max);
+    schedule_for(s, node, SIM_TASK_SYNC, length_ms + m->extra_sync_ms);
     s->tally->faults[FAULT_SYNC_STALLS] += m->stalls;
     m->stalls = false;
-    m->is_sync_early = s->options.async && sim_random(s, 1) == 0;
+    m->is_sync_early = sim_random(s, 1) == 0;
     return m->is_sync_early ? flush_sync(&m->flush) : ERR_OK;
 }
 
@@ -259,7 +262,8 @@ static void run_write(struct sim *s, uint32_t node)
 {
     sim_machine(s, node)->write_scheduled = false;
     const bool is_worker = s->options.async && sim_random(s, 1) == 0;
-    if (run_task(s, node, is_worker ? FLUSH_WORKER : FLUSH_WRITER)) wake_threads(s, node);
+    const enum flush_role role = flush_writing_role(&sim_machine(s, node)->flush.state);
+    if (run_task(s, node, is_worker ? FLUSH_WORKER : role)) wake_threads(s, node);
 }
 
 static void run_sync(struct sim *s, uint32_t node)

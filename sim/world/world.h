@@ -48,6 +48,10 @@ struct machine {
     char name[24];
     struct disk *disk, *image; /* image: a backup of the disk, for rollbacks */
     struct restored restored, image_restored;
+    uint32_t boots;                 /* power cuts, disk errors and replacements of the disk's contents */
+    uint64_t marked_boot_id;        /* of the last boot marker that may be in its journal; 0: none */
+    uint64_t marked_append;         /* of the running process; 0: the marker is an earlier one's */
+    uint32_t extra_sync_ms;         /* of a slow disk */
     bool is_file_copy;              /* its next start recognizes the directory as a copy */
     bool catches_up;                /* started on an empty disk: may show collected data until convergence */
     bool is_newcomer;               /* added later: the same, until its first catch-up */
@@ -115,8 +119,10 @@ struct sim {
     uint64_t *incomplete; /* oracle_lower_bound.c: incarnations for which a version covers lost entries */
     uint32_t incomplete_count, incomplete_cap;
     bool has_removed_member;
-    bool is_unresolvable; /* NOTICE_HISTORIES: a divergence cannot be resolved */
-    bool lossy;           /* acknowledged writes may be lost: disk loss, or power loss under `async` */
+    bool has_boot_markers; /* some node has written one */
+    bool has_stale_frames; /* a frame has arrived late or again, possibly on another link */
+    bool is_unresolvable;  /* NOTICE_HISTORIES: a divergence cannot be resolved */
+    bool lossy;            /* acknowledged writes may be lost: disk loss, or power loss under `async` */
     uint32_t audit_next;
     const struct shared *frame_checked; /* in this step; one frame goes to several peers */
     struct buffer expanded;             /* by oracle_frame_expanded */
@@ -132,6 +138,18 @@ struct sim {
 static inline struct machine *sim_machine(const struct sim *s, uint32_t node)
 {
     return s->machines[node];
+}
+
+static inline uint64_t sim_boot_id(const struct sim *s, uint32_t node)
+{
+    return (uint64_t)(node + 1) << 32 | sim_machine(s, node)->boots;
+}
+
+/* The commit that a reply waits for, given that of the result which it shows: as command_depend_on. */
+static inline uint64_t sim_reply_commit(const struct sim *s, uint32_t node, uint64_t commit)
+{
+    const uint64_t unsynced = keyspace_unsynced_commit(node_keyspace(sim_machine(s, node)->node));
+    return unsynced > commit ? unsynced : commit;
 }
 
 /* world.c */

@@ -28,7 +28,8 @@
     X(LINK_CLOSES, "this side closes a link")                                                                          \
     X(HANDSHAKE_REFUSED, "an incoming connection is closed")                                                           \
     X(PROBE_EARLY, "a member is probed early")                                                                         \
-    X(NEW_REPLICA_ID, "a node takes a new replica id")
+    X(NEW_REPLICA_ID, "a node takes a new replica id")                                                                 \
+    X(RELEASE_EARLY, "a commit is sent before its sync, as for a lock request")
 
 #define X(name, text) FORCE_##name,
 enum force { FORCE_LIST(X) FORCE_COUNT };

@@ -304,3 +304,33 @@ bool address_is_valid(struct bytes address)
     if (!brackets && memchr(address.ptr, ':', colon)) return false;
     return port_is_valid(bytes_of(address.ptr + colon + 1, address.len - colon - 1));
 }
+
+void unsynced_header_put(struct buffer *out, const struct unsynced_header *header)
+{
+    buffer_u64(out, header->synced);
+    buffer_u64(out, header->append);
+}
+
+void unsynced_item_put(struct buffer *out, const struct unsynced_item *item)
+{
+    buffer_id(out, &item->replica);
+    buffer_u64(out, item->seq);
+}
+
+enum err unsynced_read(struct bytes body, struct unsynced_header *ret_header, struct reader *ret_items)
+{
+    struct reader r = reader_of(body);
+    const uint64_t synced = reader_u64(&r), append = reader_u64(&r);
+    if (r.failed || reader_left(&r) % (sizeof(struct id128) + sizeof(uint64_t)) != 0) return ERR_CORRUPT;
+    *ret_header = (struct unsynced_header){ synced, append };
+    *ret_items = r;
+    return ERR_OK;
+}
+
+bool unsynced_item_next(struct reader *items, struct unsynced_item *ret_item)
+{
+    if (reader_left(items) == 0) return false;
+    ret_item->replica = reader_id(items);
+    ret_item->seq = reader_u64(items);
+    return true;
+}

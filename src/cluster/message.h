@@ -76,10 +76,25 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTIONS_REQUIRED 768u  /* every release since 0.5.0 sends both of these bits */
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 #define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
+#define OPTION_UNSYNCED 4096u  /* it takes FRAME_UNSYNCED, and the entries that this announces */
 #define OPTION_PARTS 8192u     /* it takes FRAME_PART */
 void options_put(struct buffer *out, uint64_t options);
 /* If so, `from` holds the options. */
 bool range_request_is_options(const struct range_request *request);
+
+/* UNSYNCED: the sender's appends up to `synced` are on its disk, and the items will be with `append`. The first item is
+ * the end of the next block, and the others are what that block may depend on. */
+struct unsynced_header {
+    uint64_t synced, append;
+};
+struct unsynced_item {
+    struct id128 replica;
+    uint64_t seq;
+};
+void unsynced_header_put(struct buffer *out, const struct unsynced_header *header);
+void unsynced_item_put(struct buffer *out, const struct unsynced_item *item);
+MUST_USE enum err unsynced_read(struct bytes body, struct unsynced_header *ret_header, struct reader *ret_items);
+bool unsynced_item_next(struct reader *items, struct unsynced_item *ret_item);
 
 /* STABLE: the sender had the receiver's entries up to `seen` before it wrote its own entries above `to`. */
 struct stable_mark {

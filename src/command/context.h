@@ -86,9 +86,11 @@ static inline void command_record_request(struct command_context *c, struct byte
 /* A bound has rejected an increment. */
 void command_record_rejection(struct command_context *c, struct bytes name);
 
-/* Rule (2). */
+/* Rule (2). Call it after each read, also if the commit is 0. */
 static inline void command_depend_on(struct command_context *c, uint64_t commit)
 {
+    const uint64_t unsynced = keyspace_unsynced_commit(c->service->keyspace);
+    if (unsynced > commit) commit = unsynced;
     if (commit > c->wait_commit) c->wait_commit = commit;
 }
 

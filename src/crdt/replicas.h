@@ -98,8 +98,8 @@ uint32_t replicas_take_divergence(struct replicas *r, uint64_t *ret_divergence);
  * nothing. */
 MUST_USE enum err replicas_reassign_last(struct replicas *r, uint32_t index, uint32_t to);
 
-/* The last sequence number that this node wrote under a former replica id (node/rotation.h); 0 for any other replica.
- * Any thread may read it. */
+/* The last sequence number that this node wrote under a former replica id (node/rotation.h), or a higher one if
+ * that is unknown; 0 for any other replica. Any thread may read it. */
 uint64_t replicas_former_to(const struct replicas *r, uint32_t index);
 void replicas_set_former_to(struct replicas *r, uint32_t index, uint64_t seq);
 

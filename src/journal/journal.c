@@ -198,6 +198,11 @@ bool journal_fits(const struct journal *j)
     return j->pending.len <= j->active_room - journal_active(j)->bytes;
 }
 
+bool journal_is_nearly_used(const struct journal *j)
+{
+    return j->active_room - journal_active(j)->bytes < j->segment_bytes / 32 && !journal_is_full(j);
+}
+
 /* A write never spans two segments: it writes all blocks, or none and can be retried. */
 enum err journal_write(struct journal *j)
 {

@@ -89,6 +89,8 @@ MUST_USE enum err journal_append(struct journal *j, uint8_t kind, struct bytes r
 MUST_USE enum err journal_write(struct journal *j);
 /* Whether the appended records fit in the active segment, so that journal_write is one write and needs no sync. */
 bool journal_fits(const struct journal *j);
+/* Whether the active segment has less than 1/32 of its space left, and the next one is ready. */
+bool journal_is_nearly_used(const struct journal *j);
 /* Makes all earlier writes durable. To sync on another thread, call journal_sync_begin on the writer thread, sync the
  * returned file elsewhere, then call journal_sync_end on the writer thread. At most one such sync runs at a time.
  * Meanwhile journal_write continues, and a rotation does not wait for it. */

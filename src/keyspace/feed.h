@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* feed: a ring of the last FEED_RECORDS changes, for notifications.
  *
- * Local writes do not touch it. A change is recorded when its commit is durable (once per counter and commit), when a
- * peer's block is merged, and when a key expires, by the node thread or by the reader that finds it expired. So a
- * restart cannot undo a reported change, an increment costs the same with or without subscribers, and a hot counter
- * does not fill the ring.
+ * Local writes do not touch it. A change is recorded when its commit is published (once per counter and commit), when a
+ * peer's block is merged, and when a key expires, by the node thread or by the reader that finds it expired. So an
+ * increment costs the same with or without subscribers, and a hot counter does not fill the ring. A restart cannot undo
+ * a change that is reported after keyspace_unsynced_commit.
  *  (1) Changes are numbered from 1, starting at feed_start. Nothing is recorded before.
  *  (2) A record has no value. Reading the key after the record shows this change or a later one.
  *  (3) Writers never wait for a reader. A reader whose records were overwritten gets ERR_STALE.

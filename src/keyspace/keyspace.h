@@ -3,7 +3,8 @@
  *
  * A counter's own entry has a durable version and pending changes. Workers make the changes and put the counter on its
  * stripe's dirty list. The node thread takes the lists for a commit, which assigns sequence numbers, and publishes the
- * new versions once the commit is durable. Invariants:
+ * new versions once the commit is durable, or earlier if the region lock waits for it. The keyspace calls the
+ * published version the durable one. Invariants:
  *  (1) Only the durable version leaves the node. A seq is assigned only to a version that is in a commit's block.
  *  (2) A read includes the pending changes, so it shows the node's own writes at once.
  *  (3) A counter is on its stripe's dirty list at most once, and always while it has a change that no commit has taken.
@@ -81,6 +82,9 @@ bool keyspace_has_collections(const struct keyspace *k);
 struct feed *keyspace_feed(const struct keyspace *k);
 /* True if some dirty list may not be empty. */
 bool keyspace_is_dirty(const struct keyspace *k);
+/* The latest commit whose entries are visible as published or merged, but may be on no node's disk; 0: none. A reply
+ * has to wait for it as well as for the `commit` in its results. Call it after reading them. */
+uint64_t keyspace_unsynced_commit(const struct keyspace *k);
 
 /* The location of a counter: its stripe and cell. */
 typedef uint64_t cell_ref;

@@ -45,9 +45,11 @@ void batch_release(struct batch *b);
 struct block_writer;
 MUST_USE enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, struct batch *batch,
                                 struct block_writer *block);
-/* The batch's commit is durable, so its entries become the versions that peers get. Call it in commit order. At most
- * 255 commits may be unpublished. */
+/* The batch's entries become the versions that peers get. Call it in commit order. At most 255 commits may be
+ * unpublished. */
 void keyspace_publish(struct keyspace *k, struct batch *batch);
+/* See keyspace_unsynced_commit. Raise it before the entries are published or merged. */
+void keyspace_set_unsynced_commit(struct keyspace *k, uint64_t commit);
 
 /* Merges an entry that is in this node's journal. The higher seq wins, so order and duplicates do not matter. Takes
  * ownership of entry->extras, even of a stale entry. Own entries are merged only during recovery. ERR_NOMEM: nothing

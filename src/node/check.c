@@ -37,8 +37,8 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
         return "outage.h (1): an absent member gets no entries";
     if (!link_is_present(n, l) && (l->scheduler.scan || l->resync.is_peer_current))
         return "outage.h (5): a member on probation gets no entries, and is not current";
-    if (l->scheduler.scan_own_to > replicas_version(n->replicas, n->own)->durable)
-        return "node.h (3): a full sync sends only synced entries";
+    if (l->scheduler.scan_own_to > replicas_version(n->replicas, n->own)->known)
+        return "node.h (3): a full sync sends only published entries";
     return NULL;
 }
 

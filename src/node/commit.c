@@ -2,16 +2,16 @@
 /* commit: an append holds the dirty counters and the peer blocks that have arrived since the previous one. Until it is
  * in the journal, only this node's readers see its own entries:
  *
- *   begin ----> written ----------------------> synced
- *   assigns     peer blocks are merged and      own entries are published and may be sent;
- *   seqs        reported; `async` replies go    `sync` replies go; versions become durable
+ *   begin ----> written ----------------------> published -----> synced
+ *   assigns     peer blocks are merged and      own entries      `sync` replies go;
+ *   seqs        reported; `async` replies go    may be sent      versions become durable
+ *
+ * An append is published when it is synced, unless the region lock needs it sooner (replication/early_release.h).
  *
  * The next append begins when the previous one is synced (`sync`) or written (`async`), so batches grow with the load.
  * It also waits for the clients that are halfway through a script or another group of writes (keyspace/section.h).
- * A counter that changes a million times between two appends costs one entry.
- *
- * No reply waits for an append that holds only peer blocks, which are on their owner's disk already. So under `sync`
- * too, the next append may begin once it is written, and one sync covers both. */
+ * A counter that changes a million times between two appends costs one entry. Under `sync` too, being written is enough
+ * if the lock waits for the next append, or if the previous one holds only peer blocks; one sync then covers both. */
 #include "node/commit.h"
 
 #include "base/force.h"
@@ -30,6 +30,7 @@ struct commit_queue {
     struct record *held; /* records that the next append begins with */
     uint32_t held_count;
     uint64_t awaited;              /* under `sync`, the latest append without may_defer_sync */
+    bool is_hurried;               /* the next append does not wait for that one's sync */
     uint64_t since_identity_bytes; /* of own blocks and histories since the identity record */
 };
 
@@ -208,7 +209,17 @@ static bool append_may_begin(const struct node *n)
 {
     const struct commit_progress *c = &n->commits;
     if (!n->started || (c->appended > 0 && (FORCE(COMMIT_WAITS) || c->synced == 0))) return false;
-    return c->written == c->appended && c->synced >= n->commit_queue->awaited;
+    return c->written == c->appended && (c->synced >= n->commit_queue->awaited || n->commit_queue->is_hurried);
+}
+
+void commit_hurry(struct node *n, bool is_hurried)
+{
+    n->commit_queue->is_hurried = is_hurried;
+}
+
+bool commit_is_hurried(const struct node *n)
+{
+    return n->commit_queue->is_hurried;
 }
 
 /* Puts the record of a reassignment at the start of the next append. */
@@ -250,6 +261,7 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
     struct commit *next = commit_at(c, c->count);
     *next = (struct commit){ .number = ++n->commits.appended, .incoming = staging_take_blocks(n) };
     c->count++;
+    c->is_hurried = false;
     n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
     gate_open(keyspace_commit_gate(n->keyspace));
@@ -302,18 +314,25 @@ static void extend_backlog(struct node *n, const struct commit *c)
 
 static void commit_publish(struct node *n, struct commit *c)
 {
+    if (c->batch.count > 0) unsynced_delay_replies(n, c->number);
     keyspace_publish(n->keyspace, &c->batch);
-    acks_synced(n, c->number, c->seq_to);
     extend_backlog(n, c);
     if (c->batch.count > 0) {
         replicas_raise_known(n->replicas, n->own, c->seq_to, n->incarnation_id);
         replicas_raise_complete(n->replicas, n->own, c->seq_to);
-        replicas_raise_durable(n->replicas, n->own, c->seq_to);
         commit_offer(n, c);
+        n->wake.pump_ms = 0;
         FOR_EACH_MEMBER (n, m) {
             if (member_is_active(m) && m->lag_since_ms == 0) m->lag_since_ms = n->now_ms;
         }
     }
+}
+
+void commit_publish_written(struct node *n)
+{
+    struct commit_progress *c = &n->commits;
+    for (; c->published < c->written; c->published++)
+        commit_publish(n, commit_at(n->commit_queue, (uint32_t)(c->published - c->synced)));
 }
 
 bool commit_next_synced(struct node *n, uint64_t append)
@@ -323,8 +342,13 @@ bool commit_next_synced(struct node *n, uint64_t append)
     if (c->synced >= append) return false;
     struct commit_queue *queue = n->commit_queue;
     struct commit *oldest = commit_at(queue, 0);
-    commit_publish(n, oldest);
     c->synced = oldest->number;
+    if (c->published < c->synced) {
+        commit_publish(n, oldest);
+        c->published = c->synced;
+    }
+    replicas_raise_durable(n->replicas, n->own, oldest->seq_to);
+    acks_synced(n, oldest->number, oldest->seq_to);
     commit_release(oldest);
     queue->first = (queue->first + 1) & (queue->cap - 1);
     queue->count--;
@@ -361,11 +385,15 @@ static const char *check_commits(const struct node *n)
     const struct commit_progress *c = &n->commits;
     const struct commit_queue *queue = n->commit_queue;
     const struct replica_version *own = replicas_version(n->replicas, n->own);
-    if (c->synced > c->written || c->written > c->appended) return "node.h (2): synced <= written <= appended";
+    if (c->synced > c->published || c->published > c->written || c->written > c->appended)
+        return "node.h (2), (3): synced <= published <= written <= appended";
     if (queue->count != c->appended - c->synced) return "node.h (2): each unsynced append has a commit";
-    if (c->appended - c->written > 1 || (c->synced < queue->awaited && queue->awaited < c->appended))
-        return "an append waits for the previous one";
-    if (own->known != own->durable) return "node.h (3): only synced entries of this node are claimed";
+    if (c->appended - c->written > 1) return "an append waits for the previous one";
+    if (own->known !=
+        (c->published > c->synced ? commit_at(queue, (uint32_t)(c->published - c->synced - 1))->seq_to : own->durable))
+        return "node.h (3): only published entries of this node are claimed";
+    if (own->known > own->durable && keyspace_unsynced_commit(n->keyspace) <= c->synced)
+        return "unsynced.h (2): replies wait for entries that were published early";
     uint64_t seq = own->durable;
     for (uint32_t i = 0; i < queue->count; i++) {
         const struct commit *commit = commit_at(queue, i);

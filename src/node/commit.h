@@ -34,6 +34,11 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand);
 void commit_emit(struct node *n, struct commit *c);
 /* Marks the next commit up to `append` as written and returns its peer blocks. NULL if there is no such commit. */
 struct incoming_list *commit_next_written(struct node *n, uint64_t append);
+/* Publishes the commits that are written, without waiting for their sync. */
+void commit_publish_written(struct node *n);
+/* Whether the next append begins without waiting for the previous sync. It applies to one append. */
+void commit_hurry(struct node *n, bool is_hurried);
+bool commit_is_hurried(const struct node *n);
 /* Publishes and removes the next commit up to `append`, if there is one. */
 bool commit_next_synced(struct node *n, uint64_t append);
 

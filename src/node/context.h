@@ -24,7 +24,7 @@
 /* For each name, one source file defines `struct NAME` and `NAME_part`. */
 /* clang-format off */
 #define NODE_PARTS(X) \
-    X(commit_queue) X(staging) X(snapshots) X(recovery) X(rotation) X(salvage) /* the journal */ \
+    X(commit_queue) X(staging) X(snapshots) X(recovery) X(boot_marker) X(rotation) X(salvage) /* the journal */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(skew) X(readiness) /* peers */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
@@ -49,6 +49,7 @@ struct node_config {
 /* The latest append at each stage (commit.c). */
 struct commit_progress {
     uint64_t appended, written, synced;
+    uint64_t published;            /* from `synced` to `written`: its own entries may be sent */
     uint64_t merged;               /* at most `written`: its peer blocks are in the keyspace (merge_queue.h) */
     uint64_t began_ms, seq_before; /* of the latest append: when it began, and own_seq at that time */
     bool awaits_writers;           /* the next append is due, but clients are inside the commit gate */
@@ -62,6 +63,7 @@ struct wake_times {
     uint64_t relay_ms;             /* a tunnel, a standby link or a link check needs a step */
     uint64_t gossip_ms;            /* the next round of anti-entropy */
     bool has_expired_keys;         /* now, to expire more keys */
+    bool held_frames;              /* a link has some (unsynced.h) */
     bool acks, barrier, readiness; /* this part has a change to process */
 };
 

@@ -1,47 +1,54 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/flush.h"
 
-/* Under `sync`. An urgent append that is ready to be written goes first, so that one sync covers both. */
-static uint64_t sync_due_us(const struct flush_state *s, bool can_write)
+static bool can_rotate(const struct flush_state *s)
 {
-    const bool is_urgent = s->synced < s->urgent && (s->written >= s->urgent || !can_write);
+    return s->wants_rotation && s->written == s->rotate_after;
+}
+
+static bool can_write(const struct flush_state *s)
+{
+    return s->written < s->submitted && !can_rotate(s) && !s->is_stuck;
+}
+
+static struct flush_plan plan_write(const struct flush_state *s, uint64_t now_us)
+{
+    const uint64_t retry_us = s->is_full || s->polls_space ? s->retry_us : FLUSH_NEVER;
+    if (can_rotate(s)) return (struct flush_plan){ FLUSH_ROTATE, 0 };
+    if (can_write(s) && now_us < retry_us) return (struct flush_plan){ FLUSH_WRITE, 0 };
+    return (struct flush_plan){ retry_us == FLUSH_NEVER ? FLUSH_NOTHING : FLUSH_RETRY, retry_us };
+}
+
+/* Under `sync`, an urgent append that is ready to be written goes first, so that one sync covers both. */
+static uint64_t sync_due_us(const struct flush_state *s)
+{
+    if (s->synced == s->written || s->is_syncing) return FLUSH_NEVER;
+    if (!s->durability_sync) return s->synced < s->urgent ? 0 : s->sync_began_us + FLUSH_SYNC_PERIOD_US;
+    const bool is_urgent = s->synced < s->urgent && (s->written >= s->urgent || !can_write(s));
     return is_urgent ? 0 : s->unsynced_since_us + FLUSH_SYNC_PERIOD_US;
 }
 
 struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us)
 {
-    const bool can_rotate = s->wants_rotation && s->written == s->rotate_after;
-    const bool can_write = s->written < s->submitted && !can_rotate && !s->is_stuck;
-    const bool can_sync = s->synced < s->written && !s->is_syncing;
+    const struct flush_plan nothing = { FLUSH_NOTHING, FLUSH_NEVER }, write_now = { FLUSH_WRITE, 0 };
+    const struct flush_plan write = role == flush_writing_role(s) ? plan_write(s, now_us) : nothing;
+    const bool is_easy_write = can_write(s) && !s->needs_segment && !s->is_full;
     const bool is_slow = s->is_syncing && now_us > s->sync_began_us + FLUSH_SYNC_SLOW_US;
-    const uint64_t sync_us = can_sync && s->durability_sync ? sync_due_us(s, can_write) : FLUSH_NEVER;
-    const uint64_t retry_us = s->is_full || s->polls_space ? s->retry_us : FLUSH_NEVER;
+    const uint64_t sync_us = sync_due_us(s);
     switch (role) {
     case FLUSH_WRITER:
-        if (sync_us <= now_us) return (struct flush_plan){ FLUSH_SYNC, sync_us };
-        if (can_rotate) return (struct flush_plan){ FLUSH_ROTATE, 0 };
-        if (can_write && now_us < retry_us) return (struct flush_plan){ FLUSH_WRITE, 0 };
-        if (retry_us < sync_us) return (struct flush_plan){ FLUSH_RETRY, retry_us };
-        if (sync_us != FLUSH_NEVER) return (struct flush_plan){ FLUSH_SYNC, sync_us };
-        break;
+        return write;
     case FLUSH_SNAPSHOTTER:
-        if (s->wants_snapshot) return (struct flush_plan){ FLUSH_SNAPSHOT, 0 };
-        break;
+        return s->wants_snapshot ? (struct flush_plan){ FLUSH_SNAPSHOT, 0 } : nothing;
     case FLUSH_SYNCER:
-        if (can_sync && !s->durability_sync)
-            return (struct flush_plan){ FLUSH_SYNC,
-                                        s->synced < s->urgent ? 0 : s->sync_began_us + FLUSH_SYNC_PERIOD_US };
-        break;
+        return sync_us <= now_us || sync_us < write.due_us ? (struct flush_plan){ FLUSH_SYNC, sync_us } : write;
     case FLUSH_SYNCING_WORKER:
-        if (sync_us == 0) return (struct flush_plan){ FLUSH_SYNC, 0 };
-        if (can_write && !s->needs_segment && !s->is_full) return (struct flush_plan){ FLUSH_WRITE, 0 };
-        break;
+        if (sync_us == 0 && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
+        return is_easy_write ? write_now : nothing;
     case FLUSH_WORKER:
-        if (can_write && !s->durability_sync && !s->needs_segment && !s->is_full && !is_slow)
-            return (struct flush_plan){ FLUSH_WRITE, 0 };
-        break;
+        return is_easy_write && !s->durability_sync && !is_slow ? write_now : nothing;
     }
-    return (struct flush_plan){ FLUSH_NOTHING, FLUSH_NEVER };
+    return nothing;
 }
 
 void flush_init(struct flusher *f, const struct flush_options *options)
@@ -153,6 +160,17 @@ static struct bytes record_bytes(const struct record *r)
     return bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip);
 }
 
+/* Rule (6). On a full disk, the append goes into the rest of the segment. */
+static enum err start_segment_early(struct flusher *f)
+{
+    const struct action *a = &f->append;
+    uint64_t segment;
+    if (a->as.append.count == 0 || !a->as.append.may_defer_sync || !journal_is_nearly_used(f->options.journal))
+        return ERR_OK;
+    const enum err err = journal_rotate(f->options.journal, &segment);
+    return err == ERR_FULL ? ERR_OK : err;
+}
+
 /* The first attempt moves the records into the journal's buffer, where they stay until they are written. */
 static enum err write_append(struct flusher *f, bool may_block, uint64_t now_us)
 {
@@ -240,7 +258,9 @@ enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, en
     if (task == FLUSH_SNAPSHOT) s->wants_snapshot = false;
     spinlock_give(&f->lock);
     *ret_task = task;
-    if (task == FLUSH_WRITE) return write_append(f, role == FLUSH_WRITER, now_us);
+    const enum err err = task == FLUSH_WRITE && role < FLUSH_WORKER ? start_segment_early(f) : ERR_OK;
+    if (err != ERR_OK) return err;
+    if (task == FLUSH_WRITE) return write_append(f, role < FLUSH_WORKER, now_us);
     if (task == FLUSH_RETRY) return retry(f, is_stuck, now_us);
     if (task == FLUSH_ROTATE) return rotate(f);
     if (task == FLUSH_SYNC) start_sync(f, now_us);

@@ -7,14 +7,16 @@
  *  (1) Appends and rotations happen in the order submitted. The node has at most one unwritten append and one rotation
  *      or snapshot outstanding, which bounds the queue.
  *  (2) An urgent append is synced at once. Under `sync` all are urgent, except those with may_defer_sync: they share
- *      the next urgent one's sync, or get their own after FLUSH_SYNC_PERIOD_US. Under `async` syncs run beside later
- *      writes, and start at least that period apart unless a peer's read barrier has made an append urgent.
+ *      the next urgent one's sync, or get their own after FLUSH_SYNC_PERIOD_US. Under `async` syncs start at least
+ *      that period apart, unless a peer waits for one. In both modes, later appends are written during a sync.
  *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk. Only a
  *      syncing worker does so under `sync`, and syncs it too.
  *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
  *      functions return is fatal: the process must exit without acknowledging anything more.
  *  (5) Where reserved space is not guaranteed, free space is polled at that same period, and the disk counts as full
- *      while it is low. The node then refuses writes while those that it has accepted still fit. */
+ *      while it is low. The node then refuses writes while those that it has accepted still fit.
+ *  (6) Starting a segment takes several syncs. An append with may_defer_sync does that a little early, so that it does
+ *      not fall to a commit for which the region lock waits. */
 #ifndef QUIPU_NODE_FLUSH_H
 #define QUIPU_NODE_FLUSH_H
 
@@ -55,6 +57,12 @@ struct flush_plan {
 
 /* The scheduling policy, a pure function: what a thread in this role does next, and when. */
 struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us);
+
+/* The thread for the writes that no worker does. Under `sync`, a free sync thread does them, which saves a wake-up. */
+static inline enum flush_role flush_writing_role(const struct flush_state *s)
+{
+    return s->durability_sync && !s->is_syncing ? FLUSH_SYNCER : FLUSH_WRITER;
+}
 
 /* Replies that depend on commits up to this one may be sent. */
 static inline uint64_t flush_acknowledged(const struct flush_state *s)

@@ -2,6 +2,7 @@
 #include "node/identity.h"
 
 #include "keyspace/replica.h"
+#include "node/boot_marker.h"
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
@@ -62,11 +63,12 @@ static enum err recover_members(struct node *n, struct bytes record)
     outage_discard(n);
     electorate_discard(n);
     region_discard(n);
+    boot_marker_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
-        if (electorate_recover(n, &item)) continue;
+        if (electorate_recover(n, &item) || boot_marker_recover(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources = files(
   'actions.c',
+  'boot_marker.c',
   'check.c',
   'commit.c',
   'flush.c',

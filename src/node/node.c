@@ -3,6 +3,7 @@
  * become possible: a new append, and frames on links that have room. */
 #include "node/node.h"
 
+#include "base/force.h"
 #include "base/invariant.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/replica.h"
@@ -19,10 +20,12 @@
 #include "node/peers/roster.h"
 #include "node/peers/skew.h"
 #include "node/replication/divergence.h"
+#include "node/replication/early_release.h"
 #include "node/replication/finalize.h"
 #include "node/replication/frame_cache.h"
 #include "node/replication/lock.h"
 #include "node/replication/merge_queue.h"
+#include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
 #include "node/strict/turns.h"
@@ -209,6 +212,7 @@ static void take_synced(struct node *n, uint64_t append)
 {
     take_written(n, append);
     while (commit_next_synced(n, append)) continue;
+    unsynced_note_sync(n);
     merge_queue_step(n);
     history_synced(n, append);
     watermarks_synced(n);
@@ -264,6 +268,8 @@ static void take_event(struct node *n, const struct event *event)
 static void pump_link(struct node *n, struct peer_link *l)
 {
     outage_send(n, l);
+    unsynced_report(n, l);
+    n->wake.pump_ms = lesser(n->wake.pump_ms, unsynced_report_at_ms(n, l));
     if (l->progress.state == PROGRESS_STALLED) send_scheduler_abandon(l);
     if (outage_holds_link(n, l)) return;
     sharing_send(n, l);
@@ -278,7 +284,7 @@ static void pump_link(struct node *n, struct peer_link *l)
 static void pump_links(struct node *n, const struct event *event)
 {
     bool on_link = event->kind == EVENT_LINK_BYTES || event->kind == EVENT_LINK_SENT;
-    /* Entries that are not synced yet cannot be sent. */
+    /* These give a link nothing to send, unless a commit was published, which resets pump_ms. */
     bool on_none = event->kind == EVENT_DIRTY || event->kind == EVENT_WRITTEN || event->kind == EVENT_JOURNAL;
     if ((on_link || on_none) && n->now_ms < n->wake.pump_ms) {
         struct peer_link *l = on_link ? link_find(n, event->as.link.link) : NULL;
@@ -312,6 +318,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
 {
     if (timed) roster_tick(n);
     if (timed) removal_step(n);
+    if (timed) rotation_step(n);
     if (timed || !n->ready) skew_evaluate(n);
     if (timed) snapshots_tick(n);
     if (timed) gc_tick(n);
@@ -336,8 +343,11 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     confirmation_step(n);
     catch_up_step(n);
-    do lock_step(n);
+    do lock_step(n, turns_is_timed(n));
     while (turns_step(n));
+    if (commit_is_hurried(n)) begin_append(n, demand);
+    if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n, turns_is_timed(n)); /* lock.h, (10) */
+    if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
     pump_links(n, event);
     tunnels_flush(n);
     admin_finish_stop(n);
@@ -358,6 +368,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     if (n->commits.merged < n->commits.written) resume_merging(n);
     take_event(n, event);
     const bool has_lost_tunnel = n->now_ms >= n->wake.relay_ms && peering_step(n);
+    peering_resume(n);
     /* Member and link maintenance runs on a timer, not for each commit and frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
                  event->kind == EVENT_ADMIN_REQUEST || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||

@@ -6,7 +6,8 @@
  *  (1) Actions must be executed in list order; an append precedes the actions that rely on it.
  *  (2) Appends are numbered 1, 2, 3 ... without a gap. Append n is commit n: replies that wait for commits up to n may
  *      be sent once it is written (`async`) or synced (`sync`), even before the shell reports that to the node.
- *  (3) The node's own entries are sent only after their append is synced.
+ *  (3) The node's own entries are published, and may be sent, after their append is synced. If the region lock waits
+ *      for them, it only has to be written (replication/early_release.h).
  *  (4) A peer's block becomes visible, and is reported in digests, after its append is written, and never during an
  *      atomic section (keyspace/gate.h). */
 #ifndef QUIPU_NODE_NODE_H
@@ -71,6 +72,9 @@ bool node_record_is_continued(void *node, uint8_t kind, size_t record_bytes);
 void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq);
 /* After recovery, of a data directory that is known to be a copy: the original may have written more. */
 void node_was_copied(struct node *n);
+/* Before node_start. The number must differ from that of every earlier process whose written data may have been lost,
+ * as after a power loss or a failed sync. 0, the default, differs from all. */
+void node_set_boot_id(struct node *n, uint64_t boot_id);
 /* Before node_start. Without this call the node exchanges no scripts with its peers. */
 void node_share_scripts(struct node *n, struct script_cache *cache);
 /* Without this call the node declines its peers' queries. `respond` runs inside node_step. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/records.h"
 
+#include "node/boot_marker.h"
 #include "node/context.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
@@ -72,6 +73,7 @@ static void write_members(const struct node *n, struct buffer *out)
     const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
     if (n->epoch > 0) member_put(out, &self);
     electorate_write(n, out);
+    boot_marker_write(n, out);
 }
 
 static void write_vector(const struct node *n, struct buffer *out)
@@ -81,7 +83,8 @@ static void write_vector(const struct node *n, struct buffer *out)
         item.fingerprint = replicas_version(n->replicas, i)->gc_horizon; /* the record has no use for a fingerprint */
         if (item.known > 0) digest_put(out, &item);                      /* else only a digest or baseline named it */
         const struct digest_item horizon = horizon_item_of(n, i);
-        const bool has_state = item.known > 0 || item.fingerprint > 0 || horizon.voted == COMPLETE_TRACKED;
+        const bool is_former = replicas_former_to(n->replicas, i) > 0; /* a link in the chain of IDs, even if empty */
+        const bool has_state = item.known > 0 || item.fingerprint > 0 || horizon.voted == COMPLETE_TRACKED || is_former;
         if ((has_state && i != n->own) || horizon.finalized) digest_put(out, &horizon); /* see recover_vector */
     }
 }

@@ -4,10 +4,13 @@
 #include "base/force.h"
 #include "base/little_endian.h"
 #include "keyspace/replica.h"
+#include "node/boot_marker.h"
 #include "node/context.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+#define OPEN_END OWN_SEQ_MAX /* in place of the last sequence number of a former ID */
 
 struct rotation {
     struct id128 offered; /* random: the node's next ID is made from it */
@@ -54,25 +57,49 @@ static uint64_t last_seq(const struct node *n, uint32_t replica)
     return version_highest_seq(replicas_version(n->replicas, replica));
 }
 
-uint64_t rotation_tag(const struct node *n, uint32_t former)
-{
-    return XXH3_64bits_withSeed(replicas_id(n->replicas, former), sizeof(struct id128), last_seq(n, former));
-}
-
-bool rotation_has_tag(const struct id128 *id, uint64_t tag)
+/* Replaces the second half of `id` with the hash that names `former`, up to that seq, as its predecessor. */
+static struct id128 successor_id(const struct id128 *former, uint64_t to, struct id128 id)
 {
     XXH64_canonical_t hash;
-    memcpy(&hash, id->bytes + sizeof *id - sizeof hash, sizeof hash);
-    return XXH64_hashFromCanonical(&hash) == tag;
-}
-
-/* Replaces the second half of `id` with the hash that names `former` as its predecessor. */
-static struct id128 successor_id(const struct node *n, uint32_t former, struct id128 id)
-{
-    XXH64_canonical_t hash;
-    XXH64_canonicalFromHash(&hash, rotation_tag(n, former));
+    XXH64_canonicalFromHash(&hash, XXH3_64bits_withSeed(former, sizeof *former, to));
     memcpy(id.bytes + sizeof id - sizeof hash, &hash, sizeof hash);
     return id;
+}
+
+static bool has_predecessor(const struct id128 *id, const struct id128 *former, uint64_t to)
+{
+    const struct id128 expected = successor_id(former, to, *id);
+    return id128_equal(id, &expected);
+}
+
+bool rotation_succeeds(const struct id128 *id, const struct id128 *former, uint64_t last)
+{
+    return has_predecessor(id, former, last) || has_predecessor(id, former, OPEN_END);
+}
+
+/* Whether a clone may drain the replica too: a member writes under its ID, or it has a second successor. */
+static bool is_contested(const struct node *n, uint32_t former)
+{
+    const struct id128 *id = replicas_id(n->replicas, former);
+    uint32_t successors = 0;
+    FOR_EACH_MEMBER (n, m) {
+        if (member_is_active(m) && id128_equal(&m->replica, id)) return true;
+    }
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++)
+        successors += rotation_succeeds(replicas_id(n->replicas, i), id, last_seq(n, former));
+    return successors > 1;
+}
+
+void rotation_end_chain(struct node *n)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
+}
+
+void rotation_step(struct node *n)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (replicas_former_to(n->replicas, i) == OPEN_END && is_contested(n, i)) rotation_end_chain(n);
+    }
 }
 
 /* Marks and returns the replica's predecessor, or REPLICA_NONE. */
@@ -80,8 +107,10 @@ static uint32_t mark_predecessor(struct node *n, uint32_t replica)
 {
     const struct id128 *id = replicas_id(n->replicas, replica);
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        if (!rotation_has_tag(id, rotation_tag(n, i))) continue;
-        replicas_set_former_to(n->replicas, i, last_seq(n, i));
+        if (!rotation_succeeds(id, replicas_id(n->replicas, i), last_seq(n, i))) continue;
+        const bool is_open = has_predecessor(id, replicas_id(n->replicas, i), OPEN_END);
+        if (is_open && is_contested(n, i)) return REPLICA_NONE;
+        replicas_set_former_to(n->replicas, i, is_open ? OPEN_END : last_seq(n, i));
         return i;
     }
     return REPLICA_NONE;
@@ -107,13 +136,15 @@ static bool is_lone_copy(const struct node *n)
     return n->rotation->restored.replica == n->own ? membership_is_alone(&n->members) : n->rotation->is_copy;
 }
 
-static enum err rotate(struct node *n)
+/* `to`: the last sequence number of the current ID, or OPEN_END. */
+static enum err rotate(struct node *n, uint64_t to)
 {
     const uint32_t former = n->own;
     /* A cluster member's backup must not drain its old counts: the original may have drained them since. */
     const bool is_backup = former == n->rotation->restored.replica &&
                            last_seq(n, former) == n->rotation->restored.seq && n->members.members_count > 0;
-    const struct id128 id = is_backup ? n->rotation->offered : successor_id(n, former, n->rotation->offered);
+    const struct id128 id =
+        is_backup ? n->rotation->offered : successor_id(replicas_id(n->replicas, former), to, n->rotation->offered);
     const enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err;
     incarnations_truncate(replicas_history(n->replicas, former), last_seq(n, former));
@@ -124,7 +155,9 @@ static enum err rotate(struct node *n)
 enum err rotation_start(struct node *n)
 {
     n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->rotation->offered);
-    const enum err err = !n->rotation->keeps_id && (is_due(n) || is_lone_copy(n)) ? rotate(n) : ERR_OK;
+    const bool is_open = boot_marker_is_stale(n) && !n->has_new_id;
+    const bool rotates = !n->rotation->keeps_id && (is_open || is_due(n) || is_lone_copy(n));
+    const enum err err = rotates ? rotate(n, is_open ? OPEN_END : last_seq(n, n->own)) : ERR_OK;
     keyspace_set_own(n->keyspace, n->own);
     for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);
     return err;
@@ -134,7 +167,7 @@ enum err rotation_switch(struct node *n)
 {
     const uint32_t former = n->own;
     little_endian_store(n->rotation->offered.bytes, random_u64(&n->random), sizeof(uint64_t));
-    enum err err = rotate(n);
+    enum err err = rotate(n, last_seq(n, former));
     /* No entry lies above that sequence number, so this only makes the keyspace treat them as another replica's. */
     if (err == ERR_OK) err = keyspace_reassign(n->keyspace, former, n->own_seq, n->own);
     if (err != ERR_OK) return err;

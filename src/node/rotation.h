@@ -7,7 +7,11 @@
  *
  * The node still drains what it counted under its former ids, so it has to recognize them at later starts. A new id is
  * 8 random bytes followed by a hash of the former id and its last sequence number, which needs no journal record. If a
- * clone has written on under the former id, the hash stops matching and the replica is left to the clone. */
+ * clone has written on under the former id, the hash stops matching and the replica is left to the clone.
+ *
+ * A node also takes a new id if it may have lost entries that it had sent (boot_marker.h). It cannot know the last
+ * sequence number then, so the hash leaves the end open, and the node drains whatever its peers return of that replica.
+ * Such a link holds only while there is no sign of a clone. */
 #ifndef QUIPU_NODE_ROTATION_H
 #define QUIPU_NODE_ROTATION_H
 
@@ -37,8 +41,10 @@ MUST_USE enum err rotation_start(struct node *n);
 /* Changes n->own of a running node that has no pending writes; divergence_rotate arranges that. */
 MUST_USE enum err rotation_switch(struct node *n);
 
-/* The hash that the replica's successor has in its id, and whether an id has it. */
-uint64_t rotation_tag(const struct node *n, uint32_t former);
-bool rotation_has_tag(const struct id128 *id, uint64_t tag);
+/* Whether `id` is the one that a node took after `former`, of which entries up to `last` are known. */
+bool rotation_succeeds(const struct id128 *id, const struct id128 *former, uint64_t last);
+/* Stops draining the former ids, because a clone may have the same ones. rotation_step does so for an open end. */
+void rotation_end_chain(struct node *n);
+void rotation_step(struct node *n);
 
 #endif

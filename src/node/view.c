@@ -59,7 +59,7 @@ static const struct id128 *find_successor(const struct view *v, const struct id1
         bsearch(&(struct view_replica){ .id = *replica }, v->replicas, v->replicas_count, sizeof *v->replicas, by_id);
     for (uint32_t i = 0; former && i < v->ring_count + v->replicas_count; i++) {
         const struct id128 *id = i < v->ring_count ? &v->ring[i]->replica : &v->replicas[i - v->ring_count].id;
-        if (rotation_has_tag(id, former->successor_tag)) return id;
+        if (rotation_succeeds(id, &former->id, former->highest)) return id;
     }
     return NULL;
 }
@@ -115,8 +115,8 @@ static void show_replicas(const struct node *n, struct view *v)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct replica_version *version = replicas_version(n->replicas, i);
         if (version->known == 0) continue;
-        v->replicas[v->replicas_count++] =
-            (struct view_replica){ *replicas_id(n->replicas, i), version->known, version->durable, rotation_tag(n, i) };
+        v->replicas[v->replicas_count++] = (struct view_replica){ *replicas_id(n->replicas, i), version->known,
+                                                                  version->durable, version_highest_seq(version) };
     }
     qsort(v->replicas, v->replicas_count, sizeof *v->replicas, by_id);
 }

@@ -42,7 +42,7 @@ static inline bool view_member_is_peer(const struct view_member *m)
 struct view_replica {
     struct id128 id;
     uint64_t known, durable;
-    uint64_t successor_tag; /* ends the id that its node took next, if it has taken one (rotation.h) */
+    uint64_t highest; /* the last seq that is held, by which its successor is recognized (rotation.h) */
 };
 
 /* An address from --peers, `join` or discovery. */

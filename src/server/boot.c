@@ -6,6 +6,7 @@
 #include "os/entropy.h"
 #include "os/log.h"
 #include "os/loop.h"
+#include "server/disk/boot_id.h"
 #include "server/disk/inspect.h"
 #include "server/disk/origin.h"
 
@@ -211,6 +212,7 @@ enum err boot_open(const struct settings *settings, struct stats *stats, struct 
     if (err == ERR_OK) err = recover(settings, &b, ret_error);
     if (err == ERR_OK && b.files) err = b.storage.ops->list(b.storage.disk, find_restore_marker, b.node);
     if (err == ERR_OK && b.files) err = detect_copy(settings, &b, ret_error);
+    if (err == ERR_OK && b.files) node_set_boot_id(b.node, boot_id_read(files_directory(b.files)));
     if (err != ERR_OK) {
         boot_release(&b);
         return err;

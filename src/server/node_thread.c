@@ -604,14 +604,13 @@ void node_thread_commit(struct node_thread *nt, enum flush_role role)
     step_inline(nt, role);
 }
 
-/* A worker is inside step_inline already. The sync thread must not be late for its next sync. */
-void node_thread_note_progress(void *node_thread, enum flush_role role)
+void node_thread_note_progress(void *node_thread, enum writer_caller caller)
 {
     struct node_thread *nt = node_thread;
     atomic_store(&nt->inbox.has_progress, true);
-    if (role == FLUSH_WRITER)
+    if (caller == WRITER_CALLER_IDLE)
         step_inline(nt, FLUSH_WORKER);
-    else if (role < FLUSH_WORKER)
+    else if (caller == WRITER_CALLER_BUSY)
         loop_wake(&nt->async);
 }
 

@@ -51,7 +51,7 @@ void node_thread_free(struct node_thread *nt);
 void node_thread_note_dirty(struct node_thread *nt);
 void node_thread_commit(struct node_thread *nt, enum flush_role role);
 /* `progress` of struct writer_options. */
-void node_thread_note_progress(void *node_thread, enum flush_role role);
+void node_thread_note_progress(void *node_thread, enum writer_caller caller);
 /* Hands over an incoming peer connection, with ownership of fd and tls (NULL: plaintext). `first` begins with the
  * greeting. */
 void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address);

@@ -9,6 +9,7 @@
  *       no-sync         fsync and fdatasync succeed without doing anything
  *       eio-sync        fsync and fdatasync fail with EIO
  *       stuck           writes block while another process holds an flock on this file
+ *       stuck-sync      likewise for fdatasync, while writes go on
  *       stuck-snapshot  likewise for fdatasync of an unfinished snapshot; each such call first adds a line to the
  *                       file `struck`
  *       full            growing a file, or writing past its end, fails with ENOSPC
@@ -495,6 +496,7 @@ EXPORT int fdatasync(int fd)
         record_fault("stuck-snapshot");
         wait_while_stuck("stuck-snapshot");
     }
+    if (inode_of(fd) != 0) wait_while_stuck("stuck-sync");
     return sync_noted(fd, real.fdatasync);
 }
 

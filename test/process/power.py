@@ -13,7 +13,7 @@ from collections import Counter
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Iterator, NamedTuple, Optional
+from typing import Iterator, NamedTuple, Optional, Sequence
 
 from cluster import PRELOAD, Cluster, Node
 
@@ -164,19 +164,19 @@ def write_directory(path: Path, files: dict[str, bytes]) -> None:
 class PoweredNode:
     """A node whose machine can lose power. Each life has a directory of its own, made from what the last one left."""
 
-    def __init__(self, cluster: Cluster, *flags: object):
+    def __init__(self, cluster: Cluster, *flags: object, peers: Sequence[Node] = ()):
         assert PRELOAD.exists(), f"{PRELOAD} is not built"
         self.cluster, self.life = cluster, 0
-        self.faults = cluster.folder / "faults"
+        self.node: Node = cluster.new(*flags, peers=peers)
+        self.faults = cluster.folder / f"faults-{self.node.port}"
         self.faults.mkdir()
-        self.node: Node = cluster.new(*flags)
         self.node.data.mkdir(mode=0o700)
         self.before: dict[str, bytes] = {}
         self._wire()
 
     @property
     def log(self) -> Path:
-        return self.cluster.folder / f"power-{self.life}.log"
+        return self.cluster.folder / f"power-{self.node.port}-{self.life}.log"
 
     def _wire(self) -> None:
         flags = self.node.flags
@@ -190,7 +190,8 @@ class PoweredNode:
 
     @contextmanager
     def stuck(self, name: str = "stuck") -> Iterator[None]:
-        """Writing to the disk waits, without an error, until this ends; or `stuck-snapshot`: syncing one does."""
+        """Writing to the disk waits, without an error, until this ends. `stuck-sync`: only syncs wait.
+        `stuck-snapshot`: only those of a snapshot."""
         draft, switch = self.cluster.folder / name, self.faults / name
         with draft.open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -218,7 +219,9 @@ class PoweredNode:
         """Kills the node; its next life starts from what is left. seed None: the strict machine."""
         self.node.kill()
         disk = Disk(self.before, self.log)
-        self.next_life(disk.after_power_loss(None if seed is None else random.Random(seed)))
+        files = disk.after_power_loss(None if seed is None else random.Random(seed))
+        files.pop("boot", None)  # the kernel's boot ID cannot be changed, and this has the same effect
+        self.next_life(files)
         return disk
 
     def next_life(self, files: dict[str, bytes]) -> None:
@@ -226,7 +229,7 @@ class PoweredNode:
         self.before = files
         old_data, old_log = self.node.data, self.log
         self.life += 1
-        self.node.data = self.cluster.folder / f"life-{self.life}"
+        self.node.data = self.cluster.folder / f"life-{self.node.port}-{self.life}"
         write_directory(self.node.data, self.before)
         for entry in old_data.iterdir():
             entry.unlink()

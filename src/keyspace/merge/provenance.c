@@ -47,12 +47,12 @@ static enum err list_write_provenance(struct writing *w, struct baseline_list *l
 bool view_ignore_divergent(struct keyspace *k, struct counter_view view, uint32_t own)
 {
     const struct incarnation_history *history = replicas_history(k->replicas, own);
-    const uint64_t durable = replicas_version(k->replicas, own)->durable;
+    const uint64_t published = replicas_version(k->replicas, own)->known;
     bool has_ignored_baselines = false;
     for (uint32_t i = 0; i < view.count; i++) {
         struct extras *x = view.entries[i].entry.extras;
         if (x && view.entries[i].replica != own)
-            has_ignored_baselines |= baseline_list_ignore_divergent(&x->baselines, own, history, durable);
+            has_ignored_baselines |= baseline_list_ignore_divergent(&x->baselines, own, history, published);
     }
     k->has_provenance |= has_ignored_baselines;
     k->has_ignored_baselines |= has_ignored_baselines;

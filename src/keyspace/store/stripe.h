@@ -96,6 +96,7 @@ struct keyspace {
     _Atomic(uint64_t) clock_corrected_us;
     atomic_bool ttls_refused;
     atomic_bool has_collections, is_catching_up;
+    _Atomic(uint64_t) unsynced_commit; /* changes only while the region lock moves */
     uint8_t padding[LINE_BYTES];
     /* These change with every commit, unlike the members above. */
     atomic_bool dirty;               /* some dirty list may not be empty */

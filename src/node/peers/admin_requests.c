@@ -6,6 +6,7 @@
  *      takes over ten seconds, the node resumes normal operation. */
 #include "node/peers/admin_requests.h"
 
+#include "node/boot_marker.h"
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/meters/confirmation.h"
@@ -43,6 +44,7 @@ void admin_begin_stop(struct node *n)
     if (n->stopping) return;
     if (n->leave == LEAVE_WANTED) n->leave = LEAVE_NONE;
     n->stopping = true;
+    boot_marker_remove(n);
     n->admin_requests->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
     commit_update_write_refusal(n);
     n->view_version++;

@@ -18,6 +18,7 @@
 #include "node/replication/reassembly.h"
 #include "node/replication/replica_sync.h"
 #include "node/replication/send_scheduler.h"
+#include "node/replication/unsynced.h"
 #include "node/scripts/sharing.h"
 #include "node/strict/vote_link.h"
 
@@ -105,6 +106,7 @@ struct peer_link {
     struct acks_link acks;
     struct watermarks_link watermarks;
     struct script_link scripts;
+    struct unsynced_link unsynced;
 };
 
 static inline bool link_is_tunnel(const struct peer_link *l)

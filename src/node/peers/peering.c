@@ -281,6 +281,7 @@ static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
     [FRAME_QUERY] = query_receive,
     [FRAME_RELAY] = take_relay_frame,
     [FRAME_VOTE] = voter_receive,
+    [FRAME_UNSYNCED] = unsynced_receive,
 };
 
 static void dispatch_frame(struct node *n, struct peer_link *l, const struct frame *frame)
@@ -327,7 +328,7 @@ static size_t take_frames(struct node *n, struct peer_link *l, struct bytes inpu
         note_alive(n, l);
         if (l->stage == LINK_OPENING)
             receive_opening_frame(n, l, &frame);
-        else if (l->stage != LINK_CLOSING)
+        else if (l->stage != LINK_CLOSING && !unsynced_holds_back(n, l, &frame))
             dispatch_frame(n, l, &frame);
         taken += len;
     }
@@ -398,6 +399,19 @@ void peering_take(struct node *n, const struct event *event)
     if (event->kind == EVENT_LINK_SENT) {
         REQUIRE(event->as.link.sent <= l->outstanding);
         l->outstanding -= event->as.link.sent;
+    }
+}
+
+/* One link's frames can release another's. */
+void peering_resume(struct node *n)
+{
+    for (bool has_progress = true; has_progress && n->wake.held_frames;) {
+        has_progress = n->wake.held_frames = false;
+        FOR_EACH_PEER (n, l) {
+            for (struct frame frame; unsynced_next_frame(n, l, &frame); has_progress = true)
+                dispatch_frame(n, l, &frame);
+        }
+        if (has_progress) n->wake.pump_ms = 0;
     }
 }
 

@@ -22,6 +22,8 @@ static inline void peering_link_release(struct peering_link *link)
 
 /* Takes the EVENT_LINK_* events. */
 void peering_take(struct node *n, const struct event *event);
+/* Dispatches the frames that were held back and need not wait any longer (replication/unsynced.h). */
+void peering_resume(struct node *n);
 /* Gives tunnels the events that sockets get from outside, and adopts chosen standby links. True if a link has ended. */
 bool peering_step(struct node *n);
 

@@ -198,7 +198,7 @@ void acks_take(struct node *n, const struct event *event)
         (struct ack_waiting){ .wanted = *wanted,
                               .ticket = event->as.ack.ticket,
                               .until_ms = is_bounded ? n->now_ms + wanted->timeout_ms : UINT64_MAX,
-                              .shown = n->commits.synced };
+                              .shown = n->commits.published };
     if (wanted->commit == ACK_ALL) acks->items[acks->count - 1].wanted.commit = n->commits.appended;
     if (wanted->has_replay) note_originals(n, &acks->items[acks->count - 1]);
     if (wanted->commit == ACK_ALL || wanted->has_replay) staging_expedite_blocks(n);
@@ -213,12 +213,17 @@ void acks_cancel(struct node *n, uint64_t ticket)
     n->wake.acks = true;
 }
 
+static bool is_on_local_disk(const struct node *n, const struct ack_waiting *w)
+{
+    return w->wanted.commit <= n->commits.synced && w->shown <= n->commits.synced;
+}
+
 static struct ack_marks marks_of(const struct node *n, const struct ack_waiting *w)
 {
-    const bool is_synced = w->wanted.commit <= n->commits.synced;
+    const bool is_synced = is_on_local_disk(n, w);
     struct ack_marks marks = { .last =
                                    is_synced ? mark_of(n, w->wanted.commit) : (struct ack_mark){ .replica = n->own },
-                               .shown = mark_of(n, w->shown),
+                               .shown = mark_of(n, lesser(w->shown, n->commits.synced)),
                                .originals = buffer_view(&w->originals) };
     marks.first = is_synced && w->wanted.first > 0 ? mark_of(n, w->wanted.first) : marks.last;
     if (marks.first.replica == n->own) marks.first = marks.last; /* the last implies the first */
@@ -255,7 +260,7 @@ void acks_step(struct node *n)
     acks->wanted_to = 0;
     for (uint32_t i = 0; i < acks->count; i++) {
         struct ack_waiting w = acks->items[i];
-        bool is_synced = w.wanted.commit <= n->commits.synced;
+        bool is_synced = is_on_local_disk(n, &w);
         const struct ack_marks marks = marks_of(n, &w);
         if (is_synced && !marks_equal(&marks, &counted)) peers = peers_with(n, &marks);
         if (is_synced) counted = marks;

@@ -41,8 +41,9 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
     if (kind == BARRIER_POLL) {
         in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || staging_blocks(n)->count > 0);
         staging_expedite_blocks(n);
-    } else if (replicas_version(n->replicas, n->own)->durable < in->seq) {
-        staging_expedite(n, n->commits.appended);
+    } else if (replicas_version(n->replicas, n->own)->known < in->seq) {
+        if (kind == BARRIER_LOCK) in->append = n->commits.appended;
+        if (kind == BARRIER_READ) staging_expedite(n, n->commits.appended);
     }
 }
 
@@ -51,17 +52,20 @@ void barrier_grant_lock(struct node *n, struct peer_link *l)
     struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
     take_request(n, l, BARRIER_LOCK, l->barrier.lock.deferred);
     if (keyspace_is_dirty(n->keyspace)) in->append = n->commits.appended + 1;
-    staging_expedite(n, in->append);
     l->barrier.lock.deferred = 0;
     l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };
     n->wake.pump_ms = 0;
 }
 
-bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l)
+uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l)
 {
     const struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
-    return in->round > 0 && n->commits.synced >= in->append &&
-           replicas_version(n->replicas, n->own)->durable >= in->seq;
+    return in->round > 0 && in->append > n->commits.published ? in->append : 0;
+}
+
+bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l)
+{
+    return l->barrier.in[BARRIER_LOCK].round > 0 && barrier_grant_append(n, l) == 0;
 }
 
 static void send_busy(struct node *n, struct peer_link *l, uint64_t round)
@@ -93,8 +97,8 @@ void barrier_reply(struct node *n, struct peer_link *l)
 {
     for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
         struct barrier_incoming *in = &l->barrier.in[kind];
-        if (in->round == 0 || l->cursor < in->seq || n->commits.synced < in->append) continue;
-        if (kind == BARRIER_POLL && n->commits.merged < in->append) continue;
+        if (in->round == 0 || l->cursor < in->seq || n->commits.published < in->append) continue;
+        if (kind == BARRIER_POLL && commits_finished(&n->commits) < in->append) continue;
         if (kind != BARRIER_READ) sync_send_digest(n, l, REPLICA_NONE);
         send_message(n, l, BARRIER_REPLY, kind, in->round);
         in->round = 0;

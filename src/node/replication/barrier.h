@@ -5,8 +5,8 @@
  * member however long that takes. A lock request is a barrier that the peer answers only when lock.h allows it. For
  * each kind, a link carries one request at a time.
  *
- *  (1) A peer replies once it has synced and sent every entry that it had committed when the request arrived. That
- *      includes all writes that it had acknowledged, in any durability mode.
+ *  (1) A peer replies once it has published and sent every entry that it had committed when the request arrived.
+ *      That includes all writes that it had acknowledged, in any durability mode.
  *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
  *  (3) A reply counts once the entries before it are merged here. If this node has dropped some, as with a full disk,
  *      their retransmission does not satisfy (2), so it asks again after merging that.
@@ -14,7 +14,7 @@
  *      is lagging, and is then incomplete. A peer that misses the timeout is lagging until it answers a background
  *      request in time.
  *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. For a
- *      lock request it does the same, but does not wait for the received blocks.
+ *      lock request it commits and publishes its dirty counters (early_release.h), and sends a digest.
  *  (6) No round starts while clients wait for the node to catch up (catch_up.h). */
 #ifndef QUIPU_NODE_REPLICATION_BARRIER_H
 #define QUIPU_NODE_REPLICATION_BARRIER_H
@@ -42,7 +42,7 @@ struct barrier_outgoing {
 /* The peer's unanswered request. */
 struct barrier_incoming {
     uint64_t round;       /* 0: none */
-    uint64_t seq, append; /* to be synced before the reply */
+    uint64_t seq, append; /* to be published before the reply; for a poll, synced */
 };
 
 /* What only lock requests need. */
@@ -87,7 +87,9 @@ bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t 
 void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp);
 /* Lets the deferred request be answered, and voids this node's own. */
 void barrier_grant_lock(struct node *n, struct peer_link *l);
-/* Whether the writes that a granted request waits for are synced, so that the reply follows in this step. */
+/* The unpublished append that a granted request waits for; 0: none. */
+uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l);
+/* Whether a request is granted and waits for no append, so that the reply follows in this step. */
 bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l);
 /* Tells the peer that its request is still deferred, once per period. */
 void barrier_send_busy(struct node *n, struct peer_link *l);

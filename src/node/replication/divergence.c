@@ -36,8 +36,7 @@ struct divergences {
 /* How much of a replica this node can send. */
 static uint64_t sendable_seq(const struct node *n, uint32_t replica)
 {
-    const struct replica_version *version = replicas_version(n->replicas, replica);
-    return replica == n->own ? version->durable : version_highest_seq(version);
+    return version_highest_seq(replicas_version(n->replicas, replica));
 }
 
 /* The same, with what is not on disk yet. A copy of this disk may already have such own entries; and an owner votes
@@ -442,7 +441,7 @@ static void reassign(struct node *n, uint32_t replica)
     const enum notice_kind cause = replica == rotation_restore_point(n).replica ? NOTICE_RESTORED : NOTICE_ROLLBACK;
     log_reassignment(n, replica, divergence, incarnation_id, was_own ? cause : NOTICE_SPLIT);
     /* A clone may have the same former ids, and two nodes must not drain the same entries. */
-    for (uint32_t i = 1; was_own && i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
+    if (was_own) rotation_end_chain(n);
     n->view_version++;
 }
 

@@ -68,13 +68,13 @@ static void frame_cache_release(struct node *n)
 static const char *check_frame_cache(const struct node *n)
 {
     const struct frame_cache *f = n->frame_cache;
-    const uint64_t durable = replicas_version(n->replicas, n->own)->durable;
+    const uint64_t published = replicas_version(n->replicas, n->own)->known;
     if (f->count > FRAME_CACHE_FRAMES_MAX || (f->count > 1 && f->bytes > FRAME_CACHE_BYTES_MAX))
         return "frame_cache.h (2): the frame cache is bounded";
     size_t bytes = 0;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct cached_frame *cached = &f->frames[(f->first + i) % FRAME_CACHE_FRAMES_MAX];
-        if (cached->to > durable) return "node.h (3): cached frames hold only synced entries";
+        if (cached->to > published) return "node.h (3): cached frames hold only published entries";
         bytes += cached->frame->len;
     }
     return bytes == f->bytes ? NULL : "the frame cache has the right size";

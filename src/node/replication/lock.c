@@ -3,8 +3,13 @@
 
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/replication/early_release.h"
 
 #define CONGESTED_TIMEOUTS 3u
+
+struct disk_wait {
+    uint64_t done, since_ms; /* the last append seen done, and since when a later one waits; 0: none does */
+};
 
 struct lock {
     struct region_lock shared;
@@ -18,9 +23,9 @@ struct lock {
     uint64_t clock;
     uint64_t timestamp; /* of the waiters; 0: there are none */
     uint64_t step_ms, resumed_ms, used_ms;
-    bool is_bypassed;               /* rule (8): clients run without it */
-    uint64_t withdrawn_ms;          /* since when clients have waited under rule (8); 0: they have not */
-    uint64_t synced, sync_began_ms; /* the last append seen synced, and since when a later one waits; 0: none does */
+    bool is_bypassed;      /* rule (8): clients run without it */
+    uint64_t withdrawn_ms; /* since when clients have waited under rule (8); 0: they have not */
+    struct disk_wait write, sync;
 };
 
 /* What one step has found. */
@@ -67,13 +72,21 @@ static void detect_stall(struct node *n)
     FOR_EACH_MEMBER (n, m) restart_timeout(&m->coordination);
 }
 
-static bool is_disk_stuck(struct node *n)
+static uint64_t waited_ms(const struct node *n, struct disk_wait *w, uint64_t done)
 {
-    struct lock *k = n->lock;
-    const struct commit_progress *c = &n->commits;
-    if (k->sync_began_ms == 0 || k->synced != c->synced) k->sync_began_ms = c->synced < c->appended ? n->now_ms : 0;
-    k->synced = c->synced;
-    return k->sync_began_ms > 0 && n->now_ms - k->sync_began_ms >= n->config.barrier_timeout_ms / 2;
+    if (w->since_ms == 0 || w->done != done) w->since_ms = done < n->commits.appended ? n->now_ms : 0;
+    w->done = done;
+    return w->since_ms > 0 ? n->now_ms - w->since_ms : 0;
+}
+
+/* A slow sync delays only this node's replies, unless its turns or grants wait for it. */
+static bool is_disk_stuck(struct node *n, bool turns_need_sync)
+{
+    const uint64_t timeout_ms = n->config.barrier_timeout_ms;
+    const uint64_t write_ms = waited_ms(n, &n->lock->write, n->commits.written);
+    const uint64_t sync_ms = waited_ms(n, &n->lock->sync, n->commits.synced);
+    const bool is_sync_awaited = turns_need_sync || !early_release_is_possible(n);
+    return (is_sync_awaited ? sync_ms : write_ms) >= timeout_ms / 2 || sync_ms >= CATCH_UP_TIMEOUTS * timeout_ms;
 }
 
 static bool is_in_use(struct node *n)
@@ -296,7 +309,7 @@ static void bypass_blocked_commit(struct node *n)
     k->is_timed = true;
 }
 
-void lock_step(struct node *n)
+void lock_step(struct node *n, bool turns_need_sync)
 {
     struct lock *k = n->lock;
     const bool has_waiters = atomic_load(&k->shared.turns.waiters) > 0;
@@ -304,19 +317,21 @@ void lock_step(struct node *n)
     if (!k->is_active) return;
     detect_stall(n);
     FOR_EACH_PEER (n, l) take_messages(n, l);
-    struct lock_state s = { .is_disk_stuck = is_disk_stuck(n) };
+    struct lock_state s = { .is_disk_stuck = is_disk_stuck(n, turns_need_sync) };
     s.is_withdrawn = s.is_disk_stuck || catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) ||
                      n->journal_full || n->stopping;
+    const bool is_used = is_in_use(n);
+    s.is_withdrawn |= (has_waiters || is_used) && early_release_awaits_marker(n);
     k->is_reserved &= !s.is_withdrawn;
     if (!has_waiters && !k->is_reserved) k->timestamp = 0;
     if (has_waiters && k->timestamp == 0) join_queue(n);
-    s.is_wanted = (is_in_use(n) || k->timestamp > 0) && !s.is_withdrawn;
+    s.is_wanted = (is_used || k->timestamp > 0) && !s.is_withdrawn;
     collect(n, &s);
     if (s.skips_member && s.is_wanted && s.valid_until_ms > 0) log_skipped(n);
     k->is_bypass_logged &= s.is_withdrawn;
     k->is_bypassed = gives_up(n, &s);
     if (k->is_bypassed) {
-        if (has_waiters || is_in_use(n)) log_bypass(n, &s);
+        if (has_waiters || is_used) log_bypass(n, &s);
         s.valid_until_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
         s.is_partial = true;
     }
@@ -327,6 +342,7 @@ void lock_step(struct node *n)
         if (l->barrier.lock.deferred > 0) answer(n, l, &s);
     }
     bypass_blocked_commit(n);
+    early_release_step(n, k->timestamp > 0);
     reserve_with_grant(n, &s);
 }
 

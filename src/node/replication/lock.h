@@ -16,7 +16,8 @@
  *  (6) After its own stall, a node restarts all timeouts and considers no peer silent.
  *  (7) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
  *  (8) A node that catches up, or whose disk is stuck, does not compete for the lock. If that lasts for
- *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it.
+ *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it. A sync that the lock does
+ *      not wait for (early_release.h) may take that long before the disk counts as stuck.
  *  (9) If a node's clients came back soon after its previous turn, it reserves its next one: it sends the request
  *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients.
  * (10) If a script without the lock holds up the next commit, a grant does not wait for that commit, unless it may have
@@ -26,8 +27,8 @@
 
 #include "node/part.h"
 
-/* Call after catch_up_step. */
-void lock_step(struct node *n);
+/* Call after catch_up_step. turns_need_sync: the node keeps the lock during a sync, as for `strict`. */
+void lock_step(struct node *n, bool turns_need_sync);
 /* Rule (8): whether turns begin without the lock. */
 bool lock_is_bypassed(const struct node *n);
 /* Whether the lock is in use or contended, so that the node has to be stepped every barrier_period_ms. */

@@ -81,7 +81,10 @@ static void merge_next(struct node *n)
     struct merge_queue *q = n->merge_queue;
     struct incoming_list *blocks = &q->unmerged->blocks;
     n->commits.merged = q->unmerged->append;
-    for (uint32_t i = 0; i < blocks->count; i++) node_fail(n, apply_block(n, &blocks->items[i]));
+    for (uint32_t i = 0; i < blocks->count; i++) {
+        unsynced_note_merge(n, &blocks->items[i], q->unmerged->append);
+        node_fail(n, apply_block(n, &blocks->items[i]));
+    }
     if (blocks->discards.len > 0) node_fail(n, discards_remove(n, buffer_view(&blocks->discards)));
     q->unmerged_bytes -= blocks->bytes;
     q->unmerged = q->unmerged->next;

@@ -28,6 +28,9 @@ struct replica_sync {
     /* Written by gossip.c, identity.c, salvage.c. */
     uint64_t accepted; /* `known`, plus the blocks that wait for the journal */
 
+    /* Written by unsynced.c. */
+    uint64_t unsynced_to; /* the highest seq that a peer has announced as unsynced */
+
     /* Written by pull.c, replica_sync.c. */
     uint64_t reported;    /* no connected peer reports a higher version */
     uint64_t held_blocks; /* so far (reassembly.h) */

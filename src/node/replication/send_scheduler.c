@@ -7,6 +7,7 @@
 
 #include "base/force.h"
 #include "node/context.h"
+#include "node/peers/region.h"
 #include "node/replication/frame_cache.h"
 
 #define SCAN_CELLS 2048u
@@ -162,6 +163,7 @@ static void send_own(struct node *n, struct peer_link *l)
         f = frame_cache_add(n->frame_cache, merged, l->cursor, to, true);
     }
     if (f->is_merged && !f->compressed) f->compressed = frame_compress(f->frame);
+    unsynced_announce(n, l, n->own, f->to);
     if (f->is_merged)
         send_delta(n, l, n->own, f->to, f->compressed ? shared_hold(f->compressed) : NULL);
     else
@@ -192,6 +194,8 @@ static void pump_own(struct node *n, struct peer_link *l)
     bool may_wait =
         n->config.durability_sync && l->cursor >= acks_wanted_to(n) && top - l->cursor < BACKLOG_OWN_BASE / 2;
     may_wait &= !barrier_is_awaited(&l->barrier) && l->cursor >= l->votes.awaited_seq;
+    /* The next holder's entries will depend on these (unsynced.h). */
+    may_wait &= !unsynced_includes(n, n->own) || !region_includes(&n->members.members[l->member]);
     /* The intervals are aligned, so that all links send at the same time. */
     if (n->now_ms / BURST_INTERVAL_MS == l->scheduler.burst_ms / BURST_INTERVAL_MS && may_wait) return;
     while (l->cursor < top && link_has_room(l) && !n->failed) send_own(n, l);
@@ -213,6 +217,7 @@ static void pump_serving(struct node *n, struct peer_link *l)
             set_range(n, &l->scheduler.to_scan, s->replica, s->from);
         } else {
             struct shared *frame = delta_frame(n, s->replica, &s->from);
+            unsynced_announce(n, l, s->replica, s->from);
             if (frame) send_delta(n, l, s->replica, s->from, frame);
         }
     }
@@ -222,7 +227,6 @@ static void scan_start(struct node *n, struct peer_link *l)
 {
     for (uint32_t i = 0; i < l->scheduler.to_scan.count; i++) {
         struct full_scan_range *range = &l->scheduler.to_scan.items[i];
-        /* Own entries are in the keyspace as far as they are durable; a peer's as far as they are known. */
         const struct replica_version *version = replicas_version(n->replicas, range->replica);
         range->to = version->known;
         range->has_horizon = l->options & OPTION_GC;
@@ -242,6 +246,7 @@ static void scan_send(struct node *n, struct peer_link *l)
         struct buffer body = { 0 };
         const struct full_scan_range *range = full_scan_current(l->scheduler.scan);
         node_fail(n, full_scan_write_delta(l->scheduler.scan, frame_goal(), &body, &done));
+        unsynced_announce(n, l, range->replica, range->from);
         send_delta(n, l, range->replica, range->from, n->failed ? NULL : frame_new(FRAME_BLOCK, buffer_view(&body)));
         buffer_release(&body);
         if (range->from == range->to && range->replica != n->own)
@@ -281,7 +286,7 @@ void send_scheduler_pump(struct node *n, struct peer_link *l)
 {
     if (l->stage != LINK_ESTABLISHED || n->failed || !link_has_room(l)) return;
     sync_confirm_step(n, l);
-    if (!l->digest.received_full) return;
+    if (!l->digest.received_full || !unsynced_may_send(n, l)) return;
     pump_own(n, l);
     if (l->cursor == own_top(n)) own_sent(n, l);
     acks_ask_to_confirm(n, l);
@@ -293,7 +298,7 @@ uint64_t send_scheduler_wake_at_ms(const struct node *n, const struct peer_link 
 {
     if (l->stage != LINK_ESTABLISHED || !link_has_room(l)) return UINT64_MAX;
     uint64_t wake = sync_confirm_at_ms(l);
-    if (!l->digest.received_full) return wake;
+    if (!l->digest.received_full || !unsynced_may_send(n, l)) return wake;
     const bool has_unsent = l->cursor < own_top(n) && !is_scanning_own(n, l);
     const uint64_t burst_at_ms = (l->scheduler.burst_ms / BURST_INTERVAL_MS + 1) * BURST_INTERVAL_MS;
     if (has_unsent && burst_at_ms < wake) wake = burst_at_ms;

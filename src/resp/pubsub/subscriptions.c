@@ -177,7 +177,10 @@ void subscriptions_flush(struct resp_session *s)
     struct subscriptions *subs = s->subscriptions;
     if (transaction_is_running(s)) return; /* messages must not land inside EXEC's array */
     if (subs->out.failed) s->reply.out->failed = true;
-    if (subs->out.len > 0) buffer_bytes(s->reply.out, buffer_view(&subs->out));
+    if (subs->out.len > 0) {
+        command_depend_on(&s->context, 0); /* a notification may be about an unsynced entry */
+        buffer_bytes(s->reply.out, buffer_view(&subs->out));
+    }
     buffer_release(&subs->out);
     if (subs->has_missed) s->close = true; /* as Redis does to a slow subscriber, which could not detect a gap */
 }

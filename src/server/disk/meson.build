@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 server_sources += files(
   'archive.c',
+  'boot_id.c',
   'files.c',
   'inspect.c',
   'origin.c',

@@ -7,6 +7,7 @@
 #include "os/log.h"
 #include "os/loop.h"
 #include "resp/diagnostics/latency.h"
+#include "server/disk/boot_id.h"
 #include "server/disk/files.h"
 #include "server/disk/snapshotter.h"
 
@@ -45,6 +46,10 @@ static void exit_on_error(const struct writer *w, const char *what, enum err err
     log_event(LOG_ERROR, "fatal journal error in {path}, exiting: {operation}: {detail}", log_kind("fatal"),
               log_text("path", w->options.directory ? w->options.directory : "memory"), log_text("operation", what),
               log_text("detail", number != 0 ? loop_strerror(-number) : err_text(err)));
+    const int kept = w->options.files ? boot_id_invalidate(files_directory(w->options.files)) : 0;
+    if (kept != 0)
+        log_line(LOG_ERROR, "%s: cannot remove the file `boot`: %s; remove it before the next start",
+                 w->options.directory, loop_strerror(-kept));
     _exit(1);
 }
 
@@ -65,15 +70,18 @@ static bool try_lock_journal(struct writer *w)
     return is_locked;
 }
 
-/* Under `sync` the lock stays held: a concurrent sync of the same file could consume this one's error. */
-static void complete_sync(struct writer *w)
+/* A rotation or a snapshot may sync the same file meanwhile, and consume this sync's error. It then exits while it
+ * holds the lock, so nothing is acknowledged. */
+static void complete_sync(struct writer *w, bool has_unreported_write)
 {
     const bool is_async = !w->options.flush.durability_sync;
-    if (is_async) uv_mutex_unlock(&w->journal_lock);
+    uv_mutex_unlock(&w->journal_lock);
+    writer_wake(w); /* the writer thread takes over the writes */
+    if (has_unreported_write) w->options.progress(w->options.context, WRITER_CALLER_IDLE);
     const uint64_t began_us = clock_us();
     exit_on_error(w, "fdatasync", flush_sync(&w->flush));
     const uint64_t us = clock_us() - began_us;
-    if (is_async) lock_journal(w);
+    lock_journal(w);
     flush_sync_end(&w->flush);
     histogram_add(&w->sync_times, us);
     durations_add(&w->sync_durations, us, 1);
@@ -110,6 +118,14 @@ static bool is_sync_deferred(struct writer *w)
     return state.durability_sync && state.urgent < state.submitted;
 }
 
+/* Under `async`, the sync thread must not be late for its next sync. */
+static enum writer_caller caller_of(const struct writer *w, enum flush_role role)
+{
+    if (role >= FLUSH_WORKER) return WRITER_CALLER_WORKER;
+    const bool has_time = role == FLUSH_WRITER || (role == FLUSH_SYNCER && w->options.flush.durability_sync);
+    return has_time ? WRITER_CALLER_IDLE : WRITER_CALLER_BUSY;
+}
+
 /* The only route to the disk, for every thread. False: nothing was done. */
 static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
 {
@@ -122,9 +138,9 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     exit_on_error(w, task == FLUSH_ROTATE ? "rotation" : "write", err);
     if (task == FLUSH_WRITE && w->commit_began_us == 0 && !is_sync_deferred(w)) w->commit_began_us = now_us;
     const bool has_worked = task != FLUSH_NOTHING;
-    if (task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER) /* before the writer thread is woken for the sync */
-        exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
-    if (task == FLUSH_SYNC) complete_sync(w);
+    const bool syncs_next = task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER; /* before the sync thread is woken */
+    if (syncs_next) exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
+    if (task == FLUSH_SYNC) complete_sync(w, syncs_next);
     if (task == FLUSH_SNAPSHOT && w->flush.snapshot) complete_snapshot(w);
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t commit = flush_acknowledged(&state);
@@ -132,7 +148,7 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     uv_mutex_unlock(&w->journal_lock);
     if (!has_worked) return false;
     writer_wake(w);
-    w->options.progress(w->options.context, role);
+    w->options.progress(w->options.context, caller_of(w, role));
     return true;
 }
 
@@ -203,8 +219,7 @@ enum err writer_new(const struct writer_options *options, struct writer **ret_wr
 
 enum err writer_start(struct writer *w)
 {
-    const uint32_t count = w->options.flush.durability_sync ? FLUSH_SYNCER : THREADS_MAX;
-    for (; w->started < count; w->started++)
+    for (; w->started < THREADS_MAX; w->started++)
         if (uv_thread_create(&w->threads[w->started].id, run, &w->threads[w->started]) != 0) return ERR_NOMEM;
     return ERR_OK;
 }
@@ -217,8 +232,7 @@ bool writer_quit(struct writer *w)
     while (w->started > 0) REQUIRE(uv_thread_join(&w->threads[--w->started].id) == 0);
     const uint64_t submitted = flush_state(&w->flush).submitted, now_us = clock_us();
     (void)flush_expedite(&w->flush, submitted);
-    while (flush_once(w, FLUSH_WRITER, now_us)) continue;
-    (void)flush_once(w, FLUSH_SYNCER, now_us);
+    while (flush_once(w, FLUSH_WRITER, now_us) || flush_once(w, FLUSH_SYNCER, now_us)) continue;
     return flush_state(&w->flush).synced >= submitted;
 }
 

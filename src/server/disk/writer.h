@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* writer: the threads and the journal lock around node/flush.h. The writer thread, the snapshot thread and, under
- * `async`, the sync thread run the same loop: sleep until flush_policy has a task for the role, do it, report it.
+/* writer: the threads and the journal lock around node/flush.h. The writer thread, the snapshot thread and the sync
+ * thread run the same loop: sleep until flush_policy has a task for the role, do it, report it.
  *
  *  (1) The commit watermark advances before the node is notified, so replies never wait for the node lock.
  *  (2) A failed write or sync ends the process at once. */
@@ -14,14 +14,21 @@ struct files;
 struct latency;
 struct writer;
 
+/* The thread that reports progress. */
+enum writer_caller {
+    WRITER_CALLER_IDLE,   /* it has time to step the node */
+    WRITER_CALLER_BUSY,   /* another thread has to */
+    WRITER_CALLER_WORKER, /* it is returning from writer_try_flush, and will look for events itself */
+};
+
 struct writer_options {
     struct flush_options flush; /* the writer supplies `stats` */
     const struct files *files;  /* both NULL without a data directory */
     const char *directory;
     struct commit_watermark *watermark;
     struct latency *latency; /* records slow syncs; may be NULL */
-    /* flush_events may have something. Called on the thread of that role, with no lock held. */
-    void (*progress)(void *context, enum flush_role role);
+    /* flush_events may have something. Called with no lock held. */
+    void (*progress)(void *context, enum writer_caller caller);
     void *context;
 };
 

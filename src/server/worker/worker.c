@@ -263,6 +263,14 @@ static void step_for_waits(struct worker *w)
         node_thread_commit(w->server->node_thread, FLUSH_WORKER);
 }
 
+/* A reply that only shows peers' unsynced entries has no commit of its own, whose sync they could share. */
+static void expedite_reads(struct worker *w)
+{
+    const uint64_t wanted = atomic_load_explicit(&w->waiter->wanted, memory_order_relaxed);
+    if (wanted > keyspace_unsynced_commit(w->server->keyspace)) return;
+    if (flush_expedite(writer_queue(w->server->writer), wanted)) writer_wake(w->server->writer);
+}
+
 /* Runs before the loop sleeps. (A check handle would not do: write callbacks also feed sessions, and may run between
  * the check and the sleep.) Sending replies may let buffered input be fed. */
 static void on_prepare(uv_prepare_t *prepare)
@@ -272,6 +280,7 @@ static void on_prepare(uv_prepare_t *prepare)
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
     if (w->waits.needs_step) step_for_waits(w);
+    expedite_reads(w);
     arm_dispatchers(w);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->announced) {

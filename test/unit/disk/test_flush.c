@@ -34,8 +34,8 @@ static void test_sync_acknowledges_after_the_sync_and_reports_once(void **state)
     begin(true);
     submit(&f, 1, 1);
     assert_int_equal(step(FLUSH_WORKER), FLUSH_NOTHING);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_SYNC);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
     assert_int_equal(flush_acknowledged(&f.state), 0);
     flush_sync_end(&f);
     assert_int_equal(flush_acknowledged(&f.state), 1);
@@ -63,8 +63,8 @@ static void test_a_syncing_worker_writes_and_syncs_but_starts_no_segment(void **
 static void write_deferred(uint64_t number)
 {
     submit_as(&f, number, 1, true);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_NOTHING);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_NOTHING);
 }
 
 static void expect_sync(enum flush_role role, uint64_t append)
@@ -87,7 +87,7 @@ static void test_deferred_appends_share_the_next_sync(void **state)
     write_deferred(4);
     assert_true(flush_expedite(&f, 4));
     submit_as(&f, 5, 1, true);
-    expect_sync(FLUSH_WRITER, 4);
+    expect_sync(FLUSH_SYNCER, 4);
 }
 
 static void test_a_sync_is_deferred_for_one_period_from_the_first_write(void **state)
@@ -99,13 +99,47 @@ static void test_a_sync_is_deferred_for_one_period_from_the_first_write(void **s
     write_deferred(2);
     now_us++;
     submit_as(&f, 3, 1, true);
-    expect_sync(FLUSH_WRITER, 2);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    expect_sync(FLUSH_SYNCER, 2);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
     atomic_store(&is_disk_full, true);
     submit(&f, 4, 1);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
     atomic_store(&is_disk_full, false);
-    expect_sync(FLUSH_WRITER, 3); /* an append that finds no room does not hold it up */
+    expect_sync(FLUSH_SYNCER, 3); /* an append that finds no room does not hold it up */
+}
+
+static void test_under_sync_the_writer_thread_writes_during_a_sync(void **state)
+{
+    (void)state;
+    begin(true);
+    submit(&f, 1, 1);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_NOTHING);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
+    submit(&f, 2, 1);
+    assert_int_equal(step(FLUSH_WORKER), FLUSH_NOTHING);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    flush_sync_end(&f);
+    assert_int_equal(flush_acknowledged(&f.state), 1);
+    expect_sync(FLUSH_SYNCER, 2);
+}
+
+static void test_an_append_of_peer_blocks_starts_the_next_segment_early(void **state)
+{
+    (void)state;
+    uint64_t number = 0;
+    begin(false);
+    while (!journal_is_nearly_used(f.options.journal)) {
+        submit(&f, ++number, 1);
+        assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    }
+    submit(&f, ++number, 1);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_true(journal_is_nearly_used(f.options.journal));
+    submit_as(&f, ++number, 1, true);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_false(journal_is_nearly_used(f.options.journal));
+    assert_int_equal(f.state.written, number);
 }
 
 static void test_a_write_during_a_sync_is_synced_one_period_later(void **state)
@@ -188,6 +222,8 @@ int main(void)
         cmocka_unit_test_teardown(test_sync_acknowledges_after_the_sync_and_reports_once, end),
         cmocka_unit_test_teardown(test_deferred_appends_share_the_next_sync, end),
         cmocka_unit_test_teardown(test_a_sync_is_deferred_for_one_period_from_the_first_write, end),
+        cmocka_unit_test_teardown(test_under_sync_the_writer_thread_writes_during_a_sync, end),
+        cmocka_unit_test_teardown(test_an_append_of_peer_blocks_starts_the_next_segment_early, end),
         cmocka_unit_test_teardown(test_a_write_during_a_sync_is_synced_one_period_later, end),
         cmocka_unit_test_teardown(test_a_worker_leaves_new_segments_and_slow_disks_to_the_writer, end),
         cmocka_unit_test_teardown(test_a_rotation_keeps_its_place_between_appends, end),

@@ -20,9 +20,9 @@ static void await(sem_t *semaphore)
     REQUIRE(sem_timedwait(semaphore, &deadline) == 0);
 }
 
-static void on_progress(void *context, enum flush_role role)
+static void on_progress(void *context, enum writer_caller caller)
 {
-    (void)context, (void)role;
+    (void)context, (void)caller;
     REQUIRE(sem_post(&progress) == 0);
 }
 
@@ -35,7 +35,7 @@ static enum err sync_when_allowed(struct storage_file *file)
     return ERR_OK;
 }
 
-static void begin_with(bool is_sync, void (*report)(void *context, enum flush_role role), void *context)
+static void begin_with(bool is_sync, void (*report)(void *context, enum writer_caller caller), void *context)
 {
     const struct writer_options options = {
         .flush = open_journal(is_sync), .watermark = &watermark, .progress = report, .context = context
@@ -129,9 +129,9 @@ static enum err sync_slowly(struct storage_file *file)
 }
 
 /* As under steady load: the next commit is ready as soon as the last one is durable. */
-static void submit_next(void *is_loaded, enum flush_role role)
+static void submit_next(void *is_loaded, enum writer_caller caller)
 {
-    (void)role;
+    (void)caller;
     const struct flush_state s = flush_state(queue);
     if (atomic_load((atomic_bool *)is_loaded) && s.synced == s.submitted) submit(queue, s.submitted + 1, 1);
 }

@@ -66,7 +66,7 @@ static void test_corrupt_commits_are_caught(void **state)
     struct node *n = node_of(state);
     struct commit_progress *c = &n->commits;
     struct commit *pending = commit_at(n->commit_queue, 0);
-    EXPECT_CAUGHT(n, c->synced, c->appended, "synced <= written");
+    EXPECT_CAUGHT(n, c->synced, c->appended, "published <= written");
     EXPECT_CAUGHT(n, c->written, c->appended + 1, "written <= appended");
     EXPECT_CAUGHT(n, n->commit_queue->count, 0, "has a commit");
     EXPECT_CAUGHT(n, pending->number, c->appended + 1, "without a gap");
@@ -89,7 +89,7 @@ static void test_corrupt_replicas_are_caught(void **state)
     EXPECT_CAUGHT(n, peer->reassignment_due, true, "pending reassignment");
     EXPECT_CAUGHT(n, peer->vote.append, 1, "vote");
     replicas_raise_known(n->replicas, n->own, n->own_seq + 1, n->incarnation_id);
-    expect_violation(n, "only synced entries of this node");
+    expect_violation(n, "only published entries of this node");
     replicas_set_unclaimed(n->replicas, n->own, 9);
     expect_violation(n, "no hole");
 }
