@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/admin.h"
 
+#include "command/audit.h"
+
 #define FLUSH_CELLS 1024u /* per step: about a millisecond */
 
 enum err command_join(struct command_context *c, struct bytes address)
@@ -68,7 +70,9 @@ enum err command_flush_begin(struct command_context *c, struct flush *flush)
 
 enum err command_flush_step(struct command_context *c, struct flush *flush)
 {
+    const bool had_deleted_meter = flush->has_deleted_meter;
     const enum err err = keyspace_flush(c->service->keyspace, flush, FLUSH_CELLS);
+    if (flush->has_deleted_meter && !had_deleted_meter) command_audit(c, AUDIT_METERS_FLUSHED, NULL, 0);
     if (err != ERR_OK || flush->has_ended) command_depend_on(c, flush->commit);
     c->has_replaced_meter |= flush->has_deleted_meter;
     return err;

@@ -47,7 +47,9 @@ enum err command_combine_store(struct command_context *c, const struct combinati
     const struct key_ref ref = command_key_ref(c, target);
     struct combine_outcome outcome;
     struct key_job *job;
+    const bool is_meter = command_is_meter(c, target, c->db);
     err = keyspace_combine_store(c->service->keyspace, combination, &ref, page, &outcome, &job);
+    if (err == ERR_OK && is_meter) command_note_lost_meter(c, AUDIT_METER_REPLACED, c->db, target.name);
     if (err == ERR_OK) record_lookups(c, combination, outcome.sources_found);
     return command_conclude_write(c, err, outcome.commit, job);
 }

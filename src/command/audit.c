@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/audit.h"
 
-static void emit(const struct command_context *c, enum audit_kind kind, const struct user *user, struct bytes command)
+static void emit(const struct command_context *c, const struct user *user, struct audit_event event)
 {
     if (!c->service->ops->audit) return;
-    const struct audit_event event = { kind, user ? user->name : "(unknown)", c->peer->address, command };
+    event.user = user ? user->name : "(unknown)";
+    event.address = c->peer->address;
     c->service->ops->audit(&event);
 }
 
@@ -16,18 +17,24 @@ void command_audit(const struct command_context *c, enum audit_kind kind, const 
         if (i > 0) text[len++] = ' ';
         for (size_t at = 0; at < words[i].len && len < sizeof text; at++) text[len++] = words[i].ptr[at];
     }
-    emit(c, kind, c->user, bytes_of(text, len));
+    emit(c, c->user, (struct audit_event){ .kind = kind, .command = bytes_of(text, len) });
+}
+
+void command_audit_meter(const struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes key,
+                         struct bytes to)
+{
+    emit(c, c->user, (struct audit_event){ .kind = kind, .key = key, .to = to, .db = db });
 }
 
 void command_audit_login_failure(const struct command_context *c, const struct user *claimed)
 {
     stats_add(c->service->stats, STAT_login_failures, 1);
-    emit(c, AUDIT_LOGIN_FAILED, claimed, bytes_of(NULL, 0));
+    emit(c, claimed, (struct audit_event){ .kind = AUDIT_LOGIN_FAILED });
 }
 
 void command_audit_refusal(const struct command_context *c, enum err err)
 {
     if (err != ERR_NOMEM && err != ERR_IDS_FULL) return;
     stats_add(c->service->stats, err == ERR_NOMEM ? STAT_memory_refusals : STAT_ids_refused, 1);
-    emit(c, err == ERR_NOMEM ? AUDIT_OUT_OF_MEMORY : AUDIT_IDS_FULL, c->user, bytes_of(NULL, 0));
+    emit(c, c->user, (struct audit_event){ .kind = err == ERR_NOMEM ? AUDIT_OUT_OF_MEMORY : AUDIT_IDS_FULL });
 }

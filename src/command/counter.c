@@ -43,6 +43,35 @@ static inline enum err conclude_write(struct command_context *c, enum err err, s
     return err != ERR_OK ? err : adopted;
 }
 
+bool command_is_meter(const struct command_context *c, struct key key, uint32_t db)
+{
+    struct name_buffer room;
+    struct read_result reading;
+    if (!key_name_is_valid(key.name)) return false;
+    const struct key_ref ref = key_in_db(key.name, key.hash, db);
+    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &reading);
+    return reading.exists && reading.type == KEY_METER;
+}
+
+void command_note_lost_meter(struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes name)
+{
+    c->has_replaced_meter = true;
+    command_audit_meter(c, kind, db, name, bytes_of(NULL, 0));
+}
+
+/* A new or shorter TTL is a delayed deletion. Extending one is routine. */
+static void note_meter_change(struct command_context *c, struct bytes name, enum change_kind kind,
+                              const struct changed *changed)
+{
+    const uint64_t before_ms = changed->before.expires_ms, after_ms = changed->after.expires_ms;
+    if (kind == CHANGE_SET)
+        command_note_lost_meter(c, AUDIT_METER_REPLACED, c->db, name);
+    else if (kind == CHANGE_DELETE || !changed->after.exists)
+        command_note_lost_meter(c, AUDIT_METER_DELETED, c->db, name);
+    else if (after_ms > 0 && (before_ms == 0 || after_ms < before_ms))
+        command_audit_meter(c, AUDIT_METER_TTL, c->db, name, bytes_of(NULL, 0));
+}
+
 enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
                             const struct request_id *id, struct changed *ret_changed)
 {
@@ -61,8 +90,8 @@ enum err command_apply_once(struct command_context *c, struct key key, const str
         stats_add(c->service->stats, ret_changed->is_replay ? STAT_replays : STAT_increments, 1);
     if (err == ERR_OK && ret_changed->is_rejected) command_record_rejection(c, name);
     c->has_replay |= ret_changed->is_replay;
-    if (ret_changed->done && ret_changed->before.type == KEY_METER)
-        c->has_replaced_meter |= change->kind == CHANGE_DELETE || !ret_changed->after.exists;
+    if (ret_changed->done && ret_changed->before.type == KEY_METER && ret_changed->before.exists)
+        note_meter_change(c, name, change->kind, ret_changed);
     if (!result_reveals_key(err)) return err;
     command_depend_on(c, ret_changed->before.commit);
     command_depend_on(c, ret_changed->after.commit);
@@ -99,6 +128,15 @@ static struct named_amount *with_stored_names(uint32_t db, const struct named_am
     return stored;
 }
 
+/* Appends the name of each item that is a meter, as a buffer_string. ERR_NOMEM. */
+static enum err find_meters(const struct command_context *c, const struct named_amount *items, uint32_t count,
+                            struct buffer *names)
+{
+    for (uint32_t i = 0; i < count && keyspace_has_collections(c->service->keyspace); i++)
+        if (command_is_meter(c, command_key(c, items[i].name), c->db)) buffer_string(names, items[i].name);
+    return buffer_end(names);
+}
+
 enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count, bool if_absent,
                          bool *ret_done)
 {
@@ -106,30 +144,25 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     uint64_t commit = 0;
     for (uint32_t i = 0; err == ERR_OK && i < count; i++) err = command_check_key(c, RIGHT_WRITE, items[i].name);
     if (err != ERR_OK) return err;
-    struct named_amount *stored = with_stored_names(c->db, items, count);
+    struct buffer meters = { 0 };
+    struct named_amount *stored =
+        find_meters(c, items, count, &meters) == ERR_OK ? with_stored_names(c->db, items, count) : NULL;
     struct key_job *jobs = NULL;
     write_group_begin(c);
     err =
         stored ? keyspace_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit, &jobs) : ERR_NOMEM;
     write_group_end(c);
     mem_free(stored);
+    for (struct reader r = reader_of(buffer_view(&meters)); err == ERR_OK && *ret_done && reader_left(&r) > 0;)
+        command_note_lost_meter(c, AUDIT_METER_REPLACED, c->db, reader_string(&r, NAME_BYTES_MAX));
+    buffer_release(&meters);
     command_depend_on(c, commit);
     return conclude_write(c, err, jobs);
 }
 
-static bool is_meter(const struct command_context *c, struct key key, uint32_t db)
-{
-    struct name_buffer room;
-    struct read_result reading;
-    if (!key_name_is_valid(key.name)) return false;
-    const struct key_ref ref = key_in_db(key.name, key.hash, db);
-    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &reading);
-    return reading.exists && reading.type == KEY_METER;
-}
-
 bool command_copy_has_meter(const struct command_context *c, const struct copy_request *request)
 {
-    return is_meter(c, request->from, c->db) || is_meter(c, request->to, request->to_db);
+    return command_is_meter(c, request->from, c->db) || command_is_meter(c, request->to, request->to_db);
 }
 
 enum err command_copy(struct command_context *c, const struct copy_request *request)
@@ -142,11 +175,16 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
     struct key_job *job = NULL;
-    const bool has_meter = err == ERR_OK && command_copy_has_meter(c, request);
+    const bool is_other = request->to_db != c->db || !bytes_equal(copy.from.name, copy.to.name);
+    const bool from_meter = is_other && command_is_meter(c, request->from, c->db);
+    const bool to_meter = is_other && command_is_meter(c, request->to, request->to_db);
     write_group_begin(c);
     if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit, &job);
     write_group_end(c);
-    c->has_replaced_meter |= has_meter && err == ERR_OK;
+    c->has_replaced_meter |= from_meter && err == ERR_OK;
+    if (err == ERR_OK && to_meter) command_note_lost_meter(c, AUDIT_METER_REPLACED, request->to_db, copy.to.name);
+    if (err == ERR_OK && from_meter && request->moves)
+        command_audit_meter(c, AUDIT_METER_RENAMED, c->db, copy.from.name, copy.to.name);
     command_depend_on(c, commit);
     return conclude_write(c, err, job);
 }

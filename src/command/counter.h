@@ -169,4 +169,9 @@ bool command_snapshot_key(const struct command_context *c, struct key key, uint3
 bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db,
                              const struct read_result *snapshot);
 
+/* Checks no permission. */
+bool command_is_meter(const struct command_context *c, struct key key, uint32_t db);
+/* Call after a write has deleted or replaced a meter. It is logged, and the reply waits for the peers. */
+void command_note_lost_meter(struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes name);
+
 #endif

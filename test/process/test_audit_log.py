@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the log records about the start, failed logins, administrative commands and refused writes."""
+"""What the log records about the start, failed logins, administrative commands, lost meters and refused writes."""
+import contextlib
+import itertools
 import json
 import re
+from urllib.parse import quote
 
 import pytest
+import redis
 
 from http_client import Http
 from raw_resp import Raw
@@ -75,3 +79,47 @@ def test_refused_writes_are_counted_and_do_not_flood_the_log(node):
     assert node.metric("quipu_memory_refusals_total") == 1001
     assert 20 <= len(events(node, "raise --max-memory")) < 500
     assert len(events(node, "admin command")) == 1
+
+
+def meter_events(node):
+    return [(event["event"], event.get("key"), event.get("to")) for event in events(node, "meter")
+            if event.get("user") == "eve"]
+
+
+def test_every_write_that_removes_a_meter_is_logged(node):
+    """Each write command is tried with the meter in each position, until it removes it. The commands take turns
+    running directly, in a transaction and in a script, because the log's rate is limited."""
+    client, removers = node.start().redis(), set()
+    tails = [(), (0,), (100_000,), (100_000, 1), (1, "set"), (1, "zset"), ("set",), ("zset", 0, -1), ("other",)]
+    ways = itertools.cycle([client.execute_command, lambda *call: client.pipeline().execute_command(*call).execute(),
+                            lambda *call: client.eval("return redis.call(unpack(ARGV))", 0, *call)])
+    for name in [name for name, about in client.command().items() if "write" in about["flags"]]:
+        way = next(ways)
+        for words in [*(("m", *tail) for tail in tails), ("zset", "m"), ("zset", "m", "REPLACE"), ()]:
+            client.pipeline().sadd("set", 1).zadd("zset", {1: 1}).execute_command("QUIPU.RECORD", "m", 1).execute()
+            before = len(meter_events(node))
+            with contextlib.suppress(redis.ResponseError):
+                way(name, *words)
+            removed = [event for event in meter_events(node)[before:] if event[0] != "meter_ttl"]
+            assert len(removed) == (client.type("m") != b"meter"), (name, words, removed)
+            if removed:
+                removers.add(name)
+                client.delete("m", "0", "zset")
+                break
+    assert removers >= {"del", "unlink", "set", "mset", "expire", "rename", "copy", "zunionstore", "flushall"}
+
+
+def test_meter_events_name_the_key_as_text(node):
+    client, name = node.start().redis(), 'm"\n{user}%s'
+    for action in (lambda: client.rename(name, "new"), lambda: client.rename("new", name),
+                   lambda: node.http("DELETE", "/v1/meters/" + quote(name, safe="")),
+                   lambda: node.http("DELETE", "/v1/keys/" + quote(name, safe="")),
+                   lambda: node.http("PUT", "/v1/keys/" + quote(name, safe=""), {"value": 1}),
+                   lambda: client.pipeline().expire(name, 100).expire(name, 200).execute()):
+        if client.type(name) == b"string":
+            client.delete(name)
+        client.execute_command("QUIPU.RECORD", name, 1)
+        action()
+    replaced, deleted = ("meter_replaced", name, None), ("meter_deleted", name, None)
+    assert meter_events(node) == [("meter_renamed", name, "new"), replaced, ("meter_renamed", "new", name), deleted,
+                                  deleted, replaced, ("meter_ttl", name, None)]

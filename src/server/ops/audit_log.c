@@ -39,12 +39,22 @@ static struct audit_channel {
     [AUDIT_SCRIPT_DEBUG] = { LOG_DEBUG, "script_debug", "redis.log", { .place = "script debug messages" } },
     [AUDIT_SCRIPT_NOTICE] = { LOG_INFO, "script_notice", "redis.log", { .place = "script notices" } },
     [AUDIT_SCRIPT_WARNING] = { LOG_WARN, "script_warning", "redis.log", { .place = "script warnings" } },
+    [AUDIT_METER_DELETED] = { LOG_INFO, "meter_deleted", "meter deleted", { .place = "deleted meters" } },
+    [AUDIT_METER_REPLACED] = { LOG_INFO, "meter_replaced", "meter replaced", { .place = "replaced meters" } },
+    [AUDIT_METER_RENAMED] = { LOG_INFO, "meter_renamed", "meter renamed", { .place = "renamed meters" } },
+    [AUDIT_METER_TTL] = { LOG_INFO, "meter_ttl", "meter set to expire", { .place = "meters' TTLs" } },
+    [AUDIT_METERS_FLUSHED] = { LOG_INFO, "meters_flushed", "meters deleted by a flush", { .place = "flushed meters" } },
 };
 
 void audit_log(const struct audit_event *event)
 {
     struct audit_channel *channel = &channels[event->kind];
-    const struct log_field fields[] = { log_kind(channel->name), log_text("user", event->user),
-                                        log_text("address", event->address), log_bytes("command", event->command) };
-    log_event_at(&channel->limit, channel->level, channel->message, fields, event->command.len > 0 ? 4 : 3);
+    struct log_field fields[7] = { log_kind(channel->name), log_text("user", event->user),
+                                   log_text("address", event->address) };
+    size_t count = 3;
+    if (event->command.len > 0) fields[count++] = log_bytes("command", event->command);
+    if (event->key.len > 0) fields[count++] = log_number("db", event->db);
+    if (event->key.len > 0) fields[count++] = log_bytes("key", event->key);
+    if (event->to.len > 0) fields[count++] = log_bytes("to", event->to);
+    log_event_at(&channel->limit, channel->level, channel->message, fields, count);
 }
