@@ -100,9 +100,13 @@ static const struct subcommand subcommands[] = {
       "The rows of a file, or of standard input, are added to the counters. A URL has the form "
       "redis://HOST:PORT/DB, or rediss:// for TLS.",
       "  quipu import counters.csv\n"
+      "  quipu import --merge lost.jsonl\n"
       "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n" },
     { "export", "", subcommand_export, 0, 0, CONNECTS | TAKES_DB | TAKES_TYPES,
-      "write counters and hashes to standard output", "Without --db, all databases are exported.",
+      "write counters and hashes to standard output",
+      "Without --db, all databases are exported. With --from, no node is contacted and nothing is changed. Keys keep "
+      "their expiry times, so those that have expired since the backup are omitted.",
+      "  quipu export --from counters.tar --types all --match 'usage:*' > lost.jsonl\n"
       "  quipu export --types all > keys.jsonl\n"
       "  quipu export --format csv --match '*:acme'\n" },
     { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers",
@@ -264,6 +268,14 @@ static bool check_usage(const struct subcommand *subcommand, const struct option
     return false;
 }
 
+/* export --from. It must not probe for a node, or ask for a password. */
+static int run_offline(const struct subcommand *subcommand, const struct options *o, struct output *out)
+{
+    const char *misplaced = options_find_given(o, CONNECTS);
+    if (misplaced) output_error(out, "%s does not apply with --from, which contacts no node", misplaced);
+    return !misplaced && check_usage(subcommand, o, out) ? subcommand->run(o, out) : EXIT_USAGE;
+}
+
 static int run_connected(const struct subcommand *subcommand, const struct options *o, struct output *out)
 {
     struct options resolved = *o;
@@ -272,8 +284,9 @@ static int run_connected(const struct subcommand *subcommand, const struct optio
     struct shard_set shards = { 0 };
     char error[OPTIONS_ERROR_BYTES];
     resolved.shards = &shards;
-    enum err err = connection_resolve(&resolved, &config, error);
-    if (err == ERR_OK) err = options_parse_own(&resolved, error);
+    enum err err = options_parse_own(&resolved, error);
+    if (err == ERR_OK && resolved.flags.saved_data) return run_offline(subcommand, &resolved, out);
+    if (err == ERR_OK) err = connection_resolve(&resolved, &config, error);
     if (err != ERR_OK) {
         output_error(out, "%s", error);
         return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;

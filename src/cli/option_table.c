@@ -48,6 +48,10 @@ const struct option_row option_table[] = {
     { "import", "--match", "PATTERN", FIELD(flags.match), ONLY_ONCE, "only keys that match this glob pattern" },
     { "import", "--set", NULL, FIELD(flags.set), 0,
       "replace values instead of adding to them (always on for Redis and with --types)" },
+    { "import", "--merge", NULL, FIELD(flags.merge), NEEDS_FILE,
+      "add the file's meters to the events recorded since their deletion; safe to repeat" },
+    { "import", "--allow-overlap", NULL, FIELD(flags.allow_overlap), NEEDS_FILE,
+      "with --merge, also add amounts that the meter seems to contain already" },
     { "import", "--format", "FORMAT", FIELD(flags.format), ONLY_ONCE | NEEDS_FILE,
       "jsonl, csv or tsv (default: detect); only tsv has the escapes \\\\ and \\xHH" },
     { "import", "--encoding", "NAME", FIELD(flags.encoding), ONLY_ONCE | NEEDS_FILE,
@@ -61,6 +65,8 @@ const struct option_row option_table[] = {
     { "import", "--source-tls-ca", "FILE", FIELD(flags.source_tls_ca), ONLY_ONCE | NEEDS_URL,
       "CA certificates for a rediss:// URL (default: the system's)" },
 
+    { "export", "--from", "BACKUP", FIELD(flags.saved_data), ONLY_ONCE,
+      "read this backup, or a stopped node's data directory, instead of a node" },
     { "export", "--format", "FORMAT", FIELD(flags.format), ONLY_ONCE, "jsonl (default), csv or tsv" },
     { "export", "--match", "PATTERN", FIELD(flags.match), ONLY_ONCE, "only keys that match this glob pattern" },
 

@@ -26,6 +26,8 @@ struct option_flags {
     const char *at, *file, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip, *timeout;
     const char *from, *to, *month, *last, *by, *round, *match, *source_password_file, *source_tls_ca;
     bool dry_run, complete, set, single_shard;
+    const char *saved_data; /* export --from */
+    bool merge, allow_overlap;
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;
     bool keep;

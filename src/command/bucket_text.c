@@ -59,3 +59,12 @@ struct bytes ids_text_of(const struct stored_id *ids, size_t count, char room[ID
     for (size_t i = 0; i < 16 * count; i++) room[i + 1] = hex_digits[ids[i / 16].hash >> (60 - i % 16 * 4) & 15];
     return bytes_of(room, 1 + 16 * count);
 }
+
+size_t ids_in_field(const struct stored_id *ids, size_t count)
+{
+    size_t length = 1;
+    while (length < count && length < IMPORT_IDS_MAX && ids[length].period.resolution == ids->period.resolution &&
+           ids[length].period.number == ids->period.number)
+        length++;
+    return length;
+}

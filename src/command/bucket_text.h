@@ -21,6 +21,8 @@ MUST_USE bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket);
 MUST_USE bool ids_field_parse(struct bytes field, struct bucket *ret_period);
 /* Sets the hashes and their count, but not import->period. */
 MUST_USE bool ids_text_parse(struct bytes text, struct id_import *import);
+/* How many of the leading ids share a field. */
+size_t ids_in_field(const struct stored_id *ids, size_t count);
 /* Formats 1 to IMPORT_IDS_MAX ids. The result points into `room`. */
 struct bytes ids_text_of(const struct stored_id *ids, size_t count, char room[IDS_TEXT_BYTES_MAX]);
 

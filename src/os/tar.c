@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
+#include <unistd.h>
 
 /* Field offsets and lengths in the header. Numbers are octal, terminated by a NUL or a space. */
 enum {
@@ -93,4 +94,12 @@ enum err tar_get_header(const uint8_t header[TAR_BLOCK_BYTES], struct tar_file *
     const bool is_plain = header[KIND_AT] == '0' || header[KIND_AT] == '\0';
     const bool has_prefix = memcmp(header + MAGIC_AT, "ustar\0", 6) == 0 && header[PREFIX_AT] != '\0';
     return is_plain && !has_prefix ? ERR_OK : ERR_INVALID;
+}
+
+enum err tar_read_header(int fd, uint64_t offset, struct tar_file *ret_file)
+{
+    uint8_t header[TAR_BLOCK_BYTES];
+    const ssize_t got = pread(fd, header, sizeof header, (off_t)offset);
+    if (got < 0) return ERR_IO;
+    return got == sizeof header ? tar_get_header(header, ret_file) : ERR_PARTIAL;
 }

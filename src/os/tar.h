@@ -22,5 +22,7 @@ uint64_t tar_padded(uint64_t bytes);
 void tar_put_header(const struct tar_file *file, uint8_t ret_header[TAR_BLOCK_BYTES]);
 /* ERR_STALE: the end of the archive. ERR_INVALID: a valid header, but not of a plain file. ERR_CORRUPT. */
 MUST_USE enum err tar_get_header(const uint8_t header[TAR_BLOCK_BYTES], struct tar_file *ret_file);
+/* The same for the header at this offset of a file. ERR_PARTIAL: the file ends first. ERR_IO, with errno. */
+MUST_USE enum err tar_read_header(int fd, uint64_t offset, struct tar_file *ret_file);
 
 #endif

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from cluster import QUIPU, clean_environment, wait_counts, wait_digests
+from support.cli import output_at, run_quipu
 from test_versions import DAY_MS, build, commit_of, listed_formats, listed_versions, release, run_on, start_earlier
 from waiting import eventually
 
@@ -92,6 +93,12 @@ def test_directory_and_backup_open_whole(cluster, tmp_path, name):
         assert read(opened) == expected
         if version >= 3:
             assert increment_once(opened, b"-in-snapshot") == increment_once(opened, b"-in-journal") == [3, 3, 1]
+
+    exports = [run_quipu("export", "--from", source, "--types", "all").stdout for source in (backup, node.data)]
+    for rows in exports:
+        imported = cluster.new("--data-dir", "none").start()
+        output_at(imported, "import", "--types", "all", stdin=rows)
+        assert read(imported) == expected
 
     node.program = QUIPU
     check(node.start())

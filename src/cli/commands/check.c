@@ -67,19 +67,25 @@ void contents_put_json(struct output *out, const struct contents *contents, cons
     json_decref(ranges);
 }
 
-int subcommand_check(const struct options *o, struct output *out)
+struct files *contents_open_directory(const struct output *out, const char *directory)
 {
-    const char *directory = o->words[0];
     struct files *files = NULL;
-    struct contents contents;
     errno = 0;
-    enum err err = files_open_read_only(directory, &files);
+    const enum err err = files_open_read_only(directory, &files);
     if (err != ERR_OK) {
         const char *reason = err == ERR_LOCKED ? "in use by a running node; stop the node first" : NULL;
         output_error(out, "%s: %s", directory, reason ? reason : errno != 0 ? strerror(errno) : err_text(err));
-        return EXIT_FAILED;
     }
-    err = inspect(files, &contents);
+    return files;
+}
+
+int subcommand_check(const struct options *o, struct output *out)
+{
+    const char *directory = o->words[0];
+    struct files *files = contents_open_directory(out, directory);
+    struct contents contents;
+    if (!files) return EXIT_FAILED;
+    const enum err err = inspect(files, &contents);
     int status = contents.journal.corrupt_count > 0 ? EXIT_FAILED : EXIT_OK;
     if (err != ERR_OK) {
         status = contents_report_error(out, directory, files, &contents, err);

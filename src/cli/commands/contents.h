@@ -6,6 +6,8 @@
 #include "cli/output.h"
 #include "server/disk/inspect.h"
 
+/* files_open_read_only. NULL after a message. */
+struct files *contents_open_directory(const struct output *out, const char *directory);
 /* Reports why inspect refused the directory. Returns 1, the exit status. */
 int contents_report_error(const struct output *out, const char *directory, const struct files *files,
                           const struct contents *contents, enum err err);

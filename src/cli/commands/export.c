@@ -6,6 +6,7 @@
 #include "cli/transfer/arguments.h"
 #include "cli/transfer/redis_status.h"
 #include "cli/transfer/row_writer.h"
+#include "cli/transfer/saved_data.h"
 #include "cli/transfer/scanner.h"
 #include "os/clock.h"
 
@@ -17,6 +18,9 @@ struct exporter {
     struct output *out;
     struct row_layout layout;
     struct options shard; /* that the scanner is connected to */
+    const struct options *options;
+    struct scanner *scanner;
+    bool has_header;
 };
 
 static bool write_row(void *context, const struct row *row)
@@ -62,12 +66,54 @@ static bool open_shard(const struct options *o, struct exporter *e, struct scann
            scanner_open(s, &(struct pipeline_target){ .server = &e->shard.node, .caller = &o->caller });
 }
 
+static void write_header(struct exporter *e)
+{
+    if (!e->has_header) row_write_header(&e->out->text, e->layout);
+    e->has_header = true;
+}
+
+static bool export_cluster(struct exporter *e)
+{
+    const struct options *o = e->options;
+    struct scanner *s = e->scanner;
+    bool selected[DATABASES] = { 0 };
+    selected[o->db] = true;
+    bool ok = find_shards(o, e->out, s);
+    for (size_t i = 0; ok && i < shard_count(o); i++) {
+        ok = open_shard(o, e, s, i) && (o->has_db || find_databases(s, selected));
+        for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(s, db);
+    }
+    if (ok) write_header(e);
+    for (size_t i = 0; ok && i < shard_count(o); i++) {
+        ok = open_shard(o, e, s, i);
+        for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_run(s, db);
+    }
+    scanner_close(s, e->out);
+    return ok;
+}
+
+static bool export_saved(void *context, const struct service *service)
+{
+    struct exporter *e = context;
+    bool ok = scanner_open(e->scanner, &(struct pipeline_target){ .local = service });
+    if (ok) write_header(e);
+    for (uint32_t db = 0; ok && db < DATABASES; db++) {
+        uint64_t with_ttl;
+        if (e->options->has_db && db != e->options->db) continue;
+        if (keyspace_count_keys(service->keyspace, db, &with_ttl) == 0) continue;
+        ok = scanner_count(e->scanner, db) && scanner_run(e->scanner, db);
+    }
+    scanner_close(e->scanner, e->out);
+    return ok;
+}
+
 int subcommand_export(const struct options *o, struct output *out)
 {
     struct transfer_arguments arguments;
     if (!transfer_arguments_parse(o, out, &arguments)) return EXIT_USAGE;
-    struct exporter e = { out, .layout = { arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format,
-                                           o->types != 0 } };
+    struct exporter e = { out,
+                          .layout = { arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format, o->types != 0 },
+                          .options = o };
     struct scanner s = { .consume = write_row,
                          .context = &e,
                          .match = arguments.match,
@@ -75,19 +121,8 @@ int subcommand_export(const struct options *o, struct output *out)
                          .reads_absolute = true,
                          .is_quipu = true,
                          .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } };
-    bool selected[DATABASES] = { 0 };
-    selected[o->db] = true;
-    bool ok = find_shards(o, out, &s);
-    for (size_t i = 0; ok && i < shard_count(o); i++) {
-        ok = open_shard(o, &e, &s, i) && (o->has_db || find_databases(&s, selected));
-        for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(&s, db);
-    }
-    if (ok) row_write_header(&out->text, e.layout);
-    for (size_t i = 0; ok && i < shard_count(o); i++) {
-        ok = open_shard(o, &e, &s, i);
-        for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_run(&s, db);
-    }
-    scanner_close(&s, out);
+    e.scanner = &s;
+    bool ok = o->flags.saved_data ? saved_data_read(out, o->flags.saved_data, export_saved, &e) : export_cluster(&e);
     for (size_t i = 0; i < s.skipped_count; i++) {
         const struct skipped *skipped = &s.skipped[i];
         if (strcmp(skipped->reason, SKIP_GONE) == 0) continue;

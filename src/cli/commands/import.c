@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* import: loads a file or a Redis database. A regular file is read twice, so that nothing is written unless all of it
- * is valid. A pipe may never end, so it is applied in batches as it arrives. */
+ * is valid. A pipe may never end, so it is applied in batches as it arrives.
+ * With --merge, the whole input is checked first, and its meters are then written from memory. */
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
 #include "cli/transfer/import_redis.h"
@@ -33,6 +34,7 @@ struct import {
     uint64_t rows, expired, zeros, unselected;
     struct input input;
     struct row_history history;
+    struct file_meters meters;
     struct loader loader;
 };
 
@@ -124,10 +126,13 @@ static bool read_pass(struct import *import)
     return ok;
 }
 
-static struct loader loader_of(const struct import *import, enum loader_mode mode)
+static struct loader loader_of(struct import *import, enum loader_mode mode)
 {
-    return (
-        struct loader){ .options = import->options, .out = import->out, .mode = mode, .sets = import->arguments.sets };
+    return (struct loader){ .options = import->options,
+                            .out = import->out,
+                            .mode = mode,
+                            .sets = import->arguments.sets,
+                            .file_meters = import->is_validated ? NULL : &import->meters };
 }
 
 /* Checks the rows against each other and against the node. */
@@ -143,6 +148,29 @@ static bool check_pass(struct import *import, enum loader_mode mode)
     return ok;
 }
 
+static bool merge_row(void *loader, const struct row *row)
+{
+    return !interruptions_pending() && loader_add(loader, row);
+}
+
+static bool merge_meters(struct import *import)
+{
+    if (!check_pass(import, LOADER_VALIDATE)) return false;
+    if (import->loader.is_offline) {
+        output_error(import->out, "cannot connect to %s; nothing was imported", import->options->node.text);
+        return false;
+    }
+    import->is_validated = true;
+    import->loader = loader_of(import, LOADER_WRITE);
+    bool ok = loader_open(&import->loader);
+    interruptions_defer();
+    for (uint32_t i = 0; ok && i < import->meters.count; i++)
+        ok = file_meter_merge(&import->meters.items[i], merge_row, &import->loader);
+    ok = loader_close(&import->loader, ok);
+    if (!ok) output_error(import->out, "the merge is incomplete; it is safe to run it again");
+    return ok;
+}
+
 static bool import_file(struct import *import)
 {
     struct stat about;
@@ -150,6 +178,7 @@ static bool import_file(struct import *import)
     const off_t start = S_ISREG(about.st_mode) ? lseek(import->fd, 0, SEEK_CUR) : -1;
     if (start >= 0 && about.st_size > start) import->size = (uint64_t)(about.st_size - start);
     if (import->arguments.is_dry_run) return check_pass(import, LOADER_DRY_RUN);
+    if (import->options->flags.merge) return merge_meters(import);
     if (start >= 0) {
         if (!(import->arguments.sets ? check_pass(import, LOADER_VALIDATE) : read_pass(import))) return false;
         if (import->rows == 0) return true;
@@ -167,28 +196,51 @@ static bool import_file(struct import *import)
 static void report(const struct import *import)
 {
     struct buffer *text = &import->out->text;
-    const char *action = import->arguments.sets ? "set" : "added";
-    const uint64_t overwritten = import->history.overwritten;
+    const char *action = import->arguments.sets && !import->options->flags.merge ? "set" : "added";
+    const uint64_t overwritten = import->history.overwritten, replays = import->loader.replays;
     if (import->out->json) {
         buffer_printf(text, "{\"%s\":%" PRIu64, action, import->rows);
         if (import->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, import->expired);
         if (import->zeros > 0) buffer_printf(text, ",\"zeros\":%" PRIu64, import->zeros);
         if (import->unselected > 0) buffer_printf(text, ",\"other_types\":%" PRIu64, import->unselected);
         if (overwritten > 0) buffer_printf(text, ",\"overwritten\":%" PRIu64, overwritten);
+        if (replays > 0) buffer_printf(text, ",\"already_added\":%" PRIu64, replays);
         buffer_text(text, import->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
     } else {
         const char *verb = import->arguments.is_dry_run ? "would be" : import->rows == 1 ? "was" : "were";
         buffer_printf(text, "%" PRIu64 " %s %s\n", import->rows, verb, action);
+        if (replays > 0) buffer_printf(text, "buckets that an earlier run had already added: %" PRIu64 "\n", replays);
         if (import->zeros > 0)
             buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", import->zeros);
         if (import->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", import->expired);
-        if (import->unselected > 0) buffer_printf(text, "skipped %" PRIu64 ": not among --types\n", import->unselected);
+        if (import->unselected > 0)
+            buffer_printf(text, "skipped %" PRIu64 ": %s\n", import->unselected,
+                          import->options->flags.merge ? "--merge imports only meters" : "not among --types");
         if (overwritten > 0) buffer_printf(text, "overwritten by a later row: %" PRIu64 "\n", overwritten);
     }
 }
 
+/* False after a message. */
+static bool check_merge_options(const struct options *o, const struct output *out)
+{
+    if (o->flags.allow_overlap && !o->flags.merge)
+        output_error(out, "--allow-overlap needs --merge");
+    else if (o->flags.merge && (o->flags.set || o->flags.skip))
+        output_error(out, "%s does not apply with --merge; to resume, repeat the merge",
+                     o->flags.set ? "--set" : "--skip");
+    else if (o->flags.merge && o->types && !data_types_have(o->types, DATA_METER))
+        output_error(out, "--merge imports only meters, but --types excludes them");
+    else
+        return true;
+    return false;
+}
+
 int subcommand_import(const struct options *o, struct output *out)
 {
+    struct options implied = *o;
+    if (o->flags.merge) implied.types = 1U << DATA_METER;
+    if (!check_merge_options(o, out)) return EXIT_USAGE;
+    o = &implied;
     struct import import = { .options = o, .out = out, .limit = UINT64_MAX };
     if (!transfer_arguments_parse(o, out, &import.arguments)) return EXIT_USAGE;
     if (import.arguments.is_redis) return import_redis(o, &import.arguments, out);
@@ -202,6 +254,7 @@ int subcommand_import(const struct options *o, struct output *out)
     import.loader = loader_of(&import, LOADER_WRITE);
     import.history = (struct row_history){ .seed = entropy_u64(), .sets = import.arguments.sets };
     const bool ok = import_file(&import);
+    file_meters_release(&import.meters);
     if (!is_stdin && import.fd >= 0) (void)close(import.fd); /* it was only read */
     if (ok)
         report(&import);

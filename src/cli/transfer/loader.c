@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "cli/ask.h"
 #include "cli/transfer/cluster_pipeline.h"
+#include "cli/transfer/lagging_members.h"
 #include "cli/transfer/type_check.h"
 #include "http/json.h"
 #include "os/text.h"
@@ -17,7 +18,7 @@
 
 static const char *past_tense(const struct loader *l)
 {
-    return l->sets ? "set" : "added";
+    return l->sets && !l->meters.merges ? "set" : "added";
 }
 
 static bool has_expiry(const struct row *row)
@@ -55,6 +56,11 @@ static void refuse(struct loader *l, struct row *row, const char *reason)
     l->refusal.count++;
     l->refused++;
     row->is_omitted = true;
+    if (row->type != DATA_METER) return;
+    if (row_table_reserve(&l->refused_meters, 1))
+        row_table_add(&l->refused_meters, file_meter_key(row))->value = 1;
+    else
+        pipeline_fail(&l->node, "%s", err_text(ERR_NOMEM));
 }
 
 /* Checks */
@@ -71,8 +77,13 @@ static bool check_batch(struct loader *l, struct row_batch *batch)
 {
     const struct row_rejecter rejecter = { refuse_after_check, l };
     if (l->mode == LOADER_WRITE && !l->sets) return true;
-    const bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, rejecter) &&
-                    meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, rejecter);
+    bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, rejecter) &&
+              meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, rejecter);
+    for (const struct row *row = batch->rows; row < batch->rows + batch->count; row++) {
+        l->has_meters |= row->type == DATA_METER;
+        if (ok && l->file_meters && row->type == DATA_METER && !file_meters_add(l->file_meters, row))
+            ok = pipeline_fail(&l->node, "%s", err_text(ERR_NOMEM));
+    }
     report_refusal(l);
     if (!ok) output_error(l->out, "%s", l->node.failure.text);
     return ok;
@@ -94,6 +105,7 @@ static const char *command_for(const struct loader *l, const struct row *row)
     };
     if (row->is_receipt) return "QUIPU.ADDRECEIPT";
     if (row_has_ids(row)) return "QUIPU.ADDIDS";
+    if (row->event_id.len > 0) return "QUIPU.RECORD";
     if (l->sets) return replacing[row->type];
     REQUIRE(!row->has_text && (row->type == DATA_COUNTER || row->type == DATA_HASH));
     return row->type == DATA_HASH ? "HINCRBY" : has_expiry(row) ? "INCREX" : "INCRBY";
@@ -132,6 +144,19 @@ static void queue_member(struct loader *l, const struct row *row)
     if (has_value && row->type != DATA_ZSET) queue_value(p, row);
 }
 
+static void queue_event(struct loader *l, const struct row *row)
+{
+    struct pipeline *p = &l->node;
+    struct bucket bucket;
+    REQUIRE(bucket_text_parse(row->field, &bucket));
+    pipeline_key_command(p, command_for(l, row), 6, row->name);
+    queue_value(p, row);
+    pipeline_bytes(p, bytes_of_text("AT"));
+    pipeline_integer(p, (int64_t)bucket_start_ms(bucket));
+    pipeline_bytes(p, bytes_of_text("ID"));
+    pipeline_bytes(p, row->event_id);
+}
+
 /* The values are still copied. */
 static void refuse_receipt(struct loader *l, struct row *row, const char *error)
 {
@@ -154,7 +179,7 @@ static void read_result(struct loader *l, struct row *row)
     else if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 && reply->element[1]->integer != row->value)
         refuse(l, row, "the value would overflow"); /* INCREX then adds 0 */
     else if (row->type == DATA_METER && reply->integer == 0 && !row_has_ids(row))
-        l->old_buckets++;
+        *(row->event_id.len > 0 ? &l->replays : &l->old_buckets) += 1;
     freeReplyObject(reply);
 }
 
@@ -193,9 +218,26 @@ static void expire_collections(struct loader *l)
     }
 }
 
+/* An id without its amount would make the meter ignore the event for good. */
+static void add_ids(struct loader *l)
+{
+    struct row *const end = l->sent.rows + l->sent.count, *row;
+    for (row = l->sent.rows; row < end; row++) {
+        if (row->is_omitted || !row_has_ids(row)) continue;
+        if (l->refused_meters.count > 0 && row_table_find(&l->refused_meters, file_meter_key(row))->value)
+            refuse_after_check(l, row, "the meter's ids need all of its buckets");
+        else
+            queue_member(l, row);
+    }
+    for (row = l->sent.rows; row < end; row++)
+        if (row_has_ids(row)) read_result(l, row);
+}
+
 static bool read_results(struct loader *l)
 {
-    for (size_t i = 0; i < l->sent.count; i++) read_result(l, &l->sent.rows[i]);
+    for (size_t i = 0; i < l->sent.count; i++)
+        if (!row_has_ids(&l->sent.rows[i])) read_result(l, &l->sent.rows[i]);
+    add_ids(l);
     expire_collections(l);
     if (!l->node.failed) return true;
     const uint64_t first = l->sent.rows[0].line, last = l->sent.rows[l->sent.count - 1].line;
@@ -221,6 +263,26 @@ static bool prepare(struct loader *l, uint32_t db)
     if (!ok) output_error(l->out, "%s", l->node.failure.text);
     l->db = db;
     return ok;
+}
+
+/* Whether no meter is refused. */
+static bool compare_meters(struct loader *l)
+{
+    const uint64_t refused = l->refused;
+    for (uint32_t i = 0; l->file_meters && i < l->file_meters->count; i++) {
+        struct file_meter *m = &l->file_meters->items[i];
+        struct row first = { .name = buffer_view(&m->name), .line = m->first.line };
+        char reason[OVERLAP_REASON_BYTES];
+        if (!prepare(l, m->first.db)) return false;
+        if (!meter_overlap_check(&l->overlap, m, reason)) {
+            output_error(l->out, "%s", l->node.failure.text);
+            return false;
+        }
+        if (reason[0]) refuse(l, &first, reason);
+        report_refusal(l);
+    }
+    if (l->file_meters && l->mode == LOADER_WRITE) file_meters_release(l->file_meters);
+    return l->refused == refused;
 }
 
 /* HTTP */
@@ -289,13 +351,16 @@ static bool send_batch(struct loader *l)
         clear(&l->filling);
         return true;
     }
+    if (!compare_meters(l)) return false;
     const struct row_batch empty = l->sent;
     l->sent = l->filling;
     l->filling = empty;
     if (l->uses_http) return complete_sent(l);
     for (size_t i = 0; i < l->sent.count; i++) {
         const struct row *row = &l->sent.rows[i];
-        if (!row->is_omitted)
+        if (row->event_id.len > 0 && !row->is_omitted)
+            queue_event(l, row);
+        else if (!row->is_omitted && !row_has_ids(row))
             (data_type_is_scalar(row->type) && !row->is_receipt ? queue_scalar : queue_member)(l, row);
         if (i % LOADER_SMALL_BATCH_ROWS == 0 && !pipeline_flush(&l->node)) break; /* lets the node start */
     }
@@ -311,7 +376,7 @@ static struct bytes keep(struct row_batch *batch, struct bytes name)
 static bool allocate(struct row_batch *batch)
 {
     batch->rows = mem_alloc_zero(BATCH_ROWS, sizeof *batch->rows);
-    return batch->rows && buffer_reserve(&batch->names, BATCH_NAME_BYTES + 2 * NAME_BYTES_MAX + TEXT_BYTES_MAX);
+    return batch->rows && buffer_reserve(&batch->names, BATCH_NAME_BYTES + 3 * NAME_BYTES_MAX + TEXT_BYTES_MAX);
 }
 
 bool loader_open(struct loader *l)
@@ -320,6 +385,9 @@ bool loader_open(struct loader *l)
         output_error(l->out, "%s", err_text(ERR_NOMEM));
         return false;
     }
+    l->overlap.node = &l->node;
+    l->overlap.merges = l->meters.merges = l->options->flags.merge;
+    l->overlap.allows_overlap = l->options->flags.allow_overlap;
     if (l->batch_rows == 0) l->batch_rows = BATCH_ROWS;
     if (connect_node(l)) return true;
     l->uses_http = l->node.needs_http;
@@ -355,6 +423,7 @@ bool loader_add(struct loader *l, const struct row *row)
     copy->name = keep(batch, row->name);
     copy->field = keep(batch, row->field);
     copy->text = keep(batch, row->text);
+    copy->event_id = keep(batch, row->event_id);
     const size_t bytes_max = l->uses_http ? HTTP_NAME_BYTES : BATCH_NAME_BYTES;
     return (batch->count < l->batch_rows && batch->names.len < bytes_max) || send_batch(l);
 }
@@ -384,13 +453,19 @@ bool loader_close(struct loader *l, bool is_complete)
     is_complete = complete_sent(l) && is_complete;
     if (is_complete) meter_check_finish(&l->meters, (struct row_rejecter){ refuse_after_check, l });
     report_refusal(l);
-    is_complete &= l->refused == 0;
-    const uint64_t old_buckets = l->mode == LOADER_DRY_RUN ? l->meters.expired : l->old_buckets;
+    is_complete = is_complete && l->refused == 0 && compare_meters(l);
+    if (is_complete && l->overlap.replaced > 0)
+        output_error(l->out, "warning: the file replaces the amounts of %" PRIu64 " meter bucket%s",
+                     l->overlap.replaced, output_plural(l->overlap.replaced));
+    if (is_complete && l->has_meters && l->mode != LOADER_VALIDATE) lagging_members_warn(&l->node, l->out);
+    const uint64_t old_buckets = l->mode == LOADER_DRY_RUN || l->meters.merges ? l->meters.expired : l->old_buckets;
     if (old_buckets > 0)
         output_error(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
                      l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
     if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
+    row_table_release(&l->refused_meters);
+    row_table_release(&l->overlap.receipts);
     mem_free(l->filling.rows);
     mem_free(l->sent.rows);
     buffer_release(&l->filling.names);

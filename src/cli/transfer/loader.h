@@ -6,13 +6,17 @@
  * which lines were applied. If the address turns out to be an HTTP proxy, plain increments go through /v1/increments.
  *
  * Before a batch replaces values, it is checked against the node (type_check.h, meter_check.h). A dry run does only
- * that, and also for increments, which the node would refuse by itself. */
+ * that, and also for increments, which the node would refuse by itself. A file's meters are also compared as a whole
+ * (meter_overlap.h): at the end of a dry run, or else with the rows of each batch.
+ *
+ * A meter's ids are written after its buckets have been acknowledged, and not at all if one was refused. */
 #ifndef QUIPU_CLI_TRANSFER_LOADER_H
 #define QUIPU_CLI_TRANSFER_LOADER_H
 
 #include "cli/options.h"
 #include "cli/output.h"
 #include "cli/transfer/meter_check.h"
+#include "cli/transfer/meter_overlap.h"
 #include "cli/transfer/pipeline.h"
 #include "cli/transfer/row.h"
 
@@ -35,7 +39,8 @@ struct loader {
     const struct output *out;
     enum loader_mode mode;
     bool sets;
-    size_t batch_rows; /* 0: the default */
+    size_t batch_rows;               /* 0: the default */
+    struct file_meters *file_meters; /* collects the meters to compare; NULL: they are not compared */
 
     struct pipeline node;
     bool uses_http, failed;
@@ -46,11 +51,15 @@ struct loader {
     uint64_t acknowledged_line, refused;
     uint64_t tolerated;   /* refused rows that do not stop the loader, so that it can name all of them */
     uint64_t old_buckets; /* of meters, which the node has dropped */
+    uint64_t replays;     /* buckets that an earlier merge has added */
     struct meter_check meters;
+    struct meter_overlap overlap;
+    struct row_table refused_meters;
+    bool has_meters;
     struct {
         const struct row *next; /* only compared */
         uint64_t count, first_line, last_line;
-        char name[128], reason[256];
+        char name[128], reason[OVERLAP_REASON_BYTES];
     } refusal; /* consecutive rows with the same error, not yet reported */
 };
 

@@ -2,12 +2,13 @@
 #include "cli/transfer/meter_check.h"
 
 #include "base/alloc.h"
+#include "cli/transfer/file_meters.h"
 #include "command/bucket_text.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#define RECORD_HINT "to add to the meter, use quipu record --file; to replace it, delete it first"
+#define RECORD_HINT "to add to the meter, use --merge or quipu record --file; to replace it, delete it first"
 
 struct bucket_row {
     struct row *row;
@@ -52,27 +53,38 @@ static bool find_dropped(const struct meter_batch *b)
     for (r = b->rows; r < b->end; r++) {
         r->is_expired = r->is_dropped && read_is_dropped(b, r->row);
         b->check->expired += r->is_expired;
+        r->row->is_omitted |= r->is_expired && b->check->merges;
     }
     return !b->node->failed;
 }
 
-/* Reads the meter's stored buckets, in time order. */
-static bool read_leaves(struct pipeline *node, struct bytes name, struct buffer *leaves)
+static bool parse_pair(redisReply *const *pair, struct buffer *leaves, struct buffer *ids)
 {
-    pipeline_key_command(node, "QUIPU.BUCKETS", 2, name);
-    pipeline_integer(node, 0);
-    redisReply *reply = pipeline_read(node);
-    bool ok = redis_reply_is_page(reply);
-    for (size_t i = 0; ok && i + 1 < reply->element[1]->elements; i += 2) {
-        redisReply *const *pair = reply->element[1]->element + i;
-        struct bucket_amount leaf = { .amount = DECIMAL_MAX };
-        ok = bucket_text_parse(redis_reply_bytes(pair[0]), &leaf.bucket) &&
-             decimal_parse(redis_reply_bytes(pair[1]), &leaf.amount) != ERR_NOT_NUMBER;
-        buffer_bytes(leaves, bytes_of(&leaf, sizeof leaf));
-    }
-    if (!ok) pipeline_reject(node, "QUIPU.BUCKETS", reply);
-    freeReplyObject(reply);
-    return ok && (!leaves->failed || pipeline_fail(node, "%s", err_text(ERR_NOMEM)));
+    const struct bytes field = redis_reply_bytes(pair[0]), value = redis_reply_bytes(pair[1]);
+    struct bucket_amount leaf = { .amount = DECIMAL_MAX };
+    if (!bucket_text_parse(field, &leaf.bucket)) return ids && file_ids_parse(field, value, ids);
+    const bool ok = decimal_parse(value, &leaf.amount) != ERR_NOT_NUMBER;
+    buffer_bytes(leaves, bytes_of(&leaf, sizeof leaf));
+    return ok;
+}
+
+bool meter_check_read(struct pipeline *node, struct bytes name, struct buffer *leaves, struct buffer *ids)
+{
+    redisReply *page = NULL;
+    bool ok;
+    do {
+        pipeline_key_command(node, "QUIPU.BUCKETS", ids ? 3 : 2, name);
+        pipeline_bytes(node, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
+        if (ids) pipeline_bytes(node, bytes_of_text("WITHIDS"));
+        freeReplyObject(page);
+        page = pipeline_read(node);
+        ok = redis_reply_is_page(page);
+        for (size_t i = 0; ok && i + 1 < page->element[1]->elements; i += 2)
+            ok = parse_pair(page->element[1]->element + i, leaves, ids);
+    } while (ok && !redis_reply_is_last_page(page));
+    if (!ok) pipeline_reject(node, "QUIPU.BUCKETS", page);
+    freeReplyObject(page);
+    return ok && (!(leaves->failed || (ids && ids->failed)) || pipeline_fail(node, "%s", err_text(ERR_NOMEM)));
 }
 
 /* Buckets that the meter has merged */
@@ -139,7 +151,7 @@ static void check_bucket(const struct meter_batch *b, const struct bucket_row *r
 static bool check_meter(const struct meter_batch *b, const struct bucket_row *begin, const struct bucket_row *end)
 {
     struct buffer stored = { 0 };
-    const bool ok = read_leaves(b->node, begin->row->name, &stored);
+    const bool ok = meter_check_read(b->node, begin->row->name, &stored, NULL);
     struct leaves leaves = { .next = (const void *)stored.ptr };
     leaves.end = stored.len > 0 ? leaves.next + stored.len / sizeof *leaves.next : leaves.next;
     for (const struct bucket_amount *leaf = leaves.next; leaf != leaves.end; leaf++) {
@@ -177,7 +189,7 @@ bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *
     }
     qsort(b.rows, (size_t)(b.end - b.rows), sizeof *b.rows, by_meter_and_time);
     bool ok = find_dropped(&b);
-    for (const struct bucket_row *begin = b.rows, *end = begin; ok && begin < b.end; begin = end) {
+    for (const struct bucket_row *begin = b.rows, *end = begin; ok && !m->merges && begin < b.end; begin = end) {
         while (end < b.end && bytes_equal(end->row->name, begin->row->name)) end++;
         ok = begin->row->line == 0 || check_meter(&b, begin, end); /* a meter from a server replaces the whole key */
     }

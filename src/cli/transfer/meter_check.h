@@ -14,6 +14,7 @@
 #include "node/meters.h"
 
 struct meter_check {
+    bool merges;      /* the buckets are added, so only (3) applies, and those rows are omitted */
     uint64_t expired; /* by (3) */
     struct {
         bool is_open;
@@ -28,6 +29,9 @@ struct meter_check {
  * failed. */
 MUST_USE bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *rows, size_t count,
                                struct row_rejecter rejecter);
+/* Appends a struct bucket_amount for each bucket of the node's meter, in time order, and unless `ids` is NULL, a struct
+ * stored_id for each id. False if the connection has failed. */
+MUST_USE bool meter_check_read(struct pipeline *node, struct bytes name, struct buffer *leaves, struct buffer *ids);
 /* After the last batch. */
 void meter_check_finish(struct meter_check *m, struct row_rejecter rejecter);
 

@@ -6,6 +6,7 @@
 #include "cli/shard_set.h"
 #include "http/json.h"
 #include "os/clock.h"
+#include "resp/session.h"
 
 #include <stdarg.h>
 #include <uv.h>
@@ -96,12 +97,27 @@ void pipeline_key_command(struct pipeline *p, const char *name, size_t arguments
     pipeline_bytes(p, key);
 }
 
+/* Runs the queued commands to their end, and passes the replies to the reader. */
+static bool run_queued(struct pipeline *p)
+{
+    struct buffer replies = { 0 };
+    struct session_result result = { 0 };
+    for (size_t used = 0; !p->failed && (used < p->queued.len || result.wait); used += result.consumed) {
+        resp_session_feed(p->local, bytes_of(p->queued.ptr + used, p->queued.len - used), &replies, &result);
+        if (result.close || redisReaderFeed(p->reader, (const char *)replies.ptr, replies.len) != REDIS_OK)
+            pipeline_fail(p, "%s", err_text(ERR_NOMEM));
+        buffer_clear(&replies);
+    }
+    buffer_release(&replies);
+    return !p->failed;
+}
+
 static bool send_queued(struct pipeline *p)
 {
     if (p->queued.failed) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
     if (p->failed || p->queued.len == 0) return !p->failed;
     p->sent_ms = clock_ms();
-    p->failed = client_stream_send(p->stream, buffer_view(&p->queued)) != ERR_OK;
+    p->failed = p->local ? !run_queued(p) : client_stream_send(p->stream, buffer_view(&p->queued)) != ERR_OK;
     buffer_clear(&p->queued);
     return !p->failed;
 }
@@ -125,6 +141,7 @@ static redisReply *read_within(struct pipeline *p, uint32_t timeout_ms)
     while (redisReaderGetReply(p->reader, &reply) == REDIS_OK) {
         struct bytes received;
         if (reply) return reply;
+        REQUIRE(!p->local);
         p->failed = client_stream_receive(p->stream, timeout_ms, &received) != ERR_OK;
         if (p->failed || redisReaderFeed(p->reader, (const char *)received.ptr, received.len) != REDIS_OK) break;
     }
@@ -274,8 +291,18 @@ static bool open_once(struct pipeline *p, const struct pipeline_target *target)
     return pipeline_expect_integer(p, "DBSIZE", &keys);
 }
 
+static bool open_local(struct pipeline *p, const struct service *service)
+{
+    static const struct peer_info peer = { .id = 1 };
+    *p = (struct pipeline){ .server = "the saved data",
+                            .local = resp_session_new(service, &peer),
+                            .reader = redisReaderCreate() };
+    return (p->local && p->reader) || pipeline_fail(p, "%s", err_text(ERR_NOMEM));
+}
+
 bool pipeline_open(struct pipeline *p, const struct pipeline_target *target)
 {
+    if (target->local) return open_local(p, target->local);
     const uint64_t until_ms = clock_ms() + CLIENT_TIMEOUT_MS;
     while (!open_once(p, target) && p->is_loading && clock_ms() < until_ms) {
         pipeline_close(p);
@@ -305,6 +332,7 @@ bool pipeline_open_shards(struct pipeline *p, const struct options *cluster, uin
 static void close_connection(struct pipeline *p)
 {
     client_stream_close(p->stream);
+    resp_session_free(p->local);
     if (p->reader) redisReaderFree(p->reader);
     buffer_release(&p->queued);
 }

@@ -15,17 +15,22 @@
 
 #define REDIS_INTEGER_BYTES_MAX 20
 
+struct resp_session;
+struct service;
+
 struct pipeline_target {
     const struct endpoint *server;
     const struct caller *caller; /* TLS, and the credentials for a node */
     struct bytes user, password; /* the credentials for Redis */
     uint32_t reply_timeout_ms;   /* 0: 30 s */
     const char *login_hint;      /* how to supply credentials; NULL for a node */
+    const struct service *local; /* in place of all the above: data in this process (saved_data.h) */
 };
 
 struct pipeline {
     const char *server;
     struct client_stream *stream;
+    struct resp_session *local; /* in place of the stream */
     redisReader *reader;
     struct buffer queued;
     uint64_t sent_ms;

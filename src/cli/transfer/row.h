@@ -18,6 +18,7 @@ struct row {
     struct bytes name, field; /* the field is that of a hash, the member of a set, or a meter's bucket or ids */
     int64_t value;
     struct bytes text;             /* the value if it is not an integer; of a HyperLogLog, its string in Redis */
+    struct bytes event_id;         /* unless empty, a meter's bucket is added, as an event with this id */
     int64_t expires_at_ms, ttl_ms; /* 0: not given; at most one is */
     uint64_t line;                 /* the line where the row ends, or its item number; 0 for a row from a server */
     uint32_t db;

@@ -198,16 +198,6 @@ static void bucket_list_free(void *state)
     mem_free(list);
 }
 
-/* How many of the leading ids share a field of the reply. */
-static size_t ids_in_field(const struct stored_id *ids, size_t count)
-{
-    size_t length = 1;
-    while (length < count && length < IMPORT_IDS_MAX && ids[length].period.resolution == ids->period.resolution &&
-           ids[length].period.number == ids->period.number)
-        length++;
-    return length;
-}
-
 static size_t count_id_fields(const struct id_page *page)
 {
     const struct stored_id *ids = (void *)page->ids.ptr;

@@ -2,6 +2,7 @@
 #include "server/disk/files.h"
 
 #include "base/alloc.h"
+#include "os/tar.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -25,8 +26,15 @@
 #define MAGIC_ZFS 0x2fc12fc1u
 #define MAGIC_BCACHEFS 0xca451a4eu
 
+struct backup_member {
+    struct tar_file file;
+    uint64_t start;
+};
+
 struct files {
-    int directory, lock; /* lock: -1 if a read-only open found no lock file */
+    int directory, lock;   /* lock: -1 if a read-only open found no lock file. Both are -1 for a backup */
+    int backup;            /* its descriptor */
+    struct buffer members; /* of the backup: struct backup_member */
     bool is_read_only;
     atomic_int last_error;
 };
@@ -35,6 +43,7 @@ struct storage_file {
     struct files *files;
     int fd;         /* -1: writes are discarded */
     uint64_t bytes; /* its length */
+    uint64_t start; /* its offset in a backup */
 };
 
 /* For a failure that errno describes. Returns -1. */
@@ -138,11 +147,32 @@ enum err files_open_read_only(const char *path, struct files **ret_files)
     return files_new(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), true, ret_files);
 }
 
+enum err files_open_backup(int fd, uint64_t offset, struct files **ret_files)
+{
+    struct files *f = mem_alloc(sizeof *f);
+    if (!f) return ERR_NOMEM;
+    *f = (struct files){ .directory = -1, .lock = -1, .backup = fd, .is_read_only = true };
+    struct backup_member member;
+    enum err err;
+    while ((err = tar_read_header(fd, offset, &member.file)) == ERR_OK) {
+        member.start = offset + TAR_BLOCK_BYTES;
+        offset = member.start + tar_padded(member.file.bytes);
+        if (strlen(member.file.name) < STORAGE_NAME_MAX) buffer_bytes(&f->members, bytes_of(&member, sizeof member));
+    }
+    if (err == ERR_STALE) err = buffer_end(&f->members);
+    if (err == ERR_OK)
+        *ret_files = f;
+    else
+        files_close(f);
+    return err == ERR_INVALID ? ERR_CORRUPT : err;
+}
+
 void files_close(struct files *f)
 {
     if (!f) return;
     if (f->lock >= 0) close(f->lock);
-    close(f->directory);
+    if (f->directory >= 0) close(f->directory);
+    buffer_release(&f->members);
     mem_free(f);
 }
 
@@ -235,7 +265,7 @@ static enum err file_new(struct files *f, int fd, uint64_t bytes, struct storage
 {
     struct storage_file *file = mem_alloc(sizeof *file);
     if (!file) return ERR_NOMEM;
-    *file = (struct storage_file){ f, fd, bytes };
+    *file = (struct storage_file){ f, fd, bytes, 0 };
     *ret_file = file;
     return ERR_OK;
 }
@@ -307,8 +337,9 @@ static enum err files_open_file(void *disk, const char *name, struct storage_fil
 
 static enum err files_read(struct storage_file *file, uint64_t offset, uint8_t *into, uint64_t len)
 {
+    const int fd = file->start > 0 ? file->files->backup : file->fd;
     for (uint64_t done = 0; done < len;) {
-        ssize_t n = pread(file->fd, into + done, (size_t)(len - done), (off_t)(offset + done));
+        ssize_t n = pread(fd, into + done, (size_t)(len - done), (off_t)(file->start + offset + done));
         if (n < 0 && errno == EINTR) continue;
         if (n < 0) return files_fail_hard(file->files, errno);
         if (n == 0) return files_fail_hard(file->files, ENODATA);
@@ -361,6 +392,32 @@ static enum err files_remove(void *disk, const char *name)
     struct files *f = disk;
     if (unlinkat(f->directory, name, 0) != 0) return files_fail(f, errno);
     return sync_directory(f);
+}
+
+/* A backup in place of the directory */
+
+static enum err backup_list(void *disk, storage_name_visitor *visitor, void *context)
+{
+    const struct files *f = disk;
+    const struct backup_member *members = (const void *)f->members.ptr;
+    for (size_t i = 0; i < f->members.len / sizeof *members; i++)
+        visitor(context, members[i].file.name, members[i].file.bytes);
+    return ERR_OK;
+}
+
+static enum err backup_open_file(void *disk, const char *name, struct storage_file **ret_file, uint64_t *ret_bytes)
+{
+    struct files *f = disk;
+    const struct backup_member *members = (const void *)f->members.ptr;
+    for (size_t i = 0; i < f->members.len / sizeof *members; i++) {
+        if (strcmp(name, members[i].file.name) != 0) continue;
+        const enum err err = file_new(f, -1, members[i].file.bytes, ret_file);
+        if (err != ERR_OK) return err;
+        (*ret_file)->start = members[i].start;
+        *ret_bytes = members[i].file.bytes;
+        return ERR_OK;
+    }
+    return ERR_NOT_FOUND;
 }
 
 /* No-op writes for read-only mode */
@@ -424,7 +481,10 @@ struct storage files_storage_read_only(struct files *f)
         .rename = noop_rename,
         .remove = noop_remove,
     };
-    return (struct storage){ &ops, f };
+    static const struct storage_ops backup_ops = { backup_list,      noop_create, backup_open_file,
+                                                   files_read,       noop_write,  noop_sync,
+                                                   files_close_file, noop_rename, noop_remove };
+    return (struct storage){ f->directory < 0 ? &backup_ops : &ops, f };
 }
 
 int files_descriptor(const struct files *f, const char *name, uint64_t *ret_bytes)

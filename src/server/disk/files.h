@@ -22,6 +22,9 @@ struct files;
 MUST_USE enum err files_open(const char *path, struct files **ret_files);
 /* Opens an existing directory that no node is using, without changing it. Only for files_storage_read_only. */
 MUST_USE enum err files_open_read_only(const char *path, struct files **ret_files);
+/* The same for the backup that starts at this offset of a file. The caller keeps the descriptor open. ERR_PARTIAL: it
+ * is truncated. ERR_CORRUPT: it is not a tar archive. ERR_IO, ERR_NOMEM. */
+MUST_USE enum err files_open_backup(int fd, uint64_t offset, struct files **ret_files);
 /* Releases the lock. Close all files first. NULL is fine. */
 void files_close(struct files *f);
 struct storage files_storage(struct files *f);

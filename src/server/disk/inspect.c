@@ -66,14 +66,13 @@ enum err inspect_identity(struct files *files, struct contents *ret_contents)
     return err == ERR_EXISTS ? ERR_OK : err;
 }
 
-enum err inspect(struct files *files, struct contents *ret_contents)
+enum err inspect_node(struct files *files, struct stats *stats, struct contents *ret_contents, struct node **ret_node)
 {
-    struct stats stats = { 0 };
     struct node *node = NULL;
     struct actions actions = { 0 };
     enum err err = inspect_identity(files, ret_contents);
     if (err != ERR_OK) return err;
-    err = make_node(ret_contents, &stats, &node);
+    err = make_node(ret_contents, stats, &node);
     if (err == ERR_OK) err = read_journal(files, node_recover, node, &ret_contents->journal);
     if (err == ERR_OK) err = node_start(node, clock_ms(), clock_wall_us() / 1000, &actions);
     const struct view *view = NULL;
@@ -85,6 +84,18 @@ enum err inspect(struct files *files, struct contents *ret_contents)
     }
     view_drop(view);
     actions_release(&actions);
+    if (err == ERR_OK)
+        *ret_node = node;
+    else
+        node_free(node);
+    return err;
+}
+
+enum err inspect(struct files *files, struct contents *ret_contents)
+{
+    struct stats stats = { 0 };
+    struct node *node = NULL;
+    const enum err err = inspect_node(files, &stats, ret_contents, &node);
     node_free(node);
     return err;
 }

@@ -9,6 +9,9 @@
 
 #define INSPECT_TEXT_BYTES 256
 
+struct node;
+struct stats;
+
 struct contents {
     uint64_t counters;
     char cluster_id[CLUSTER_BYTES_MAX]; /* node/cluster_id.h; empty if it is not recorded */
@@ -22,6 +25,9 @@ struct contents {
 /* Errors as for journal_open, with their location in ret_contents->journal. ERR_NOT_FOUND: there is no journal. Needs
  * as much memory as the node would. */
 MUST_USE enum err inspect(struct files *files, struct contents *ret_contents);
+/* The same, and passes on the recovered node, for node_free. Nothing steps it, so it contacts no peer. */
+MUST_USE enum err inspect_node(struct files *files, struct stats *stats, struct contents *ret_contents,
+                               struct node **ret_node);
 /* Sets only cluster_id, cluster and slots, and reads no further than the record that has them. */
 MUST_USE enum err inspect_identity(struct files *files, struct contents *ret_contents);
 
