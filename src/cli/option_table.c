@@ -51,7 +51,7 @@ const struct option_row option_table[] = {
     { "import", "--merge", NULL, FIELD(flags.merge), NEEDS_FILE,
       "add the file's meters to the events recorded since their deletion; safe to repeat" },
     { "import", "--allow-overlap", NULL, FIELD(flags.allow_overlap), NEEDS_FILE,
-      "with --merge, also add amounts that the meter seems to contain already" },
+      "let a merge add amounts that the meter seems to contain already" },
     { "import", "--format", "FORMAT", FIELD(flags.format), ONLY_ONCE | NEEDS_FILE,
       "jsonl, csv or tsv (default: detect); only tsv has the escapes \\\\ and \\xHH" },
     { "import", "--encoding", "NAME", FIELD(flags.encoding), ONLY_ONCE | NEEDS_FILE,
