@@ -52,6 +52,7 @@ struct change {
     struct bytes text;          /* of SET with VALUE_TEXT, and of SPLICE */
     struct buffer *text_before; /* unless NULL, an earlier value that is not an integer is appended to it */
     bool saturate;              /* ADD stops at a bound that it would cross, instead of being rejected */
+    bool forces_id;             /* keyspace_add_once may exceed the memory limit for ids */
     enum ttl_change ttl;
     uint64_t at_ms;          /* TTL_CHANGE_AT: a Unix time; TTL_CHANGE_AFTER: a duration */
     uint32_t conditions;     /* if these fail, nothing changes */

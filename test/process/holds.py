@@ -1,28 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Calls packaging/scripts/holds.lua, as it is or with a test's clock and crashes."""
+"""Calls packaging/scripts/holds.lua: as it is, with a test's clock and crashes, or as release 0.5.0 had it."""
 import json
+import subprocess
 from decimal import Decimal
 from typing import NamedTuple
 
 from cluster import ROOT
+from programs import missing, needs
 
 SCRIPT = ROOT / "packaging" / "scripts" / "holds.lua"
 SOURCE = SCRIPT.read_text()
+RELEASE = "3787f9277eec1893d5ad14b00cc7116d183bffd2"  # 0.5.0
 
 # Replaces TIME, and keeps only the first `keep[key]` writes of each key, as a crash can. The options are the last ARGV.
 HARNESS = """
 local real, options, writes, crashed = redis, cjson.decode(ARGV[#ARGV]), {}, {}
 local ARGV = {unpack(ARGV, 1, #ARGV - 1)}
 local WRITES = {HINCRBY = 1, HSET = 1, HSETNX = 1, PEXPIRE = 1, ZADD = 1, ZREM = 1, INCREX = 1}
-local redis = {sha1hex = real.sha1hex, error_reply = real.error_reply, call = function(command, key, ...)
+local function call(command, key, ...)
   if command == 'TIME' then return {math.floor(options.now_ms / 1000), options.now_ms % 1000 * 1000} end
   if WRITES[command] and options.keep[key] and select(3, ...) ~= 'LBOUND' then
     writes[key] = (writes[key] or 0) + 1
-    if writes[key] > options.keep[key] and command == 'INCREX' then return end
+    if writes[key] > options.keep[key] and command == 'INCREX' then return {} end
     if writes[key] == options.keep[key] + 1 then crashed[key] = real.call('COPY', key, key .. ':kept') end
   end
   return real.call(command, key, ...)
-end}
+end
+local redis = {sha1hex = real.sha1hex, error_reply = real.error_reply, acl_check_cmd = real.acl_check_cmd, call = call,
+  pcall = call}
 local reply = (function() SOURCE end)()
 for key, has_copy in pairs(crashed) do
   real.call('DEL', key)
@@ -30,6 +35,20 @@ for key, has_copy in pairs(crashed) do
 end
 return reply
 """
+
+
+def released_source():
+    """A shallow clone has to fetch the commit."""
+    git = [needs("git"), "-c", f"safe.directory={ROOT}", "-C", ROOT]
+    show = [*git, "show", f"{RELEASE}:{SCRIPT.relative_to(ROOT)}"]
+    if subprocess.run(show, capture_output=True).returncode != 0:
+        if subprocess.run([*git, "fetch", "--depth=1", "origin", RELEASE], capture_output=True).returncode != 0:
+            missing(f"this folder is not a git clone with commit {RELEASE}")
+    return subprocess.check_output(show, text=True)
+
+
+def in_harness(source):
+    return HARNESS.replace("SOURCE", with_lasting_cache(source))
 
 
 def with_lasting_cache(source):
@@ -70,7 +89,7 @@ class Holds:
 
     def __init__(self, node, level="local", clock=None, source=None):
         self.client, self.clock = connect(node, level), clock
-        source = source or (HARNESS.replace("SOURCE", with_lasting_cache(SOURCE)) if clock else SOURCE)
+        source = source or (in_harness(SOURCE) if clock else SOURCE)
         self.script = self.client.register_script(source)
 
     def run(self, keys, arguments, keep={}):

@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 import redis
 
-from holds import HARNESS, SOURCE, Clock, Holds, keys_of
+from holds import HARNESS, SOURCE, Clock, Holds, in_harness, keys_of, released_source
 from sharding import start_shards
 from waiting import eventually
 
@@ -72,6 +72,7 @@ def test_steps_and_their_retries_may_arrive_in_any_order(holds):
     (("reserve", 5, MINUTE, 10), (A, "reserve", 6, MINUTE, 10), "r was used to reserve 5, not 6"),
     (("settle", "0.50"), (A, "settle", 1), "r was used to settle 0.5, not 1"),
     (("topup", 5), (A, "topup", 6), "r was used to topup 5, not 6"),
+    (("refund", 0), (A, "refund", 1), "r was used to refund 0, not 1"),
     (("topup", 5), (A, "settle", 5), "r was used to topup"),
     (("reserve", 5, MINUTE, 10), (A, "topup", 5), "r was used to reserve"),
     (("reserve", 5, MINUTE, 10), (["next-month"], "settle", 5), "r was used with other budgets"),
@@ -109,7 +110,83 @@ def test_late_replays_count_once(cluster):
     assert holds.step("r", A, "settle", 3) == "settled"
     holds.client.delete("pay")  # as after a day
     assert holds.step("pay", A, "topup", "10.0") == "credited"
+    holds.client.delete("pay")
+    with pytest.raises(redis.ResponseError, match="^IDREUSED pay was used to topup 10, not 11"):
+        holds.step("pay", A, "topup", 11)
     assert holds.status("a") == (3, 0, 7)
+
+
+def test_refund_counts_once_and_cannot_exceed_what_was_spent(holds):
+    holds.step("pay", A, "topup", 10)
+    holds.step("r", A, "settle", "2.5")
+    with pytest.raises(redis.ResponseError, match="cannot refund 3, since budget 1 has spent only 2.5"):
+        holds.step("r", A, "refund", 3)
+    for name, amount in [("r", 2), ("pay", "0.5")] * 2:
+        assert holds.step(name, A, "refund", amount) == "refunded"
+    assert holds.status("a") == (0, 0, 10)
+    holds.client.delete("a:sums")
+    assert holds.step("r", A, "refund", 2) == "refunded"
+    assert holds.status("a") == (0, 0, 10)
+
+
+@pytest.mark.parametrize("step, spent", [(("settle", 3), 3), (("release",), 0)])
+def test_later_steps_find_the_further_budgets_of_a_reservation(holds, step, spent):
+    holds.step("r", BOTH, "reserve", 4, MINUTE, 10, 10)
+    with pytest.raises(redis.ResponseError, match="other budgets"):
+        holds.step("r", ["b"], *step)
+    assert holds.step("r", A, "renew", 2 * MINUTE) == "held"
+    holds.clock.now_ms += MINUTE
+    assert holds.status("b").held == 4
+    assert holds.step("r", A, *step) == holds.step("r", BOTH, *step)
+    assert holds.status("a")[:2] == holds.status("b")[:2] == (spent, 0)
+
+
+def test_budget_of_the_released_script_keeps_its_balance_and_ids(node, holds):
+    released = Holds(node, clock=holds.clock, source=in_harness(released_source()))
+    for number in range(250):
+        released.step(f"pay{number}", A, "topup", number % 3)
+    released.step("settled", A, "settle", 9)
+    released.step("open", BOTH, "reserve", 5, MINUTE, 0, 5)
+    holds.client.delete("pay7")  # as after a day
+    assert holds.run(keys_of(A), ["balance", ""]) == ["9", "5", "235", "0"]
+    with pytest.raises(redis.ResponseError, match="^IDREUSED pay7 was used to topup 1, not 2"):
+        holds.step("pay7", A, "topup", 2)
+    assert holds.step("pay7", A, "topup", 1) == "credited"
+    assert holds.step("open", BOTH, "settle", 1) == released.step("open", BOTH, "settle", 1) == "settled"
+    assert holds.status("a") == released.status("a") == (10, 0, 239)
+    assert holds.step("open", A, "refund", 1) == "refunded"
+    assert (holds.status("a"), released.status("a")) == ((9, 0, 240), (10, 0, 240))
+    released.step("last", A, "topup", 1)
+    assert holds.run(keys_of(A), ["balance", ""]) == ["9", "0", "241", "0"]
+
+
+def fill_ids(client):
+    client.eval("for i = 1, 40000 do redis.pcall('INCREX', 'filler', 'ID', i) end", 0)
+
+
+def fill_keys(client):
+    with pytest.raises(redis.ResponseError, match="maxmemory"):
+        for number in itertools.count():
+            client.set(f"filler:{number}", "x" * 50_000)
+    client.eval("#!lua flags=allow-oom\nfor i = 1, 10 do redis.call('SET', i, string.rep('x', 50000)) end", 0)
+
+
+@pytest.mark.parametrize("flags, fill", [(("--id-memory", 1 << 20), fill_ids), (("--max-memory", 16 << 20), fill_keys)],
+                         ids=["ids", "keys"])
+def test_full_node_refuses_new_holds_and_ends_granted_ones(cluster, flags, fill):
+    holds = Holds(cluster.start(1, "--data-dir", "none", *flags)[0])
+    holds.step("pay", A, "topup", 10)
+    for request in "settled", "released":
+        assert holds.step(request, BOTH, "reserve", 2, 10 * MINUTE, 0, 10) == "held"
+    fill(holds.client)
+    for step in ("reserve", 1, MINUTE, 0), ("settle", 1):
+        with pytest.raises(redis.ResponseError, match="maxmemory|no room for more ids"):
+            holds.step("new", A, *step)
+    assert holds.step("settled", BOTH, "reserve", 2, 10 * MINUTE, 0, 10) == "held"
+    assert holds.step("settled", BOTH, "renew", 20 * MINUTE) == "held"
+    assert [holds.step("settled", BOTH, "settle", 3) for _ in range(2)] == ["settled"] * 2
+    assert holds.step("released", BOTH, "release") == "released"
+    assert holds.status("a") == holds.status("b", 10) == (3, 0, 7)
 
 
 def test_bad_arguments_are_refused_before_any_write(node):
@@ -125,6 +202,7 @@ def test_bad_arguments_are_refused_before_any_write(node):
         (keys + keys_of(A), ["settle", 1], "a:spent is given twice"),
         (["r" * 256, *keys[1:]], ["settle", 1], "256 bytes"),
         (keys, ["reserve", 1, 1], "one cap for each budget"), (keys, ["settle"], "settle COST"),
+        (keys, ["refund", -1], "amount must not be negative"), (keys_of(BOTH), ["balance", 1], "takes one budget"),
         (keys, ["release", 1], "must be: release"), (keys, ["settle", "-0.1"], "cost must not be negative"),
         (keys, ["reserve", -1, 1, 1], "amount must not be negative"), (keys, ["reserve", 1, 1, "x"], "the cap must"),
         (keys + keys_of(["text"]), ["settle", 1], 'text:spent holds "much"'),
@@ -161,8 +239,8 @@ def test_amounts_are_exact(holds):
             assert holds.status("b").available == balance, text
 
 
-def test_cost_does_not_grow_with_the_holds(node):
-    """Counts the entries that a step reads, which unlike its time does not depend on the machine."""
+def counting_holds(node):
+    """A step also returns the number of entries that it read, which unlike its time does not depend on the machine."""
     counting = """local real, read = redis, 0
         local redis = {sha1hex = real.sha1hex, error_reply = real.error_reply, call = function(command, ...)
             local reply = real.call(command, ...)
@@ -170,7 +248,25 @@ def test_cost_does_not_grow_with_the_holds(node):
             return reply
         end}
         return {(function() SOURCE end)()[1], read}"""
-    holds = Holds(node, clock=Clock(), source=counting.replace("SOURCE", HARNESS.replace("SOURCE", SOURCE)))
+    return Holds(node, clock=Clock(), source=counting.replace("SOURCE", HARNESS.replace("SOURCE", SOURCE)))
+
+
+def test_cost_does_not_grow_with_the_credits(node):
+    holds = counting_holds(node)
+    holds.client.zadd("a:entries", {f"1 pay{n}": "inf" for n in range(5000)})
+    Holds(node, source=released_source()).status("a")
+    assert holds.run(keys_of(A), ["balance", 0])[1] <= 1
+    assert holds.step("first", A, "topup", 1) == ["credited", 5000]
+    for number in range(20):
+        holds.clock.now_ms += 60 * MINUTE
+        holds.client.hincrby("a:sums", "version")  # as a concurrent step on another node does
+        for step in ("reserve", 1, MINUTE, 0), ("settle", 1), ("refund", 1):
+            assert holds.step(f"r{number}", A, *step)[1] <= 6
+        assert holds.step(f"payment{number}", A, "topup", 1)[1] <= 2
+
+
+def test_cost_does_not_grow_with_the_holds(node):
+    holds = counting_holds(node)
     holds.client.zadd("a:entries", {f"1 open{n}": holds.clock.now_ms + MINUTE for n in range(5000)})
     assert holds.step("first", A, "reserve", 1, MINUTE, 6000) == ["held", 5000]
     for number in range(20):
@@ -186,16 +282,19 @@ def test_cost_does_not_grow_with_the_holds(node):
 @pytest.mark.parametrize("step, before, after", [
     (("reserve", 5, MINUTE, 100), (0, 1, 99), (0, 6, 94)),
     (("topup", 5), (0, 1, 99), (0, 1, 104)),
+    (("refund", 2), (2, 1, 97), (0, 1, 99)),
     (("release",), (0, 6, 94), (0, 1, 99)),
     (("settle", 3), (0, 6, 94), (3, 1, 96)),
-], ids=["reserve", "topup", "release", "settle"])
+], ids=["reserve", "topup", "refund", "release", "settle"])
 def test_crash_keeps_any_part_of_a_step(holds, step, before, after, ended):
     """Until the retry, other clients see no more than before or after the step. The retry completes it."""
-    for number, counts in enumerate(itertools.product(range(3), range(3), range(3), range(4))):
+    for number, counts in enumerate(itertools.product(range(4), range(3), range(3), range(5))):
         budget, request = [f"b{number}"], f"r{number}"
         holds.step(f"open{number}", budget, "reserve", 1, MINUTE, 100)
         if step[0] in ("release", "settle"):
             holds.step(request, budget, "reserve", 5, MINUTE, 100)
+        if step[0] == "refund":
+            holds.step(request, budget, "settle", 2)
         for other in range(ended):
             holds.step(f"ended{number}:{other}", budget, "reserve", 20, 1, 100)
         holds.clock.now_ms += 1

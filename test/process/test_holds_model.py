@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Random steps of the holds script on both sides of partitions, compared with what the application was told."""
+"""Random steps of the holds script on both sides of partitions, compared with what the application was told.
+
+Some steps use the script of release 0.5.0."""
 import os
 import random
 from dataclasses import dataclass
@@ -7,9 +9,10 @@ from decimal import Decimal
 from typing import Optional
 
 import pytest
+import redis
 
 from cluster import Cluster, wait_mesh
-from holds import Clock, Holds, amount_below
+from holds import Clock, Holds, amount_below, in_harness, keys_of, released_source
 from support.hosts import cut, start_hosts  # noqa: F401 (fixture)
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually
@@ -28,6 +31,7 @@ class Request:
     cost: Decimal
     expires_ms: int = 0
     closed_by: Optional[str] = None
+    refunded: Decimal = Decimal(0)
 
     def send(self, holds, name):
         arguments = {"reserve": (self.amount, TTL_MS, *[CAP] * len(self.budgets)), "renew": (TTL_MS,), "release": (),
@@ -37,10 +41,18 @@ class Request:
         if name in ("release", "settle") and self.closed_by != "settle":
             self.closed_by = name
 
+    def refund(self, holds):
+        """A side that lacks the cost may refuse."""
+        try:
+            assert holds.step(self.id, self.budgets, "refund", self.cost / 2) == "refunded"
+            self.refunded = self.cost / 2
+        except redis.ResponseError as error:
+            assert "cannot refund" in str(error)
+
 
 def expected_status(budget, requests, topups, now_ms):
     requests = [request for request in requests if budget in request.budgets]
-    spent = sum(request.cost for request in requests if request.closed_by == "settle")
+    spent = sum(request.cost - request.refunded for request in requests if request.closed_by == "settle")
     held = sum(request.amount for request in requests if not request.closed_by and request.expires_ms > now_ms)
     return spent, held, CAP + sum(topups.values()) - spent - held
 
@@ -79,25 +91,37 @@ def test_one_side_replaces_holds_without_changing_their_number(start_hosts):  # 
 def test_steps_on_both_sides_of_a_partition_merge(start_hosts, seed):  # noqa: F811
     rng, clock, requests, topups = random.Random(seed), Clock(), [], {}
     nodes, sides = start_sides(start_hosts, clock)
+    released = [Holds(node, clock=clock, source=in_harness(released_source())) for node in nodes]
+    for holds in released:
+        holds.status("a")
+
+    def any_script(side):
+        return released[sides.index(side)] if rng.random() < 0.2 else side
 
     def act(holds):
         clock.now_ms += rng.randrange(1, 40)
-        if rng.random() < 0.1:
-            name = f"pay{rng.randrange(len(topups) + 1)}"
-            holds.step(name, ["a", "b"], "topup", topups.setdefault(name, amount_below(rng, 10)))
+        settled = [request for request in requests if request.closed_by == "settle"]
+        if rng.random() < 0.15:
+            name = f"pay{rng.randrange(max(0, len(topups) - 2), len(topups) + 1)}"
+            any_script(holds).step(name, ["a", "b"], "topup", topups.setdefault(name, amount_below(rng, 10)))
+        elif rng.random() < 0.15 and settled:
+            rng.choice(settled[-4:]).refund(holds)
         elif rng.random() < 0.4 or not requests:
             budgets = rng.choice([["a"], ["b"], ["a", "b"]])
             requests.append(Request(f"r{len(requests)}", budgets, amount_below(rng, 100), amount_below(rng, 2)))
-            requests[-1].send(holds, "reserve")
+            requests[-1].send(any_script(holds), "reserve")
         else:
             request, name = rng.choice(requests[-12:]), rng.choice(["reserve", "renew", "release", "settle", "settle"])
             for side in sides if rng.random() < 0.4 else [holds]:
-                request.send(side, name)
+                request.send(any_script(side), name)
 
     def is_as_expected():
         for holds in sides:
             for budget in "a", "b":
-                assert holds.status(budget, CAP) == expected_status(budget, requests, topups, clock.now_ms)
+                expected = expected_status(budget, requests, topups, clock.now_ms)
+                assert tuple(map(Decimal, holds.run(keys_of([budget]), ["balance", CAP]))) == (*expected, CAP)
+                assert holds.status(budget, CAP) == expected
+                assert any_script(holds).status(budget, CAP)[1:] == expected[1:]
         return True
 
     for length in rng.sample([2, 4, 8, 16, 40, 100], 6):
@@ -114,4 +138,5 @@ def test_steps_on_both_sides_of_a_partition_merge(start_hosts, seed):  # noqa: F
         eventually(is_as_expected, 15)
     clock.now_ms += TTL_MS
     assert is_as_expected()
+    assert any(request.refunded for request in requests)
     assert sum(node.metric("quipu_duplicates_corrected_total") for node in nodes) > 0

@@ -352,7 +352,9 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
     const struct counter_name key = { hash, name };
     uint32_t ref = 0;
     spinlock_take(&s->lock);
-    enum err err = receipt_reserve(k, s, key, id, decimal_make(change->amount, change->fraction), &ref);
+    const decimal amount = decimal_make(change->amount, change->fraction);
+    enum err err = receipt_reserve(k, s, key, id, amount, &ref);
+    if (err == ERR_IDS_FULL && change->forces_id) err = receipt_force(k, key, id, amount, &ref);
     if (err == ERR_OK) {
         err = change_locked(k, hash, name, change, ret_changed);
         receipt_conclude(k, s, key, ref, ret_changed->done && ret_changed->after.exists);

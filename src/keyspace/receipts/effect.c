@@ -223,6 +223,17 @@ enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct coun
     return err;
 }
 
+enum err receipt_force(struct keyspace *k, struct counter_name name, struct request_id id, decimal amount,
+                       uint32_t *ret_ref)
+{
+    const struct receipt_data data = { .id = id, .delta = decimal_whole(amount), .fraction = decimal_fraction(amount) };
+    if (!keyspace_in_section() && !keyspace_may_grow(k, 0)) return ERR_NOMEM;
+    spinlock_take(&k->receipts->lock);
+    const enum err err = receipts_add_pending(k->receipts, name, &data, ret_ref);
+    spinlock_give(&k->receipts->lock);
+    return err;
+}
+
 enum err receipt_reserve_event(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
                                uint32_t *ret_ref)
 {

@@ -55,8 +55,11 @@ struct event_copies event_copies_find(const struct open_key *o, const struct eve
  * receipt_look_up does, or with ERR_IDS_FULL or ERR_NOMEM. */
 MUST_USE enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct counter_name name,
                                   struct request_id id, decimal amount, uint32_t *ret_ref);
-/* The same for the leaf of an event that its meter is to remember. An earlier attempt makes it a replay only while
- * that counts. With is_stored the meter has the event, and it always fails. */
+/* After ERR_IDS_FULL from that, under the same lock of the stripe: reserves the receipt anyway. ERR_NOMEM. */
+MUST_USE enum err receipt_force(struct keyspace *k, struct counter_name name, struct request_id id, decimal amount,
+                                uint32_t *ret_ref);
+/* As receipt_reserve, for the leaf of an event that its meter is to remember. An earlier attempt makes it a replay only
+ * while that counts. With is_stored the meter has the event, and it always fails. */
 MUST_USE enum err receipt_reserve_event(const struct open_key *o, struct counter_name name,
                                         const struct event_attempt *event, uint32_t *ret_ref);
 /* The same for the witness of a replay, which has two items. ERR_EXISTS if the replay needs none, because its first

@@ -93,6 +93,8 @@ static bool option_read(struct resp_session *s, const struct request *q, struct 
         ++*index;
     } else if (arg_is(word, "saturate") && !increx->saturates) {
         increx->saturates = true;
+    } else if (arg_is(word, "force") && !increx->change.forces_id) {
+        increx->change.forces_id = true;
     } else if (arg_is(word, "enx") && !increx->only_new && increx->expiry.option != EXPIRY_PERSIST) {
         increx->only_new = true;
     } else if (increx->expiry.option != EXPIRY_NONE || arg_is(word, "keepttl") ||
@@ -117,6 +119,10 @@ static bool increx_read(struct resp_session *s, const struct request *q, struct 
     if (increx->has_id && (increx->saturates || !id_is_valid(increx->id))) {
         reply_error(&s->reply,
                     increx->saturates ? "ERR ID cannot be combined with SATURATE" : "ERR an id has 1 to 255 bytes");
+        return false;
+    }
+    if (change->forces_id && !increx->has_id) {
+        reply_error(&s->reply, "ERR FORCE requires an ID");
         return false;
     }
     change->saturate = increx->saturates;
