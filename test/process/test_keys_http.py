@@ -277,3 +277,19 @@ def test_command_line_watch(filled):
             finally:
                 process.kill()
             assert process.stdout.read() == b""
+
+
+@pytest.mark.parametrize("route", ["keys", "counters"])
+def test_bounded_increment_says_whether_it_was_rejected(cluster, route):
+    http = cluster.new("--data-dir", "none").start().http
+
+    def increment(headers={}, **body):
+        result = http.post(f"/v1/{route}/credit/increment", body, **headers).json
+        return result.get("rejected"), result.get("retry_after_ms")
+
+    assert [increment(), increment(delta=-2, lower=0), increment(delta=0, upper=1)] == [
+        (None, None), (True, None), (False, None)]
+    assert increment(delta=5, upper=2, saturate=True, ttl_ms=600_000) == (False, None)
+    is_rejected, retry_after_ms = increment(upper=2, saturate=True)
+    assert is_rejected is True and 0 < retry_after_ms <= 600_000
+    assert [increment({"Idempotency-Key": "x"}, delta=-2, lower=0) for _ in range(2)] == [(False, None)] * 2

@@ -182,3 +182,13 @@ struct change request_body_to_change(const struct request_body *args)
         .ttl_conditions = args->only_new ? IF_NO_TTL : 0,
     };
 }
+
+void rejection_write(struct exchange *x, const struct changed *changed)
+{
+    struct buffer *body = &x->answer->body;
+    buffer_text(body, changed->is_rejected ? ",\"rejected\":true" : ",\"rejected\":false");
+    if (!changed->is_rejected || changed->after.expires_ms == 0) return;
+    const uint64_t now_ms = x->service->ops->wall_us(x->service->server) / 1000;
+    const uint64_t expires_ms = changed->after.expires_ms < INT64_MAX ? changed->after.expires_ms : INT64_MAX;
+    buffer_printf(body, ",\"retry_after_ms\":%" PRIu64, expires_ms > now_ms ? expires_ms - now_ms : 0);
+}

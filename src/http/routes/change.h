@@ -49,4 +49,7 @@ bool exchange_read_body(struct exchange *x, uint32_t allowed, struct request_bod
 /* Applies a CHANGE_DELETE to the key in the path, and answers. */
 void delete_key(struct exchange *x, const struct change *change, const char *detail_missing);
 
+/* Writes the members that tell whether a bound has rejected an increment, and when its key expires. */
+void rejection_write(struct exchange *x, const struct changed *changed);
+
 #endif

@@ -147,6 +147,7 @@ static enum fault increment(struct exchange *x, struct request_body *args, struc
     counter_write(body, name, &changed.after);
     buffer_text(body, ",\"applied\":");
     buffer_decimal(body, changed.applied);
+    if (args->given & (MEMBER_LOWER | MEMBER_UPPER)) rejection_write(x, &changed);
     if (id->use != ID_NONE) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
     buffer_u8(body, '}');
     return FAULT_NONE;

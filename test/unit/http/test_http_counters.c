@@ -61,17 +61,18 @@ static void test_counter_expires_after_its_ttl(void **state)
 static void test_increment_stays_within_its_bounds(void **state)
 {
     (void)state;
-    static const char expected[] = "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":0}\n";
+    static const char expected[] =
+        "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":0,\"rejected\":true}\n";
     struct world w;
     world_init(&w);
     ask(&w, INCREMENT, "{\"delta\":9,\"upper\":10}",
-        "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":9}\n");
+        "200 {\"name\":\"a\",\"value\":9,\"value_string\":\"9\",\"applied\":9,\"rejected\":false}\n");
     ask(&w, INCREMENT, "{\"delta\":2,\"upper\":10}", expected);
     ask(&w, INCREMENT, "{\"delta\":-10,\"lower\":0}", expected);
     ask(&w, INCREMENT, "{\"delta\":2,\"upper\":10,\"saturate\":true}",
-        "200 {\"name\":\"a\",\"value\":10,\"value_string\":\"10\",\"applied\":1}\n");
+        "200 {\"name\":\"a\",\"value\":10,\"value_string\":\"10\",\"applied\":1,\"rejected\":false}\n");
     ask(&w, INCREMENT, "{\"delta\":-99,\"lower\":-5,\"saturate\":true}",
-        "200 {\"name\":\"a\",\"value\":-5,\"value_string\":\"-5\",\"applied\":-15}\n");
+        "200 {\"name\":\"a\",\"value\":-5,\"value_string\":\"-5\",\"applied\":-15,\"rejected\":false}\n");
     /* A 64-bit overflow is an error, unlike a bound that the client gave. */
     ask(&w, INCREMENT, "{\"delta\":-9223372036854775807,\"upper\":5}",
         PROBLEM("out-of-range", "The value would overflow", "409",
@@ -79,8 +80,8 @@ static void test_increment_stays_within_its_bounds(void **state)
     ask(&w, "POST /v1/increments",
         "[{\"name\":\"b\",\"delta\":5,\"upper\":4},{\"name\":\"b\",\"delta\":5,\"upper\":4,\"saturate\":true},"
         "{\"name\":\"a\",\"delta\":-9223372036854775807,\"upper\":5}]",
-        "200 {\"results\":[{\"name\":\"b\",\"value\":0,\"value_string\":\"0\",\"applied\":0},"
-        "{\"name\":\"b\",\"value\":4,\"value_string\":\"4\",\"applied\":4},"
+        "200 {\"results\":[{\"name\":\"b\",\"value\":0,\"value_string\":\"0\",\"applied\":0,\"rejected\":true},"
+        "{\"name\":\"b\",\"value\":4,\"value_string\":\"4\",\"applied\":4,\"rejected\":false},"
         "{\"name\":\"a\",\"error\":\"The value would overflow\"}]}\n");
     world_release(&w);
 }
