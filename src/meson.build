@@ -84,7 +84,9 @@ dashboard = custom_target('dashboard', input: ['../tools/embed_page.py', 'http/r
     '@OUTPUT@'], depend_files: '../tools/embed.py')
 http = static_library('http', http_sources, openapi, dashboard, include_directories: root,
   dependencies: [jansson, llhttp], link_with: command)
-resp = static_library('resp', resp_sources, include_directories: root, c_args: allocator_args,
+holds = custom_target('holds', input: ['../tools/embed.py', '../packaging/scripts/holds.lua'], output: 'holds.c',
+  command: [find_program('python3'), '@INPUT0@', 'resp/commands/budgets.h', 'holds_script', '@INPUT1@', '@OUTPUT@'])
+resp = static_library('resp', resp_sources, holds, include_directories: root, c_args: allocator_args,
   dependencies: [lua, gnutls], link_with: command)
 shell_args = ['-D_GNU_SOURCE', '-DQUIPU_VERSION="@0@"'.format(meson.project_version())]
 os = static_library('os', os_sources, include_directories: root, c_args: shell_args, dependencies: libuv,

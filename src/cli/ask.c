@@ -42,6 +42,7 @@ static void report_status(const struct output *out, const struct question *q, co
 /* False after a message, or after setting a flag of the question. */
 static bool has_status(const struct output *out, const struct question *q, const struct answer *answer, unsigned wanted)
 {
+    if (q->status) *q->status = answer->status;
     if (answer->status == wanted) return true;
     if (q->missing && answer->status == 404)
         *q->missing = true;

@@ -43,6 +43,11 @@ const struct option_row option_table[] = {
     { "usage", "--complete", NULL, FIELD(flags.complete), ONLY_ONCE, "wait until the sums are final, or exit with 1" },
     { "usage", "--timeout", "DURATION", FIELD(flags.timeout), ONLY_ONCE, "how long --complete waits (default: 60s)" },
 
+    { "budget", "--cap", "LIST", FIELD(flags.cap), ONLY_ONCE,
+      "what each budget has besides its top-ups (default: 0, or for get the latest)" },
+    { "budget", "--consistency", "LEVEL", FIELD(flags.consistency), ONLY_ONCE,
+      "strict (default), exact, fresh or local" },
+
     { "import", "--dry-run", NULL, FIELD(flags.dry_run), 0,
       "check the rows, also against the node, but write nothing" },
     { "import", "--match", "PATTERN", FIELD(flags.match), ONLY_ONCE, "only keys that match this glob pattern" },

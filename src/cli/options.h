@@ -28,6 +28,8 @@ struct option_flags {
     bool dry_run, complete, set, single_shard;
     const char *saved_data; /* export --from */
     bool merge, allow_overlap;
+    /* budget */
+    const char *cap, *consistency;
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;
     bool keep;

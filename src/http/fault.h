@@ -12,6 +12,7 @@
     X(MALFORMED, 400, "malformed-request", "The request is not well-formed HTTP")                                      \
     X(INVALID, 400, "invalid-argument", "Invalid argument")                                                            \
     X(UNAUTHENTICATED, 401, "unauthenticated", "A user name and password are required")                                \
+    X(NO_CREDIT, 402, "budget-exceeded", "A budget has too little available")                                          \
     X(FORBIDDEN, 403, "forbidden", "Permission denied")                                                                \
     X(HOST, 403, "unknown-host", "The Host header is not allowed")                                                     \
     X(ORIGIN, 403, "unknown-origin", "The Origin header is not allowed")                                               \
@@ -23,6 +24,7 @@
     X(NOT_NUMBER, 409, "wrong-type", "The value is not a number, or the result would not be")                          \
     X(VALUE_LARGE, 413, "body-too-large", "A value has at most 512 KiB")                                               \
     X(CONFLICT, 409, "conflict", "The request conflicts with the state of the cluster")                                \
+    X(NOT_HELD, 409, "not-held", "The hold has ended")                                                                 \
     X(NO_DATA, 409, "no-data-directory", "The node has no data directory")                                             \
     X(LENGTH, 411, "length-required", "A body is required")                                                            \
     X(PRECONDITION, 412, "precondition-failed", "The condition in If-Match or If-None-Match is false")                 \

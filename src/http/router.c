@@ -36,6 +36,7 @@ static void probe_root(struct exchange *x)
 
 /* Each command checks the right that it needs. */
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
+#define BUDGET_STEP .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_WRITE
 
 static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
@@ -88,6 +89,14 @@ static const struct route routes[] = {
       .write_right = RIGHT_WRITE },
     { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters, .has_db = true, .needs_data = true,
       .query = "match, from, to, step, tz, round, limit, cursor", .read_right = RIGHT_READ },
+    { "/v1/budgets/{}/reserve", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
+    { "/v1/budgets/{}/settle", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
+    { "/v1/budgets/{}/renew", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
+    { "/v1/budgets/{}/release", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
+    { "/v1/budgets/{}/topup", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
+    { "/v1/budgets/{}/refund", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
+    { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget_get, .runs_commands = true, .has_db = true, .query = "cap",
+      .read_right = RIGHT_READ },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
       .repeats = true, .read_right = RIGHT_READ },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,

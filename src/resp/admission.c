@@ -4,6 +4,7 @@
 #include "command/memory.h"
 #include "resp/call.h"
 #include "resp/claims.h"
+#include "resp/commands/budgets.h"
 #include "resp/consistency.h"
 #include "resp/cost.h"
 #include "resp/locking.h"
@@ -46,20 +47,22 @@ static enum data_use data_use_of(struct resp_session *s, const struct request *q
 enum request_verdict request_admit(struct resp_session *s, const struct request *q, const struct command *c)
 {
     const struct claimant claimant = { q, c, command_may_replace(c) };
-    const bool is_exec = c->traits & TRAIT_RUNS_QUEUE;
+    const bool is_exec = c->traits & TRAIT_RUNS_QUEUE, is_budget = c->handler == quipu_budget;
     struct request_profile profile = {
-        .level = s->consistency,
+        .level = is_budget ? budget_level(q, c) : s->consistency,
         .use = data_use_of(s, q, c),
         .writes = is_exec ? transaction_writes(s) : command_may_write(c),
         .is_queued = s->transaction && !is_exec && transaction_length(s) >= 0,
         .is_followed = q->end < s->input_bytes,
-        .list_keys = is_exec ? NULL : claimant_list_keys,
+        .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };
-    /* Scripts and EXEC take their locks in their atomic section, and check the claims under them. */
-    if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT)) profile.locks = request_locks(s, q, c);
+    /* Scripts, budgets and EXEC take their locks in their atomic section, and check the claims under them. */
+    if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT) && !is_budget)
+        profile.locks = request_locks(s, q, c);
     /* DEL works key by key, so the keyspace cannot admit it as a whole. */
     if (c->handler == keys_del && command_is_capped(&s->context)) profile.cost = request_cost(s, q);
+    s->may_defer |= profile.level != CONSISTENCY_LOCAL; /* the next command has to end this one's turn and reply */
     const enum request_verdict verdict = command_admit(&s->context, &profile);
     if (verdict == ADMIT_WAIT) {
         session_note_call(s, c);

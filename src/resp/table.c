@@ -4,6 +4,7 @@
 #include "resp/table.h"
 
 #include "resp/commands/algebra.h"
+#include "resp/commands/budgets.h"
 #include "resp/commands/hyperloglog.h"
 #include "resp/commands/meters.h"
 #include "resp/commands/sets.h"
@@ -41,6 +42,30 @@
 #define PAIRS .key_first = 1, .key_last = -1, .key_step = 2
 #define STORES(more) .flags = COMMAND_WRITE | COMMAND_DENYOOM | (more), .traits = TRAIT_STORES_RESULT
 #define CHILDREN(list) .children = (list), .children_count = sizeof(list) / sizeof(list)[0]
+
+/* A step is a script with its own consistency level, so it cannot be part of another script or of a transaction. */
+#define BUDGET_STEP(access)                                                                                            \
+    .flags = (access) | COMMAND_NOSCRIPT | COMMAND_NO_MULTI, .key_first = 2, .key_last = 2, .key_step = 1,             \
+    .handler = quipu_budget
+
+static const struct command budget_children[] = {
+    { NAME("get"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
+      ABOUT("0.6.0", "budget", "Returns what is spent, held and available, and the cap.") },
+    { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
+      ABOUT("0.6.0", "budget", "Lists the subcommands.") },
+    { NAME("refund"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
+      ABOUT("0.6.0", "budget", "Takes back a cost.") },
+    { NAME("release"), NEEDS(WRITE), .arity = -4, BUDGET_STEP(COMMAND_WRITE),
+      ABOUT("0.6.0", "budget", "Ends a hold without a cost.") },
+    { NAME("renew"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE),
+      ABOUT("0.6.0", "budget", "Extends a hold.") },
+    { NAME("reserve"), NEEDS(WRITE), .arity = -6, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
+      ABOUT("0.6.0", "budget", "Holds an amount if it is available.") },
+    { NAME("settle"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE),
+      ABOUT("0.6.0", "budget", "Ends a hold and counts the cost.") },
+    { NAME("topup"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
+      ABOUT("0.6.0", "budget", "Adds credit.") },
+};
 
 static const struct command client_children[] = {
     { NAME("getname"), NEEDS(READ), .arity = 2, .flags = ANYTIME | COMMAND_NOSCRIPT, .categories = CATEGORY_CONNECTION,
@@ -405,6 +430,8 @@ static const struct command commands[] = {
       ABOUT("0.5.0", "generic", "For import: loads a recent id, before the key's value.") },
     { NAME("quipu.buckets"), NEEDS(READ), .arity = -3, .flags = COMMAND_READONLY, ONE_KEY, .handler = quipu_buckets,
       ABOUT("0.4.0", "meter", "Returns the finest retained buckets of a meter, and optionally its ids.") },
+    { NAME("quipu.budget"), .arity = -2, CHILDREN(budget_children),
+      ABOUT("0.6.0", "budget", "Reserves, settles and credits amounts on budgets.") },
     { NAME("quipu.cluster"), NEEDS(READ), .arity = 1, .flags = ANYTIME, .handler = quipu_cluster,
       ABOUT("0.1.0", "server", "Shows the members of the cluster as this node sees them.") },
     { NAME("quipu.consistency"), NEEDS(READ), .arity = -1, .flags = ANYTIME | COMMAND_NOSCRIPT | COMMAND_NO_MULTI,

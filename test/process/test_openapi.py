@@ -39,6 +39,14 @@ WRITES = (
     ("POST", "/v1/keys/z/members/m/increment", {"type": "zset"}),
     ("DELETE", "/v1/keys/z/members/m", None),
 )
+BUDGET_STEPS = {
+    "topup": {"id": "pay", "amount": 5},
+    "reserve": {"id": "r", "amount": 1, "ttl_ms": 600_000},
+    "renew": {"id": "r", "ttl_ms": 600_000},
+    "release": {"id": "r"},
+    "settle": {"id": "r", "amount": 1},
+    "refund": {"id": "back", "amount": 1},
+}
 
 # Orders between a node's last commit and its end; test_an_order_answers_with_what_came_of_it plays them.
 UNSEEN = {("DELETE", "/v1/cluster/members/{node}", 503), ("POST", "/v1/cluster/leave", 503)}
@@ -124,6 +132,23 @@ def ask_redis_writes(http: Http, status: int) -> None:
     assert http.post("/v1/redis/multi-exec", [["INCR", "r"]]).status == status
 
 
+def ask_budget_steps(http: Http, query: str, **headers: str) -> list[int]:
+    return [http.post(f"/v1/budgets/b/{step}?{query}", body, **headers).status for step, body in BUDGET_STEPS.items()]
+
+
+def ask_about_budgets(http: Http) -> None:
+    assert ask_budget_steps(http, "db=9") == [200] * 6
+    assert ask_budget_steps(http, "db=16") == [400] * 6
+    assert ask_budget_steps(http, "db=9", If_Match="*") == [412] * 6
+    assert http("PUT", "/v1/keys/b:sums?db=10", {"value": 1}).status == 200
+    assert ask_budget_steps(http, "db=10") == [409] * 6
+    assert [http.get(f"/v1/budgets/b?db={db}").status for db in (9, 10, 16)] == [200, 409, 400]
+    for step, body in BUDGET_STEPS.items():
+        other = {"amount": 0} if "amount" in body else {"budgets": [{"name": "c"}]}
+        assert http.post(f"/v1/budgets/b/{step}?db=9", {**body, **other}).status == 422
+    assert http.post("/v1/budgets/empty/reserve", BUDGET_STEPS["reserve"]).status == 402
+
+
 def ask_what_is_there(node: Node, http: Http) -> None:
     ask_all(http, 200)
     ask_all(http, 200, "?ack=0")
@@ -132,6 +157,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
     ask_about_hashes(http)
     ask_about_keys(http)
     ask_about_meters(http)
+    ask_about_budgets(http)
     ask_for_redis_commands(http)
     for path, field in (("/v1/counters/a/increment", "delta"), ("/increment", "increment_count")):
         assert [http.post(path, {field: n}, Idempotency_Key="x").status for n in (1, 1, 2)] == [200, 200, 422]
@@ -191,11 +217,16 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
     wait_mesh([node, gone])
     gone.kill()
     eventually(lambda: node.members()[gone.id]["state"] == "down", 10)
+    assert ask_budget_steps(http, "") + [http.get("/v1/budgets/b").status] == [503] * 7
+    for step in "topup", "reserve":
+        assert http.post(f"/v1/budgets/b/{step}?consistency=local", BUDGET_STEPS[step]).status == 200
+    assert http.post("/v1/budgets/b/settle?consistency=local", {"id": "cost", "amount": 1}).status == 200
     powered.fail_nth("ENOSPC+", "write", 1)
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(node.new_http(30).post, "/increment", {})
         eventually(lambda: node.log_lines("writes are refused"), 5)
         ask_all(http, 507)
+        assert ask_budget_steps(http, "consistency=local") == [507] * 6
         ask_redis_writes(http, 507)
         assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 507
         powered.mend()

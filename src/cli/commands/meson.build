@@ -2,6 +2,7 @@
 cli_sources += files(
   'backup.c',
   'bench.c',
+  'budget.c',
   'check.c',
   'cluster.c',
   'contributions.c',

@@ -2,6 +2,7 @@
 http_sources += files(
   'ack.c',
   'backup.c',
+  'budgets.c',
   'change.c',
   'cluster.c',
   'counters.c',

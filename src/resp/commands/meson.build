@@ -3,6 +3,7 @@ resp_sources += files(
   'admin.c',
   'algebra.c',
   'assign.c',
+  'budgets.c',
   'client.c',
   'commands.c',
   'config.c',

@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define COMMAND_STATS_MAX 256u /* subcommands included */
+#define COMMAND_STATS_MAX 320u /* subcommands included */
 #define TIMING_SAMPLE_PERIOD 64u
 #define SCRIPT_CODES_MAX 128u
 #define SCRIPT_CODE_BYTES_MAX 31u

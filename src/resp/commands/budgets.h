@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* budgets: QUIPU.BUDGET, which turns a budget's name and an id into the keys of packaging/scripts/holds.lua, and runs
+ * that script. The script has all the rules, and checks the amounts. */
+#ifndef QUIPU_RESP_COMMANDS_BUDGETS_H
+#define QUIPU_RESP_COMMANDS_BUDGETS_H
+
+#include "resp/handler.h"
+
+extern const struct bytes holds_script;
+
+/* The handler of every subcommand but HELP. */
+command_handler quipu_budget;
+/* The level of a call, whatever that of its connection: `strict`, unless its CONSISTENCY option names another. */
+enum consistency budget_level(const struct request *q, const struct command *c);
+
+#endif
