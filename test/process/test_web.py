@@ -13,6 +13,7 @@ from npm_clients import node_js
 from programs import needs_npm
 from power import PoweredNode
 from sharding import start_shards
+from support.levels import wait_strict
 from test_cli_options import NAMES, PATTERNS
 from test_tokens import quipu
 from test_top import repeat
@@ -81,6 +82,24 @@ def test_page_names_its_shard_and_links_to_the_others(cluster, browser):
     browser.sees("belongs to another shard", "#create")
     shards[2].nodes[0].kill()
     browser.sees("10922-16383 (unreachable)", "#shards")
+
+
+def test_budget_is_one_row_with_its_balance(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    client = node.redis()
+    for words in ("TOPUP acme pay 100", "RESERVE acme r1 5 600000 BUDGET month CAP 50", "SETTLE acme r1 3.75",
+                  "RESERVE acme r2 20 600000 BUDGET month CAP 50"):
+        client.execute_command("QUIPU.BUDGET", *words.split())
+    client.zadd("contest:entries", {"ann": 1})
+    browser.open(node)
+    browser.sees("76.25", row("acme"))
+    browser.sees("26.25", row("month"))
+    assert sorted(listed(browser)) == ["acme", "contest:entries", "month"]
+    browser.press("month")
+    browser.sees("Spent3.75Held20Available26.25With a cap of 50", "tr.detail")
+    browser.misses("Delete", "tr.detail button")
+    client.execute_command("QUIPU.BUDGET", "RELEASE", "acme", "r2")
+    browser.sees("Held0Available46.25", "tr.detail")
 
 
 def test_page_follows_what_others_count(cluster, browser):

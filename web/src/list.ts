@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* list: the table of keys, with its search and pages. The controls change the view, and the view drives the table. */
+import { Budgets } from './budgets';
 import { Catalog, isPattern } from './catalog';
 import { arrange, at, setText, tell } from './dom';
 import { TYPE_NAMES, type Key } from './key';
@@ -27,6 +28,7 @@ const menus = {
 const body = at('list').querySelector('tbody') as Element;
 
 let catalog: Catalog;
+let budgets: Budgets;
 let searched = ''; // identifies the catalog's search
 let rows = new Map<Key, Row>();
 let first = 0; // index of the page's first key
@@ -69,28 +71,37 @@ function coverageText(isLastPage: boolean): string {
   ].join(' ').trim();
 }
 
+/** A budget takes the place of its first key. */
+function rowKeyOf(key: Key): Key {
+  const budget = budgets.of(key);
+  return budget ? catalog.find(budget.sums) : key;
+}
+
 /** A key that the URL names comes first if it is not on the page. */
 function showRows(page: Key[]): void {
   const named = openKey();
-  const open = named && catalog.find(named);
+  const open = named && rowKeyOf(catalog.find(named));
   const keys = open && !page.includes(open) ? [open, ...page] : page;
   for (const [key, row] of rows) if (!keys.includes(key)) row.update(undefined, false);
   rows = new Map(keys.map((key) => [key, rows.get(key) ?? new Row(key, (opens) => toggle(key, opens))]));
   if (!isPaused) catalog.watch(open ? [...new Set([open, ...keys])] : keys);
   const place = (): void => arrange(body, [...rows.values()].flatMap((row) => row.elements));
   place();
-  rows.forEach((row, key) => row.update(catalog.figuresOf(key), key === open));
+  rows.forEach((row, key) => row.update(catalog.figuresOf(key), key === open, budgets.of(key)));
   place();
-  if (!isPaused) rows.forEach((row) => void row.refreshMonth());
+  if (isPaused) return;
+  rows.forEach((row) => void row.refreshMonth());
+  budgets.refresh(keys);
 }
 
 function render(holdsOrder = isInUse()): void {
-  const keys = catalog.ranked().slice(0, ROWS_MAX);
+  const keys = [...new Set(catalog.ranked().map(rowKeyOf))].slice(0, ROWS_MAX);
   const total = catalog.matched > ROWS_MAX ? catalog.matched : keys.length;
   const lastPage = Math.max(1, Math.ceil(keys.length / PAGE));
   first = (Math.min(Math.max(1, parseInt(view.page) || 1), lastPage) - 1) * PAGE;
   const page = keys.slice(first, first + PAGE);
-  const held = holdsOrder ? [...rows.keys()].filter((key) => key.exists || page.includes(key)) : [];
+  const before = [...new Set([...rows.keys()].map(rowKeyOf))];
+  const held = holdsOrder ? before.filter((key) => key.exists || page.includes(key)) : [];
   showRows([...new Set([...held, ...page])].slice(0, Math.max(PAGE, held.length)));
   const prefixes = catalog.prefixes ?? countPrefixes(catalog.search.filter, keys);
   showPrefixes(catalog.search.filter, prefixes, (filter) => changeView({ ...NEW_SEARCH, filter }));
@@ -116,6 +127,7 @@ function showView(): void {
   if (id !== searched) {
     if (searched) catalog.stop();
     selectDatabase(menus.db.value);
+    budgets = new Budgets();
     // The first answers may reorder the rows under the pointer, or the order of an unfinished search would stay.
     let answers = 0;
     catalog = new Catalog(search, () => render(++answers > 2 && isInUse()));
