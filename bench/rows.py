@@ -5,6 +5,7 @@ Defaults: one node, async durability, 50 connections, pipelines of 64, and --cou
 import math
 
 from bad_link import BadLink
+from budgets import Reservations
 from cloud import CLOUD_ROWS
 from meters import METER_ROWS
 from request_log import RequestLog
@@ -98,6 +99,7 @@ ROWS: list[Workload] = [
     Visitors("pfadd-large", "PFADD, sketches of 100,000 elements, sync", SYNC, elements=100_000),
     Ids("ids", "INCREX with an id (Redis: script), sync", SYNC),
     Ids("ids-steady", "a steady stream of ids that expire after 1 s", Config(id_window_s=1)),
+    Reservations("budget-history", "a reservation after 100,000 top-ups; target: 1.2 times that after one"),
     Http("http", "HTTP increment, one key"),
     HttpScript("http-script", "limiter script over HTTP beside RESP (target: 1.5)", script=LIMITER),
     Visibility("visibility", "replication delay, 3 idle nodes", CLUSTER),

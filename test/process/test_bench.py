@@ -53,6 +53,12 @@ def test_shards_row_compares_with_an_unsharded_node():
     assert len(re.findall(r"/ unsharded \| -?\d", result.stdout)) == 4, result.stdout
 
 
+def test_budget_row_compares_with_a_new_budget():
+    result = bench("budget-history")
+    assert result.returncode == 0, result.stderr
+    assert re.search(r"\| CPU / after one top-up \| \d", result.stdout), result.stdout
+
+
 def test_error_replies_fail_the_row_and_later_rows_still_run():
     result = bench("get", "memory", "--rival", "Broken=redis-server --rename-command GET gone")
     assert result.returncode == 1 and "unknown command" in result.stderr and "not measured: get\n" in result.stderr
