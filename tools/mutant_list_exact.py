@@ -103,11 +103,13 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
 )) + tuple(Mutant(*fields, scenario="SIM-41l") for fields in (
     ("older_release_gets_unsynced", "a peer without the option gets no unsynced entries", UNSYNCED,
      "keyspace_unsynced_commit(n->keyspace) == 0;", "keyspace_unsynced_commit(n->keyspace) < UINT64_MAX;"),
-)) + tuple(Mutant(*fields, often=("POWER", "SYNC_STALLS")) for fields in (
+)) + tuple(Mutant(*fields, scenario="SIM-41m") for fields in (
     ("release_before_marker", "the boot marker is on disk before an entry is sent unsynced", MARKER,
      "n->boot_marker->append <= n->commits.synced;", "n->boot_marker->append <= n->commits.written;"),
+)) + tuple(Mutant(*fields, scenario="SIM-41n") for fields in (
     ("forwarded_block_not_announced", "a node also announces the unsynced entries that it forwards",
      "src/node/replication/send_scheduler.c", "            unsynced_announce(n, l, s->replica, s->from);\n", ""),
+)) + tuple(Mutant(*fields, often=("POWER", "SYNC_STALLS")) for fields in (
     ("published_counts_as_durable", "a commit that is published early is not reported as durable", COMMIT,
      "        commit_offer(n, c);\n",
      "        replicas_raise_durable(n->replicas, n->own, c->seq_to);\n        commit_offer(n, c);\n"),

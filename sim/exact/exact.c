@@ -170,12 +170,9 @@ static void check_survivors(struct exact *e, bool is_after_blackout)
     linearizability_check_survivors(&e->history, is_after_blackout);
 }
 
-/* All nodes lose power at once. Their disks are unevenly slow, so that each can be the only one with a write. */
-static void blackout(struct exact *e)
+static void cut_all_power(struct exact *e)
 {
     struct sim *s = e->sim;
-    for (uint32_t node = 0; node < s->options.nodes; node++) sim_slow_disk(s, node, sim_random(s, 2) * 30);
-    serve(e, 50 + sim_random(s, 100));
     for (uint32_t node = 0; node < s->options.nodes; node++) {
         linearizability_fault_begins(&e->history, node);
         sim_power_cut(s, node);
@@ -190,6 +187,15 @@ static void blackout(struct exact *e)
     }
     sim_run_ms(s, RECONNECT_MS);
     serve(e, 1);
+}
+
+/* All nodes lose power at once. Their disks are unevenly slow, so that each can be the only one with a write. */
+static void blackout(struct exact *e)
+{
+    for (uint32_t node = 0; node < e->sim->options.nodes; node++)
+        sim_slow_disk(e->sim, node, sim_random(e->sim, 2) * 30);
+    serve(e, 50 + sim_random(e->sim, 100));
+    cut_all_power(e);
 }
 
 static void inject_one(struct exact *e)
@@ -521,6 +527,51 @@ void scenario_exact_replica_ids(uint64_t seed, struct tally *tally)
     serve(&e, WAIT_MS_MAX);
     check_clone(e.sim);
     sim_free(e.sim);
+}
+
+/* Node 0 has only `local` writes, so it requests its boot marker when the first grant waits for one of them. */
+void scenario_exact_before_the_marker(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 2, .unchecked = true, .latency_ms_max = 1 }, tally);
+    struct sim *s = e.sim;
+    keep_busy(&e, WAIT_MS_MAX);
+    e.workers[0].is_resting = e.workers[2].is_resting = true;
+    sim_slow_disk(s, 0, 100);
+    REQUIRE(sim_add(s, 0, "local", 1) == ERR_OK);
+    serve(&e, 50);
+    sim_power_cut(s, 0);
+    sim_slow_disk(s, 0, 0);
+    sim_start(s, 0);
+    REQUIRE(sim_add(s, 0, "local", 10) == ERR_OK);
+    check_survivors(&e, false);
+    scenario_expect(s, sim_notices(s, 0, NOTICE_ROLLBACK) == 0, "the node does not reuse a sequence number");
+    sim_free(s);
+}
+
+/* Node 2 has neither a link to node 0 nor a relay, and fetches its unsynced entries from node 1. */
+void scenario_exact_with_forwarded_entries(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 1 }, tally);
+    struct sim *s = e.sim;
+    keep_busy(&e, WAIT_MS_MAX);
+    e.loads[1].write_percent = 0; /* node 2 would hold back its writes, and the forwarded entries behind them */
+    e.workers[2].is_resting = e.workers[5].is_resting = true;
+    serve(&e, 100);
+    for (uint32_t node = 0; node < 2; node++) sim_slow_disk(s, node, 60000);
+    sim_partition(s, 0, 2);
+    serve(&e, 30);
+    set_resting(&e, true);
+    serve(&e, 10);
+    linearizability_fault_begins(&e.history, 0);
+    sim_power_cut(s, 0);
+    sim_break_links(s, 0, 2);
+    sim_slow_disk(s, 2, 60000);
+    serve(&e, 3000);
+    sim_heal_all(s);
+    cut_all_power(&e);
+    sim_free(s);
 }
 
 static void expect_only_synced_entries(struct sim *s, uint32_t node)
