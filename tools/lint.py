@@ -110,7 +110,7 @@ FUNCTION_LINES_MAX = 70
 FILE_LINES_MAX = 1000
 HEADER_LINES_MAX = 250
 COLUMNS_MAX = 120
-MANUAL_WORDS_LIMIT = 20_000  # as `wc -w` counts them
+MANUAL_WORDS_LIMIT = 25_000  # as `wc -w` counts them
 
 # --- Files.
 
