@@ -57,11 +57,12 @@ const char *node_check(const struct node *n)
     const struct replica_version *own = replicas_version(n->replicas, n->own);
     if (own->unclaimed > own->known) return "salvage.h (3): the node's replica has no hole";
     const char *violation = NULL;
+    /* The links come first, because the parts' checks look up their members. */
+    for (uint32_t i = 0; !violation && i < n->links_count; i++) violation = check_link(n, n->links[i]);
 #define X(name)                                                                                                        \
     if (!violation && name##_part.check) violation = name##_part.check(n);
     NODE_PARTS(X)
 #undef X
     if (!violation) violation = check_replicas(n);
-    for (uint32_t i = 0; !violation && i < n->links_count; i++) violation = check_link(n, n->links[i]);
     return violation ? violation : check_client_state(n);
 }
