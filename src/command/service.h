@@ -144,7 +144,7 @@ struct service {
     uint64_t input_delay_ms;             /* upper bound on the delay, with INPUT_DELAYED */
     bool may_be_behind;                  /* as of this feed: the node is catching up, or the input is late */
     uint64_t meter_retention_ms[3];      /* by enum resolution */
-    bool remembers_ids;                  /* of a meter's events that have a time */
+    uint64_t meter_id_retention_ms;      /* for the events that have a time; 0: none is remembered */
     /* --idempotency-key */
     bool ignores_id_header, is_id_header_strict;
     struct stats *stats;

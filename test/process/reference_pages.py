@@ -131,7 +131,7 @@ ARGUMENTS = {
     "quipu.pfdump": "key",
     "quipu.pfload": "key bytes",
     "quipu.receipts": "cursor",
-    "quipu.record": "key amount [AT time] [ID id]",
+    "quipu.record": "key amount [AT time] [ID|DATEDID id]",
     "quipu.setbucket": "key minute|hour|day:start amount [DRYRUN]",
     "quipu.usage": "key from to [STEP step] [TZ zone] [ROUND unit]",
 }

@@ -24,7 +24,8 @@ def test_replay_after_the_window_counts_once_on_any_node(cluster):
     assert nodes[2].metric("quipu_meter_late_replays_total") == 3000
     other_amount = {"amount": 7, "at": TODAY - 60 * DAY, "id": "e0"}
     assert nodes[2].http.post("/v1/meters/m/record", other_amount).json["replayed"] and total(nodes[0]) == 3000
-    assert client.execute_command("QUIPU.RECORD", "m", 1, "AT", TODAY - 60 * DAY + 1, "ID", "e0") == 1
+    assert client.execute_command("QUIPU.RECORD", "m", 1, "AT", TODAY - 60 * DAY + 59_999, "ID", "e0") == 0
+    assert client.execute_command("QUIPU.RECORD", "m", 1, "AT", TODAY - 60 * DAY + 60_000, "ID", "e0") == 1
     assert client.execute_command("QUIPU.RECORD", "untimed", 1, "ID", "a") == 1
 
 

@@ -23,8 +23,9 @@ struct meter_event {
     decimal amount;
     uint64_t at_ms; /* or METER_NOW */
     bool has_id;
-    bool is_remembered; /* the meter keeps its id and time beyond the window; it has both */
+    bool is_remembered; /* the meter keeps its id and minute beyond the window; it has both */
     struct request_id id;
+    bool is_dated; /* the same id in another minute is another event, also within the window; it has both */
 };
 
 enum record_outcome {

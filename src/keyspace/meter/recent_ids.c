@@ -99,9 +99,7 @@ static void examine_pending(void *examiner, uint32_t ref)
 {
     struct examiner *e = examiner;
     if (classify(e, ref) != VERDICT_TAKE) return;
-    const struct receipt_data trailer =
-        trailer_data(receipt_read(e->receipts, ref), receipt_at(e->receipts, ref)->event_ms - 1);
-    take(e, trailer.id.low, trailer.delta);
+    take(e, receipt_pending_hash(e->receipts, ref), receipt_minute(e->receipts, ref) - e->first_minute + 1);
 }
 
 void recent_ids_read_pending(const struct open_key *o, const struct id_selection *selection, struct buffer *events)

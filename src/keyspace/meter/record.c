@@ -6,7 +6,6 @@
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/meter/record.h"
 #include "keyspace/receipts/effect.h"
-#include "keyspace/receipts/trailers.h"
 #include "keyspace/store/memory_usage.h"
 
 static enum err begin_write(const struct open_key *o, struct recorded *ret_recorded)
@@ -45,13 +44,21 @@ static enum err add_down_to(struct open_key *o, enum resolution finest, uint64_t
     return ERR_OK;
 }
 
+static struct copy_walk copies_of(uint32_t scope, const struct meter_event *event)
+{
+    const bool has_minute = event->is_remembered || event->is_dated;
+    return copy_walk_of_event(scope, event->id, has_minute ? (uint32_t)(event->at_ms / MINUTE_MS) : NO_MINUTE,
+                              event->is_dated);
+}
+
 /* A replay waits for the first attempt, which may be in other buckets. */
-static void depend_on_first_attempt(const struct open_key *o, struct counter_name name, struct request_id id,
+static void depend_on_first_attempt(const struct open_key *o, struct counter_name name, const struct meter_event *event,
                                     uint64_t *commit)
 {
     struct receipts *r = o->k->receipts;
     spinlock_take(&r->lock);
-    for (uint32_t ref = receipts_first(r, receipts_find_scope(r, name), id); ref > 0; ref = receipts_next(r, ref)) {
+    struct copy_walk copies = copies_of(receipts_find_scope(r, name), event);
+    for (uint32_t ref; (ref = copy_walk_next(r, &copies)) > 0;) {
         struct bucket leaf;
         REQUIRE(meter_bucket_of_name(receipt_name(r, ref), &leaf));
         for (enum resolution at = leaf.resolution; at < RESOLUTIONS; at++) {
@@ -80,15 +87,17 @@ static bool blocks_have(const struct open_key *o, uint64_t hash, uint32_t minute
 static struct event_attempt attempt_of(const struct open_key *o, const struct meter_event *event, uint64_t *commit)
 {
     REQUIRE(event->at_ms != METER_NOW);
-    const struct event_hash hash = { event_hash_of(event->id, event->at_ms), (uint32_t)(event->at_ms / MINUTE_MS) };
-    return (struct event_attempt){ event->id, event->amount, event->at_ms, id_blocks_have(o, hash, commit),
-                                   blocks_have };
+    const uint32_t minute = (uint32_t)(event->at_ms / MINUTE_MS);
+    const uint64_t hash = event_hash_of(event->id, minute * MINUTE_MS), exact = event_hash_of(event->id, event->at_ms);
+    const bool is_stored = id_blocks_have(o, (struct event_hash){ hash, minute }, commit) ||
+                           (exact != hash && id_blocks_have(o, (struct event_hash){ exact, minute }, commit));
+    return (struct event_attempt){ event->id, event->amount, event->at_ms, event->is_dated, is_stored, blocks_have };
 }
 
 static enum err reserve_receipt(const struct open_key *o, struct counter_name name, const struct meter_event *event,
                                 uint64_t *commit, uint32_t *ret_ref)
 {
-    if (!event->is_remembered) return receipt_reserve(o->k, o->s, name, event->id, event->amount, ret_ref);
+    if (!event->is_remembered) return receipt_reserve(o->k, o->s, name, copies_of(0, event).id, event->amount, ret_ref);
     const struct event_attempt attempt = attempt_of(o, event, commit);
     return receipt_reserve_event(o, name, &attempt, ret_ref);
 }
@@ -121,7 +130,7 @@ static enum err add_event_once(struct open_key *o, struct bucket leaf, const str
     enum err err = reserve_receipt(o, name, event, &recorded->commit, &ref);
     if (err == ERR_EXISTS) {
         recorded->outcome = RECORD_REPLAYED;
-        depend_on_first_attempt(o, name, event->id, &recorded->commit);
+        depend_on_first_attempt(o, name, event, &recorded->commit);
         return event->is_remembered && !has_lease(o) ? add_witness(o, leaf, name, event, &recorded->commit) : ERR_OK;
     }
     if (err != ERR_OK) return err;
@@ -160,7 +169,8 @@ enum err keyspace_meter_record(struct keyspace *k, const struct key_ref *key, co
 
 static struct meter_event event_of(const struct witness *witness)
 {
-    return (struct meter_event){ witness->amount, witness->at_ms, .has_id = true, .is_remembered = true, witness->id };
+    return (struct meter_event){ witness->amount,       witness->at_ms, .has_id = true,
+                                 .is_remembered = true, witness->id,    witness->is_dated };
 }
 
 /* The blocks cannot show an event that has another time, so it is missing only if its receipt is still there. */

@@ -6,6 +6,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/receipts/trailers.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/write.h"
 
@@ -85,8 +86,8 @@ static bool find_winner(struct examination *e, uint32_t suspect)
 {
     const struct receipts *r = e->r;
     bool has_winner = false;
-    uint32_t ref = receipts_first(r, receipt_at(r, suspect)->counter, receipt_read(r, suspect).id);
-    for (; ref > 0; ref = receipts_next(r, ref)) {
+    struct copy_walk copies = copy_walk_of(r, suspect);
+    for (uint32_t ref; (ref = copy_walk_next(r, &copies)) > 0;) {
         if (!receipt_chunk_of(r, ref)->log) continue;
         const uint64_t time_ms = receipt_read(r, ref).time_ms;
         if (time_ms < e->earliest_ms) e->earliest_ms = time_ms;

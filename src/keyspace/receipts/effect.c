@@ -6,7 +6,6 @@
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter_reserve.h"
-#include "keyspace/receipts/trailers.h"
 #include "keyspace/receipts/witnesses.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
@@ -126,20 +125,19 @@ bool receipt_counts_in_meter(const struct open_key *o, uint32_t ref)
     return receipt_counts(o->k, ref, stripe_view(o->s, cell, &room), &l);
 }
 
-/* For a receipt of a bucket. */
-static uint64_t day_start_ms(const struct receipts *r, uint32_t ref)
+static uint32_t minute_of(const struct event_attempt *event)
 {
-    struct bucket leaf;
-    REQUIRE(meter_bucket_of_name(receipt_name(r, ref), &leaf));
-    return floor_round_down(RESOLUTION_DAY, bucket_start_ms(leaf));
+    return (uint32_t)(event->at_ms / MINUTE_MS);
 }
 
-/* The hash covers only the time of day. */
+/* Whether the event would find the receipt's hash in the blocks. */
 static bool has_time_of(const struct receipts *r, uint32_t ref, const struct event_attempt *event)
 {
     const uint32_t trailer = receipt_chunk_of(r, ref)->log ? receipt_trailer(r, ref) : 0;
-    return trailer > 0 && receipt_at(r, trailer)->id_low == event_hash_of(event->id, event->at_ms) &&
-           day_start_ms(r, ref) == floor_round_down(RESOLUTION_DAY, event->at_ms);
+    if (trailer == 0 || receipt_minute(r, ref) != minute_of(event)) return false;
+    const uint64_t hash = receipt_at(r, trailer)->id_low;
+    return hash == event_hash_of(event->id, minute_of(event) * MINUTE_MS) ||
+           hash == event_hash_of(event->id, event->at_ms);
 }
 
 /* An import or a copy clears a receipt's increment, and puts the event into the blocks. A retry with another time can
@@ -149,15 +147,15 @@ static bool is_stored_at_other_time(const struct open_key *o, uint32_t ref, cons
     const struct receipts *r = o->k->receipts;
     const uint32_t trailer = receipt_chunk_of(r, ref)->log ? receipt_trailer(r, ref) : 0;
     if (trailer == 0 || has_time_of(r, ref, event)) return false;
-    const struct receipt *x = receipt_at(r, trailer);
-    return event->blocks_have(o, x->id_low, (uint32_t)(day_start_ms(r, ref) / MINUTE_MS + (uint64_t)x->delta - 1));
+    return event->blocks_have(o, receipt_at(r, trailer)->id_low, receipt_minute(r, ref));
 }
 
 struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event)
 {
     const struct receipts *r = o->k->receipts;
     struct event_copies copies = { .earliest_ms = UINT64_MAX };
-    for (uint32_t ref = receipts_first(r, meter_receipt_scope(o), event->id); ref > 0; ref = receipts_next(r, ref)) {
+    struct copy_walk walk = copy_walk_of_event(meter_receipt_scope(o), event->id, minute_of(event), event->is_dated);
+    for (uint32_t ref; (ref = copy_walk_next(r, &walk)) > 0;) {
         const bool is_sealed = receipt_chunk_of(r, ref)->log != NULL;
         const bool counts = receipt_counts_in_meter(o, ref) || is_stored_at_other_time(o, ref, event);
         const uint64_t time_ms = is_sealed ? receipt_read(r, ref).time_ms : UINT64_MAX;
@@ -175,8 +173,9 @@ static enum err look_up_event(const struct open_key *o, struct counter_name name
 {
     struct receipts *r = o->k->receipts;
     enum err err = ERR_OK;
-    uint32_t ref = receipts_first(r, receipts_find_scope(r, name), event->id);
-    for (; ref > 0 && err != ERR_EXISTS; ref = receipts_next(r, ref)) {
+    struct copy_walk walk =
+        copy_walk_of_event(receipts_find_scope(r, name), event->id, minute_of(event), event->is_dated);
+    for (uint32_t ref; err != ERR_EXISTS && (ref = copy_walk_next(r, &walk)) > 0;) {
         if (event->is_stored && !has_time_of(r, ref, event)) continue;
         if (is_relied_on(o->k, o->s, ref) && receipt_counts_in_meter(o, ref))
             err = receipt_amount(r, ref) == event->amount ? ERR_EXISTS : ERR_ID_REUSED;
@@ -234,14 +233,36 @@ enum err receipt_force(struct keyspace *k, struct counter_name name, struct requ
     return err;
 }
 
+/* Release 0.5.0 would not find a twin. But it would subtract an event whose id it has in another minute. */
+static bool needs_twin(const struct open_key *o, const struct event_attempt *event)
+{
+    const struct receipts *r = o->k->receipts;
+    if (!event->is_dated || !keyspace_has_old_member(o->k)) return event->is_dated;
+    uint32_t ref = receipts_first(r, meter_receipt_scope(o), event->id);
+    while (ref > 0 && receipt_minute(r, ref) == minute_of(event)) ref = receipts_next(r, ref);
+    return ref > 0;
+}
+
+static enum err add_event_receipt(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
+                                  uint32_t *ret_ref)
+{
+    const bool is_twin = needs_twin(o, event);
+    const uint64_t hashed_ms = keyspace_has_old_member(o->k) ? event->at_ms : minute_of(event) * MINUTE_MS;
+    enum err err =
+        add_receipt(o->k, name, is_twin ? twin_id(event->id, minute_of(event)) : event->id, event->amount, ret_ref);
+    if (err != ERR_OK) return err;
+    err = receipt_set_event(o->k->receipts, *ret_ref, hashed_ms, is_twin);
+    if (err != ERR_OK) receipts_cancel_pending(o->k->receipts, *ret_ref);
+    return err;
+}
+
 enum err receipt_reserve_event(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
                                uint32_t *ret_ref)
 {
     struct receipts *r = o->k->receipts;
     spinlock_take(&r->lock);
     enum err err = look_up_event(o, name, event);
-    if (err == ERR_OK) err = add_receipt(o->k, name, event->id, event->amount, ret_ref);
-    if (err == ERR_OK) receipt_at(r, *ret_ref)->event_ms = (uint32_t)(event->at_ms % DAY_MS) + 1;
+    if (err == ERR_OK) err = add_event_receipt(o, name, event, ret_ref);
     spinlock_give(&r->lock);
     return err;
 }
@@ -253,7 +274,8 @@ enum err receipt_reserve_witness(const struct open_key *o, struct counter_name n
     spinlock_take(&r->lock);
     const struct event_copies copies = event_copies_find(o, event);
     const struct witness witness = { event->id, event->amount, event->at_ms,
-                                     .has_other_time = !event->is_stored && !copies.has_same_time };
+                                     .has_other_time = !event->is_stored && !copies.has_same_time,
+                                     .is_dated = needs_twin(o, event) };
     enum err err = copies.is_pending ? ERR_EXISTS : admit_receipt(o->k, name);
     if (err == ERR_OK) err = witness_add_pending(r, name, &witness, ret_refs);
     spinlock_give(&r->lock);

@@ -3,7 +3,7 @@
 #ifndef QUIPU_KEYSPACE_RECEIPTS_EFFECT_H
 #define QUIPU_KEYSPACE_RECEIPTS_EFFECT_H
 
-#include "keyspace/receipts/receipts.h"
+#include "keyspace/receipts/trailers.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 
@@ -14,12 +14,13 @@ struct event_attempt {
     struct request_id id;
     decimal amount;
     uint64_t at_ms;
+    bool is_dated;
     bool is_stored; /* the meter's blocks have it */
     /* Whether they have this hash; the minute counts from 1970. */
     bool (*blocks_have)(const struct open_key *o, uint64_t hash, uint32_t minute);
 };
 
-/* What the meter's receipts with the event's id show. */
+/* What the meter's receipts of the event show. */
 struct event_copies {
     bool counts;          /* one stands for an event that the meter counts, */
     bool has_same_time;   /* ... which has this time */
@@ -47,7 +48,19 @@ uint32_t receipt_cell(const struct keyspace *k, const struct stripe *s, uint32_t
 MUST_USE enum err receipt_look_up(const struct keyspace *k, const struct stripe *s, struct counter_name name,
                                   struct request_id id, decimal amount);
 
+/* The receipts that could make an event a replay. Its minute is NO_MINUTE unless it is remembered or dated. */
+static inline struct copy_walk copy_walk_of_event(uint32_t scope, struct request_id id, uint32_t minute, bool is_dated)
+{
+    return (struct copy_walk){
+        .scope = scope, .id = is_dated ? twin_id(id, minute) : id, .minute = minute, .takes_untimed = true
+    };
+}
 struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event);
+
+static inline bool keyspace_has_old_member(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->receipts->has_old_member, memory_order_relaxed);
+}
 
 /* --- These take it. --- */
 

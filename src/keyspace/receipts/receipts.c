@@ -298,15 +298,59 @@ bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
     return a_incarnation != b_incarnation ? a_incarnation < b_incarnation : a.seq < b.seq;
 }
 
+/* The copies of an event */
+
+uint32_t receipt_minute(const struct receipts *r, uint32_t ref)
+{
+    const bool is_sealed = receipt_chunk_of(r, ref)->log != NULL;
+    const uint32_t trailer = is_sealed ? receipt_trailer(r, ref) : 0;
+    struct bucket leaf;
+    if (is_sealed ? trailer == 0 : receipt_at(r, ref)->event_ms == 0) return NO_MINUTE;
+    if (!meter_bucket_of_name(receipt_name(r, ref), &leaf)) return NO_MINUTE;
+    const uint64_t of_day =
+        is_sealed ? (uint64_t)receipt_at(r, trailer)->delta - 1 : (receipt_at(r, ref)->event_ms - 1U) / MINUTE_MS;
+    return (uint32_t)(floor_round_down(RESOLUTION_DAY, bucket_start_ms(leaf)) / MINUTE_MS + of_day);
+}
+
+uint64_t receipt_pending_hash(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt *x = receipt_at(r, ref);
+    const struct request_id id = receipt_read(r, ref).id;
+    return event_hash_of(x->is_dated ? twin_id(id, receipt_minute(r, ref)) : id, x->event_ms - 1U);
+}
+
+struct copy_walk copy_walk_of(const struct receipts *r, uint32_t ref)
+{
+    return (struct copy_walk){ .scope = receipt_at(r, ref)->counter,
+                               .id = receipt_read(r, ref).id,
+                               .minute = receipt_minute(r, ref) };
+}
+
+uint32_t copy_walk_next(const struct receipts *r, struct copy_walk *w)
+{
+    if (!w->is_at_twins) {
+        w->ref = w->ref > 0 ? receipts_next(r, w->ref) : receipts_first(r, w->scope, w->id);
+        if (w->ref > 0) return w->ref;
+        w->is_at_twins = true;
+    }
+    if (w->minute == NO_MINUTE) return 0;
+    w->ref = w->ref > 0 ? receipts_next(r, w->ref) : receipts_first(r, w->scope, twin_id(w->id, w->minute));
+    for (; w->ref > 0; w->ref = receipts_next(r, w->ref)) {
+        const uint32_t minute = receipt_minute(r, w->ref);
+        if (minute == w->minute || (minute == NO_MINUTE && w->takes_untimed)) break;
+    }
+    return w->ref;
+}
+
 static bool is_contested(const struct receipts *r, uint32_t scope, struct request_id id)
 {
-    uint32_t count = 0;
-    bool is_pending = false;
-    for (uint32_t ref = receipts_first(r, scope, id); ref > 0; ref = receipts_next(r, ref), count++) {
+    for (uint32_t ref = receipts_first(r, scope, id); ref > 0; ref = receipts_next(r, ref)) {
         if (receipt_at(r, ref)->is_suspect) return true;
-        is_pending |= !receipt_chunk_of(r, ref)->log;
+        if (receipt_chunk_of(r, ref)->log) continue;
+        struct copy_walk copies = copy_walk_of(r, ref);
+        if (copy_walk_next(r, &copies) != ref || copy_walk_next(r, &copies) > 0) return true;
     }
-    return count > 1 && is_pending;
+    return false;
 }
 
 struct bytes receipts_contested(struct receipts *r, uint32_t scope)
@@ -560,6 +604,30 @@ static enum err note_suspects(struct receipts *r, uint32_t ref)
     return buffer_end(&r->suspects);
 }
 
+/* Once the receipt's minute is known. Of two twins, the later one may be a duplicate. */
+static enum err note_twins(struct receipts *r, uint32_t ref)
+{
+    struct copy_walk twins = copy_walk_of(r, ref);
+    twins.is_at_twins = true;
+    for (uint32_t twin; (twin = copy_walk_next(r, &twins)) > 0;) {
+        const bool is_later =
+            !receipt_chunk_of(r, ref)->log || (receipt_chunk_of(r, twin)->log && receipt_precedes(r, twin, ref));
+        const uint32_t later = is_later ? ref : twin;
+        if (receipt_chunk_of(r, later)->log) note_suspect(r, later);
+        if (note_contested(r, twins.scope, receipt_read(r, later).id) != ERR_OK) return ERR_NOMEM;
+    }
+    return ERR_OK;
+}
+
+static enum err note_trailer(struct receipts *r, uint32_t trailer)
+{
+    const uint32_t ref = trailer % CHUNK_RECEIPTS > 0
+                             ? trailer - 1
+                             : log_find(r, receipt_chunk_of(r, trailer)->log, receipt_position(r, trailer) - 1);
+    if (ref == 0 || receipt_at(r, ref)->is_correction) return ERR_OK;
+    return note_twins(r, ref) == ERR_OK ? buffer_end(&r->suspects) : ERR_NOMEM;
+}
+
 /* If this correction ends a witness, the first item becomes a suspect. */
 static enum err note_witness(struct receipts *r, uint32_t ref)
 {
@@ -588,7 +656,8 @@ static enum err log_advance(struct receipts *r, uint32_t ref, uint64_t seq, uint
     if (x->is_correction && !receipt_is_trailer(x)) chunk->has_corrections = true;
     chunk->count++;
     chunk->log->end++;
-    return receipt_is_trailer(x) ? ERR_OK : x->is_correction ? note_witness(r, ref) : note_suspects(r, ref);
+    if (receipt_is_trailer(x)) return note_trailer(r, ref);
+    return x->is_correction ? note_witness(r, ref) : note_suspects(r, ref);
 }
 
 enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_name name,
@@ -638,6 +707,13 @@ enum err receipts_add_pending(struct receipts *r, struct counter_name name, cons
     if (data->is_correction && data->time_ms > r->correction_ms) r->correction_ms = data->time_ms;
     *ret_ref = ref;
     return ERR_OK;
+}
+
+enum err receipt_set_event(struct receipts *r, uint32_t ref, uint64_t hashed_ms, bool is_dated)
+{
+    receipt_at(r, ref)->event_ms = (uint32_t)(hashed_ms % DAY_MS + 1) & INT32_MAX;
+    receipt_at(r, ref)->is_dated = is_dated;
+    return note_twins(r, ref);
 }
 
 static void pop_pending(struct receipts *r, uint32_t ref)
@@ -692,12 +768,14 @@ enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, u
     const uint32_t logged = log_reserve(r, r->own, seq, time_ms);
     if (logged == 0) return ERR_NOMEM;
     if (set_fraction(r, logged, fraction_at(r, ref)) != ERR_OK) return log_unreserve(r, r->own, logged);
+    const uint32_t event_ms = receipt_at(r, ref)->event_ms;
+    const uint64_t hash = event_ms > 0 ? receipt_pending_hash(r, ref) : 0;
     *receipt_at(r, logged) = *receipt_at(r, ref);
     chain_move(&r->by_id, ref, logged);
-    const uint32_t event_ms = receipt_at(r, ref)->event_ms;
     pop_pending(r, ref);
     free_slot(r, ref);
     const enum err err = log_advance(r, logged, seq, time_ms);
     if (err != ERR_OK || event_ms == 0) return err;
-    return append_trailer(r, receipt_at(r, logged)->counter, trailer_data(receipt_read(r, logged), event_ms - 1));
+    return append_trailer(r, receipt_at(r, logged)->counter,
+                          trailer_of_hash(receipt_read(r, logged), hash, (event_ms - 1) / MINUTE_MS));
 }

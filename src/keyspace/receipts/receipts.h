@@ -52,7 +52,11 @@ struct receipt {
     };
     union {
         int32_t time_offset;
-        uint32_t event_ms; /* of a pending receipt that gets a trailer: the event's time of day, from 1; otherwise 0 */
+        struct {
+            uint32_t
+                event_ms : 31;     /* of a pending receipt that gets a trailer: the time of day to hash, from 1; or 0 */
+            uint32_t is_dated : 1; /* ... and whether its id is the twin_id of the event's */
+        };
     };
     uint32_t tag : 30, is_correction : 1, is_suspect : 1; /* both: it is a trailer */
 };
@@ -117,6 +121,7 @@ struct receipts {
     atomic_uint pending;
     atomic_uint pending_coarse;     /* of those, in hours or days; usually 0, which saves a commit looking for them */
     _Atomic(uint64_t) lease_end_ms; /* from then on, the replay of a remembered event needs a witness */
+    atomic_bool has_old_member;     /* rule (4) of trailers.h */
     uint32_t window_ms;
     uint64_t secret;
     uint64_t horizon_ms;

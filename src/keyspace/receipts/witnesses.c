@@ -13,7 +13,8 @@ bool witness_read(const struct receipts *r, uint32_t ref, struct witness *ret_wi
     *ret_witness = (struct witness){ .id = receipt_read(r, ref).id,
                                      .amount = receipt_amount(r, ref),
                                      .at_ms = day_ms + (uint64_t)(end.delta < 0 ? -end.delta : end.delta) - 1,
-                                     .has_other_time = end.delta < 0 };
+                                     .has_other_time = end.delta < 0,
+                                     .is_dated = end.id.high == DATED_WITNESS_MARK };
     ret_witness->id.low ^= end.id.low;
     return true;
 }
@@ -28,7 +29,7 @@ enum err witness_add_pending(struct receipts *r, struct counter_name name, const
     const struct receipt_data first = { .id = { witness->id.low ^ nonce, witness->id.high },
                                         .delta = decimal_whole(witness->amount),
                                         .fraction = decimal_fraction(witness->amount) };
-    const struct receipt_data end = { .id = { nonce, WITNESS_MARK },
+    const struct receipt_data end = { .id = { nonce, witness->is_dated ? DATED_WITNESS_MARK : WITNESS_MARK },
                                       .delta = witness->has_other_time ? -time : time,
                                       .is_correction = true };
     enum err err = receipts_add_pending(r, name, &end, &ret_refs[1]);

@@ -10,21 +10,24 @@
 #include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/receipts.h"
 
-#define WITNESS_MARK (UINT32_MAX - 1)      /* in request_id.high of the second item, */
-#define WITNESS_ZERO_BITS UINT64_C(0xffff) /* ... and these bits of request_id.low are 0 */
+#define WITNESS_MARK (UINT32_MAX - 1)       /* in request_id.high of the second item, */
+#define DATED_WITNESS_MARK (UINT32_MAX - 2) /* ... or this for a dated id, */
+#define WITNESS_ZERO_BITS UINT64_C(0xffff)  /* ... and these bits of request_id.low are 0 */
 
 struct witness {
     struct request_id id;
     decimal amount;
     uint64_t at_ms;
     bool has_other_time; /* the meter had the id with another time, so only a receipt could recognize it */
+    bool is_dated;
 };
 
 /* For a receipt of a bucket. The amount is 1 + the event's time of day, negated with has_other_time. */
 static inline bool data_ends_witness(const struct receipt_data *data)
 {
-    return data->is_correction && data->id.high == WITNESS_MARK && (data->id.low & WITNESS_ZERO_BITS) == 0 &&
-           data->fraction == 0 && data->delta != 0 && data->delta >= -(int64_t)DAY_MS && data->delta <= (int64_t)DAY_MS;
+    const bool is_marked = data->id.high == WITNESS_MARK || data->id.high == DATED_WITNESS_MARK;
+    return data->is_correction && is_marked && (data->id.low & WITNESS_ZERO_BITS) == 0 && data->fraction == 0 &&
+           data->delta != 0 && data->delta >= -(int64_t)DAY_MS && data->delta <= (int64_t)DAY_MS;
 }
 
 /* These need the store's lock. */

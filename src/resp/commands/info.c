@@ -53,6 +53,7 @@ static void put_server(struct buffer *out, const struct sources *from)
     id128_hex(&view->replica, replica);
     put_text(out, "redis_version", REDIS_VERSION);
     put_text(out, "quipu_version", info->version);
+    put_number(out, "quipu_meter_id_retention_ms", service->meter_id_retention_ms);
     put_text(out, "redis_git_sha1", "00000000");
     put_text(out, "redis_git_dirty", "0");
     put_text(out, "redis_mode", redirect_is_cluster(service) ? "cluster" : "standalone");

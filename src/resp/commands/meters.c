@@ -50,16 +50,19 @@ static bool read_options(struct resp_session *s, const struct request *q, uint32
     return true;
 }
 
-/* QUIPU.RECORD name amount [AT time] [ID id] */
+/* QUIPU.RECORD name amount [AT time] [ID id | DATEDID id] */
 void quipu_record(struct resp_session *s, const struct request *q)
 {
     struct meter_event event = { .at_ms = METER_NOW };
-    struct bytes at = { 0 }, id = { 0 };
-    const struct valued_option options[] = { { "at", &at }, { "id", &id }, { 0 } };
+    struct bytes at = { 0 }, id = { 0 }, dated_id = { 0 };
+    const struct valued_option options[] = { { "at", &at }, { "id", &id }, { "datedid", &dated_id }, { 0 } };
     if (!read_decimal_amount(s, request_arg(q, 2), &event.amount) || !read_options(s, q, 3, options)) return;
     const char *error = NULL;
     bool lacks_offset = false;
     if (at.ptr && !meter_time_parse(at, &event.at_ms, &lacks_offset)) error = "ERR AT must be " TIME_ALLOWED;
+    event.is_dated = dated_id.ptr != NULL;
+    if (event.is_dated && (!at.ptr || id.ptr)) error = "ERR DATEDID needs AT, and takes the place of ID";
+    if (event.is_dated) id = dated_id;
     if (id.ptr && !id_is_valid(id)) error = "ERR an id has 1 to 255 bytes";
     if (error) {
         reply_error(&s->reply, error);

@@ -379,7 +379,7 @@ static enum err connections_open(struct worker *w)
                      .is_id_header_strict = server->settings->is_id_header_strict,
                      .meter_retention_ms = { server->settings->meter_minutes_ms, server->settings->meter_hours_ms,
                                              server->settings->meter_days_ms },
-                     .remembers_ids = server->settings->meter_ids_ms > 0,
+                     .meter_id_retention_ms = server->settings->meter_ids_ms,
                      .site = &server->site,
                      .stats = &w->stats,
                      .responses = &w->responses,

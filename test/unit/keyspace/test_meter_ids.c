@@ -40,7 +40,7 @@ static struct key_ref key_of(const struct fixture *f, const char *name)
 static enum err record(struct fixture *f, const char *name, uint64_t id, uint64_t at_ms)
 {
     const struct key_ref key = key_of(f, name);
-    const struct meter_event event = { DECIMAL_ONE, at_ms, true, true, request_id_of(bytes_of(&id, sizeof id)) };
+    const struct meter_event event = { DECIMAL_ONE, at_ms, true, true, .id = request_id_of(bytes_of(&id, sizeof id)) };
     struct recorded recorded;
     const enum err err = keyspace_meter_record(f->keyspace, &key, &retention, &event, &recorded);
     return err == ERR_OK && recorded.outcome == RECORD_REPLAYED ? ERR_EXISTS : err;
