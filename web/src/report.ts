@@ -64,21 +64,22 @@ function showMessage(text: string, offersRounding = false): void {
   tell(at('report-message'), text);
 }
 
-function showTotals(read: Totals, clock: Clock, step: Step): void {
+function showTotals(read: Totals, zone: string, clock: Clock, step: Step): void {
   const inShard = read.shard && ` in shard ${read.shard}`;
   if (read.meters.length === 0) {
     const hint = 'A pattern must match the whole name, as in usage:*';
     if (view.match) return showMessage(`No meters match${inShard}. ${hint}`);
     return showMessage(`No meters yet${inShard}. Run: quipu record usage:acme 1`);
   }
-  showMessage('');
+  showMessage(zone === view.tz ? '' : `These are days in UTC, because the node no longer has the hours that ${view.tz} `
+    + 'needs for this period. To keep hours longer, raise --meter-hour-retention.');
   [totals, first] = [read, 0];
   at('report-result').hidden = false;
   const moment = (time: number): Element => make('span', {}, periodText(clock(time), 'minute'));
   const isRounded = menu('round').value !== '';
   setText(at('report-sum'), `Sum ${grouped(digitsOf(read.sum))}${inShard}`);
   at('report-scope').replaceChildren(`${counted(read.meters.length, 'meter')}, `, moment(read.from), ' to ',
-    moment(read.to), ` ${view.tz}${isRounded ? ', rounded' : ''}`);
+    moment(read.to), ` ${zone}${isRounded ? ', rounded' : ''}`);
   const state = read.incomplete ? `Not complete: ${read.incomplete}.` : `Complete${inShard}.`;
   setText(at('report-state'), read.shard ? `${state} For all shards, run quipu usage.` : state);
   at('report-state').className = read.incomplete || read.shard ? 'uneasy' : 'good';
@@ -95,10 +96,11 @@ function showFailure({ message }: Failure): void {
     + '--meter-minute-retention.', true);
 }
 
-async function load(): Promise<void> {
+/** Falls back to UTC if the period starts before the hours that the node keeps. */
+async function load(zone = view.tz): Promise<void> {
   request?.abort();
   const { signal } = (request = new AbortController());
-  const clock = clockOf(view.tz);
+  const clock = clockOf(zone);
   if (!clock) return showMessage('Unknown time zone. Enter a name such as Europe/Berlin, or an offset such as +02:00.');
   const { from, to, step } = rangeOfView(clock);
   for (const [field, time] of [[input('start'), from], [input('end'), to]] as const) {
@@ -106,17 +108,19 @@ async function load(): Promise<void> {
     if (field.value !== text) field.value = text; // setting it would interrupt the user's typing
   }
   if (!(from < to)) return showMessage('Enter a start, and an end that is after it.');
-  const [match, tz] = [view.match, view.tz].map((name) => escaped({ name }));
+  const [match, tz] = [view.match, zone].map((name) => escaped({ name }));
   const query = `match=${match}&from=${minuteText(from)}&to=${minuteText(to)}&step=${step}&tz=${tz}`;
   showMessage('Reading …');
   try {
     const read = await readTotals(`${query}&round=${menu('round').value}`, signal, (count) => {
       if (!signal.aborted) showMessage(`Reading … ${counted(count, 'meter')} so far`);
     });
-    if (!signal.aborted) showTotals(read, clock, step);
+    if (!signal.aborted) showTotals(read, zone, clock, step);
   } catch (failure) {
     if (!(failure instanceof Failure)) throw failure;
-    if (!signal.aborted) showFailure(failure);
+    if (signal.aborted) return;
+    if (zone !== 'UTC' && failure.message.includes('use whole days in UTC')) return load('UTC');
+    showFailure(failure);
   }
 }
 
