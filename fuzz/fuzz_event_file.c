@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The input is read as a file of events, as a time and as an amount, with and without options. Parsing must not depend
- * on chunk boundaries, and a node must accept the form of every event. */
+/* The input is read as a file of events, as a time and as an amount, with and without options. Its first line is also
+ * a name template for the rest. Parsing must not depend on chunk boundaries or on gzip, a node must accept the form of
+ * every event, and jansson must agree on what is a JSON object. */
 #include "cli/meters/event_reader.h"
 #include "cli/transfer/cell.h"
 #include "cli/transfer/row_reader.h"
 #include "command/meter/calendar.h"
 #include "fuzz/harness.h"
+#include "http/json.h"
 #include "node/meters.h"
 
 static const struct time_zone berlin = { .standard_s = 3600,
@@ -39,11 +41,18 @@ static bool collect(void *context, const struct event_row *row)
     return true;
 }
 
+static void inform(void *context, const char *label, struct bytes text)
+{
+    buffer_text(context, label);
+    buffer_string(context, text);
+}
+
 static bool parse(struct event_reader events, struct bytes text, size_t step, struct buffer *rows)
 {
     struct row_reader reader;
     bool ok = true;
     events.consume = collect;
+    events.inform = inform;
     events.input.context = rows;
     event_reader_start(&events);
     row_reader_init(&reader, &events.input, NULL);
@@ -63,6 +72,48 @@ static void check_file(struct event_reader options, struct bytes input)
     REQUIRE(bytes_equal(buffer_view(&whole), buffer_view(&chunked)));
     buffer_release(&whole);
     buffer_release(&chunked);
+}
+
+static void check_template(struct bytes input)
+{
+    const uint8_t *end = input.len > 0 ? memchr(input.ptr, '\n', input.len) : NULL;
+    struct event_reader r = { .times.zone = &berlin, .input = { .is_growing = input.len % 2, .skip = input.len % 3 } };
+    if (!end || name_template_parse(bytes_of(input.ptr, (size_t)(end - input.ptr)), &r.options)) return;
+    if (memchr(input.ptr, '.', (size_t)(end - input.ptr))) r.options.titles[ROLE_AMOUNT] = bytes_of_text("data.n.0");
+    check_file(r, bytes_after(input, (size_t)(end - input.ptr) + 1));
+}
+
+static void check_gzip(struct bytes input)
+{
+    struct buffer packed = { 0 }, plain_rows = { 0 }, packed_rows = { 0 };
+    z_stream z = { .next_in = input.ptr, .avail_in = (uInt)input.len };
+    if (bytes_starts_with(input, GZIP_SIGNATURE)) return;
+    REQUIRE(deflateInit2(&z, 1, Z_DEFLATED, 16 + 9, 1, Z_DEFAULT_STRATEGY) == Z_OK);
+    z.avail_out = (uInt)(2 * input.len + 64);
+    z.next_out = buffer_reserve(&packed, z.avail_out);
+    REQUIRE(z.next_out && deflate(&z, Z_FINISH) == Z_STREAM_END && deflateEnd(&z) == Z_OK);
+    REQUIRE(parse((struct event_reader){ 0 }, input, input.len, &plain_rows) ==
+            parse((struct event_reader){ 0 }, bytes_of(packed.ptr, z.total_out), 1 + input.len % 7, &packed_rows));
+    REQUIRE(bytes_equal(buffer_view(&plain_rows), buffer_view(&packed_rows)));
+    buffer_release(&packed);
+    buffer_release(&plain_rows);
+    buffer_release(&packed_rows);
+}
+
+/* jansson also refuses numbers beyond its range, and treats NUL differently. */
+static void check_json(struct bytes input)
+{
+    struct json_cells cells = { 0 };
+    struct row_cells row;
+    json_error_t error;
+    if (input.len == 0 || memchr(input.ptr, 0, input.len)) return;
+    json_t *root = json_loadb((const char *)input.ptr, input.len, JSON_ALLOW_NUL, &error);
+    const enum err err = json_cells_read(&cells, input, &row);
+    const bool is_unusual = !root && (json_error_code(&error) == json_error_numeric_overflow ||
+                                      json_error_code(&error) == json_error_null_byte_in_key);
+    REQUIRE(is_unusual || err == ERR_TOO_LONG || (err == ERR_OK) == json_is_object(root));
+    json_decref(root);
+    json_cells_release(&cells);
 }
 
 /* A time that needs no option keeps its meaning with --tz, and means the same in RFC 3339 and to a node. */
@@ -86,12 +137,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cell_number room;
     struct bytes amount;
     check_file((struct event_reader){ 0 }, input);
-    check_file((struct event_reader){ .times = { &berlin, (enum date_order)(size % 4) },
+    check_file((struct event_reader){ .times = { .zone = &berlin, .order = (enum date_order)(size % 4) },
                                       .decimal_mark = mark,
                                       .default_amount = bytes_of_text("1"),
                                       .default_time = bytes_of_text("2030-01-31"),
                                       .source = bytes_of_text("web") },
                input);
+    check_template(input);
+    check_gzip(input);
+    check_json(input);
     check_time(input);
     if (!cell_read_grouped(input, mark, &room, &amount)) check_amount(amount);
     return 0;

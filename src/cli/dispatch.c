@@ -63,11 +63,15 @@ static const struct subcommand subcommands[] = {
     { "record", "NAME [AMOUNT]", subcommand_record, 0, 2, ON_KEYS | TAKES_ID,
       "add AMOUNT (default: 1) to a meter, or load a file of events",
       "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds; without an offset, it is "
-      "in UTC. A file has a header with the columns name, amount, time and optionally id, and needs --tz for times "
-      "without an offset. Loading it again records nothing twice. The exit status is 1 if any row was refused.",
+      "in UTC. An event with an id and a time counts once for 35 days (--meter-id-retention), by its meter, id and UTC "
+      "minute. An id without a time lasts only ten minutes (--id-window-ms). After ten minutes, a replay's amount is "
+      "not compared. A file has the columns name, amount, time and optionally id, unless options name others, and "
+      "needs --tz for times without an offset. Loading it again with the same options records nothing twice. The exit "
+      "status is 1 if any row was refused.",
       "  quipu record usage:acme 250 --id order-17\n"
       "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n"
-      "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n" },
+      "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n"
+      "  quipu record --file log.jsonl.gz --name 'usage:{subject}' --amount-column data.tokens\n" },
     { "usage", "[GLOB]", subcommand_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
       "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "
       "--last ends with the last "

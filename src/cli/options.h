@@ -25,9 +25,10 @@ struct option_flags {
     /* record, usage, import and export */
     const char *at, *file, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip, *timeout;
     const char *from, *to, *month, *last, *by, *round, *match, *source_password_file, *source_tls_ca;
-    bool dry_run, complete, set, single_shard;
     const char *saved_data; /* export --from */
     bool merge, allow_overlap;
+    const char *name, *amount_column, *time_column, *id_column;
+    bool dry_run, growing, complete, set, single_shard;
     /* budget */
     const char *cap, *consistency;
     /* bench */

@@ -2,6 +2,7 @@
 """quipu record --file: files as people save them, repeated runs, and nodes that fail meanwhile."""
 import contextlib
 import json
+import re
 import subprocess
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
@@ -47,11 +48,13 @@ AMOUNTS = [(",", "1.234", "1.234", ()), (";", "1,5", "1.5", ()), (";", "\u22122,
            (";", "1.234.567,5", "1234567.5", COMMA), (";", "1\u202f234,5", "1234.5", COMMA),
            (",", "12,34,567", "1234567", POINT), (",", "1,5", "decimal point", POINT),
            (";", "0.125", "decimal comma", COMMA), (",", "1.23457E+11", "rounded", ()), (",", "$5", "not a number", ()),
+           (",", "1.2345678E7", "12345678", ()), (",", "1.2345E+03", "1234.5", ()), (";", "1,25E+01", "12.5", ()),
+           (",", "1.0E7", "10000000", ()), (",", "1.23E+03", "rounded", ()), (",", "3.5E-4", "0.00035", ()),
            (",", "", "--amount", ()), (",", "", "2", ("--amount", "2"))]
 FILES = [f"name,amount,at,id\nm,1.5,{AT},e\n",
          f"\ufeffEvent ID;Timestamp;Quantity (GB);Meter\r\ne;{AT};1,5;m\r\n;;;\r\n",
-         f"Usage report\n\nid\tvalue\tname\ttime\ne\t1.5\tm\t{MS}",
-         f"name,amount,date,time,id\nm,1.5,{AT[:10]},{AT[11:]},e",
+         f"Usage report\n\nid\tvalue\tname\ttime\ne\t1.5\tm\t{MS}\n",
+         f"name,amount,date,time,id\nm,1.5,{AT[:10]},{AT[11:]},e\n",
          f'{{"name":"m","amount":0.15E+01,"at":{MS},"id":"e"}}\n',
          f'[{{"meter":"m","qty":"1.5","ts":"{AT}","id":"e"}}]']
 
@@ -62,12 +65,13 @@ def node(cluster):
 
 
 def load(node, text, *options):
-    """Returns the counts of recorded, duplicate and refused rows, and standard error."""
+    """Returns the counts of recorded, duplicate and refused rows, and standard error without the columns used."""
     data = text if isinstance(text, bytes) else text.encode()
     run = quipu("record", "--file", "-", "--json", *options, node=node, stdin=None, input=data)
     report = json.loads(run.stdout)
     assert run.returncode == (report["refused"] > 0 or not report["finished"]), run
-    return (report["recorded"], report["duplicate"], report["refused"]), run.stderr.decode()
+    errors = re.sub("(?m)^columns: .*\n", "", run.stderr.decode())
+    return (report["recorded"], report["duplicate"], report["refused"]), errors
 
 
 def total(node, name="m"):
@@ -115,7 +119,7 @@ def test_rows_without_ids_count_once_in_any_order_and_spelling(node):
 
 def test_a_run_after_the_id_window_changes_nothing(cluster):
     node = cluster.new("--data-dir", "none", "--id-window-ms", 1000).start()
-    text = f"name,amount,time,id\nm,1,{AT},a\nm,1,{MS + 1},a\nm,10,{AT},\nm,10,{AT},\n"
+    text = f"name,amount,time,id\nm,1,{AT},a\nm,2,{MS + 1},a\nm,10,{AT},\nm,10,{AT},\n"
     assert load(node, text)[0] == (3, 0, 1)
     eventually(lambda: node.metric("quipu_ids") == 0, 30)
     assert load(node, text)[0] == (0, 3, 1) and total(node) == 21
@@ -125,10 +129,10 @@ def test_report_names_lines_and_causes_and_a_dry_run_predicts_it(node, tmp_path)
     node.redis().set("counter", 5)
     path = tmp_path / "events.csv"
     path.write_text("\n".join([
-        "name,amount,time,id", f"m,1,{AT},a", f"m,1,{AT},a", f"m,1,{MS + 1},a", f"m,x,{AT},b", f"m,y,{AT},c",
+        "name,amount,time,id", f"m,1,{AT},a", f"m,1,{AT},a", f"m,2,{MS + 1},a", f"m,x,{AT},b", f"m,y,{AT},c",
         f"counter,1,{AT},d", "m,1,2001-12-01T00:00:00Z,e", "m,1,2201-12-01T00:00:00Z,f", f'"m"x,1,{AT},g',
-        f"m,1,000,{AT},h", f"m,1,{AT},1.23457E+17", "Total,9,,", f"m,10,{MS + 1000},i"]))
-    causes = ["line 4: the id \"a\" has another time or amount in line 2", "lines 5 to 6: the amount \"x\"",
+        f"m,1,000,{AT},h", f"m,1,{AT},1.23457E+17", "Total,9,,", f"m,10,{MS + 1000},i", ""]))
+    causes = ["line 4: the id \"a\" has another amount in the same minute in line 2", "lines 5 to 6: the amount \"x\"",
               "line 7: the key exists and is not a meter", "beyond the meter's retention", "hour in the future",
               "misplaced quote", "beyond the header's columns", "rounded by a spreadsheet", "looks like a sum"]
     for options, word, expected_total in (["--dry-run"], "valid", 0), ([], "recorded", 11):
@@ -136,7 +140,7 @@ def test_report_names_lines_and_causes_and_a_dry_run_predicts_it(node, tmp_path)
         assert run.returncode == 1 and total(node) == expected_total
         assert run.stdout.decode().splitlines() == [f"2 {word}, 1 duplicate, 10 refused",
                                                     f"times: {AT} to {AT[:-3]}12Z", "duplicate: line 3"]
-        errors = run.stderr.decode().splitlines()
+        errors = run.stderr.decode().splitlines()[1:]
         assert len(errors) == len(causes) and all(cause in line for cause, line in zip(causes, errors)), errors
     assert node.redis().get("counter") == b"5"
     counts, errors = load(node, f'{{"name":"m",\n{{"name":"m","amount":1,"at":{MS}}}\n')
@@ -211,7 +215,7 @@ def test_waits_while_the_node_is_out_of_memory(node):
         counts, errors = load(node, f"name,amount,time\nother,1,{AT}\n", "--timeout", "200ms")
         assert counts == (0, 0, 0) and "still has no room: OOM" in errors and "line 1 on" in errors
         run.stdin.write(text[:5000])
-        assert b"waiting for room" in run.stderr.readline()
+        assert run.stderr.readline().startswith(b"columns: ") and b"waiting for room" in run.stderr.readline()
         node.redis().config_set("maxmemory", 0)
         output, _ = run.communicate(text[5000:], timeout=60)
     assert run.returncode == 0 and json.loads(output)["recorded"] == 12100

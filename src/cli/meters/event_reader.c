@@ -2,15 +2,22 @@
 #include "cli/meters/event_reader.h"
 
 #include "cli/transfer/cell.h"
+#include "cli/transfer/jsonl.h"
+#include "node/meters.h"
+#include "os/text.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 
 #define ROUNDED "was rounded by a spreadsheet; open the original with this column as text"
 #define NOT_A_NUMBER "is not a number such as 1250 or -0.25"
 #define TIME_BYTES_MAX 128
+#define LISTED_BYTES_MAX 4096
 
 struct event_room {
+    struct row_cells row;
+    struct bytes cells[ROLES]; /* an absent one has a NULL pointer */
     uint8_t name[NAME_BYTES_MAX], id[NAME_BYTES_MAX];
     struct cell_number amount;
     struct decimal_text exact;
@@ -22,6 +29,169 @@ static struct event_reader *event_reader_of(struct input *in)
     return (struct event_reader *)in;
 }
 
+/* Columns */
+
+/* Such an object may be anything, so no message describes it. */
+static bool is_skipped_object(const struct input *in)
+{
+    return in->format == FILE_JSONL && in->line <= in->skip;
+}
+
+static void list_titles(struct row_cells row, struct buffer *out)
+{
+    buffer_clear(out);
+    for (size_t i = 0; i < row.count && out->len < LISTED_BYTES_MAX; i++) {
+        char shown[INPUT_SHOWN_BYTES];
+        text_show(text_trim(row.items[i].title), shown, sizeof shown);
+        if (row.items[i].kind != CELL_OTHER) buffer_printf(out, "%s\"%s\"", out->len > 0 ? ", " : "", shown);
+    }
+}
+
+/* For an error that a column option may resolve. The first one lists the columns. */
+static struct input *with_columns(struct event_reader *r)
+{
+    if (r->has_listed_columns || !r->inform || r->titles.len == 0 || is_skipped_object(&r->input)) return &r->input;
+    r->inform(r->input.context, "columns found", buffer_view(&r->titles));
+    r->has_listed_columns = true;
+    return &r->input;
+}
+
+static bool refuse_absent_column(struct event_reader *r, enum column_role role)
+{
+    char reason[96];
+    snprintf(reason, sizeof reason, "is missing; pass one of the columns found to %s", column_role_option(role));
+    return input_reject(with_columns(r), "the column", r->options.titles[role], reason);
+}
+
+static bool refuse_header(struct input *in, struct row_cells row)
+{
+    struct event_reader *r = event_reader_of(in);
+    const enum column_role absent = column_layout_find(&r->options, row).absent_role;
+    list_titles(row, &r->titles);
+    if (absent != ROLES && row.count > 0) return refuse_absent_column(r, absent);
+    return input_fail(with_columns(r),
+                      "no header has a name, and an amount or time; choose the columns, as in --name 'usage:{COLUMN}' "
+                      "--amount-column COLUMN --time-column COLUMN, or add a header such as name,amount,time,id");
+}
+
+/* JSON objects may differ in their members, so there can be several. */
+static void report_layout(struct event_reader *r, struct row_cells row)
+{
+    if (!r->inform || r->reported_count == LAYOUTS_REPORTED_MAX || is_skipped_object(&r->input)) return;
+    buffer_clear(&r->name);
+    column_layout_describe(&r->options, &r->layout, row, &r->name);
+    const uint64_t hash = row_table_hash(buffer_view(&r->name), 0);
+    for (uint32_t i = 0; i < r->reported_count; i++)
+        if (r->reported[i] == hash) return;
+    r->reported[r->reported_count++] = hash;
+    r->inform(r->input.context, "columns", buffer_view(&r->name));
+}
+
+/* Such as Time (PST) or Time (Europe/Berlin), but not Date (DD/MM/YYYY). */
+static bool names_zone(struct bytes title)
+{
+    const uint8_t *open = title.len > 0 ? memchr(title.ptr, '(', title.len) : NULL;
+    const struct bytes unit = open ? bytes_after(title, (size_t)(open - title.ptr)) : bytes_of_text("");
+    if (unit.len >= strlen("(PT)") && unit.len <= strlen("(CEST)")) return unit.ptr[unit.len - 2] == 'T';
+    return memchr(unit.ptr, '/', unit.len) && !memmem(unit.ptr, unit.len, "YY", 2) &&
+           !memmem(unit.ptr, unit.len, "yy", 2);
+}
+
+static void read_title_zone(struct event_reader *r, struct row_cells row)
+{
+    struct time_rules *rules = &r->column_times;
+    *rules = r->times;
+    for (enum column_role role = ROLE_TIME; role <= ROLE_DATE && !rules->has_title_offset; role++) {
+        if (r->layout.columns[role] == NO_COLUMN) continue;
+        const struct bytes title = row.items[r->layout.columns[role]].title;
+        rules->has_title_offset = event_time_title_offset(title, &rules->title_offset_s);
+        if (!rules->has_title_offset && rules->zone && names_zone(title))
+            input_warn(&r->input, WARN_ZONE, "the column", title, "names a time zone; check that --tz is the same");
+        if (r->options.titles[ROLE_TIME].ptr) break;
+    }
+}
+
+/* The letter case of a title does not matter. */
+static uint64_t hash_title(struct bytes title, uint64_t hash)
+{
+    for (size_t i = 0; i < title.len; i++) hash = (hash ^ (uint64_t)tolower(title.ptr[i])) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+static bool read_titles(struct input *in, struct row_cells row)
+{
+    struct event_reader *r = event_reader_of(in);
+    const struct column_options *o = &r->options;
+    const bool is_json = in->format == FILE_JSONL;
+    const char *what = is_json ? "the member" : "the column";
+    r->layout = column_layout_find(o, row);
+    if (!r->has_listed_columns) list_titles(row, &r->titles);
+    if (r->layout.rival != NO_COLUMN) {
+        char reason[96];
+        snprintf(reason, sizeof reason, "means the same as an earlier one; rename one, or choose one with %s",
+                 column_role_option(r->layout.rival_role));
+        return input_reject(with_columns(r), what, row.items[r->layout.rival].title, reason);
+    }
+    if (r->layout.absent_role < ROLE_PART) return refuse_absent_column(r, r->layout.absent_role);
+    report_layout(r, row);
+    read_title_zone(r, row);
+    buffer_clear(&r->title_hashes);
+    for (size_t i = 0; i < row.count; i++) {
+        const struct bytes title = text_trim(row.items[i].title);
+        const bool is_used = column_layout_uses(&r->layout, i), has_options = column_options_are_given(o);
+        const uint64_t hash = has_options && !is_used ? hash_title(title, 1) | 1 : 0;
+        buffer_bytes(&r->title_hashes, bytes_of(&hash, sizeof hash));
+        if (!is_used && !has_options && title.len > 0 && row.items[i].kind != CELL_NULL && !is_skipped_object(in))
+            input_warn(in, WARN_COLUMN, what, title,
+                       is_json ? "is ignored, like all unknown members" : "is ignored, like all unknown columns");
+        if (o->parts == 0 && title.len > 0 && bytes_equal(title, o->name_template))
+            input_warn(in, WARN_COLUMN, what, title, "is not used, since --name has no braces around it");
+    }
+    return !r->title_hashes.failed || input_fail(in, "%s", err_text(ERR_NOMEM));
+}
+
+/* SQL dumps write an absent value as \N or NULL. */
+static struct bytes cell_value(const struct input *in, struct bytes text)
+{
+    if (in->format == FILE_JSONL) return text;
+    text = text_trim(text);
+    const bool is_null =
+        text.len <= strlen("null") && (bytes_equal(text, bytes_of_text("\\N")) || bytes_equal_folded(text, "null"));
+    return is_null ? bytes_of_text("") : text;
+}
+
+static bool is_header(struct input *in, struct row_cells row)
+{
+    struct event_reader *r = event_reader_of(in);
+    const size_t amount = r->layout.columns[ROLE_AMOUNT];
+    if (amount < row.count && cell_is_numeric(row.items[amount].text)) return false;
+    const struct column_layout layout = column_layout_find(&r->options, row);
+    return column_layout_is_header(&r->options, &layout);
+}
+
+/* A name keeps its outer spaces if it may have been quoted or escaped, and is then refused. */
+static bool select_cells(struct event_reader *r, struct event_room *room)
+{
+    struct input *in = &r->input;
+    for (enum column_role role = 0; role < ROLE_PART + r->options.parts; role++) {
+        const size_t column = r->layout.columns[role];
+        room->cells[role] = column == NO_COLUMN ? (struct bytes){ 0 } : bytes_of_text("");
+        if (column >= room->row.count) continue;
+        const struct row_cell *cell = &room->row.items[column];
+        if (cell->kind == CELL_OTHER) {
+            char reason[96];
+            snprintf(reason, sizeof reason, "must be a string or a number; choose another with %s",
+                     column_role_option(role));
+            return input_reject(with_columns(r), "the member", cell->title, reason);
+        }
+        const bool trims = in->format == FILE_CSV && !in->has_quotes;
+        room->cells[role] = role != ROLE_NAME ? cell_value(in, cell->text) : trims ? text_trim(cell->text) : cell->text;
+    }
+    return true;
+}
+
+/* Names */
+
 static bool read_text(struct input *in, const char *what, uint8_t room[NAME_BYTES_MAX], struct bytes *text)
 {
     if (cell_is_rounded(*text)) return input_reject(in, what, *text, ROUNDED);
@@ -31,13 +201,72 @@ static bool read_text(struct input *in, const char *what, uint8_t room[NAME_BYTE
 /* A stray character would move the amount to a meter that no invoice reads. */
 static bool read_name(struct input *in, uint8_t room[NAME_BYTES_MAX], struct bytes *name)
 {
-    if (name->len == 0) return input_fail(in, "the name is missing");
+    if (name->len == 0)
+        return input_fail(with_columns(event_reader_of(in)),
+                          "the name is missing; fill in a column titled name, or pass --name 'usage:{COLUMN}'");
     bool is_clean = text_trim(*name).len == name->len;
     for (size_t i = 0; i < name->len; i++) is_clean &= name->ptr[i] >= ' ';
     if (is_clean) return read_text(in, "the name", room, name);
     return input_reject(in, "the name", *name,
                         "has outer spaces or control characters; remove them, or use TSV's \\xHH");
 }
+
+static bool build_name(struct event_reader *r, struct event_room *room, struct bytes *ret_name)
+{
+    const struct column_options *o = &r->options;
+    struct input *in = &r->input;
+    *ret_name = room->cells[ROLE_NAME];
+    if (!o->name_template.ptr) return read_name(in, room->name, ret_name);
+    buffer_clear(&r->name);
+    for (uint32_t i = 0; i < o->parts; i++) {
+        struct bytes part = room->cells[ROLE_PART + i];
+        if (!part.ptr && !o->fallbacks[i].ptr) return refuse_absent_column(r, ROLE_PART + i);
+        if (part.len == 0 && !o->fallbacks[i].ptr)
+            return input_reject(in, "the column", o->titles[ROLE_PART + i],
+                                "is empty; give it a default in --name, as in {COLUMN|none}");
+        if (part.len > 0 && !read_name(in, room->name, &part)) return false;
+        name_template_put_literal(o, i, &r->name);
+        buffer_bytes(&r->name, part.len > 0 ? part : o->fallbacks[i]);
+    }
+    name_template_put_literal(o, o->parts, &r->name);
+    *ret_name = buffer_view(&r->name);
+    if (r->name.failed) return input_fail(in, "%s", err_text(ERR_NOMEM));
+    return (ret_name->len > 0 && ret_name->len <= NAME_BYTES_MAX) ||
+           input_reject(in, "the name", *ret_name, "does not have 1 to 1024 bytes");
+}
+
+/* Two spaces, a space other than ASCII's, an invisible character, a full-width letter or digit, or an accent that is
+ * stored apart from its letter. */
+static bool has_disguised_character(struct bytes name)
+{
+    for (size_t len; name.len > 0; name = bytes_after(name, len)) {
+        len = text_shown_bytes(name);
+        if (len == 0 || bytes_starts_with(name, "  ") || bytes_starts_with(name, "\u00ad")) return true;
+        const bool is_wide = len == 3 && name.ptr[0] == 0xef && (name.ptr[1] == 0xbc || name.ptr[1] == 0xbd);
+        if (is_wide && isalnum(' ' + (name.ptr[1] - 0xbc) * 64 + (name.ptr[2] - 0x80))) return true;
+        if (len > 1 && (name.ptr[0] == 0xcc || text_trim(bytes_of(name.ptr, len)).len == 0)) return true;
+    }
+    return false;
+}
+
+/* `meter` is the hash of the name. */
+static void warn_of_lookalike(struct event_reader *r, struct bytes name, uint64_t meter)
+{
+    struct row_entry *seen = row_table_add(&r->names, meter);
+    if (seen->line > 0) return;
+    row_entry_set(seen, r->input.line, 0);
+    struct row_entry *folded = row_table_add(&r->names, hash_title(name, r->seed + 1) | 1);
+    if (has_disguised_character(name))
+        input_warn(&r->input, WARN_LOOKALIKE, "the name", name,
+                   "has an unusual space, or an invisible, full-width or combining character, so it is another meter "
+                   "than a name that looks the same");
+    else if (folded->line > 0)
+        input_warn(&r->input, WARN_LOOKALIKE, "the name", name,
+                   "differs from an earlier one only in letter case, but is another meter");
+    row_entry_set(folded, r->input.line, 0);
+}
+
+/* Amounts and times */
 
 /* Spreadsheets in regions with a decimal comma write 1.234 for 1234, in files with semicolons or tabs. */
 static const char *read_table_amount(struct event_reader *r, struct bytes cell, struct cell_number *room,
@@ -68,7 +297,8 @@ static bool read_amount(struct event_reader *r, struct bytes cell, struct event_
     row->amount = r->default_amount;
     if (cell.len == 0)
         return row->amount.len > 0 ||
-               input_fail(in, "the amount is missing; fill in a column titled amount, or pass --amount");
+               input_fail(with_columns(r),
+                          "the amount is missing; fill in a column titled amount, or pass --amount-column or --amount");
     const char *reason = in->format == FILE_JSONL ? read_json_amount(cell, &room->exact, &row->amount)
                                                   : read_table_amount(r, cell, &room->amount, &row->amount);
     return !reason || input_reject(in, "the amount", cell, reason);
@@ -79,14 +309,35 @@ static bool is_time_of_day(struct bytes text)
     return text.len >= strlen("9:30") && text.len < TIME_BYTES_MAX / 2 && (text.ptr[1] == ':' || text.ptr[2] == ':');
 }
 
+/* Either as both are written, or as points in time. Text that is no date, such as a weekday, contradicts nothing. */
+static bool date_contradicts(const struct event_reader *r, struct bytes text, struct event_time time)
+{
+    static const struct time_zone utc;
+    const int64_t day_ms = (int64_t)DAY_MS;
+    bool is_date = false;
+    for (enum date_order order = DATE_ORDER_DMY; order <= DATE_ORDER_MDY; order++) {
+        const struct time_rules rules = { r->times.zone ? r->times.zone : &utc, r->times.order ? r->times.order : order,
+                                          false, 0 };
+        struct event_time date;
+        if (event_time_read(text, &rules, &date)) continue;
+        is_date = true;
+        const bool is_whole_day = date.written_ms % day_ms == 0;
+        if (is_whole_day ? date.written_ms / day_ms == time.written_ms / day_ms ||
+                               (time.ms >= date.ms && time.ms < date.ms + day_ms)
+                         : (uint64_t)date.ms / MINUTE_MS == (uint64_t)time.ms / MINUTE_MS)
+            return false;
+    }
+    return is_date;
+}
+
 /* The date and the time of day may have a column each. */
 static bool read_time(struct event_reader *r, const struct bytes *cells, struct event_row *row)
 {
     struct input *in = &r->input;
-    const struct bytes date = cells[COLUMN_DATE];
-    struct bytes text = cells[COLUMN_TIME].ptr ? cells[COLUMN_TIME] : date;
+    const struct bytes date = cells[ROLE_DATE];
+    struct bytes text = cells[ROLE_TIME].ptr ? cells[ROLE_TIME] : date;
     uint8_t joined[TIME_BYTES_MAX];
-    if (date.len > 0 && date.len < TIME_BYTES_MAX / 2 && is_time_of_day(cells[COLUMN_TIME])) {
+    if (date.len > 0 && date.len < TIME_BYTES_MAX / 2 && is_time_of_day(cells[ROLE_TIME])) {
         memcpy(joined, date.ptr, date.len);
         joined[date.len] = ' ';
         memcpy(joined + date.len + 1, text.ptr, text.len);
@@ -95,72 +346,139 @@ static bool read_time(struct event_reader *r, const struct bytes *cells, struct 
     if (text.len == 0 && bytes_equal_folded(row->name, "total"))
         return input_reject(in, "the row", row->name, "has no time and looks like a sum of other rows; remove it");
     if (text.len == 0 && date.len == 0) text = r->default_time;
-    if (text.len == 0) return input_fail(in, "the time is missing; fill in a column titled time, or pass --at");
+    if (text.len == 0)
+        return input_fail(with_columns(r),
+                          "the time is missing; fill in a column titled time, or pass --time-column or --at");
     struct event_time time;
-    const char *reason = event_time_read(text, &r->times, &time);
+    const bool is_default = text.ptr == r->default_time.ptr;
+    const char *reason = event_time_read(text, is_default ? &r->times : &r->column_times, &time);
     if (reason) return input_reject(in, "the time", text, reason);
-    if (time.lacks_seconds && text.ptr != r->default_time.ptr)
+    r->has_two_times = date.len > 0 && text.ptr == cells[ROLE_TIME].ptr && !r->options.titles[ROLE_TIME].ptr;
+    r->has_contradiction = r->has_two_times && date_contradicts(r, date, time);
+    if (r->has_contradiction)
+        return input_reject(with_columns(r), "the date", date,
+                            "disagrees with the row's time; choose a column with --time-column, which can make new "
+                            "events of rows that are already recorded");
+    if (time.lacks_seconds && !is_default && row->id.len == 0)
         input_warn(in, WARN_NO_SECONDS, "the time", text,
                    "has no seconds; if a spreadsheet dropped them, events that were recorded with them count again");
     row->at_ms = time.ms;
     return true;
 }
 
-/* Invariants (2) and (3). */
-static bool identify(struct event_reader *r, struct event_room *room, struct event_row *row)
+/* Ids */
+
+/* Of the cells that are not part of the event; 0 without any. Nodes remember it: keep the method. */
+static uint64_t hash_other_cells(const struct event_reader *r, struct row_cells row)
+{
+    const uint64_t *titles = (const void *)r->title_hashes.ptr;
+    uint64_t sum = 0;
+    for (size_t i = 0; i < row.count; i++) {
+        const struct bytes text = titles[i] != 0 ? cell_value(&r->input, row.items[i].text) : bytes_of("", 0);
+        if (text.len > 0) sum += row_table_hash(text, titles[i]);
+    }
+    return sum;
+}
+
+/* Invariant (2). */
+static void derive_id(struct event_reader *r, struct event_room *room, uint64_t meter, struct event_row *row)
+{
+    const uint64_t content[] = { (uint64_t)row->at_ms, hash_other_cells(r, room->row) };
+    struct row_entry *entry = row_table_add(
+        &r->earlier, row_table_hash(row->amount, row_table_hash(bytes_of(content, sizeof content), meter)));
+    char others[sizeof "/" + 16] = "";
+    if (content[1] != 0) snprintf(others, sizeof others, "/%016" PRIx64, content[1]);
+    row_entry_set(entry, row->line, entry->value + 1);
+    const int len = snprintf((char *)room->id, sizeof room->id, "row:%" PRId64 ":%.*s%s:%" PRIu32 "%s%.*s", row->at_ms,
+                             (int)row->amount.len, (const char *)row->amount.ptr, others, entry->value,
+                             r->source.len > 0 ? ":" : "", (int)r->source.len,
+                             r->source.len > 0 ? (const char *)r->source.ptr : "");
+    row->id = bytes_of(room->id, (size_t)len);
+    row->has_derived_id = true;
+    REQUIRE(id_is_valid(row->id));
+}
+
+/* Invariant (3). */
+static bool check_id(struct event_reader *r, uint64_t meter, struct event_row *row)
 {
     struct input *in = &r->input;
     if (row->id.len > ID_BYTES_MAX) return input_reject(in, "the id", row->id, "is longer than 255 bytes");
-    if (!row_table_reserve(&r->earlier, 1)) return input_fail(in, "%s", err_text(ERR_NOMEM));
-    const uint64_t meter = row_table_hash(row->name, r->seed);
-    const uint64_t content =
-        row_table_hash(row->amount, row_table_hash(bytes_of(&row->at_ms, sizeof row->at_ms), meter));
-    struct row_entry *entry = row_table_add(&r->earlier, row->id.len > 0 ? row_table_hash(row->id, meter) : content);
-    if (row->id.len == 0) {
-        row_entry_set(entry, row->line, entry->value + 1);
-        const int len =
-            snprintf((char *)room->id, sizeof room->id, "row:%" PRId64 ":%.*s:%" PRIu32 "%s%.*s", row->at_ms,
-                     (int)row->amount.len, (const char *)row->amount.ptr, entry->value, r->source.len > 0 ? ":" : "",
-                     (int)r->source.len, r->source.len > 0 ? (const char *)r->source.ptr : "");
-        row->id = bytes_of(room->id, (size_t)len);
-        REQUIRE(id_is_valid(row->id));
-        return true;
-    }
+    const uint64_t minute = (uint64_t)row->at_ms / MINUTE_MS;
+    const uint32_t amount = (uint32_t)row_table_hash(row->amount, meter);
+    struct row_entry *entry =
+        row_table_add(&r->earlier, row_table_hash(row->id, row_table_hash(bytes_of(&minute, sizeof minute), meter)));
     row->is_repeat = entry->line > 0;
-    if (!row->is_repeat) row_entry_set(entry, row->line, (uint32_t)content);
-    if (entry->value == (uint32_t)content) return true;
+    if (!row->is_repeat) row_entry_set(entry, row->line, amount);
+    if (entry->value == amount) return true;
     char reason[160];
     snprintf(reason, sizeof reason,
-             "has another time or amount in %s %" PRIu32
-             "; give each event its own id, or rename the column to ignore it",
+             "has another amount in the same minute in %s %" PRIu32
+             "; give each event its own id, or ignore the column with --id-column ''",
              row_unit(in->has_items), entry->line);
     return input_reject(in, "the id", row->id, reason);
 }
 
-static bool read_event(struct input *in, const struct bytes cells[COLUMNS_COUNT])
+/* Rows */
+
+static bool read_event(struct input *in, struct row_cells cells)
 {
     struct event_reader *r = event_reader_of(in);
     struct event_room room;
-    struct event_row row = { .line = in->line, .name = cells[COLUMN_NAME], .id = cells[COLUMN_ID] };
-    return read_name(in, room.name, &row.name) && read_text(in, "the id", room.id, &row.id) &&
-           read_time(r, cells, &row) && read_amount(r, cells[COLUMN_VALUE], &room, &row) && identify(r, &room, &row) &&
-           r->consume(in->context, &row);
+    struct event_row row = { .line = in->line };
+    room.row = cells;
+    r->has_contradiction = false;
+    if (!select_cells(r, &room)) return false;
+    row.id = room.cells[ROLE_ID];
+    if (!build_name(r, &room, &row.name) || !read_text(in, "the id", room.id, &row.id) ||
+        !read_time(r, room.cells, &row) || !read_amount(r, room.cells[ROLE_AMOUNT], &room, &row))
+        return false;
+    if (row.at_ms < r->from_ms) return true;
+    if (!row_table_reserve(&r->earlier, 1) || !row_table_reserve(&r->names, 2))
+        return input_fail(in, "%s", err_text(ERR_NOMEM));
+    const uint64_t meter = row_table_hash(row.name, r->seed);
+    if (row.id.len == 0) derive_id(r, &room, meter, &row);
+    if (in->line <= in->skip) return true;
+    warn_of_lookalike(r, row.name, meter);
+    return (row.has_derived_id || check_id(r, meter, &row)) && r->consume(in->context, &row);
+}
+
+static bool read_object(struct input *in, struct bytes json)
+{
+    struct event_reader *r = event_reader_of(in);
+    struct row_cells row;
+    const enum err err = json_cells_read(&r->json, json, &row);
+    if (err == ERR_INVALID) return jsonl_refuse(in, json);
+    if (err != ERR_OK)
+        return input_fail(in, "%s", err == ERR_TOO_LONG ? "the object is nested too deeply" : err_text(err));
+    uint64_t hash = (r->seed | 2) ^ is_skipped_object(in);
+    for (size_t i = 0; i < row.count; i++)
+        hash = row_table_hash(row.items[i].title, hash + 2 * (uint64_t)row.items[i].kind + row.items[i].is_nested);
+    if (hash != r->titles_hash) r->titles_hash = read_titles(in, row) ? hash : 0;
+    return r->titles_hash != 0 && read_event(in, row);
 }
 
 static bool refuse_row(struct input *in)
 {
-    return event_reader_of(in)->consume(in->context, &(struct event_row){ .line = in->line, .refusal = in->error });
+    return in->line <= in->skip ||
+           event_reader_of(in)->consume(in->context, &(struct event_row){ .line = in->line, .refusal = in->error });
 }
 
 void event_reader_start(struct event_reader *r)
 {
-    static const struct event_handlers handlers = { read_event, refuse_row };
+    static const struct event_handlers handlers = { is_header,  read_titles, refuse_header,
+                                                    read_event, read_object, refuse_row };
     REQUIRE(r->source.len <= EVENT_SOURCE_BYTES_MAX);
     r->input.events = &handlers;
-    r->input.reads_all_types = true; /* keeps the decimals of JSON exact */
+    r->input.reads_all_types = true; /* allows longer rows */
+    r->layout = column_layout_find(&r->options, (struct row_cells){ 0 });
 }
 
 void event_reader_release(struct event_reader *r)
 {
     row_table_release(&r->earlier);
+    row_table_release(&r->names);
+    json_cells_release(&r->json);
+    buffer_release(&r->name);
+    buffer_release(&r->titles);
+    buffer_release(&r->title_hashes);
 }

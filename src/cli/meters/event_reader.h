@@ -5,16 +5,21 @@
  *  (2) A row without an id gets "row:TIME:AMOUNT:N", and ":SOURCE" if there is one. TIME is in Unix ms, AMOUNT is in
  *      canonical form, and the row is the Nth with this meter, time and amount. So the set of ids does not depend on
  *      the order or spelling of the rows, and appending only adds to it. Nodes remember these ids: keep the format.
- *  (3) Of the rows that have the same meter and id but differ otherwise, all but the first are refused. A node would
- *      ignore them within its id window, but count them in a later run. */
+ *      With column options, AMOUNT is followed by "/" and a hash of the row's other cells, if it has any. That hash
+ *      ignores empty cells, and the order of the columns.
+ *  (3) Rows with the same meter, id and minute are one event. Those whose amount differs from the first are refused. A
+ *      node would refuse them within its id window, but ignore them later.
+ *  (4) Rows that are skipped still count towards N, so that the others have the same ids as without skipping. */
 #ifndef QUIPU_CLI_METERS_EVENT_READER_H
 #define QUIPU_CLI_METERS_EVENT_READER_H
 
+#include "cli/meters/event_columns.h"
 #include "cli/meters/event_time.h"
-#include "cli/transfer/columns.h"
+#include "cli/meters/json_cells.h"
 #include "cli/transfer/row_table.h"
 
 #define EVENT_SOURCE_BYTES_MAX 128
+#define LAYOUTS_REPORTED_MAX 4u
 
 struct event_row {
     uint64_t line;
@@ -22,20 +27,38 @@ struct event_row {
     struct bytes name, amount, id;
     int64_t at_ms;
     bool is_repeat; /* of an earlier row with this id */
+    bool has_derived_id;
 };
 
 /* The caller sets the members up to `seed`, and the layout, warn and context of `input`. */
 struct event_reader {
     struct input input;
     bool (*consume)(void *context, const struct event_row *row); /* the row is valid during the call; false stops */
+    void (*inform)(void *context, const char *label, struct bytes text); /* about the columns; may be NULL */
+    struct column_options options;
     struct time_rules times;
+    int64_t from_ms;                           /* earlier events are left out */
     uint8_t decimal_mark;                      /* a point or a comma; 0: not given */
     struct bytes default_amount, default_time; /* for rows without one; may be empty */
     struct bytes source;
     uint64_t seed; /* random, so that a hash collision does not recur */
 
-    bool has_decimal_commas;
-    struct row_table earlier; /* by meter and id, a hash of the rest; without an id, the number of identical rows */
+    bool has_two_times, has_contradiction; /* the last row with a valid time: it also has a date, which disagrees */
+    bool has_decimal_commas, has_listed_columns;
+    struct row_table
+        earlier; /* by meter, id and minute, a hash of the amount; without an id, the number of identical rows */
+    struct row_table names; /* and their lower-case forms */
+    struct json_cells json;
+    struct buffer name;
+
+    /* Of the header, or of the last JSON object. */
+    uint64_t titles_hash; /* 0: there is no valid layout */
+    struct column_layout layout;
+    struct time_rules column_times;
+    struct buffer titles;       /* as they are listed in a message */
+    struct buffer title_hashes; /* a uint64_t for each column; 0 if the event has its content anyway */
+    uint64_t reported[LAYOUTS_REPORTED_MAX];
+    uint32_t reported_count;
 };
 
 /* Afterwards, r->input is ready for a row_reader. */

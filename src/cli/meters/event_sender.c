@@ -9,7 +9,9 @@
 #include "os/clock.h"
 #include "resp/commands/counter.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <uv.h>
 
 #define BATCH_EVENTS 10000u
@@ -19,6 +21,8 @@
 #define REPLY_TIMEOUT_MS_MAX 15000u
 #define PAUSE_MS_MIN 100u
 #define PAUSE_MS_MAX 2000u
+#define ID_RETENTION_MS_DEFAULT (35 * DAY_MS)
+#define ID_RETENTION_FIELD "quipu_meter_id_retention_ms:"
 
 struct text_span {
     uint32_t at, len; /* in the batch's text */
@@ -29,7 +33,7 @@ struct queued_event {
     int64_t at_ms;
     struct text_span name, amount, id, refusal;
     enum event_outcome outcome;
-    bool is_repeat;
+    bool is_repeat, has_derived_id;
     bool is_due; /* it is part of the next or the current attempt */
 };
 
@@ -72,6 +76,9 @@ static void inspect_node(struct event_sender *s, size_t shard)
     if (s->awaits_peer.failed) pipeline_fail(&s->node, "%s", err_text(ERR_NOMEM));
     if (strstr(text, "quipu_version:0.4.")) /* it would count the events again in a later run */
         pipeline_fail(&s->node, "%s runs release 0.4; upgrade it first", s->node.server);
+    s->lacks_dated_ids |= strstr(text, "quipu_version:0.5.") != NULL;
+    const char *retention = strstr(text, ID_RETENTION_FIELD);
+    if (retention) s->id_retention_ms = strtoull(retention + strlen(ID_RETENTION_FIELD), NULL, 10);
     freeReplyObject(info);
 }
 
@@ -112,7 +119,8 @@ static void queue_event(struct event_sender *s, const struct queued_event *event
     pipeline_bytes(p, text_of(&s->sent, event->amount));
     pipeline_bytes(p, bytes_of_text("AT"));
     pipeline_integer(p, event->at_ms);
-    pipeline_bytes(p, bytes_of_text("ID"));
+    /* A derived id includes the time. */
+    pipeline_bytes(p, bytes_of_text(event->has_derived_id || s->lacks_dated_ids ? "ID" : "DATEDID"));
     pipeline_bytes(p, text_of(&s->sent, event->id));
 }
 
@@ -136,8 +144,8 @@ static void send_due(struct event_sender *s)
 static bool is_node_error(const redisReply *reply)
 {
     return redis_reply_is_error(reply, "LOADING") || redis_reply_is_error(reply, "MISCONF") ||
-           redis_reply_is_error(reply, "ERR unknown command") || strstr(reply->str, refusal_text(ERR_CLOSED)) ||
-           strstr(reply->str, refusal_text(ERR_FENCED));
+           redis_reply_is_error(reply, "ERR unknown command") || redis_reply_is_error(reply, "ERR syntax") ||
+           strstr(reply->str, refusal_text(ERR_CLOSED)) || strstr(reply->str, refusal_text(ERR_FENCED));
 }
 
 static const char *explain(const redisReply *error)
@@ -161,6 +169,7 @@ static void take_check(struct event_sender *s, struct queued_event *event, bool 
 static void take_reply(struct event_sender *s, struct queued_event *event, const redisReply *reply)
 {
     const bool is_error = redis_reply_is_error(reply, "");
+    s->lacks_dated_ids |= is_error && redis_reply_is_error(reply, "ERR syntax"); /* if the user may not run INFO */
     event->is_due = redis_reply_is_error(reply, "OOM ");
     if (event->is_due) s->full_node = s->node.server;
     if (event->is_due)
@@ -272,8 +281,14 @@ static bool complete_sent(struct event_sender *s)
         if (batch->events[i].is_due) take_check(s, &batch->events[i], true);
     s->has_failed = !s->is_offline && !await_outcomes(s);
     if (batch->text.failed) return fail_without_memory(s);
+    const uint64_t now_ms = clock_wall_us() / 1000;
     for (const struct queued_event *e = batch->events; e < batch->events + batch->count; e++) {
         if (s->has_failed && e->is_due) break;
+        const bool was_known = e->outcome == EVENT_DUPLICATE && !e->is_repeat;
+        s->derived_duplicates += was_known && e->has_derived_id;
+        s->undated_duplicates += was_known && !e->has_derived_id && s->lacks_dated_ids;
+        s->recorded_beyond_retention +=
+            e->outcome == EVENT_RECORDED && (uint64_t)e->at_ms + s->id_retention_ms < now_ms;
         event_report_add(s->report, e->line, e->outcome, e->at_ms, (const char *)text_of(batch, e->refusal).ptr);
     }
     batch->count = 0;
@@ -297,6 +312,7 @@ bool event_sender_open(struct event_sender *s)
     s->filling.events = mem_alloc_zero(BATCH_EVENTS, sizeof *s->filling.events);
     s->sent.events = mem_alloc_zero(BATCH_EVENTS, sizeof *s->sent.events);
     if (!s->filling.events || !s->sent.events) return fail_without_memory(s);
+    s->id_retention_ms = ID_RETENTION_MS_DEFAULT;
     s->address = s->options->node;
     while (s->address_index + 1 < s->options->nodes_count &&
            strcmp(nodes_at(s->options, s->address_index).text, s->address.text) != 0)
@@ -319,6 +335,7 @@ bool event_sender_add(struct event_sender *s, const struct event_row *row)
                                     .at_ms = row->at_ms,
                                     .outcome = EVENT_PENDING,
                                     .is_repeat = row->is_repeat,
+                                    .has_derived_id = row->has_derived_id,
                                     .is_due = !row->refusal };
     if (row->refusal) {
         refuse(batch, event, row->refusal);
@@ -334,6 +351,26 @@ bool event_sender_add(struct event_sender *s, const struct event_row *row)
 bool event_sender_flush(struct event_sender *s)
 {
     return send_batch(s) && complete_sent(s);
+}
+
+void event_sender_warn(const struct event_sender *s)
+{
+    const struct output *out = s->report->out;
+    if (s->derived_duplicates > 0 && !s->options->flags.source)
+        output_error(out,
+                     "warning: duplicates without an id: %" PRIu64
+                     "; if they only equal rows of another file, delete the meters and load each file with its own "
+                     "--source NAME",
+                     s->derived_duplicates);
+    if (s->undated_duplicates > 0)
+        output_error(out, "warning: release 0.5 takes a recent id for a duplicate even in another minute; if the file "
+                          "reuses ids, run the command again after the upgrade");
+    if (s->recorded_beyond_retention > 0)
+        output_error(out,
+                     "warning: rows older than --meter-id-retention (%" PRIu64 " days): %" PRIu64
+                     "; if they were loaded "
+                     "that long ago, they count twice; --from TIME leaves old rows out",
+                     s->id_retention_ms / DAY_MS, s->recorded_beyond_retention);
 }
 
 void event_sender_close(struct event_sender *s)

@@ -40,12 +40,17 @@ struct event_sender {
     char no_room[256];     /* the node's last error of (3) */
     const char *full_node; /* which gave it; valid while the pipeline is open */
     struct event_batch filling, sent;
+    bool lacks_dated_ids;     /* it has met a node of release 0.5.0 */
+    uint64_t id_retention_ms; /* of the last node that has reported it */
+    /* Rows whose outcome may be wrong: */
+    uint64_t derived_duplicates, undated_duplicates, recorded_beyond_retention;
 };
 
 /* Each is false after a message. Call event_sender_close in any case. */
 MUST_USE bool event_sender_open(struct event_sender *s);
 MUST_USE bool event_sender_add(struct event_sender *s, const struct event_row *row);
 MUST_USE bool event_sender_flush(struct event_sender *s); /* waits until all rows are in the report */
+void event_sender_warn(const struct event_sender *s);     /* of the rows whose outcome may be wrong */
 void event_sender_close(struct event_sender *s);
 
 #endif

@@ -211,10 +211,16 @@ static const char *read_date_time(struct bytes text, const struct time_rules *ru
     take_separators(&text, "Tt ,:_");
     text = text_trim(text);
     if (has_clock && !take_clock(&text, time)) return INVALID;
+    time->written_ms = time->ms;
     if (text.len > 0) {
         reason = read_offset(text, &offset_s);
         time->ms -= INT64_C(1000) * offset_s;
         return reason;
+    }
+    if (rules->has_title_offset) {
+        time->ms -= INT64_C(1000) * rules->title_offset_s;
+        if (!rules->zone || time_zone_offset_s(rules->zone, time->ms) == rules->title_offset_s) return NULL;
+        return "is in the zone that its column's title names, but --tz names another; omit --tz, or correct the title";
     }
     if (!rules->zone) return "has no offset; pass the time zone, as in --tz Europe/Berlin or --tz UTC";
     if (has_clock) return local_to_utc(rules->zone, &time->ms);
@@ -226,9 +232,32 @@ const char *event_time_read(struct bytes text, const struct time_rules *rules, s
 {
     struct event_time time = { 0 };
     text = text_trim(text);
-    const char *reason = read_unix_time(text, &time.ms) ? NULL : read_date_time(text, rules, &time);
+    const bool is_unix = read_unix_time(text, &time.ms);
+    time.written_ms = time.ms;
+    const char *reason = is_unix ? NULL : read_date_time(text, rules, &time);
     if (reason) return strcmp(reason, INVALID) == 0 ? explain_invalid(text) : reason;
     if (time.ms < 0 || (uint64_t)time.ms >= METER_TIME_MAX) return INVALID;
     *ret_time = time;
     return NULL;
+}
+
+bool event_time_title_offset(struct bytes title, int32_t *ret_offset_s)
+{
+    for (; title.len >= 3; title = bytes_after(title, 1)) {
+        const struct bytes word = bytes_of(title.ptr, 3);
+        struct bytes rest = bytes_after(title, 3);
+        if (!bytes_equal_folded(word, "utc") && !bytes_equal_folded(word, "gmt")) continue;
+        if (rest.len > 0 && islower(rest.ptr[0])) continue; /* outcome */
+        rest = text_trim(rest);
+        if (rest.len > 0 && rest.ptr[rest.len - 1] == ')') rest.len--;
+        if (rest.len > 0 && !isascii(rest.ptr[0])) return false; /* perhaps a minus sign */
+        int hours = 0, minutes = 0;
+        const int sign = bytes_take_byte(&rest, '+') ? 1 : bytes_take_byte(&rest, '-') ? -1 : 0;
+        if (sign != 0 && !text_take_digits(&rest, 1, 2, &hours)) return false;
+        take_separators(&rest, ":");
+        if (sign != 0 && rest.len > 0 && !text_take_digits(&rest, 2, 2, &minutes)) return false;
+        *ret_offset_s = sign * (hours * 60 + minutes) * 60;
+        return true;
+    }
+    return false;
 }

@@ -5,6 +5,7 @@
 #include "cli/dispatch.h"
 #include "cli/meters/event_sender.h"
 #include "cli/transfer/arguments.h"
+#include "cli/transfer/cell.h"
 #include "cli/transfer/row_reader.h"
 #include "command/meter/meters.h"
 #include "config/spelling.h"
@@ -16,6 +17,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -38,6 +40,15 @@ struct recording {
 
 /* Options. These return false after a message. */
 
+static bool read_time_option(const struct recording *r, const char *option, const char *text, int64_t *ret_ms)
+{
+    struct event_time time = { 0 };
+    const char *reason = text ? event_time_read(bytes_of_text(text), &r->reader.times, &time) : NULL;
+    if (reason) output_error(r->out, "%s: \"%s\" %s", option, text, reason);
+    *ret_ms = time.ms;
+    return !reason;
+}
+
 static bool read_time_options(struct recording *r)
 {
     static const char *const orders[] = {
@@ -54,12 +65,21 @@ static bool read_time_options(struct recording *r)
         return output_refuse(r->out, "--tz", a->zone,
                              "UTC, an offset such as +02:00, or a name in this machine's tzdata such as Europe/Berlin");
     if (a->zone) rules->zone = &r->zone;
-    if (!a->at) return true;
-    struct event_time time;
-    r->reader.default_time = bytes_of_text(a->at);
-    const char *reason = event_time_read(r->reader.default_time, rules, &time);
-    if (reason) output_error(r->out, "--at: \"%s\" %s", a->at, reason);
-    return !reason;
+    int64_t at_ms;
+    if (a->at) r->reader.default_time = bytes_of_text(a->at);
+    return read_time_option(r, "--at", a->at, &at_ms) && read_time_option(r, "--from", a->from, &r->reader.from_ms);
+}
+
+static bool read_column_options(struct recording *r)
+{
+    const struct option_flags *a = r->arguments;
+    const char *const titles[ROLE_PART] = {
+        [ROLE_AMOUNT] = a->amount_column, [ROLE_TIME] = a->time_column, [ROLE_ID] = a->id_column
+    };
+    for (enum column_role role = 0; role < ROLE_PART; role++)
+        if (titles[role]) r->reader.options.titles[role] = text_trim(bytes_of_text(titles[role]));
+    const char *allowed = a->name ? name_template_parse(bytes_of_text(a->name), &r->reader.options) : NULL;
+    return !allowed || output_refuse(r->out, "--name", a->name, allowed);
 }
 
 static bool read_amount_options(struct recording *r)
@@ -85,6 +105,7 @@ static bool read_options(struct recording *r)
     if (!transfer_arguments_read_layout(r->out, a->format, a->skip, &layout)) return false;
     r->reader.input.format = layout.format;
     r->reader.input.skip = layout.skip;
+    r->reader.input.is_growing = a->growing;
     if (a->source && (a->source[0] == '\0' || strlen(a->source) > EVENT_SOURCE_BYTES_MAX))
         return output_refuse(r->out, "--source", a->source, "1 to 128 bytes");
     if (a->source) r->reader.source = bytes_of_text(a->source);
@@ -92,7 +113,7 @@ static bool read_options(struct recording *r)
         return output_refuse(r->out, "--timeout", a->timeout, "a duration such as 30s or 5m");
     r->sender.failure_timeout_ms = a->timeout ? (uint64_t)timeout_ms : FAILURE_TIMEOUT_MS;
     r->sender.room_timeout_ms = a->timeout ? (uint64_t)timeout_ms : ROOM_TIMEOUT_MS;
-    return read_time_options(r) && read_amount_options(r);
+    return read_time_options(r) && read_amount_options(r) && read_column_options(r);
 }
 
 /* Reading */
@@ -102,6 +123,13 @@ static void warn(void *context, uint64_t line, const char *text)
     const struct recording *r = context;
     output_error(r->out, "warning: %s, %s %" PRIu64 ": %s", r->report.file, row_unit(r->reader.input.has_items), line,
                  text);
+}
+
+static void inform(void *context, const char *label, struct bytes text)
+{
+    (void)context;
+    output_progress(NULL);
+    fprintf(stderr, "%s: %.*s\n", label, (int)text.len, text.len > 0 ? (const char *)text.ptr : "");
 }
 
 static bool take_row(void *context, const struct event_row *row)
@@ -143,6 +171,65 @@ static bool feed(struct recording *r, struct row_reader *rows)
     return false;
 }
 
+/* Corrupt gzip data can give wrong rows before its checksum fails, so a file is checked first. A pipe cannot be. */
+static bool check_gzip(const struct recording *r)
+{
+    uint8_t chunk[CHUNK_BYTES];
+    struct gunzip gzip = { 0 };
+    off_t at = lseek(r->fd, 0, SEEK_CUR);
+    ssize_t len = at < 0 ? 0 : pread(r->fd, chunk, sizeof chunk, at);
+    if (len <= 0 || !bytes_starts_with(bytes_of(chunk, (size_t)len), GZIP_SIGNATURE)) return true;
+    while (len >= 0 && gunzip_feed(&gzip, bytes_of(chunk, (size_t)len), NULL, NULL) && len > 0) {
+        at += len;
+        len = pread(r->fd, chunk, sizeof chunk, at);
+    }
+    if (len < 0) (void)fail_io(r);
+    if (gzip.error) output_error(r->out, "%s: %s; nothing was recorded", r->report.file, gzip.error);
+    gunzip_release(&gzip);
+    return len == 0 && !gzip.error;
+}
+
+struct time_check {
+    const struct recording *recording;
+    struct event_reader reader;
+    bool is_refused;
+};
+
+/* Goes on only while the rows have both a date and a time. */
+static bool check_row(void *context, const struct event_row *row)
+{
+    struct time_check *c = context;
+    c->is_refused = c->reader.has_contradiction && row->refusal;
+    if (c->is_refused)
+        output_error(c->recording->out, "%s, %s %" PRIu64 ": %s; nothing was recorded", c->recording->report.file,
+                     row_unit(c->reader.input.has_items), row->line, row->refusal);
+    return !c->is_refused && (row->refusal || c->reader.has_two_times);
+}
+
+/* The choice between a date and a time changes the events of all rows, so a file must need it before any is recorded.
+ * Other errors show when it is loaded. */
+static bool check_times(const struct recording *r)
+{
+    uint8_t chunk[CHUNK_BYTES];
+    struct time_check c = { .recording = r, .reader = r->reader };
+    struct row_reader rows;
+    c.reader.input.context = &c;
+    c.reader.input.warn = NULL;
+    c.reader.inform = NULL;
+    c.reader.consume = check_row;
+    event_reader_start(&c.reader);
+    row_reader_init(&rows, &c.reader.input, r->arguments->encoding);
+    ssize_t len = 1;
+    for (off_t at = lseek(r->fd, 0, SEEK_CUR); at >= 0 && len > 0; at += len) {
+        len = pread(r->fd, chunk, sizeof chunk, at);
+        if (len < 0 || !row_reader_feed(&rows, bytes_of(chunk, (size_t)len))) break;
+    }
+    if (c.is_refused) inform(NULL, "columns found", buffer_view(&c.reader.titles));
+    row_reader_release(&rows);
+    event_reader_release(&c.reader);
+    return !c.is_refused;
+}
+
 static bool load(struct recording *r)
 {
     const struct input *in = &r->reader.input;
@@ -155,6 +242,7 @@ static bool load(struct recording *r)
     event_reader_release(&r->reader);
     output_progress(NULL);
     event_report_end(&r->report, is_finished);
+    event_sender_warn(&r->sender);
     if (is_finished && r->report.last_line == 0) output_error(r->out, "warning: %s has no events", r->report.file);
     if (in->error[0])
         output_error(r->out, "%s, %s %" PRIu64 ": %s; the rest of the file was not read", r->report.file,
@@ -173,7 +261,7 @@ static bool open_and_load(struct recording *r)
     r->report.file = is_stdin ? "standard input" : r->arguments->file;
     r->fd = is_stdin ? STDIN_FILENO : open(r->arguments->file, O_RDONLY | O_CLOEXEC);
     if (r->fd < 0) return fail_io(r);
-    const bool ok = event_sender_open(&r->sender) && load(r);
+    const bool ok = check_gzip(r) && check_times(r) && event_sender_open(&r->sender) && load(r);
     event_sender_close(&r->sender);
     if (!is_stdin) (void)close(r->fd); /* it was only read */
     return ok;
@@ -184,7 +272,10 @@ int record_file(const struct options *o, struct output *out)
     struct recording r = {
         .arguments = &o->flags,
         .out = out,
-        .reader = { .input = { .warn = warn, .context = &r }, .consume = take_row, .seed = entropy_u64() },
+        .reader = { .input = { .warn = warn, .context = &r },
+                    .consume = take_row,
+                    .inform = inform,
+                    .seed = entropy_u64() },
         .sender = { .options = o, .report = &r.report },
         .report = { .out = out, .input = &r.reader.input, .is_dry_run = o->flags.dry_run },
     };

@@ -172,6 +172,16 @@ static const char *normalize_number(struct bytes text, bool groups_by_points, st
     return NULL;
 }
 
+/* Spreadsheets write a plus before the exponent. They have dropped no digit of the whole part if as many follow the
+ * point as the exponent says. */
+static bool may_be_rounded(const char *number)
+{
+    const char *exponent = strpbrk(number, "eE"), *point = strchr(number, '.');
+    if (!exponent || exponent[1] != '+') return false;
+    const long places = strtol(exponent + 2, NULL, 10);
+    return places > EXPONENT_MAX || places > (point ? exponent - point - 1 : 0);
+}
+
 const char *cell_read_decimal(struct bytes text, bool groups_by_points, struct cell_number *room,
                               struct bytes *ret_text)
 {
@@ -182,8 +192,7 @@ const char *cell_read_decimal(struct bytes text, bool groups_by_points, struct c
         if (reason) return reason;
         const enum err err = decimal_parse(bytes_of_text(room->text), &number);
         if (err != ERR_OK) return err == ERR_RANGE ? "does not fit a signed 64-bit integer" : NOT_A_NUMBER;
-        const char *exponent = strpbrk(room->text, "eE");
-        if (exponent && exponent[1] != '-') return MAY_BE_ROUNDED;
+        if (may_be_rounded(room->text)) return MAY_BE_ROUNDED;
     }
     struct decimal_text canonical;
     const struct bytes digits = decimal_format(number + decimal_make(integer, 0), &canonical);

@@ -55,27 +55,6 @@ struct known_title {
     bool needs_types;
 };
 
-static const struct known_title event_titles[] = {
-    { "name", COLUMN_NAME, false },         { "meter", COLUMN_NAME, false },
-    { "metername", COLUMN_NAME, false },    { "key", COLUMN_NAME, false },
-    { "counter", COLUMN_NAME, false },      { "amount", COLUMN_VALUE, false },
-    { "quantity", COLUMN_VALUE, false },    { "qty", COLUMN_VALUE, false },
-    { "value", COLUMN_VALUE, false },       { "count", COLUMN_VALUE, false },
-    { "usage", COLUMN_VALUE, false },       { "delta", COLUMN_VALUE, false },
-    { "time", COLUMN_TIME, false },         { "at", COLUMN_TIME, false },
-    { "timestamp", COLUMN_TIME, false },    { "ts", COLUMN_TIME, false },
-    { "datetime", COLUMN_TIME, false },     { "eventtime", COLUMN_TIME, false },
-    { "occurredat", COLUMN_TIME, false },   { "createdat", COLUMN_TIME, false },
-    { "timeutc", COLUMN_TIME, false },      { "timestamputc", COLUMN_TIME, false },
-    { "timems", COLUMN_TIME, false },       { "timestampms", COLUMN_TIME, false },
-    { "atms", COLUMN_TIME, false },         { "date", COLUMN_DATE, false },
-    { "day", COLUMN_DATE, false },          { "id", COLUMN_ID, false },
-    { "eventid", COLUMN_ID, false },        { "identifier", COLUMN_ID, false },
-    { "idempotencykey", COLUMN_ID, false }, { "requestid", COLUMN_ID, false },
-    { "transactionid", COLUMN_ID, false },  { "uuid", COLUMN_ID, false },
-    { "", COLUMN_IGNORED, false },
-};
-
 static const struct known_title key_titles[] = {
     { "name", COLUMN_NAME, false },
     { "value", COLUMN_VALUE, false },
@@ -110,9 +89,7 @@ static const struct known_title key_titles[] = {
 
 enum column column_find(const struct input *in, struct bytes title)
 {
-    const struct known_title *known = in->events ? event_titles : key_titles;
-    const uint8_t *unit = in->events && title.len > 0 ? memchr(title.ptr, '(', title.len) : NULL; /* Amount (GB) */
-    if (unit) title.len = (size_t)(unit - title.ptr);
+    const struct known_title *known = key_titles;
     char letters[sizeof known->title] = { 0 };
     for (size_t i = 0, len = 0; i < title.len && len < sizeof letters; i++)
         if (isalnum(title.ptr[i])) letters[len++] = (char)tolower(title.ptr[i]);
@@ -353,7 +330,6 @@ static bool emit(struct input *in, const struct bytes *cells, struct value_room 
 
 bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT])
 {
-    if (in->events) return in->events->read(in, cells);
     struct value_room value = { 0 };
     const bool ok = emit(in, cells, &value);
     buffer_release(&value.text);

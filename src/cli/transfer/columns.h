@@ -18,9 +18,6 @@ enum column {
     COLUMN_ENCODING,
     COLUMN_TEXT,
     COLUMN_TEXT_BASE64,
-    COLUMN_TIME,
-    COLUMN_DATE,
-    COLUMN_ID,
     COLUMN_EXPIRES_AT, /* the expiry columns come last */
     COLUMN_EXPIRES_AT_MS,
     COLUMN_TTL_MS,
@@ -39,18 +36,38 @@ enum input_warning {
     WARN_DELIMITER,
     WARN_NULL,
     WARN_REPEATED,
-    WARN_NO_SECONDS
+    WARN_NO_SECONDS,
+    WARN_LINE_END,
+    WARN_LOOKALIKE,
+    WARN_ZONE
 };
 
 #define INPUT_ERROR_BYTES 512
 #define INPUT_SHOWN_BYTES 72
 #define INPUT_TYPES_HINT "for other values than integers, pass --types all"
 
+/* A cell of a row of events. In a table, the title is the same as the text, since the row may be a header. */
+struct row_cell {
+    struct bytes title, text;
+    enum { CELL_TEXT, CELL_NULL, CELL_OTHER } kind; /* the last: JSON's booleans, objects and arrays */
+    bool is_nested;
+};
+
+struct row_cells {
+    const struct row_cell *items;
+    size_t count;
+};
+
 struct input;
 /* For a file of events instead of keys. It needs a header, and an invalid row does not end it. */
 struct event_handlers {
-    bool (*read)(struct input *in, const struct bytes cells[COLUMNS_COUNT]); /* takes the place of `consume` */
-    bool (*refuse)(struct input *in);                                        /* reports in->error; false stops */
+    bool (*is_header)(struct input *in, struct row_cells row);
+    bool (*read_header)(struct input *in, struct row_cells row);
+    bool (*refuse_header)(struct input *in, struct row_cells row); /* the likeliest row is none; always false */
+    /* These two take the place of `consume`, and also get the rows that `skip` omits. */
+    bool (*read_row)(struct input *in, struct row_cells row);
+    bool (*read_object)(struct input *in, struct bytes json);
+    bool (*refuse)(struct input *in); /* reports in->error; false stops */
 };
 
 /* The state that the parsers of all formats share. */
@@ -61,10 +78,12 @@ struct input {
     void *context;
     enum file_format format; /* FILE_DETECT is replaced once the format is known */
     uint64_t skip;           /* this many lines produce no rows; a header among them still applies */
+    bool is_growing;         /* a last line of events without a line end is left out */
     bool reads_all_types;    /* otherwise only counters and hashes of integers are valid */
 
     bool is_list;        /* the format of `quipu list`: TSV without a header or quoting */
     bool has_semicolons; /* so it is from a region where a point may group thousands */
+    bool has_quotes;     /* the current row of a table */
     bool has_items;      /* see json_items.h */
     uint64_t line;
     unsigned warned;

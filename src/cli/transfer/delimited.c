@@ -2,6 +2,7 @@
 #include "cli/transfer/delimited.h"
 
 #include "cli/transfer/cell.h"
+#include "cli/transfer/jsonl.h"
 #include "os/text.h"
 
 #include <ctype.h>
@@ -11,7 +12,6 @@
 #define TITLE_LINES_MAX 100
 #define ROW_LINES_MAX 2100 /* a name and a field may consist of line feeds */
 #define ADD_HEADER "add a header that names the columns, such as name, value and ttl_ms"
-#define ADD_EVENT_HEADER "add a header that names the columns, such as name, amount, time and id"
 
 /* Splitting */
 
@@ -75,8 +75,8 @@ static bool has_quoted_cell(struct bytes line, uint8_t delimiter)
 static enum err split(struct delimited *d, struct bytes line)
 {
     if (d->open_line == 0) {
-        d->has_quotes = has_quoted_cell(line, csv_get_delim(&d->csv));
-        REQUIRE(csv_set_opts(&d->csv, d->has_quotes ? CSV_REPALL_NL | CSV_STRICT : CSV_REPALL_NL) == 0);
+        d->in->has_quotes = has_quoted_cell(line, csv_get_delim(&d->csv));
+        REQUIRE(csv_set_opts(&d->csv, d->in->has_quotes ? CSV_REPALL_NL | CSV_STRICT : CSV_REPALL_NL) == 0);
         buffer_clear(&d->text);
         buffer_clear(&d->ends);
         d->open_line = d->in->line;
@@ -97,7 +97,6 @@ static bool is_header(const struct delimited *d)
         const enum column column = column_find(d->in, cell_at(d, i));
         has_name |= column == COLUMN_NAME || column == COLUMN_NAME_BASE64;
         has_value |= column == COLUMN_VALUE || column == COLUMN_VALUE_STRING;
-        has_value |= column == COLUMN_TIME || column == COLUMN_DATE;
         has_value |=
             d->in->reads_all_types && (column == COLUMN_TYPE || column == COLUMN_TEXT || column == COLUMN_TEXT_BASE64);
     }
@@ -169,7 +168,7 @@ static struct bytes trim_name(const struct delimited *d, const char *what, struc
 {
     const struct bytes trimmed = text_trim(cell);
     if (trimmed.len == cell.len) return cell;
-    if (!d->has_quotes && d->in->format == FILE_CSV) return trimmed;
+    if (!d->in->has_quotes && d->in->format == FILE_CSV) return trimmed;
     const size_t end = (size_t)(trimmed.ptr - cell.ptr) + trimmed.len;
     if ((trimmed.ptr > cell.ptr && !isascii(cell.ptr[0])) || (end < cell.len && !isascii(cell.ptr[cell.len - 1])))
         input_warn(d->in, WARN_SPACES, what, cell, "includes outer spaces, such as a no-break space");
@@ -208,27 +207,55 @@ static void clean_cells(const struct delimited *d, struct bytes cells[COLUMNS_CO
     *field = trim_name(d, "the field", *field);
 }
 
+static bool fits_columns(struct delimited *d)
+{
+    for (size_t i = d->columns.len; i < cell_count(d); i++) {
+        if (cell_at(d, i).len == 0) continue;
+        return input_reject(d->in, "the cell", cell_at(d, i),
+                            d->has_header ? "is beyond the header's columns; quote cells that contain the delimiter"
+                                          : "makes more than two columns; " ADD_HEADER);
+    }
+    return true;
+}
+
+/* Without the empty cells at its end. Empty without memory. */
+static struct row_cells event_cells(struct delimited *d)
+{
+    size_t count = cell_count(d);
+    while (count > 0 && cell_at(d, count - 1).len == 0) count--;
+    struct row_cell *cells = (void *)buffer_reserve(&d->cells, (count + 1) * sizeof *cells);
+    for (size_t i = 0; cells && i < count; i++)
+        cells[i] = (struct row_cell){ .title = cell_at(d, i), .text = cell_at(d, i) };
+    return (struct row_cells){ cells, cells ? count : 0 };
+}
+
+static bool read_event_cells(struct delimited *d)
+{
+    struct input *in = d->in;
+    const struct row_cells row = event_cells(d);
+    if (row.count == 0) return row.items || input_fail(in, "%s", err_text(ERR_NOMEM));
+    if (d->has_header && !in->events->is_header(in, row)) /* concatenated files have several */
+        return (fits_columns(d) && in->events->read_row(in, row)) || input_skip_row(in);
+    d->has_header = true;
+    buffer_clear(&d->columns);
+    for (size_t i = 0; i < row.count; i++) buffer_u8(&d->columns, COLUMN_IGNORED);
+    return d->columns.failed ? input_fail(in, "%s", err_text(ERR_NOMEM)) : in->events->read_header(in, row);
+}
+
 static bool read_cells(struct delimited *d)
 {
     struct bytes cells[COLUMNS_COUNT] = { 0 };
     if (d->text.len == 0) return true;
     for (size_t i = 0; i < d->columns.len; i++) cells[d->columns.ptr[i]] = cell_at(d, i);
-    if (!cell_is_numeric(cells[COLUMN_VALUE]) && (cells[COLUMN_VALUE].len > 0 || d->in->events) &&
-        !is_collection(cells[COLUMN_TYPE]) && is_header(d)) {
+    if (!cell_is_numeric(cells[COLUMN_VALUE]) && cells[COLUMN_VALUE].len > 0 && !is_collection(cells[COLUMN_TYPE]) &&
+        is_header(d)) {
         if (d->has_header) return read_header(d); /* concatenated files */
         return input_fail(d->in, "a header follows rows of data; if those are titles, pass --skip %" PRIu64,
                           d->in->line - 1);
     }
     if (d->in->line <= d->in->skip) return true;
-    for (size_t i = d->columns.len; i < cell_count(d); i++) {
-        if (cell_at(d, i).len == 0) continue;
-        input_reject(d->in, "the cell", cell_at(d, i),
-                     d->has_header ? "is beyond the header's columns; quote cells that contain the delimiter"
-                                   : "makes more than two columns; " ADD_HEADER);
-        return input_skip_row(d->in);
-    }
     clean_cells(d, cells);
-    return columns_emit(d->in, cells) || input_skip_row(d->in);
+    return fits_columns(d) && columns_emit(d->in, cells);
 }
 
 static bool fail_open_quote(struct delimited *d)
@@ -241,7 +268,7 @@ static bool read_row(struct delimited *d, struct bytes line)
 {
     if (d->in->is_list) return read_list_line(d->in, line);
     const enum err err = split(d, line);
-    if (err == ERR_OK) return read_cells(d);
+    if (err == ERR_OK) return d->in->events ? read_event_cells(d) : read_cells(d);
     if (err == ERR_NOMEM) return input_fail(d->in, "%s", err_text(err));
     if (err == ERR_PARTIAL && d->in->line - d->open_line < ROW_LINES_MAX) return true;
     if (d->open_line < d->in->line) return fail_open_quote(d);
@@ -259,13 +286,27 @@ static void choose(struct delimited *d, uint8_t delimiter)
     if (d->in->format == FILE_DETECT) d->in->format = delimiter == '\t' ? FILE_TSV : FILE_CSV;
 }
 
+static enum err try_split(struct delimited *d, uint8_t delimiter, struct bytes line)
+{
+    restart(d, delimiter);
+    const enum err err = split(d, line);
+    d->open_line = 0;
+    return err;
+}
+
+static bool fail_event_header(struct delimited *d)
+{
+    const bool has_any =
+        d->likeliest.cells > 0 && try_split(d, d->likeliest.delimiter, buffer_view(&d->likeliest.text)) == ERR_OK;
+    if (has_any) d->in->line = d->likeliest.line;
+    return d->in->events->refuse_header(d->in, has_any ? event_cells(d) : (struct row_cells){ 0 });
+}
+
 static bool fail_title(struct delimited *d)
 {
     const char *quote = strrchr(d->title, '"');
     d->in->line = d->title_line;
-    if (d->in->events)
-        return input_fail(d->in, "\"%s\" is not a header with a name and an amount or time; " ADD_EVENT_HEADER,
-                          d->title);
+    if (d->in->events) return fail_event_header(d);
     if (quote == d->title && !strstr(d->title, "..."))
         return input_fail(d->in, "a quote is not closed on the first line; if the name spans lines, " ADD_HEADER);
     return input_fail(d->in,
@@ -289,7 +330,7 @@ static bool start_with_row(struct delimited *d, uint8_t delimiter, struct bytes 
 {
     int64_t number;
     const struct bytes name = cell_at(d, 0), value = cell_at(d, 1);
-    const bool is_plain = !d->has_quotes && d->in->line > d->in->skip && d->title_line == 0 && cell_count(d) == 2;
+    const bool is_plain = !d->in->has_quotes && d->in->line > d->in->skip && d->title_line == 0 && cell_count(d) == 2;
     const uint8_t *bar = is_plain && delimiter == ',' ? memrchr(name.ptr, '|', name.len) : NULL;
     if (is_plain && delimiter == ';' && memchr(value.ptr, ',', value.len) && cell_read_integer(value, &number) &&
         !d->in->reads_all_types)
@@ -301,14 +342,6 @@ static bool start_with_row(struct delimited *d, uint8_t delimiter, struct bytes 
         input_warn(d->in, WARN_DELIMITER, "the name", name,
                    "includes a bar; if bars separate the columns, add the header name|value");
     return start_without_header(d, delimiter, line);
-}
-
-static enum err try_split(struct delimited *d, uint8_t delimiter, struct bytes line)
-{
-    restart(d, delimiter);
-    const enum err err = split(d, line);
-    d->open_line = 0;
-    return err;
 }
 
 /* Whether the cells are too many for a title, and include a number or a date. */
@@ -326,6 +359,7 @@ static bool skip_title(struct delimited *d, struct bytes line)
 {
     const bool is_excel_hint = bytes_starts_with(line, "sep=") && text_trim(line).len <= strlen("sep=;");
     if (d->in->line <= d->in->skip || is_excel_hint) return true;
+    if (d->text_line == 0 && !jsonl_is_comment(line)) d->text_line = d->in->line;
     if (d->title_line == 0) {
         d->title_line = d->in->line;
         text_show(text_trim(line), d->title, sizeof d->title);
@@ -342,15 +376,25 @@ static bool detect_event_header(struct delimited *d, struct bytes line)
         if (err == ERR_NOMEM) return input_fail(in, "%s", err_text(err));
         if (err != ERR_OK) continue;
         if (d->text.len == 0) return true;
-        if (is_header(d)) {
+        const struct row_cells row = event_cells(d);
+        if (in->events->is_header(in, row)) {
             choose(d, (uint8_t)*next);
-            return read_header(d);
+            return read_event_cells(d);
         }
-        may_be_event |= looks_like_event(d);
+        const bool is_event = looks_like_event(d) && !bytes_starts_with(line, "# ") && !bytes_starts_with(line, "//");
+        may_be_event |= is_event;
+        if (is_event || row.count <= d->likeliest.cells || row.count < 2) continue;
+        buffer_clear(&d->likeliest.text);
+        buffer_bytes(&d->likeliest.text, line);
+        d->likeliest.line = in->line;
+        d->likeliest.cells = row.count;
+        d->likeliest.delimiter = (uint8_t)*next;
     }
     if (!may_be_event || in->line <= in->skip) return skip_title(d, line);
+    if (d->likeliest.cells > 0 && d->likeliest.line < in->line) return fail_event_header(d);
     return input_reject(in, "the row", line,
-                        "has no known header above it; " ADD_EVENT_HEADER ", or omit a title with --skip");
+                        "has no known header above it; add a header that names the columns, such as name, amount, time "
+                        "and id, or omit a title with --skip");
 }
 
 /* The semicolon is tried before the comma, so that a;1,5 is a fraction and not the name "a;1". The bar comes last,
@@ -406,6 +450,8 @@ void delimited_release(struct delimited *d)
     buffer_release(&d->columns);
     buffer_release(&d->text);
     buffer_release(&d->ends);
+    buffer_release(&d->cells);
+    buffer_release(&d->likeliest.text);
 }
 
 bool delimited_read_line(struct delimited *d, struct bytes line)

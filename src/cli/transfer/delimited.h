@@ -18,12 +18,19 @@ struct delimited {
     struct csv_parser csv;
     uint8_t delimiter; /* 0: not known yet */
     bool has_header;
-    bool has_quotes;          /* in the current row */
     struct buffer columns;    /* an enum column per byte */
     struct buffer text, ends; /* the cells of the current row, and a size_t for the end of each */
     uint64_t open_line;       /* where the current row began, if it is incomplete; else 0 */
     uint64_t title_line;      /* the first line that was not recognized, or 0 */
     char title[INPUT_SHOWN_BYTES];
+    uint64_t text_line;  /* the first of those that is not a comment, or 0 */
+    struct buffer cells; /* struct row_cell, for a row of events */
+    struct {
+        struct buffer text;
+        uint64_t line;
+        size_t cells;
+        uint8_t delimiter;
+    } likeliest; /* header of events, until one is recognized: the first line with the most cells */
 };
 
 void delimited_init(struct delimited *d, struct input *in);

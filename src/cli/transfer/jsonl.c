@@ -23,6 +23,11 @@ bool jsonl_detect(struct bytes line)
     return rest.len == 0 || rest.ptr[0] == (line.ptr[0] == '{' ? '"' : '{');
 }
 
+bool jsonl_is_comment(struct bytes line)
+{
+    return bytes_starts_with(line, "#") || bytes_starts_with(line, "//");
+}
+
 static bool add_member(struct input *in, struct members *m, const struct json_field *member)
 {
     const enum column column = column_find(in, member->key);
@@ -59,7 +64,6 @@ static struct json_field member_of(const char *key, const json_t *value)
 
 static bool read_tree(struct input *in, struct members *m, json_t *root)
 {
-    if (!json_is_object(root)) return input_fail(in, "the line is not a JSON object; " ONE_PER_LINE);
     for (void *at = json_object_iter(root); at; at = json_object_iter_next(root, at)) {
         const json_t *value = json_object_iter_value(at);
         const struct json_field member = member_of(json_object_iter_key(at), value);
@@ -83,33 +87,41 @@ static json_t *load_exactly(struct bytes line)
     return root;
 }
 
+bool jsonl_refuse(struct input *in, struct bytes line)
+{
+    json_error_t error;
+    if (!utf8_is_valid(line))
+        return input_fail(in, "the %s is not UTF-8; name the encoding with --encoding", row_unit(in->has_items));
+    json_t *root = load(line, &error);
+    const bool is_json = root != NULL;
+    json_decref(root);
+    if (is_json) return input_fail(in, "the line is not a JSON object; " ONE_PER_LINE);
+    if (in->has_items) return input_fail(in, "invalid JSON: %s", error.text);
+    const bool is_truncated = json_error_code(&error) == json_error_premature_end_of_input;
+    return input_fail(in, "invalid JSON at column %d: %s%s", error.column, error.text,
+                      is_truncated ? "; " ONE_PER_LINE : "");
+}
+
 static bool read_object(struct input *in, struct bytes line)
 {
     struct members m;
     struct json_object object;
-    json_error_t error;
     memset(m.cells, 0, sizeof m.cells);
     if (json_read_plain(line, &object)) {
         for (uint32_t i = 0; i < object.count; i++)
             if (!add_member(in, &m, &object.fields[i])) return false;
         return columns_emit(in, m.cells);
     }
-    if (!utf8_is_valid(line))
-        return input_fail(in, "the %s is not UTF-8; name the encoding with --encoding", row_unit(in->has_items));
     json_t *root = in->reads_all_types ? load_exactly(line) : NULL;
-    if (!root) root = load(line, &error); /* for the position of an error; a fraction is refused, not rounded */
-    if (!root && in->has_items) return input_fail(in, "invalid JSON: %s", error.text);
-    if (!root) {
-        const bool is_truncated = json_error_code(&error) == json_error_premature_end_of_input;
-        return input_fail(in, "invalid JSON at column %d: %s%s", error.column, error.text,
-                          is_truncated ? "; " ONE_PER_LINE : "");
-    }
-    const bool ok = read_tree(in, &m, root);
+    if (!root) root = load(line, NULL); /* a fraction is then refused, not rounded */
+    const bool ok = json_is_object(root) ? read_tree(in, &m, root) : jsonl_refuse(in, line);
     json_decref(root);
     return ok;
 }
 
 bool jsonl_read_line(struct input *in, struct bytes line)
 {
-    return in->line <= in->skip || text_trim(line).len == 0 || read_object(in, line) || input_skip_row(in);
+    if (text_trim(line).len == 0 || jsonl_is_comment(line)) return true;
+    if (in->events) return in->events->read_object(in, line) || input_skip_row(in);
+    return in->line <= in->skip || read_object(in, line);
 }

@@ -7,6 +7,10 @@
 
 /* Whether a file that starts with this line is JSON. Names such as {user}:1 also start with a brace. */
 bool jsonl_detect(struct bytes line);
+/* Whether the line starts with # or two slashes. */
+bool jsonl_is_comment(struct bytes line);
 MUST_USE bool jsonl_read_line(struct input *in, struct bytes line);
+/* Says why the line is not a JSON object. Returns false. */
+bool jsonl_refuse(struct input *in, struct bytes line);
 
 #endif

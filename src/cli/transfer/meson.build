@@ -7,6 +7,7 @@ cli_sources += files(
   'columns.c',
   'delimited.c',
   'file_meters.c',
+  'gunzip.c',
   'import_redis.c',
   'json_items.c',
   'jsonl.c',

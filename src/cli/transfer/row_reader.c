@@ -5,6 +5,7 @@
 #include "cli/transfer/jsonl.h"
 
 #include <errno.h>
+#include <inttypes.h>
 
 #define SIGNATURE_BYTES 4
 #define RDB_HEADER_BYTES 9
@@ -39,8 +40,8 @@ static bool start(struct row_reader *r)
 {
     const struct bytes head = buffer_view(&r->raw);
     r->has_started = true;
-    if (bytes_starts_with(head, "\x1f\x8b"))
-        return input_fail(next_line(r), "the file is compressed; run gunzip first");
+    if (bytes_starts_with(head, GZIP_SIGNATURE))
+        return input_fail(next_line(r), "the file is compressed twice; run gunzip first");
     if (bytes_starts_with(head, "PK\x03\x04") || bytes_starts_with(head, "\xd0\xcf\x11\xe0"))
         return input_fail(next_line(r), "the file is a workbook or a zip archive; save the sheet as CSV");
     r->encoding = detect_encoding(head, r->encoding);
@@ -88,12 +89,13 @@ static struct bytes without_bom(struct bytes line)
     return bytes_starts_with(line, UTF8_BOM) ? bytes_of(line.ptr + 3, line.len - 3) : line;
 }
 
-/* Only the first line that is not blank decides. It may be longer than a row, and then has arrived only in part. */
+/* Only the first line that is not blank or a comment decides. It may be longer than a row, and then has arrived only in
+ * part. */
 static bool starts_items(struct row_reader *r, struct bytes line)
 {
     if (r->has_content) return false;
     line = without_bom(bytes_of(line.ptr, line.len < line_bytes_max(r) ? line.len : line_bytes_max(r)));
-    r->has_content = text_trim(line).len > 0;
+    r->has_content = text_trim(line).len > 0 && !jsonl_is_comment(line);
     return (r->in->format == FILE_DETECT || r->in->format == FILE_JSONL) && json_items_detect(line);
 }
 
@@ -112,8 +114,30 @@ static bool read_line(struct row_reader *r, struct bytes line)
     if (line.len > line_bytes_max(r))
         return input_fail(in, "the line is longer than %u MiB; write one row per line", input_row_mib_max(in));
     line = without_bom(line);
-    if (in->format == FILE_DETECT && r->table.title_line == 0 && jsonl_detect(line)) in->format = FILE_JSONL;
+    if (in->format == FILE_DETECT && jsonl_detect(line)) {
+        if (r->table.text_line > 0) {
+            in->line = r->table.text_line;
+            return input_fail(
+                in, "the line is not JSON, unlike a later one; correct it, or omit it with --skip %" PRIu64, in->line);
+        }
+        in->format = FILE_JSONL;
+    }
     return in->format == FILE_JSONL ? jsonl_read_line(in, line) : delimited_read_line(&r->table, line);
+}
+
+/* A writer may not have finished it. Half a JSON object is refused anyway, but half a row can look whole. */
+static bool read_unended_line(struct row_reader *r, struct bytes line)
+{
+    struct input *in = r->in;
+    const bool may_be_row = in->events && text_trim(line).len > 0, is_left_out = may_be_row && in->is_growing;
+    if (!is_left_out && !(may_be_row && r->table.has_header)) return read_line(r, line);
+    input_warn(next_line(r), WARN_LINE_END, "the last line", line,
+               is_left_out
+                   ? "has no line end yet, and is left out"
+                   : "has no line end; if the file is still being written, pass --growing, or the row may count "
+                     "again when it is complete");
+    in->line--;
+    return is_left_out || read_line(r, line);
 }
 
 static bool read_lines(struct row_reader *r, bool is_end)
@@ -137,7 +161,7 @@ static bool read_lines(struct row_reader *r, bool is_end)
             r->in->line = 0;
             return read_items(r, without_bom(bytes_of(line, r->text.len - at)));
         }
-        if (!read_line(r, bytes_of(line, len))) return false;
+        if (!(end || len > line_bytes_max(r) ? read_line : read_unended_line)(r, bytes_of(line, len))) return false;
         at += len + (end != NULL);
     }
     buffer_drop(&r->text, at);
@@ -153,14 +177,16 @@ void row_reader_init(struct row_reader *r, struct input *in, const char *encodin
 void row_reader_release(struct row_reader *r)
 {
     if (r->converts) REQUIRE(iconv_close(r->converter) == 0);
+    gunzip_release(&r->gzip);
     buffer_release(&r->raw);
     buffer_release(&r->text);
     delimited_release(&r->table);
     json_items_release(&r->items);
 }
 
-bool row_reader_feed(struct row_reader *r, struct bytes chunk)
+static bool feed_text(void *reader, struct bytes chunk)
 {
+    struct row_reader *r = reader;
     const bool is_end = chunk.len == 0;
     buffer_bytes(&r->raw, chunk);
     if (r->raw.failed) return input_fail(r->in, "%s", err_text(ERR_NOMEM));
@@ -170,5 +196,24 @@ bool row_reader_feed(struct row_reader *r, struct bytes chunk)
     if (r->text.failed) return input_fail(r->in, "%s", err_text(ERR_NOMEM));
     if (!read_lines(r, is_end && is_valid)) return false;
     if (!is_valid) return input_fail(next_line(r), "the text is not valid %s; save the file as UTF-8", r->encoding);
-    return !is_end || (r->in->has_items ? json_items_finish(&r->items, r->in) : delimited_finish(&r->table));
+    if (is_end && r->in->has_items) return json_items_finish(&r->items, r->in);
+    return !is_end || r->in->format == FILE_JSONL || delimited_finish(&r->table);
+}
+
+static bool feed_gzip(struct row_reader *r, struct bytes chunk)
+{
+    if (gunzip_feed(&r->gzip, chunk, feed_text, r)) return chunk.len > 0 || feed_text(r, chunk);
+    return r->gzip.error && input_fail(next_line(r), "%s", r->gzip.error);
+}
+
+bool row_reader_feed(struct row_reader *r, struct bytes chunk)
+{
+    if (r->is_gzip) return feed_gzip(r, chunk);
+    /* The first byte of the signature may have arrived alone. */
+    const struct bytes first = bytes_of(GZIP_SIGNATURE, r->raw.len == 1);
+    r->is_gzip = !r->has_started && bytes_equal(buffer_view(&r->raw), first) &&
+                 bytes_starts_with(chunk, &GZIP_SIGNATURE[first.len]);
+    if (!r->is_gzip) return feed_text(r, chunk);
+    buffer_clear(&r->raw);
+    return (first.len == 0 || feed_gzip(r, first)) && feed_gzip(r, chunk);
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* row_reader: turns the bytes of a file into rows. It detects the encoding, the line ending and the format. It does no
- * I/O, and its result does not depend on how the bytes are divided among the calls. */
+/* row_reader: turns the bytes of a file into rows. It detects gzip, the encoding, the line ending and the format. It
+ * does no I/O, and its result does not depend on how the bytes are divided among the calls. */
 #ifndef QUIPU_CLI_TRANSFER_ROW_READER_H
 #define QUIPU_CLI_TRANSFER_ROW_READER_H
 
 #include "cli/transfer/delimited.h"
+#include "cli/transfer/gunzip.h"
 #include "cli/transfer/json_items.h"
 
 #include <iconv.h>
@@ -12,7 +13,8 @@
 struct row_reader {
     struct input *in;
     const char *encoding; /* NULL: no conversion */
-    bool has_started, has_content, converts;
+    bool has_started, has_content, converts, is_gzip;
+    struct gunzip gzip;
     iconv_t converter;
     uint8_t line_end;        /* 0: not known yet */
     struct buffer raw, text; /* unprocessed input, before and after conversion */

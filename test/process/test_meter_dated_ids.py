@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An event is its meter, id and UTC minute, whenever and wherever it is loaded, and whichever release recorded it."""
+import subprocess
+
+import pytest
+import redis
+
+from cluster import Cluster, clean_environment, wait_digests
+from support.meter_events import DAY, TODAY, pass_window, total
+from test_record_file import load
+from test_versions import release, start_earlier, upgrade
+from waiting import eventually
+
+AT = TODAY - 3 * DAY + 34_200_123
+SHORT_WINDOW = "--id-window-ms", 1000
+
+
+def record(node, at, event, word="ID", amount=1):
+    return node.redis().execute_command("QUIPU.RECORD", "m", amount, "AT", at, word, event)
+
+
+def rows(*events):
+    return "name,amount,id,time\n" + "".join(f"m,1,{event},{at}\n" for event, at in events)
+
+
+def wait_versions(nodes):
+    """Until each has the others' reports."""
+    for node in nodes:
+        eventually(lambda: node.http.get("/v1/cluster").body.count(b'"version":"0.6') >= len(nodes), 10)
+
+
+def test_the_result_is_the_same_within_and_after_the_window(cluster):
+    node = cluster.new("--id-window-ms", 600_000).start()
+    assert [record(node, AT, "live"), record(node, AT + DAY, "live")] == [1, 0]
+    assert load(node, rows(("live", AT - 123), ("line", AT)))[0] == (1, 1, 0)
+    assert load(node, rows(("line", AT + DAY), ("line", AT + 60_000), ("line", AT + 60_001)))[0] == (2, 1, 0)
+    everything = rows(("live", AT + 5000), ("line", AT - 123), ("line", AT + DAY), ("line", AT + 60_000))
+    assert load(node, everything)[0] == (0, 4, 0) and record(node, AT + DAY + 1, "line") == 0
+    with pytest.raises(redis.ResponseError, match="IDREUSED"):
+        record(node, AT + 1, "live", "DATEDID", amount=2)
+    for words in ("DATEDID", "a"), ("AT", AT, "ID", "a", "DATEDID", "a"):
+        with pytest.raises(redis.ResponseError, match="DATEDID needs AT"):
+            node.redis().execute_command("QUIPU.RECORD", "m", 1, *words)
+    node.stop()
+    node.start(*SHORT_WINDOW)
+    pass_window([node])
+    assert load(node, everything)[0] == (0, 4, 0) and record(node, AT + DAY + 1, "line") == 0
+    assert load(node, rows(("line", AT + 2 * DAY)))[0] == (1, 0, 0) and total(node) == 5
+
+
+def test_a_file_and_a_live_event_on_two_sides_count_once(cluster):
+    a, b, c = nodes = cluster.start(3, *Cluster.QUICK)
+    wait_versions(nodes)
+    b.stop()
+    c.stop()
+    assert [record(a, AT, "live"), record(a, AT, "line", "DATEDID")] == [1, 1]
+    a.stop()
+    for node in b, c:
+        node.start(wait=False)
+    eventually(lambda: all(node.http.get("/readyz").status == 200 for node in (b, c)), 30)
+    assert load(b, rows(("live", AT - 123), ("line", AT + DAY)))[0] == (2, 0, 0)
+    a.start().wait_ready()
+    assert [total(node) for node in nodes] == [3] * 3
+
+
+def test_events_of_release_0_5_are_recognized_during_and_after_an_upgrade(cluster):
+    old_program = release("0.5.0")
+
+    def load_with_old_program(node, text):
+        words = [old_program, "record", "--file", "-", "--node", node.id]
+        return subprocess.run(words, input=text, text=True, capture_output=True, env=clean_environment(), check=True,
+                              timeout=30).stdout.split(" ")[0]
+
+    nodes = start_earlier(cluster, old_program, 3, *SHORT_WINDOW)
+    files = []
+    for step, node in enumerate([*nodes, None]):
+        for number, target in enumerate(nodes):
+            name = f"{step}-{number}"
+            assert record(target, AT, f"live{name}") == 1
+            old, new = rows((f"old{name}", AT), ("", AT + 10 * step + number)), rows((f"new{name}", AT))
+            assert load_with_old_program(target, old) == "2" and load(target, new)[0] == (1, 0, 0)
+            files += [rows((f"live{name}", AT)), old, new]
+        everything = files[0] + "".join(text.partition("\n")[2] for text in files[1:])
+        for wait in wait_digests, pass_window:
+            wait(nodes)
+            assert [load(target, everything)[0][0] for target in nodes] == [0] * 3
+            assert load_with_old_program(nodes[-1], everything) == "0"
+        if node:
+            upgrade(node)
+        if node is nodes[-1]:
+            wait_versions(nodes)
+    assert load(nodes[0], rows(("live3-1", AT - 123), ("new3-2", AT - 123)))[0] == (0, 2, 0)
+    assert [total(node) for node in nodes] == [48] * 3
+
+
+def test_a_reused_id_is_not_subtracted_by_release_0_5(cluster):
+    nodes = start_earlier(cluster, release("0.5.0"), 2)
+    old, new = sorted(nodes, key=lambda node: node.id)  # the first one corrects
+    upgrade(new)
+    assert record(old, AT, "line") == 1
+    wait_digests(nodes)
+    text = rows(("line", AT), ("line", AT + DAY))
+    counts, errors = load(old, text)
+    assert counts == (0, 2, 0) and "after the upgrade" in errors
+    assert load(new, text)[0] == (1, 1, 0) and [total(node) for node in nodes] == [2, 2]
