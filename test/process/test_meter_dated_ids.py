@@ -25,8 +25,10 @@ def rows(*events):
 
 def wait_versions(nodes):
     """Until each has the others' reports."""
-    for node in nodes:
-        eventually(lambda: node.http.get("/v1/cluster").body.count(b'"version":"0.6') >= len(nodes), 10)
+    def knows_all(node):
+        text = node.http.get("/v1/cluster").body
+        return text.count(b'"version":"') >= len(nodes) and b'"version":"0.5.' not in text
+    eventually(lambda: all(map(knows_all, nodes)), 10)
 
 
 def test_the_result_is_the_same_within_and_after_the_window(cluster):
