@@ -341,6 +341,7 @@ static void counter_seal_receipts(const struct keyspace *k, const struct stripe 
         const bool follows_reset = has_reset && pending->tag == reset_tag(x);
         pending->tag = (follows_reset ? baseline_tag(x->self_baseline) : 0) & RECEIPT_TAG_MAX;
         err = receipts_seal_pending(r, c->first_pending, entry->seq, now_ms);
+        if (r->own) r->own->replica = atomic_load(&k->own); /* the log may be new, and a replay may come at once */
     }
     r->seal_failed |= err != ERR_OK;
     spinlock_give(&r->lock);

@@ -23,12 +23,7 @@ static enum err begin(struct fixture *f)
     r->own_writer = fixture_id(OWN);
     r->own_incarnation_id = 5;
     keyspace_set_clock(f->keyspace, NOW_MS * 1000);
-    err = receipts_log(r, &r->own_writer, r->own_incarnation_id, &r->own);
-    if (err == ERR_OK)
-        r->own->replica = OWN;
-    else
-        fixture_release(f);
-    return err;
+    return ERR_OK;
 }
 
 static struct key_ref key_of(const struct fixture *f, const char *name)
