@@ -8,7 +8,8 @@
  *  (1) Changes are numbered from 1, starting at feed_start. Nothing is recorded before.
  *  (2) A record has no value. Reading the key after the record shows this change or a later one.
  *  (3) Writers never wait for a reader. A reader whose records were overwritten gets ERR_STALE.
- *  (4) The lock is held only to copy a few records, and may be taken inside a stripe's. */
+ *  (4) The lock is held only to copy a few records, and may be taken inside a stripe's.
+ *  (5) While a commit may be aborted (proposal.h), new records are held back from readers. */
 #ifndef QUIPU_KEYSPACE_FEED_H
 #define QUIPU_KEYSPACE_FEED_H
 
@@ -40,7 +41,8 @@ enum feed_event {
     FEED_SREM = 1 << 14,
     FEED_PFADD = 1 << 15,
     FEED_RECORD = 1 << 16,
-    FEED_FRACTION = 1 << 17, /* accompanies an increment whose amount was not an integer */
+    FEED_FRACTION = 1 << 17,  /* accompanies an increment whose amount was not an integer */
+    FEED_TENTATIVE = 1 << 18, /* only while held: whether the key appeared or vanished depends on the proposal */
 };
 
 struct feed_record {
@@ -51,7 +53,9 @@ struct feed_record {
 
 struct feed {
     struct spinlock lock;
-    _Atomic(uint64_t) last;                /* the number of the newest record */
+    _Atomic(uint64_t) last; /* the number of the newest record that readers get */
+    uint64_t held_count;    /* the records after that one */
+    bool is_held;
     _Atomic(struct feed_record *) records; /* NULL before feed_start */
     atomic_uint classes;                   /* the enabled event classes of the whole process (resp/pubsub/notify.h) */
 };
@@ -69,6 +73,9 @@ static inline uint64_t feed_last(const struct feed *f)
 }
 /* Only after feed_start. */
 void feed_note(struct feed *f, const struct feed_record *record);
+/* Rule (5). Unless `is_confirmed`, tentative records lose FEED_NEW, FEED_DEL and FEED_EXPIRED. */
+void feed_hold(struct feed *f);
+void feed_resume(struct feed *f, bool is_confirmed);
 /* Copies up to `max` records that follow number `after`; *ret_count is 0 if there are none. ERR_STALE: the next one was
  * overwritten, or `after` is in the future. */
 MUST_USE enum err feed_read(struct feed *f, uint64_t after, uint32_t max, struct feed_record *ret_records,

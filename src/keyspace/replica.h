@@ -45,8 +45,8 @@ void batch_release(struct batch *b);
 struct block_writer;
 MUST_USE enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, struct batch *batch,
                                 struct block_writer *block);
-/* The batch's entries become the versions that peers get. Call it in commit order. At most 255 commits may be
- * unpublished. */
+/* The batch's entries become the versions that peers get. Call it in commit order, except as proposal.h allows. At
+ * most 255 commits may be unpublished. */
 void keyspace_publish(struct keyspace *k, struct batch *batch);
 /* See keyspace_unsynced_commit. Raise it before the entries are published or merged. */
 void keyspace_set_unsynced_commit(struct keyspace *k, uint64_t commit);

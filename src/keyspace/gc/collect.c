@@ -236,6 +236,7 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
 
 enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass)
 {
+    REQUIRE(!k->proposal.is_open);
     enum err err = ERR_OK;
     uint32_t stripes = 0; /* finished */
     pass->dropped = pass->written = pass->until_ms = 0;

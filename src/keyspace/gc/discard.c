@@ -4,7 +4,7 @@
 #include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/lost_resets.h"
+#include "keyspace/merge/repairs.h"
 #include "keyspace/store/table.h"
 
 struct search {

@@ -58,6 +58,7 @@ static enum err examine(struct keyspace *k, struct stripe *s, uint32_t number, c
 
 enum err keyspace_scan_retirable(struct keyspace *k, struct retirement_scan *scan)
 {
+    REQUIRE(!k->proposal.is_open);
     struct walk *walk = &scan->walk;
     struct stripe *s = &k->stripes[walk->stripe];
     enum err err = ERR_OK;

@@ -5,9 +5,8 @@
 #include "crdt/block.h"
 #include "crdt/gc/receiver.h"
 #include "crdt/replicas.h"
-#include "keyspace/keys/open_key.h"
-#include "keyspace/merge/lost_resets.h"
 #include "keyspace/merge/provenance.h"
+#include "keyspace/merge/repairs.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
@@ -123,19 +122,6 @@ struct arrival {
     uint32_t image_count;
 };
 
-/* Under the lock of the merge, so that no client builds on a half-deleted key. If this node cannot write, the other
- * nodes do it. */
-static enum err complete_deletion(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by)
-{
-    const struct cell *c = stripe_cell(s, number);
-    if (!cell_is_member(c)) return ERR_OK;
-    const struct key_type_row *row = member_row(c);
-    if (!row->complete_deletion || !k->has_recovered || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
-    const struct key_ref key = collection_key(collection_of(s, c));
-    struct open_key o = key_open(k, &key, by);
-    return row->complete_deletion(&o, row->member_generation(cell_stored_bytes(c)));
-}
-
 void keyspace_end_recovery(struct keyspace *k)
 {
     k->has_recovered = true;
@@ -160,7 +146,7 @@ static enum err stripe_merge_versions(struct keyspace *k, struct stripe *s, cons
         a->images[i].extras = NULL;
     }
     stripe_serialize(s, *number);
-    if (result.has_new_timestamp) err = complete_deletion(k, s, *number, by);
+    if (result.has_new_timestamp) err = stripe_complete_deletion(k, s, *number, by);
     stripe_compact_arena(k, s);
     return err;
 }

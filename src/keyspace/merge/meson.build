@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
   'commit.c',
-  'lost_resets.c',
   'merge.c',
+  'proposal.c',
   'provenance.c',
   'reassign.c',
+  'repairs.c',
 )

@@ -82,6 +82,7 @@ static enum err visit_meter(struct keyspace *k, struct handover *h, bool is_firs
 
 bool handover_step(struct keyspace *k, struct handover *h)
 {
+    REQUIRE(!k->proposal.is_open);
     struct id_write w = { .settled = &h->settled };
     bool has_more = true;
     if (!h->has_begun) h->stored_ms = h->polled_ms;

@@ -243,6 +243,7 @@ static bool visit_collection(struct keyspace *k, struct stripe *s, struct meter_
 
 bool meter_sweep_step(struct keyspace *k, struct meter_sweep *sweep)
 {
+    REQUIRE(!k->proposal.is_open);
     for (int64_t work = STEP_WORK; work > 0 && sweep->stripe < k->count; work--) {
         struct stripe *s = &k->stripes[sweep->stripe];
         spinlock_take(&s->lock);

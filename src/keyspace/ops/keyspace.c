@@ -9,6 +9,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
 #include "keyspace/keys/open_key.h"
+#include "keyspace/merge/repairs.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/cell_prefetch.h"
@@ -59,6 +60,7 @@ void keyspace_free(struct keyspace *k)
     if (!k) return;
     CHECK_INVARIANTS(keyspace_check(k));
     for (uint32_t i = 0; i < k->count; i++) stripe_release(k, &k->stripes[i]);
+    repairs_release(k);
     mem_free(k->drained.stripes);
     receipts_free(k->receipts);
     if (k->feed) feed_release(k->feed);

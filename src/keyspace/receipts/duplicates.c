@@ -309,6 +309,7 @@ static void examine(struct keyspace *k, const struct suspect *suspect, struct ex
 
 bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max)
 {
+    REQUIRE(!k->proposal.is_open);
     struct receipts *r = k->receipts;
     struct suspect *suspects = (void *)r->suspects.ptr;
     for (; suspects_max > 0 && pass->next < r->suspects.len / sizeof *suspects; suspects_max--) {

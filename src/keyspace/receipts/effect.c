@@ -357,3 +357,17 @@ void stripe_seal_receipts(const struct keyspace *k, const struct stripe *s, cons
         counter_seal_receipts(k, s, c);
     }
 }
+
+void receipts_close_own_log(const struct keyspace *k)
+{
+    struct receipts *r = k->receipts;
+    REQUIRE(!keyspace_has_pending_receipts(k));
+    spinlock_take(&r->lock);
+    if (r->own) {
+        r->own->replica = atomic_load(&k->own);
+        r->own->seq_max = UINT64_MAX;
+        if (keyspace_dropped_seq(k) > r->own->collected) r->own->collected = keyspace_dropped_seq(k);
+    }
+    r->own = NULL;
+    spinlock_give(&r->lock);
+}

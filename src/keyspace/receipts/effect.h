@@ -92,5 +92,8 @@ static inline bool keyspace_has_pending_receipts(const struct keyspace *k)
 }
 /* A commit has sealed the batch's entries from `first` on, without unlocking the stripe since. May set seal_failed. */
 void stripe_seal_receipts(const struct keyspace *k, const struct stripe *s, const struct batch *batch, uint32_t first);
+/* After an abort: this incarnation writes no more receipts, and from now on only those whose entry is stored are in
+ * force, as in any other log. It needs no stripe's lock. */
+void receipts_close_own_log(const struct keyspace *k);
 
 #endif

@@ -130,6 +130,14 @@ static void evaluate(struct stripe *s, struct collection *coll, struct reader_vi
     expiry_index_schedule(&x->timers, coll->number, collection_due_ms(coll));
 }
 
+void expiry_count(const struct keyspace *k, struct expiry_index *index, bool is_proposed)
+{
+    if (is_proposed)
+        atomic_fetch_add((_Atomic(uint64_t) *)&k->proposal.expired, 1);
+    else
+        index->expired++;
+}
+
 void collection_refresh(struct stripe *s, struct collection *coll, struct reader_view by)
 {
     const struct keyspace *k = s->keyspace;
@@ -140,8 +148,10 @@ void collection_refresh(struct stripe *s, struct collection *coll, struct reader
     evaluate(s, coll, by);
     if (was_ungrouped) invalidate_indexes(s, coll);
     if (coll->length == length || coll->is_shadowed) return;
-    x->timers.expired += coll->length == 0;
-    const uint32_t events = coll->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
+    const bool is_proposed = commit_is_proposed(k, coll->commit);
+    if (coll->length == 0) expiry_count(k, &x->timers, is_proposed);
+    uint32_t events = coll->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
+    if (is_proposed) events |= FEED_TENTATIVE;
     const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | coll->number);
     if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)coll->hash, events });
 }

@@ -126,6 +126,8 @@ static inline void derived_index_update(struct stripe *s, const struct cell *c, 
 
 size_t derived_index_bytes(const struct stripe *s, const struct collection *coll);
 
+/* Counts an expired key in the index, or leaves that to the outcome of the proposal that has changed it. */
+void expiry_count(const struct keyspace *k, struct expiry_index *index, bool is_proposed);
 /* Evaluates it again, after its head has changed or time has passed. Reports an expiry or a return to the feed. */
 void collection_refresh(struct stripe *s, struct collection *coll, struct reader_view by);
 

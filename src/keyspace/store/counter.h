@@ -171,8 +171,14 @@ void cell_begin_flight(struct cell *c, struct pending_record *record, uint64_t c
  * the record if nothing else is pending. */
 struct entry_mark cell_publish(struct stripe *s, struct cell *c, struct pending_record *record, uint64_t commit,
                                const struct batch_item *item);
+/* Instead of that, for the only commit in flight: the durable version replaces the pending one, and the counter is
+ * evaluated at that time. ERR_NOMEM changes nothing. */
+MUST_USE enum err stripe_restore_durable(struct stripe *s, uint32_t number, struct reader_view by);
 
 /* --- The change feed (feed.h) --- */
+
+/* Whether a proposal that may be aborted has changed the counter, or the length or TTL of the cell's collection. */
+bool cell_is_proposed(const struct stripe *s, const struct cell *c);
 
 /* The feed events that explain the difference between two versions of an entry. */
 uint32_t entry_events(const struct entry *before, const struct entry *after);

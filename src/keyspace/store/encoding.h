@@ -113,6 +113,8 @@ void cell_apply_increments(const struct stripe *s, const struct cell *c, struct 
 /* The durable entries of a cell that is not expanded. */
 struct counter_view cell_view_durable(const struct stripe *s, const struct cell *c, struct counter_room *room);
 
+/* The commit that will make all pending changes durable; 0 without any. */
+uint64_t stripe_commit_of(const struct stripe *s, const struct cell *c);
 /* A new cell is about to hold one plain entry of that generation and position, which needs no evaluation. */
 void stripe_created_plain(struct stripe *s, uint32_t number, generation_id generation, uint32_t position,
                           struct reader_view by);

@@ -223,7 +223,7 @@ void index_notify(const struct stripe *s, uint32_t number, uint32_t events)
     }
     struct collection *coll = collection_of(s, c);
     const uint32_t ttl_events = coll->length > 0 ? events & (FEED_EXPIRE | FEED_PERSIST) : 0;
-    events = cell_is_member(c) ? member_events(coll, c, events) : ttl_events;
+    events = (events & FEED_TENTATIVE) | (cell_is_member(c) ? member_events(coll, c, events) : ttl_events);
     const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | cell_collection(c));
     if (events != 0 && !coll->is_shadowed)
         feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)coll->hash, events });

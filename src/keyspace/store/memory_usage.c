@@ -181,6 +181,6 @@ void memory_usage_note_published(struct keyspace *k, uint64_t commit)
 {
     if (!keyspace_is_capped(k)) return;
     spinlock_take(&k->usage->lock);
-    k->usage->published = commit;
+    if (commit > k->usage->published) k->usage->published = commit; /* empty commits can overtake a proposal */
     spinlock_give(&k->usage->lock);
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/store/position.h"
 
+#include "keyspace/slice.h"
+
 struct live_entries {
     bool has_any, has_last; /* among the view's entries */
     uint32_t position;
@@ -25,6 +27,19 @@ uint32_t position_of_new_field(struct collection *coll)
     if (coll->length == 0) coll->position_max = 0;
     if (coll->length == 0 || coll->length >= ORDERED_FIELDS_MAX) return 0;
     return coll->position_max < UINT32_MAX ? coll->position_max + 1 : UINT32_MAX;
+}
+
+void positions_recount(const struct stripe *s, struct collection *coll)
+{
+    if (coll->members.count > KEY_ATOMIC_MEMBERS_MAX) return;
+    for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
+        struct counter_room room;
+        const struct counter_view view = stripe_view(s, number, &room);
+        for (uint32_t i = 0; i < view.count; i++) {
+            if (view.entries[i].entry.position > coll->position_max)
+                coll->position_max = view.entries[i].entry.position;
+        }
+    }
 }
 
 uint32_t position_of_field(const struct stripe *s, const struct cell *field, struct reader_view by)

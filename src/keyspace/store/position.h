@@ -19,6 +19,9 @@ static inline bool cell_is_field(const struct cell *c)
 
 /* Rule (2), after collection_update. */
 uint32_t position_of_new_field(struct collection *coll);
+/* After an aborted TTL: a hash that seemed to have expired has started its positions again. Restores rule (2), unless
+ * the collection exceeds a slice. */
+void positions_recount(const struct stripe *s, struct collection *coll);
 /* Rule (1) for a field that exists. */
 uint32_t position_of_field(const struct stripe *s, const struct cell *field, struct reader_view by);
 

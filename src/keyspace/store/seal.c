@@ -148,3 +148,29 @@ struct entry_mark cell_publish(struct stripe *s, struct cell *c, struct pending_
     if (cell_is_expanded(c)) stripe_serialize(s, (uint32_t)item->cell);
     return old;
 }
+
+enum err stripe_restore_durable(struct stripe *s, uint32_t number, struct reader_view by)
+{
+    struct cell *c = stripe_cell(s, number);
+    struct pending_record *record = stripe_pending_record(s, c->pending);
+    REQUIRE(record->is_in_flight && commit_is_proposed(s->keyspace, stripe_commit_of(s, c)));
+    REQUIRE(!(c->kind & CELL_LISTED));
+    enum err err = cell_is_in_collection(c) ? ERR_OK : expiry_index_reserve(keyspace_expiry_index(s->keyspace, s));
+    if (err == ERR_OK) err = stripe_force_expand(s, c);
+    if (err != ERR_OK) return err;
+    REQUIRE(!record->versions->next); /* earlier commits are published */
+    struct entry_room room;
+    struct entry durable = cell_durable(s, c, &room);
+    if (extras_copy(durable.extras, &durable.extras) != ERR_OK) return ERR_NOMEM;
+    const struct counter_summary before = expanded_summary(c->expanded);
+    struct entry *own = expanded_own(c->expanded);
+    extras_free(own->extras);
+    *own = durable;
+    record->is_in_flight = false;
+    stripe_end_pending(s, c);
+    stripe_disown(s, c); /* removes the entry if there was no durable one */
+    stripe_changed(s, number, by, before);
+    stripe_skip_notify(s, number);
+    stripe_serialize(s, number);
+    return ERR_OK;
+}

@@ -50,6 +50,12 @@ static void stripe_note(const struct keyspace *k, const struct stripe *s, uint32
     if (feed_is_on(k->feed)) index_notify(s, number, events);
 }
 
+bool cell_is_proposed(const struct stripe *s, const struct cell *c)
+{
+    return commit_is_proposed(s->keyspace,
+                              cell_is_in_collection(c) ? collection_of(s, c)->commit : stripe_commit_of(s, c));
+}
+
 static void cell_set_feed_exists(struct cell *c, bool feed_exists)
 {
     if (cell_is_serialized(c)) c->feed_exists = feed_exists;
@@ -87,7 +93,11 @@ void stripe_notify_merged(const struct keyspace *k, struct stripe *s, uint32_t n
     const bool is_same_value =
         is_integer ? after.value == before->value : after.form == before->form && !(events & (FEED_SET | FEED_INCRBY));
     const bool is_same = is_same_value && after.expires_ms == before->expires_ms;
-    if (appears || disappears || !is_same || cell_name_kind(c) == NAME_HEAD) stripe_note(k, s, number, events);
+    const bool is_visible = appears || disappears || !is_same || cell_name_kind(c) == NAME_HEAD;
+    if (cell_is_proposed(s, c)) /* an abort may reveal a change that the proposal hides */
+        stripe_note(k, s, number, FEED_TENTATIVE | (is_visible ? events : 0));
+    else if (is_visible)
+        stripe_note(k, s, number, events);
 }
 
 void stripe_skip_notify(const struct stripe *s, uint32_t number)
@@ -98,16 +108,16 @@ void stripe_skip_notify(const struct stripe *s, uint32_t number)
 
 static void stripe_notify_expiry(const struct keyspace *k, const struct stripe *s, uint32_t number, bool existed)
 {
-    struct expanded *copy = stripe_cell(s, number)->expanded;
-    const bool has_expired = existed && !copy->exists;
-    if (has_expired) copy->feed_exists = false;
-    stripe_note(k, s, number, has_expired ? FEED_EXPIRED : 0);
+    const struct cell *c = stripe_cell(s, number);
+    const bool has_expired = existed && !c->expanded->exists, is_proposed = cell_is_proposed(s, c);
+    if (has_expired) c->expanded->feed_exists = false;
+    if (has_expired) expiry_count(k, keyspace_expiry_index(k, s), is_proposed);
+    stripe_note(k, s, number, (has_expired ? FEED_EXPIRED : 0u) | (is_proposed ? FEED_TENTATIVE : 0u));
 }
 
 /* Cells */
 
-/* The commit that will make all pending changes durable. */
-static uint64_t stripe_commit_of(const struct stripe *s, const struct cell *c)
+uint64_t stripe_commit_of(const struct stripe *s, const struct cell *c)
 {
     if (!c->pending) return 0;
     if (c->kind & dirty_bit(s->number)) return s->number;
@@ -126,7 +136,6 @@ bool stripe_reevaluate(const struct keyspace *k, struct stripe *s, uint32_t numb
     }
     const struct counter_summary before = expanded_summary(c->expanded);
     stripe_changed(s, number, by, before);
-    if (before.exists && !c->expanded->exists) keyspace_expiry_index(k, s)->expired++;
     stripe_notify_expiry(k, s, number, before.exists);
     if (was_serialized) stripe_serialize(s, number); /* otherwise the caller may be using the entries */
     return true;

@@ -18,6 +18,7 @@
 #include "keyspace/store/expiry_index.h"
 #include "keyspace/store/gc_queue.h"
 #include "keyspace/store/pending_pool.h"
+#include "keyspace/store/proposal_state.h"
 #include "keyspace/store/slab.h"
 
 #include <stdatomic.h>
@@ -105,6 +106,7 @@ struct keyspace {
     _Atomic(uint64_t) published_seq; /* later commits assign only higher seqs */
     _Atomic(uint64_t) dropped_seq; /* the highest seq of an own entry that GC dropped; written under a stripe's lock */
     struct drained drained;
+    struct proposal_state proposal;
     uint8_t more_padding[LINE_BYTES];
     struct gate merge_gate, commit_gate; /* change with every atomic section */
 };
@@ -190,6 +192,12 @@ MUST_USE enum err stripe_create_empty(const struct keyspace *k, struct stripe *s
 static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)
 {
     return seq > 0 ? seq : atomic_load_explicit(&k->published_seq, memory_order_relaxed);
+}
+
+/* Whether the commit is a proposal that may still be aborted. */
+static inline bool commit_is_proposed(const struct keyspace *k, uint64_t commit)
+{
+    return commit > 0 && commit == atomic_load_explicit(&k->proposal.commit, memory_order_relaxed);
 }
 
 /* The highest seq of an own entry that GC has dropped, or 0. */

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Nodes that are a keyspace each, of either core.
-keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', 'keyspace_script.c',
+keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', 'keyspace_script.c', 'random_writes.c',
   include_directories: root, dependencies: [cmocka])
 
 unit_tests = {
@@ -16,6 +16,7 @@ unit_tests = {
   'gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
   'meter_ids': { 'link': keyspace, 'threaded': false },
+  'proposal': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'change': { 'link': keyspace, 'threaded': false },
