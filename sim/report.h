@@ -26,8 +26,9 @@
     X(BARRIER, "a read barrier ends in time, and a complete one covers all acknowledged writes")                       \
     X(LINEARIZABLE, "transactions under the region lock are linearizable")                                             \
     X(LOCK_WAIT, "... and wait for a bounded time")                                                                    \
-    X(STRICT, "an acknowledged strict command sees all that earlier ones showed or wrote")                             \
-    X(STRICT_AVAILABLE, "... and succeeds with a majority, or fails in time without one")                              \
+    X(STRICT, "a history of strict commands is strictly serializable")                                                 \
+    X(STRICT_UNKNOWN, "... also with a command whose outcome is unknown")                                              \
+    X(STRICT_AVAILABLE, "a strict command succeeds with a majority, or fails in time without one")                     \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \
     X(QUERY, "a peer query ends in time, with the answers of the queried peers")                                       \

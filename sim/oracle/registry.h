@@ -23,11 +23,16 @@ struct counter_record {
     bool may_lack_drain;         /* corruption may have destroyed the only record of a drain */
 };
 
-/* False for the record that holds a key's TTL, which clients cannot address. */
+/* Their values are checked by sim/strict/serializability.h. The other oracles check only their entries. */
+#define STRICT_KEY_PREFIX "strict:"
+
+/* False for those keys, and for the record that holds a key's TTL, which clients cannot address. */
 static inline bool name_holds_value(struct bytes name)
 {
-    const enum name_kind kind = name_decode(name).kind;
-    return kind == NAME_COUNTER || kind == NAME_FIELD;
+    const struct name_parts parts = name_decode(name);
+    const size_t prefix_len = sizeof STRICT_KEY_PREFIX - 1;
+    if (parts.key.len > prefix_len && memcmp(parts.key.ptr, STRICT_KEY_PREFIX, prefix_len) == 0) return false;
+    return parts.kind == NAME_COUNTER || parts.kind == NAME_FIELD;
 }
 
 static inline bool counter_record_holds_value(const struct counter_record *f)

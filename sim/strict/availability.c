@@ -76,6 +76,14 @@ static void serve(struct availability *a, uint32_t ms)
     }
 }
 
+static void finish(struct availability *a)
+{
+    a->clients.idle_nodes = 0;
+    strict_clients_conclude(&a->clients);
+    strict_clients_release(&a->clients);
+    sim_free(a->sim);
+}
+
 static void excuse(struct availability *a, uint32_t node, uint32_t ms, bool may_be_slow)
 {
     a->nodes[node] = (struct node_fault){ .excused_until_ms = a->sim->now_ms + ms, .may_be_slow = may_be_slow };
@@ -190,8 +198,7 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally)
     sim_run_ms(a.sim, 3000);
     serve(&a, 200);
     for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
-    strict_clients_release(&a.clients);
-    sim_free(a.sim);
+    finish(&a);
 }
 
 enum race {
@@ -257,6 +264,5 @@ void scenario_strict_races(uint64_t seed, struct tally *tally)
     sim_run_ms(a.sim, 3000);
     serve(&a, 100);
     race(&a, node, kind);
-    strict_clients_release(&a.clients);
-    sim_free(a.sim);
+    finish(&a);
 }

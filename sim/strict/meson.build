@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
   'availability.c',
+  'failed_turns.c',
   'safety.c',
   'scripted.c',
+  'serializability.c',
   'strict_clients.c',
+  'strict_workload.c',
+  'transactions.c',
 )

@@ -6,13 +6,34 @@
 #include "node/strict/electorate.h"
 #include "sim/run.h"
 #include "sim/strict/strict_clients.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define DELAY_MS_MAX 15u /* of the network and the disks, as in one region */
 #define RECOVERY_MS 20000u
 
+enum aimed_fault {
+    AIM_ISOLATE,
+    AIM_ISOLATE_THEN_CRASH,
+    AIM_LOSE_VOTES,
+    AIM_KILL,
+    AIM_POWER,
+    AIM_PAUSE,
+    AIM_KILL_VOTER,
+    AIM_KINDS
+};
+
+/* A fault that strikes between a turn's commands and its votes. */
+struct aim {
+    enum { AIM_READY, AIM_DUE, AIM_LASTING, AIM_RESTING } stage;
+    uint64_t until_ms; /* of the stages but the first */
+    uint32_t node;
+    uint32_t rest_ms_max; /* 0: the run has no such faults */
+};
+
 struct safety {
-    struct strict_clients clients;
+    struct strict_clients clients; /* first, for `has_written` */
+    struct aim aim;
     uint64_t enrolled[STRICT_NODES_MAX]; /* the electorate on each node's disk; 0: none */
     uint32_t disk_faults;                /* when that was last read */
     bool is_founded, is_checking_recovery;
@@ -70,6 +91,79 @@ static bool permits(struct run *r, enum fault fault)
     return !(removes || loses_data) || is_settled(safety);
 }
 
+/* --- Aimed faults --- */
+
+/* At once, or up to a sync and a round trip later. The other clients then compete for the same key. */
+static void take_aim(struct strict_clients *c, uint32_t node, const struct strict_request *r)
+{
+    struct aim *aim = &((struct safety *)c)->aim;
+    const struct sim_options *o = &c->sim->options;
+    if (aim->stage != AIM_READY || aim->rest_ms_max == 0) return;
+    aim->stage = AIM_DUE;
+    aim->node = node;
+    c->workload.contested = r->history;
+    c->workload.contested_key = r->ops[0].key;
+    aim->until_ms =
+        c->sim->now_ms + sim_random(c->sim, 1) * sim_random(c->sim, 2 * (o->sync_ms_max + o->latency_ms_max));
+}
+
+static void strike(struct run *r, struct aim *aim)
+{
+    struct sim *s = r->sim;
+    const enum aimed_fault fault = (enum aimed_fault)run_draw(r, AIM_KINDS);
+    if (fault == AIM_KILL_VOTER) aim->node = (aim->node + 1 + run_draw(r, s->options.nodes - 1)) % s->options.nodes;
+    if (!sim_is_up(s, aim->node)) return;
+    sim_trace(s, aim->node, "aimed fault", fault, 0);
+    for (uint32_t peer = 0; fault == AIM_LOSE_VOTES && peer < s->options.nodes; peer++) {
+        if (peer != aim->node) sim_partition_one_way(s, peer, aim->node);
+    }
+    if (fault == AIM_ISOLATE || fault == AIM_ISOLATE_THEN_CRASH) sim_isolate(s, aim->node);
+    if (fault == AIM_ISOLATE_THEN_CRASH) sim_crash_in_step(s, aim->node, run_draw(r, 2) == 0, run_draw(r, 12));
+    if (fault == AIM_KILL || fault == AIM_KILL_VOTER) sim_kill(s, aim->node);
+    if (fault == AIM_POWER) sim_power_cut(s, aim->node);
+    if (fault == AIM_PAUSE) sim_pause(s, aim->node);
+}
+
+/* A node that cannot start now is left to the run. */
+static void end_strike(struct sim *s, uint32_t node)
+{
+    for (uint32_t peer = 0; peer < s->options.nodes; peer++) {
+        sim_heal(s, peer, node);
+        sim_heal(s, node, peer);
+    }
+    sim_resume(s, node);
+    if (!sim_is_up(s, node) && takes_part(sim_machine(s, node))) (void)sim_try_start(s, node);
+}
+
+static void step_aim(struct run *r, struct aim *aim)
+{
+    const uint64_t now_ms = r->sim->now_ms;
+    if (r->faults_stopped) aim->stage = AIM_READY;
+    if (aim->stage == AIM_READY || now_ms < aim->until_ms) return;
+    if (aim->stage == AIM_DUE) {
+        strike(r, aim);
+        aim->stage = AIM_LASTING;
+        aim->until_ms = now_ms + 1 + run_draw(r, 2000);
+    } else if (aim->stage == AIM_LASTING) {
+        end_strike(r->sim, aim->node);
+        aim->stage = AIM_RESTING;
+        aim->until_ms = now_ms + run_draw(r, aim->rest_ms_max);
+    } else {
+        aim->stage = AIM_READY;
+    }
+}
+
+/* --- The run --- */
+
+/* A closed history has no resends, and the run expects an idle cluster long before the default window has passed. */
+static void set_id_window(struct sim *s, const struct strict_workload *w)
+{
+    const uint32_t window_ms = w->checked == w->count ? 1000 : ID_WINDOW_MS_DEFAULT;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (sim_is_up(s, i)) keyspace_limit_ids(node_keyspace(sim_node(s, i)), window_ms, ID_MEMORY_DEFAULT);
+    }
+}
+
 static uint32_t tick(struct run *r)
 {
     struct safety *safety = r->options.extension;
@@ -77,6 +171,8 @@ static uint32_t tick(struct run *r)
     safety->is_founded = safety->is_founded || is_settled(safety);
     safety->clients.is_resting = !safety->is_founded || (r->quiet && !safety->is_checking_recovery);
     strict_clients_step(&safety->clients);
+    set_id_window(r->sim, &safety->clients.workload);
+    step_aim(r, &safety->aim);
     return safety->clients.is_resting ? 200 : 1 + sim_random(r->sim, 4);
 }
 
@@ -94,15 +190,31 @@ static void check_recovery(struct run *r)
     struct sim *s = r->sim;
     const uint64_t began_ms = s->now_ms;
     safety->is_checking_recovery = true;
-    for (uint32_t i = 0; i < s->options.nodes && !s->is_unresolvable; i++) {
-        if (!sim_is_up(s, i) || !has_all_members(s, i)) continue;
+    (void)tick(r);
+    uint32_t serving = 0;
+    for (uint32_t i = 0; i < s->options.nodes && !s->is_unresolvable; i++)
+        serving |= (uint32_t)(sim_is_up(s, i) && has_all_members(s, i)) << i;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (!(serving >> i & 1)) continue;
         while (safety->clients.acknowledged_ms[i] <= began_ms && s->now_ms < began_ms + RECOVERY_MS) sim_run_ms(s, 50);
         if (safety->clients.acknowledged_ms[i] <= began_ms)
             oracle_fail(s, i, "STRICT_AVAILABLE", "all members are connected, but no command is acknowledged");
     }
+    safety->clients.idle_nodes = ~serving;
+    strict_clients_conclude(&safety->clients);
+    safety->clients.idle_nodes = 0;
     safety->is_checking_recovery = false;
     (void)tick(r);
     run_converge(r, "after the strict commands");
+}
+
+/* So that a majority mostly goes on after an aimed fault. */
+static void make_faults_rare(struct run *r)
+{
+    for (enum fault fault = 0; fault < FAULT_COUNT; fault++) {
+        if (fault != FAULT_START && fault != FAULT_HEAL) r->every_ms[fault] *= 16;
+    }
+    r->every_ms[FAULT_FRAME_DROP] = r->every_ms[FAULT_TAIL] = 0; /* their rates do not depend on the interval */
 }
 
 static void shape_all_faults(struct run *r)
@@ -110,8 +222,11 @@ static void shape_all_faults(struct run *r)
     struct safety *safety = r->options.extension;
     struct sim_options *o = &r->sim->options;
     safety->clients.sim = r->sim;
-    safety->clients.think_ms_max = 50u << run_draw(r, 4);
+    safety->clients.think_ms_max = 40u << run_draw(r, 4);
     safety->clients.script_ms_max = 1000;
+    safety->clients.has_written = take_aim;
+    safety->aim.rest_ms_max = 500 * run_draw(r, 8);
+    if (safety->aim.rest_ms_max > 0 && run_draw(r, 2) == 0) make_faults_rare(r);
     o->seeds = 2; /* a node without configured peers cannot know that it has lost its disk */
     o->latency_ms_max = (uint32_t)lesser(o->latency_ms_max, DELAY_MS_MAX);
     o->sync_ms_max = (uint32_t)lesser(o->sync_ms_max, DELAY_MS_MAX);

@@ -15,14 +15,6 @@
 /* What happens to n1, which shares the latest writes only with n0. */
 enum loss { LOSS_NONE, LOSS_UNSYNCED, LOSS_DISK, LOSS_ROLLBACK, LOSS_DISK_AND_JOIN, LOSS_DISK_AND_PEERS, LOSS_KINDS };
 
-static void serve(struct strict_clients *c, uint32_t ms)
-{
-    for (uint32_t i = 0; i < ms; i += 2) {
-        strict_clients_step(c);
-        sim_run_ms(c->sim, 2);
-    }
-}
-
 /* Starts a cluster that has served its first commands. */
 static struct strict_clients *start(struct sim_options options, struct tally *tally)
 {
@@ -36,12 +28,13 @@ static struct strict_clients *start(struct sim_options options, struct tally *ta
     c->sim->tally = tally;
     sim_start_all(c->sim);
     sim_run_ms(c->sim, 3000);
-    serve(c, 200);
+    strict_clients_serve(c, 200);
     return c;
 }
 
 static void finish(struct strict_clients *c)
 {
+    strict_clients_conclude(c);
     strict_clients_release(c);
     sim_free(c->sim);
     free(c);
@@ -51,8 +44,16 @@ static void finish(struct strict_clients *c)
 static bool serves(struct strict_clients *c, uint32_t node, uint32_t within_ms)
 {
     const uint64_t began_ms = c->sim->now_ms;
-    while (c->acknowledged_ms[node] <= began_ms && c->sim->now_ms < began_ms + within_ms) serve(c, 2);
+    while (c->acknowledged_ms[node] <= began_ms && c->sim->now_ms < began_ms + within_ms) strict_clients_serve(c, 2);
     return c->acknowledged_ms[node] > began_ms;
+}
+
+void scenario_strict_without_faults(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .async = seed % 2 }, tally);
+    strict_clients_serve(c, 5000);
+    scenario_expect(c->sim, c->workload.count >= DATA_TYPES_COUNT, "every type has had a history");
+    finish(c);
 }
 
 /* --- A lost copy --- */
@@ -63,9 +64,9 @@ static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
     struct sim *s = c->sim;
     sim_keep_image(s, 1);
     sim_kill(s, 2);
-    serve(c, 700);
+    strict_clients_serve(c, 700);
     sim_machine(s, 1)->stalls = loss == LOSS_UNSYNCED;
-    serve(c, 100);
+    strict_clients_serve(c, 100);
     sim_kill(s, 0);
     sim_power_cut(s, 1);
     if (loss == LOSS_ROLLBACK) sim_restore_image(s, 1);
@@ -76,9 +77,11 @@ static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
     sim_start(s, 1);
     sim_start(s, 2);
     if (loss == LOSS_DISK_AND_JOIN) sim_start(s, sim_add_node(s));
-    serve(c, 3000);
+    strict_clients_serve(c, 3000);
     scenario_expect(s, (c->acknowledged_ms[1] > failed_ms) == (loss <= LOSS_UNSYNCED),
                     "two of three nodes serve if, and only if, both have kept their disks");
+    sim_heal_all(s);
+    sim_start(s, 0);
     finish(c);
 }
 
@@ -96,13 +99,13 @@ static void run_removals(uint64_t seed, struct tally *tally)
     struct sim *s = c->sim;
     sim_kill(s, 3);
     sim_kill(s, 4);
-    serve(c, 1000);
+    strict_clients_serve(c, 1000);
     for (uint32_t node = 0; node < 3; node++) sim_kill(s, node);
     sim_start(s, 3);
     sim_start(s, 4);
-    serve(c, 2 * SIM_PEER_TIMEOUT_MS);
+    strict_clients_serve(c, 2 * SIM_PEER_TIMEOUT_MS);
     sim_forget(s, 3, "n0:1");
-    serve(c, 200);
+    strict_clients_serve(c, 200);
     sim_forget(s, 3, "n1:1");
     scenario_expect(s, !serves(c, 3, 2000), "two of the three remaining members cannot enrol");
     sim_start(s, 2);
@@ -120,7 +123,7 @@ static void run_disagreement(uint64_t seed, struct tally *tally)
     sim_partition(s, 1, 2);
     sim_start(s, 2);
     snprintf(sim_node(s, 2)->status.region, sizeof sim_node(s, 2)->status.region, "far");
-    serve(c, 2000);
+    strict_clients_serve(c, 2000);
     scenario_expect(s, !serves(c, 0, 1000) && !serves(c, 1, 1000),
                     "nodes that disagree on the members do not vote for each other");
     sim_heal_all(s);
@@ -133,10 +136,10 @@ static void run_return(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .backoff_ms_max = 30000 }, tally);
     sim_isolate(c->sim, 2);
     c->is_resting = true;
-    serve(c, 1500);
+    strict_clients_serve(c, 1500);
     sim_run_ms(c->sim, 100000);
     c->is_resting = false;
-    serve(c, 2000);
+    strict_clients_serve(c, 2000);
     sim_heal_all(c->sim);
     scenario_expect(c->sim, serves(c, 2, 5000), "a node with clients does not wait for its backoff");
     finish(c);
@@ -163,7 +166,7 @@ static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *ta
 {
     struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
     c->is_resting = true;
-    serve(c, 100);
+    strict_clients_serve(c, 100);
     for (uint32_t i = 0; i < 20000; i++) { /* names that do not compress */
         char name[72];
         const unsigned long long a = random_u64(&c->sim->random), b = random_u64(&c->sim->random);
@@ -173,7 +176,7 @@ static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *ta
     sim_run_ms(c->sim, 3 * READY_AFTER_MS);
     sim_kill(c->sim, 2);
     c->is_resting = false;
-    serve(c, 1000);
+    strict_clients_serve(c, 1000);
     return c;
 }
 
@@ -188,14 +191,14 @@ static void run_replacement(uint64_t seed, struct tally *tally)
     struct sim *s = c->sim;
     c->observe = expect_no_error;
     sim_start(s, sim_add_node(s));
-    serve(c, READY_AFTER_MS + 1000);
+    strict_clients_serve(c, READY_AFTER_MS + 1000);
     scenario_expect(s, is_loading(s, 3), "the new node is still catching up");
     scenario_expect(s, serves(c, 3, 60000), "it serves once it has caught up");
-    serve(c, SIM_PEER_TIMEOUT_MS);
+    strict_clients_serve(c, SIM_PEER_TIMEOUT_MS);
     sim_forget(s, 0, "n2:1");
-    serve(c, 1000);
+    strict_clients_serve(c, 1000);
     sim_kill(s, 0);
-    serve(c, 1000);
+    strict_clients_serve(c, 1000);
     scenario_expect(s, serves(c, 3, 1000), "it votes");
     finish(c);
 }
@@ -206,11 +209,11 @@ static void run_two_joins(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
     struct sim *s = c->sim;
     sim_kill(s, 2);
-    serve(c, 1000);
+    strict_clients_serve(c, 1000);
     c->observe = expect_no_error;
     sim_start(s, sim_add_node(s));
     sim_start(s, sim_add_node(s));
-    serve(c, 2000);
+    strict_clients_serve(c, 2000);
     c->observe = NULL;
     sim_kill(s, 1);
     sim_start(s, 1);
@@ -227,11 +230,11 @@ static void run_missed_promotion(uint64_t seed, struct tally *tally)
     struct sim *s = c->sim;
     const uint32_t added = sim_add_node(s);
     sim_isolate(s, 2);
-    serve(c, 2 * SIM_PEER_TIMEOUT_MS);
+    strict_clients_serve(c, 2 * SIM_PEER_TIMEOUT_MS);
     sim_start(s, added);
     scenario_expect(s, serves(c, added, REPAIR_MS_MAX) && serves(c, 0, 1000), "three of four serve");
     c->is_resting = true;
-    serve(c, 1000);
+    strict_clients_serve(c, 1000);
     sim_kill(s, added);
     sim_heal_all(s);
     c->is_resting = false;
@@ -272,29 +275,28 @@ static void run_omitted_write(uint64_t seed, struct tally *tally)
         start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200, .held_bytes_max = 1 }, tally);
     struct sim *s = c->sim;
     sim_kill(s, 2);
-    c->is_resting = true;
-    serve(c, 100);
-    c->is_resting = false;
-    c->idle_nodes = 1u << 1;
-    serve(c, 500);
-    c->is_resting = true;
-    serve(c, 100);
+    strict_clients_conclude(c);
+    c->source = REQUESTS_SCRIPTED;
+    const uint32_t history = strict_workload_begin(&c->workload, s, DATA_COUNTER);
+    char key[HISTORY_KEY_BYTES];
+    history_key_name(strict_workload_keys(&c->workload, history), 0, key);
+    strict_clients_send(c, 0, history, 1, (struct strict_op){ .kind = OP_ADD, .amount = 1, .limit = 1 });
+    scenario_expect(s, serves(c, 0, 1000), "n0 and n1 have the write");
+    strict_clients_serve(c, 100);
     sim_isolate(s, 1);
     write_usage(s, 0, 10000);
     sim_run_ms(s, 50);
-    REQUIRE(sim_add(s, 0, "strict:0", 1) == ERR_OK); /* no client uses this bit */
+    REQUIRE(sim_add(s, 0, key, 1) == ERR_OK && sim_add(s, 0, key, -1) == ERR_OK); /* supersedes its entry */
     sim_run_ms(s, 50);
     sim_start(s, 2);
     while (version_of_n0(s, 2) <= version_of_n0(s, 1)) sim_run_ms(s, 1);
     sim_power_cut(s, 0);
     sim_isolate(s, 0);
     sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
-    scenario_expect(s, sim_value(s, 2, "strict:0") < sim_value(s, 1, "strict:0"), "the delta has omitted writes");
+    scenario_expect(s, sim_value(s, 2, key) < sim_value(s, 1, key), "the delta has omitted writes");
     sim_heal(s, 1, 2);
     sim_heal(s, 2, 1);
-    c->is_resting = false;
-    scenario_expect(s, serves(c, 2, REPAIR_MS_MAX), "anti-entropy repairs the copy");
-    finish(c);
+    finish(c); /* the final reads are refused until anti-entropy has repaired the copy */
 }
 
 /* A documented limit: the survivors may refuse commands until anti-entropy has made their copies equal. */
@@ -307,10 +309,10 @@ static void run_backlog(uint64_t seed, struct tally *tally)
     struct sim *s = c->sim;
     for (uint32_t left = 20 + sim_random(s, 20); left > 0; left--) {
         write_usage(s, sim_random(s, 10000), 1000);
-        serve(c, 2);
+        strict_clients_serve(c, 2);
     }
     (seed / 4 % 2 ? sim_power_cut : sim_kill)(s, 0);
-    serve(c, 500);
+    strict_clients_serve(c, 500);
     scenario_expect(s, serves(c, 1, REPAIR_MS_MAX) && serves(c, 2, 1000), "the survivors serve again");
     finish(c);
 }

@@ -7,7 +7,8 @@
 #include "sim/report.h"
 
 /* An ordinary random run (run.h) with all its faults, except where the promise ends: disks are lost, restored or
- * corrupted, and members removed, only one at a time. After healing, every node has to serve again. */
+ * corrupted, and members removed, only one at a time. Further faults strike between a turn's commands and its votes.
+ * After healing, every node has to serve again. */
 void scenario_strict_safety(uint64_t seed, struct tally *tally);
 /* The same with only partitions, crashes, lost disks and changes of members, in quick succession. */
 void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
@@ -24,6 +25,13 @@ void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally);
 void scenario_strict_with_learners(uint64_t seed, struct tally *tally);
 /* A node dies in the middle of a delta, so the survivors' versions cover entries that they lack. */
 void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally);
+
+/* The random requests without any fault. */
+void scenario_strict_without_faults(uint64_t seed, struct tally *tally);
+/* A node fails between running a command and the votes, and returns after another has run a competing command. */
+void scenario_strict_budget(uint64_t seed, struct tally *tally);
+void scenario_strict_lock(uint64_t seed, struct tally *tally);
+void scenario_strict_transfers(uint64_t seed, struct tally *tally);
 
 /* Whether the first three follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)

@@ -2,93 +2,55 @@
 #include "sim/strict/strict_clients.h"
 
 #include "node/context.h"
+#include "node/meters.h"
 #include "sim/world/world.h"
 
-#include <stdio.h>
-#include <stdlib.h>
+#define FINAL_READS_MS_MAX 30000u
+#define METER_RETENTION_MS (7 * DAY_MS)
 
-#define WORD_BITS 60u
-#define WRITES_MAX (WRITE_WORDS * WORD_BITS - 1)
-
-static bool has_write(const struct write_set *set, uint32_t write)
+static void end_request(struct strict_clients *c, struct strict_client *client, enum request_end end)
 {
-    return set->words[write / WORD_BITS] >> write % WORD_BITS & 1;
-}
-
-static void add_write(struct write_set *set, uint32_t write)
-{
-    set->words[write / WORD_BITS] |= UINT64_C(1) << write % WORD_BITS;
-}
-
-static void name_word(uint32_t word, char name[24])
-{
-    snprintf(name, 24, "strict:%u", word);
-}
-
-static void check_acknowledged(struct strict_clients *c, uint32_t node, const struct strict_client *client)
-{
-    c->sim->tally->checks[CHECK_STRICT]++;
-    for (uint32_t word = 0; word < WRITE_WORDS; word++) {
-        const uint64_t missed = client->expected.words[word] & ~client->shown.words[word];
-        if (missed != 0)
-            oracle_fail(c->sim, node, "STRICT", "a command misses write %u, which an earlier reply has shown",
-                        word * WORD_BITS + (uint32_t)__builtin_ctzll(missed));
-        c->shown.words[word] |= client->shown.words[word];
-    }
-    if (client->write == 0) return;
-    for (uint32_t other = 1; other <= c->writes; other++) {
-        if (!has_write(&c->acknowledged, other) || has_write(&client->shown, other)) continue;
-        if (!has_write(&c->seen_by[other], client->write))
-            oracle_fail(c->sim, node, "STRICT", "writes %u and %u are acknowledged, and neither saw the other", other,
-                        client->write);
-    }
-    c->seen_by = sim_grow(c->seen_by, &c->seen_by_cap, client->write, sizeof *c->seen_by);
-    c->seen_by[client->write] = client->shown;
-    add_write(&c->acknowledged, client->write);
+    strict_workload_end(&c->workload, &client->request, end);
+    client->last_end = end;
+    client->stage = CLIENT_THINKING;
 }
 
 static void reply(struct strict_clients *c, uint32_t node, struct strict_client *client, enum strict_reply result)
 {
-    sim_trace(c->sim, node, "strict reply: kind, write", result, client->write);
-    if (result == REPLY_ACKNOWLEDGED) {
-        check_acknowledged(c, node, client);
-        c->acknowledged_ms[node] = c->sim->now_ms;
-    }
+    static const enum request_end ends[] = { [REPLY_ACKNOWLEDGED] = REQUEST_ACKNOWLEDGED,
+                                             [REPLY_NOREPLICAS] = REQUEST_REFUSED,
+                                             [REPLY_UNCONFIRMED] = REQUEST_UNKNOWN };
+    sim_trace(c->sim, node, "strict reply: kind, sent", result, client->request.ops[0].sent);
+    end_request(c, client, ends[result]);
+    if (result == REPLY_ACKNOWLEDGED) c->acknowledged_ms[node] = c->sim->now_ms;
     if (c->observe) c->observe(c, node, client->sent_ms, &result);
-    client->stage = CLIENT_THINKING;
     client->due_ms = c->sim->now_ms + 1 + sim_random(c->sim, c->think_ms_max);
-}
-
-static void read_all(struct strict_clients *c, uint32_t node, struct strict_client *client)
-{
-    char name[24];
-    client->expected = c->shown;
-    client->shown = (struct write_set){ 0 };
-    for (uint32_t word = 0; word <= c->writes / WORD_BITS; word++) {
-        name_word(word, name);
-        client->shown.words[word] = (uint64_t)sim_value(c->sim, node, name);
-    }
-}
-
-static void maybe_write(struct strict_clients *c, uint32_t node, struct strict_client *client)
-{
-    char name[24];
-    const uint32_t write = c->writes + 1;
-    if (write > WRITES_MAX || sim_random(c->sim, 3) == 0) return;
-    name_word(write / WORD_BITS, name);
-    if (oracle_add(c->sim, node, bytes_of_text(name), INT64_C(1) << write % WORD_BITS) != ERR_OK) return;
-    client->write = c->writes = write;
-    add_write(&client->shown, write);
 }
 
 static void send_request(struct strict_clients *c, uint32_t node, struct strict_client *client)
 {
-    const struct request_profile request = { .level = CONSISTENCY_STRICT, .use = USES_ALL_VALUES, .writes = true };
-    if (!sim_session_is_open(&client->session)) sim_session_open(&client->session, c->sim, node);
+    struct sim_session *session = &client->session;
+    const struct request_profile profile = { .level = CONSISTENCY_STRICT,
+                                             .use = USES_ALL_VALUES,
+                                             .writes = client->request.ops[0].kind != OP_READ };
+    if (!sim_session_is_open(session)) sim_session_open(session, c->sim, node);
+    for (uint32_t i = 0; i <= RESOLUTION_DAY; i++) session->service.meter_retention_ms[i] = METER_RETENTION_MS;
+    session->service.meter_id_retention_ms = METER_RETENTION_MS;
     client->stage = CLIENT_WAITING;
     client->sent_ms = c->sim->now_ms;
-    client->write = 0;
-    (void)sim_session_send(&client->session, request);
+    (void)sim_session_send(session, profile);
+}
+
+static void send_next(struct strict_clients *c, uint32_t node, struct strict_client *client)
+{
+    const bool is_first = client == &c->clients[2 * node];
+    if (c->source == REQUESTS_RANDOM)
+        strict_workload_draw(&c->workload, c->sim, node, &client->request);
+    else if (c->source == REQUESTS_FINAL_READS && is_first && !strict_workload_is_read_back(&c->workload, node))
+        strict_workload_read_back(&c->workload, node, &client->request);
+    else
+        return;
+    send_request(c, node, client);
 }
 
 static void await_admission(struct strict_clients *c, uint32_t node, struct strict_client *client)
@@ -104,18 +66,38 @@ static void await_admission(struct strict_clients *c, uint32_t node, struct stri
     }
 }
 
+static void execute(struct strict_clients *c, uint32_t node, struct strict_client *client)
+{
+    struct sim_session *session = &client->session;
+    struct strict_request *r = &client->request;
+    lock_set locks = 0;
+    bool has_written = false;
+    for (uint32_t i = 0; i < r->count; i++)
+        locks |= transaction_locks(&session->context, strict_workload_keys(&c->workload, r->history + i));
+    sim_tick_clock(c->sim, node);
+    if (!sim_session_begin_section(session, locks)) return;
+    sim_session_enter_section(session);
+    for (uint32_t i = 0; i < r->count; i++) {
+        transaction_execute(&session->context, strict_workload_keys(&c->workload, r->history + i), &r->ops[i]);
+        has_written |= r->ops[i].effect == EFFECT_APPLIED;
+    }
+    sim_session_leave_section(session);
+    sim_session_end_section(session);
+    sim_trace(c->sim, node, "strict command: history, sent", r->history, r->ops[0].sent);
+    client->stage = CLIENT_HELD;
+    if (has_written && c->has_written) c->has_written(c, node, r);
+    if (sim_session_is_open(session)) sim_session_end_feed(session);
+}
+
 /* The node may crash in any stage. */
 static void advance(struct strict_clients *c, uint32_t node, struct strict_client *client)
 {
     const bool is_due = c->sim->now_ms >= client->due_ms;
-    if (client->stage == CLIENT_THINKING && is_due) send_request(c, node, client);
+    if (client->stage == CLIENT_THINKING && is_due) send_next(c, node, client);
     if (client->stage == CLIENT_WAITING) {
         await_admission(c, node, client);
     } else if (client->stage == CLIENT_RUNNING && is_due) {
-        read_all(c, node, client);
-        maybe_write(c, node, client);
-        client->stage = CLIENT_HELD;
-        if (sim_session_is_open(&client->session)) sim_session_end_feed(&client->session);
+        execute(c, node, client);
     } else if (client->stage == CLIENT_HELD) {
         const enum reply_verdict verdict = sim_session_reply(&client->session);
         if (verdict != REPLIES_WAIT)
@@ -123,11 +105,15 @@ static void advance(struct strict_clients *c, uint32_t node, struct strict_clien
     }
 }
 
-/* The server closes its connections before it stops the node. */
-static void disconnect(struct strict_client *client)
+static void disconnect(struct strict_clients *c, struct strict_client *client)
 {
     sim_session_close(&client->session);
-    client->stage = CLIENT_THINKING;
+    if (client->stage != CLIENT_THINKING) end_request(c, client, REQUEST_UNKNOWN);
+}
+
+static bool is_idle(const struct strict_clients *c, uint32_t node)
+{
+    return c->idle_nodes >> node & 1;
 }
 
 void strict_clients_step(struct strict_clients *c)
@@ -138,17 +124,61 @@ void strict_clients_step(struct strict_clients *c)
         const uint32_t node = i / 2;
         const struct machine *m = sim_machine(s, node);
         struct strict_client *client = &c->clients[i];
-        if (!sim_session_is_open(&client->session)) client->stage = CLIENT_THINKING;
-        if (!m->up || m->paused || c->idle_nodes >> node & 1) continue;
-        if (m->node->stopping || c->is_resting)
-            disconnect(client);
+        if (!sim_session_is_open(&client->session)) disconnect(c, client);
+        if (!m->up || m->paused || is_idle(c, node)) continue;
+        if (m->node->stopping || c->is_resting) /* the server closes its connections before it stops the node */
+            disconnect(c, client);
         else
             advance(c, node, client);
         if (client->stage != CLIENT_THINKING && c->observe) c->observe(c, node, client->sent_ms, NULL);
     }
 }
 
+void strict_clients_serve(struct strict_clients *c, uint32_t ms)
+{
+    for (uint32_t i = 0; i < ms; i += 2) {
+        strict_clients_step(c);
+        sim_run_ms(c->sim, 2);
+    }
+}
+
+const struct strict_client *strict_clients_send(struct strict_clients *c, uint32_t node, uint32_t history,
+                                                uint32_t count, struct strict_op op)
+{
+    struct strict_client *client = &c->clients[2 * node];
+    REQUIRE(c->source == REQUESTS_SCRIPTED);
+    disconnect(c, client);
+    op.node = node;
+    strict_workload_send(&c->workload, history, count, op, &client->request);
+    send_request(c, node, client);
+    return client;
+}
+
+static void disconnect_all(struct strict_clients *c)
+{
+    for (uint32_t i = 0; i < STRICT_CLIENTS; i++) disconnect(c, &c->clients[i]);
+}
+
+void strict_clients_conclude(struct strict_clients *c)
+{
+    struct sim *s = c->sim;
+    const enum request_source source = c->source;
+    const uint64_t deadline_ms = s->now_ms + FINAL_READS_MS_MAX;
+    disconnect_all(c);
+    c->source = REQUESTS_FINAL_READS;
+    c->observe = NULL;
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        while (sim_is_up(s, node) && !is_idle(c, node) && !strict_workload_is_read_back(&c->workload, node)) {
+            if (s->now_ms > deadline_ms) oracle_fail(s, node, "STRICT_AVAILABLE", "the final reads are refused");
+            strict_clients_serve(c, 2);
+        }
+    }
+    disconnect_all(c);
+    strict_workload_check(&c->workload, s);
+    c->source = source;
+}
+
 void strict_clients_release(struct strict_clients *c)
 {
-    free(c->seen_by);
+    strict_workload_release(&c->workload);
 }
