@@ -7,6 +7,7 @@
 #include "cluster/relay_message.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "node/strict/vote_link.h"
 #include "test/unit/node/mock_peer.h"
 
 static bool one_in(struct random *r, uint64_t chances)
@@ -339,23 +340,60 @@ static void forge_barrier(struct random *r, struct buffer *out)
 }
 
 /* A request has two frontiers, an acceptance none, and a refusal one. */
+static void forge_frontier(struct random *r, struct buffer *out)
+{
+    const uint32_t count = (uint32_t)random_below(r, 3);
+    buffer_u32(out, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct id128 id = forge_id(r);
+        const uint64_t known = forge_seq(r);
+        buffer_id(out, &id);
+        buffer_u64(out, known);
+        buffer_u64(out, one_in(r, 4) ? forge_seq(r) : known);
+        buffer_u64(out, forge_incarnation_id(r));
+    }
+}
+
+static uint64_t forge_proposal_number(struct random *r)
+{
+    return random_below(r, 3) * TURNS_PER_BALLOT + forge_seq(r);
+}
+
+static void forge_writes(struct random *r, struct buffer *out)
+{
+    for (uint64_t left = one_in(r, 8) ? 2 : 1; left > 0; left--) {
+        struct buffer block = { 0 };
+        forge_block(r, false, &block);
+        buffer_u32(out, (uint32_t)block.len);
+        buffer_bytes(out, buffer_view(&block));
+        buffer_release(&block);
+    }
+}
+
+void forge_acceptor(struct random *r, struct buffer *out)
+{
+    const uint64_t accepted = forge_proposal_number(r);
+    buffer_u64(out, one_in(r, 2) ? accepted : forge_proposal_number(r));
+    buffer_u64(out, accepted);
+    if (!one_in(r, 4)) forge_writes(r, out);
+}
+
 static void forge_vote(struct random *r, struct buffer *out)
 {
-    const uint8_t kind = (uint8_t)(1 + random_below(r, 4));
-    buffer_u8(out, kind);
-    for (uint32_t i = 0; i < 3; i++) buffer_u64(out, forge_seq(r));
-    for (uint32_t frontiers = kind == 1 ? 2 : kind != 2; frontiers > 0; frontiers--) {
-        const uint32_t count = (uint32_t)random_below(r, 3);
-        buffer_u32(out, count);
-        for (uint32_t i = 0; i < count; i++) {
-            const struct id128 id = forge_id(r);
-            const uint64_t known = forge_seq(r);
-            buffer_id(out, &id);
-            buffer_u64(out, known);
-            buffer_u64(out, one_in(r, 4) ? forge_seq(r) : known);
-            buffer_u64(out, forge_incarnation_id(r));
-        }
+    const enum vote_message kind = (enum vote_message)(1 + random_below(r, VOTE_PART));
+    const uint64_t electorate = forge_seq(r);
+    const bool has_state = kind >= VOTE_REFUSE && kind <= VOTE_PROMISE;
+    buffer_u8(out, (uint8_t)kind);
+    if (kind != VOTE_PART) {
+        buffer_u64(out, electorate);
+        for (uint32_t i = 0; i < 2; i++) buffer_u64(out, forge_proposal_number(r));
     }
+    if (kind == VOTE_REQUEST) forge_frontier(r, out);
+    if (kind == VOTE_REQUEST || kind == VOTE_PROPOSE || has_state) forge_frontier(r, out);
+    if (has_state && vote_is_paxos(electorate)) buffer_u64(out, forge_proposal_number(r));
+    if (kind != VOTE_PART && (!(has_state || kind == VOTE_PROPOSE) || one_in(r, 2))) return;
+    buffer_u32(out, one_in(r, 8) ? (uint32_t)random_below(r, 200) : 0);
+    forge_writes(r, out);
 }
 
 static void forge_status(struct random *r, struct buffer *out)

@@ -24,6 +24,8 @@ struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint
 void forge_block(struct random *r, bool is_snapshot, struct buffer *out);
 /* A journal record about incarnations: histories, votes or a reassignment. */
 void forge_history(struct random *r, uint8_t kind, struct buffer *out);
+/* The journal record of the strict acceptor. */
+void forge_acceptor(struct random *r, struct buffer *out);
 /* The body of a frame of this kind. */
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out);
 

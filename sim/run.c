@@ -150,6 +150,7 @@ void run_burst(struct run *r, uint32_t node)
     char name[320];
     uint32_t count = 1 + run_draw(r, r->counters);
     for (uint32_t i = 0; i < count && sim_is_up(r->sim, node) && !sim_machine(r->sim, node)->paused; i++) {
+        if (!sim_admits_others(r->sim, node)) return;
         client_name(r, i, name);
         client_changes(r, node, name);
     }
@@ -184,7 +185,7 @@ static void planned(void *context, uint32_t what, uint32_t node)
     }
     for (uint32_t i = 0; i < r->sim->options.nodes && !r->quiet; i++) {
         const struct machine *m = sim_machine(r->sim, i);
-        if (m->up && !m->paused) client_acts(r, i);
+        if (m->up && !m->paused && sim_admits_others(r->sim, i)) client_acts(r, i);
         if (m->up && !m->paused && r->options.seed % 8 == 6 && run_draw(r, 8) == 0) oracle_query_request(r->sim, i);
     }
     sim_plan_at(r->sim, 1 + run_draw(r, 2 * r->op_every_ms), PLAN_CLIENT, 0);

@@ -69,6 +69,8 @@ void sim_pause(struct sim *s, uint32_t node);     /* SIGSTOP */
 void sim_resume(struct sim *s, uint32_t node);
 void sim_stop(struct sim *s, uint32_t node); /* SIGTERM: it sends GOODBYE and exits */
 bool sim_is_up(const struct sim *s, uint32_t node);
+/* Whether a client of another level than `strict` may use the keyspace of this running node now. */
+bool sim_admits_others(const struct sim *s, uint32_t node);
 void sim_lose_disk(struct sim *s, uint32_t node); /* empties the disk of a node that is down */
 /* Simulates a hung disk: nothing is written or synced while it is held. */
 void sim_hold_disk(struct sim *s, uint32_t node, bool held);

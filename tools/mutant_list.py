@@ -346,9 +346,9 @@ MUTANTS = (
         "claim_before_journal",
         "a peer's block is claimed when it is in the journal, not when it has come in",
         "src/node/replication/gossip.c",
-        "    if (item.header.to > sync->accepted) sync->accepted = item.header.to;\n",
-        "    if (item.header.to > sync->accepted) sync->accepted = item.header.to;\n"
-        "    replicas_raise_known(n->replicas, item.replica, item.header.to, item.header.incarnation_id);\n",
+        "    if (item->header.to > sync->accepted) sync->accepted = item->header.to;\n",
+        "    if (item->header.to > sync->accepted) sync->accepted = item->header.to;\n"
+        "    replicas_raise_known(n->replicas, item->replica, item->header.to, item->header.incarnation_id);\n",
         quick=True),
     Mutant(
         "full_disk_drops_and_claims",

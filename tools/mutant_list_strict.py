@@ -2,6 +2,8 @@
 """Mutants of the level strict (docs/internals/STRICT.md). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 
+ACCEPTOR = "src/node/strict/acceptor.c"
+PROPOSER = "src/node/strict/proposer.c"
 VOTER = "src/node/strict/voter.c"
 TURNS = "src/node/strict/turns.c"
 ELECTORATE = "src/node/strict/electorate.c"
@@ -9,23 +11,78 @@ FRONTIER = "src/node/strict/frontier.c"
 
 # name, rule, file, old text, new text
 SAFETY = tuple(Mutant(*fields, scenario="SIM-43b") for fields in (
-    ("strict_half_suffices", "a turn needs more than half of the votes", TURNS,
-     "return 2 * count > electorate_size(n);", "return 2 * count >= electorate_size(n);"),
-    ("strict_ignores_floor", "a voter accepts only a turn that had seen its floor", VOTER,
-     "    if (!has_seen_floor(n, request, link_replica(n, l))) return VOTE_REFUSE;\n", ""),
-    ("strict_floor_stays", "an accepted turn raises the floor", VOTER,
-     "    frontier_raise(n, &n->voter->floor, &request->after);\n", ""),
-    ("strict_votes_without_entries", "a voter holds all that the turn saw or wrote", VOTER,
-     "if (!frontier_is_held(n, &request->after)) {", "if (!frontier_is_held(n, &request->before)) {"),
-    ("strict_seals_early", "a turn includes the writes that are not committed yet", TURNS,
-     "t->append = n->commits.appended + keyspace_is_dirty(n->keyspace);", "t->append = n->commits.appended;"),
-    ("strict_restart_clears_floor", "after a restart the floor is all that the node holds", VOTER,
-     "    frontier_capture(n, &n->voter->floor);\n", ""),
+    ("strict_half_suffices", "a value needs more than half of the votes", ELECTORATE,
+     "return 2 * count > n->electorate->size;", "return 2 * count >= n->electorate->size;"),
+    ("strict_promises_twice", "an acceptor promises a number once", VOTER,
+     "return number <= promised;", "return number < promised;"),
+    ("strict_votes_without_entries", "an acceptor holds the floor that it accepts", VOTER,
+     "    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {",
+     "    if (request->kind == VOTE_REQUEST && !frontier_is_held(n, &request->floor)) {"),
+    ("strict_ignores_floors", "phase 1 fetches the floors of those that promise", PROPOSER,
+     "           frontier_is_held(n, &l->votes.peer.floor);", "           !n->failed;"),
+    ("strict_keeps_number", "a chosen number gives the right to one more", PROPOSER,
+     "    n->proposer->chosen = (struct vote_id){ 0 };\n", ""),
+    ("strict_enrols_without_value", "a node that enrols adopts the latest value", ACCEPTOR,
+     "    if (is_later) take_value(n, other->accepted, &other->writes);\n", ""),
+    ("strict_gate_stays_open", "other levels wait while a turn is undecided", TURNS,
+     "    atomic_store(&t->gate.is_closed, true);\n", ""),
+    ("strict_collects_in_turn", "background writes wait while a turn is undecided", "src/node/node.c",
+     "keyspace_is_proposing(n->keyspace) ? COMMIT_IF_NEEDED : maintain(n);", "maintain(n);"),
+))
+
+PROPOSALS = tuple(Mutant(*fields, scenario="SIM-43m") for fields in (
+    ("strict_votes_before_sync", "a vote counts once it is on disk", VOTER,
+     "is_query || link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;", "is_query ? acceptor_persist(n) : 0;"),
+    ("strict_writes_not_journaled", "an acceptor journals the writes", ACCEPTOR,
+     "if (writes->bytes || is_later_ballot(number, state->accepted)) journal(n);",
+     "if (is_later_ballot(number, state->accepted)) journal(n);"),
+    ("strict_ballot_not_journaled", "... and the first value of a ballot, even without writes", ACCEPTOR,
+     "if (writes->bytes || is_later_ballot(number, state->accepted)) journal(n);", "if (writes->bytes) journal(n);"),
+    ("strict_promise_not_journaled", "... and its promise", ACCEPTOR,
+     "    if (is_later_ballot(number, state->promised)) journal(n);\n", ""),
+    ("strict_snapshot_drops_writes", "a snapshot keeps the accepted writes", "src/node/records.c",
+     "        if (acceptor_is_journaled(n)) records[(*count)++] = records_acceptor(n);\n", ""),
+    ("strict_ignores_value", "a probe completes the writes that it finds", PROPOSER,
+     "is_open ? found : NULL);", "is_open && n->failed ? found : NULL);"),
+    ("strict_completes_own_value", "... those with the highest number", PROPOSER,
+     "l->votes.peer.accepted > tally.latest->accepted)",
+     "l->votes.peer.accepted > tally.latest->accepted && n->failed)"),
+    ("strict_sends_before_write", "writes are journaled before they are sent", PROPOSER,
+     "    if (n->commits.published < p->writes_append) return tally;\n", ""),
+    ("strict_restarts_under_same_id", "a node that starts with an own proposal takes a new ID", "src/node/rotation.c",
+     "|| acceptor_has_own_writes(n))", "|| (acceptor_has_own_writes(n) && n->failed))"),
+    ("strict_ends_without_new_id", "... and so does one that gives up its turn", TURNS,
+     "        divergence_abandon_replica(n);\n", ""),
+    ("strict_not_reserved", "an acceptor takes no other value during its node's turn", PROPOSER,
+     "    acceptor_reserve(n, n->proposer->request.id.number);\n", ""),
+    ("strict_never_completes", "undecided writes are completed without clients", TURNS,
+     "if (!acceptor_state(n)->writes.bytes || n->stopping) return false;", "if (!n->failed) return false;"),
+    ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
+     "#define VOTE_TIMEOUTS 3u", "#define VOTE_TIMEOUTS 5u"),
+))
+
+FAILED_TURNS = tuple(Mutant(*fields, scenario="SIM-43j") for fields in (
+    ("strict_publishes_unchosen", "only a chosen turn is published", TURNS,
+     "if (outcome == PROPOSAL_CHOSEN && n->commits.proposed > 0) {", "if (n->commits.proposed > 0) {"),
+    ("strict_runs_before_learning", "a probe merges the writes that it has completed", PROPOSER,
+     "            gossip_chosen(n, writes_next_block(&r));", "            (void)writes_next_block(&r);"),
+))
+
+SICK_MEMBERS = tuple(Mutant(*fields, scenario="SIM-43n") for fields in (
+    ("strict_unlimited_ids", "a flapping node takes few replica IDs", TURNS,
+     "    t->ids_repaid_ms += timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);\n", ""),
+    ("strict_never_hands_over", "the next number moves with the lock", PROPOSER,
+     "    vote_link_hand_over(n, next, p->chosen);\n", ""),
+    ("strict_waits_for_own_sync", "a proposal does not wait for its proposer's sync", PROPOSER,
+     "if (n->commits.published < p->writes_append) return tally;",
+     "if (n->commits.synced < p->writes_append) return tally;"),
 ))
 
 LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
-    ("strict_votes_before_sync", "... on its disk", VOTER,
-     "is_query || link->verdict == VOTE_ACCEPT ? persist(n) : 0;", "is_query ? persist(n) : 0;"),
+    ("strict_restart_clears_floor", "after a restart the floor is all that the node holds", "src/node/node.c",
+     "    acceptor_reset_floor(n);\n", ""),
+    ("strict_floor_stays", "writes that the node holds become part of its floor", ACCEPTOR,
+     "    if (is_held) frontier_extend_to(n, &state->floor, w->replica, w->header.to);\n", ""),
     ("strict_empty_disk_votes", "a node with an empty disk enrols before it votes", ELECTORATE,
      ": e->enrolled_id == e->id;", ": e->enrolled_id == e->id || e->enrolled_id == 0;"),
     ("strict_one_source", "a node enrols with half of the members", ELECTORATE,
@@ -42,18 +99,18 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
 
 AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-43c") for fields in (
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
-     "if (!atomic_load(&lock->is_partial) && voter_is_current(n)) {", "if (voter_is_current(n) || !n->failed) {"),
+     "if (!atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);",
+     "if (lock && proposer_is_current(n)) return admit(n);"),
     ("strict_bypasses_lock", "a node without the lock runs no turn", TURNS,
-     "if (lock_is_bypassed(n)) {", "if (lock_is_bypassed(n) && n->failed) {"),
+     "if (lock_is_bypassed(n)) return", "if (lock_is_bypassed(n) && n->failed) return"),
 ))
 
 RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
     ("strict_returning_node_displaces", "a request waits while another node takes turns unknown to its sender", VOTER,
-     "if (is_contested && !is_same_sender &&", "if (is_contested && n->failed &&"),
-    ("strict_accepts_old_ballot", "a voter refuses a ballot that is not above its last", VOTER,
-     "    if (request->id.ballot < v->promised + !is_same_sender) return VOTE_REFUSE;\n", ""),
-    ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
-     "#define VOTE_TIMEOUTS 3u", "#define VOTE_TIMEOUTS 5u"),
+     "!= VOTE_PROPOSE && is_contested &&", "!= VOTE_PROPOSE && is_contested && n->failed &&"),
+    ("strict_accepts_old_ballot", "an acceptor refuses a proposal below its promise", VOTER,
+     "if (request->kind == VOTE_PROPOSE) return number < promised;",
+     "if (request->kind == VOTE_PROPOSE) return false;"),
     ("strict_awaits_stalled_owner", "a voter fetches a stalled member's writes from the turn's node", FRONTIER,
      "if (owner && awaits_owner(n, owner, since_ms)) continue;",
      "if (owner && (!n->failed || awaits_owner(n, owner, since_ms))) continue;"),
@@ -84,4 +141,5 @@ PARTIAL_DELTA = tuple(Mutant(*fields, scenario="SIM-43g") for fields in (
      "return p.known >= other.known && p.complete >= other.complete;", "return p.known >= other.known;"),
 ))
 
-STRICT_MUTANTS = SAFETY + LOST_COPY + AVAILABILITY + RACES + MEMBERS + LEARNERS + PARTIAL_DELTA
+STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + AVAILABILITY + RACES + MEMBERS +
+                  LEARNERS + PARTIAL_DELTA)

@@ -2,6 +2,7 @@
 #include "sim/oracle/op_log_view.h"
 
 #include "crdt/block.h"
+#include "node/strict/writes.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>
@@ -117,7 +118,8 @@ static void mark_written(struct sim *s, uint32_t node, struct bytes block)
     }
 }
 
-static void record_block(struct sim *s, uint32_t node, uint64_t append, struct bytes block)
+/* Returns the block's incarnation. */
+static uint32_t record_ops(struct sim *s, uint32_t node, struct bytes block)
 {
     struct op_log_machine *p = machine_log(s, node);
     struct block_reader reader;
@@ -143,8 +145,31 @@ static void record_block(struct sim *s, uint32_t node, uint64_t append, struct b
         b->ops[b->count - 1].is_tombstone = is_tombstone;
         *pending = (struct pending_op){ .changed = false };
     }
+    return incarnation;
+}
+
+static void record_block(struct sim *s, uint32_t node, uint64_t append, struct bytes block)
+{
+    struct op_log_machine *p = machine_log(s, node);
+    struct block_reader reader;
+    REQUIRE(block_open(&reader, block) == ERR_OK);
+    const uint32_t incarnation = sim_machine(s, node)->ledger.has_proposed
+                                     ? incarnation_find(&s->op_log, reader.header.incarnation_id)
+                                     : record_ops(s, node, block);
     p->appends = sim_grow(p->appends, &p->appends_cap, p->appends_count, sizeof *p->appends);
-    p->appends[p->appends_count++] = (struct op_log_append){ append, b->start + b->count, incarnation };
+    p->appends[p->appends_count++] = (struct op_log_append){ append, reader.header.to, incarnation };
+}
+
+void op_log_propose(struct sim *s, uint32_t node, struct bytes writes)
+{
+    if (!op_log_is_enabled(s)) return;
+    for (struct reader r = reader_of(writes); reader_left(&r) > 0;) mark_written(s, node, writes_next_block(&r));
+    op_log_inherit_resets(s, node);
+    for (struct reader r = reader_of(writes); reader_left(&r) > 0;) {
+        const uint32_t incarnation = record_ops(s, node, writes_next_block(&r));
+        struct incarnation_ops *b = &s->op_log.incarnations[incarnation];
+        b->published = b->start + b->count;
+    }
 }
 
 static struct bytes record_bytes(const struct record *r)
@@ -157,7 +182,8 @@ void op_log_append(struct sim *s, uint32_t node, const struct action *action)
     const struct record *records = action->as.append.records;
     if (!op_log_is_enabled(s)) return;
     for (uint32_t i = 0; i < action->as.append.count; i++) {
-        if (records[i].kind == RECORD_OWN && s->options.has_gc) mark_written(s, node, record_bytes(&records[i]));
+        const bool is_new = records[i].kind == RECORD_OWN && !sim_machine(s, node)->ledger.has_proposed;
+        if (is_new && s->options.has_gc) mark_written(s, node, record_bytes(&records[i]));
     }
     op_log_inherit_resets(s, node);
     for (uint32_t i = 0; i < action->as.append.count; i++) {

@@ -88,6 +88,8 @@ void op_log_change(struct sim *s, uint32_t node, uint32_t counter, bool adds, in
 /* Records a reset. Without `all` it is a drain, which clears only the node's own writes. */
 void op_log_clear(struct sim *s, uint32_t node, uint32_t counter, bool all);
 void op_log_append(struct sim *s, uint32_t node, const struct action *action);
+/* The node has proposed these blocks (node/strict/writes.h). Any peer may send them, and none has to. */
+void op_log_propose(struct sim *s, uint32_t node, struct bytes writes);
 void op_log_publish(struct sim *s, uint32_t node, uint64_t append);
 void op_log_acknowledge(struct sim *s, uint32_t node); /* records the writes whose replies are released */
 /* Checks a block that the node is about to send. */

@@ -267,11 +267,30 @@ static void note_boot_marker(struct sim *s, uint32_t node, const struct action *
     }
 }
 
+/* The ledger cannot follow a commit that may be undone; op_log.h can. Until the node journals that commit as its own,
+ * it may take a new replica ID for it. */
+static void log_append(struct sim *s, uint32_t node, const struct action *action)
+{
+    struct ledger *l = &sim_machine(s, node)->ledger;
+    const struct node *n = sim_node(s, node);
+    bool has_own_block = false;
+    for (uint32_t i = 0; i < action->as.append.count; i++)
+        has_own_block |= action->as.append.records[i].kind == RECORD_OWN;
+    if (!l->has_proposed && !has_own_block && n->commits.proposed > 0) {
+        op_log_propose(s, node, writes_view(&acceptor_state(n)->writes));
+        oracle_diverged(s, node);
+        l->has_proposed = true;
+    }
+    op_log_append(s, node, action);
+    if (l->has_proposed) l->proposal_append = has_own_block ? action->as.append.number : UINT64_MAX;
+    l->has_proposed &= !has_own_block;
+}
+
 void oracle_append(struct sim *s, uint32_t node, const struct action *action)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     note_boot_marker(s, node, action);
-    op_log_append(s, node, action);
+    log_append(s, node, action);
     if (s->corruptions) oracle_note_incomplete(s, node, action);
     if (s->options.unchecked) l->append_last = action->as.append.number;
     if (s->options.unchecked) return;
@@ -470,6 +489,8 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     if (how == END_OLD) op_log_lose_data(s, node, &m->op_log.image);
     if (how == END_LOST) op_log_lose_data(s, node, NULL);
     if (how == END_POWER && s->options.async) op_log_lose_data(s, node, &m->op_log.disk);
+    s->ids_forced += m->written < l->proposal_append;
+    l->proposal_append = 0;
     l->appends_count = 0;
     m->boots += how != END_KILL;
     m->marked_append = 0;
@@ -493,7 +514,7 @@ void oracle_started(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     enum end ended = m->ledger.ended;
-    m->ledger.is_corrupted = false;
+    m->ledger.is_corrupted = m->ledger.has_proposed = false;
     if (ended == END_OLD || ended == END_COPIED) oracle_diverged(s, node);
     if (m->is_diverged || m->image) m->diverged_incarnations++;
     /* A kill must not cost a replica ID. An old or copied disk may have any marker. */

@@ -82,8 +82,10 @@ struct ledger {
     uint32_t origin_of_cap;
     struct past_version *past_versions; /* oracle_lower_bound.c: its versions at the last exit, */
     uint32_t past_versions_count, past_versions_cap;
-    bool is_behind;    /* and whether it has yet to regain them */
-    bool is_corrupted; /* its disk: the next start may lack acknowledged writes */
+    bool is_behind;           /* and whether it has yet to regain them */
+    uint64_t proposal_append; /* that holds the latest strict turn as its own; UINT64_MAX: none does yet */
+    bool has_proposed;        /* its next own blocks are those of a strict turn */
+    bool is_corrupted;        /* its disk: the next start may lack acknowledged writes */
     /* oracle_divergence.c: its own replica, and its durable seq after the last sync and the one before. */
     struct id128 kept_id;
     uint64_t kept, kept_before;

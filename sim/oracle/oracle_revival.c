@@ -2,6 +2,7 @@
 #include "sim/oracle/oracle_revival.h"
 
 #include "base/force.h"
+#include "keyspace/proposal.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/counter.h"
 #include "node/counters.h"
@@ -140,6 +141,8 @@ void oracle_revival_begin(struct sim *s, uint32_t node)
 {
     if (s->has_removed_member || s->disks_old > 0 || s->disks_copied > 0 || s->corruptions > 0) return;
     if (keyspace_writes_refused(node_keyspace(sim_node(s, node))) != ERR_OK) return; /* it cannot copy a reset */
+    /* It copies resets when the proposal ends, and no client reads before that. */
+    if (keyspace_is_proposing(node_keyspace(sim_node(s, node)))) return;
     before.sim = s;
     before.node = node;
     force_observes = observe;

@@ -146,6 +146,8 @@ static const struct scenario scenarios[] = {
     { "SIM-43j", "a budget is granted once, although a node fails in its strict turn", scenario_strict_budget },
     { "SIM-43k", "... a lock keeps its owner", scenario_strict_lock },
     { "SIM-43l", "... and transfers keep their sum", scenario_strict_transfers },
+    { "SIM-43m", "a strict proposal outlives its proposer if it was chosen", scenario_strict_proposals },
+    { "SIM-43n", "a flapping or slow member harms only its own strict clients", scenario_strict_with_sick_member },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

@@ -65,7 +65,8 @@ static void serve(struct availability *a, uint32_t ms)
         strict_clients_step(&a->clients);
         const uint32_t node = sim_random(s, s->options.nodes - 1);
         const struct machine *m = sim_machine(s, node);
-        if (a->local_one_in > 0 && sim_random(s, a->local_one_in - 1) == 0 && m->up && !m->paused) {
+        if (a->local_one_in > 0 && sim_random(s, a->local_one_in - 1) == 0 && m->up && !m->paused &&
+            sim_admits_others(s, node)) {
             char name[16];
             snprintf(name, sizeof name, "usage:%u", sim_random(s, 3));
             const enum err err = sim_add(s, node, name, 1);

@@ -2,6 +2,7 @@
 sim_sources += files(
   'availability.c',
   'failed_turns.c',
+  'proposals.c',
   'safety.c',
   'scripted.c',
   'serializability.c',

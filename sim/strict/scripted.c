@@ -308,6 +308,7 @@ static void run_backlog(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start(options, tally);
     struct sim *s = c->sim;
     for (uint32_t left = 20 + sim_random(s, 20); left > 0; left--) {
+        while (!sim_admits_others(s, 0)) strict_clients_serve(c, 2);
         write_usage(s, sim_random(s, 10000), 1000);
         strict_clients_serve(c, 2);
     }

@@ -32,6 +32,10 @@ void scenario_strict_without_faults(uint64_t seed, struct tally *tally);
 void scenario_strict_budget(uint64_t seed, struct tally *tally);
 void scenario_strict_lock(uint64_t seed, struct tally *tally);
 void scenario_strict_transfers(uint64_t seed, struct tally *tally);
+/* Only one peer gets a proposal. It is completed if it was chosen, and undone until then if its proposer gives up. */
+void scenario_strict_proposals(uint64_t seed, struct tally *tally);
+/* A node keeps losing its majority in its turns, or its disk is slow. */
+void scenario_strict_with_sick_member(uint64_t seed, struct tally *tally);
 
 /* Whether the first three follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)

@@ -3,6 +3,7 @@
 #include "sim/world/lifecycle.h"
 
 #include "node/context.h"
+#include "node/strict_gate.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>
@@ -189,6 +190,11 @@ void sim_crash_in_step(struct sim *s, uint32_t node, bool power, uint32_t action
     struct machine *m = sim_machine(s, node);
     m->crash = power ? CRASH_POWER : CRASH_KILL;
     m->crash_after = actions;
+}
+
+bool sim_admits_others(const struct sim *s, uint32_t node)
+{
+    return !atomic_load(&node_strict_gate(sim_machine(s, node)->node)->is_closed);
 }
 
 bool sim_is_up(const struct sim *s, uint32_t node)

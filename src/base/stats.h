@@ -48,6 +48,7 @@
     X(lock_waits, "Times a client waited for the region lock.")                                                        \
     X(lock_fallbacks, "Requests or pipelines of the level exact that ran without some member of the region.")          \
     X(strict_turns, "Turns of the level strict that a majority confirmed; each serves all waiting clients.")           \
+    X(strict_abandoned, "Turns of the level strict whose writes the node undid; each costs a new replica ID.")         \
     X(strict_refusals, "Requests of the level strict that were refused with NOREPLICAS, and did not run.")             \
     X(strict_unconfirmed, "Requests of the level strict that ran, and were answered with UNCONFIRMED.")                \
     X(stalls, "Times this node stalled.")                                                                              \

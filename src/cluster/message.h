@@ -78,6 +78,7 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
 #define OPTION_UNSYNCED 4096u  /* it takes FRAME_UNSYNCED, and the entries that this announces */
 #define OPTION_PARTS 8192u     /* it takes FRAME_PART */
+#define OPTION_PAXOS 16384u    /* it takes all types of FRAME_VOTE */
 void options_put(struct buffer *out, uint64_t options);
 /* If so, `from` holds the options. */
 bool range_request_is_options(const struct range_request *request);

@@ -3,6 +3,7 @@
 
 #include "command/key_locks.h"
 #include "command/memory.h"
+#include "node/counters.h"
 #include "node/meters.h"
 
 static bool may_wait_for_peers(const struct command_context *c)
@@ -82,15 +83,21 @@ bool command_await_barrier(struct command_context *c)
 /* A node without peers needs no region lock, but its strict turns still decide whether it is a majority. */
 static enum request_verdict await_level(struct command_context *c, enum consistency level)
 {
+    if (level != CONSISTENCY_STRICT && command_holds_strict_turn(c)) waits_leave_turn(c);
     if (level == CONSISTENCY_LOCAL) return ADMIT_RUN;
     if (level == CONSISTENCY_FRESH) return command_await_barrier(c) ? ADMIT_WAIT : ADMIT_RUN;
     const enum wait_kind kind = level == CONSISTENCY_STRICT ? WAIT_STRICT : WAIT_LOCK;
     if (c->waits.hold == HOLD_FEED && c->waits.held == kind) return ADMIT_RUN;
-    command_end_feed(c, false);
+    if (c->waits.hold != HOLD_NONE) waits_leave_turn(c);
     c->waits.fell_back = false;
     if (kind == WAIT_LOCK ? !may_wait_for_peers(c) : !c->service->waits) return ADMIT_RUN;
     if (waits_await_turn(c, kind)) return ADMIT_WAIT;
     return c->waits.hold == HOLD_NONE ? ADMIT_NO_REPLICAS : ADMIT_RUN;
+}
+
+static enum request_verdict await_gate(struct command_context *c)
+{
+    return c->service->waits && !command_holds_strict_turn(c) && waits_await_gate(c) ? ADMIT_WAIT : ADMIT_RUN;
 }
 
 /* The reply to a strict command waits for the outcome of the turn in which it runs. */
@@ -120,6 +127,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
+    if (verdict == ADMIT_RUN) verdict = await_gate(c);
     if (verdict == ADMIT_RUN) verdict = await_keys(c, r);
     if (verdict != ADMIT_RUN) return verdict;
     if ((r->cost.stored > 0 || r->cost.working > 0) && command_reserve(c, r->cost) != ERR_OK) return ADMIT_NO_MEMORY;
@@ -138,16 +146,32 @@ enum request_verdict command_admit(struct command_context *c, const struct reque
     return verdict;
 }
 
-/* A command that has begun has to finish, with a majority or without. */
-bool command_admit_slice(struct command_context *c, enum consistency level)
+/* A slice builds on the earlier ones, which a failed turn has undone. */
+static enum request_verdict await_strict_slice(struct command_context *c)
 {
     struct client_waits *w = &c->waits;
-    if (level < CONSISTENCY_EXACT || w->hold != HOLD_NONE) return true;
-    if (level == CONSISTENCY_STRICT && (w->first_turn == 0 || w->ran_unadmitted)) return true;
-    const enum request_verdict verdict = w->request.number > 0 ? ADMIT_WAIT : await_level(c, level);
-    w->ran_unadmitted |= verdict == ADMIT_NO_REPLICAS;
-    note_turn(c, level);
-    return verdict != ADMIT_WAIT;
+    const enum request_verdict verdict = w->hold != HOLD_NONE ? ADMIT_RUN : await_level(c, CONSISTENCY_STRICT);
+    if (verdict == ADMIT_WAIT) return verdict;
+    w->was_stopped =
+        verdict != ADMIT_RUN || !strict_gate_is_confirmed(c->service->waits->options.strict, w->first_turn);
+    while (w->was_stopped && c->jobs) key_job_pop(&c->jobs);
+    note_turn(c, CONSISTENCY_STRICT);
+    return w->was_stopped ? ADMIT_NO_REPLICAS : ADMIT_RUN;
+}
+
+enum request_verdict command_admit_slice(struct command_context *c, enum consistency level)
+{
+    const struct client_waits *w = &c->waits;
+    if (w->request.number > 0) return ADMIT_WAIT;
+    if (level == CONSISTENCY_STRICT && w->first_turn > 0) return await_strict_slice(c);
+    if (level == CONSISTENCY_EXACT && w->hold == HOLD_NONE && await_level(c, level) == ADMIT_WAIT) return ADMIT_WAIT;
+    return await_gate(c);
+}
+
+/* An operation that is still in flight, such as a backup, does not use the keyspace. */
+bool command_may_resume(struct command_context *c)
+{
+    return c->blocked.handle || await_gate(c) == ADMIT_RUN;
 }
 
 const char *command_refusal_text(const struct command_context *c, enum request_verdict verdict)
@@ -160,6 +184,8 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
             "NOREPLICAS this node is still catching up, or its disk is full or stuck; the command has not run",
         [STRICT_UNSUPPORTED] = "NOREPLICAS strict needs --reclaim on, on all members of the region; the command has "
                                "not run",
+        [STRICT_UNSTABLE] = "NOREPLICAS this node keeps losing its majority during commands, and pauses for up to a "
+                            "minute; the command has not run",
     };
     if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
     if (verdict == ADMIT_LOADING) return "this node is still receiving the cluster's data; retry, or use another node";
@@ -197,7 +223,7 @@ enum reply_verdict command_release_replies(struct command_context *c, uint64_t c
     if (w->first_turn == 0) return REPLIES_LEAVE;
     if (waits_await_outcome(c)) return REPLIES_WAIT;
     const bool is_confirmed =
-        !w->ran_unadmitted && strict_gate_is_confirmed(c->service->waits->options.strict, w->first_turn);
+        !w->was_stopped && strict_gate_is_confirmed(c->service->waits->options.strict, w->first_turn);
     waits_drop_outcome(c);
     return is_confirmed ? REPLIES_LEAVE : REPLIES_UNCONFIRMED;
 }

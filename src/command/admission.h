@@ -7,7 +7,9 @@
  *  (1) A request that waits or is refused has changed nothing. One that waits is dispatched again when it wakes.
  *  (2) A read barrier covers all input that had arrived when it was requested, so a pipeline waits once.
  *  (3) An atomic section never waits; its request is admitted before it begins.
- *  (4) A request waits for its keys last, so that it holds no key lock while it waits for the node. */
+ *  (4) A request waits for its keys last, so that it holds no key lock while it waits for the node.
+ *  (5) Only the clients of a strict turn use the keyspace while that turn's writes are undecided. Others pass the
+ *      strict gate (node/strict_gate.h) in each feed. */
 #ifndef QUIPU_COMMAND_ADMISSION_H
 #define QUIPU_COMMAND_ADMISSION_H
 
@@ -15,8 +17,8 @@
 
 #define LOADING_WAIT_MS 1000u
 #define UNCONFIRMED_TEXT                                                                                               \
-    "UNCONFIRMED the command ran, but no majority of the region confirmed it; it may count later, so retry only with " \
-    "an id"
+    "UNCONFIRMED no majority of the region answered in time, so the command may or may not have taken effect; resend " \
+    "it with its id, or read the key, to find out"
 
 /* How a request depends on the values that the node holds. */
 enum data_use {
@@ -50,9 +52,17 @@ enum request_verdict {
 MUST_USE enum request_verdict command_admit(struct command_context *c, const struct request_profile *r);
 /* The message for a verdict that refuses, other than ADMIT_NO_MEMORY. */
 const char *command_refusal_text(const struct command_context *c, enum request_verdict verdict);
-/* Before each further slice of a request. False: the client is blocked. Under `exact` and `strict`, other nodes take
- * their turns between the slices, unless the client has kept the turn. */
-bool command_admit_slice(struct command_context *c, enum consistency level);
+/* Before each further slice of a request. Under `exact` and `strict`, other nodes take their turns between the slices,
+ * unless the client has kept the turn. ADMIT_NO_REPLICAS: one of its strict turns has failed. Its jobs are dropped, the
+ * session ends it, and its reply is UNCONFIRMED. */
+MUST_USE enum request_verdict command_admit_slice(struct command_context *c, enum consistency level);
+/* Rule (5), for a request that goes on after it was blocked. False: the client is blocked again. */
+bool command_may_resume(struct command_context *c);
+/* Rule (5), without waiting. After true, the feed's `local` requests need no admission on account of that rule. */
+static inline bool command_try_gate(struct command_context *c)
+{
+    return !c->service->waits || waits_try_gate(c);
+}
 
 enum reply_verdict {
     REPLIES_LEAVE,       /* once wait_commit is durable (context.h) */
@@ -73,6 +83,12 @@ static inline bool command_holds_strict_turn(const struct command_context *c)
     return c->waits.hold != HOLD_NONE && c->waits.held == WAIT_STRICT;
 }
 
+/* Whether the client's writes belong to a commit that cannot begin before it has left the turn. */
+static inline bool command_is_proposing(const struct command_context *c)
+{
+    return command_holds_strict_turn(c) && atomic_load(&c->service->waits->options.strict->is_closed);
+}
+
 /* A session reports its input before and after each feed, for rule (2). */
 static inline void command_note_input(struct command_context *c, size_t bytes)
 {
@@ -84,6 +100,7 @@ static inline void command_note_input(struct command_context *c, size_t bytes)
 /* Call at the end of each feed: the client leaves its turn, unless its command has slices left. */
 static inline void command_end_feed(struct command_context *c, bool has_slices_left)
 {
+    if (c->waits.is_in_gate) waits_leave_gate(c);
     if (c->waits.hold != HOLD_NONE && has_slices_left)
         c->waits.hold = HOLD_SLICES;
     else if (c->waits.hold != HOLD_NONE)

@@ -2,6 +2,7 @@
 #include "command/jobs.h"
 
 #include "base/lock.h"
+#include "command/admission.h"
 #include "command/audit.h"
 #include "command/counter.h"
 #include "command/key_locks.h"
@@ -12,7 +13,7 @@
 
 static bool awaits_commit(const struct command_context *c)
 {
-    return c->jobs && key_job_state(c->jobs) == JOB_AWAITS_COMMIT;
+    return c->jobs && key_job_state(c->jobs) == JOB_AWAITS_COMMIT && !command_is_proposing(c);
 }
 
 static enum err step(struct command_context *c)
@@ -82,6 +83,10 @@ enum err command_conclude_write(struct command_context *c, enum err err, uint64_
 
 void command_release_jobs(struct command_context *c)
 {
+    /* Only at the end of a shutdown. The write is then left as a crash would leave it. */
+    const bool may_write =
+        !c->jobs || command_holds_strict_turn(c) || (c->waits.first_turn == 0 && command_try_gate(c));
+    while (!may_write && c->jobs) key_job_pop(&c->jobs);
     const enum err err = command_finish_jobs(c);
     (void)err; /* step has logged it */
 }

@@ -7,13 +7,14 @@
 
 static bool is_turn(enum wait_kind kind)
 {
-    return kind == WAIT_LOCK || kind == WAIT_STRICT;
+    return kind == WAIT_LOCK || kind == WAIT_GATE || kind == WAIT_STRICT;
 }
 
 static struct turn_queue *turns_of(const struct wait_queue *q, enum wait_kind kind)
 {
     REQUIRE(is_turn(kind));
-    return kind == WAIT_LOCK ? &q->options.admission.lock->turns : &q->options.strict->turns;
+    if (kind == WAIT_LOCK) return &q->options.admission.lock->turns;
+    return kind == WAIT_GATE ? &q->options.strict->others : &q->options.strict->turns;
 }
 
 static struct barrier_rounds *rounds_of(const struct wait_queue *q, enum wait_kind kind)
@@ -40,6 +41,9 @@ void wait_queue_close(struct wait_queue *q)
         if (is_turn(kind) && list->requested > 0) turn_cancel(turns_of(q, kind), list->requested);
         list->requested = 0;
     }
+    if (q->keeps_lock) (void)region_lock_leave(q->options.admission.lock);
+    q->keeps_lock = false;
+    q->deferred = NULL;
 }
 
 bool wait_queue_claim_wakeup(struct wait_queue *q)
@@ -115,7 +119,18 @@ static void note_round(struct wait_queue *q, const struct client_wait *w)
 
 static void leave(struct wait_queue *q, enum wait_kind kind)
 {
-    q->needs_step |= kind == WAIT_LOCK ? region_lock_leave(q->options.admission.lock) : turn_leave(turns_of(q, kind));
+    q->needs_step |= kind == WAIT_LOCK   ? region_lock_leave(q->options.admission.lock)
+                     : kind == WAIT_GATE ? strict_gate_leave(q->options.strict)
+                                         : turn_leave(turns_of(q, kind));
+}
+
+static void request_turn(struct wait_queue *q, enum wait_kind kind)
+{
+    struct wait_list *list = &q->lists[kind];
+    if (list->requested > 0) return;
+    list->requested = turn_request(turns_of(q, kind));
+    atomic_store(&list->awaited, list->requested);
+    q->needs_step = true;
 }
 
 static bool enter_lock(struct command_context *c)
@@ -140,11 +155,7 @@ bool waits_await_turn(struct command_context *c, enum wait_kind kind)
         if (c->waits.refusal != STRICT_ADMITTED) return false;
         atomic_fetch_add(&turns_of(q, kind)->holders, 1);
     } else if (kind == WAIT_STRICT || !enter_lock(c)) {
-        if (list->requested == 0) {
-            list->requested = turn_request(turns_of(q, kind));
-            atomic_store(&list->awaited, list->requested);
-            q->needs_step = true;
-        }
+        request_turn(q, kind);
         block(c, kind);
         return true;
     }
@@ -160,6 +171,52 @@ void waits_leave_turn(struct command_context *c)
     leave(c->service->waits, c->waits.held);
 }
 
+static bool enter_gate(struct wait_queue *q)
+{
+    const bool has_entered = strict_gate_enter(q->options.strict, q->lists[WAIT_GATE].has_turn);
+    if (!has_entered) leave(q, WAIT_GATE);
+    return has_entered;
+}
+
+void wait_queue_run_in_gate(struct wait_queue *q, void (*work)(void *context), void *context)
+{
+    q->deferred = enter_gate(q) ? NULL : work;
+    q->deferred_context = context;
+    if (q->deferred) {
+        request_turn(q, WAIT_GATE);
+        return;
+    }
+    work(context);
+    leave(q, WAIT_GATE);
+}
+
+bool waits_try_gate(struct command_context *c)
+{
+    if (!c->waits.is_in_gate) c->waits.is_in_gate = enter_gate(c->service->waits);
+    return c->waits.is_in_gate;
+}
+
+bool waits_await_gate(struct command_context *c)
+{
+    struct wait_queue *q = c->service->waits;
+    if (waits_try_gate(c)) return false;
+    if (c->waits.hold != HOLD_NONE && !q->keeps_lock) {
+        REQUIRE(c->waits.held == WAIT_LOCK);
+        atomic_fetch_add(&turns_of(q, WAIT_LOCK)->holders, 1);
+        q->keeps_lock = true;
+    }
+    request_turn(q, WAIT_GATE);
+    block(c, WAIT_GATE);
+    return true;
+}
+
+void waits_leave_gate(struct command_context *c)
+{
+    REQUIRE(c->waits.is_in_gate);
+    c->waits.is_in_gate = false;
+    leave(c->service->waits, WAIT_GATE);
+}
+
 /* Turns do not overlap, so any earlier one that a client waits for has ended, and has woken the worker. */
 bool waits_await_outcome(struct command_context *c)
 {
@@ -173,7 +230,7 @@ void waits_drop_outcome(struct command_context *c)
 {
     dequeue(&c->waits.outcome);
     c->waits.first_turn = c->waits.last_turn = 0;
-    c->waits.ran_unadmitted = false;
+    c->waits.was_stopped = false;
 }
 
 /* --- Resuming --- */
@@ -186,12 +243,18 @@ static void resume_turn(struct wait_queue *q, enum wait_kind kind)
     if (turn == 0 || !is_reached_or_arm(list, turn)) return;
     list->requested = 0;
     list->has_turn = true;
+    const bool has_lock = kind == WAIT_GATE && q->keeps_lock;
+    if (has_lock) q->lists[WAIT_LOCK].has_turn = true;
+    if (kind == WAIT_GATE && q->deferred) wait_queue_run_in_gate(q, q->deferred, q->deferred_context);
     for (struct client_wait *w; (w = TAILQ_FIRST(&list->waits)) != NULL && w->number == turn;) {
         dequeue(w);
         blocked_complete(&w->context->blocked);
     }
     list->has_turn = false;
     leave(q, kind);
+    if (!has_lock) return;
+    q->lists[WAIT_LOCK].has_turn = q->keeps_lock = false;
+    leave(q, WAIT_LOCK);
 }
 
 static void resume_waits(struct wait_queue *q, enum wait_kind kind)

@@ -21,6 +21,7 @@ struct command_context;
 /* In the order in which the worker resumes them. */
 enum wait_kind {
     WAIT_LOCK,    /* for a turn at the region lock */
+    WAIT_GATE,    /* for the other levels' turn, while a strict turn's writes are undecided */
     WAIT_OUTCOME, /* for the end of a strict turn, while the session holds the replies */
     WAIT_STRICT,  /* for a strict turn to begin */
     WAIT_BARRIER,
@@ -55,7 +56,8 @@ struct client_waits {
     bool covers_input;              /* the latest read barrier was requested after all of that had arrived */
     bool confirms_input;            /* likewise for the latest ADMIN_CONFIRM (meters.h) */
     bool fell_back;                 /* the latest barrier or lock was incomplete */
-    bool ran_unadmitted;            /* a command that had begun was completed in a refused strict turn */
+    bool is_in_gate;                /* no strict turn begins before the end of this feed */
+    bool was_stopped;               /* a strict command has ended early, because one of its turns has failed */
     bool awaits_peers;              /* the replies wait until the peers have a replaced meter */
 };
 
@@ -79,6 +81,9 @@ struct wait_queue_options {
 struct wait_queue {
     struct wait_queue_options options;
     struct wait_list lists[WAIT_KINDS];
+    void (*deferred)(void *context); /* the worker's own work that waits at the strict gate; NULL: none */
+    void *deferred_context;
+    bool keeps_lock; /* it holds the region lock for clients that wait at that gate, or they would never have both */
     bool needs_step; /* the worker must step the node before it sleeps */
 };
 
@@ -89,6 +94,8 @@ void wait_queue_close(struct wait_queue *q);
 void wait_queue_resume(struct wait_queue *q);
 /* Any thread. True: the caller has to wake the worker. */
 bool wait_queue_claim_wakeup(struct wait_queue *q);
+/* Calls `work`, which reads the keyspace without a client: at once, or when the strict gate opens. */
+void wait_queue_run_in_gate(struct wait_queue *q, void (*work)(void *context), void *context);
 
 /* The rest requires service.waits. */
 
@@ -98,6 +105,10 @@ void waits_await_round(struct command_context *c, enum wait_kind kind);
 /* For a client that holds no turn. True: it is blocked. Otherwise it holds the turn, or `refusal` says why not. */
 bool waits_await_turn(struct command_context *c, enum wait_kind kind);
 void waits_leave_turn(struct command_context *c);
+/* Enters the strict gate, unless the client is in it. The first does not wait; after true, the second has blocked. */
+bool waits_try_gate(struct command_context *c);
+bool waits_await_gate(struct command_context *c);
+void waits_leave_gate(struct command_context *c);
 /* True: the client's last strict turn has not ended, and its session is woken when it has. */
 bool waits_await_outcome(struct command_context *c);
 /* Forgets the strict turns of the held replies. */

@@ -33,7 +33,7 @@
     X(MEDIA, 415, "unsupported-media-type", "Unsupported media type")                                                  \
     X(EXPECTATION, 417, "expectation-failed", "The expectation cannot be met")                                         \
     X(ID_REUSED, 422, "id-reused", "This id was used with another amount")                                             \
-    X(UNCONFIRMED, 424, "unconfirmed", "The request ran, but no majority of the region confirmed it")                  \
+    X(UNCONFIRMED, 424, "unconfirmed", "No majority of the region confirmed the request in time")                      \
     X(LOGINS, 429, "too-many-logins", "Too many concurrent logins; try again")                                         \
     X(HEAD_LARGE, 431, "head-too-large", "The header fields are too large")                                            \
     X(UNKNOWN_METHOD, 501, "unknown-method", "Unknown method")                                                         \

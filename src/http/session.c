@@ -508,7 +508,9 @@ static bool step_jobs(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = f->result.is_working = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
-    if (command_admit_slice(&s->context, s->level)) session_run_jobs(s, f);
+    const enum request_verdict verdict = command_admit_slice(&s->context, s->level);
+    if (verdict == ADMIT_RUN) session_run_jobs(s, f);
+    if (verdict == ADMIT_NO_REPLICAS) s->phase = PHASE_HELD;
     return true;
 }
 
@@ -529,7 +531,7 @@ static bool step_call(struct http_session *s, struct feed_state *f)
 
 static bool step_wait(struct http_session *s, struct feed_state *f)
 {
-    f->result.wait = !s->context.blocked.is_ready;
+    f->result.wait = !s->context.blocked.is_ready || !command_may_resume(&s->context);
     if (f->result.wait) return false;
     struct exchange x = session_exchange(s);
     s->finish(&x);

@@ -25,6 +25,7 @@ enum record_kind {
     RECORD_VOTES = 10,       /* finalization votes */
     RECORD_DISCARDS = 11,    /* entries that were removed without a tombstone */
     RECORD_RECEIPTS = 12,    /* a batch of receipts */
+    RECORD_ACCEPTOR = 13,    /* the promise and the accepted proposal of the level `strict` */
 };
 enum action_kind {
     ACTION_APPEND,      /* write these records to the journal as append `number`; flush.h says when it is synced */

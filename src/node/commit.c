@@ -15,6 +15,7 @@
 #include "node/commit.h"
 
 #include "base/force.h"
+#include "keyspace/proposal.h"
 #include "keyspace/replica.h"
 #include "keyspace/section.h"
 #include "node/context.h"
@@ -24,13 +25,21 @@
 #define HISTORY_EACH_BYTES (8u << 10) /* over a sector, so losing one cannot erase an incarnation's start */
 #define HISTORY_AGAIN_BYTES (64u << 10)
 
+enum proposal_stage {
+    PROPOSAL_NONE,     /* or it has been taken */
+    PROPOSAL_OPEN,     /* its commands run */
+    PROPOSAL_CONFIRMED /* the next append holds it */
+};
+
 struct commit_queue {
     struct commit *items; /* the unsynced appends: a ring of cap, oldest first */
     uint32_t first, count, cap;
     struct record *held; /* records that the next append begins with */
     uint32_t held_count;
-    uint64_t awaited;              /* under `sync`, the latest append without may_defer_sync */
-    bool is_hurried;               /* the next append does not wait for that one's sync */
+    uint64_t awaited; /* under `sync`, the latest append without may_defer_sync */
+    bool is_hurried;  /* the next append does not wait for that one's sync */
+    enum proposal_stage proposal_stage;
+    struct commit proposal;        /* while commits.proposed is not 0 */
     uint64_t since_identity_bytes; /* of own blocks and histories since the identity record */
 };
 
@@ -54,6 +63,7 @@ static void commits_release(struct node *n)
     struct commit_queue *c = n->commit_queue;
     for (uint32_t i = 0; i < c->count; i++) commit_release(commit_at(c, i));
     for (uint32_t i = 0; i < c->held_count; i++) shared_drop(c->held[i].bytes);
+    commit_release(&c->proposal);
     mem_free(c->held);
     mem_free(c->items);
 }
@@ -158,7 +168,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
 {
     uint32_t held = n->commit_queue->held_count;
     uint32_t others = held + receipts_count + c->blocks_count + c->incoming.count;
-    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 4 + others) * sizeof *records);
+    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 5 + others) * sizeof *records);
     struct action *a = records ? node_act(n, ACTION_APPEND) : NULL;
     if (!a) {
         mem_free(records);
@@ -183,6 +193,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     for (uint32_t i = 0; i < c->incoming.count; i++)
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
     if (c->incoming.discards.len > 0) records[count++] = records_discards(n, buffer_view(&c->incoming.discards));
+    if (staging_take_request(n, RECORD_ACCEPTOR)) records[count++] = records_acceptor(n);
     /* Votes follow the entries that they cover, since a new incarnation starts as provisional (incarnations_extend). */
     if (staging_take_request(n, RECORD_VOTES)) records[count++] = records_votes(n, c->number);
     a->as.append.number = c->number;
@@ -196,7 +207,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
 void commit_emit(struct node *n, struct commit *c)
 {
     struct buffer list = { 0 };
-    receipt_sync_journal(n, c->incoming.count > 0, &list);
+    receipt_sync_journal(n, c->incoming.count > 0 || staging_is_requested(n, RECORD_ACCEPTOR), &list);
     const struct record *receipts = (void *)list.ptr;
     const uint32_t count = (uint32_t)(list.len / sizeof *receipts);
     if (!n->failed) emit_append(n, c, receipts, count);
@@ -208,6 +219,7 @@ void commit_emit(struct node *n, struct commit *c)
 static bool append_may_begin(const struct node *n)
 {
     const struct commit_progress *c = &n->commits;
+    if (n->commit_queue->proposal_stage == PROPOSAL_OPEN) return false;
     if (!n->started || (c->appended > 0 && (FORCE(COMMIT_WAITS) || c->synced == 0))) return false;
     return c->written == c->appended && (c->synced >= n->commit_queue->awaited || n->commit_queue->is_hurried);
 }
@@ -249,9 +261,28 @@ static bool exclude_writers(struct node *n, bool is_due)
     return is_due && !n->commits.awaits_writers;
 }
 
+/* Exchanges the own entries of an append with those of the proposal. One of the two has none. */
+static void swap_proposal(struct node *n, struct commit *c)
+{
+    struct commit *proposal = &n->commit_queue->proposal;
+    const struct commit own = {
+        .batch = c->batch, .frame = c->frame, .blocks = c->blocks, .blocks_count = c->blocks_count
+    };
+    REQUIRE(own.batch.count == 0 || proposal->batch.count == 0);
+    c->batch = proposal->batch;
+    c->frame = proposal->frame;
+    c->blocks = proposal->blocks;
+    c->blocks_count = proposal->blocks_count;
+    *proposal = own;
+    if (own.batch.count == 0) commit_release(proposal);
+    n->own_seq = c->seq_to = c->seq_from + c->batch.count;
+    n->commits.proposed = own.batch.count;
+}
+
 struct commit *commit_prepare(struct node *n, enum commit_demand demand)
 {
     struct commit_queue *c = n->commit_queue;
+    if (c->proposal_stage == PROPOSAL_CONFIRMED) demand = COMMIT_NOW;
     const bool may_begin = !n->failed && append_may_begin(n) && demand != COMMIT_PAUSED;
     const bool is_own = may_begin && (demand == COMMIT_NOW || c->held_count > 0 || staging_has_requests(n) ||
                                       keyspace_is_dirty(n->keyspace));
@@ -265,10 +296,71 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
     n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
     gate_open(keyspace_commit_gate(n->keyspace));
+    if (c->proposal_stage == PROPOSAL_CONFIRMED) swap_proposal(n, next);
+    c->proposal_stage = PROPOSAL_NONE;
+    next->seq_shown = n->own_seq + n->commits.proposed;
     next->may_defer_sync = !is_own && next->batch.count == 0 && next->number > node_urgent_append(n);
     if (n->config.durability_sync && !next->may_defer_sync) c->awaited = next->number;
     return next;
 }
+
+/* --- Proposals --- */
+
+void commit_begin_proposal(struct node *n)
+{
+    REQUIRE(n->commits.proposed == 0 && replicas_version(n->replicas, n->own)->known == n->own_seq);
+    keyspace_begin_proposal(n->keyspace);
+    n->commit_queue->proposal_stage = PROPOSAL_OPEN;
+}
+
+static void put_block(struct buffer *out, struct bytes block)
+{
+    buffer_u32(out, (uint32_t)block.len);
+    buffer_bytes(out, block);
+}
+
+struct commit *commit_prepare_proposal(struct node *n, struct buffer *writes)
+{
+    struct commit_queue *queue = n->commit_queue;
+    REQUIRE(queue->proposal_stage == PROPOSAL_OPEN);
+    queue->proposal_stage = PROPOSAL_NONE;
+    queue->is_hurried = true;
+    struct commit *c = commit_prepare(n, COMMIT_NOW);
+    if (!c) queue->proposal_stage = PROPOSAL_OPEN;
+    if (!c || c->batch.count == 0 || n->failed) return c;
+    if (c->frame) put_block(writes, bytes_after(bytes_of(c->frame->ptr, c->frame->len), FRAME_HEADER_BYTES));
+    for (uint32_t i = 0; i < c->blocks_count; i++) put_block(writes, bytes_of(c->blocks[i]->ptr, c->blocks[i]->len));
+    swap_proposal(n, c);
+    return c;
+}
+
+void commit_confirm_proposal(struct node *n)
+{
+    REQUIRE(n->commits.proposed > 0);
+    n->commit_queue->proposal_stage = PROPOSAL_CONFIRMED;
+    n->commit_queue->is_hurried = true;
+}
+
+enum err commit_abort_proposal(struct node *n)
+{
+    struct commit_queue *queue = n->commit_queue;
+    REQUIRE(n->commits.proposed > 0 && queue->proposal_stage == PROPOSAL_NONE);
+    const enum err err = keyspace_abort(n->keyspace, &queue->proposal.batch);
+    commit_release(&queue->proposal);
+    n->commits.proposed = 0;
+    for (uint32_t i = 0; i < queue->count; i++) commit_at(queue, i)->seq_shown = commit_at(queue, i)->seq_to;
+    acks_proposal_aborted(n);
+    return err;
+}
+
+enum err commit_end_proposal(struct node *n)
+{
+    REQUIRE(n->commits.proposed == 0);
+    n->commit_queue->proposal_stage = PROPOSAL_NONE;
+    return keyspace_end_proposal(n->keyspace);
+}
+
+/* --- Progress --- */
 
 struct incoming_list *commit_next_written(struct node *n, uint64_t append)
 {
@@ -348,7 +440,7 @@ bool commit_next_synced(struct node *n, uint64_t append)
         c->published = c->synced;
     }
     replicas_raise_durable(n->replicas, n->own, oldest->seq_to);
-    acks_synced(n, oldest->number, oldest->seq_to);
+    acks_synced(n, oldest->number, oldest->seq_shown);
     commit_release(oldest);
     queue->first = (queue->first + 1) & (queue->cap - 1);
     queue->count--;

@@ -16,6 +16,7 @@ struct commit {
     uint64_t number;
     struct batch batch;
     uint64_t seq_from, seq_to; /* own entries (from, to] */
+    uint64_t seq_shown;        /* the last own seq that its replies may show: seq_to, or that of a proposal */
     struct shared *frame;      /* their FRAME_BLOCK; NULL if there are none, or several blocks */
     struct shared **blocks;    /* if there are several */
     uint32_t blocks_count;
@@ -41,6 +42,18 @@ void commit_hurry(struct node *n, bool is_hurried);
 bool commit_is_hurried(const struct node *n);
 /* Publishes and removes the next commit up to `append`, if there is one. */
 bool commit_next_synced(struct node *n, uint64_t append);
+
+/* A proposal is a commit that takes effect only if the region accepts it (strict/turns.h, keyspace/proposal.h). No
+ * append begins between these two calls. The second starts an append, which the caller passes to commit_emit, but takes
+ * the dirty counters out of it, and adds their blocks to `writes` (strict/writes.h). NULL: it has to wait. */
+void commit_begin_proposal(struct node *n);
+struct commit *commit_prepare_proposal(struct node *n, struct buffer *writes);
+/* The next append holds the proposal, as an ordinary commit. */
+void commit_confirm_proposal(struct node *n);
+/* Undoes its writes. The node has to change its replica ID next. */
+MUST_USE enum err commit_abort_proposal(struct node *n);
+/* Once it is published, or the ID has changed, or nothing was written. */
+MUST_USE enum err commit_end_proposal(struct node *n);
 
 void commit_update_write_refusal(struct node *n);
 MUST_USE enum err commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence,

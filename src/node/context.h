@@ -29,7 +29,7 @@
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */ \
-    X(electorate) X(voter) X(turns) /* the level strict */ \
+    X(electorate) X(acceptor) X(voter) X(proposer) X(turns) /* the level strict */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
 
@@ -51,6 +51,7 @@ struct commit_progress {
     uint64_t appended, written, synced;
     uint64_t published;            /* from `synced` to `written`: its own entries may be sent */
     uint64_t merged;               /* at most `written`: its peer blocks are in the keyspace (merge_queue.h) */
+    uint64_t proposed;             /* the number of entries after own_seq that await a vote (commit.h) */
     uint64_t began_ms, seq_before; /* of the latest append: when it began, and own_seq at that time */
     bool awaits_writers;           /* the next append is due, but clients are inside the commit gate */
 };
@@ -64,6 +65,7 @@ struct wake_times {
     uint64_t gossip_ms;            /* the next round of anti-entropy */
     bool has_expired_keys;         /* now, to expire more keys */
     bool held_frames;              /* a link has some (unsynced.h) */
+    bool gc;                       /* a tick of GC is due, and waits for a strict turn */
     bool acks, barrier, readiness; /* this part has a change to process */
 };
 

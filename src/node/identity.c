@@ -31,16 +31,19 @@ static enum err recover_identity(struct node *n, struct bytes record)
     struct bytes cluster = reader_string(&r, CLUSTER_BYTES_MAX);
     if (reader_end(&r) != ERR_OK || version < FORMAT_1 || id128_is_zero(&id)) return ERR_CORRUPT;
     if (!bytes_equal(cluster, bytes_of_text(n->cluster))) return ERR_INVALID;
-    /* Every start repeats the identity. A different one must be new, so no earlier record may mention it. */
+    /* Every start repeats the identity. A different one must be new. Only a snapshot that was running when the node
+     * took it (divergence_abandon_replica) may have mentioned it, and then without a version. */
     uint32_t found = replicas_find(n->replicas, &id);
     bool is_own = n->recovery->has_identity && found == n->own;
-    if (found != REPLICA_NONE && !is_own && !salvage_is_corrupt(n)) return ERR_CORRUPT;
-    if (found == REPLICA_NONE) n->recovery->own_to = 0;
+    const bool is_new =
+        found == REPLICA_NONE || (!is_own && version >= FORMAT_5 && replicas_version(n->replicas, found)->known == 0);
+    if (!is_new && !is_own && !salvage_is_corrupt(n)) return ERR_CORRUPT;
+    if (is_new) n->recovery->own_to = 0;
     enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     keyspace_set_own(n->keyspace, n->own);
     n->recovery->has_identity = true;
-    n->recovery->has_older_format = version < FORMAT_LATEST;
+    n->recovery->has_older_format = version < FORMAT_BASE;
     return salvage_note_own(n, n->own);
 }
 
@@ -246,6 +249,8 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
         return recover_votes(n, record);
     case RECORD_RECEIPTS:
         return receipt_sync_recover(n, record);
+    case RECORD_ACCEPTOR:
+        return acceptor_recover(n, record);
     case RECORD_DISCARDS:
         return discards_remove(n, record);
     case RECORD_REASSIGNMENT:
@@ -311,6 +316,7 @@ enum err identity_finish_recovery(struct node *n)
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_corrupt(n));
     if (err == ERR_OK) err = rotation_start(n);
+    if (may_be_outdated) acceptor_discard(n);
     if (err == ERR_OK) err = mark_recovered_durable(n);
     return err;
 }
@@ -320,7 +326,7 @@ void identity_announce(struct node *n)
     char id[33];
     id128_hex(replicas_id(n->replicas, n->own), id);
     node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
-    if (n->recovery->has_older_format) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_LATEST, "");
+    if (n->recovery->has_older_format) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_BASE, "");
     salvage_notice(n);
     if (salvage_is_corrupt(n)) snapshots_request_repair(n);
 }

@@ -5,6 +5,7 @@
 
 #include "base/force.h"
 #include "base/invariant.h"
+#include "keyspace/proposal.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -165,7 +166,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     membership_restart_timeouts(&n->members, now_ms);
     identity_announce(n);
     corrector_start(n);
-    voter_reset_floor(n);
+    acceptor_reset_floor(n);
     begin_append(n, COMMIT_NOW);
     initial_sync_start(n);
     catch_up_start(n);
@@ -273,6 +274,7 @@ static void pump_link(struct node *n, struct peer_link *l)
     if (l->progress.state == PROGRESS_STALLED) send_scheduler_abandon(l);
     if (outage_holds_link(n, l)) return;
     sharing_send(n, l);
+    vote_link_pump(n, l);
     if (receipt_sync_send(n, l)) send_scheduler_pump(n, l);
     progress_note_backlog(l, send_scheduler_has_backlog(n, l));
     uint64_t at_ms = send_scheduler_wake_at_ms(n, l);
@@ -314,6 +316,17 @@ static uint64_t next_tick_ms(const struct node *n)
     return at > soon ? at : soon;
 }
 
+/* The work that writes own entries or decides by them. It waits while a strict turn's writes are undecided. */
+static enum commit_demand maintain(struct node *n)
+{
+    if (n->wake.gc) gc_tick(n);
+    n->wake.gc = false;
+    const enum commit_demand demand = divergence_step(n);
+    corrector_step(n);
+    sweeper_step(n);
+    return demand;
+}
+
 static void follow_up(struct node *n, const struct event *event, bool timed)
 {
     if (timed) roster_tick(n);
@@ -321,18 +334,17 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) rotation_step(n);
     if (timed || !n->ready) skew_evaluate(n);
     if (timed) snapshots_tick(n);
-    if (timed) gc_tick(n);
+    n->wake.gc |= timed;
+    turns_conclude(n);
     pull_step(n);
     if (roster_send_changes(n, timed)) n->wake.tick_ms = next_tick_ms(n);
     finalize_step(n);
-    const enum commit_demand demand = divergence_step(n);
+    enum commit_demand demand = keyspace_is_proposing(n->keyspace) ? COMMIT_IF_NEEDED : maintain(n);
     reconcile_step(n);
     initial_sync_step(n, timed);
-    corrector_step(n);
-    sweeper_step(n);
     electorate_step(n, timed);
     voter_step(n);
-    turns_seal(n);
+    demand = turns_seal(n, demand);
     begin_append(n, demand);
     admin_requests_step(n);
     readiness_step(n, timed);
@@ -343,10 +355,10 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     confirmation_step(n);
     catch_up_step(n);
-    do lock_step(n, turns_is_timed(n));
+    do lock_step(n);
     while (turns_step(n));
     if (commit_is_hurried(n)) begin_append(n, demand);
-    if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n, turns_is_timed(n)); /* lock.h, (10) */
+    if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (10) */
     if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
     pump_links(n, event);
     tunnels_flush(n);
@@ -386,8 +398,8 @@ uint64_t node_wake_at_ms(const struct node *n)
     uint64_t wake = lesser(n->wake.tick_ms, lesser(n->wake.pump_ms, n->wake.relay_ms));
     if (!n->stopping) wake = lesser(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
     wake = lesser(wake, n->wake.gossip_ms);
-    wake = lesser(wake, corrector_wake_at_ms(n));
-    wake = lesser(wake, sweeper_wake_at_ms(n));
+    if (!keyspace_is_proposing(n->keyspace))
+        wake = lesser(wake, lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
     wake = lesser(wake, confirmation_wake_at_ms(n));
     wake = lesser(wake, acks_wake_at_ms(n));
     wake = lesser(wake, barrier_wake_at_ms(n));

@@ -32,16 +32,17 @@
     X(PAUSED, WARN)          /* this process was suspended; number: milliseconds */                                    \
     X(WRITES_REFUSED, ERROR) /* detail: why */                                                                         \
     X(WRITES_TAKEN, INFO)                                                                                              \
-    X(LEAVING, INFO)      /* writes are refused until the peers have all of this node's data */                        \
-    X(LEAVE_FAILED, WARN) /* detail: why; writes are accepted again */                                                 \
-    X(DAMAGED, ERROR)     /* number: corrupt journal ranges; detail: the first, and the replica id */                  \
-    X(GUESSED, ERROR)     /* ... number: replicas whose incarnation history was lost */                                \
-    X(RECONCILED, INFO)   /* entries were removed that this peer had collected */                                      \
-    X(EXCUSED, WARN)      /* garbage collection continues without this member */                                       \
-    X(STALLED, WARN)      /* it is connected and stores no entries, so it gets none */                                 \
-    X(PROBATION, WARN)    /* it keeps restarting; number: how long it gets no entries, in ms */                        \
-    X(AWAITED, INFO)      /* garbage collection includes it again */                                                   \
-    X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \
+    X(LEAVING, INFO)         /* writes are refused until the peers have all of this node's data */                     \
+    X(LEAVE_FAILED, WARN)    /* detail: why; writes are accepted again */                                              \
+    X(DAMAGED, ERROR)        /* number: corrupt journal ranges; detail: the first, and the replica id */               \
+    X(GUESSED, ERROR)        /* ... number: replicas whose incarnation history was lost */                             \
+    X(RECONCILED, INFO)      /* entries were removed that this peer had collected */                                   \
+    X(EXCUSED, WARN)         /* garbage collection continues without this member */                                    \
+    X(STALLED, WARN)         /* it is connected and stores no entries, so it gets none */                              \
+    X(PROBATION, WARN)       /* it keeps restarting; number: how long it gets no entries, in ms */                     \
+    X(AWAITED, INFO)         /* garbage collection includes it again */                                                \
+    X(ROTATED, INFO)         /* a running node takes a new replica id; detail: which */                                \
+    X(STRICT_UPGRADED, INFO) /* all members of the region run Paxos for the level `strict` */                          \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
     X(CLOCK_OFF, ERROR)      /* TTLs are refused; number: seconds; detail: "behind" or "ahead of" */                   \

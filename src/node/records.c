@@ -38,6 +38,13 @@ struct record records_horizons(struct node *n)
     return record_from(n, RECORD_VECTOR, &out);
 }
 
+struct record records_acceptor(struct node *n)
+{
+    struct buffer out = { 0 };
+    acceptor_write(n, &out);
+    return record_from(n, RECORD_ACCEPTOR, &out);
+}
+
 struct record records_discards(struct node *n, struct bytes list)
 {
     const struct record record = { .kind = RECORD_DISCARDS, .bytes = shared_copy(list) };
@@ -47,7 +54,7 @@ struct record records_discards(struct node *n, struct bytes list)
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, FORMAT_LATEST);
+    buffer_u8(out, acceptor_is_journaled(n) ? FORMAT_5 : FORMAT_BASE);
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }
@@ -146,5 +153,6 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
         records[(*count)++] = record_from(n, RECORD_VECTOR, &out);
         write_histories(n, &out);
         records[(*count)++] = record_from(n, RECORD_HISTORIES, &out);
+        if (acceptor_is_journaled(n)) records[(*count)++] = records_acceptor(n);
     }
 }

@@ -7,7 +7,7 @@
 #include "node/action.h"
 #include "node/part.h"
 
-#define IDENTITY_RECORDS_MAX 5u
+#define IDENTITY_RECORDS_MAX 6u
 
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector);
 struct record records_votes(struct node *n, uint64_t append);
@@ -15,5 +15,6 @@ struct record records_history(struct node *n); /* of the own replica, up to the 
 struct record records_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id);
 struct record records_discards(struct node *n, struct bytes list);
 struct record records_horizons(struct node *n);
+struct record records_acceptor(struct node *n);
 
 #endif

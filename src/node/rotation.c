@@ -155,7 +155,7 @@ static enum err rotate(struct node *n, uint64_t to)
 enum err rotation_start(struct node *n)
 {
     n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->rotation->offered);
-    const bool is_open = boot_marker_is_stale(n) && !n->has_new_id;
+    const bool is_open = (boot_marker_is_stale(n) || acceptor_has_own_writes(n)) && !n->has_new_id;
     const bool rotates = !n->rotation->keeps_id && (is_open || is_due(n) || is_lone_copy(n));
     const enum err err = rotates ? rotate(n, is_open ? OPEN_END : last_seq(n, n->own)) : ERR_OK;
     keyspace_set_own(n->keyspace, n->own);
@@ -163,11 +163,11 @@ enum err rotation_start(struct node *n)
     return err;
 }
 
-enum err rotation_switch(struct node *n)
+enum err rotation_switch(struct node *n, bool is_open)
 {
     const uint32_t former = n->own;
     little_endian_store(n->rotation->offered.bytes, random_u64(&n->random), sizeof(uint64_t));
-    enum err err = rotate(n, last_seq(n, former));
+    enum err err = rotate(n, is_open ? OPEN_END : last_seq(n, former));
     /* No entry lies above that sequence number, so this only makes the keyspace treat them as another replica's. */
     if (err == ERR_OK) err = keyspace_reassign(n->keyspace, former, n->own_seq, n->own);
     if (err != ERR_OK) return err;

@@ -9,9 +9,10 @@
  * 8 random bytes followed by a hash of the former id and its last sequence number, which needs no journal record. If a
  * clone has written on under the former id, the hash stops matching and the replica is left to the clone.
  *
- * A node also takes a new id if it may have lost entries that it had sent (boot_marker.h). It cannot know the last
- * sequence number then, so the hash leaves the end open, and the node drains whatever its peers return of that replica.
- * Such a link holds only while there is no sign of a clone. */
+ * A node also takes a new id if it may have lost entries that it had sent (boot_marker.h), or has proposed entries
+ * without learning the outcome (strict/turns.h). It cannot know the last sequence number then, so the hash leaves the
+ * end open, and the node drains whatever its peers return of that replica. Such a link holds only while there is no
+ * sign of a clone. */
 #ifndef QUIPU_NODE_ROTATION_H
 #define QUIPU_NODE_ROTATION_H
 
@@ -38,8 +39,9 @@ MUST_USE enum err rotation_take_new_id(struct node *n);
 /* Call after recovery, before the new incarnation begins. Changes n->own if a limit is reached, and marks the former
  * ids (replicas_former_to). Fails as replicas_intern does. */
 MUST_USE enum err rotation_start(struct node *n);
-/* Changes n->own of a running node that has no pending writes; divergence_rotate arranges that. */
-MUST_USE enum err rotation_switch(struct node *n);
+/* Changes n->own of a running node that has no pending writes; divergence_rotate arranges that. is_open: peers
+ * may hold entries beyond n->own_seq. */
+MUST_USE enum err rotation_switch(struct node *n, bool is_open);
 
 /* Whether `id` is the one that a node took after `former`, of which entries up to `last` are known. */
 bool rotation_succeeds(const struct id128 *id, const struct id128 *former, uint64_t last);

@@ -14,7 +14,8 @@ struct snapshots {
     uint64_t segment; /* the boundary of the running or failed snapshot; 0: none */
     uint64_t retry_ms;
     uint64_t threshold_bytes, journal_bytes, latest_bytes;
-    bool is_repair_due; /* the journal is corrupt until a snapshot replaces it */
+    bool is_boundary_void; /* the rotation that is under way */
+    bool is_repair_due;    /* the journal is corrupt until a snapshot replaces it */
 };
 
 /* A snapshot's scan begins once everything before its boundary is in the keyspace. */
@@ -73,6 +74,7 @@ void snapshots_rotated(struct node *n, uint64_t segment)
     REQUIRE(n->snapshots->stage == SNAPSHOT_ROTATING);
     n->snapshots->stage = SNAPSHOT_WAITING;
     n->snapshots->segment = segment;
+    if (n->snapshots->is_boundary_void) snapshots_drop_boundary(n);
     /* The new segment repeats the identity, in case the snapshot's copy is ever corrupted. */
     staging_request(n, RECORD_IDENTITY);
     snapshots_begin_if_ready(n);
@@ -82,6 +84,7 @@ void snapshots_ended(struct node *n, enum err result)
 {
     REQUIRE(n->snapshots->stage != SNAPSHOT_NONE);
     n->snapshots->stage = SNAPSHOT_NONE;
+    n->snapshots->is_boundary_void = false;
     if (result == ERR_OK) {
         n->snapshots->segment = 0;
         n->snapshots->is_repair_due = false;
@@ -115,8 +118,10 @@ bool snapshots_has_boundary(const struct node *n)
 
 void snapshots_drop_boundary(struct node *n)
 {
-    REQUIRE(!snapshots_is_running(n));
-    n->snapshots->segment = 0;
+    struct snapshots *s = n->snapshots;
+    s->is_boundary_void = s->stage == SNAPSHOT_ROTATING;
+    if (s->stage == SNAPSHOT_WAITING) s->stage = SNAPSHOT_NONE;
+    s->segment = 0;
 }
 
 static void snapshots_init(struct node *n, const struct node_options *options)

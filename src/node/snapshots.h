@@ -20,7 +20,7 @@ void snapshots_request_repair(struct node *n);
 bool snapshots_is_running(const struct node *n);
 /* A snapshot is running, or has failed and will be retried at the same boundary. */
 bool snapshots_has_boundary(const struct node *n);
-/* The retry has to rotate the journal again. */
+/* Any snapshot whose scan has not begun, and any retry, has to rotate the journal again. */
 void snapshots_drop_boundary(struct node *n);
 
 #endif

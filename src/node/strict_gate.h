@@ -2,24 +2,51 @@
 /* strict_gate: the turns of the level `strict` (strict/turns.h) as workers see them. Any thread may use it.
  *
  * Turns do not overlap. A worker requests a turn, runs commands once it has begun, and leaves.
- * It holds their replies until the turn has ended, and sends them only if the turn was confirmed. */
+ * It holds their replies until the turn has ended, and sends them only if the turn was confirmed.
+ *
+ * The keyspace shows a turn's writes before they are decided, so the gate is closed to all others who use it. A thread
+ * counts itself first and then reads is_closed; the node sets that first and then counts the holders. One of the two
+ * sees the other. Those who wait get a turn of their own when the gate opens, so that they cannot starve. */
 #ifndef QUIPU_NODE_STRICT_GATE_H
 #define QUIPU_NODE_STRICT_GATE_H
 
 #include "node/turn_queue.h"
 
 /* Why no command may run in a turn. */
-enum strict_refusal { STRICT_ADMITTED, STRICT_NO_MAJORITY, STRICT_NOT_ENROLLED, STRICT_BEHIND, STRICT_UNSUPPORTED };
+enum strict_refusal {
+    STRICT_ADMITTED,
+    STRICT_NO_MAJORITY,
+    STRICT_NOT_ENROLLED,
+    STRICT_BEHIND,
+    STRICT_UNSUPPORTED,
+    STRICT_UNSTABLE, /* too many of the node's turns have failed */
+};
 
 struct strict_gate {
     struct turn_queue turns;
     enum strict_refusal refusal;        /* of the turn that has begun; holders may read it */
     atomic_uint_fast64_t ended, failed; /* the latest turn that has ended, and the latest that ended unconfirmed */
+    struct turn_queue others;
+    atomic_bool is_closed;
 };
 
 struct node;
 /* Valid as long as the node. */
 struct strict_gate *node_strict_gate(struct node *n);
+
+/* Makes the caller one of the others' holders, which has to leave whatever the result. True: it may use the keyspace.
+ */
+static inline bool strict_gate_enter(struct strict_gate *g, bool has_turn)
+{
+    atomic_fetch_add(&g->others.holders, 1);
+    return has_turn || !atomic_load(&g->is_closed);
+}
+
+/* True: the caller has to have the node stepped. */
+static inline bool strict_gate_leave(struct strict_gate *g)
+{
+    return turn_leave(&g->others) && atomic_load(&g->is_closed);
+}
 
 /* Whether all turns from `first` to the latest that has ended were confirmed. */
 static inline bool strict_gate_is_confirmed(const struct strict_gate *g, uint64_t first)

@@ -444,6 +444,23 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
     return pipeline.bytes;
 }
 
+/* True if the command has ended. One that is to be dispatched again has no reply yet. */
+static bool run_slice(struct resp_session *s)
+{
+    const enum request_verdict verdict = command_admit_slice(&s->context, s->consistency);
+    if (verdict == ADMIT_WAIT) return false;
+    if (verdict != ADMIT_RUN) {
+        if (!s->pause.repeats) reply_error(&s->reply, UNCONFIRMED_TEXT);
+        s->pause.repeats = false;
+        incremental_release(s);
+        return true;
+    }
+    key_locks_take(s->service, LOCKS_ALL);
+    const bool is_done = incremental_step(s);
+    key_locks_release(s->service);
+    return is_done;
+}
+
 /* Runs the next slice of an incremental command, or writes a blocked command's reply. False: it is still pending. */
 static bool pause_step(struct resp_session *s)
 {
@@ -451,13 +468,10 @@ static bool pause_step(struct resp_session *s)
     const uint64_t saved_commit = s->context.wait_commit;
     const bool is_silent = s->pause.is_silent;
     if (s->incremental.slice) {
-        if (!command_admit_slice(&s->context, s->consistency)) return false;
-        key_locks_take(s->service, LOCKS_ALL);
-        const bool is_done = incremental_step(s);
-        key_locks_release(s->service);
-        if (!is_done) return false;
+        if (!run_slice(s)) return false;
     } else {
-        if (!s->context.blocked.is_ready) return false;
+        if (!s->context.blocked.is_ready || (transaction_is_running(s) && !command_may_resume(&s->context)))
+            return false;
         s->pause.finish(s);
     }
     s->pause.waits = false;
@@ -484,7 +498,7 @@ static void end_holds(struct resp_session *s)
 {
     struct command_context *c = &s->context;
     if (c->claim.state == CLAIM_WOKEN && !s->pause.waits) command_release_keys(c);
-    if (c->waits.hold != HOLD_NONE) command_end_feed(c, transaction_is_running(s) || c->claim.state == CLAIM_HELD);
+    command_end_feed(c, c->waits.hold != HOLD_NONE && (transaction_is_running(s) || c->claim.state == CLAIM_HELD));
 }
 
 /* True if the replies of this feed stay with the session, so that a pipeline waits once. A client that receives
@@ -511,6 +525,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
     s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
+    s->may_defer = s->may_defer || !command_try_gate(&s->context);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name) redirect_begin(s);
     if (s->subscriptions) subscriptions_flush(s);

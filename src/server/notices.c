@@ -45,6 +45,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_PROBATION] = "member %n keeps restarting: it gets this node's writes once it has stayed up for %u ms",
     [NOTICE_STALLED] = "member %n does not store this node's writes, and gets none until it recovers; check its disk",
     [NOTICE_AWAITED] = "member %n is no longer excused",
+    [NOTICE_STRICT_UPGRADED] = "all members of the region are upgraded; strict commands are now serializable",
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",

@@ -26,7 +26,8 @@ def start(cluster, count, *flags):
 class Counting:
     """A client on each of the nodes increments one key. None may get an error, or a value that another has had."""
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, unconfirmed_max=0):
+        self.unconfirmed, self.unconfirmed_max = [], unconfirmed_max
         self.stop, self.values = threading.Event(), [[] for _ in nodes]
         self.pool = ThreadPoolExecutor(len(nodes))
         self.runs = [self.pool.submit(self.run, connect(node), values) for node, values in zip(nodes, self.values)]
@@ -34,6 +35,9 @@ class Counting:
     def run(self, client, values):
         while not self.stop.wait(0.002):
             reply = client.ask("INCR", "busy")
+            if reply.startswith(UNCONFIRMED) and len(self.unconfirmed) < self.unconfirmed_max:
+                self.unconfirmed.append(reply)
+                continue
             assert reply.startswith(b":"), reply
             values.append(int(reply[1:]))
 
@@ -53,7 +57,7 @@ class Counting:
         for run in self.runs:
             run.result()
         values = sorted(value for values in self.values for value in values)
-        assert values == list(range(values[0], values[0] + len(values)))
+        assert len(set(values)) == len(values) > values[-1] - values[0] - len(self.unconfirmed)
 
 
 @pytest.mark.parametrize("count, mode", [(3, ()), (3, ("--durability", "async")), (2, ("--data-dir", "none")), (1, ())])
@@ -128,7 +132,7 @@ def test_without_a_majority_nothing_runs_and_other_levels_go_on(cluster):
 
 
 @pytest.mark.parametrize("protocol", ["resp", "http"])
-def test_a_command_that_loses_its_majority_is_unconfirmed_and_counts_later(cluster, protocol):
+def test_a_command_that_loses_its_majority_is_unconfirmed_and_undone_until_it_is_decided(cluster, protocol):
     a, b = start(cluster, 2, *TOLERANT)
     client = connect(a)
     assert client.ask_all([("GET", "k")]) + client.ask_all([("GET", "k")]) == [b"$-1\r\n"] * 2
@@ -143,8 +147,37 @@ def test_a_command_that_loses_its_majority_is_unconfirmed_and_counts_later(clust
         assert (answer.status, answer.json["indeterminate"]) == (424, True)
         assert answer.json["detail"].startswith("UNCONFIRMED ") and "Quipu-Consistency" not in answer.headers
     assert a.metric("quipu_strict_unconfirmed_total") == (2 if protocol == "resp" else 1)
+    assert a.metric("quipu_strict_abandoned_total") == 1
+    assert connect(a).ask_all([("QUIPU.CONSISTENCY", "local"), ("GET", "k")])[1] == b"$-1\r\n"
     b.thaw()
-    eventually(lambda: ask(b, "GET", "k") == b"$1\r\n1\r\n", 15)
+    eventually(lambda: ask(b, "GET", "k") == b"$1\r\n1\r\n", 15)  # a is part of every majority
+
+
+def test_other_levels_and_subscribers_share_a_node_with_strict_clients(cluster):
+    a, b, c = nodes = start(cluster, 3, *TOLERANT, "--workers", 2)
+    a.redis().config_set("notify-keyspace-events", "KEA")
+    subscriber = a.redis().pubsub()
+    subscriber.subscribe("__keyspace@0__:local")
+    assert subscriber.get_message(timeout=10)["type"] == "subscribe"
+    with Counting([a, a, b, c]):
+        for level in "local", "fresh", "exact":
+            client = connect(a)
+            client.ask("QUIPU.CONSISTENCY", level)
+            assert [client.ask("INCR", level) for _ in range(30)] == [b":%d\r\n" % i for i in range(1, 31)]
+        assert subscriber.get_message(timeout=10)["type"] == "message"
+    assert not any(node.metric("quipu_strict_abandoned_total") for node in nodes)
+
+
+def test_a_large_write_is_one_proposal_or_takes_a_turn_for_each_slice(cluster):
+    a, b, _ = nodes = start(cluster, 3, *PATIENT)
+    client = connect(a)
+    for count in 20_000, 110_000:  # the second is not held against other clients
+        client.ask_all(("SADD", "set", *range(first, first + 5000)) for first in range(0, count, 5000))
+        assert client.ask("RENAME", "set", "moved") == b"+OK\r\n"
+        assert ask(b, "SCARD", "moved") == b":%d\r\n" % count
+    assert client.ask_all([("MULTI",), ("DEL", "moved"), ("WAIT", 2, 0), ("EXEC",)])[-1].startswith(b"*2\r\n:1\r\n")
+    assert ask(b, "DBSIZE") == b":0\r\n"
+    assert not any(node.metric("quipu_strict_abandoned_total") for node in nodes)
 
 
 def test_a_node_with_an_empty_disk_does_not_vote_until_it_has_caught_up(cluster):

@@ -20,8 +20,10 @@ from books import count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
 from programs import missing, needs
+from support.levels import STRICT, TOLERANT, wait_strict
 from test_meter_ids import pass_window, send, total
-from waiting import SLOW, always, eventually
+from test_strict import Counting
+from waiting import SLOW, eventually
 
 VERSIONS = ROOT / "docs" / "VERSIONS.md"
 BUILT = ROOT / "build" / "versions"  # a folder for each commit, kept
@@ -257,6 +259,25 @@ def test_concurrent_exact_clients_of_a_mixed_cluster_get_each_value_once(cluster
         wait_one_primary(nodes)
     with ThreadPoolExecutor(9) as pool:
         assert sorted(sum(pool.map(count, nodes * 3), [])) == list(range(1, 451))
+
+
+def test_strict_serves_in_a_mixed_cluster_and_is_serializable_after_the_last_upgrade(cluster, earlier):
+    nodes = start_earlier(cluster, earlier, 3, *STRICT, *TOLERANT)
+    for node in nodes:
+        assert not any(other.log_lines("now serializable") for other in nodes)
+        with Counting(wait_strict(nodes)):
+            pass
+        others = [other for other in nodes if other is not node]
+        with Counting(others, unconfirmed_max=len(others) if node is nodes[-1] else 0) as counting:
+            upgrade(node)
+            wait_strict([node])
+            counting.progress()
+    eventually(lambda: all(node.log_lines("now serializable") for node in nodes))
+    with Counting(nodes):
+        pass
+    nodes[0].stop()
+    nodes[0].program = earlier
+    assert nodes[0].start(wait=False).wait_end(10) == 1 and "newer" in nodes[0].log_lines()[-1].text
 
 
 def test_a_mixed_cluster_corrects_duplicates_and_collects_garbage(cluster, earlier):

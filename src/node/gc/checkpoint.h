@@ -29,7 +29,7 @@ void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Compares the peer's last checkpoints with the local entries again. */
 void checkpoint_compare_all(struct node *n, struct peer_link *l);
 void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica);
-/* The delta has raised `known`. Also called during recovery. */
+/* For a delta that `known` covers. Also called during recovery. */
 void checkpoint_block_merged(struct node *n, const struct incoming *item);
 /* Has the next append record `complete`, if recovery would find a lower one. */
 void checkpoint_save(struct node *n);

@@ -152,7 +152,7 @@ static void take_stable_mark(struct node *n, uint64_t append)
 
 void watermarks_append_began(struct node *n)
 {
-    if (n->stability->stage == MARK_AWAITS_APPEND) take_stable_mark(n, n->commits.appended);
+    if (n->stability->stage == MARK_AWAITS_APPEND && n->commits.proposed == 0) take_stable_mark(n, n->commits.appended);
 }
 
 void watermarks_synced(struct node *n)
@@ -190,6 +190,7 @@ static void send_stable(struct node *n, struct peer_link *l)
     const struct stable_mark mark = { w->due_stable.seen, l->cursor, w->due_stable.at_ms, n->stability->awaited_ms };
     const struct stable_mark *sent = &w->sent_stable;
     if (!w->is_stable_due || l->gossip_seq_sent != n->members.gossip_seq || !node_may_answer(l)) return;
+    if (acceptor_has_orphan(n)) return; /* those writes may still take effect */
     w->is_stable_due = false;
     const bool is_awaited = sent->at_ms < w->awaited_ms && mark.at_ms >= w->awaited_ms;
     if (mark.seen == sent->seen && mark.to == sent->to && mark.until_ms == sent->until_ms && !is_awaited) return;

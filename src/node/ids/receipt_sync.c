@@ -173,7 +173,8 @@ static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, ui
     return false;
 }
 
-bool receipt_sync_send(struct node *n, struct peer_link *l)
+/* `needed`: an incarnation whose log is sent even if the peer has a link to it; 0: none. */
+static bool send_logs(struct node *n, struct peer_link *l, uint64_t needed)
 {
     struct receipts *r = n->receipts;
     if (r->logs_count == 0 || l->stage != LINK_ESTABLISHED || !l->digest.received_full) return true;
@@ -181,7 +182,8 @@ bool receipt_sync_send(struct node *n, struct peer_link *l)
     for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
         const struct receipt_log *log = r->logs[i];
         uint64_t *cursor = &l->receipts.cursors[i];
-        if (*cursor >= log->end || is_fed_by_writer(n, l, log->incarnation_id)) continue;
+        const bool is_needed = log->incarnation_id == needed && needed != l->incarnation_id;
+        if (*cursor >= log->end || (!is_needed && is_fed_by_writer(n, l, log->incarnation_id))) continue;
         while (*cursor < log->end && !n->failed) {
             if (l->outstanding >= LINK_WINDOW_BYTES) return false;
             struct buffer body = { 0 };
@@ -191,6 +193,16 @@ bool receipt_sync_send(struct node *n, struct peer_link *l)
         }
     }
     return true;
+}
+
+bool receipt_sync_send(struct node *n, struct peer_link *l)
+{
+    return send_logs(n, l, 0);
+}
+
+bool receipt_sync_send_log(struct node *n, struct peer_link *l, uint64_t incarnation_id)
+{
+    return l->digest.received_full && send_logs(n, l, incarnation_id);
 }
 
 /* Receiving */

@@ -6,6 +6,7 @@
  *      takes over ten seconds, the node resumes normal operation. */
 #include "node/peers/admin_requests.h"
 
+#include "keyspace/proposal.h"
 #include "node/boot_marker.h"
 #include "node/commit.h"
 #include "node/context.h"
@@ -262,7 +263,8 @@ static void send_goodbye(struct node *n, struct peer_link *l)
 void admin_finish_stop(struct node *n)
 {
     if (!n->stopping || n->stopped) return;
-    bool durable = commits_finished(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
+    bool durable = commits_finished(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace) &&
+                   !keyspace_is_proposing(n->keyspace);
     bool sent = true;
     FOR_EACH_PEER (n, l) sent &= l->cursor >= n->own_seq && l->outstanding == 0;
     if (!durable || (!sent && n->now_ms < n->admin_requests->stop_by_ms)) return;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* format: the format versions of a data directory (docs/VERSIONS.md).
  *
- * A node reads all versions and writes FORMAT_LATEST. Its first append starts with an identity record that says so, and
- * therefore older releases refuse the directory before they meet an entry that they cannot read. */
+ * A node reads all versions and writes FORMAT_BASE, or FORMAT_5 once it needs that. An identity record that says so
+ * comes first, and therefore older releases refuse the directory before they meet a record that they cannot read. */
 #ifndef QUIPU_NODE_PEERS_FORMAT_H
 #define QUIPU_NODE_PEERS_FORMAT_H
 
@@ -13,7 +13,9 @@ enum format_version {
     FORMAT_2 = 2, /* scoped names (crdt/name.h) */
     FORMAT_3 = 3, /* receipts and discards */
     FORMAT_4 = 4, /* generations (crdt/generation.h) */
-    FORMAT_LATEST = FORMAT_4,
+    FORMAT_5 = 5, /* RECORD_ACCEPTOR (strict/acceptor.h) */
+    FORMAT_BASE = FORMAT_4,
+    FORMAT_LATEST = FORMAT_5,
 };
 
 #endif

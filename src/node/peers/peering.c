@@ -25,7 +25,7 @@
 #include "node/peers/roster.h"
 #include "node/replication/divergence.h"
 #include "node/replication/gossip.h"
-#include "node/strict/voter.h"
+#include "node/strict/proposer.h"
 
 #define LIVENESS_BYTES 1024u /* see note_partial_frame */
 
@@ -280,7 +280,7 @@ static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
     [FRAME_RESYNC] = reconcile_receive,
     [FRAME_QUERY] = query_receive,
     [FRAME_RELAY] = take_relay_frame,
-    [FRAME_VOTE] = voter_receive,
+    [FRAME_VOTE] = proposer_receive,
     [FRAME_UNSYNCED] = unsynced_receive,
 };
 

@@ -92,6 +92,14 @@ void acks_link_rewound(struct peer_link *l)
     l->acks.pending_count = 0;
 }
 
+void acks_proposal_aborted(struct node *n)
+{
+    for (struct ack_mark *mark = n->acks->marks; mark < n->acks->marks + ACK_MARKS; mark++) {
+        if (mark->replica == n->own && mark->seq > n->own_seq) mark->seq = n->own_seq;
+    }
+    n->wake.acks = true;
+}
+
 void acks_reassigned(struct node *n, uint32_t from, uint64_t divergence)
 {
     n->acks->former = (struct ack_mark){ from, divergence };

@@ -30,5 +30,7 @@ uint64_t acks_wanted_to(const struct node *n);
 void acks_ask_to_confirm(struct node *n, struct peer_link *l);
 /* The link's cursor was reset. */
 void acks_link_rewound(struct peer_link *l);
+/* Clients no longer wait for its entries (commit.h). */
+void acks_proposal_aborted(struct node *n);
 
 #endif

@@ -131,7 +131,7 @@ enum err apply_block(struct node *n, struct incoming *item)
     if (backlog && !advances) replicas_note_filling(n->replicas, item->replica, false);
     if (backlog && !advances) forget_backlog_if_changed(n, item->replica, fingerprint_before);
     if (n->started) stats_add(n->stats, STAT_peer_entries_in, header->count);
-    if (advances) checkpoint_block_merged(n, item);
+    if (header->kind == BLOCK_DELTA && header->to <= version->known) checkpoint_block_merged(n, item);
     return ERR_OK;
 }
 

@@ -63,6 +63,22 @@ uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l)
     return in->round > 0 && in->append > n->commits.published ? in->append : 0;
 }
 
+static bool asked_earlier(const struct node *n, const struct peer_link *l, const struct peer_link *other)
+{
+    const uint64_t first = l->barrier.lock.peer_timestamp, second = other->barrier.lock.peer_timestamp;
+    return first != second ? first < second : strcmp(link_name(n, l), link_name(n, other)) < 0;
+}
+
+struct peer_link *barrier_next_holder(const struct node *n)
+{
+    struct peer_link *next = NULL;
+    FOR_EACH_PEER (n, l) {
+        if (l->barrier.in[BARRIER_LOCK].round == 0 || n->members.members[l->member].coordination.is_silent) continue;
+        if (!next || asked_earlier(n, l, next)) next = l;
+    }
+    return next;
+}
+
 bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l)
 {
     return l->barrier.in[BARRIER_LOCK].round > 0 && barrier_grant_append(n, l) == 0;

@@ -15,12 +15,12 @@
  *  (5) A baseline also proves a divergence, even if no node has the entries that it observed.
  *  (6) A reassignment is journaled while no append or snapshot is running, so a replay has the same result. */
 #include "node/replication/divergence.h"
+#include "keyspace/proposal.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/replication/frame_cache.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
-#include "node/strict/voter.h"
 
 #define FENCE_MS 100u /* for running commands to finish */
 #define FENCE_AGAIN_MS 2000u
@@ -43,7 +43,7 @@ static uint64_t sendable_seq(const struct node *n, uint32_t replica)
  * only once, perhaps before its last entries are in the journal here. */
 static uint64_t highest_seq(const struct node *n, uint32_t replica)
 {
-    if (replica == n->own) return n->own_seq;
+    if (replica == n->own) return n->own_seq + n->commits.proposed;
     const uint64_t accepted = replica < n->syncs_count ? n->syncs[replica].accepted : 0;
     return accepted > sendable_seq(n, replica) ? accepted : sendable_seq(n, replica);
 }
@@ -395,8 +395,9 @@ static enum err begin_incarnation(struct node *n)
 static void rotate(struct node *n)
 {
     const uint32_t former = n->own;
-    REQUIRE(n->fenced && n->own_seq == sendable_seq(n, former)); /* rule (6) */
-    if (begin_incarnation(n) != ERR_OK || rotation_switch(n) != ERR_OK) {
+    const bool is_abandoned = keyspace_is_proposing(n->keyspace);
+    REQUIRE((n->fenced || is_abandoned) && n->own_seq == sendable_seq(n, former)); /* rule (6) */
+    if (begin_incarnation(n) != ERR_OK || rotation_switch(n, is_abandoned) != ERR_OK) {
         n->failed = true;
         return;
     }
@@ -434,7 +435,7 @@ static void reassign(struct node *n, uint32_t replica)
         n->failed = true;
         return;
     }
-    voter_reset_floor(n);
+    acceptor_reset_floor(n);
     if (is_own) acks_reassigned(n, replica, divergence);
     if (is_own) switch_own_replica(n);
     const bool was_own = is_own || divergence < replicas_former_to(n->replicas, replica);
@@ -453,6 +454,15 @@ static void close_links(struct node *n)
         if (l->stage == LINK_ESTABLISHED || l->stage == LINK_STANDBY || has_sent_hello)
             link_close(n, l, "writes were reassigned to a new replica ID");
     }
+}
+
+/* No entry changes, so a running snapshot stays valid. */
+void divergence_abandon_replica(struct node *n)
+{
+    REQUIRE(commits_finished(&n->commits) == n->commits.appended && n->commits.proposed == 0);
+    rotate(n);
+    snapshots_drop_boundary(n);
+    close_links(n);
 }
 
 /* Rule (5). Without the reassignment, cleared increments would count on a node that receives the reset late. */

@@ -21,6 +21,8 @@ void divergence_request_history(struct node *n, struct peer_link *l, uint32_t re
 void divergence_clone_met(struct node *n, struct peer_link *l); /* another process uses this node's replica ID */
 /* Continues under a new replica id (node/rotation.h). Writes are refused for a moment, and all links restart. */
 void divergence_rotate(struct node *n);
+/* The same at once, for a node that has aborted a proposal (commit.h). All appends must be finished. */
+void divergence_abandon_replica(struct node *n);
 void divergence_restored(struct node *n); /* see node_was_restored */
 /* Returns what a reassignment in progress demands of this step's commit. */
 enum commit_demand divergence_step(struct node *n);

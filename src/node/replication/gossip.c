@@ -93,6 +93,20 @@ static bool resembles_provenance(const struct node *n, uint32_t replica)
     return false;
 }
 
+/* False if its entries have been collected, or the node has failed. */
+static bool stage_block(struct node *n, struct incoming *item, struct bytes body)
+{
+    struct replica_sync *sync = &n->syncs[item->replica];
+    if (item->header.to <= version_collected(replicas_version(n->replicas, item->replica))) return false;
+    item->bytes = horizon_trim_block(n, item, body);
+    n->failed |= history_note_block(n, item, sync->accepted) != ERR_OK;
+    staging_add_block(n, item);
+    if (n->failed) return false;
+    if (item->header.from < sync->accepted) gc_note_refetch(n);
+    if (item->header.to > sync->accepted) sync->accepted = item->header.to;
+    return true;
+}
+
 static void accept_block(struct node *n, struct peer_link *l, uint32_t replica, struct bytes body)
 {
     struct block_reader reader;
@@ -100,15 +114,9 @@ static void accept_block(struct node *n, struct peer_link *l, uint32_t replica, 
     struct incoming item = { .replica = replica, .header = reader.header };
     struct replica_sync *sync = &n->syncs[replica];
     if (!block_is_accepted(n, l, &item, sync->accepted)) return;
-    if (item.header.to <= version_collected(replicas_version(n->replicas, item.replica))) return;
-    item.bytes = horizon_trim_block(n, &item, body);
-    n->failed |= history_note_block(n, &item, sync->accepted) != ERR_OK;
-    staging_add_block(n, &item);
-    if (n->failed) return;
+    if (!stage_block(n, &item, body)) return;
     checkpoint_block_accepted(n, l, item.replica);
     if (item.replica == link_replica(n, l)) l->entries_ms = n->now_ms;
-    if (item.header.from < sync->accepted) gc_note_refetch(n);
-    if (item.header.to > sync->accepted) sync->accepted = item.header.to;
 }
 
 static void reassemble(struct node *n, struct peer_link *l, const struct received_block *block)
@@ -174,6 +182,23 @@ void gossip_part(struct node *n, struct peer_link *l, struct bytes body)
         receive_compressed(n, l, frame.body, boundary);
     else
         receive_block(n, l, frame.body, boundary);
+}
+
+bool gossip_takes_chosen(struct node *n, uint32_t replica)
+{
+    const struct replica_sync *sync = sync_of(n, replica);
+    return sync && !sync->reassignment_due && replica != n->own && !n->journal_full && !n->stopping;
+}
+
+/* It omits nothing, so it need not come from its owner. */
+void gossip_chosen(struct node *n, struct bytes block)
+{
+    struct received_block received = { .bytes = block };
+    const enum err err = block_inspect(n, &received);
+    n->failed |= err == ERR_NOMEM;
+    const struct replica_sync *sync = err == ERR_OK ? sync_of(n, received.replica) : NULL;
+    struct incoming item = { .replica = received.replica, .header = received.header };
+    if (sync && item.header.from <= sync->accepted) (void)stage_block(n, &item, block);
 }
 
 /* Checks each item of the digest against the local history. Returns whether the one for this node's replica matches. */

@@ -14,5 +14,8 @@ void gossip_range_requests(struct node *n, struct peer_link *l, struct bytes bod
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
 void gossip_part(struct node *n, struct peer_link *l, struct bytes body);       /* one of those two, as FRAME_PART */
+/* Takes a block of a strict turn that has been chosen (strict/proposer.h), if the node can do so now. */
+bool gossip_takes_chosen(struct node *n, uint32_t replica);
+void gossip_chosen(struct node *n, struct bytes block);
 
 #endif

@@ -125,7 +125,8 @@ void history_synced(struct node *n, uint64_t append)
         struct replica_sync *sync = &n->syncs[i];
         if (sync->vote.append == 0 || sync->vote.append > append) continue;
         struct incarnation_history *history = replicas_history(n->replicas, i);
-        if (i == n->own && history->voted <= n->incarnation_start) n->history->before_vote_to = n->own_seq;
+        if (i == n->own && history->voted <= n->incarnation_start)
+            n->history->before_vote_to = n->own_seq + n->commits.proposed;
         incarnations_set_voted(history, sync->vote.voted);
         history_finalize(n, i, sync->vote.finalized);
         incarnations_set_durable(history, sync->vote.finalized, sync->vote.voted);

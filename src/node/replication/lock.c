@@ -79,13 +79,13 @@ static uint64_t waited_ms(const struct node *n, struct disk_wait *w, uint64_t do
     return w->since_ms > 0 ? n->now_ms - w->since_ms : 0;
 }
 
-/* A slow sync delays only this node's replies, unless its turns or grants wait for it. */
-static bool is_disk_stuck(struct node *n, bool turns_need_sync)
+/* A slow sync delays only this node's replies, unless its grants wait for it. */
+static bool is_disk_stuck(struct node *n)
 {
     const uint64_t timeout_ms = n->config.barrier_timeout_ms;
     const uint64_t write_ms = waited_ms(n, &n->lock->write, n->commits.written);
     const uint64_t sync_ms = waited_ms(n, &n->lock->sync, n->commits.synced);
-    const bool is_sync_awaited = turns_need_sync || !early_release_is_possible(n);
+    const bool is_sync_awaited = !early_release_is_possible(n);
     return (is_sync_awaited ? sync_ms : write_ms) >= timeout_ms / 2 || sync_ms >= CATCH_UP_TIMEOUTS * timeout_ms;
 }
 
@@ -309,7 +309,7 @@ static void bypass_blocked_commit(struct node *n)
     k->is_timed = true;
 }
 
-void lock_step(struct node *n, bool turns_need_sync)
+void lock_step(struct node *n)
 {
     struct lock *k = n->lock;
     const bool has_waiters = atomic_load(&k->shared.turns.waiters) > 0;
@@ -317,7 +317,7 @@ void lock_step(struct node *n, bool turns_need_sync)
     if (!k->is_active) return;
     detect_stall(n);
     FOR_EACH_PEER (n, l) take_messages(n, l);
-    struct lock_state s = { .is_disk_stuck = is_disk_stuck(n, turns_need_sync) };
+    struct lock_state s = { .is_disk_stuck = is_disk_stuck(n) };
     s.is_withdrawn = s.is_disk_stuck || catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) ||
                      n->journal_full || n->stopping;
     const bool is_used = is_in_use(n);
@@ -344,6 +344,11 @@ void lock_step(struct node *n, bool turns_need_sync)
     bypass_blocked_commit(n);
     early_release_step(n, k->timestamp > 0);
     reserve_with_grant(n, &s);
+}
+
+bool lock_has_holders(const struct node *n)
+{
+    return atomic_load(&n->lock->shared.turns.holders) > 0;
 }
 
 bool lock_is_bypassed(const struct node *n)

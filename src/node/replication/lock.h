@@ -27,8 +27,9 @@
 
 #include "node/part.h"
 
-/* Call after catch_up_step. turns_need_sync: the node keeps the lock during a sync, as for `strict`. */
-void lock_step(struct node *n, bool turns_need_sync);
+/* Call after catch_up_step. */
+void lock_step(struct node *n);
+bool lock_has_holders(const struct node *n);
 /* Rule (8): whether turns begin without the lock. */
 bool lock_is_bypassed(const struct node *n);
 /* Whether the lock is in use or contended, so that the node has to be stepped every barrier_period_ms. */

@@ -22,6 +22,7 @@ struct electorate {
     uint64_t id, enrolled_id; /* 0: it has never enrolled */
     uint64_t full_id;         /* with the learners */
     uint32_t size, learners;
+    bool runs_paxos;
     struct seat *seats; /* by member index */
     uint32_t seats_count, seats_cap;
     uint64_t view_version; /* for which the above were computed */
@@ -45,6 +46,12 @@ static bool has_seat_for_each_member(struct node *n)
     return true;
 }
 
+/* See vote_is_paxos. */
+static uint64_t id_of(const struct electorate *e, uint64_t sum)
+{
+    return e->runs_paxos ? (sum | 3) - 1 : sum | 1;
+}
+
 static void count_seats(struct node *n)
 {
     struct electorate *e = n->electorate;
@@ -60,8 +67,8 @@ static void count_seats(struct node *n)
         e->id += seat->hash;
         e->size++;
     }
-    e->id |= 1;
-    e->full_id |= 1;
+    e->id = id_of(e, e->id);
+    e->full_id = id_of(e, e->full_id);
 }
 
 static void assign_seats(struct node *n, bool admits_learners)
@@ -105,35 +112,10 @@ static void clear_learners(struct electorate *e)
     for (uint32_t i = 0; i < e->seats_count; i++) e->seats[i].is_learner = false;
 }
 
-void electorate_step(struct node *n, bool timed)
-{
-    struct electorate *e = n->electorate;
-    const uint64_t version = view_version_of(n) + n->members.gossip_seq;
-    const bool is_running = e->size > 0, has_rejoined = is_running && e->epoch != n->epoch;
-    if (timed || !is_running || e->view_version != version || has_rejoined)
-        assign_seats(n, is_running && electorate_was_ever_enrolled(n) && electorate_is_enrolled(n));
-    e->view_version = version;
-    e->epoch = n->epoch;
-    if (e->learners == 0 || !(has_rejoined || is_promotion_due(n))) return;
-    clear_learners(e);
-    count_seats(n);
-    staging_request(n, RECORD_MEMBERS);
-}
-
 static bool has_caught_up(const struct node *n, const struct peer_link *l)
 {
     const enum sync_state state = initial_sync_state(n);
     return n->ready && l->digest.received_full && state != SYNC_CONNECTING && state != SYNC_LOADING;
-}
-
-/* So a peer that has missed a promotion learns of it, and separate clusters that were joined count each other. */
-static void announce(struct node *n)
-{
-    const struct vote_request query = { .id = { n->electorate->id, BALLOT_QUERY } };
-    FOR_EACH_PEER (n, l) {
-        if (l->votes.asked.electorate == query.id.electorate || !has_caught_up(n, l)) continue;
-        if (region_includes(&n->members.members[l->member])) vote_link_ask(n, l, &query);
-    }
 }
 
 static bool has_unreached_peer(const struct node *n)
@@ -144,20 +126,63 @@ static bool has_unreached_peer(const struct node *n)
     return false;
 }
 
-void electorate_enrol(struct node *n, struct frontier *floor, bool is_urgent)
+/* Rule (6). */
+static bool may_run_paxos(const struct node *n)
+{
+    const uint32_t others = n->electorate->size + n->electorate->learners - 1;
+    uint32_t able = 0;
+    FOR_EACH_PEER (n, l) {
+        if (!region_includes(&n->members.members[l->member])) continue;
+        if (vote_is_paxos(l->votes.request.id.electorate)) return true;
+        able += l->options & OPTION_PAXOS && has_caught_up(n, l);
+    }
+    return able > 0 && able == others && !has_unreached_peer(n);
+}
+
+void electorate_step(struct node *n, bool timed)
+{
+    struct electorate *e = n->electorate;
+    const uint64_t version = view_version_of(n) + n->members.gossip_seq;
+    const bool is_running = e->size > 0, has_rejoined = is_running && e->epoch != n->epoch;
+    if (timed || !is_running || e->view_version != version || has_rejoined)
+        assign_seats(n, is_running && electorate_was_ever_enrolled(n) && electorate_is_enrolled(n));
+    e->view_version = version;
+    e->epoch = n->epoch;
+    if (!e->runs_paxos && n->config.gc_enabled && may_run_paxos(n)) {
+        if (e->enrolled_id != 0) node_notice(n, NOTICE_STRICT_UPGRADED, n->name, 0, "");
+        e->runs_paxos = true;
+        count_seats(n);
+    }
+    if (e->learners == 0 || !(has_rejoined || is_promotion_due(n))) return;
+    clear_learners(e);
+    count_seats(n);
+    staging_request(n, RECORD_MEMBERS);
+}
+
+/* So a peer that has missed a promotion learns of it, and separate clusters that were joined count each other. */
+static void announce(struct node *n)
+{
+    const struct vote_request query = { .kind = VOTE_REQUEST, .id = { n->electorate->id, NUMBER_QUERY } };
+    FOR_EACH_PEER (n, l) {
+        if (l->votes.asked.electorate == query.id.electorate || !has_caught_up(n, l)) continue;
+        if (region_includes(&n->members.members[l->member])) vote_link_ask(n, l, &query);
+    }
+}
+
+void electorate_enrol(struct node *n, bool is_urgent)
 {
     struct electorate *e = n->electorate;
     if (e->size <= EAGER_MEMBERS_MAX) announce(n);
     if (e->enrolled_id == e->id || e->size == 1 || (e->size > EAGER_MEMBERS_MAX && !is_urgent)) return;
-    const struct vote_request query = { .id = { e->id, BALLOT_QUERY } };
+    const struct vote_request query = { .kind = VOTE_REQUEST, .id = { e->id, NUMBER_QUERY } };
     uint32_t sources = 0, enrolled_sources = 0;
     FOR_EACH_PEER (n, l) {
         if (!electorate_includes(n, &n->members.members[l->member])) continue;
         const bool is_counted = l->votes.request.id.electorate == e->id; /* so it is no learner, and is needed soon */
         if (is_counted || has_caught_up(n, l)) vote_link_ask(n, l, &query);
         const enum vote_message reply = vote_link_reply_to(&l->votes, query.id);
-        if (reply < VOTE_REFUSE || !frontier_is_held(n, &l->votes.floor)) continue;
-        frontier_raise(n, floor, &l->votes.floor);
+        if (reply < VOTE_REFUSE || !acceptor_adopt(n, &l->votes.peer)) continue;
+        REQUIRE(acceptor_state(n)->accepted >= l->votes.peer.accepted); /* rule (3) */
         sources++;
         enrolled_sources += reply == VOTE_REFUSE;
     }
@@ -176,6 +201,11 @@ uint64_t electorate_id(const struct node *n)
 uint32_t electorate_size(const struct node *n)
 {
     return n->electorate->size;
+}
+
+bool electorate_is_majority(const struct node *n, uint32_t count)
+{
+    return 2 * count > n->electorate->size;
 }
 
 bool electorate_includes(const struct node *n, const struct member *m)
@@ -234,6 +264,7 @@ bool electorate_recover(struct node *n, const struct member_item *item)
         n->electorate->enrolled_id = reader_u64(&r);
     else
         recover_learner(n, reader_u64(&r));
+    n->electorate->runs_paxos |= vote_is_paxos(n->electorate->enrolled_id);
     return true;
 }
 

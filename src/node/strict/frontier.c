@@ -31,19 +31,36 @@ void frontier_capture(struct node *n, struct frontier *f)
     for (uint32_t i = 1; i < f->count; i++) f->positions[i] = position_here(n, i);
 }
 
+static void raise_position(struct position *p, struct position to)
+{
+    if (to.known > p->known) *p = (struct position){ to.known, p->complete, to.incarnation_id };
+    if (to.complete > p->complete) p->complete = to.complete;
+}
+
 void frontier_raise(struct node *n, struct frontier *f, const struct frontier *to)
 {
     if (!extend(n, f, to->count)) return;
     for (uint32_t i = 1; i < to->count; i++) {
-        struct position *p = &f->positions[i];
-        const struct position other = to->positions[i];
-        if (!reaches(position_here(n, i), other)) continue; /* of another region */
-        if (other.known > p->known) *p = (struct position){ other.known, p->complete, other.incarnation_id };
-        if (other.complete > p->complete) p->complete = other.complete;
+        /* The node may lack the entries of another region. */
+        if (reaches(position_here(n, i), to->positions[i])) raise_position(&f->positions[i], to->positions[i]);
     }
 }
 
+void frontier_extend_to(struct node *n, struct frontier *f, uint32_t replica, uint64_t seq)
+{
+    const uint64_t writer = incarnations_writer_at(replicas_history(n->replicas, replica), seq);
+    if (extend(n, f, replica + 1)) raise_position(&f->positions[replica], (struct position){ seq, seq, writer });
+}
+
 /* --- Comparing --- */
+
+bool frontier_is_reached(const struct node *n, const struct frontier *f)
+{
+    for (uint32_t i = 1; i < f->count; i++) {
+        if (!reaches(position_here(n, i), f->positions[i])) return false;
+    }
+    return true;
+}
 
 static bool is_foreign(const struct node *n, uint32_t replica)
 {

@@ -24,11 +24,15 @@ static inline void frontier_release(struct frontier *f)
     *f = (struct frontier){ 0 };
 }
 
-/* Sets it to what this node has merged, and has synced of its own writes. */
+/* Sets it to what this node has merged, and has published of its own writes. */
 void frontier_capture(struct node *n, struct frontier *f);
 /* For a frontier that the node holds. */
 void frontier_raise(struct node *n, struct frontier *f, const struct frontier *to);
+/* The same for one replica, of which the node holds all entries up to `seq`. */
+void frontier_extend_to(struct node *n, struct frontier *f, uint32_t replica, uint64_t seq);
 
+/* Whether this node's versions are at least those of f. */
+bool frontier_is_reached(const struct node *n, const struct frontier *f);
 /* Whether f includes `other` in all replicas but one, which may be REPLICA_NONE. */
 bool frontier_includes(const struct node *n, const struct frontier *f, const struct frontier *other, uint32_t except);
 /* Whether this node has merged all of it, with the same histories. */

@@ -1,35 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/strict/turns.h"
 
-#include "keyspace/replica.h"
+#include "keyspace/proposal.h"
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/replication/divergence.h"
+#include "node/replication/early_release.h"
 #include "node/replication/lock.h"
-#include "node/staging.h"
 #include "node/strict/electorate.h"
+#include "node/strict/proposer.h"
 #include "node/strict/voter.h"
 #include "node/strict_gate.h"
 
 #define ADMISSION_TIMEOUTS 2u /* for enrolment and probes; the lock has taken up to one more */
 #define VOTE_TIMEOUTS 3u
+#define PROBE_AGAIN_TIMEOUTS 2u /* rule (6) */
+/* Rule (3): after this many new replica IDs in a row, the node takes one per period. */
+#define NEW_IDS_BURST 16u
+#define NEW_ID_PERIOD_TIMEOUTS 240u
 
 enum turn_stage {
     TURN_IDLE,
     TURN_LOCKING,
-    TURN_RUNNING, /* from here on it holds the region lock */
-    TURN_SYNCING, /* its writes are on their way to this node's disk */
+    TURN_PROBING,  /* from here on it holds the region lock */
+    TURN_DRAINING, /* the gate is closed; other levels' commands and commits have yet to end */
+    TURN_RUNNING,
+    TURN_FLUSHING, /* instead of a proposal: its writes have yet to be published */
     TURN_VOTING,
+    TURN_PUBLISHING,
+    TURN_ABANDONING, /* it has left the lock, and the node has yet to change its replica ID */
 };
 
 struct turns {
     struct strict_gate gate;
     enum turn_stage stage;
-    bool is_probe;
-    bool has_own_vote;
-    uint64_t lock_turn;   /* in TURN_LOCKING */
-    uint64_t append;      /* to be synced: the turn's writes, and then the own vote */
-    uint64_t deadline_ms; /* of the admission or the vote; 0: it is not running */
-    struct vote_request request;
+    bool is_reassigning;    /* divergence.h needs the commits */
+    uint64_t lock_turn;     /* in TURN_LOCKING */
+    uint64_t append;        /* in TURN_FLUSHING */
+    uint64_t deadline_ms;   /* of the admission or the vote; 0: it is not running */
+    uint64_t others_ms;     /* in TURN_DRAINING: when the other levels were last let in */
+    uint64_t probe_at_ms;   /* rule (6): not before this */
+    uint64_t ids_repaid_ms; /* rule (3): when the new IDs so far are worked off, at one per period */
 };
 
 struct strict_gate *node_strict_gate(struct node *n)
@@ -37,17 +48,37 @@ struct strict_gate *node_strict_gate(struct node *n)
     return &n->turns->gate;
 }
 
-static bool is_majority(const struct node *n, uint32_t count)
+static uint64_t timeouts_ms(const struct node *n, uint32_t timeouts)
 {
-    return 2 * count > electorate_size(n);
+    return (uint64_t)timeouts * n->config.barrier_timeout_ms;
 }
 
 /* Starts the timeout at the first call. */
 static bool is_overdue(struct node *n, uint32_t timeouts)
 {
     struct turns *t = n->turns;
-    if (t->deadline_ms == 0) t->deadline_ms = n->now_ms + (uint64_t)timeouts * n->config.barrier_timeout_ms;
-    return n->now_ms >= t->deadline_ms;
+    if (t->deadline_ms == 0) t->deadline_ms = n->now_ms + timeouts_ms(n, timeouts);
+    return n->now_ms >= t->deadline_ms + proposer_transfer_ms(n);
+}
+
+static void publish_soon(struct node *n)
+{
+    if (!early_release_publish(n)) staging_expedite(n, n->commits.appended);
+}
+
+/* --- The other levels --- */
+
+static void admit_others(struct node *n)
+{
+    REQUIRE(!keyspace_is_proposing(n->keyspace)); /* rule (2) */
+    if (atomic_load(&n->turns->gate.others.waiters) > 0) (void)turn_begin(&n->turns->gate.others);
+}
+
+static void open_gate(struct node *n)
+{
+    if (keyspace_is_proposing(n->keyspace)) node_fail(n, commit_end_proposal(n));
+    atomic_store(&n->turns->gate.is_closed, false);
+    admit_others(n);
 }
 
 /* --- Admission --- */
@@ -69,10 +100,10 @@ static enum strict_refusal find_obstacle(const struct node *n)
         const struct member *m = &n->members.members[l->member];
         if (!electorate_includes(n, m) || m->coordination.is_silent) continue;
         connected++;
-        able += (l->options & OPTION_STRICT) != 0;
+        able += vote_link_takes_part(l, electorate_id(n));
     }
-    if (!is_majority(n, connected)) return STRICT_NO_MAJORITY;
-    if (electorate_is_enrolled(n)) return is_majority(n, able) ? STRICT_ADMITTED : STRICT_UNSUPPORTED;
+    if (!electorate_is_majority(n, connected)) return STRICT_NO_MAJORITY;
+    if (electorate_is_enrolled(n)) return electorate_is_majority(n, able) ? STRICT_ADMITTED : STRICT_UNSUPPORTED;
     return able < connected ? STRICT_UNSUPPORTED : STRICT_NOT_ENROLLED;
 }
 
@@ -86,14 +117,31 @@ static void refuse_waiters(struct node *n)
     begin_turn(n->turns, obstacle == STRICT_ADMITTED ? STRICT_NO_MAJORITY : obstacle);
 }
 
+static bool has_waiters(const struct node *n)
+{
+    return atomic_load(&n->turns->gate.turns.waiters) > 0;
+}
+
+/* Rule (6). */
+static bool has_undecided_writes(const struct node *n)
+{
+    if (!acceptor_state(n)->writes.bytes || n->stopping) return false;
+    return acceptor_has_orphan(n) || n->now_ms - voter_voted_ms(n) >= timeouts_ms(n, VOTE_TIMEOUTS);
+}
+
 static bool request_lock(struct node *n)
 {
     struct turns *t = n->turns;
-    const bool has_waiters = atomic_load(&t->gate.turns.waiters) > 0;
-    voter_set_urgent(n, has_waiters);
-    if (!has_waiters) t->deadline_ms = 0;
-    if (!has_waiters || atomic_load(&t->gate.turns.holders) > 0) return false;
-    if (!electorate_is_enrolled(n)) {
+    const bool must_probe = n->now_ms >= t->probe_at_ms && has_undecided_writes(n);
+    const bool is_wanted = has_waiters(n) || (must_probe && find_obstacle(n) == STRICT_ADMITTED);
+    voter_set_urgent(n, is_wanted || must_probe);
+    if (!is_wanted) t->deadline_ms = 0;
+    if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
+    if (!must_probe && t->ids_repaid_ms > n->now_ms + timeouts_ms(n, (NEW_IDS_BURST - 1) * NEW_ID_PERIOD_TIMEOUTS)) {
+        begin_turn(t, STRICT_UNSTABLE);
+        return false;
+    }
+    if (!electorate_is_enrolled(n) || t->is_reassigning) {
         if (is_overdue(n, ADMISSION_TIMEOUTS)) refuse_waiters(n);
         return false;
     }
@@ -102,6 +150,7 @@ static bool request_lock(struct node *n)
     return true;
 }
 
+/* Like the functions below, it returns whether the node has left the lock. */
 static bool leave_lock(struct node *n)
 {
     (void)region_lock_leave(node_admission(n).lock); /* lock_step follows anyway */
@@ -109,140 +158,244 @@ static bool leave_lock(struct node *n)
     return true;
 }
 
-static void run_commands(struct node *n)
+static bool give_up(struct node *n, enum strict_refusal refusal)
 {
-    struct turns *t = n->turns;
-    voter_open(n, &t->request);
-    t->is_probe = false;
-    t->stage = TURN_RUNNING;
-    begin_turn(t, STRICT_ADMITTED);
-}
-
-static void cast_own_vote(struct node *n)
-{
-    struct turns *t = n->turns;
-    frontier_capture(n, &t->request.after);
-    t->has_own_vote = voter_accept_own(n, &t->request, &t->append);
-    t->stage = TURN_VOTING;
-}
-
-/* Rule (3). Like the functions below, it returns whether the node has left the lock. */
-static bool take_lock(struct node *n)
-{
-    struct turns *t = n->turns;
-    const struct region_lock *lock = node_admission(n).lock;
-    if (!turn_has_begun(&lock->turns, t->lock_turn)) return false;
-    if (!electorate_is_enrolled(n) || atomic_load(&t->gate.turns.waiters) == 0) return leave_lock(n);
-    if (lock_is_bypassed(n)) { /* a turn would displace that of the node which really has the lock */
-        begin_turn(t, STRICT_BEHIND);
-        return leave_lock(n);
-    }
-    if (find_obstacle(n) != STRICT_ADMITTED) {
+    n->turns->probe_at_ms = n->now_ms + timeouts_ms(n, PROBE_AGAIN_TIMEOUTS);
+    if (refusal == STRICT_NO_MAJORITY)
         refuse_waiters(n);
-        return leave_lock(n);
+    else
+        begin_turn(n->turns, refusal);
+    return leave_lock(n);
+}
+
+static void run_commands(struct node *n, bool is_proposal)
+{
+    proposer_open(n, is_proposal);
+    if (is_proposal) commit_begin_proposal(n);
+    n->turns->stage = TURN_RUNNING;
+    begin_turn(n->turns, STRICT_ADMITTED);
+}
+
+static bool is_quiet(const struct node *n)
+{
+    return atomic_load(&n->turns->gate.others.holders) == 0 && !keyspace_is_dirty(n->keyspace);
+}
+
+/* The turn may read what other levels have written, so that has to be published. A long script of another level delays
+ * the turn, but not that level's other clients. */
+static bool drain(struct node *n)
+{
+    struct turns *t = n->turns;
+    const struct commit_progress *c = &n->commits;
+    const bool is_stuck = c->published < c->appended && n->now_ms - c->began_ms >= timeouts_ms(n, ADMISSION_TIMEOUTS);
+    if (replicas_version(n->replicas, n->own)->known < n->own_seq) publish_soon(n);
+    const bool is_published = replicas_version(n->replicas, n->own)->known == n->own_seq;
+    const bool may_run = !t->is_reassigning && has_waiters(n) && proposer_is_current(n);
+    if (may_run && is_quiet(n) && is_published && c->merged == c->appended) {
+        run_commands(n, true);
+    } else if (!may_run || is_stuck) {
+        open_gate(n);
+        return may_run ? give_up(n, STRICT_BEHIND) : leave_lock(n);
+    } else if (n->now_ms - t->others_ms >= n->config.barrier_period_ms) {
+        t->others_ms = n->now_ms;
+        admit_others(n);
+    } else if (keyspace_is_dirty(n->keyspace)) {
+        commit_hurry(n, true);
     }
-    if (!atomic_load(&lock->is_partial) && voter_is_current(n)) {
-        run_commands(n);
-        return false;
-    }
-    voter_open(n, &t->request);
-    t->is_probe = true;
-    cast_own_vote(n);
     return false;
 }
 
-/* --- Voting --- */
-
-void turns_seal(struct node *n)
+static bool admit(struct node *n)
 {
     struct turns *t = n->turns;
-    if (t->stage == TURN_RUNNING && atomic_load(&t->gate.turns.holders) == 0) {
-        t->append = n->commits.appended + keyspace_is_dirty(n->keyspace);
-        if (t->append > n->commits.synced) staging_expedite(n, t->append);
-        t->stage = TURN_SYNCING;
+    if (!has_waiters(n)) return leave_lock(n);
+    if (!vote_is_paxos(electorate_id(n)) || electorate_size(n) == 1) {
+        run_commands(n, false);
+        return false;
     }
-    if (t->stage == TURN_SYNCING && n->commits.synced >= t->append) cast_own_vote(n);
-}
-
-struct tally {
-    uint32_t accepted, refused;
-    bool may_retry; /* this node now holds the floor of a peer that has refused */
-};
-
-/* Votes count only while their link lasts: an unreachable peer's disk may be gone. */
-static struct tally collect_votes(struct node *n)
-{
-    struct turns *t = n->turns;
-    struct tally tally = { 0 };
-    if (!t->has_own_vote || !electorate_is_enrolled(n)) return tally;
-    t->request.id.electorate = electorate_id(n);
-    FOR_EACH_PEER (n, l) {
-        if (!electorate_includes(n, &n->members.members[l->member])) continue;
-        vote_link_ask(n, l, &t->request);
-        const enum vote_message reply = vote_link_reply_to(&l->votes, t->request.id);
-        tally.accepted += reply == VOTE_ACCEPT;
-        tally.refused += reply == VOTE_REFUSE;
-        tally.may_retry |= reply == VOTE_REFUSE && l->votes.refused_ms == 0;
-    }
-    tally.accepted = n->commits.synced >= t->append ? tally.accepted + 1 : 0;
-    return tally;
+    atomic_store(&t->gate.is_closed, true);
+    t->others_ms = n->now_ms;
+    t->stage = TURN_DRAINING;
+    return drain(n);
 }
 
 /* A probe is repeated only under a new lock: the node may have stalled, and lost the old one. */
 static bool end_probe(struct node *n)
 {
-    struct turns *t = n->turns;
-    const struct tally tally = collect_votes(n);
-    const bool has_won = is_majority(n, tally.accepted);
-    if (has_won && voter_leads(n, t->request.id.ballot)) {
-        run_commands(n);
-        return false;
-    }
-    if (is_overdue(n, ADMISSION_TIMEOUTS))
-        refuse_waiters(n);
-    else if (!has_won && !tally.may_retry)
-        return false;
-    voter_note_failure(n);
-    return leave_lock(n);
+    const enum proposal_outcome outcome = proposer_step(n);
+    const bool is_late = is_overdue(n, ADMISSION_TIMEOUTS);
+    if (outcome == PROPOSAL_PENDING && !is_late) return false;
+    proposer_close(n);
+    if (outcome == PROPOSAL_CHOSEN && proposer_is_current(n)) return admit(n);
+    return is_late ? give_up(n, STRICT_NO_MAJORITY) : leave_lock(n);
 }
 
-static bool end_turn(struct node *n)
+/* Rule (5). */
+static bool take_lock(struct node *n)
 {
     struct turns *t = n->turns;
-    const bool is_late = is_overdue(n, VOTE_TIMEOUTS);
-    const struct tally tally = collect_votes(n);
-    const bool is_confirmed = !is_late && is_majority(n, tally.accepted);
-    const bool may_win = t->has_own_vote && is_majority(n, electorate_size(n) - tally.refused);
-    if (!is_confirmed && !is_late && may_win) return false;
+    const struct region_lock *lock = node_admission(n).lock;
+    if (!turn_has_begun(&lock->turns, t->lock_turn)) return false;
+    if (!electorate_is_enrolled(n) || !(has_waiters(n) || has_undecided_writes(n))) return leave_lock(n);
+    if (lock_is_bypassed(n)) return give_up(n, STRICT_BEHIND); /* it would displace the node that has the lock */
+    if (find_obstacle(n) != STRICT_ADMITTED) return give_up(n, STRICT_NO_MAJORITY);
+    if (!atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);
+    proposer_probe(n);
+    t->stage = TURN_PROBING;
+    return end_probe(n);
+}
+
+/* --- Proposing --- */
+
+static void report_outcome(struct node *n, bool is_confirmed)
+{
+    struct turns *t = n->turns;
+    REQUIRE(!is_confirmed || n->commits.proposed == 0); /* rule (1) */
     const uint64_t turn = atomic_load(&t->gate.turns.begun);
     if (!is_confirmed) atomic_store(&t->gate.failed, turn);
-    if (!is_confirmed) voter_note_failure(n);
     atomic_store(&t->gate.ended, turn);
     stats_add(n->stats, STAT_strict_turns, is_confirmed);
     t->deadline_ms = 0;
+}
+
+/* Rule (3). */
+static void abandon(struct node *n)
+{
+    struct turns *t = n->turns;
+    node_fail(n, commit_abort_proposal(n));
+    if (t->ids_repaid_ms < n->now_ms) t->ids_repaid_ms = n->now_ms;
+    t->ids_repaid_ms += timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);
+    stats_add(n->stats, STAT_strict_abandoned, 1);
+    t->stage = TURN_ABANDONING;
+}
+
+/* The acceptor's record is in the same append as the receipts. Writes that do not fit a record are never sent. */
+static void propose_commit(struct node *n)
+{
+    struct buffer encoded = { 0 };
+    struct writes writes = { 0 };
+    struct commit *c = commit_prepare_proposal(n, &encoded);
+    if (!c) return;
+    node_fail(n, buffer_end(&encoded));
+    const bool fits = !n->failed && writes_read(n, buffer_view(&encoded), &writes);
+    buffer_release(&encoded);
+    if (fits) proposer_propose(n, &writes);
+    writes_set(&writes, NULL);
+    if (!n->failed) commit_emit(n, c);
+    n->turns->stage = TURN_VOTING;
+    if (n->failed || (fits && n->commits.proposed > 0)) return;
+    if (fits) {
+        open_gate(n);
+        return;
+    }
+    report_outcome(n, false);
+    (void)leave_lock(n);
+    abandon(n);
+}
+
+static void end_commands(struct node *n)
+{
+    struct turns *t = n->turns;
+    const bool is_proposal = keyspace_is_proposing(n->keyspace), is_dirty = keyspace_is_dirty(n->keyspace);
+    if (is_proposal && is_dirty) {
+        propose_commit(n);
+        return;
+    }
+    t->append = is_proposal ? 0 : n->commits.appended + is_dirty;
+    if (is_proposal) open_gate(n);
+    t->stage = TURN_FLUSHING;
+}
+
+enum commit_demand turns_seal(struct node *n, enum commit_demand demand)
+{
+    struct turns *t = n->turns;
+    t->is_reassigning = demand != COMMIT_IF_NEEDED || n->fenced;
+    if (t->stage == TURN_RUNNING && atomic_load(&t->gate.turns.holders) == 0) end_commands(n);
+    if (t->stage == TURN_FLUSHING && n->commits.published < t->append && !early_release_publish(n))
+        staging_expedite(n, t->append);
+    if (t->stage == TURN_FLUSHING && n->commits.published >= t->append) {
+        proposer_propose(n, NULL);
+        t->stage = TURN_VOTING;
+    }
+    /* Peers' blocks wait, or one would always be on its way to the keyspace. */
+    const bool is_drained = t->stage == TURN_DRAINING && is_quiet(n) && !staging_has_requests(n) && !t->is_reassigning;
+    return is_drained || t->stage == TURN_ABANDONING ? COMMIT_PAUSED : demand;
+}
+
+static bool end_vote(struct node *n)
+{
+    struct turns *t = n->turns;
+    const bool is_late = is_overdue(n, VOTE_TIMEOUTS);
+    const enum proposal_outcome outcome = is_late ? PROPOSAL_REFUSED : proposer_step(n);
+    if (outcome == PROPOSAL_PENDING) return false;
+    if (outcome == PROPOSAL_CHOSEN && n->commits.proposed > 0) {
+        commit_confirm_proposal(n);
+        t->stage = TURN_PUBLISHING;
+        return false;
+    }
+    report_outcome(n, outcome == PROPOSAL_CHOSEN);
     if (is_late) refuse_waiters(n); /* they have queued all this time, and would wait as long again */
-    return leave_lock(n);
+    (void)leave_lock(n);
+    if (n->commits.proposed > 0)
+        abandon(n);
+    else
+        proposer_close(n);
+    return true;
+}
+
+void turns_conclude(struct node *n)
+{
+    struct turns *t = n->turns;
+    if (t->stage == TURN_PUBLISHING && n->commits.proposed == 0) {
+        publish_soon(n);
+        if (replicas_version(n->replicas, n->own)->known < n->own_seq) return;
+        report_outcome(n, true);
+        (void)leave_lock(n);
+    } else if (t->stage == TURN_ABANDONING && commits_finished(&n->commits) == n->commits.appended) {
+        divergence_abandon_replica(n);
+        t->stage = TURN_IDLE;
+    } else {
+        return;
+    }
+    proposer_close(n);
+    open_gate(n);
 }
 
 bool turns_step(struct node *n)
 {
     struct turns *t = n->turns;
+    if (!atomic_load(&t->gate.is_closed)) admit_others(n); /* they may have found it closed just before it opened */
+    if (t->stage <= TURN_LOCKING) proposer_hand_over(n);
     if (t->stage == TURN_IDLE) return request_lock(n);
+    if (t->stage == TURN_ABANDONING) return false;
     atomic_store(&node_admission(n).lock->was_used, true); /* the lock keeps watching the peers */
-    if (t->stage == TURN_LOCKING && take_lock(n)) return true;
-    if (t->stage != TURN_VOTING) return false;
-    return t->is_probe ? end_probe(n) : end_turn(n);
+    if (t->stage == TURN_LOCKING) return take_lock(n);
+    if (t->stage == TURN_PROBING) return end_probe(n);
+    if (t->stage == TURN_DRAINING) return drain(n);
+    if (t->stage == TURN_PUBLISHING && n->commits.proposed > 0) commit_hurry(n, true);
+    return t->stage == TURN_VOTING && end_vote(n);
 }
 
 bool turns_is_timed(const struct node *n)
 {
-    return n->turns->stage != TURN_IDLE || atomic_load(&n->turns->gate.turns.waiters) > 0;
+    if (n->turns->stage != TURN_IDLE || has_waiters(n)) return true;
+    return acceptor_state(n)->writes.bytes && find_obstacle(n) == STRICT_ADMITTED;
 }
 
-static void release(struct node *n)
+static const char *check(const struct node *n)
 {
-    frontier_release(&n->turns->request.before);
-    frontier_release(&n->turns->request.after);
+    const struct turns *t = n->turns;
+    const bool is_proposing = keyspace_is_proposing(n->keyspace);
+    const bool holds_lock = t->stage > TURN_LOCKING && t->stage != TURN_ABANDONING;
+    if (n->commits.proposed > 0 && t->stage != TURN_VOTING && t->stage != TURN_PUBLISHING)
+        return "turns.h (1): writes are proposed only during a vote";
+    if (is_proposing && !atomic_load(&t->gate.is_closed)) return "turns.h (2): the gate is closed during a proposal";
+    if (is_proposing && t->stage != TURN_RUNNING && keyspace_is_dirty(n->keyspace))
+        return "turns.h (2): nothing is written while a proposal is open";
+    if (t->stage == TURN_ABANDONING && !is_proposing) return "turns.h (3): nothing is written under an abandoned ID";
+    if (holds_lock && !lock_has_holders(n)) return "turns.h (4): a turn holds the lock";
+    if (t->stage == TURN_PROBING && t->deadline_ms == 0) return "turns.h (5), (7): a probe has a deadline";
+    return NULL;
 }
 
-const struct node_part turns_part = { .size = sizeof(struct turns), .release = release };
+const struct node_part turns_part = { .size = sizeof(struct turns), .check = check };

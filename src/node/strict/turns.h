@@ -2,19 +2,29 @@
 /* turns: runs this node's commands of the level `strict`, one batch at a time (docs/internals/STRICT.md). Private to
  * src/node; workers see node/strict_gate.h.
  *
- *  (1) A turn is confirmed once a majority of the electorate, including this node, has accepted it (voter.h).
- *  (2) The node holds the region lock from the start of a turn to its end, so that turns rarely compete.
- *  (3) If the lock lacks a member, or the node may have missed a turn, a probe goes first: a turn without commands. So
- *      a node that would lose the vote refuses its clients before their commands run.
- *  (4) The wait for enrolment, for a probe and for the votes is bounded, so that clients get an error within a second.
- */
+ *   idle -> locking -> [probing] -> draining -> running -> voting -+-> publishing -> idle
+ *                                                                  +-> abandoning -> idle
+ *
+ *  (1) A turn's writes are one commit, which is published, and its replies sent, only once it is chosen (proposer.h).
+ *  (2) From its first command until then, nothing else reads or writes the node's own entries.
+ *  (3) If it is not chosen in time, the node undoes the commit, and continues under a new replica ID. It does so only
+ *      a few times in a row, and refuses its clients otherwise.
+ *  (4) The node holds the region lock from the start of a turn to its end, so that turns rarely compete.
+ *  (5) If the lock lacks a member, or the node may have missed a turn, a probe goes first. So a node that would lose
+ *      the vote refuses its clients before their commands run.
+ *  (6) A node that has accepted writes, and does not learn their outcome, probes even without clients.
+ *  (7) The wait for enrolment, for a probe and for the votes is bounded, so that clients get an error within a second.
+ *
+ * A node that is alone, or votes with release 0.5.0, publishes its writes at once; rules (1) to (3) do not apply. */
 #ifndef QUIPU_NODE_STRICT_TURNS_H
 #define QUIPU_NODE_STRICT_TURNS_H
 
-#include "node/part.h"
+#include "node/commit.h"
 
-/* Call before the step's append begins. */
-void turns_seal(struct node *n);
+/* Ends a turn that is publishing or abandoning its writes. Call before the work that rule (2) holds back. */
+void turns_conclude(struct node *n);
+/* Call before the step's append begins, with the demand of that work. Returns the demand that applies. */
+enum commit_demand turns_seal(struct node *n, enum commit_demand demand);
 /* Call after lock_step. True: it has asked for the lock or left it, so call both again. */
 bool turns_step(struct node *n);
 /* Whether the node has to be stepped every barrier_period_ms. */

@@ -1,72 +1,189 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/strict/vote_link.h"
 
+#include "base/force.h"
 #include "node/context.h"
 
-#define BALLOT_MAX (UINT64_MAX / 2) /* so that ballots cannot overflow */
+#define NUMBER_MAX (UINT64_MAX / 2) /* so that numbers cannot overflow */
+#define PART_BYTES (32u << 10)
+#define PART_BYTES_TINY 64u /* when forced */
 
-static struct buffer begin_message(enum vote_message kind, struct vote_id id, uint64_t other_ballot)
+bool vote_link_takes_part(const struct peer_link *l, uint64_t electorate)
+{
+    return l->options & OPTION_STRICT && (l->options & OPTION_PAXOS || !vote_is_paxos(electorate));
+}
+
+static bool has_state(enum vote_message kind)
+{
+    return kind == VOTE_REFUSE || kind == VOTE_UNENROLLED || kind == VOTE_PROMISE;
+}
+
+static bool is_request(enum vote_message kind)
+{
+    return kind == VOTE_REQUEST || kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
+}
+
+/* --- Sending --- */
+
+static struct buffer begin_message(enum vote_message kind, struct vote_id id, uint64_t other_number)
 {
     struct buffer body = { 0 };
     buffer_u8(&body, (uint8_t)kind);
     buffer_u64(&body, id.electorate);
-    buffer_u64(&body, id.ballot);
-    buffer_u64(&body, other_ballot);
+    buffer_u64(&body, id.number);
+    buffer_u64(&body, other_number);
     return body;
+}
+
+/* The message itself carries the last part. */
+static void send_part(struct node *n, struct peer_link *l, struct vote_transfer *t)
+{
+    const struct bytes rest = bytes_after(writes_view(&t->writes), t->sent);
+    const size_t len = lesser(rest.len, FORCE(FRAME_SMALL) ? PART_BYTES_TINY : PART_BYTES);
+    struct buffer part = { 0 }, *body = len < rest.len ? &part : &t->head;
+    if (body == &part) buffer_u8(body, VOTE_PART);
+    buffer_u32(body, (uint32_t)t->sent);
+    buffer_bytes(body, bytes_of(rest.ptr, len));
+    node_send_body(n, l, FRAME_VOTE, body);
+    t->sent += len;
+    if (body != &part) vote_transfer_release(t);
+}
+
+void vote_link_pump(struct node *n, struct peer_link *l)
+{
+    struct vote_transfer *request = &l->votes.transfers[TRANSFER_REQUEST], *reply = &l->votes.transfers[TRANSFER_REPLY];
+    while (l->stage == LINK_ESTABLISHED && l->outstanding < LINK_WINDOW_BYTES && !n->failed) {
+        struct vote_transfer *t = request->sent == 0 && reply->writes.bytes ? reply : request; /* one at a time */
+        if (!t->writes.bytes || !receipt_sync_send_log(n, l, t->writes.header.incarnation_id)) return;
+        send_part(n, l, t);
+    }
+}
+
+/* Takes over `head`. */
+static void send_message(struct node *n, struct peer_link *l, struct vote_transfer *t, struct buffer *head,
+                         const struct writes *writes)
+{
+    vote_transfer_release(t);
+    if (!writes || !writes->bytes) {
+        node_send_body(n, l, FRAME_VOTE, head);
+        return;
+    }
+    t->head = *head;
+    writes_set(&t->writes, writes);
+    vote_link_pump(n, l);
 }
 
 void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_request *request)
 {
     struct vote_link *link = &l->votes;
-    const bool is_asked = link->asked.electorate == request->id.electorate && link->asked.ballot == request->id.ballot;
-    if (is_asked || !(l->options & OPTION_STRICT) || !node_may_answer(l)) return;
+    const bool is_asked = link->asked.electorate == request->id.electorate && link->asked.number == request->id.number;
+    if (is_asked || !vote_link_takes_part(l, request->id.electorate) || !node_may_answer(l)) return;
     link->asked = request->id;
     link->reply = VOTE_NONE;
-    struct buffer body = begin_message(VOTE_REQUEST, request->id, request->follows);
-    frontier_write(n, &request->before, &body);
-    frontier_write(n, &request->after, &body);
-    node_send_body(n, l, FRAME_VOTE, &body);
-    if (n->own >= request->after.count) return;
-    link->awaited_seq = request->after.positions[n->own].known;
+    writes_set(&link->peer.writes, NULL);
+    struct buffer head = begin_message(request->kind, request->id, request->follows);
+    if (request->kind == VOTE_REQUEST) frontier_write(n, &request->before, &head);
+    if (request->kind != VOTE_PREPARE) frontier_write(n, &request->floor, &head);
+    send_message(n, l, &link->transfers[TRANSFER_REQUEST], &head,
+                 request->kind == VOTE_PROPOSE ? &request->writes : NULL);
+    if (n->own >= request->floor.count) return;
+    link->awaited_seq = request->floor.positions[n->own].known;
     n->wake.pump_ms = 0;
 }
 
-void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message reply, uint64_t promised,
-                     const struct frontier *floor)
+void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message reply)
 {
-    struct buffer body = begin_message(reply, l->votes.request.id, promised);
-    if (reply != VOTE_ACCEPT) frontier_write(n, floor, &body);
+    const struct acceptor_state *state = acceptor_state(n);
+    const struct vote_id id = l->votes.request.id;
+    const bool has_value = has_state(reply) && vote_is_paxos(id.electorate);
+    const bool has_writes = has_value && (reply == VOTE_PROMISE || id.number == NUMBER_QUERY);
+    struct buffer head = begin_message(reply, id, state->promised);
+    if (has_state(reply)) frontier_write(n, &state->floor, &head);
+    if (has_value) buffer_u64(&head, state->accepted);
+    send_message(n, l, &l->votes.transfers[TRANSFER_REPLY], &head, has_writes ? &state->writes : NULL);
+}
+
+void vote_link_hand_over(struct node *n, struct peer_link *l, struct vote_id chosen)
+{
+    struct buffer body = begin_message(VOTE_HANDOVER, chosen, chosen.number);
     node_send_body(n, l, FRAME_VOTE, &body);
 }
 
-enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, uint64_t *ret_ballot)
+/* --- Receiving --- */
+
+/* A part at offset 0 ends any earlier transfer. */
+static bool read_part(struct node *n, struct vote_link *link, struct reader *r)
+{
+    const uint32_t offset = reader_u32(r);
+    if (offset == 0) buffer_clear(&link->parts);
+    if (r->failed || offset != link->parts.len || offset + reader_left(r) > WRITES_BYTES_MAX) return false;
+    buffer_bytes(&link->parts, reader_bytes(r, reader_left(r)));
+    node_fail(n, buffer_end(&link->parts));
+    return !n->failed;
+}
+
+static bool read_writes(struct node *n, struct vote_link *link, struct reader *r, struct writes *writes)
+{
+    writes_set(writes, NULL);
+    if (reader_left(r) == 0) return true;
+    const bool is_valid = read_part(n, link, r) && writes_read(n, buffer_view(&link->parts), writes);
+    buffer_release(&link->parts);
+    return is_valid;
+}
+
+static bool read_request(struct node *n, struct vote_link *link, struct reader *r, struct vote_request header)
+{
+    struct vote_request *request = &link->request;
+    if (header.kind != VOTE_REQUEST && (!vote_is_paxos(header.id.electorate) || header.id.number < TURNS_PER_BALLOT))
+        return false;
+    request->kind = header.kind;
+    request->id = header.id;
+    request->follows = header.follows;
+    writes_set(&request->writes, NULL);
+    link->received_ms = n->now_ms;
+    link->verdict = VOTE_NONE;
+    link->was_told_unenrolled = false;
+    if (header.kind == VOTE_PREPARE) return true;
+    if (header.kind == VOTE_REQUEST && !frontier_read(n, r, &request->before)) return false;
+    return frontier_read(n, r, &request->floor) &&
+           (header.kind == VOTE_REQUEST || read_writes(n, link, r, &request->writes));
+}
+
+static bool read_state(struct node *n, struct vote_link *link, struct reader *r, struct vote_id id, uint64_t promised)
+{
+    struct acceptor_state *peer = &link->peer;
+    if (link->lacking_ms == 0) link->lacking_ms = n->now_ms;
+    if (!frontier_read(n, r, &peer->floor)) return false;
+    peer->promised = promised;
+    peer->accepted = vote_is_paxos(id.electorate) ? reader_u64(r) : 0;
+    return peer->accepted <= promised && read_writes(n, link, r, &peer->writes);
+}
+
+enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, struct vote_id *ret_id)
 {
     struct vote_link *link = &l->votes;
     struct vote_id id;
     struct reader r = reader_of(body);
     const enum vote_message kind = reader_u8(&r);
+    if (kind == VOTE_PART) {
+        link->part_ms = n->now_ms;
+        if (!read_part(n, link, &r)) link_broken(n, l, "malformed vote message");
+        return VOTE_NONE;
+    }
     id.electorate = reader_u64(&r);
-    id.ballot = reader_u64(&r);
-    const uint64_t other_ballot = reader_u64(&r);
-    bool is_valid = kind >= VOTE_REQUEST && kind <= VOTE_UNENROLLED && (id.ballot | other_ballot) <= BALLOT_MAX;
-    if (is_valid && kind == VOTE_REQUEST)
-        is_valid = frontier_read(n, &r, &link->request.before) && frontier_read(n, &r, &link->request.after);
-    else if (is_valid && kind != VOTE_ACCEPT)
-        is_valid = frontier_read(n, &r, &link->floor);
+    id.number = reader_u64(&r);
+    const uint64_t other_number = reader_u64(&r);
+    bool is_valid = kind >= VOTE_REQUEST && kind < VOTE_PART && (id.number | other_number) <= NUMBER_MAX;
+    if (is_valid && is_request(kind))
+        is_valid = read_request(n, link, &r, (struct vote_request){ .kind = kind, .id = id, .follows = other_number });
+    else if (is_valid && has_state(kind))
+        is_valid = read_state(n, link, &r, id, other_number);
     if (!is_valid || reader_end(&r) != ERR_OK) {
         link_broken(n, l, "malformed vote message");
         return VOTE_NONE;
     }
-    if (kind == VOTE_REQUEST) {
-        link->request.id = id;
-        link->request.follows = other_ballot;
-        link->received_ms = n->now_ms;
-        link->verdict = VOTE_NONE;
-        link->was_told_unenrolled = false;
-    } else if (id.electorate == link->asked.electorate && id.ballot == link->asked.ballot) {
-        link->reply = kind;
-    }
-    if (kind >= VOTE_REFUSE && link->refused_ms == 0) link->refused_ms = n->now_ms;
-    *ret_ballot = kind == VOTE_REQUEST ? id.ballot : other_ballot;
+    const bool is_reply = kind == VOTE_ACCEPT || has_state(kind);
+    if (is_reply && id.electorate == link->asked.electorate && id.number == link->asked.number) link->reply = kind;
+    *ret_id = (struct vote_id){ id.electorate, is_reply ? other_number : id.number };
     return kind;
 }

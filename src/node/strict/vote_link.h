@@ -1,33 +1,64 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* vote_link: the messages of the level `strict` on one link (FRAME_VOTE). Private to src/node.
  *
- * Each direction has one open request, which a later one replaces. */
+ *  (1) Each direction has one open request, which a later one replaces.
+ *  (2) Writes follow their receipts, and are sent in parts as the link has room. */
 #ifndef QUIPU_NODE_STRICT_VOTE_LINK_H
 #define QUIPU_NODE_STRICT_VOTE_LINK_H
 
-#include "node/strict/frontier.h"
+#include "node/strict/acceptor.h"
 
-#define BALLOT_QUERY 0u /* the request asks only for the voter's floor */
+#define NUMBER_QUERY 0u /* the request asks only for the acceptor's state */
 
 enum vote_message {
-    VOTE_NONE, /* not sent */
-    VOTE_REQUEST,
-    VOTE_ACCEPT,
-    VOTE_REFUSE,     /* with the voter's floor; also the reply to a query */
-    VOTE_UNENROLLED, /* the same, from a voter that has never enrolled. VOTE_REFUSE follows once it has */
+    VOTE_NONE,       /* not sent */
+    VOTE_REQUEST,    /* a query, or a turn whose writes are published already (voter.h) */
+    VOTE_ACCEPT,     /* phase 2b */
+    VOTE_REFUSE,     /* with the acceptor's state; also the reply to a query */
+    VOTE_UNENROLLED, /* the same, from a node that has never enrolled. VOTE_REFUSE follows once it has */
+    VOTE_PROMISE,    /* phase 1b, with the acceptor's state */
+    VOTE_PREPARE,    /* phase 1a */
+    VOTE_PROPOSE,    /* phase 2a */
+    VOTE_HANDOVER,   /* the number was chosen, and the receiver may use the next (proposer.h) */
+    VOTE_PART,       /* the start of the writes of a later message */
 };
 
 /* Identifies a request and its reply. */
 struct vote_id {
     uint64_t electorate; /* electorate_id; 0: there is no request */
-    uint64_t ballot;
+    uint64_t number;
 };
 
+/* Whether that electorate runs Paxos. The others include a member on release 0.5.0, and use only VOTE_REQUEST. */
+static inline bool vote_is_paxos(uint64_t electorate)
+{
+    return electorate != 0 && electorate % 2 == 0;
+}
+
 struct vote_request {
+    enum vote_message kind;
     struct vote_id id;
-    uint64_t follows;              /* the highest ballot for which its sender had had a request */
-    struct frontier before, after; /* the turn saw at least the first, and saw and wrote at most the second */
+    uint64_t follows;       /* the highest number for which its sender had had a request */
+    struct frontier before; /* of VOTE_REQUEST: the turn saw at least this */
+    struct frontier floor;
+    struct writes writes;
 };
+
+static inline void vote_request_release(struct vote_request *request)
+{
+    frontier_release(&request->before);
+    frontier_release(&request->floor);
+    writes_set(&request->writes, NULL);
+}
+
+/* A message that waits until its writes have been sent. */
+struct vote_transfer {
+    struct buffer head;
+    struct writes writes; /* none: no message waits */
+    size_t sent;
+};
+
+enum { TRANSFER_REQUEST, TRANSFER_REPLY, TRANSFERS };
 
 struct vote_link {
     /* The peer's request. */
@@ -41,32 +72,50 @@ struct vote_link {
     struct vote_id asked;
     uint64_t awaited_seq; /* own entries up to here are sent without a batching delay */
     enum vote_message reply;
-    struct frontier floor; /* the peer's, from its latest refusal */
-    uint64_t refused_ms;
+    struct acceptor_state peer; /* from its latest reply that had it */
+    uint64_t lacking_ms;        /* since when this node lacks some of that floor; 0: it does not */
+
+    struct vote_transfer transfers[TRANSFERS];
+    struct buffer parts; /* received */
+    uint64_t part_ms;    /* when the latest of them arrived */
 
     uint64_t fetch_at_ms; /* no request for missing entries before this */
     bool has_turn_seen;   /* the link existed during one of this node's turns, or carried a request for a vote */
 };
 
+static inline void vote_transfer_release(struct vote_transfer *t)
+{
+    buffer_release(&t->head);
+    writes_set(&t->writes, NULL);
+    t->sent = 0;
+}
+
 static inline void vote_link_release(struct vote_link *link)
 {
-    frontier_release(&link->request.before);
-    frontier_release(&link->request.after);
-    frontier_release(&link->floor);
+    vote_request_release(&link->request);
+    acceptor_state_release(&link->peer);
+    for (uint32_t i = 0; i < TRANSFERS; i++) vote_transfer_release(&link->transfers[i]);
+    buffer_release(&link->parts);
 }
 
 /* Sends the request, unless the peer has it or takes no part. */
 void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_request *request);
-void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message reply, uint64_t promised,
-                     const struct frontier *floor);
-/* Stores the message in the link. Returns its kind, and in *ret_ballot the highest ballot that it reveals. VOTE_NONE:
- * it was malformed, and the link is closed. */
-enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, uint64_t *ret_ballot);
+/* Answers the peer's request, with this node's acceptor_state. */
+void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message reply);
+void vote_link_hand_over(struct node *n, struct peer_link *l, struct vote_id chosen);
+/* Rule (2). */
+void vote_link_pump(struct node *n, struct peer_link *l);
+/* Stores the message in the link. Returns its kind, and in *ret_id its electorate and the highest number that it
+ * reveals. VOTE_NONE: it was a part, or it was malformed and the link is closed. */
+enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, struct vote_id *ret_id);
+
+/* Whether the peer can vote in that electorate. */
+bool vote_link_takes_part(const struct peer_link *l, uint64_t electorate);
 
 /* The peer's reply to that request, or VOTE_NONE. */
 static inline enum vote_message vote_link_reply_to(const struct vote_link *link, struct vote_id id)
 {
-    return link->asked.electorate == id.electorate && link->asked.ballot == id.ballot ? link->reply : VOTE_NONE;
+    return link->asked.electorate == id.electorate && link->asked.number == id.number ? link->reply : VOTE_NONE;
 }
 
 #endif

@@ -2,114 +2,110 @@
 #include "node/strict/voter.h"
 
 #include "node/context.h"
-#include "node/staging.h"
 #include "node/strict/electorate.h"
 
 #define REQUEST_TIMEOUTS 8u /* by then its sender has given up */
 
 struct voter {
-    struct frontier floor;
-    uint64_t promised;       /* rule (4): a ballot, ... */
-    uint64_t promised_to;    /* ... the incarnation that used it, ... */
-    uint64_t promised_ms;    /* ... and when */
-    uint64_t accepted;       /* the ballot of the last turn that it accepted */
-    uint64_t heard, highest; /* ballots: of the peers' requests; also of own ones and those that refusals reveal */
-    bool has_work;           /* a link has an open request, or a floor that this node lacks */
+    uint64_t voted_for, voted_ms; /* the incarnation that got the latest vote, and when */
+    uint64_t heard, highest;      /* numbers: of the peers' requests; also of own ones and those that replies reveal */
+    bool has_work;                /* a link has an open request, or a floor that this node lacks */
     bool is_urgent, is_timed;
 };
 
-void voter_reset_floor(struct node *n)
-{
-    frontier_capture(n, &n->voter->floor);
-    n->voter->promised_to = n->voter->accepted = 0;
-}
-
-void voter_receive(struct node *n, struct peer_link *l, struct bytes body)
+enum vote_message voter_receive(struct node *n, struct peer_link *l, struct bytes body, struct vote_id *ret_id)
 {
     struct voter *v = n->voter;
-    uint64_t ballot;
-    const enum vote_message kind = vote_link_receive(n, l, body, &ballot);
+    const enum vote_message kind = vote_link_receive(n, l, body, ret_id);
     const struct coordination *peer = &n->members.members[l->member].coordination;
-    if (kind == VOTE_NONE || peer->is_foreign) return;
-    if (ballot > v->highest) v->highest = ballot;
+    if (kind == VOTE_NONE || peer->is_foreign) return VOTE_NONE;
+    const uint64_t number = ret_id->number;
+    const bool asks_for_vote =
+        number != NUMBER_QUERY && (kind == VOTE_REQUEST || kind == VOTE_PREPARE || kind == VOTE_PROPOSE);
+    if (number > v->highest) v->highest = number;
     /* The lock does not wait for a silent peer, so this node could still compete with it. */
-    if (kind == VOTE_REQUEST && ballot > v->heard && !peer->is_silent) v->heard = ballot;
-    if (kind == VOTE_REQUEST && ballot != BALLOT_QUERY) l->votes.has_turn_seen = true;
+    if (asks_for_vote && number > v->heard && !peer->is_silent) v->heard = number;
+    l->votes.has_turn_seen |= asks_for_vote;
     v->has_work |= kind != VOTE_ACCEPT;
+    return kind;
 }
 
 /* --- Deciding --- */
 
-static void promise(struct node *n, uint64_t ballot, uint64_t incarnation_id)
-{
-    n->voter->promised = ballot;
-    n->voter->promised_to = incarnation_id;
-    n->voter->promised_ms = n->now_ms;
-}
-
-/* The append after which a restart finds all that the node holds now, and its member list. */
-static uint64_t persist(struct node *n)
-{
-    checkpoint_save(n);
-    const bool is_staged = staging_is_requested(n, RECORD_VECTOR) || staging_is_requested(n, RECORD_MEMBERS);
-    const uint64_t append = n->commits.appended + is_staged;
-    if (append > n->commits.synced) staging_expedite(n, append);
-    return append;
-}
-
-/* Rule (1). A node has always seen its own writes. A turn that is asked for again may have raised the floor to them. */
+/* Rule (3). A node has always seen its own writes. A turn that is asked for again may have raised the floor to them. */
 static bool has_seen_floor(const struct node *n, const struct vote_request *request, uint32_t sender)
 {
-    return frontier_includes(n, &request->before, &n->voter->floor, sender) &&
-           frontier_includes(n, &request->after, &n->voter->floor, REPLICA_NONE);
+    const struct acceptor_state *state = acceptor_state(n);
+    return !state->writes.bytes && frontier_includes(n, &request->before, &state->floor, sender) &&
+           frontier_includes(n, &request->floor, &state->floor, REPLICA_NONE);
 }
 
-static void accept(struct node *n, const struct vote_request *request, uint64_t incarnation_id)
+static bool is_refused(const struct node *n, const struct vote_request *request, uint64_t incarnation_id,
+                       uint32_t replica)
 {
-    frontier_raise(n, &n->voter->floor, &request->after);
-    promise(n, request->id.ballot, incarnation_id);
-    n->voter->accepted = request->id.ballot;
+    const uint64_t number = request->id.number, promised = acceptor_state(n)->promised;
+    if (request->kind == VOTE_PREPARE) return number <= promised;
+    if (request->kind == VOTE_PROPOSE) return number < promised;
+    return number < promised + (incarnation_id != n->voter->voted_for) || !has_seen_floor(n, request, replica);
+}
+
+static enum vote_message vote(struct node *n, const struct vote_request *request, uint64_t incarnation_id)
+{
+    REQUIRE(request->id.electorate != 0); /* rule (1) */
+    n->voter->voted_for = incarnation_id;
+    n->voter->voted_ms = n->now_ms;
+    if (request->kind == VOTE_PREPARE) {
+        acceptor_promise(n, request->id.number);
+        return VOTE_PROMISE;
+    }
+    acceptor_accept(n, request->id.number, &request->floor, &request->writes);
+    return VOTE_ACCEPT;
+}
+
+/* Rule (2). */
+static bool would_displace(const struct node *n, const struct peer_link *l)
+{
+    const struct voter *v = n->voter;
+    const struct vote_request *request = &l->votes.request;
+    const bool is_contested = v->voted_for != 0 && n->now_ms - v->voted_ms < n->config.barrier_timeout_ms / 2;
+    return request->kind != VOTE_PROPOSE && is_contested && l->incarnation_id != v->voted_for &&
+           request->follows < acceptor_state(n)->promised;
 }
 
 /* VOTE_NONE: the request has to wait. */
 static enum vote_message decide(struct node *n, struct peer_link *l)
 {
-    const struct voter *v = n->voter;
     const struct vote_request *request = &l->votes.request;
-    if (request->id.ballot == BALLOT_QUERY) {
+    if (request->id.number == NUMBER_QUERY) {
         if (electorate_was_ever_enrolled(n)) return VOTE_REFUSE;
         return l->votes.was_told_unenrolled ? VOTE_NONE : VOTE_UNENROLLED;
     }
     if (!electorate_is_enrolled(n)) return VOTE_NONE;
-    const bool is_same_sender = l->incarnation_id == v->promised_to;
-    if (request->id.ballot < v->promised + !is_same_sender) return VOTE_REFUSE;
-    if (!has_seen_floor(n, request, link_replica(n, l))) return VOTE_REFUSE;
-    const bool is_contested = n->now_ms - v->promised_ms < n->config.barrier_timeout_ms / 2;
-    if (is_contested && !is_same_sender && request->follows < v->promised) return VOTE_NONE;
-    if (!frontier_is_held(n, &request->after)) {
-        frontier_fetch(n, &request->after, l, l->votes.received_ms);
+    if (is_refused(n, request, l->incarnation_id, link_replica(n, l))) return VOTE_REFUSE;
+    if (acceptor_is_reserved(n) || would_displace(n, l)) return VOTE_NONE;
+    if (request->writes.bytes && n->journal_full) return VOTE_NONE; /* their receipts would not be journaled */
+    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {
+        frontier_fetch(n, &request->floor, l, l->votes.received_ms);
         return VOTE_NONE;
     }
-    accept(n, request, l->incarnation_id);
-    return VOTE_ACCEPT;
+    return vote(n, request, l->incarnation_id);
 }
 
 /* Returns whether the request stays open. */
 static bool answer(struct node *n, struct peer_link *l)
 {
-    struct voter *v = n->voter;
     struct vote_link *link = &l->votes;
-    const bool is_query = link->request.id.ballot == BALLOT_QUERY;
+    const bool is_query = link->request.id.number == NUMBER_QUERY;
     if (!is_query && n->now_ms - link->received_ms >= REQUEST_TIMEOUTS * n->config.barrier_timeout_ms) return false;
-    v->is_timed |= !is_query;
+    n->voter->is_timed |= !is_query;
     if (link->request.id.electorate != electorate_id(n)) return true;
     if (link->verdict == VOTE_NONE) {
         link->verdict = decide(n, l);
         if (link->verdict == VOTE_NONE) return true;
-        link->verdict_append = is_query || link->verdict == VOTE_ACCEPT ? persist(n) : 0;
+        link->verdict_append = is_query || link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;
     }
     if (n->commits.synced < link->verdict_append || !node_may_answer(l)) return true;
-    vote_link_reply(n, l, link->verdict, v->promised, &v->floor);
+    vote_link_reply(n, l, link->verdict);
     link->was_told_unenrolled = link->verdict == VOTE_UNENROLLED;
     link->verdict = VOTE_NONE;
     return link->was_told_unenrolled;
@@ -119,8 +115,8 @@ static bool answer(struct node *n, struct peer_link *l)
 static bool absorb(struct node *n, struct peer_link *l, bool is_urgent)
 {
     struct vote_link *link = &l->votes;
-    if (frontier_is_held(n, &link->floor)) return false;
-    if (is_urgent) frontier_fetch(n, &link->floor, l, link->refused_ms);
+    if (frontier_is_held(n, &link->peer.floor)) return false;
+    if (is_urgent) frontier_fetch(n, &link->peer.floor, l, link->lacking_ms);
     return true;
 }
 
@@ -128,14 +124,18 @@ void voter_step(struct node *n)
 {
     struct voter *v = n->voter;
     const bool is_urgent = v->is_urgent || v->is_timed;
-    electorate_enrol(n, &v->floor, is_urgent);
+    acceptor_step(n);
+    electorate_enrol(n, is_urgent);
     if (!v->has_work) return;
     v->has_work = v->is_timed = false;
     FOR_EACH_PEER (n, l) {
         struct vote_link *link = &l->votes;
-        if (link->request.id.electorate != 0 && !answer(n, l)) link->request.id.electorate = 0;
-        if (link->refused_ms > 0 && !absorb(n, l, is_urgent)) link->refused_ms = 0;
-        v->has_work |= link->request.id.electorate != 0 || link->refused_ms > 0;
+        if (link->request.id.electorate != 0 && !answer(n, l)) {
+            link->request.id.electorate = 0;
+            writes_set(&link->request.writes, NULL);
+        }
+        if (link->lacking_ms > 0 && !absorb(n, l, is_urgent)) link->lacking_ms = 0;
+        v->has_work |= link->request.id.electorate != 0 || link->lacking_ms > 0;
     }
 }
 
@@ -149,48 +149,40 @@ void voter_set_urgent(struct node *n, bool is_urgent)
     n->voter->is_urgent = is_urgent;
 }
 
-/* --- This node's turns --- */
+/* --- This node's requests --- */
 
-bool voter_is_current(const struct node *n)
+uint64_t voter_highest(const struct node *n)
 {
-    FOR_EACH_PEER (n, l) {
-        if (!l->votes.has_turn_seen && !n->members.members[l->member].coordination.is_foreign) return false;
-    }
-    return n->voter->accepted > 0 && n->voter->accepted == n->voter->highest;
+    const uint64_t promised = acceptor_state(n)->promised;
+    return promised > n->voter->highest ? promised : n->voter->highest;
 }
 
-void voter_open(struct node *n, struct vote_request *request)
+uint64_t voter_voted_ms(const struct node *n)
+{
+    return n->voter->voted_ms;
+}
+
+bool voter_may_have_missed_turn(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (!l->votes.has_turn_seen && !n->members.members[l->member].coordination.is_foreign) return true;
+    }
+    return false;
+}
+
+void voter_open(struct node *n, struct vote_request *request, uint64_t number)
 {
     struct voter *v = n->voter;
+    REQUIRE(electorate_is_enrolled(n)); /* rule (1) */
+    request->id = (struct vote_id){ electorate_id(n), number };
     request->follows = v->heard;
-    request->id.ballot = ++v->highest;
-    promise(n, request->id.ballot, n->incarnation_id);
-    frontier_capture(n, &request->before);
+    if (number > v->highest) v->highest = number;
     FOR_EACH_PEER (n, l) l->votes.has_turn_seen = true;
 }
 
-bool voter_leads(const struct node *n, uint64_t ballot)
+bool voter_vote_own(struct node *n, const struct vote_request *request)
 {
-    return n->voter->highest == ballot && n->voter->promised_to == n->incarnation_id;
+    return !is_refused(n, request, n->incarnation_id, n->own) && vote(n, request, n->incarnation_id) != VOTE_NONE;
 }
 
-bool voter_accept_own(struct node *n, const struct vote_request *request, uint64_t *ret_append)
-{
-    const struct voter *v = n->voter;
-    if (v->promised_to == 0 || v->promised != request->id.ballot || !has_seen_floor(n, request, n->own)) return false;
-    accept(n, request, n->incarnation_id);
-    *ret_append = persist(n);
-    return true;
-}
-
-void voter_note_failure(struct node *n)
-{
-    n->voter->accepted = 0;
-}
-
-static void release(struct node *n)
-{
-    frontier_release(&n->voter->floor);
-}
-
-const struct node_part voter_part = { .size = sizeof(struct voter), .release = release };
+const struct node_part voter_part = { .size = sizeof(struct voter) };

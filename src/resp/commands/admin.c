@@ -67,7 +67,10 @@ static void put_result(struct resp_session *s)
 
 void quipu_forget(struct resp_session *s, const struct request *q)
 {
-    session_block(s, command_admin_request(&s->context, ADMIN_FORGET, request_arg(q, 1)), put_result);
+    if (s->context.is_atomic && command_is_proposing(&s->context)) /* it would wait for the transaction's commit */
+        reply_error(&s->reply, "ERR QUIPU.FORGET is not allowed inside a strict transaction");
+    else
+        session_block(s, command_admin_request(&s->context, ADMIN_FORGET, request_arg(q, 1)), put_result);
 }
 
 void quipu_leave(struct resp_session *s, const struct request *q)

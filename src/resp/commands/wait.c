@@ -26,6 +26,8 @@ void ack_wait(struct resp_session *s, struct ack_wanted *wanted, resp_finish *fi
 {
     if (wanted->commit != ACK_ALL) wanted->commit = s->last_commit;
     wanted->first = s->first_commit;
+    /* A strict transaction is committed only after its end. */
+    if (s->context.is_atomic && command_is_proposing(&s->context)) wanted->timeout_ms = 1;
     session_block(s, command_await_replicas(&s->context, *wanted), finish);
 }
 

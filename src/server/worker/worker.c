@@ -160,9 +160,9 @@ static void on_sweep(uv_timer_t *timer)
     if (w->connections.count == 0 && !w->locks.is_user && w->finish_deadline_ms == 0) (void)uv_timer_stop(timer);
 }
 
-static void on_dispatch(uv_timer_t *timer)
+static void dispatch(void *context)
 {
-    struct worker *w = timer->data;
+    struct worker *w = context;
     keyspace_tick_clock(w->server->keyspace, clock_wall_us(), clock_us());
     big_reader_lock_shared(w->server->big_reader_lock, w->options.number);
     key_locks_take(&w->connections.options.service, LOCKS_ALL); /* never report half a transaction */
@@ -174,6 +174,13 @@ static void on_dispatch(uv_timer_t *timer)
     dispatcher_wake(w->events);
 }
 
+/* Values are read at delivery, so they must not be those of an undecided strict turn. */
+static void on_dispatch(uv_timer_t *timer)
+{
+    struct worker *w = timer->data;
+    wait_queue_run_in_gate(&w->waits, dispatch, w);
+}
+
 /* Schedules the dispatchers. No change is missed: this thread sets `listens` and then reads the feed, while others
  * append to the feed and then read `listens`. */
 static void arm_dispatchers(struct worker *w)
@@ -182,7 +189,7 @@ static void arm_dispatchers(struct worker *w)
     const uint64_t values_ms = dispatcher_due_ms(w->values), events_ms = dispatcher_due_ms(w->events);
     const uint64_t due_ms = values_ms < events_ms ? values_ms : events_ms;
     const bool is_armed = uv_is_active((uv_handle_t *)&w->dispatch_timer);
-    if (due_ms == DISPATCHER_NEVER || (is_armed && due_ms == w->dispatch_ms)) return;
+    if (due_ms == DISPATCHER_NEVER || w->waits.deferred || (is_armed && due_ms == w->dispatch_ms)) return;
     const uint64_t now_ms = clock_ms();
     w->dispatch_ms = due_ms;
     REQUIRE(uv_timer_start(&w->dispatch_timer, on_dispatch, due_ms > now_ms ? due_ms - now_ms : 0, 0) == 0);

@@ -155,6 +155,7 @@ static void world_release(struct world *w)
     wait_queue_close(&w->waits);
     assert_int_equal(w->lock.turns.holders + w->lock.turns.waiters, 0);
     assert_int_equal(w->strict.turns.holders + w->strict.turns.waiters, 0);
+    assert_int_equal(w->strict.others.holders + w->strict.others.waiters, 0);
     assert_int_equal(w->claims.count, 0);
     shard_table_free(w->f.service.shard_table);
     buffer_release(&w->in);
@@ -257,6 +258,35 @@ static void grant_lock(struct world *w)
 static void strict(struct world *w)
 {
     w->f.service.consistency = CONSISTENCY_STRICT;
+}
+
+static void undecided(struct world *w)
+{
+    w->strict.is_closed = true;
+}
+
+static void exact_undecided(struct world *w)
+{
+    exact(w);
+    undecided(w);
+}
+
+/* The worker keeps the lock while its client waits at the strict gate. */
+static void grant_lock_in_turn(struct world *w)
+{
+    w->lock.valid_until_ms = UINT64_MAX;
+    assert_int_equal(turn_begin(&w->lock.turns), 1);
+    resume(w);
+    assert_int_equal(w->lock.turns.holders, 1);
+}
+
+/* The next strict turn has closed the gate again already. */
+static void admit_others(struct world *w)
+{
+    assert_int_equal(turn_begin(&w->strict.others), 1);
+    resume(w);
+    assert_int_equal(w->strict.others.holders, 0);
+    assert_int_equal(w->lock.turns.holders, 0);
 }
 
 static void begin_turn(struct world *w)
@@ -411,6 +441,12 @@ static const struct row rows[] = {
     { "strict refused", strict, { WRITES, &reading }, { refuse_turn }, .error = { "-NOREPLICAS", "HTTP/1.1 503" } },
     { "strict fails", strict, { WRITES, &reading }, { begin_turn }, fail_turn, { "-UNCONFIRMED", "HTTP/1.1 424" } },
     { "strict spares", strict, .requests = { &ping } },
+    { "undecided turn", undecided, { WRITES, &reading, &pipeline }, .before = { admit_others } },
+    { "undecided turn after lock",
+      exact_undecided,
+      { WRITES, &reading },
+      .before = { grant_lock_in_turn, admit_others } },
+    { "undecided turn spares", undecided, .requests = { &ping } },
     { "key claim", claimed, { WRITES, &reading }, .before = { release_claim } },
     { "key claim spares", claimed, .requests = { &ping } },
     { "acknowledgement", slow_node, { &replicated }, .after = acknowledge },
@@ -550,6 +586,32 @@ static void test_an_unconfirmed_turn_replaces_only_the_replies_of_its_commands(v
     world_release(&w);
 }
 
+static void test_a_command_in_slices_stops_after_a_failed_turn(void **state)
+{
+    (void)state;
+    static struct world w;
+    world_init(&w);
+    for (uint32_t i = 0; i < 20000; i++) {
+        char set[32];
+        snprintf(set, sizeof set, "SET k%u 1\r\n", i);
+        run_resp(&w, set);
+    }
+    strict(&w);
+    open_connection(&w, RESP);
+    buffer_text(&w.in, "FLUSHALL\r\nPING\r\n");
+    feed(&w);
+    begin_turn(&w);
+    const uint64_t left = keyspace_count(w.f.service.keyspace);
+    assert_true(left > 0);
+    feed(&w);
+    w.strict.failed = w.strict.ended = w.strict.turns.begun;
+    begin_turn(&w);
+    confirm_turn(&w);
+    assert_true(bytes_equal(buffer_view(&w.out), bytes_of_text("-" UNCONFIRMED_TEXT "\r\n+PONG\r\n")));
+    assert_int_equal(keyspace_count(w.f.service.keyspace), left);
+    world_release(&w);
+}
+
 static void test_a_client_that_disconnects_leaves_no_turn_open(void **state)
 {
     (void)state;
@@ -670,6 +732,7 @@ int main(void)
         cmocka_unit_test(test_a_write_in_parts_is_refused_whole_under_a_memory_cap),
         cmocka_unit_test(test_a_wakeup_that_comes_too_early_is_requested_again),
         cmocka_unit_test(test_an_unconfirmed_turn_replaces_only_the_replies_of_its_commands),
+        cmocka_unit_test(test_a_command_in_slices_stops_after_a_failed_turn),
         cmocka_unit_test(test_a_client_that_disconnects_leaves_no_turn_open),
         cmocka_unit_test(test_an_unconfirmed_turn_is_reported_for_each_command_over_http),
         cmocka_unit_test(test_an_http_client_that_disconnects_leaves_no_turn_open),

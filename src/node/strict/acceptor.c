@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/strict/acceptor.h"
+
+#include "node/context.h"
+#include "node/staging.h"
+
+#define NUMBER_MAX (UINT64_MAX / 2 + TURNS_PER_BALLOT)
+
+struct acceptor {
+    struct acceptor_state state;
+    uint64_t reserved; /* rule (7) */
+    bool is_journaled;
+};
+
+const struct acceptor_state *acceptor_state(const struct node *n)
+{
+    return &n->acceptor->state;
+}
+
+/* The identity record announces the format version that has this kind of record. */
+static void journal(struct node *n)
+{
+    if (!n->acceptor->is_journaled) staging_request(n, RECORD_IDENTITY);
+    n->acceptor->is_journaled = true;
+    staging_request(n, RECORD_ACCEPTOR);
+}
+
+static bool is_later_ballot(uint64_t number, uint64_t other)
+{
+    return number / TURNS_PER_BALLOT > other / TURNS_PER_BALLOT;
+}
+
+static void raise_promise(struct node *n, uint64_t number)
+{
+    struct acceptor_state *state = &n->acceptor->state;
+    if (is_later_ballot(number, state->promised)) journal(n);
+    if (number > state->promised) state->promised = number;
+}
+
+static void take_value(struct node *n, uint64_t number, const struct writes *writes)
+{
+    struct acceptor_state *state = &n->acceptor->state;
+    if (writes->bytes || is_later_ballot(number, state->accepted)) journal(n);
+    state->accepted = number;
+    writes_set(&state->writes, writes);
+    raise_promise(n, number);
+}
+
+void acceptor_promise(struct node *n, uint64_t number)
+{
+    REQUIRE(number > n->acceptor->state.promised); /* rule (1) */
+    raise_promise(n, number);
+}
+
+void acceptor_accept(struct node *n, uint64_t number, const struct frontier *floor, const struct writes *writes)
+{
+    struct acceptor *a = n->acceptor;
+    REQUIRE(number >= a->state.promised);                                     /* rule (2) */
+    REQUIRE(a->reserved == 0 || !writes->bytes || writes->replica == n->own); /* rule (7) */
+    acceptor_step(n);
+    frontier_raise(n, &a->state.floor, floor);
+    take_value(n, number, writes);
+}
+
+bool acceptor_adopt(struct node *n, const struct acceptor_state *other)
+{
+    struct acceptor *a = n->acceptor;
+    const bool is_later = other->accepted > a->state.accepted;
+    if (a->reserved > 0 && (is_later || a->state.accepted < a->reserved)) return false;
+    if (!frontier_is_held(n, &other->floor) || (n->journal_full && other->writes.bytes)) return false;
+    frontier_raise(n, &a->state.floor, &other->floor);
+    raise_promise(n, other->promised);
+    if (is_later) take_value(n, other->accepted, &other->writes);
+    return true;
+}
+
+uint64_t acceptor_persist(struct node *n)
+{
+    checkpoint_save(n);
+    const bool is_staged = staging_is_requested(n, RECORD_ACCEPTOR) || staging_is_requested(n, RECORD_VECTOR) ||
+                           staging_is_requested(n, RECORD_MEMBERS);
+    const uint64_t append = n->commits.appended + is_staged;
+    if (append > n->commits.synced) staging_expedite(n, append);
+    return append;
+}
+
+void acceptor_step(struct node *n)
+{
+    struct acceptor_state *state = &n->acceptor->state;
+    struct writes *w = &state->writes;
+    if (!w->bytes) return;
+    const bool is_held = writes_are_held(n, w);
+    if (is_held) frontier_extend_to(n, &state->floor, w->replica, w->header.to);
+    if (is_held || writes_are_obsolete(n, w)) writes_set(w, NULL);
+}
+
+void acceptor_reserve(struct node *n, uint64_t number)
+{
+    n->acceptor->reserved = number;
+}
+
+bool acceptor_is_reserved(const struct node *n)
+{
+    return n->acceptor->reserved > 0;
+}
+
+bool acceptor_has_orphan(const struct node *n)
+{
+    const struct writes *w = &n->acceptor->state.writes;
+    return w->bytes && w->replica != n->own && !link_of_owner(n, w->replica);
+}
+
+/* --- The journal --- */
+
+void acceptor_reset_floor(struct node *n)
+{
+    frontier_capture(n, &n->acceptor->state.floor);
+}
+
+bool acceptor_is_journaled(const struct node *n)
+{
+    return n->acceptor->is_journaled;
+}
+
+void acceptor_write(const struct node *n, struct buffer *out)
+{
+    const struct acceptor_state *state = &n->acceptor->state;
+    buffer_u64(out, state->promised);
+    buffer_u64(out, state->accepted);
+    buffer_bytes(out, writes_view(&state->writes));
+}
+
+/* The last record applies. A snapshot's may be newer than those of the next segment, but only by what no peer has been
+ * told. */
+enum err acceptor_recover(struct node *n, struct bytes record)
+{
+    struct acceptor_state *state = &n->acceptor->state;
+    struct reader r = reader_of(record);
+    state->promised = reader_u64(&r);
+    state->accepted = reader_u64(&r);
+    n->acceptor->is_journaled = true;
+    if (r.failed || state->accepted > state->promised || state->promised > NUMBER_MAX) return ERR_CORRUPT;
+    if (writes_read(n, reader_bytes(&r, reader_left(&r)), &state->writes)) return ERR_OK;
+    return n->failed ? ERR_NOMEM : ERR_CORRUPT;
+}
+
+bool acceptor_has_own_writes(const struct node *n)
+{
+    const struct writes *w = &n->acceptor->state.writes;
+    return w->bytes && w->replica == n->own && w->header.to > replicas_version(n->replicas, n->own)->known;
+}
+
+void acceptor_discard(struct node *n)
+{
+    n->acceptor->state.accepted = 0;
+    writes_set(&n->acceptor->state.writes, NULL);
+    if (n->acceptor->is_journaled) journal(n);
+}
+
+static void release(struct node *n)
+{
+    acceptor_state_release(&n->acceptor->state);
+}
+
+static const char *check(const struct node *n)
+{
+    const struct acceptor *a = n->acceptor;
+    if (a->state.accepted > a->state.promised) return "acceptor.h (2): what it has accepted, it has promised";
+    if (!frontier_is_reached(n, &a->state.floor)) return "acceptor.h (3), (5): the node holds the floor";
+    if (a->state.writes.bytes && !a->is_journaled) return "acceptor.h (4): accepted writes are journaled";
+    if (a->state.promised >= TURNS_PER_BALLOT && !a->is_journaled) return "acceptor.h (4), (6): a ballot is journaled";
+    if (n->commits.proposed > 0 && a->reserved == 0) return "acceptor.h (7): it is reserved while writes are proposed";
+    return NULL;
+}
+
+const struct node_part acceptor_part = { .size = sizeof(struct acceptor), .release = release, .check = check };

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* proposer: this node's Paxos proposer (acceptor.h). It runs one round at a time, for turns.h. Private to src/node.
+ *
+ *  (1) A value is chosen once a majority of the electorate has accepted it under one number.
+ *  (2) Phase 1 needs the promises of a majority, and the node must hold their floors. Phase 2 then proposes the writes
+ *      with the highest number among them, or none. That is a probe. It decides every earlier proposal for good.
+ *  (3) Whoever has had a number chosen may use the next one without phase 1, or hand it over to one peer. It does so
+ *      once, and only in the same electorate.
+ *  (4) Commands run under that number only when the node holds the chosen value: its floor and its writes.
+ *  (5) If the electorate changes during a turn, the turn is proposed again after a new phase 1, unless that finds a
+ *      later value.
+ *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason. */
+#ifndef QUIPU_NODE_STRICT_PROPOSER_H
+#define QUIPU_NODE_STRICT_PROPOSER_H
+
+#include "node/strict/writes.h"
+
+enum proposal_outcome {
+    PROPOSAL_PENDING,
+    PROPOSAL_CHOSEN,
+    PROPOSAL_REFUSED, /* its writes may still be chosen. Another probe may succeed */
+};
+
+void proposer_receive(struct node *n, struct peer_link *l, struct bytes body);
+/* Whether a turn may begin without a probe. */
+bool proposer_is_current(const struct node *n);
+/* Rule (3): gives the next number to the peer that takes the region lock next, if this node is passing that on. */
+void proposer_hand_over(struct node *n);
+
+/* A round begins with one of these two, and ends with proposer_close. */
+void proposer_probe(struct node *n);
+/* Before a turn's commands run. is_proposal: its writes stay unpublished. Otherwise rule (3) of voter.h applies. */
+void proposer_open(struct node *n, bool is_proposal);
+/* After the commands. Any writes are in the append that has just begun. */
+void proposer_propose(struct node *n, const struct writes *writes);
+enum proposal_outcome proposer_step(struct node *n);
+void proposer_close(struct node *n);
+
+/* The time that the round needs beyond the usual, because it carries large writes. */
+uint64_t proposer_transfer_ms(const struct node *n);
+
+#endif
