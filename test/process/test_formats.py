@@ -8,6 +8,7 @@ import pytest
 
 from cluster import QUIPU, clean_environment, wait_counts, wait_digests
 from support.cli import output_at, run_quipu
+from support.levels import STRICT, TOLERANT, wait_strict
 from test_versions import DAY_MS, build, commit_of, listed_formats, listed_versions, release, run_on, start_earlier
 from waiting import eventually
 
@@ -105,6 +106,28 @@ def test_directory_and_backup_open_whole(cluster, tmp_path, name):
     node.stop()
     subprocess.run([QUIPU, "restore", backup, restored.data], check=True)
     check(restored.start())
+
+
+def test_directories_and_backups_with_strict_votes_open_whole(cluster, tmp_path):
+    """Only a region that has used `strict` is in format 5."""
+    program, backup, restored = build(commit_of(COMMITS["format-5"])), tmp_path / "backup.tar", cluster.new()
+    nodes = wait_strict(start_earlier(cluster, program, 3, *STRICT, *TOLERANT))
+    for node in nodes:
+        eventually(lambda: node.log_lines("strict commands are now serializable"))
+    expected = write(nodes[0], b"-in-snapshot", 5)
+    assert nodes[0].redis().save()
+    expected |= write(nodes[0], b"-in-journal", 5)
+    subprocess.run([program, "backup", backup, "--node", nodes[0].id], check=True, env=clean_environment())
+    for node in nodes:
+        node.kill()
+
+    nodes[0].program = release("0.5.0")
+    nodes[0].start(wait=False)
+    assert nodes[0].wait_end(10) == 1 and "newer" in nodes[0].log_lines()[-1].text
+    run_on([QUIPU] * 3, nodes)
+    assert [read(node) for node in wait_strict(nodes)] == [expected] * 3
+    subprocess.run([QUIPU, "restore", backup, restored.data], check=True)
+    assert read(restored.start()) == expected
 
 
 def test_directories_of_the_first_release_open_whole(cluster):
