@@ -21,7 +21,7 @@
 -- IDREUSED. A hold expires by the clock of the node that checks it. The id of a top-up or refund is remembered as long
 -- as its budget.
 --
--- Two nodes can run steps at once, and a crash can keep only some writes of a step. These rules make that harmless:
+-- Two nodes can run steps at once, and a crash under 0.5.0 can keep part of a step. These rules make that harmless:
 --
 --  (1) A hold or credit is one member of the sorted set NAME:entries, so adding or ending it twice changes nothing.
 --  (2) NAME:sums only caches their sums. The holds' sum is rebuilt unless it matches the entries' number and version.

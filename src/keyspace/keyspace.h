@@ -5,11 +5,11 @@
  * stripe's dirty list. The node thread takes the lists for a commit, which assigns sequence numbers, and publishes the
  * new versions once the commit is durable, or earlier if the region lock waits for it. The keyspace calls the
  * published version the durable one. Invariants:
- *  (1) Only the durable version leaves the node. A seq is assigned only to a version that is in a commit's block.
+ *  (1) Only the durable version is replicated. A seq is assigned only to a version that is in a commit's block.
  *  (2) A read includes the pending changes, so it shows the node's own writes at once.
  *  (3) A counter is on its stripe's dirty list at most once, and always while it has a change that no commit has taken.
  *  (4) Under its lock, a stripe knows the number of the commit that will take its dirty list. The `commit` in a result
- *      is that number, or that of an unpublished commit that has taken the change. That commit always happens.
+ *      is that number, or that of an unpublished commit that has taken the change. Only a proposal can be aborted.
  *  (5) Several commits may be in flight; they are published in order.
  *  (6) One commit takes all that is written under one hold of a stripe's lock, or inside the commit gate (section.h).
  * A counter keeps its cell, so a cell reference is valid while the counter is stored. Any thread may call these

@@ -7,7 +7,7 @@
  *  (2) Appends are numbered 1, 2, 3 ... without a gap. Append n is commit n: replies that wait for commits up to n may
  *      be sent once it is written (`async`) or synced (`sync`), even before the shell reports that to the node.
  *  (3) The node's own entries are published, and may be sent, after their append is synced. If the region lock waits
- *      for them, it only has to be written (replication/early_release.h).
+ *      for them, it only has to be written (replication/early_release.h). A strict turn's must also be chosen.
  *  (4) A peer's block becomes visible, and is reported in digests, after its append is written, and never during an
  *      atomic section (keyspace/gate.h). */
 #ifndef QUIPU_NODE_NODE_H

@@ -34,8 +34,8 @@ struct node;
 /* Valid as long as the node. */
 struct strict_gate *node_strict_gate(struct node *n);
 
-/* Makes the caller one of the others' holders, which has to leave whatever the result. True: it may use the keyspace.
- */
+/* Makes the caller one of the others' holders, which has to leave whatever the result. True: the caller may use the
+ * keyspace. */
 static inline bool strict_gate_enter(struct strict_gate *g, bool has_turn)
 {
     atomic_fetch_add(&g->others.holders, 1);

@@ -2,7 +2,7 @@
 /* trailers: what the receipt logs hold of the events that a meter is to remember (docs/internals/METERS.md).
  *
  * A receipt has no room for its event's time. So the next position of the log holds a trailer, with a hash of the id
- * and the time. It has the form of a correction that no duplicate refers to.
+ * and the minute. It has the form of a correction that no duplicate refers to.
  *
  *  (1) A trailer has the counter, seq, date and tag of its receipt, so it can be evaluated without the receipt.
  *  (2) It is not indexed by id. Instead, each meter lists its trailers in the order of their arrival.

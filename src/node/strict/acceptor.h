@@ -8,13 +8,14 @@
  *
  *  (1) It promises only a number above its last promise.
  *  (2) It accepts no proposal below its promise.
- *  (3) It accepts a value only if it holds the floor. Its own floor never falls, and takes in writes once it holds
- * them. (4) A vote counts once the promise, the writes and the floor's entries are on disk. A value without writes
- * needs a record only if it is the first of its ballot, and so displaces an older ballot's writes. (5) The floor is not
- * journaled. After a restart or a reassignment, it is all that the node holds. (6) To enrol (electorate.h), it adopts
- * the promise, the floor and any later value of other acceptors. (7) During the node's own turn it takes no other
- * value. So the journal shows at the next start whether peers may hold writes under the node's replica ID that it has
- * not published. */
+ *  (3) It accepts a value only if it holds the floor. Its own floor never falls, and takes in the accepted writes once
+ *      the node holds them.
+ *  (4) A vote counts once the promise, the writes and the floor's entries are on disk. A value without writes needs a
+ *      record only if it is the first of its ballot, and so displaces an older ballot's writes.
+ *  (5) The floor is not journaled. After a restart or a reassignment, it is all that the node holds.
+ *  (6) To enrol (electorate.h), it adopts the promise, the floor and any later value of other acceptors.
+ *  (7) During the node's own turn it takes no other value. So the journal shows at the next start whether peers may
+ *      hold writes under the node's replica ID that it has not published. */
 #ifndef QUIPU_NODE_STRICT_ACCEPTOR_H
 #define QUIPU_NODE_STRICT_ACCEPTOR_H
 

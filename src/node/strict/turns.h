@@ -2,8 +2,8 @@
 /* turns: runs this node's commands of the level `strict`, one batch at a time (docs/internals/STRICT.md). Private to
  * src/node; workers see node/strict_gate.h.
  *
- *   idle -> locking -> [probing] -> draining -> running -> voting -+-> publishing -> idle
- *                                                                  +-> abandoning -> idle
+ *   idle -> locking -> [probing] -> draining -> running -> [flushing] -> voting -+-> publishing -> idle
+ *                                                                                +-> abandoning -> idle
  *
  *  (1) A turn's writes are one commit, which is published, and its replies sent, only once it is chosen (proposer.h).
  *  (2) From its first command until then, nothing else reads or writes the node's own entries.

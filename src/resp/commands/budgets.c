@@ -10,9 +10,8 @@
 #define NAME_INDEX 2u   /* QUIPU.BUDGET step name id operand... option... */
 #define ID_INDEX 3u
 #define REQUEST_INFIX ":request:"
-#define NAME_AND_ID_BYTES_MAX                                                                                          \
-    (ID_BYTES_MAX - (sizeof REQUEST_INFIX - 1)) /* the request's key is the id of its cost                             \
-                                                 */
+/* The request's key is the id of its cost. */
+#define NAME_AND_ID_BYTES_MAX (ID_BYTES_MAX - (sizeof REQUEST_INFIX - 1))
 #define WORDS_MAX (SCRIPT_FIRST_KEY + 4 + 4 * BUDGETS_MAX)
 
 static const char *const key_suffixes[] = { ":spent", ":entries", ":sums" };
