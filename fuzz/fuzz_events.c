@@ -368,7 +368,7 @@ static void peer_sends_frame(struct world *w)
     struct link *l = any_link(w);
     struct random random;
     struct buffer body = { 0 };
-    enum frame_kind kind = (enum frame_kind)(1 + reader_u8(&w->in) % (unsigned)FRAME_UNSYNCED);
+    enum frame_kind kind = (enum frame_kind)(1 + reader_u8(&w->in) % (unsigned)FRAME_PART);
     random_init(&random, reader_u16(&w->in));
     forge_body(&random, kind, &body);
     if (l) deliver_frame(w, l, kind, buffer_view(&body));

@@ -20,7 +20,7 @@ enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_REL
 
 enum feeding { FEED_WHOLE, FEED_SPLIT, FEED_FRAMES, FEED_COUNT };
 
-#define KINDS (FRAME_UNSYNCED + 1) /* including the invalid kind 0 */
+#define KINDS (FRAME_PART + 1) /* including the invalid kind 0 */
 
 static void count_one(struct mock_env *w)
 {
@@ -47,7 +47,7 @@ static bool has_diverged(const struct mock_env *w)
 
 static enum frame_kind kind_of(uint8_t byte)
 {
-    return byte == FRAME_PART ? FRAME_PART : (enum frame_kind)(byte % KINDS);
+    return (enum frame_kind)(byte % KINDS);
 }
 
 /* A horizon makes the node trim a block to what it has not merged yet. That changes the result only if the peer's
