@@ -484,8 +484,8 @@ MUTANTS = (
         "snapshot_before_all_is_in",
         "the walk of a snapshot begins when all that the old segments hold is in the keyspace",
         "src/node/snapshots.c",
-        "        s->after = n->commits.appended;\n",
-        "        s->after = n->commits.synced;\n"),
+        "->after = n->commits.appended;",
+        "->after = n->commits.synced;"),
     Mutant(
         "snapshot_claims_the_accepted",
         "the vector in a snapshot is what is known, not what waits",

@@ -467,6 +467,41 @@ void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* Node 2 keeps starting segments and snapshots on a slow disk. In some runs it also has `local` writes, and in some it
+ * is the only node with clients, so that it never has to pass the lock on. */
+void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .seed = seed,
+                                         .nodes = 3,
+                                         .unchecked = true,
+                                         .async = seed % 4 == 3,
+                                         .latency_ms_min = 1,
+                                         .latency_ms_max = 1,
+                                         .sync_ms_max = 2,
+                                         .segment_bytes = 256u << 10,
+                                         .snapshot_bytes = seed % 5 == 0 ? 2u << 10 : 320u << 10 };
+    struct exact e;
+    begin(&e, &options, tally);
+    struct machine *slow = sim_machine(e.sim, 2);
+    keep_busy(&e, WAIT_MS_MAX);
+    for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = seed % 5 == 0 && k % 3 != 2;
+    serve(&e, WAIT_MS_MAX);
+    sim_slow_disk(e.sim, 2, 100 + sim_random(e.sim, 100));
+    slow->pause_ms = 3 * slow->extra_sync_ms;
+    e.loads[2].wait_ms_max = 2 * slow->pause_ms + WAIT_MS_MAX;
+    const uint64_t snapshots = stats_get(&slow->stats, STAT_snapshots) + 2, end_ms = e.sim->now_ms + 30000;
+    uint64_t excused_until_ms = 0;
+    while (stats_get(&slow->stats, STAT_snapshots) < snapshots && e.sim->now_ms < end_ms) {
+        /* The peers may have to wait for an append that does not fit its segment, but must not go on without it. */
+        if (slow->flush.state.needs_segment) excused_until_ms = e.sim->now_ms + 50;
+        e.loads[0].wait_ms_max = e.loads[1].wait_ms_max = e.sim->now_ms < excused_until_ms ? slow->pause_ms + 50 : 30;
+        if (seed % 2 == 1) REQUIRE(sim_add(e.sim, 2, "local", 1) == ERR_OK);
+        serve(&e, 20);
+    }
+    scenario_expect(e.sim, e.sim->now_ms < end_ms, "the node completes its snapshots");
+    sim_free(e.sim);
+}
+
 /* In some runs, node 2 has no clients, and gets the writes of node 0 later than those that node 1 has based on them. */
 void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally)
 {

@@ -139,10 +139,12 @@ enum err machine_start(struct sim *s, uint32_t node)
                                          .keyspace = node_keyspace(m->node),
                                          .replicas = node_replicas(m->node),
                                          .stats = &m->stats,
+                                         .pause = node_journal_pause(m->node),
                                          .durability_sync = !s->options.async };
     flush_init(&m->flush, &flush);
     m->written = m->synced = 0;
     m->write_scheduled = false;
+    m->pause_ends_ms = 0;
     m->flush_due_ms = UINT64_MAX;
     m->wake_ms = UINT64_MAX;
     return ERR_OK;
@@ -194,7 +196,8 @@ void machine_job(struct sim *s, uint32_t node, struct action *action)
 void machine_expedite(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    if (flush_expedite(&m->flush, node_urgent_append(m->node))) schedule_write(s, node); /* which wakes all threads */
+    const bool is_urgent = flush_expedite(&m->flush, node_urgent_append(m->node));
+    if (is_urgent || node_journal_is_paused(m->node)) schedule_write(s, node); /* which wakes all threads */
 }
 
 /* Reports flush progress to the oracle and the node. Returns false if the process has ended. */
@@ -226,14 +229,33 @@ static enum err schedule_sync(struct sim *s, uint32_t node)
     return m->is_sync_early ? flush_sync(&m->flush) : ERR_OK;
 }
 
+/* A task that syncs while it owns the journal first blocks all tasks for pause_ms, and then takes effect at once. */
+static bool is_blocked(struct sim *s, uint32_t node, enum flush_role role)
+{
+    struct machine *m = sim_machine(s, node);
+    if (s->now_ms < m->pause_ends_ms) return true;
+    const struct flush_state state = flush_state(&m->flush);
+    const enum flush_task task = flush_policy(&state, role, s->now_ms * 1000).task;
+    if (task <= FLUSH_ASK_PAUSE && !(task == FLUSH_WRITE && state.needs_segment)) return false;
+    m->pause_ends_ms = m->pause_ends_ms == 0 && m->pause_ms > 0 ? s->now_ms + m->pause_ms : 0;
+    if (m->pause_ends_ms > 0) schedule_for(s, node, SIM_TASK_RETRY, m->pause_ms);
+    return m->pause_ends_ms > 0;
+}
+
 /* Returns false if the process has ended. */
 static bool run_task(struct sim *s, uint32_t node, enum flush_role role)
 {
     struct machine *m = sim_machine(s, node);
+    if (is_blocked(s, node, role)) return true;
     enum flush_task task;
     enum err err = flush_step(&m->flush, role, s->now_ms * 1000, &task);
     if (task == FLUSH_SYNC) err = schedule_sync(s, node);
     if (task == FLUSH_SNAPSHOT && m->flush.snapshot) schedule_for(s, node, SIM_TASK_SNAPSHOT, 1);
+    if (task == FLUSH_FINISH_SNAPSHOT && err == ERR_OK && m->flush.snapshot) {
+        while (snapshot_remove_next(m->flush.snapshot)) continue;
+        flush_snapshot_end(&m->flush, ERR_OK);
+    }
+    if (task > FLUSH_ASK_PAUSE && flush_state(&m->flush).pause != PAUSE_UNGUARDED) schedule_write(s, node);
     return report_progress(s, node, err);
 }
 
@@ -243,14 +265,15 @@ static void wake_threads(struct sim *s, uint32_t node)
     struct machine *m = sim_machine(s, node);
     if (m->flush_due_ms <= s->now_ms) m->flush_due_ms = UINT64_MAX;
     for (enum flush_role role = 0; role < FLUSH_WORKER; role++) {
-        const struct flush_plan plan = flush_policy(&m->flush.state, role, s->now_ms * 1000);
+        const struct flush_state state = flush_state(&m->flush);
+        const struct flush_plan plan = flush_policy(&state, role, s->now_ms * 1000);
         if (plan.task == FLUSH_NOTHING) continue;
         const uint64_t due_ms = (plan.due_us + 999) / 1000;
         if (due_ms >= m->flush_due_ms) continue;
         if (due_ms > s->now_ms) {
             m->flush_due_ms = due_ms;
             schedule_for(s, node, SIM_TASK_RETRY, (uint32_t)(due_ms - s->now_ms));
-        } else if (plan.task != FLUSH_SYNC && plan.task != FLUSH_SNAPSHOT) {
+        } else if (plan.task != FLUSH_SYNC && role != FLUSH_SNAPSHOTTER) {
             schedule_write(s, node);
         } else if (!run_task(s, node, role)) {
             return;
@@ -278,20 +301,19 @@ static void run_snapshot(struct sim *s, uint32_t node)
 {
     struct flusher *f = &sim_machine(s, node)->flush;
     bool done = false;
-    enum err result = snapshot_step(f->snapshot, 16, &done);
+    const enum err result = snapshot_step(f->snapshot, 16, &done);
     if (result == ERR_OK && !done) {
         schedule_for(s, node, SIM_TASK_SNAPSHOT, 1);
         return;
     }
-    const enum err err = result == ERR_OK ? flush_snapshot_finish(f, &result) : ERR_OK;
-    while (err == ERR_OK && result == ERR_OK && snapshot_remove_next(f->snapshot)) continue;
-    if (err == ERR_OK) flush_snapshot_end(f, result);
-    if (report_progress(s, node, err)) wake_threads(s, node);
+    flush_snapshot_walked(f, result);
+    wake_threads(s, node);
 }
 
 void machine_run_task(struct sim *s, const struct sim_task *h)
 {
-    if (sim_machine(s, h->node)->disk_held) {
+    const struct machine *m = sim_machine(s, h->node);
+    if (m->disk_held || s->now_ms < m->pause_ends_ms) {
         *sim_schedule(s, s->now_ms + HELD_AGAIN_MS) = *h;
         return;
     }

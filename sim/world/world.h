@@ -52,6 +52,8 @@ struct machine {
     uint64_t marked_boot_id;        /* of the last boot marker that may be in its journal; 0: none */
     uint64_t marked_append;         /* of the running process; 0: the marker is an earlier one's */
     uint32_t extra_sync_ms;         /* of a slow disk */
+    uint32_t pause_ms;              /* how long a task that syncs blocks the journal (node/journal_pause.h) */
+    uint64_t pause_ends_ms;         /* of the task that is running; 0: none is */
     bool is_file_copy;              /* its next start recognizes the directory as a copy */
     bool catches_up;                /* started on an empty disk: may show collected data until convergence */
     bool is_newcomer;               /* added later: the same, until its first catch-up */

@@ -1,9 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/flush.h"
 
+static bool may_pause(const struct flush_state *s)
+{
+    return s->pause == PAUSE_UNGUARDED || s->pause == PAUSE_BEGUN;
+}
+
+/* An append that does not fit comes first, since peers may be waiting for it. */
+static bool can_use_pause(const struct flush_state *s)
+{
+    return may_pause(s) && !s->needs_segment;
+}
+
+static bool wants_pause(const struct flush_state *s)
+{
+    return s->wants_segment || s->wants_rotation || s->wants_snapshot || s->wants_finish;
+}
+
 static bool can_rotate(const struct flush_state *s)
 {
-    return s->wants_rotation && s->written == s->rotate_after;
+    return s->wants_rotation && s->written >= s->rotate_after && can_use_pause(s);
 }
 
 static bool can_write(const struct flush_state *s)
@@ -14,9 +30,18 @@ static bool can_write(const struct flush_state *s)
 static struct flush_plan plan_write(const struct flush_state *s, uint64_t now_us)
 {
     const uint64_t retry_us = s->is_full || s->polls_space ? s->retry_us : FLUSH_NEVER;
+    if (wants_pause(s) && s->pause == PAUSE_NONE) return (struct flush_plan){ FLUSH_ASK_PAUSE, 0 };
     if (can_rotate(s)) return (struct flush_plan){ FLUSH_ROTATE, 0 };
+    if (s->wants_segment && can_use_pause(s)) return (struct flush_plan){ FLUSH_NEXT_SEGMENT, 0 };
     if (can_write(s) && now_us < retry_us) return (struct flush_plan){ FLUSH_WRITE, 0 };
     return (struct flush_plan){ retry_us == FLUSH_NEVER ? FLUSH_NOTHING : FLUSH_RETRY, retry_us };
+}
+
+static struct flush_plan plan_snapshot(const struct flush_state *s)
+{
+    if (!can_use_pause(s) || !(s->wants_snapshot || s->wants_finish))
+        return (struct flush_plan){ FLUSH_NOTHING, FLUSH_NEVER };
+    return (struct flush_plan){ s->wants_snapshot ? FLUSH_SNAPSHOT : FLUSH_FINISH_SNAPSHOT, 0 };
 }
 
 /* Under `sync`, an urgent append that is ready to be written goes first, so that one sync covers both. */
@@ -39,7 +64,7 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
     case FLUSH_WRITER:
         return write;
     case FLUSH_SNAPSHOTTER:
-        return s->wants_snapshot ? (struct flush_plan){ FLUSH_SNAPSHOT, 0 } : nothing;
+        return plan_snapshot(s);
     case FLUSH_SYNCER:
         return sync_us <= now_us || sync_us < write.due_us ? (struct flush_plan){ FLUSH_SYNC, sync_us } : write;
     case FLUSH_SYNCING_WORKER:
@@ -65,6 +90,21 @@ void flush_release(struct flusher *f)
     action_release(&f->snapshot_action);
     snapshot_free(f->snapshot);
     f->snapshot = NULL;
+}
+
+static enum pause_stage pause_stage(const struct flusher *f)
+{
+    return f->options.pause ? atomic_load(&f->options.pause->stage) : PAUSE_UNGUARDED;
+}
+
+/* For the journal's owner. The event has the node stepped. */
+static void set_pause(struct flusher *f, enum pause_stage stage)
+{
+    if (pause_stage(f) == PAUSE_UNGUARDED) return;
+    atomic_store(&f->options.pause->stage, stage);
+    spinlock_take(&f->lock);
+    f->has_status = true;
+    spinlock_give(&f->lock);
 }
 
 /* Actions in, events out */
@@ -110,9 +150,18 @@ bool flush_expedite(struct flusher *f, uint64_t append)
 struct flush_state flush_state(struct flusher *f)
 {
     spinlock_take(&f->lock);
-    const struct flush_state state = f->state;
+    struct flush_state state = f->state;
     spinlock_give(&f->lock);
+    state.pause = pause_stage(f);
     return state;
+}
+
+void flush_snapshot_walked(struct flusher *f, enum err result)
+{
+    spinlock_take(&f->lock);
+    f->walk_result = result;
+    f->state.wants_finish = true;
+    spinlock_give(&f->lock);
 }
 
 uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MAX])
@@ -160,15 +209,18 @@ static struct bytes record_bytes(const struct record *r)
     return bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip);
 }
 
-/* Rule (6). On a full disk, the append goes into the rest of the segment. */
+/* Rule (6). On a full disk, appends go into the rest of the segment. */
 static enum err start_segment_early(struct flusher *f)
 {
-    const struct action *a = &f->append;
+    struct journal *journal = f->options.journal;
     uint64_t segment;
-    if (a->as.append.count == 0 || !a->as.append.may_defer_sync || !journal_is_nearly_used(f->options.journal))
-        return ERR_OK;
-    const enum err err = journal_rotate(f->options.journal, &segment);
-    return err == ERR_FULL ? ERR_OK : err;
+    const enum err err = journal_is_nearly_used(journal) ? journal_rotate(journal, &segment) : ERR_OK;
+    if (err != ERR_OK && err != ERR_FULL) return err;
+    spinlock_take(&f->lock);
+    f->state.wants_segment = false;
+    update_status(f);
+    spinlock_give(&f->lock);
+    return ERR_OK;
 }
 
 /* The first attempt moves the records into the journal's buffer, where they stay until they are written. */
@@ -182,11 +234,14 @@ static enum err write_append(struct flusher *f, bool may_block, uint64_t now_us)
         stats_add(f->options.stats, STAT_journal_bytes, record_bytes(r).len);
     }
     action_release(&f->append);
-    const bool is_deferred = !may_block && !journal_fits(journal);
+    const bool fits = journal_fits(journal), is_deferred = !may_block && !fits;
     const enum err err = is_deferred ? ERR_OK : journal_write(journal);
     if (err != ERR_OK && err != ERR_FULL) return err;
+    if (!fits) set_pause(f, is_deferred ? PAUSE_BEGUN : PAUSE_NONE); /* rule (6): the node is told, not asked */
     spinlock_take(&f->lock);
     f->state.needs_segment = is_deferred;
+    if (!fits) f->state.wants_segment = false;
+    f->state.wants_segment |= pause_stage(f) != PAUSE_UNGUARDED && journal_is_nearly_used(journal);
     f->state.is_stuck = err == ERR_FULL;
     if (f->state.written == f->sync_append) f->state.unsynced_since_us = now_us;
     if (!is_deferred && err == ERR_OK) f->state.written++;
@@ -247,25 +302,46 @@ static void start_snapshot(struct flusher *f)
     if (err != ERR_OK) flush_snapshot_end(f, err);
 }
 
+/* The snapshot may hold entries that were written during its walk, so those must be durable before it is. */
+static enum err finish_snapshot(struct flusher *f)
+{
+    enum err result = f->walk_result;
+    const enum err err = result == ERR_OK ? journal_sync(f->options.journal) : ERR_OK;
+    if (err != ERR_OK) return err;
+    if (result == ERR_OK) result = snapshot_finish(f->snapshot);
+    if (result != ERR_OK) flush_snapshot_end(f, result);
+    return ERR_OK;
+}
+
+static enum err use_pause(struct flusher *f, enum flush_task task)
+{
+    enum err err = ERR_OK;
+    if (task == FLUSH_NEXT_SEGMENT) err = start_segment_early(f);
+    if (task == FLUSH_ROTATE) err = rotate(f);
+    if (task == FLUSH_SNAPSHOT) start_snapshot(f);
+    if (task == FLUSH_FINISH_SNAPSHOT) err = finish_snapshot(f);
+    set_pause(f, PAUSE_NONE);
+    return err;
+}
+
 enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, enum flush_task *ret_task)
 {
     struct flush_state *s = &f->state;
     spinlock_take(&f->lock);
+    s->pause = pause_stage(f);
     const struct flush_plan plan = flush_policy(s, role, now_us);
     const enum flush_task task = plan.due_us <= now_us ? plan.task : FLUSH_NOTHING;
-    const bool is_stuck = s->is_stuck;
+    const bool is_stuck = s->is_stuck, may_block = role < FLUSH_WORKER && may_pause(s);
     if (task == FLUSH_RETRY || !(s->is_full || s->polls_space)) s->retry_us = now_us + FLUSH_RETRY_US;
     if (task == FLUSH_SNAPSHOT) s->wants_snapshot = false;
+    if (task == FLUSH_FINISH_SNAPSHOT) s->wants_finish = false;
     spinlock_give(&f->lock);
     *ret_task = task;
-    const enum err err = task == FLUSH_WRITE && role < FLUSH_WORKER ? start_segment_early(f) : ERR_OK;
-    if (err != ERR_OK) return err;
-    if (task == FLUSH_WRITE) return write_append(f, role < FLUSH_WORKER, now_us);
+    if (task == FLUSH_WRITE) return write_append(f, may_block, now_us);
     if (task == FLUSH_RETRY) return retry(f, is_stuck, now_us);
-    if (task == FLUSH_ROTATE) return rotate(f);
     if (task == FLUSH_SYNC) start_sync(f, now_us);
-    if (task == FLUSH_SNAPSHOT) start_snapshot(f);
-    return ERR_OK;
+    if (task == FLUSH_ASK_PAUSE) set_pause(f, PAUSE_WANTED);
+    return task > FLUSH_ASK_PAUSE ? use_pause(f, task) : ERR_OK;
 }
 
 enum err flush_sync(const struct flusher *f)
@@ -284,14 +360,6 @@ void flush_sync_end(struct flusher *f)
     f->state.synced = f->sync_append;
     f->has_status = true;
     spinlock_give(&f->lock);
-}
-
-/* The snapshot may hold entries that were written during its walk, so those must be durable before it is. */
-enum err flush_snapshot_finish(struct flusher *f, enum err *ret_result)
-{
-    const enum err err = journal_sync(f->options.journal);
-    if (err == ERR_OK) *ret_result = snapshot_finish(f->snapshot);
-    return err;
 }
 
 void flush_snapshot_end(struct flusher *f, enum err result)

@@ -4,8 +4,8 @@
  *
  *   node --flush_submit--> queue --flush_step, as flush_policy decides--> journal --flush_events--> node
  *
- *  (1) Appends and rotations happen in the order submitted. The node has at most one unwritten append and one rotation
- *      or snapshot outstanding, which bounds the queue.
+ *  (1) Appends are written in order, and a rotation follows those submitted before it. The node has at most one
+ *      unwritten append and one rotation or snapshot outstanding, which bounds the queue.
  *  (2) An urgent append is synced at once. Under `sync` all are urgent, except those with may_defer_sync: they share
  *      the next urgent one's sync, or get their own after FLUSH_SYNC_PERIOD_US. Under `async` syncs start at least
  *      that period apart, unless a peer waits for one. In both modes, later appends are written during a sync.
@@ -15,13 +15,15 @@
  *      functions return is fatal: the process must exit without acknowledging anything more.
  *  (5) Where reserved space is not guaranteed, free space is polled at that same period, and the disk counts as full
  *      while it is low. The node then refuses writes while those that it has accepted still fit.
- *  (6) Starting a segment takes several syncs. An append with may_defer_sync does that a little early, so that it does
- *      not fall to a commit for which the region lock waits. */
+ *  (6) Once the region lock is in use, a task that syncs while it owns the journal waits until the node allows a pause
+ *      (journal_pause.h). Appends go on meanwhile. An append that does not fit the segment cannot wait, so the next
+ *      segment is started a little early. */
 #ifndef QUIPU_NODE_FLUSH_H
 #define QUIPU_NODE_FLUSH_H
 
 #include "base/lock.h"
 #include "node/journal.h"
+#include "node/journal_pause.h"
 #include "node/node.h"
 
 #define FLUSH_SYNC_PERIOD_US 6500u /* leaves time for the sync itself within the documented 10 ms */
@@ -32,17 +34,29 @@
 
 /* The kind of thread that asks for work. A syncing worker has left its event loop to the standby thread. */
 enum flush_role { FLUSH_WRITER, FLUSH_SNAPSHOTTER, FLUSH_SYNCER, FLUSH_WORKER, FLUSH_SYNCING_WORKER };
-enum flush_task { FLUSH_NOTHING, FLUSH_WRITE, FLUSH_RETRY, FLUSH_ROTATE, FLUSH_SYNC, FLUSH_SNAPSHOT };
+enum flush_task {
+    FLUSH_NOTHING,
+    FLUSH_WRITE,
+    FLUSH_RETRY,
+    FLUSH_SYNC,
+    FLUSH_ASK_PAUSE,
+    /* The rest need a pause. */
+    FLUSH_NEXT_SEGMENT,
+    FLUSH_ROTATE,
+    FLUSH_SNAPSHOT,
+    FLUSH_FINISH_SNAPSHOT,
+};
 
 struct flush_state {
     bool durability_sync;
     uint64_t submitted, written, synced; /* append numbers */
     uint64_t urgent;                     /* appends up to this one are synced without delay */
-    bool wants_rotation, wants_snapshot;
-    uint64_t rotate_after; /* the last append of the old segment */
-    bool needs_segment;    /* the unwritten append does not fit the active segment */
-    bool is_stuck;         /* the disk had no room for it */
-    bool is_full;          /* stuck, low on space, or no next segment could be reserved */
+    bool wants_segment, wants_rotation, wants_snapshot, wants_finish;
+    enum pause_stage pause; /* as flush_state has read it */
+    uint64_t rotate_after;  /* an append that has to be in the old segment */
+    bool needs_segment;     /* the unwritten append does not fit the active segment */
+    bool is_stuck;          /* the disk had no room for it */
+    bool is_full;           /* stuck, low on space, or no next segment could be reserved */
     bool polls_space, is_space_low;
     bool is_syncing;
     uint64_t sync_began_us, retry_us;
@@ -77,6 +91,7 @@ struct flush_options {
     struct keyspace *keyspace;        /* these two are for snapshots */
     const struct replicas *replicas;
     struct stats *stats;
+    struct journal_pause *pause; /* (6); NULL without a node */
     bool durability_sync;
 };
 
@@ -93,6 +108,7 @@ struct flusher {
     struct journal_sync sync; /* no file: a rotation or snapshot has synced everything already */
     uint64_t sync_append;
     struct snapshot *snapshot;
+    enum err walk_result;
 };
 
 void flush_init(struct flusher *f, const struct flush_options *options);
@@ -105,19 +121,21 @@ void flush_submit(struct flusher *f, struct action *action);
 /* Takes node_urgent_append. True if that has risen: the sync thread has to be woken. */
 bool flush_expedite(struct flusher *f, uint64_t append);
 struct flush_state flush_state(struct flusher *f);
+/* The snapshot's walk has ended with this result, so FLUSH_FINISH_SNAPSHOT becomes due. */
+void flush_snapshot_walked(struct flusher *f, enum err result);
 /* Progress since the last call, to be given to node_step in order. Returns the number of events. */
 uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MAX]);
 
 /* --- The thread that owns the journal, one at a time --- */
 
-/* Does the task that is due for this role, if any, and names it in *ret_task even on failure. Two are only begun:
- * after FLUSH_SYNC call flush_sync and flush_sync_end; after FLUSH_SNAPSHOT, unless f->snapshot is NULL because it
- * failed to start, walk it with snapshot_step, then call flush_snapshot_finish and flush_snapshot_end. */
+/* Does the task that is due for this role, if any, and names it in *ret_task even on failure. Three are only begun:
+ *  - After FLUSH_SYNC, call flush_sync and flush_sync_end.
+ *  - After FLUSH_SNAPSHOT, walk f->snapshot with snapshot_step, and call flush_snapshot_walked.
+ *  - After FLUSH_FINISH_SNAPSHOT, remove the replaced files, and call flush_snapshot_end.
+ * If f->snapshot is NULL after one of the last two, the snapshot has failed and nothing is left to do. */
 MUST_USE enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, enum flush_task *ret_task);
 MUST_USE enum err flush_sync(const struct flusher *f); /* another thread may own the journal meanwhile */
 void flush_sync_end(struct flusher *f);
-/* *ret_result is the snapshot's own result, which is not fatal. */
-MUST_USE enum err flush_snapshot_finish(struct flusher *f, enum err *ret_result);
 void flush_snapshot_end(struct flusher *f, enum err result);
 
 #endif

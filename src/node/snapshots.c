@@ -53,7 +53,6 @@ static void snapshot_seek(struct node *n)
         snapshots_begin_if_ready(n);
     } else if (!n->journal_full && node_act(n, ACTION_ROTATE)) {
         s->stage = SNAPSHOT_ROTATING;
-        s->after = n->commits.appended;
     }
 }
 
@@ -72,6 +71,7 @@ void snapshots_tick(struct node *n)
 void snapshots_rotated(struct node *n, uint64_t segment)
 {
     REQUIRE(n->snapshots->stage == SNAPSHOT_ROTATING);
+    n->snapshots->after = n->commits.appended; /* appends have gone on while the rotation waited */
     n->snapshots->stage = SNAPSHOT_WAITING;
     n->snapshots->segment = segment;
     if (n->snapshots->is_boundary_void) snapshots_drop_boundary(n);

@@ -317,7 +317,7 @@ static void step_inline(struct node_thread *nt, enum flush_role role)
                                       node_intake(nt->node) != nt->intake;
         const bool is_urgent = node_urgent_append(nt->node) != nt->urgent_append && expedite(nt);
         uv_mutex_unlock(&nt->lock);
-        if (is_urgent) writer_wake(nt->writer);
+        if (is_urgent || node_journal_is_paused(nt->node)) writer_wake(nt->writer);
         if (is_thread_wanted) loop_wake(&nt->async);
         if (has_submitted) writer_try_flush(nt->writer, i == 0 ? role : FLUSH_WORKER);
         nt->options.changed(nt->options.context);
@@ -352,7 +352,7 @@ static void node_unlock(struct node_thread *nt)
     if (node_view_version(nt->node) != nt->view_version || views_has_request(&nt->views)) publish_view(nt);
     arm_wake(nt);
     writer_hurry(nt->writer, node_awaits_snapshot(nt->node));
-    if (expedite(nt)) writer_wake(nt->writer);
+    if (expedite(nt) || node_journal_is_paused(nt->node)) writer_wake(nt->writer);
     const enum intake intake = nt->intake = node_intake(nt->node);
     uv_mutex_unlock(&nt->lock);
     links_flush(nt->links);

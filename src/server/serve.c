@@ -429,6 +429,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
                    .storage = s->boot.storage,
                    .keyspace = node_keyspace(s->boot.node),
                    .replicas = node_replicas(s->boot.node),
+                   .pause = node_journal_pause(s->boot.node),
                    .durability_sync = server->settings->durability_sync },
         .files = s->boot.files,
         .latency = &server->resp->latency,

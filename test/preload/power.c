@@ -12,6 +12,8 @@
  *       stuck-sync      likewise for fdatasync, while writes go on
  *       stuck-snapshot  likewise for fdatasync of an unfinished snapshot; each such call first adds a line to the
  *                       file `struck`
+ *       stuck-fsync     likewise for fsync, which follows the creation, renaming or removal of a file
+ *       stuck-create    likewise for the fsync of a new snapshot file
  *       full            growing a file, or writing past its end, fails with ENOSPC
  *       nth             holds "KIND CALL N": the Nth such call on the directory or its files since the switch
  *                       appeared fails. KIND is EIO or ENOSPC, with a + for all calls from the Nth on, or SHORT
@@ -503,5 +505,10 @@ EXPORT int fdatasync(int fd)
 EXPORT int fsync(int fd)
 {
     ready();
+    const char *fault = inode_of(fd) != 0 && is_unfinished_snapshot(fd) ? "stuck-create" : "stuck-fsync";
+    if (inode_of(fd) != 0 && is_broken(fault)) {
+        record_fault(fault);
+        wait_while_stuck(fault);
+    }
     return sync_noted(fd, real.fsync);
 }

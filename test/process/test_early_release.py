@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The region lock moves on before the sync: a slow disk delays only its own clients, and a power loss undoes nothing
 that a client has seen."""
+import os
 import select
+from contextlib import ExitStack
+
+import pytest
 
 from cluster import wait_mesh
 from power import PoweredNode
@@ -38,6 +42,45 @@ def test_only_the_clients_of_a_slow_disk_wait_and_no_reply_repeats(cluster):
         assert not any(map(has_reply, waiting))
     replies += [int(client.read()[1:]) for client in waiting]
     assert sorted(replies) == list(range(1, 211))
+    assert [node.metric("quipu_lock_fallbacks_total") for node in (a, b, slow.node)] == [0, 0, 0]
+
+
+def write_keys(client, prefix, count):
+    client.mset({f"{prefix}:{key}:" + os.urandom(400).hex(): 1 for key in range(count)})
+
+
+def fill_journal(writer, slow, fault):
+    """Writes until the slow node's journal has run into the fault."""
+    client = writer.redis()
+    for number in range(1000):
+        if slow.struck()[fault]:
+            return
+        write_keys(client, number, 100)
+    raise AssertionError(f"the journal has not reached {fault}")
+
+
+@pytest.mark.parametrize("operation", ["segment", "snapshot start", "snapshot end"])
+def test_no_peer_waits_for_a_pause_of_the_journal(cluster, operation):
+    a, b, slow = start(cluster, 2, 1)
+    fault = "stuck-create" if operation == "snapshot start" else "stuck-fsync"
+    waiting, local = connect(slow.node), connect(slow.node)
+    assert local.ask("QUIPU.CONSISTENCY", "local") == b"+OK\r\n"
+    with ExitStack() as stack:
+        if operation == "snapshot end":
+            with slow.stuck("stuck-snapshot"):
+                fill_journal(a, slow, "stuck-snapshot")
+                stack.enter_context(slow.stuck(fault))
+            eventually(lambda: slow.struck()[fault])
+        else:
+            stack.enter_context(slow.stuck(fault))
+            fill_journal(a, slow, fault)
+        write_keys(a.redis(), "backlog", 1000)  # more than the slow node takes for one commit
+        waiting.send("INCR", "n")
+        local.send("INCR", "other")
+        replies = on_all([a, b], lambda healthy: [healthy.incr("n") for _ in range(25)], clients_per_node=2)
+        assert not has_reply(waiting) and not has_reply(local)
+    assert sorted(replies) == list(range(1, 101))
+    assert (waiting.read(), local.read()) == (b":101\r\n", b":1\r\n")
     assert [node.metric("quipu_lock_fallbacks_total") for node in (a, b, slow.node)] == [0, 0, 0]
 
 

@@ -109,6 +109,19 @@ void barrier_commit_is_blocked(struct node *n, struct peer_link *l, bool has_loc
     n->wake.pump_ms = 0;
 }
 
+void barrier_journal_is_paused(struct node *n, struct peer_link *l, bool has_locked_writes)
+{
+    struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
+    if (barrier_grant_append(n, l) == 0) return;
+    if (has_locked_writes || n->commits.published < n->commits.written) {
+        send_busy(n, l, in->round);
+        return;
+    }
+    in->append = n->commits.published;
+    in->seq = lesser(in->seq, replicas_version(n->replicas, n->own)->known);
+    n->wake.pump_ms = 0;
+}
+
 void barrier_reply(struct node *n, struct peer_link *l)
 {
     for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {

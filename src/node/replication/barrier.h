@@ -98,6 +98,8 @@ void barrier_send_busy(struct node *n, struct peer_link *l);
 /* A script holds up the next commit. A grant keeps waiting for that commit, with BARRIER_BUSY, only if it may have
  * writes that were made under the lock. */
 void barrier_commit_is_blocked(struct node *n, struct peer_link *l, bool has_locked_writes);
+/* Likewise for the commits that a pause of the journal keeps from being written. Call after early_release_step. */
+void barrier_journal_is_paused(struct node *n, struct peer_link *l, bool has_locked_writes);
 
 struct barrier_poll {
     uint64_t round, members_version;

@@ -2,6 +2,7 @@
 #include "node/replication/lock.h"
 
 #include "node/context.h"
+#include "node/journal_pause.h"
 #include "node/peers/region.h"
 #include "node/replication/early_release.h"
 
@@ -18,7 +19,8 @@ struct lock {
     bool is_bypass_logged;             /* in this episode of rule (8) */
     bool expects_clients;              /* rule (9): the next grant comes with a reservation */
     bool is_reserved;                  /* ... which lasts until the turn begins */
-    bool has_locked_writes;            /* rule (10): writes under the lock may be waiting for a commit */
+    bool was_held;                     /* since locked_append was updated */
+    uint64_t locked_append;            /* the last append that may have writes that were made under the lock */
     uint64_t granted_us, requested_us; /* when the latest grant was sent, and when the timestamp was drawn */
     uint64_t clock;
     uint64_t timestamp; /* of the waiters; 0: there are none */
@@ -26,11 +28,18 @@ struct lock {
     bool is_bypassed;      /* rule (8): clients run without it */
     uint64_t withdrawn_ms; /* since when clients have waited under rule (8); 0: they have not */
     struct disk_wait write, sync;
+    struct journal_pause pause;
+    enum pause_stage pause_seen; /* by the latest step */
+    uint64_t paused_ms;          /* when the pause began */
+    bool yields_to_pause;
+    bool owes_turn; /* to clients that have waited through a pause */
 };
 
 /* What one step has found. */
 struct lock_state {
-    bool is_disk_stuck, is_withdrawn;
+    bool is_disk_stuck;
+    bool is_unfit;     /* rule (8) */
+    bool is_withdrawn; /* for that reason, or under rule (11) */
     bool is_wanted;    /* by waiters, or for a renewal */
     bool skips_member; /* that is silent or has stopped */
     bool is_partial;
@@ -40,6 +49,11 @@ struct lock_state {
 struct admission node_admission(struct node *n)
 {
     return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared };
+}
+
+struct journal_pause *node_journal_pause(struct node *n)
+{
+    return &n->lock->pause;
 }
 
 static uint32_t lease_ms(const struct node *n)
@@ -59,6 +73,37 @@ static void restart_timeout(struct coordination *c)
 }
 
 /* --- This node's condition --- */
+
+/* Rule (11). Call before detect_stall, which notes the time of this step. */
+static void observe_pause(struct node *n)
+{
+    struct lock *k = n->lock;
+    if (k->yields_to_pause) {
+        FOR_EACH_MEMBER (n, m) {
+            if (m->coordination.awaited_ms > 0) m->coordination.awaited_ms += n->now_ms - k->step_ms;
+        }
+    }
+    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&k->pause.stage, PAUSE_NONE);
+    const bool had_begun = k->pause_seen == PAUSE_BEGUN;
+    k->pause_seen = atomic_load(&k->pause.stage);
+    if (!had_begun) k->paused_ms = n->now_ms;
+    if (had_begun || k->pause_seen == PAUSE_BEGUN) k->write.since_ms = k->sync.since_ms = 0;
+}
+
+/* Rule (11). Running commands, and clients that have waited through one pause, come before the next. */
+static void decide_on_pause(struct lock *k, bool may_have_turn)
+{
+    const bool has_begun = k->pause_seen == PAUSE_BEGUN;
+    k->owes_turn = may_have_turn && (k->owes_turn || has_begun);
+    const bool is_busy = k->owes_turn || atomic_load(&k->shared.turns.holders) > 0;
+    k->yields_to_pause = has_begun || (k->pause_seen == PAUSE_WANTED && !is_busy);
+}
+
+static bool is_pause_stuck(const struct node *n)
+{
+    const uint64_t limit_ms = (uint64_t)CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
+    return n->lock->pause_seen == PAUSE_BEGUN && n->now_ms - n->lock->paused_ms >= limit_ms;
+}
 
 /* Rule (6). An idle node also has gaps between its steps, but then no timeout runs and no peer is silent. */
 static void detect_stall(struct node *n)
@@ -86,6 +131,7 @@ static bool is_disk_stuck(struct node *n)
     const uint64_t write_ms = waited_ms(n, &n->lock->write, n->commits.written);
     const uint64_t sync_ms = waited_ms(n, &n->lock->sync, n->commits.synced);
     const bool is_sync_awaited = !early_release_is_possible(n);
+    if (is_pause_stuck(n)) return true;
     return (is_sync_awaited ? sync_ms : write_ms) >= timeout_ms / 2 || sync_ms >= CATCH_UP_TIMEOUTS * timeout_ms;
 }
 
@@ -151,6 +197,7 @@ static bool pursue(struct node *n, struct member *m, const struct lock_state *s)
         restart_timeout(c);
         return false;
     }
+    if (s->is_withdrawn && !s->is_unfit) return !c->is_silent; /* rule (11) */
     const bool is_due = s->is_wanted && permission_until_ms(l) + n->config.barrier_period_ms <= n->now_ms + lease_ms(n);
     if (l && !s->is_withdrawn && (is_due || c->is_silent)) ask(n, l);
     if (!is_due || c->is_silent) {
@@ -207,7 +254,7 @@ static void collect(struct node *n, struct lock_state *s)
 static bool gives_up(struct node *n, const struct lock_state *s)
 {
     struct lock *k = n->lock;
-    if (!s->is_withdrawn) {
+    if (!s->is_unfit) {
         if (s->valid_until_ms > 0 || k->timestamp == 0) k->withdrawn_ms = 0;
         return false;
     }
@@ -246,7 +293,7 @@ static void begin_turn(struct node *n)
     struct lock *k = n->lock;
     const unsigned waiters = turn_begin(&k->shared.turns);
     k->timestamp = 0;
-    k->is_reserved = false;
+    k->is_reserved = k->owes_turn = false;
     k->expects_clients = waiters > 0 && 2 * k->requested_us < k->granted_us + n->now_us;
 }
 
@@ -258,6 +305,10 @@ static void admit(struct node *n, const struct lock_state *s)
         if (l->barrier.lock.deferred == 0) continue;
         is_requested = true;
         is_next &= s->is_withdrawn || precedes(n, l);
+    }
+    if (n->lock->pause_seen == PAUSE_WANTED) {
+        is_requested = true;
+        is_next &= n->lock->owes_turn;
     }
     atomic_store(&shared->is_partial, s->is_partial);
     atomic_store(&shared->is_open, s->valid_until_ms > 0 && !is_requested);
@@ -298,15 +349,39 @@ static void reserve_with_grant(struct node *n, struct lock_state *s)
     }
 }
 
-/* Rule (10). The dirty lists are checked last, when no client can add to them under the lock. */
-static void bypass_blocked_commit(struct node *n)
+/* The dirty lists are checked last, when no client can add to them under the lock. */
+static void track_locked_writes(struct node *n)
 {
     struct lock *k = n->lock;
     const bool is_held = atomic_load(&k->shared.valid_until_ms) > 0 || atomic_load(&k->shared.turns.holders) > 0;
-    k->has_locked_writes = is_held || (k->has_locked_writes && keyspace_is_dirty(n->keyspace));
+    if (is_held)
+        k->locked_append = n->commits.appended + 1;
+    else if (k->was_held || k->locked_append > n->commits.appended)
+        k->locked_append = n->commits.appended + keyspace_is_dirty(n->keyspace);
+    k->was_held = is_held;
+}
+
+/* Rule (10). */
+static void bypass_blocked_commit(struct node *n)
+{
+    struct lock *k = n->lock;
     if (!n->commits.awaits_writers) return;
-    FOR_EACH_PEER (n, l) barrier_commit_is_blocked(n, l, k->has_locked_writes);
+    FOR_EACH_PEER (n, l) barrier_commit_is_blocked(n, l, k->locked_append > n->commits.appended);
     k->is_timed = true;
+}
+
+/* Rule (11). */
+static void step_pause(struct node *n, const struct lock_state *s)
+{
+    struct lock *k = n->lock;
+    const bool has_locked_writes = k->locked_append > n->commits.written;
+    enum pause_stage wanted = PAUSE_WANTED;
+    if (k->pause_seen == PAUSE_WANTED && ((k->yields_to_pause && !has_locked_writes) || k->is_bypassed) &&
+        atomic_compare_exchange_strong(&k->pause.stage, &wanted, PAUSE_BEGUN))
+        k->pause_seen = PAUSE_BEGUN;
+    k->is_timed |= k->pause_seen != PAUSE_NONE;
+    if (k->pause_seen != PAUSE_BEGUN || s->is_disk_stuck) return;
+    FOR_EACH_PEER (n, l) barrier_journal_is_paused(n, l, has_locked_writes);
 }
 
 void lock_step(struct node *n)
@@ -315,20 +390,23 @@ void lock_step(struct node *n)
     const bool has_waiters = atomic_load(&k->shared.turns.waiters) > 0;
     k->is_active |= has_waiters || barrier_has_lock_request(n);
     if (!k->is_active) return;
+    observe_pause(n);
     detect_stall(n);
     FOR_EACH_PEER (n, l) take_messages(n, l);
     struct lock_state s = { .is_disk_stuck = is_disk_stuck(n) };
-    s.is_withdrawn = s.is_disk_stuck || catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) ||
-                     n->journal_full || n->stopping;
+    s.is_unfit = s.is_disk_stuck || catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) || n->journal_full ||
+                 n->stopping;
     const bool is_used = is_in_use(n);
-    s.is_withdrawn |= (has_waiters || is_used) && early_release_awaits_marker(n);
+    s.is_unfit |= (has_waiters || is_used) && early_release_awaits_marker(n);
+    decide_on_pause(k, has_waiters && !s.is_unfit);
+    s.is_withdrawn = s.is_unfit || k->yields_to_pause;
     k->is_reserved &= !s.is_withdrawn;
     if (!has_waiters && !k->is_reserved) k->timestamp = 0;
     if (has_waiters && k->timestamp == 0) join_queue(n);
     s.is_wanted = (is_used || k->timestamp > 0) && !s.is_withdrawn;
     collect(n, &s);
     if (s.skips_member && s.is_wanted && s.valid_until_ms > 0) log_skipped(n);
-    k->is_bypass_logged &= s.is_withdrawn;
+    k->is_bypass_logged &= s.is_unfit;
     k->is_bypassed = gives_up(n, &s);
     if (k->is_bypassed) {
         if (has_waiters || is_used) log_bypass(n, &s);
@@ -336,13 +414,15 @@ void lock_step(struct node *n)
         s.is_partial = true;
     }
     k->is_timed = has_waiters || s.is_wanted || s.skips_member || k->withdrawn_ms > 0;
-    k->has_locked_writes |= s.valid_until_ms > 0;
+    k->was_held |= s.valid_until_ms > 0;
     admit(n, &s);
     FOR_EACH_PEER (n, l) {
         if (l->barrier.lock.deferred > 0) answer(n, l, &s);
     }
+    track_locked_writes(n);
     bypass_blocked_commit(n);
     early_release_step(n, k->timestamp > 0);
+    step_pause(n, &s);
     reserve_with_grant(n, &s);
 }
 
@@ -354,6 +434,11 @@ bool lock_has_holders(const struct node *n)
 bool lock_is_bypassed(const struct node *n)
 {
     return n->lock->is_bypassed;
+}
+
+bool node_journal_is_paused(const struct node *n)
+{
+    return atomic_load(&n->lock->pause.stage) == PAUSE_BEGUN;
 }
 
 bool lock_is_timed(const struct node *n)

@@ -21,7 +21,11 @@
  *  (9) If a node's clients came back soon after its previous turn, it reserves its next one: it sends the request
  *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients.
  * (10) If a script without the lock holds up the next commit, a grant does not wait for that commit, unless it may have
- *      writes that were made under the lock. The node then sends BARRIER_BUSY. */
+ *      writes that were made under the lock. The node then sends BARRIER_BUSY.
+ * (11) A node does not compete while its journal wants or has a pause (journal_pause.h). It allows the pause once the
+ *      writes that were made under the lock are in the journal. Grants treat the commits that the pause holds up as in
+ *      rule (10). The node's timeouts stand still, and its disk is stuck only after CATCH_UP_TIMEOUTS timeouts.
+ *      Clients that have waited through a pause get a turn before the next one. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 

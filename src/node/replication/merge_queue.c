@@ -5,6 +5,7 @@
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/journal_pause.h"
 #include "node/replication/apply.h"
 
 #define INCOMING_BYTES_GOAL (128u << 10) /* for one commit or step: about 10 ms of merging */
@@ -141,13 +142,13 @@ bool node_takes_bytes(const struct node *n)
     return commit_unwritten_bytes(n) + n->merge_queue->bytes < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
 }
 
-/* If the disk stalls, reading resumes before a peer's silence could count against it. A script does not pause the
- * links at all, since they carry lock requests. */
+/* If the disk stalls, reading resumes before a peer's silence could count against it. A script or a pause of the
+ * journal does not stop the links at all, since they carry lock requests. */
 enum intake node_intake(const struct node *n)
 {
     if (!node_takes_bytes(n)) return INTAKE_NONE;
-    const bool is_stalled =
-        n->commits.awaits_writers || n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
+    const bool is_stalled = n->commits.awaits_writers || node_journal_is_paused(n) ||
+                            n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
     const bool has_enough = staging_blocks(n)->bytes >= INCOMING_BYTES_GOAL || receipt_sync_needs_append(n);
     return has_enough && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
 }

@@ -91,17 +91,35 @@ static void complete_sync(struct writer *w, bool has_unreported_write)
         atomic_store_explicit(&w->options.watermark->is_quick, us < WATERMARK_BLOCK_US, memory_order_relaxed);
 }
 
-static void complete_snapshot(struct writer *w)
+/* The snapshot thread goes on for long, so it reports the end of the pause first. */
+static void unlock_after_pause(struct writer *w)
 {
     uv_mutex_unlock(&w->journal_lock);
-    enum err result = snapshotter_write(&w->snapshotter);
+    writer_wake(w);
+    w->options.progress(w->options.context, WRITER_CALLER_BUSY);
+}
+
+static void walk_snapshot(struct writer *w)
+{
+    unlock_after_pause(w);
+    const enum err result = snapshotter_write(&w->snapshotter);
+    /* ERR_CLOSED is not a failure to report; writer_free removes the file. */
+    if (result != ERR_CLOSED) flush_snapshot_walked(&w->flush, result);
     lock_journal(w);
-    if (result == ERR_CLOSED) return; /* not a failure to report; writer_free removes the file */
-    if (result == ERR_OK) exit_on_error(w, "fdatasync", flush_snapshot_finish(&w->flush, &result));
-    uv_mutex_unlock(&w->journal_lock);
-    if (result == ERR_OK) snapshotter_remove_replaced(&w->snapshotter);
+}
+
+static void remove_replaced(struct writer *w)
+{
+    unlock_after_pause(w);
+    snapshotter_remove_replaced(&w->snapshotter);
     lock_journal(w);
-    flush_snapshot_end(&w->flush, result);
+    flush_snapshot_end(&w->flush, ERR_OK);
+}
+
+static const char *operation_of(enum flush_task task)
+{
+    if (task == FLUSH_FINISH_SNAPSHOT) return "fdatasync";
+    return task == FLUSH_ROTATE || task == FLUSH_NEXT_SEGMENT ? "rotation" : "write";
 }
 
 static void acknowledge(struct writer *w, uint64_t commit)
@@ -135,13 +153,14 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
         return false;
     enum flush_task task;
     const enum err err = flush_step(&w->flush, role, now_us, &task);
-    exit_on_error(w, task == FLUSH_ROTATE ? "rotation" : "write", err);
+    exit_on_error(w, operation_of(task), err);
     if (task == FLUSH_WRITE && w->commit_began_us == 0 && !is_sync_deferred(w)) w->commit_began_us = now_us;
     const bool has_worked = task != FLUSH_NOTHING;
     const bool syncs_next = task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER; /* before the sync thread is woken */
     if (syncs_next) exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
     if (task == FLUSH_SYNC) complete_sync(w, syncs_next);
-    if (task == FLUSH_SNAPSHOT && w->flush.snapshot) complete_snapshot(w);
+    if (task == FLUSH_SNAPSHOT && w->flush.snapshot) walk_snapshot(w);
+    if (task == FLUSH_FINISH_SNAPSHOT && w->flush.snapshot) remove_replaced(w);
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t commit = flush_acknowledged(&state);
     if (commit > watermark_released(w->options.watermark)) acknowledge(w, commit);

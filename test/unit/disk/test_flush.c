@@ -124,22 +124,61 @@ static void test_under_sync_the_writer_thread_writes_during_a_sync(void **state)
     expect_sync(FLUSH_SYNCER, 2);
 }
 
-static void test_an_append_of_peer_blocks_starts_the_next_segment_early(void **state)
+static struct journal_pause pause_state;
+
+static void begin_guarded(void)
+{
+    begin(false);
+    atomic_store(&pause_state.stage, PAUSE_NONE);
+    f.options.pause = &pause_state;
+}
+
+/* The task waits for the node, and appends go on meanwhile. */
+static void expect_pause_for(enum flush_task task)
+{
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_ASK_PAUSE);
+    assert_int_equal(atomic_load(&pause_state.stage), PAUSE_WANTED);
+    submit(&f, f.state.submitted + 1, 1);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_NOTHING);
+    atomic_store(&pause_state.stage, PAUSE_BEGUN);
+    assert_int_equal(step(FLUSH_WRITER), task);
+    assert_int_equal(atomic_load(&pause_state.stage), PAUSE_NONE);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_NOTHING);
+}
+
+static void test_the_next_segment_starts_early_in_a_pause(void **state)
 {
     (void)state;
-    uint64_t number = 0;
-    begin(false);
+    begin_guarded();
     while (!journal_is_nearly_used(f.options.journal)) {
-        submit(&f, ++number, 1);
+        submit(&f, f.state.submitted + 1, 1);
         assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     }
-    submit(&f, ++number, 1);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
-    assert_true(journal_is_nearly_used(f.options.journal));
-    submit_as(&f, ++number, 1, true);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    expect_pause_for(FLUSH_NEXT_SEGMENT);
     assert_false(journal_is_nearly_used(f.options.journal));
-    assert_int_equal(f.state.written, number);
+}
+
+static void test_a_rotation_waits_for_a_pause(void **state)
+{
+    (void)state;
+    begin_guarded();
+    flush_submit(&f, &(struct action){ .kind = ACTION_ROTATE });
+    expect_pause_for(FLUSH_ROTATE);
+}
+
+static void test_an_append_that_does_not_fit_announces_its_pause(void **state)
+{
+    (void)state;
+    struct event events[FLUSH_EVENTS_MAX];
+    begin_guarded();
+    submit(&f, 1, SEGMENT_BYTES);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_int_equal(atomic_load(&pause_state.stage), PAUSE_BEGUN);
+    assert_true(flush_events(&f, events) == 1 && events[0].kind == EVENT_JOURNAL);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    assert_int_equal(f.state.written, 1);
+    assert_int_equal(atomic_load(&pause_state.stage), PAUSE_NONE);
 }
 
 static void test_a_write_during_a_sync_is_synced_one_period_later(void **state)
@@ -223,7 +262,9 @@ int main(void)
         cmocka_unit_test_teardown(test_deferred_appends_share_the_next_sync, end),
         cmocka_unit_test_teardown(test_a_sync_is_deferred_for_one_period_from_the_first_write, end),
         cmocka_unit_test_teardown(test_under_sync_the_writer_thread_writes_during_a_sync, end),
-        cmocka_unit_test_teardown(test_an_append_of_peer_blocks_starts_the_next_segment_early, end),
+        cmocka_unit_test_teardown(test_the_next_segment_starts_early_in_a_pause, end),
+        cmocka_unit_test_teardown(test_a_rotation_waits_for_a_pause, end),
+        cmocka_unit_test_teardown(test_an_append_that_does_not_fit_announces_its_pause, end),
         cmocka_unit_test_teardown(test_a_write_during_a_sync_is_synced_one_period_later, end),
         cmocka_unit_test_teardown(test_a_worker_leaves_new_segments_and_slow_disks_to_the_writer, end),
         cmocka_unit_test_teardown(test_a_rotation_keeps_its_place_between_appends, end),

@@ -168,6 +168,14 @@ static void test_announced_vote_survives_a_snapshot(void **state)
     event.as.journal.bytes = UINT32_MAX;
     step_by_hand(w, event, &kept); /* asks for a rotation */
     assert_true(snapshots_is_running(w->node));
+    /* The snapshot waits for the sync of an append that may be in the old segment. */
+    staging_request(w->node, RECORD_MEMBERS);
+    step_by_hand(w, (struct event){ .kind = EVENT_DIRTY }, &kept);
+    const uint64_t before_boundary = w->appended;
+    step_by_hand(w, (struct event){ .kind = EVENT_ROTATED, .as.rotated.segment = 2 }, &kept);
+    for (uint64_t append = before_boundary; append <= w->appended; append++)
+        step_by_hand(w, (struct event){ .kind = EVENT_WRITTEN, .as.done.append = append }, &kept);
+    const uint64_t before_block = w->appended;
     /* A block arrives that carries a vote for its incarnation. It is written, but not synced yet. */
     struct buffer body = { 0 };
     struct block_writer writer;
@@ -188,10 +196,11 @@ static void test_announced_vote_survives_a_snapshot(void **state)
                             .as.link = { .link = s->good->id, .bytes = bytes_of(frame->ptr, frame->len) } };
     step_by_hand(w, event, &kept);
     shared_drop(frame);
-    assert_int_equal(w->appended, w->done + 1);
+    assert_int_equal(w->appended, before_block + 1);
     step_by_hand(w, (struct event){ .kind = EVENT_WRITTEN, .as.done.append = w->appended }, &kept);
-    step_by_hand(w, (struct event){ .kind = EVENT_ROTATED, .as.rotated.segment = 2 }, &kept); /* the snapshot begins */
-    assert_true(kept.count > 0);
+    assert_int_equal(kept.count, 0);
+    step_by_hand(w, (struct event){ .kind = EVENT_SYNCED, .as.done.append = before_boundary }, &kept);
+    assert_true(kept.count > 0); /* the snapshot has begun */
     step_by_hand(w, (struct event){ .kind = EVENT_SYNCED, .as.done.append = w->done = w->appended }, &kept);
     const struct id128 dead = peer_id(DEAD);
     assert_int_equal(replicas_history(w->node->replicas, replicas_find(w->node->replicas, &dead))->voted,
