@@ -71,7 +71,7 @@ static const struct subcommand subcommands[] = {
       "  quipu record usage:acme 250 --id order-17\n"
       "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n"
       "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n"
-      "  quipu record --file log.jsonl.gz --name 'usage:{subject}' --amount-column data.tokens\n" },
+      "  quipu record --file a.jsonl.gz --name 'ai:{subject}' --amount-column data.n\n" },
     { "usage", "[GLOB]", subcommand_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
       "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "
       "--last ends with the last "
