@@ -8,6 +8,8 @@ VOTER = "src/node/strict/voter.c"
 TURNS = "src/node/strict/turns.c"
 ELECTORATE = "src/node/strict/electorate.c"
 FRONTIER = "src/node/strict/frontier.c"
+UNDO = "src/keyspace/merge/proposal.c"
+SEAL = "src/keyspace/store/seal.c"
 
 # name, rule, file, old text, new text
 SAFETY = tuple(Mutant(*fields, scenario="SIM-43b") for fields in (
@@ -15,11 +17,6 @@ SAFETY = tuple(Mutant(*fields, scenario="SIM-43b") for fields in (
      "return 2 * count > n->electorate->size;", "return 2 * count >= n->electorate->size;"),
     ("strict_promises_twice", "an acceptor promises a number once", VOTER,
      "return number <= promised;", "return number < promised;"),
-    ("strict_votes_without_entries", "an acceptor holds the floor that it accepts", VOTER,
-     "    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {",
-     "    if (request->kind == VOTE_REQUEST && !frontier_is_held(n, &request->floor)) {"),
-    ("strict_ignores_floors", "phase 1 fetches the floors of those that promise", PROPOSER,
-     "           frontier_is_held(n, &l->votes.peer.floor);", "           !n->failed;"),
     ("strict_keeps_number", "a chosen number gives the right to one more", PROPOSER,
      "    n->proposer->chosen = (struct vote_id){ 0 };\n", ""),
     ("strict_enrols_without_value", "a node that enrols adopts the latest value", ACCEPTOR,
@@ -81,8 +78,6 @@ SICK_MEMBERS = tuple(Mutant(*fields, scenario="SIM-43n") for fields in (
 LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
     ("strict_restart_clears_floor", "after a restart the floor is all that the node holds", "src/node/node.c",
      "    acceptor_reset_floor(n);\n", ""),
-    ("strict_floor_stays", "writes that the node holds become part of its floor", ACCEPTOR,
-     "    if (is_held) frontier_extend_to(n, &state->floor, w->replica, w->header.to);\n", ""),
     ("strict_empty_disk_votes", "a node with an empty disk enrols before it votes", ELECTORATE,
      ": e->enrolled_id == e->id;", ": e->enrolled_id == e->id || e->enrolled_id == 0;"),
     ("strict_one_source", "a node enrols with half of the members", ELECTORATE,
@@ -97,7 +92,14 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
      "    electorate_write(n, out);\n", ""),
 ))
 
-AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-43c") for fields in (
+TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
+    ("strict_ignores_floors", "phase 1 fetches the floors of those that promise", PROPOSER,
+     "           frontier_is_held(n, &l->votes.peer.floor);", "           !n->failed;"),
+    ("strict_floor_stays", "writes that the node holds become part of its floor", ACCEPTOR,
+     "    if (is_held) frontier_extend_to(n, &state->floor, w->replica, w->header.to);\n", ""),
+    ("strict_votes_without_entries", "an acceptor holds the floor that it accepts", VOTER,
+     "    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {",
+     "    if (request->kind == VOTE_REQUEST && !frontier_is_held(n, &request->floor)) {"),
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
      "if (!atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);",
      "if (lock && proposer_is_current(n)) return admit(n);"),
@@ -120,7 +122,8 @@ MEMBERS = tuple(Mutant(*fields, scenario="SIM-43f") for fields in (
     ("strict_any_electorate", "nodes exchange votes only while they agree on the members", VOTER,
      "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
     ("strict_enrols_once", "a node enrols again after a change of members", ELECTORATE,
-     ": e->enrolled_id == e->id;", ": e->enrolled_id != 0;"),
+     "    if (e->enrolled_id == e->id || e->size == 1 ||",
+     "    if (e->enrolled_id != 0) e->enrolled_id = e->id;\n    if (e->enrolled_id == e->id || e->size == 1 ||"),
 ))
 
 LEARNERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
@@ -141,5 +144,32 @@ PARTIAL_DELTA = tuple(Mutant(*fields, scenario="SIM-43g") for fields in (
      "return p.known >= other.known && p.complete >= other.complete;", "return p.known >= other.known;"),
 ))
 
-STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + AVAILABILITY + RACES + MEMBERS +
-                  LEARNERS + PARTIAL_DELTA)
+# The keyspace's side of a failed turn (src/keyspace/proposal.h).
+UNDONE_VALUES = tuple(Mutant(*fields, scenario="SIM-43p") for fields in (
+    ("undo_keeps_values", "an abort restores the durable version of each entry", SEAL,
+     "    extras_free(own->extras);\n    *own = durable;\n", "    (void)own;\n    extras_free(durable.extras);\n"),
+    ("undo_keeps_totals", "... and what is derived from it", SEAL,
+     "    stripe_changed(s, number, by, before);\n    stripe_skip_notify(s, number);\n",
+     "    (void)by;\n    (void)before;\n    stripe_skip_notify(s, number);\n"),
+))
+
+UNDONE_EFFECTS = tuple(Mutant(*fields, scenario="SIM-43q") for fields in (
+    ("undo_keeps_receipts", "an aborted increment's id is not in force", UNDO,
+     "    receipts_close_own_log(k);\n", ""),
+    ("undo_reports_expiry", "subscribers hear of no expiry that an aborted TTL has caused", UNDO,
+     "feed_resume(k->feed, is_published);", "feed_resume(k->feed, true);"),
+    ("undo_feed_not_held", "... so notifications wait for the outcome", "src/keyspace/feed.c",
+     "    if (f->is_held) {\n", "    if (f->is_held && f->held_count > 0) {\n"),
+    ("undo_counts_expiry", "... and that expiry is not counted", UNDO,
+     "if (!is_published || expired == 0) return;", "if (expired == 0) return;"),
+    ("undo_hides_expiry", "a restored TTL that has passed is reported", UNDO,
+     "k->proposal.began_us < by.now_us) by.now_us", "k->proposal.began_us > by.now_us) by.now_us"),
+    ("undo_repairs_at_once", "a merge writes no repair during a proposal", "src/keyspace/merge/repairs.c",
+     "    if (k->proposal.is_open) return defer(k, s, number, (struct replica_entry){ .replica = REPLICA_NONE });\n",
+     ""),
+    ("undo_drops_repairs", "... but at its end", UNDO,
+     "    return repairs_write_deferred(k);\n", "    repairs_release(k);\n    return ERR_OK;\n"),
+))
+
+STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + MEMBERS +
+                  LEARNERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)

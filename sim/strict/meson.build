@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
+  'admission.c',
   'availability.c',
   'failed_turns.c',
+  'increments.c',
   'proposals.c',
   'safety.c',
   'scripted.c',
   'serializability.c',
   'strict_clients.c',
   'strict_workload.c',
+  'takeovers.c',
   'transactions.c',
+  'undo.c',
 )

@@ -5,91 +5,27 @@
 #include "node/context.h"
 #include "node/snapshots.h"
 #include "sim/scenarios/scenario_common.h"
-#include "sim/strict/strict_clients.h"
+#include "sim/strict/increments.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define PROPOSER 2u
-#define KEY STRICT_KEY_PREFIX "1:0"
 #define WAIT_MS_MAX 1000u
-#define RECOVERY_MS 8000u
 #define SLOW_SYNC_MS 100u
 #define FLAPS 20u
 #define NEW_IDS_MAX 17u /* in that many flaps */
-
-static void step(struct strict_clients *c)
-{
-    strict_clients_step(c);
-    sim_run_ms(c->sim, 1);
-}
-
-static const struct strict_client *send_increment(struct strict_clients *c, uint32_t node)
-{
-    return strict_clients_send(c, node, 1, 1, (struct strict_op){ .kind = OP_ADD, .amount = 1, .limit = INT32_MAX });
-}
-
-static enum request_end await_reply(struct strict_clients *c, const struct strict_client *client)
-{
-    const uint64_t deadline_ms = c->sim->now_ms + RECOVERY_MS;
-    while (client->stage != CLIENT_THINKING && c->sim->now_ms < deadline_ms) strict_clients_serve(c, 2);
-    scenario_expect(c->sim, client->stage == CLIENT_THINKING, "a request gets a reply");
-    return client->last_end;
-}
-
-static void increment(struct strict_clients *c, uint32_t node)
-{
-    const uint64_t deadline_ms = c->sim->now_ms + RECOVERY_MS;
-    while (await_reply(c, send_increment(c, node)) != REQUEST_ACKNOWLEDGED)
-        scenario_expect(c->sim, c->sim->now_ms < deadline_ms, "a node with a majority acknowledges a command");
-}
-
-static void start(struct strict_clients *c, struct sim_options options, struct tally *tally)
-{
-    options.nodes = 3;
-    options.unchecked = options.has_gc = true;
-    options.seeds = 2;
-    options.backoff_ms_max = 1000;
-    *c = (struct strict_clients){ .sim = sim_new(&options), .source = REQUESTS_SCRIPTED };
-    c->sim->tally = tally;
-    sim_start_all(c->sim);
-    sim_run_ms(c->sim, 3000);
-    strict_workload_begin(&c->workload, c->sim, DATA_COUNTER);
-    increment(c, PROPOSER);
-}
-
-static void finish(struct strict_clients *c)
-{
-    strict_clients_conclude(c);
-    strict_clients_release(c);
-    sim_free(c->sim);
-}
-
-static bool has_accepted_writes(struct sim *s, uint32_t node)
-{
-    return acceptor_state(sim_node(s, node))->writes.bytes != NULL;
-}
-
-/* Returns with the command about to run, or NULL if it is refused. */
-static const struct strict_client *admit(struct strict_clients *c)
-{
-    strict_clients_serve(c, 20); /* the peers merge the previous turn */
-    const struct strict_client *client = send_increment(c, PROPOSER);
-    while (client->stage == CLIENT_WAITING) step(c);
-    return client->stage == CLIENT_RUNNING ? client : NULL;
-}
 
 /* Only n0 gets the proposal, and nothing after it. */
 static const struct strict_client *propose_to_one(struct strict_clients *c, bool loses_vote)
 {
     struct sim *s = c->sim;
-    const struct strict_client *client = admit(c);
+    const struct strict_client *client = increments_admit(c, PROPOSER);
     scenario_expect(s, client != NULL, "the command is admitted");
     sim_isolate(s, 1);
     if (loses_vote) sim_partition_one_way(s, 0, PROPOSER);
-    while (!has_accepted_writes(s, 0)) step(c);
+    while (!increments_are_accepted(s, 0)) increments_step(c);
     sim_partition_one_way(s, PROPOSER, 0);
     return client;
 }
@@ -117,10 +53,11 @@ enum acceptor_fault { ACCEPTOR_RUNS, ACCEPTOR_LOSES_POWER, ACCEPTOR_COMPACTS, AC
 static void run_unpublished(uint64_t seed, struct tally *tally, enum acceptor_fault fault)
 {
     struct strict_clients c;
-    start(&c, (struct sim_options){ .seed = seed, .snapshot_bytes = 5000, .segment_bytes = 4096 }, tally);
+    increments_start(&c, (struct sim_options){ .seed = seed, .snapshot_bytes = 5000, .segment_bytes = 4096 }, tally);
     struct sim *s = c.sim;
     sim_slow_disk(s, 0, 50);
-    scenario_expect(s, await_reply(&c, propose_to_one(&c, false)) == REQUEST_ACKNOWLEDGED, "two of three choose it");
+    scenario_expect(s, increments_await_reply(&c, propose_to_one(&c, false)) == REQUEST_ACKNOWLEDGED,
+                    "two of three choose it");
     sim_kill(s, PROPOSER);
     const uint64_t snapshots = stats_get(&sim_machine(s, 0)->stats, STAT_snapshots);
     while (fault == ACCEPTOR_COMPACTS && stats_get(&sim_machine(s, 0)->stats, STAT_snapshots) < snapshots + 2) {
@@ -134,10 +71,10 @@ static void run_unpublished(uint64_t seed, struct tally *tally, enum acceptor_fa
     sim_slow_disk(s, 0, 0);
     join_acceptors(s);
     sim_run_ms(s, RECOVERY_MS);
-    scenario_expect(s, sim_value(s, 0, KEY) == 2 && sim_value(s, 1, KEY) == 2,
+    scenario_expect(s, sim_value(s, 0, INCREMENTS_KEY) == 2 && sim_value(s, 1, INCREMENTS_KEY) == 2,
                     "the others complete it without clients");
     sim_heal_all(s);
-    finish(&c);
+    increments_finish(&c);
 }
 
 /* --- Given up by its proposer --- */
@@ -152,7 +89,8 @@ static struct id128 own_id(const struct node *n)
 static void run_abandoned(uint64_t seed, struct tally *tally, enum proposer_fault fault)
 {
     struct strict_clients c;
-    start(&c, (struct sim_options){ .seed = seed, .snapshot_bytes = fault == PROPOSER_SNAPSHOTS ? 5000 : 0 }, tally);
+    increments_start(&c, (struct sim_options){ .seed = seed, .snapshot_bytes = fault == PROPOSER_SNAPSHOTS ? 5000 : 0 },
+                     tally);
     struct sim *s = c.sim;
     if (fault == PROPOSER_SNAPSHOTS) write_usage(s, PROPOSER, 30000);
     if (fault == PROPOSER_LOSES_POWER) sim_slow_disk(s, PROPOSER, SLOW_SYNC_MS);
@@ -167,46 +105,51 @@ static void run_abandoned(uint64_t seed, struct tally *tally, enum proposer_faul
     while (!sim_admits_others(s, PROPOSER)) strict_clients_serve(&c, 2);
     scenario_expect(s, s->now_ms - began_ms < WAIT_MS_MAX, "other levels wait under a second");
     scenario_expect(s, fault != PROPOSER_SNAPSHOTS || snapshots_is_running(sim_node(s, PROPOSER)), "a snapshot runs");
-    scenario_expect(s, sim_value(s, PROPOSER, KEY) == 1, "they do not see the undecided write");
+    scenario_expect(s, sim_value(s, PROPOSER, INCREMENTS_KEY) == 1, "they do not see the undecided write");
     const struct id128 writes_as = own_id(sim_node(s, PROPOSER));
     scenario_expect(s, memcmp(&writes_as, &proposed_as, sizeof writes_as) != 0, "they write under a new replica ID");
     REQUIRE(sim_add(s, PROPOSER, "usage:0", 100) == ERR_OK);
-    scenario_expect(s, await_reply(&c, client) == REQUEST_UNKNOWN, "its client does not learn the outcome");
+    scenario_expect(s, increments_await_reply(&c, client) == REQUEST_UNKNOWN, "its client does not learn the outcome");
     while (snapshots_is_running(sim_node(s, PROPOSER))) sim_run_ms(s, 10);
     sim_run_ms(s, 100);
     sim_kill(s, PROPOSER);
     sim_start(s, PROPOSER);
     join_acceptors(s);
     sim_run_ms(s, RECOVERY_MS);
-    scenario_expect(s, sim_value(s, 1, KEY) == 2, "the others complete it");
+    scenario_expect(s, sim_value(s, 1, INCREMENTS_KEY) == 2, "the others complete it");
     sim_heal_all(s);
     sim_run_ms(s, RECOVERY_MS);
     for (uint32_t node = 0; node < 3; node++) {
         scenario_expect(s, sim_value(s, node, "usage:0") == 100 + (fault == PROPOSER_SNAPSHOTS), "their writes count");
-        scenario_expect(s, sim_value(s, node, KEY) == sim_value(s, 0, KEY) && !has_accepted_writes(s, node),
+        scenario_expect(s,
+                        sim_value(s, node, INCREMENTS_KEY) == sim_value(s, 0, INCREMENTS_KEY) &&
+                            !increments_are_accepted(s, node),
                         "all nodes learn the same outcome");
         scenario_expect(s, replicas_count(sim_node(s, node)->replicas) <= 5, "that costs one replica ID");
     }
-    finish(&c);
+    increments_finish(&c);
 }
 
 /* n2 gave up alone. A later turn without writes bars its proposal, even if n1 forgets all that it has not synced. */
 static void run_barred(uint64_t seed, struct tally *tally)
 {
     struct strict_clients c;
-    start(&c, (struct sim_options){ .seed = seed }, tally);
+    increments_start(&c, (struct sim_options){ .seed = seed }, tally);
     struct sim *s = c.sim;
-    const struct strict_client *client = admit(&c);
+    const struct strict_client *client = increments_admit(&c, PROPOSER);
     sim_isolate(s, PROPOSER);
-    (void)await_reply(&c, client);
-    while (await_reply(&c, strict_clients_send(&c, 0, 1, 1, (struct strict_op){ 0 })) != REQUEST_ACKNOWLEDGED) continue;
+    (void)increments_await_reply(&c, client);
+    while (increments_await_reply(&c, strict_clients_send(&c, 0, 1, 1, (struct strict_op){ 0 })) !=
+           REQUEST_ACKNOWLEDGED)
+        continue;
     sim_kill(s, 0);
     sim_power_cut(s, 1);
     sim_start(s, 1);
     sim_heal_all(s);
     sim_run_ms(s, RECOVERY_MS);
-    scenario_expect(s, !has_accepted_writes(s, PROPOSER) && sim_value(s, PROPOSER, KEY) == 1, "it never takes effect");
-    finish(&c);
+    scenario_expect(s, !increments_are_accepted(s, PROPOSER) && sim_value(s, PROPOSER, INCREMENTS_KEY) == 1,
+                    "it never takes effect");
+    increments_finish(&c);
 }
 
 void scenario_strict_proposals(uint64_t seed, struct tally *tally)
@@ -221,41 +164,42 @@ void scenario_strict_proposals(uint64_t seed, struct tally *tally)
 static void run_flapping(uint64_t seed, struct tally *tally)
 {
     struct strict_clients c;
-    start(&c, (struct sim_options){ .seed = seed }, tally);
+    increments_start(&c, (struct sim_options){ .seed = seed }, tally);
     struct sim *s = c.sim;
     for (uint32_t i = 0; i < FLAPS; i++) {
-        const struct strict_client *client = admit(&c);
+        const struct strict_client *client = increments_admit(&c, PROPOSER);
         sim_isolate(s, PROPOSER);
-        if (client) (void)await_reply(&c, client);
+        if (client) (void)increments_await_reply(&c, client);
         sim_heal_all(s);
         sim_run_ms(s, 2500);
     }
     const uint64_t new_ids = stats_get(&sim_machine(s, PROPOSER)->stats, STAT_strict_abandoned);
     scenario_expect(s, new_ids >= FLAPS / 2 && new_ids <= NEW_IDS_MAX, "a flapping node takes a limited number of IDs");
-    increment(&c, 0);
+    increments_add(&c, 0);
     sim_run_ms(s, 60000);
-    increment(&c, PROPOSER);
-    finish(&c);
+    increments_add(&c, PROPOSER);
+    increments_finish(&c);
 }
 
 /* With rounds in turn on all nodes, as when each has clients. */
 static void run_slow_disk(uint64_t seed, struct tally *tally)
 {
     struct strict_clients c;
-    start(&c, (struct sim_options){ .seed = seed }, tally);
+    increments_start(&c, (struct sim_options){ .seed = seed }, tally);
     struct sim *s = c.sim;
-    for (uint32_t node = 0; node < 3; node++) increment(&c, node);
+    for (uint32_t node = 0; node < 3; node++) increments_add(&c, node);
     sim_slow_disk(s, PROPOSER, SLOW_SYNC_MS);
     const uint64_t ballot = acceptor_state(sim_node(s, 0))->promised / TURNS_PER_BALLOT;
     for (uint32_t i = 0; i < 10; i++) {
-        const struct strict_client *client = admit(&c);
+        const struct strict_client *client = increments_admit(&c, PROPOSER);
         const uint64_t began_ms = s->now_ms;
-        increment(&c, i % 2);
+        increments_add(&c, i % 2);
         scenario_expect(s, s->now_ms - began_ms < SLOW_SYNC_MS / 2, "no turn waits for the slow disk");
-        scenario_expect(s, client && await_reply(&c, client) == REQUEST_ACKNOWLEDGED, "that node's turns are chosen");
+        scenario_expect(s, client && increments_await_reply(&c, client) == REQUEST_ACKNOWLEDGED,
+                        "that node's turns are chosen");
     }
     scenario_expect(s, acceptor_state(sim_node(s, 0))->promised / TURNS_PER_BALLOT == ballot, "none needs phase 1");
-    finish(&c);
+    increments_finish(&c);
 }
 
 void scenario_strict_with_sick_member(uint64_t seed, struct tally *tally)

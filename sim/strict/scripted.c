@@ -107,9 +107,11 @@ static void run_removals(uint64_t seed, struct tally *tally)
     sim_forget(s, 3, "n0:1");
     strict_clients_serve(c, 200);
     sim_forget(s, 3, "n1:1");
-    scenario_expect(s, !serves(c, 3, 2000), "two of the three remaining members cannot enrol");
+    const bool has_served = serves(c, 3, 2000);
     sim_start(s, 2);
-    scenario_expect(s, serves(c, 3, REPAIR_MS_MAX), "all three can");
+    scenario_expect(s, serves(c, 3, REPAIR_MS_MAX), "all three remaining members can enrol");
+    strict_clients_conclude(c);
+    scenario_expect(s, !has_served, "two of them cannot");
     finish(c);
 }
 

@@ -36,6 +36,12 @@ void scenario_strict_transfers(uint64_t seed, struct tally *tally);
 void scenario_strict_proposals(uint64_t seed, struct tally *tally);
 /* A node keeps losing its majority in its turns, or its disk is slow. */
 void scenario_strict_with_sick_member(uint64_t seed, struct tally *tally);
+/* Nodes take turns without the protection of the region lock. */
+void scenario_strict_takeovers(uint64_t seed, struct tally *tally);
+/* A worker admits requests and releases replies while its node loses its majority or wakes from a stall. */
+void scenario_strict_admission(uint64_t seed, struct tally *tally);
+/* A failed turn leaves no id, TTL or notification behind, and loses no repair that a merge has asked for. */
+void scenario_strict_undo(uint64_t seed, struct tally *tally);
 
 /* Whether the first three follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)

@@ -7,7 +7,7 @@ quick_scenarios = [
   'SIM-25', 'SIM-25f', 'SIM-25h', # ids and meters
   'SIM-28', 'SIM-41', 'SIM-41o', 'SIM-80', 'SIM-81', 'SIM-82', # TTLs, exact consistency and all types
   'SIM-66', # whole transactions
-  'SIM-43', 'SIM-43c', 'SIM-43j', 'SIM-43m', # strict consistency
+  'SIM-43', 'SIM-43c', 'SIM-43j', 'SIM-43m', 'SIM-43o', 'SIM-43p', 'SIM-43q', # strict consistency
 ]
 
 foreach line : import('fs').read('../../sim/seeds.txt').split('\n')
