@@ -22,6 +22,7 @@ struct logins {
     struct queue incoming, uncached;
     uint32_t threads, verifying; /* verifying: those doing a full check */
     uint64_t each_us;            /* moving average of a full check's duration */
+    uint64_t verified;           /* full checks that have ended */
 };
 
 struct login {
@@ -57,6 +58,14 @@ void logins_free(struct logins *all)
     REQUIRE(all->incoming.count + all->uncached.count + all->threads == 0);
     uv_mutex_destroy(&all->lock);
     mem_free(all);
+}
+
+uint64_t logins_verified(struct logins *all)
+{
+    uv_mutex_lock(&all->lock);
+    const uint64_t verified = all->verified;
+    uv_mutex_unlock(&all->lock);
+    return verified;
 }
 
 static void queue_add(struct queue *q, struct login *login)
@@ -132,14 +141,19 @@ static bool try_cache(struct logins *all, struct login *login, struct bytes name
     return !has_time;
 }
 
+/* Checks the cache again, because an identical login may have succeeded while this one was queued. */
 static void verify(struct logins *all, struct login *login, struct bytes name, struct bytes password)
 {
     const uint64_t began_ns = uv_hrtime();
-    const struct user *user = identify(all, users_log_in, name, password);
+    const struct user *cached = identify(all, users_log_in_cached, name, password);
+    const struct user *user = cached ? cached : identify(all, users_log_in, name, password);
     const uint64_t us = (uv_hrtime() - began_ns) / 1000;
     uv_mutex_lock(&all->lock);
     all->verifying--;
-    all->each_us = all->each_us > 0 ? (7 * all->each_us + us) / 8 : us;
+    if (!cached) { /* cache hits would lower the estimate, and so let more guesses into the queue */
+        all->each_us = all->each_us > 0 ? (7 * all->each_us + us) / 8 : us;
+        all->verified++;
+    }
     uv_mutex_unlock(&all->lock);
     set_result(login, user ? ERR_OK : ERR_INVALID, user);
 }

@@ -9,7 +9,8 @@
  * New logins go first because the cache check is fast, so reconnecting clients get in at once even during a
  * password-guessing flood. One thread is always reserved for uncached logins, since rejected clients can retry at once
  * and would otherwise starve them. An uncached login that would wait longer than LOGINS_WAIT_MS_MAX fails
- * immediately. */
+ * immediately. When its turn comes, it is compared with the cached login again, so a burst of identical valid logins
+ * needs at most LOGINS_AT_ONCE full checks. Failures are never cached. */
 #ifndef QUIPU_SERVER_WORKER_LOGINS_H
 #define QUIPU_SERVER_WORKER_LOGINS_H
 
@@ -26,6 +27,8 @@ struct logins;
 /* users outlives it. ERR_NOMEM. */
 MUST_USE enum err logins_new(const struct users *users, struct logins **ret_logins);
 void logins_free(struct logins *all); /* after all loops have ended; NULL is fine */
+/* For tests: how many logins have had a full check. */
+uint64_t logins_verified(struct logins *all);
 
 /* done is called from loop, which stays alive until its logins complete. ERR_NOMEM. */
 MUST_USE enum err logins_begin(struct logins *all, uv_loop_t *loop, struct bytes name, struct bytes password,

@@ -2,8 +2,11 @@
 /* Fairness when many clients log in at once. */
 #include "test/unit/testing.h"
 
+#include "access/password.h"
 #include "server/worker/logins.h"
 #include "test/unit/access/access_fixture.h"
+
+#include <stdio.h>
 
 #define AT_ONCE 500u /* enough to keep the threads busy even if the loop lags */
 #define CACHED_MAX 5000u
@@ -54,10 +57,42 @@ static void test_cached_logins_do_not_starve_uncached_ones(void **state)
     access_end();
 }
 
+static void on_valid(void *context, enum err err, const struct user *user)
+{
+    struct login_load *c = context;
+    assert_true(err == ERR_OK && user);
+    c->cached++;
+}
+
+/* The hash has the usual cost, so that logins queue up behind the first check. */
+static void test_identical_logins_share_a_success_but_not_a_failure(void **state)
+{
+    (void)state;
+    struct login_load c = { 0 };
+    struct users *users;
+    char hash[PASSWORD_HASH_BYTES], line[PASSWORD_HASH_BYTES + 16];
+    assert_int_equal(password_hash(bytes_of_text("secret"), (uint8_t[PASSWORD_SALT_BYTES]){ 0 }, hash), ERR_OK);
+    snprintf(line, sizeof line, "ann writer * %s", hash);
+    assert_int_equal(users_parse(bytes_of_text(line), &users, &(struct users_diagnostic){ 0 }), ERR_OK);
+    assert_int_equal(uv_loop_init(&c.loop), 0);
+    assert_int_equal(logins_new(users, &c.logins), ERR_OK);
+    for (uint32_t i = 0; i < 50; i++) {
+        begin(&c, "ann.secret", on_valid);
+        if (i % 10 == 0) begin(&c, "ann.guess", on_guess);
+    }
+    assert_int_equal(uv_run(&c.loop, UV_RUN_DEFAULT), 0);
+    assert_true(c.cached == 50 && c.guesses == 5);
+    assert_in_range(logins_verified(c.logins), c.guesses + 1, c.guesses + LOGINS_AT_ONCE);
+    assert_int_equal(uv_loop_close(&c.loop), 0);
+    logins_free(c.logins);
+    users_free(users);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_cached_logins_do_not_starve_uncached_ones),
+        cmocka_unit_test(test_identical_logins_share_a_success_but_not_a_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
