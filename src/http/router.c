@@ -163,6 +163,17 @@ static const struct route *route_find(struct exchange *x)
     return NULL;
 }
 
+enum style router_refusal_style(const struct request *r)
+{
+    struct bytes path = r->path.len > 0 ? r->path : r->target; /* a refused head leaves the target unsplit */
+    const uint8_t *mark = path.len > 0 ? memchr(path.ptr, '?', path.len) : NULL;
+    if (mark) path.len = (size_t)(mark - path.ptr);
+    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+        if (routes[i].style == STYLE_REDIS && bytes_equal(path, bytes_of_text(routes[i].path))) return STYLE_REDIS;
+    }
+    return STYLE_PROBLEM;
+}
+
 static handler *refuse(struct exchange *x, enum fault fault, const char *detail)
 {
     answer_fail(x->answer, fault, detail);

@@ -203,7 +203,7 @@ static void session_answer(struct http_session *s, struct feed_state *f)
 /* Answers a framing error and closes the connection. */
 static void session_refuse(struct http_session *s, enum fault fault, struct feed_state *f)
 {
-    answer_begin(&s->answer, STYLE_PROBLEM);
+    answer_begin(&s->answer, router_refusal_style(&s->request));
     answer_fail(&s->answer, fault, s->request.detail);
     s->request.keep_alive = false;
     stats_add(s->context.service->stats, STAT_protocol_errors, 1);

@@ -4,6 +4,7 @@
 #include "access/password.h"
 #include "http/answer.h"
 #include "http/request.h"
+#include "http/router.h"
 #include "os/clock.h"
 
 /* Clients are not authenticated here, so their buffers are small. Exceeding one ends the session after a reply. */
@@ -34,7 +35,6 @@ static void reply_resp(struct startup_session *s)
 static void answer_request(const struct request *request, struct answer *answer)
 {
     const bool is_liveness = bytes_equal(request->path, bytes_of_text("/livez"));
-    answer_begin(answer, STYLE_PROBLEM);
     if (is_liveness || bytes_equal(request->path, bytes_of_text("/readyz"))) {
         answer->status = is_liveness ? 200 : 503;
         answer->media = "text/plain; charset=utf-8";
@@ -54,6 +54,7 @@ static void reply_http(struct startup_session *s)
     struct answer answer = { 0 };
     struct date date = { 0 };
     if (fault == FAULT_NONE) fault = request_read_head(&request, bytes_of(s->in.ptr, s->head.scanned));
+    answer_begin(&answer, router_refusal_style(&request));
     if (fault == FAULT_NONE)
         answer_request(&request, &answer);
     else

@@ -91,10 +91,10 @@ class Contract:
         if media.endswith("json"):
             self.check_value((*key, media), content[media]["schema"], json.loads(answer.body))
 
-    def check_loading(self, method: str, path: Optional[str], answer) -> None:
+    def check_loading(self, method: str, path: Optional[str], answer, response: str = "Refused") -> None:
         self.seen.add((method, path, 503))
         if method != "HEAD":
-            refused = resolve(self.document, self.document["components"]["responses"]["Refused"])
+            refused = resolve(self.document, self.document["components"]["responses"][response])
             self.check_body(("", "", "503"), refused["content"], answer)
 
     def check(self, method: str, target: str, answer) -> None:
@@ -104,6 +104,9 @@ class Contract:
             if method == "HEAD" or answer.json["type"].endswith(("loading", "no-replicas")):  # any route can say this
                 self.check_loading(method, path, answer)
                 return
+        if answer.status == 503 and target.startswith("/v1/redis") and b"the node is loading" in answer.body:
+            self.check_loading(method, path, answer, "RedisRefused")
+            return
         if answer.status == 503 and b'"error":"NOREPLICAS ' in answer.body:  # in the basic API's error format
             return
         if (method, path, answer.status) == ("GET", "/count", 503):  # the initial sync, in this route's error format

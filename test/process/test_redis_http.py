@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Redis commands over HTTP: the format, errors, rights and limits. test_upstash.py runs the client packages."""
+import json
 from base64 import b64decode
 
 import pytest
@@ -113,6 +114,16 @@ def test_only_a_post_from_an_allowed_origin_runs(node):
     allowed = node.http("OPTIONS", PIPELINE, None, {"Origin": ORIGIN}).headers["Access-Control-Allow-Headers"]
     assert {"Authorization", "Upstash-Encoding", "Upstash-Sync-Token"} <= set(allowed.split(", "))
     assert result(node, "INCR", "n", Origin=ORIGIN, Content_Type="application/x-www-form-urlencoded") == 1
+
+
+@pytest.mark.parametrize("framing", ["Content-Length: 2000000\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n200000\r\n"])
+def test_an_oversized_body_is_refused_in_the_format_of_its_route(node, framing):
+    for target in ONE, PIPELINE + "?db=1", TRANSACTION, "/increment":
+        with node.connect() as connection, connection.makefile("rb") as response:
+            connection.sendall(f"POST {target} HTTP/1.1\r\nHost: localhost\r\n{framing}".encode())
+            head, body = response.read().split(b"\r\n\r\n")
+        assert head.startswith(b"HTTP/1.1 413")
+        assert "1 MiB" in json.loads(body)["detail" if target == "/increment" else "error"]
 
 
 def test_an_idempotency_key_is_reported_as_ignored(node):

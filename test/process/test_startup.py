@@ -51,6 +51,8 @@ def test_probes_are_answered_and_clients_rejected(cluster, tmp_path_factory, tls
         answer = node.http.post("/v1/increments", [{"name": "default", "delta": 1}] * 20000)
         assert (answer.status, answer.headers["Retry-After"]) == (503, "1") and "loading" in answer.json["type"]
         assert node.http.post("/increment", {"increment_count": 1}).status == 503
+        answer = node.http.post("/v1/redis/pipeline?db=1", [["INCR", "default"]])
+        assert (answer.status, answer.headers["Retry-After"]) == (503, "1") and "loading" in answer.json["error"]
         with pytest.raises(redis.BusyLoadingError):
             client.incr("default")
     node.wait_live()
