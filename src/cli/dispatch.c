@@ -78,11 +78,12 @@ static const struct subcommand subcommands[] = {
       "whole hour, or day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
       "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n" },
-    { "budget", "STEP NAME... [AMOUNT]", subcommand_budget, 2, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
+    { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 2, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
       "read a budget, or top up, reserve, settle or refund an amount",
-      "STEP is get, topup, reserve, renew, release, settle or refund. All but get need --id, and apply to all the "
-      "named "
-      "budgets or to none. Reserve and renew need --ttl, and exit with 1 unless the amount is held.",
+      "Get prints four numbers for one budget: the amounts that are spent, held and available, and the cap. A "
+      "terminal shows them under headings, and --json names them. STEP is topup, reserve, renew, release, settle or "
+      "refund. Each step needs --id, and applies to all the named budgets or to none. Reserve and renew need --ttl, "
+      "and exit with 1 unless the amount is held.",
       "  quipu budget topup acme 100 --id payment-1\n"
       "  quipu budget reserve acme acme:2026-12 3.50 --cap 0,50 --id job-1 --ttl 60s\n"
       "  quipu budget settle acme 2.75 --id job-1\n"

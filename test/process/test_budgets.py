@@ -203,7 +203,10 @@ def test_command_line(node):
 
     assert run("topup a 10 --id pay") == "credited\n"
     assert run("reserve a month 4 --id r --ttl 60s --cap 0,5") == run("renew a --id r --ttl 2m") == "held\n"
-    assert "HTTP 402: the budget has only 1 available" in run("reserve a month 2 --id r2 --ttl 60s --cap 0,5", 1)
+    assert "HTTP 402: the budget month has only 1 available" in run("reserve a month 2 --id r2 --ttl 60s --cap 0,5", 1)
+    assert "the budget a has only 6 available" in run("reserve a month 7 --id r3 --ttl 60s --cap 0,50", 1)
+    explanation = " ".join(run("--help").split())
+    assert "quipu budget get NAME |" in explanation and "spent, held and available, and the cap" in explanation
     assert run("get month --cap 6") == "0\t4\t2\t6\n"
     assert run("settle a 2.5 --id r") == run("release a --id r --consistency local") == "settled\n"
     assert run("refund a 1 --id r") + run("topup a -0.5 --id undo") == "refunded\ncredited\n"

@@ -85,9 +85,9 @@ static void finish_step(struct exchange *x)
     if (bytes_equal(state, bytes_of_text("refused"))) {
         const struct bytes name = budget_name(task, redis_value_take(&reply).number);
         const struct bytes available = redis_value_take(&reply).text;
-        char detail[96];
-        snprintf(detail, sizeof detail, "the budget has only %.*s available", (int)available.len,
-                 (const char *)available.ptr);
+        char detail[NAME_BYTES_MAX + 96];
+        snprintf(detail, sizeof detail, "the budget %.*s has only %.*s available", (int)name.len,
+                 (const char *)name.ptr, (int)available.len, (const char *)available.ptr);
         answer_fail(x->answer, FAULT_NO_CREDIT, detail);
         extend_body(x, "budget", name);
         extend_body(x, "available", available);
