@@ -109,7 +109,8 @@ def test_every_format_gives_the_event_that_a_client_would_send(node):
 def test_rows_without_ids_count_once_in_any_order_and_spelling(node):
     assert load(node, f"name,amount,time\nm,1,{AT}\nm,20,{AT}\nm,1,{AT}\n")[0] == (3, 0, 0)
     resaved = f"time;name;amount\r\n{MS};m;20,00\r\n{MS // 1000};m;+1\r\n{AT[:-1]};m;1\r\n"
-    assert load(node, resaved, *UTC)[0] == (0, 3, 0)
+    counts, warning = load(node, resaved, *UTC)
+    assert counts == (0, 3, 0) and "expected if these rows were loaded before" in warning
     assert load(node, resaved + f"{MS};m;1\r\n{MS + 1};m;1\r\n", *UTC)[0] == (2, 3, 0)
     assert [load(node, resaved, *UTC, "--source", "web")[0] for _ in range(2)] == [(3, 0, 0), (0, 3, 0)]
     assert total(node) == 46

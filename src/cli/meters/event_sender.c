@@ -359,8 +359,9 @@ void event_sender_warn(const struct event_sender *s)
     if (s->derived_duplicates > 0 && !s->options->flags.source)
         output_error(out,
                      "warning: duplicates without an id: %" PRIu64
-                     "; if they only equal rows of another file, delete the meters and load each file with its own "
-                     "--source NAME",
+                     "; this is expected if these rows were loaded before, and they count once; only if they are "
+                     "different events that equal rows of another file, delete the meters and load each file with its "
+                     "own --source NAME",
                      s->derived_duplicates);
     if (s->undated_duplicates > 0)
         output_error(out, "warning: release 0.5 takes a recent id for a duplicate even in another minute; if the file "
