@@ -141,9 +141,10 @@ def test_import_keeps_the_events_since_a_deletion(cluster, node, has_time, is_pi
     event(7, "b")
     rows = rows.replace(f'"{old}"', f'"{next(iter(leaves(node, "m")))}"')  # the minute may have ended
     assert "pass --merge" in load("--types", "all", status=1) and amount(node) == 7
-    assert "would be added" in load("--merge", "--dry-run") and amount(node) == 7
-    assert "already" not in load("--merge") and amount(node) == 107
-    assert "already added: 1" in load("--merge")
+    assert "1 bucket would be added" in load("--merge", "--dry-run") and amount(node) == 7
+    assert load("--merge") == "1 bucket was added\n" and amount(node) == 107
+    assert load("--merge") == "0 buckets were added\nbuckets that an earlier run had already added: 1\n"
+    assert load("--merge", "--json") == '{"added":0,"already_added":1}\n'
     assert (event(100, "a"), event(7, "b"), amount(node)) == (0, 0, 107)
 
 

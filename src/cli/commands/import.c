@@ -70,7 +70,7 @@ static bool take_row(void *context, const struct row *parsed)
     const bool may_conflict =
         import->arguments.sets || import->arguments.is_dry_run; /* the node refuses a wrong increment */
     if (may_conflict && !import->is_validated && !row_history_add(&import->history, &import->input, &row)) return false;
-    import->rows++;
+    import->rows += !(import->options->flags.merge && row_has_ids(&row)); /* a merge counts only buckets */
     import->needs_resp |= !loader_is_plain(&import->loader, &row);
     return !import->loads || loader_add(&import->loader, &row);
 }
@@ -164,9 +164,13 @@ static bool merge_meters(struct import *import)
     import->loader = loader_of(import, LOADER_WRITE);
     bool ok = loader_open(&import->loader);
     interruptions_defer();
-    for (uint32_t i = 0; ok && i < import->meters.count; i++)
+    uint64_t buckets = 0;
+    for (uint32_t i = 0; ok && i < import->meters.count; i++) {
+        buckets += import->meters.items[i].buckets.len / sizeof(struct bucket_amount);
         ok = file_meter_merge(&import->meters.items[i], merge_row, &import->loader);
+    }
     ok = loader_close(&import->loader, ok);
+    import->rows = buckets - import->loader.replays;
     if (!ok) output_error(import->out, "the merge is incomplete; it is safe to run it again");
     return ok;
 }
@@ -208,7 +212,8 @@ static void report(const struct import *import)
         buffer_text(text, import->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
     } else {
         const char *verb = import->arguments.is_dry_run ? "would be" : import->rows == 1 ? "was" : "were";
-        buffer_printf(text, "%" PRIu64 " %s %s\n", import->rows, verb, action);
+        const char *unit = !import->options->flags.merge ? "" : import->rows == 1 ? "bucket " : "buckets ";
+        buffer_printf(text, "%" PRIu64 " %s%s %s\n", import->rows, unit, verb, action);
         if (replays > 0) buffer_printf(text, "buckets that an earlier run had already added: %" PRIu64 "\n", replays);
         if (import->zeros > 0)
             buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", import->zeros);
