@@ -156,7 +156,10 @@ void transaction_mark_failed(struct resp_session *s)
 void command_multi(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    if (!transaction_ensure(s)) return;
+    if (!transaction_ensure(s)) {
+        s->close = true; /* or the commands that were sent with it would run one by one */
+        return;
+    }
     if (s->transaction->is_open) {
         reply_error(&s->reply, "ERR MULTI calls can not be nested");
         return;

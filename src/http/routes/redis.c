@@ -206,7 +206,7 @@ static void finish_transaction(struct exchange *x)
 {
     const uint32_t count = x->call->count - 2;
     struct bytes rest = buffer_view(&x->call->replies);
-    if (redis_value_take(&rest).kind == REDIS_ERROR) { /* out of memory; the commands have run one by one */
+    if (redis_value_take(&rest).kind == REDIS_ERROR) { /* not expected: without memory, MULTI fails the call */
         lose_response(x);
         return;
     }

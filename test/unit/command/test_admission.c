@@ -3,6 +3,7 @@
  * test plays the node. */
 #include "test/unit/testing.h"
 
+#include "base/alloc.h"
 #include "command/admission.h"
 #include "command/counter.h"
 #include "command/key_locks.h"
@@ -725,6 +726,26 @@ static void test_a_long_pipeline_over_http_lets_other_clients_run(void **state)
     world_release(&w);
 }
 
+/* The unknown command aborts the transaction, so the increment can only run outside it. */
+static void test_a_transaction_over_http_never_runs_in_parts_without_memory(void **state)
+{
+    (void)state;
+    static struct world w;
+    bool has_failed = true;
+    for (uint64_t nth = 1; has_failed; nth++) {
+        world_init(&w);
+        open_connection(&w, REDIS_OVER_HTTP);
+        add_post(&w, "/v1/redis/multi-exec", "[[\"INCR\",\"k\"],[\"UNKNOWN\"]]");
+        mem_fail_at(nth);
+        feed(&w);
+        has_failed = mem_requests() >= nth;
+        mem_fail_at(0);
+        assert_int_equal(value_of(&w, "k"), 10);
+        assert_true(has_failed || strstr(body_of(&w), "unknown command"));
+        world_release(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -738,6 +759,7 @@ int main(void)
         cmocka_unit_test(test_an_http_client_that_disconnects_leaves_no_turn_open),
         cmocka_unit_test(test_a_write_over_http_is_completed_after_its_client_has_gone),
         cmocka_unit_test(test_a_long_pipeline_over_http_lets_other_clients_run),
+        cmocka_unit_test(test_a_transaction_over_http_never_runs_in_parts_without_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
