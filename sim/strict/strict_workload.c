@@ -75,9 +75,6 @@ static struct strict_op draw_op(struct strict_workload *w, struct sim *s, const 
                                                  OP_SWAP, OP_DELETE, OP_POP, OP_TRANSFER, OP_TRANSFER };
     const uint32_t unique = (uint32_t)++w->clock;
     struct strict_op op = { .kind = kinds[sim_random(s, sizeof kinds / sizeof *kinds - 1)], .limit = VALUE_MAX };
-    /* A deletion can miss what the handover stores meanwhile (docs/internals/STRICT.md, Limits). */
-    const bool may_delete = op.kind == OP_DELETE || op.kind == OP_POP || op.kind == OP_TRANSFER;
-    if (h->keys.has_timed_events && may_delete) op.kind = OP_ADD;
     op.key = key;
     op.to = (op.key + 1 + sim_random(s, HISTORY_KEYS - 2)) % HISTORY_KEYS;
     op.amount = 1 + (int32_t)sim_random(s, 2);

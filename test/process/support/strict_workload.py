@@ -157,8 +157,6 @@ class Workload:
         key = self.random.choice((0, 0, 0, 1, 1, 2))
         op = Operation(self.random.choice(KINDS), key, (key + self.random.randint(1, 2)) % KEYS,
                        self.random.randint(1, 3), VALUE_MAX, unique if history.has_ttls else 0)
-        if history.has_timed_events and op.kind in ("delete", "pop", "transfer"):
-            op.kind = "add"  # a deletion can miss what the handover stores meanwhile (docs/internals/STRICT.md, Limits)
         if op.kind == "add":
             op.id = unique if history.type in TAKE_IDS else 0
             op.limit = math.inf if history.type == "meter" else VALUE_MAX
