@@ -67,4 +67,7 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "is_surplus = is_duplicate || (find_taken_copy(e, suspect) && e->has_corrections);"),
     ("meter_reset_takes_floor", "a floor survives with the events that depend on it", "src/keyspace/meter/record.c",
      "leaf.resolution > RESOLUTION_MINUTE ? meter_hold_floor(", "leaf.resolution > RESOLUTION_DAY ? meter_hold_floor("),
-))
+)) + (
+    Mutant("meter_exists_by_metadata", "only buckets make a meter exist", "src/keyspace/store/collection.c",
+           ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-43c"),
+)

@@ -3,7 +3,8 @@
 """A model of the ids that a meter remembers (docs/internals/METERS.md): handover.py [histories] [mutation].
 
 Nodes record and replay events, delete the meter and exchange their state in any order. Any node may start a handover,
-and may abandon it after any step. The oracle compares each reply with the events that the node counts."""
+and may abandon it after any step. The TTL of a deleted generation passes at any time. The oracle compares each reply
+with the events that the node counts."""
 import random
 import sys
 from dataclasses import dataclass, field
@@ -12,13 +13,14 @@ from typing import Iterator, NamedTuple
 NODES = 3
 EVENTS = 3
 MUTATIONS = ("no_anchor", "unsettled_anchor", "unsettled_event", "no_poll", "drops_before_replicated", "one_copy",
-             "cleared_receipt_is_replay", "stores_cleared")
+             "cleared_receipt_is_replay", "stores_cleared", "anchor_of_deleted_meter")
 
 
 class Write(NamedTuple):
     """An increment with its receipt, or a value of the anchor. The stamp is unique."""
     stamp: int
-    event: int
+    event: int  # of an anchor: its writer
+    generation: int
 
 
 class Block(NamedTuple):
@@ -47,6 +49,10 @@ class Node:
 
     def counts(self, event: int) -> bool:
         return any(write.event == event for write in self.increments - self.cleared)
+
+    def generations(self) -> set[int]:
+        """Only events make the meter exist, so a write joins one of theirs."""
+        return {write.generation for write in self.increments - self.cleared}
 
 
 class World:
@@ -77,6 +83,16 @@ class World:
         if node.copies:  # it writes only the members that the node has
             node.block_deleted = self.tick()
 
+    def expire_deleted_generations(self) -> None:
+        in_use = set().union(*(node.generations() for node in self.nodes))
+        ended = {anchor for node in self.nodes for anchor in node.anchors if anchor.generation not in in_use}
+        for node in self.nodes:
+            node.cleared |= ended
+
+    def lasting_anchors(self, node: Node) -> set[Write]:
+        return {anchor for anchor in node.anchors - node.cleared
+                if anchor.generation in node.generations() or self.mutation == "anchor_of_deleted_meter"}
+
     def hand_over(self, index: int) -> Iterator[None]:
         node = self.nodes[index]
         events = set.intersection(*(other.increments for other in self.nodes))
@@ -88,9 +104,10 @@ class World:
         if self.mutation == "unsettled_event":
             events = set(node.increments)
         waiting = events - node.dropped - (set() if self.mutation == "stores_cleared" else node.cleared)
-        if waiting and not node.anchors - node.cleared:
-            node.anchors.add(Write(self.tick(), -1))
-        usable = (node.anchors if self.mutation == "unsettled_anchor" else anchors) - node.cleared
+        if waiting and not self.lasting_anchors(node):
+            node.cleared |= {anchor for anchor in node.anchors if anchor.event == index}  # a replica has one value
+            node.anchors.add(Write(self.tick(), index, max(node.generations(), default=0)))
+        usable = (node.anchors if self.mutation == "unsettled_anchor" else anchors) & self.lasting_anchors(node)
         if waiting and not usable:
             return
         if waiting:
@@ -108,13 +125,15 @@ class World:
         if dice < 5:
             event = self.random.randrange(EVENTS)
             if not self.is_replay(node, event):
-                node.increments.add(Write(self.tick(), event))
+                node.increments.add(Write(self.tick(), event, max(node.generations(), default=self.time)))
         elif dice < 15:
             self.nodes[peer].receive(node)
         elif dice < 16:
             self.delete(node)
         elif dice < 17:
             self.handovers.pop(index, None)  # a crash
+        elif dice < 18:
+            self.expire_deleted_generations()
         elif next(self.handovers.setdefault(index, self.hand_over(index)), self) is self:
             del self.handovers[index]
 

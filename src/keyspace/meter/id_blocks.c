@@ -85,6 +85,15 @@ static bool last_value_is_live(const struct held_values *v)
     return lifetime_is_live(&l, v->holding.generation);
 }
 
+/* An anchor that a deletion has missed would expire by the old meter's TTL, and take the new meter's ids with it. */
+static bool last_value_lasts(const struct held_values *v)
+{
+    struct counter_room head;
+    const struct collection *meter = key_collection(v->key);
+    const struct lifetime l = collection_lifetime(v->key->s, meter, v->key->by, &head);
+    return lifetime_is_live(&l, v->holding.generation) && collection_owns_generation(meter, &l, v->holding.generation);
+}
+
 static bool entry_is_settled(const struct replica_entry *re, struct settled_seqs settled)
 {
     return re->replica < settled.count && re->entry.seq <= settled.seqs[re->replica];
@@ -114,7 +123,7 @@ uint64_t anchor_settled_epoch(const struct open_key *o, struct settled_seqs sett
     values_init(&v, o, meter_find_anchor(o).cell);
     for (const struct replica_entry *re; (re = values_next(&v));) {
         const bool is_lower = v.holding.amount > 0 && (lowest == NO_EPOCH || v.holding.amount < lowest);
-        if (is_lower && entry_is_settled(re, settled) && last_value_is_live(&v)) lowest = (uint64_t)v.holding.amount;
+        if (is_lower && entry_is_settled(re, settled) && last_value_lasts(&v)) lowest = (uint64_t)v.holding.amount;
     }
     return lowest;
 }
@@ -123,10 +132,13 @@ enum err anchor_create(struct open_key *o, uint64_t epoch)
 {
     REQUIRE(epoch != NO_EPOCH && epoch <= INT64_MAX);
     struct key_member m = meter_find_anchor(o);
-    struct read_result reading;
-    key_member_read(o, &m, &reading);
+    struct held_values v;
+    values_init(&v, o, m.cell);
+    while (values_next(&v)) {
+        if (last_value_lasts(&v)) return ERR_OK;
+    }
     const struct assign_request request = { .kind = ASSIGN_IF_ABSENT, .value = value_of_integer((int64_t)epoch) };
-    return reading.exists ? ERR_OK : key_member_assign(o, &m, &request);
+    return key_member_assign(o, &m, &request);
 }
 
 /* Copies */

@@ -6,7 +6,8 @@
  *  (2) Each replica keeps its own copy of a block, written like SET NX. The block is the union of the valid copies.
  *  (3) A copy names an epoch, and is valid while the meter's anchor holds that value. A deletion writes only the
  *      members that its node has, but by clearing the anchor it also voids the blocks that a concurrent handover
- *      writes. A copy that a client's command has written, with NO_EPOCH, needs no anchor. */
+ *      writes. A copy that a client's command has written, with NO_EPOCH, needs no anchor.
+ *  (4) A value of the anchor that a deletion has missed is not used if it has another TTL than the new meter. */
 #ifndef QUIPU_KEYSPACE_METER_ID_BLOCKS_H
 #define QUIPU_KEYSPACE_METER_ID_BLOCKS_H
 
@@ -62,9 +63,9 @@ uint64_t id_member_written_ms(const struct open_key *o, const struct key_member 
 MUST_USE enum err id_member_expire(struct open_key *o, struct key_member *m);
 
 bool anchor_holds(const struct open_key *o, uint64_t epoch);
-/* The lowest epoch that every member has, or NO_EPOCH. */
+/* The lowest usable epoch that every member has, or NO_EPOCH. */
 uint64_t anchor_settled_epoch(const struct open_key *o, struct settled_seqs settled);
-/* Does nothing if the anchor exists. The epoch is one that the meter has never had. */
+/* Does nothing if the anchor has a usable value. The epoch is one that the meter has never had. */
 MUST_USE enum err anchor_create(struct open_key *o, uint64_t epoch);
 
 #endif

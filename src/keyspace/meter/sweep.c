@@ -182,7 +182,7 @@ static enum err visit_resolution(struct meter_visit *v, enum resolution r)
     return err == ERR_OK && !has_ended ? ERR_PARTIAL : err;
 }
 
-/* A meter without buckets ceases to exist, so its floors and ids are deleted. */
+/* A meter without buckets does not exist, so its floors and ids are freed. */
 static enum err delete_metadata(struct meter_visit *v)
 {
     enum err err = ERR_OK;
@@ -229,11 +229,11 @@ static enum err visit_meter(struct meter_visit *v)
 static bool visit_collection(struct keyspace *k, struct stripe *s, struct meter_sweep *sweep, int64_t *work)
 {
     const struct collection *meter = index_at(stripe_index(k, s), sweep->collection + 1);
-    if (!meter || meter->type != KEY_METER) return true;
+    if (!meter || (meter->type != KEY_METER && !collection_has_metadata(meter))) return true;
     const struct key_ref key = collection_key(meter);
     struct meter_visit v = { .sweep = sweep, .progress = &sweep->meter, .key = key_open(k, &key, keyspace_view(k, s)) };
     struct read_result reading;
-    if (meter_read(&v.key, &reading) != ERR_OK || !reading.exists) return true;
+    if (meter_read(&v.key, &reading) != ERR_OK || (!reading.exists && !collection_has_metadata(meter))) return true;
     const enum err err = visit_meter(&v);
     *work -= v.work;
     if (err == ERR_NOMEM) mem_tolerate_failure();

@@ -248,6 +248,16 @@ static enum err copy_text(const struct open_key *o, const struct read_result *re
     return buffer_end(text);
 }
 
+/* A key that does not exist can still have a meter's floors and ids, which would apply to the next meter. */
+static enum err delete_metadata(struct changing *ch)
+{
+    const struct collection *coll = key_collection(&ch->key);
+    if (!coll || !collection_has_metadata(coll)) return ERR_OK;
+    const enum err err = key_delete_members(&ch->key, &ch->changed->work, &ch->changed->job);
+    key_read(&ch->key, &ch->changed->after);
+    return err;
+}
+
 static enum err change_key(struct changing *ch)
 {
     const struct change *change = ch->change;
@@ -265,7 +275,8 @@ static enum err change_key(struct changing *ch)
     }
     err = keyspace_may_write(ch->key.k);
     if (err == ERR_OK) err = decide(ch);
-    if (err != ERR_OK || !changed->done) return err;
+    if (err != ERR_OK) return err;
+    if (!changed->done) return change->kind == CHANGE_DELETE && change->any_type ? delete_metadata(ch) : ERR_OK;
     err = !changed->before.exists && memory_usage_is_full(ch->key.k) ? ERR_NOMEM : apply(ch);
     if (err == ERR_OK) key_read(&ch->key, &changed->after);
     if (changed->after.form == VALUE_TEXT) memory_usage_update(ch->key.k, ch->key.s);

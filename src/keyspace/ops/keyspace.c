@@ -325,6 +325,8 @@ static bool visit_next(struct keyspace *k, struct walk *walk, keyspace_visitor *
     if (number > 0) {
         const struct reader_view by = keyspace_view(k, s);
         stripe_read(k, s, number, by, &reading);
+        const struct cell *c = stripe_cell(s, number);
+        if (reading.exists && cell_is_member(c)) reading.exists = collection_of(s, c)->length > 0;
         if (reading.exists) stripe_visit(k, s, number, by, visitor, context);
     }
     spinlock_give(&s->lock);

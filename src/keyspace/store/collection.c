@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "crdt/legacy/legacy_ttl.h"
+#include "keyspace/meter/bucket.h"
 
 /* The lifetime */
 
@@ -21,12 +22,38 @@ struct lifetime collection_lifetime(const struct stripe *s, const struct collect
     return l;
 }
 
-struct survey collection_survey(const struct collection *coll, const struct lifetime *l)
+static struct survey survey_data(const struct collection *coll, const struct lifetime *l)
 {
     struct survey survey = { 0 };
-    for (const struct group *g = groups_first(&coll->groups); g; g = g->next)
-        (void)survey_add(&survey, l, g->generation);
+    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) {
+        if (g->type != GROUP_METADATA) (void)survey_add(&survey, l, g->generation);
+    }
     return survey;
+}
+
+/* Rule (5). A generation that never ends is as good as a new one, so the first buckets of a copy join its ids. */
+static bool ends_with(const struct survey *survey, const struct lifetime *l, generation_id generation)
+{
+    return lifetime_end_ms(l, generation) == (survey_has_live(survey) ? survey->last_end_ms : EXPIRY_NEVER);
+}
+
+struct survey collection_survey(const struct collection *coll, const struct lifetime *l)
+{
+    struct survey survey = survey_data(coll, l);
+    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) {
+        if (g->type == GROUP_METADATA && ends_with(&survey, l, g->generation))
+            (void)survey_add(&survey, l, g->generation);
+    }
+    return survey;
+}
+
+bool collection_owns_generation(const struct collection *coll, const struct lifetime *l, generation_id generation)
+{
+    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) {
+        if (g->type != GROUP_METADATA && g->generation == generation) return true;
+    }
+    const struct survey survey = survey_data(coll, l);
+    return ends_with(&survey, l, generation);
 }
 
 /* Derived indexes */
@@ -47,9 +74,11 @@ size_t derived_index_bytes(const struct stripe *s, const struct collection *coll
 
 /* Groups */
 
+/* The type of its groups. */
 static enum key_type member_type(const struct cell *member)
 {
-    return key_type_of_member(cell_name_kind(member));
+    const enum key_type type = key_type_of_member(cell_name_kind(member));
+    return type == KEY_METER && cell_stored_bytes(member).len != BUCKET_NAME_BYTES ? GROUP_METADATA : type;
 }
 
 struct group_summary collection_group(const struct collection *coll, const struct cell *member)
@@ -103,6 +132,11 @@ static void update_totals(struct stripe *s, struct collection *coll, int sign)
     if (coll->is_volatile) x->volatile_keys[coll->db] += (uint32_t)sign;
 }
 
+static bool counts_metadata(const struct collection *coll)
+{
+    return coll->type == KEY_METER && coll->length > 0;
+}
+
 static void evaluate(struct stripe *s, struct collection *coll, struct reader_view by)
 {
     struct key_index *x = stripe_index(s->keyspace, s);
@@ -123,9 +157,10 @@ static void evaluate(struct stripe *s, struct collection *coll, struct reader_vi
         coll->length = groups_count_live(&coll->groups, (enum key_type)type);
         if (coll->length > 0) coll->type = type;
     }
+    if (counts_metadata(coll)) coll->length += groups_count_live(&coll->groups, GROUP_METADATA);
     if (coll->length != length) coll->estimate = 0;
-    coll->since_ms = survey.has_ended ? view_ms(by) : 0;
-    coll->until_ms = coll->is_ungrouped ? 0 : survey_until_ms(&survey);
+    coll->since_ms = events.depends_on_time ? view_ms(by) : 0;
+    coll->until_ms = coll->is_ungrouped ? 0 : events.until_ms;
     update_totals(s, coll, 1);
     expiry_index_schedule(&x->timers, coll->number, collection_due_ms(coll));
 }
@@ -158,7 +193,9 @@ void collection_refresh(struct stripe *s, struct collection *coll, struct reader
 
 static bool is_counted(const struct collection *coll, const struct cell *member)
 {
-    return member_type(member) == coll->type && collection_group(coll, member).state < GROUP_ENDED;
+    const enum key_type type = member_type(member);
+    const bool has_type = type == GROUP_METADATA ? counts_metadata(coll) : type == coll->type;
+    return has_type && collection_group(coll, member).state < GROUP_ENDED;
 }
 
 void collection_regroup(struct stripe *s, struct cell *member, struct counter_view view, struct reader_view by)
@@ -255,6 +292,8 @@ const char *collection_check(const struct stripe *s, const struct collection *co
     }
     if (coll->is_ungrouped) return NULL;
     if (length != coll->length) return "the length of a collection is not the number of its members";
+    if (length > 0 && groups_count_live(&coll->groups, (enum key_type)coll->type) == 0)
+        return "a collection exists without data";
     const char *violation = groups_check(&coll->groups, grouped);
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES && !violation; row++)
         if (row->index) violation = row->index->check(s, coll);

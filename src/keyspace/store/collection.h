@@ -8,8 +8,11 @@
  *
  *  (1) Every member that holds anything is counted in its groups.
  *  (2) The groups' states, `type` and `length` hold from since_ms until the clock reaches until_ms.
- *  (3) It exists for clients if a member does and no counter of the same name does.
- *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection. */
+ *  (3) It exists for clients if a member with data does and no counter of the same name does.
+ *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection.
+ *  (5) A meter's floors, anchor and blocks of ids are metadata. Nodes write those in the background, so a deletion can
+ *      miss them. Their generation is the key's only if it ends with the data, or never ends while there is no data.
+ *      Otherwise it gives the key no TTL, no write joins it, and no new TTL has to cover it. */
 #ifndef QUIPU_KEYSPACE_STORE_COLLECTION_H
 #define QUIPU_KEYSPACE_STORE_COLLECTION_H
 
@@ -24,7 +27,7 @@ struct collection {
     uint64_t since_ms, until_ms;
     uint64_t commit;       /* covers the local changes of length and TTL */
     uint32_t head;         /* its cell, or 0 */
-    uint32_t length;       /* members of `type` that exist */
+    uint32_t length;       /* members of `type` that exist; 0 if they are all metadata */
     uint32_t next;         /* in its bucket, or among the free ones */
     uint32_t sweep;        /* the member after which the sweep continues */
     uint32_t estimate;     /* of a HyperLogLog, until a member changes, ends or returns; 0: unknown */
@@ -84,6 +87,12 @@ static inline bool collection_is_visible(const struct collection *coll)
     return coll->length > 0 && !coll->is_shadowed;
 }
 
+/* Whether or not the key exists. */
+static inline bool collection_has_metadata(const struct collection *coll)
+{
+    return groups_count_live(&coll->groups, GROUP_METADATA) > 0;
+}
+
 /* As in struct read_result. */
 static inline uint64_t collection_expires_ms(const struct collection *coll)
 {
@@ -140,7 +149,10 @@ static inline void collection_update(struct stripe *s, struct collection *coll, 
 /* It borrows from *room, or from the head. */
 struct lifetime collection_lifetime(const struct stripe *s, const struct collection *coll, struct reader_view by,
                                     struct counter_room *room);
+/* Of the key's generations, by (5). */
 struct survey collection_survey(const struct collection *coll, const struct lifetime *l);
+/* Whether a generation of its metadata is one of those. */
+bool collection_owns_generation(const struct collection *coll, const struct lifetime *l, generation_id generation);
 
 struct group_summary collection_group(const struct collection *coll, const struct cell *member);
 /* These two evaluate a member or a plain counter with the TTLs of its key, bypassing the cached value. */

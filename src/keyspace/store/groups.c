@@ -6,7 +6,7 @@
 #define OVERLAPS_FIRST_CAP 2u
 #define GROUP_COUNT_MAX ((1u << GROUP_COUNT_BITS) - 1)
 
-_Static_assert(KEY_TYPES <= 8, "a group has 3 bits for the type");
+_Static_assert(GROUP_TYPES <= 8, "a group has 3 bits for the type");
 
 struct overlap {
     struct group **groups; /* NULL: this slot is free */
@@ -16,8 +16,8 @@ struct overlap {
 
 struct overlap_table {
     uint32_t cap, used, count, free;
-    uint32_t live[KEY_TYPES]; /* overlaps with a live group */
-    struct overlap slots[];   /* an id is an index plus 1 */
+    uint32_t live[GROUP_TYPES]; /* overlaps with a live group */
+    struct overlap slots[];     /* an id is an index plus 1 */
 };
 
 /* Groups */
@@ -223,9 +223,9 @@ void groups_release(struct groups *g, size_t *heap_bytes)
 
 /* Evaluating */
 
-static void count_live_overlaps(const struct overlap_table *t, uint32_t ret_live[KEY_TYPES])
+static void count_live_overlaps(const struct overlap_table *t, uint32_t ret_live[GROUP_TYPES])
 {
-    for (uint32_t type = 0; type < KEY_TYPES; type++) ret_live[type] = 0;
+    for (uint32_t type = 0; type < GROUP_TYPES; type++) ret_live[type] = 0;
     for (const struct overlap *o = t->slots; o < t->slots + t->used; o++) {
         if (o->groups) ret_live[o->groups[0]->type] += overlap_is_live(o);
     }
@@ -233,7 +233,7 @@ static void count_live_overlaps(const struct overlap_table *t, uint32_t ret_live
 
 struct groups_events groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey)
 {
-    struct groups_events events = { 0 };
+    struct groups_events events = { .until_ms = EXPIRY_NEVER };
     bool changes_overlaps = false;
     for (struct group *group = first_group(g); group; group = group->next) {
         const bool was_live = group->state != GROUP_ENDED, is_new = was_live && group->end_ms == 0;
@@ -241,6 +241,8 @@ struct groups_events groups_evaluate(struct groups *g, const struct lifetime *l,
         const bool is_live = group->end_ms > l->now_ms;
         group->state = is_live ? GROUP_LIVE : GROUP_ENDED;
         if (is_live && survey_allows_write(survey, group->generation, group->end_ms)) group->state = GROUP_CURRENT;
+        if (is_live && group->end_ms < events.until_ms) events.until_ms = group->end_ms;
+        events.depends_on_time |= !is_live;
         events.has_ended |= was_live && !is_live;
         events.changes_liveness |= was_live != is_live && !is_new;
         changes_overlaps |= was_live != is_live && group->overlaps > 0;
@@ -293,7 +295,7 @@ bool groups_match(const struct groups *g, enum key_type type, struct cell_genera
 
 const char *groups_check(const struct groups *g, uint32_t members)
 {
-    uint32_t counted = g->overlaps ? g->overlaps->count : 0, live[KEY_TYPES];
+    uint32_t counted = g->overlaps ? g->overlaps->count : 0, live[GROUP_TYPES];
     for (const struct group *group = groups_first(g); group; group = group->next) {
         if (group->members == 0 && group->overlaps == 0) return "a group is empty";
         counted += group->members;

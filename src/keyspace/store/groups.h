@@ -19,6 +19,10 @@ enum group_state {
     GROUP_NONE, /* the member holds nothing */
 };
 
+/* In place of a key's type, for the members of a meter that are not buckets (collection.h). */
+#define GROUP_METADATA KEY_TYPES
+#define GROUP_TYPES (GROUP_METADATA + 1)
+
 #define GROUP_COUNT_BITS 29
 
 struct group {
@@ -26,7 +30,7 @@ struct group {
     generation_id generation;
     uint64_t end_ms;                      /* 0 before its first evaluation */
     uint32_t members : GROUP_COUNT_BITS;  /* that hold only this generation */
-    uint32_t type : 3;                    /* enum key_type */
+    uint32_t type : 3;                    /* enum key_type, or GROUP_METADATA */
     uint32_t overlaps : GROUP_COUNT_BITS; /* members that also hold others */
     uint32_t state : 3;                   /* enum group_state */
 };
@@ -43,12 +47,13 @@ static inline const struct group *groups_first(const struct groups *g)
     return g->embedded.generation != 0 ? &g->embedded : g->embedded.next;
 }
 
-/* When the longest live generation ends, as of the last evaluation; 0 if none lives. */
+/* When the longest live generation of the data ends, as of the last evaluation; 0 if none lives. */
 static inline uint64_t groups_end_ms(const struct groups *g)
 {
     uint64_t end_ms = 0;
     for (const struct group *group = groups_first(g); group; group = group->next) {
-        if (group->state != GROUP_ENDED && group->end_ms > end_ms) end_ms = group->end_ms;
+        if (group->type == GROUP_METADATA || group->state == GROUP_ENDED) continue;
+        if (group->end_ms > end_ms) end_ms = group->end_ms;
     }
     return end_ms;
 }
@@ -71,8 +76,10 @@ struct cell_generation groups_enter(struct groups *g, enum key_type type, const 
 void groups_leave(struct groups *g, enum key_type type, struct cell_generation mark, struct groups_change *change);
 void groups_release(struct groups *g, size_t *heap_bytes);
 
-/* The changes since the last evaluation. */
+/* The changes since the last evaluation, and the times at which this one holds. */
 struct groups_events {
+    uint64_t until_ms;     /* the first end of a live generation, or EXPIRY_NEVER */
+    bool depends_on_time;  /* some generation does not live, and would at an earlier time */
     bool has_ended;        /* a generation, which may be a new one */
     bool changes_liveness; /* a group that was evaluated before has ended or returned */
 };

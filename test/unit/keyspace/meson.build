@@ -15,6 +15,7 @@ unit_tests = {
   'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
+  'meter_deletion': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'meter_ids': { 'link': keyspace, 'threaded': false },
   'proposal': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },

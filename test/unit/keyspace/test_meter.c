@@ -219,11 +219,13 @@ static void meter_without_buckets_ceases_to_exist(void **state)
     assert_ok(begin(&f));
     assert_ok(record(&f, TODAY_MS - DAY_MS, 3, 0));
     for (uint32_t hours = 0; hours < 3; hours++) { /* the floors rise, the buckets go, and then the floors */
-        assert_true(get(&f, "m").exists);
+        assert_int_equal(get(&f, "m").exists, hours < 2);
+        assert_int_equal(floors_of(&f, "m").ms[RESOLUTION_MINUTE], hours > 0 ? TODAY_MS : 0);
         keyspace_set_clock(f.keyspace, (NOW_MS + hours * HOUR_MS) * 1000);
         sweep(&f, (struct meter_times){ { TODAY_MS, TODAY_MS, TODAY_MS } }, true);
     }
     assert_false(get(&f, "m").exists);
+    assert_int_equal(floors_of(&f, "m").ms[RESOLUTION_MINUTE], 0);
     fixture_release(&f);
 }
 
