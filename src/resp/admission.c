@@ -40,7 +40,6 @@ static enum data_use data_use_of(struct resp_session *s, const struct request *q
     }
     /* The commands of a transaction were checked against the initial sync when they were queued. */
     if (c->traits & TRAIT_RUNS_QUEUE) return transaction_length(s) >= 0 ? USES_KNOWN_VALUES : USES_NO_DATA;
-    if (command_scope(c) == SCOPE_NONE) return USES_NO_DATA;
     return status_is_loading(s->service) && sets_ttl_of_known_key(s, q, c) ? USES_KNOWN_VALUES : USES_ALL_VALUES;
 }
 

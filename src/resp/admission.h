@@ -6,8 +6,13 @@
 
 #include "resp/handler.h"
 
-/* c is the request's command or subcommand, and its arity has been checked. After ADMIT_WAIT the session is paused,
- * and parses the request again when it wakes. */
+static inline bool command_needs_admission(const struct command *c)
+{
+    return command_scope(c) != SCOPE_NONE || c->traits & TRAIT_RUNS_QUEUE;
+}
+
+/* For such a command. c is the request's command or subcommand, and its arity has been checked. After ADMIT_WAIT the
+ * session is paused, and parses the request again when it wakes. */
 MUST_USE enum request_verdict request_admit(struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif

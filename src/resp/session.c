@@ -211,7 +211,8 @@ static void reply_not_admitted(struct resp_session *s, const struct command *c, 
 }
 
 /* False: the request waits, or has been refused. */
-static bool is_admitted(struct resp_session *s, const struct request *q, const struct command *c)
+__attribute__((noinline)) static bool is_admitted(struct resp_session *s, const struct request *q,
+                                                  const struct command *c)
 {
     const enum request_verdict verdict = request_admit(s, q, c);
     if (verdict == ADMIT_RUN || verdict == ADMIT_WAIT) return verdict == ADMIT_RUN;
@@ -242,7 +243,7 @@ static void command_run_slow_path(struct resp_session *s, const struct request *
         command_release_keys(&s->context); /* it may have waited for them */
         return;
     }
-    if (is_admitted(s, q, c)) {
+    if (!command_needs_admission(c) || is_admitted(s, q, c)) {
         queue_or_call(s, q, c);
         if (s->incremental.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
     }
@@ -258,7 +259,7 @@ __attribute__((noinline)) static void sample_key(struct resp_session *s, const s
 }
 
 /* A plain request skips admission while nothing could hold or refuse it. */
-static inline void command_run(struct resp_session *s, const struct request *q)
+__attribute__((always_inline)) static inline void command_run(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command;
     const bool is_plain =

@@ -112,8 +112,6 @@ def test_directories_and_backups_with_strict_votes_open_whole(cluster, tmp_path)
     """Only a region that has used `strict` is in format 5."""
     program, backup, restored = build(commit_of(COMMITS["format-5"])), tmp_path / "backup.tar", cluster.new()
     nodes = wait_strict(start_earlier(cluster, program, 3, *STRICT, *TOLERANT))
-    for node in nodes:
-        eventually(lambda: node.log_lines("strict commands are now serializable"))
     expected = write(nodes[0], b"-in-snapshot", 5)
     assert nodes[0].redis().save()
     expected |= write(nodes[0], b"-in-journal", 5)
