@@ -81,9 +81,17 @@ def writing_commands(node):
             for name, about in table.items() if "write" in about["flags"]]
 
 
+def body_for(path):
+    """A budget's request becomes a command, and so a write, only if its body is valid."""
+    if not path.startswith("/v1/budgets"):
+        return {}
+    fields = {"reserve": ("amount", "ttl_ms"), "renew": ("ttl_ms",), "release": ()}
+    return {"id": "a"} | dict.fromkeys(fields.get(path.split("/")[-1], ("amount",)), 1)
+
+
 def writing_routes():
     paths = json.loads((ROOT / "src/http/routes/openapi.json").read_text())["paths"]
-    return [(method.upper(), re.sub("{.*?}", "n", path), None if method == "delete" else {})
+    return [(method.upper(), re.sub("{.*?}", "n", path), None if method == "delete" else body_for(path))
             for path in paths for method in ("put", "post", "delete")
             if method in paths[path] and not path.startswith(("/join", "/v1/cluster", "/v1/redis"))]
 
