@@ -116,7 +116,7 @@ def journal_records(segment):
 
 
 def test_a_commit_of_several_records_is_recovered_whole_or_not_at_all(cluster):
-    own_block, keys = 3, [f"k{number}" for number in range(72)]
+    own_block, keys = 3, [f"k{number}" for number in range(104)]  # a block ends between stripes, so exceed it well
     node = cluster.new().start()
     script = "for _, key in ipairs(KEYS) do redis.call('SET', key, string.rep('x', 500000)) end"
     assert connect(node).ask("EVAL", script, len(keys), *keys) == b"$-1\r\n"
