@@ -118,6 +118,11 @@ RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
      "if (owner && (!n->failed || awaits_owner(n, owner, since_ms))) continue;"),
 ))
 
+JOINS = tuple(Mutant(*fields, scenario="SIM-43r") for fields in (
+    ("strict_tie_ends_turn", "a turn takes a higher ballot if a voter has enrolled with its promise", PROPOSER,
+     "PHASE_PREPARE && tally.is_tied)", "PHASE_PREPARE && tally.is_tied && n->failed)"),
+))
+
 MEMBERS = tuple(Mutant(*fields, scenario="SIM-43f") for fields in (
     ("strict_any_electorate", "nodes exchange votes only while they agree on the members", VOTER,
      "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
@@ -171,5 +176,5 @@ UNDONE_EFFECTS = tuple(Mutant(*fields, scenario="SIM-43q") for fields in (
      "    return repairs_write_deferred(k);\n", "    repairs_release(k);\n    return ERR_OK;\n"),
 ))
 
-STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + MEMBERS +
-                  LEARNERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)
+STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + JOINS +
+                  MEMBERS + LEARNERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)

@@ -2,6 +2,7 @@
 #include "sim/strict/strict.h"
 
 #include "node/context.h"
+#include "node/peers/initial_sync.h"
 #include "node/replication/divergence.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/bad_link.h"
@@ -12,6 +13,8 @@
 
 #define WAIT_MS_MAX 1000u
 #define RECONNECT_MS 6000u /* a dial that hangs, and a backoff */
+#define CATCH_UP_MS_MAX 5000u
+#define ENROL_MS_MAX 250u
 
 enum single_fault {
     SINGLE_BREAK,
@@ -141,6 +144,22 @@ static void restart_all(struct availability *a)
     }
 }
 
+/* The new node refuses its clients until it has caught up and enrolled. The entries of a retired replica ID reach it
+ * only by anti-entropy, so that can take several rounds. */
+static void join(struct availability *a)
+{
+    struct sim *s = a->sim;
+    const uint32_t added = sim_add_node(s);
+    excuse(a, added, CATCH_UP_MS_MAX, true);
+    sim_start(s, added);
+    while (!sim_node(s, added)->ready || initial_sync_blocks(sim_node(s, added))) {
+        if (s->now_ms > a->nodes[added].excused_until_ms)
+            oracle_fail(s, added, "STRICT_AVAILABLE", "a new node is not ready after %u ms", CATCH_UP_MS_MAX);
+        serve(a, 1);
+    }
+    excuse(a, added, ENROL_MS_MAX, true);
+}
+
 static void inject_one(struct availability *a)
 {
     static const uint32_t lengths_ms[] = { 20, 200, 250, 300, 600, 1500, 4500 };
@@ -167,18 +186,14 @@ static void inject_one(struct availability *a)
     } else if (fault == SINGLE_ROLLING_RESTART) {
         restart_all(a);
     } else if (fault == SINGLE_JOIN) {
-        const uint32_t added = sim_add_node(s);
-        /* A documented limit: with writes of another level, the running turn may be left unconfirmed. */
-        for (uint32_t i = 0; i < nodes && a->local_one_in > 0; i++) excuse(a, i, 100, false);
-        excuse(a, added, WAIT_MS_MAX, true);
-        sim_start(s, added);
+        join(a);
     } else {
         crash(a, node, fault, length_ms);
     }
     serve(a, WAIT_MS_MAX);
 }
 
-void scenario_strict_availability(uint64_t seed, struct tally *tally)
+static void start(struct availability *a, uint64_t seed, struct tally *tally)
 {
     struct random random;
     random_init(&random, seed * 49979687 + 11);
@@ -189,16 +204,32 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally)
     options.async = random_below(&random, 2) == 0;
     options.latency_ms_max = 1 + (uint32_t)random_below(&random, 4);
     options.sync_ms_max = 1 + (uint32_t)random_below(&random, 8);
-    struct availability a = { .sim = sim_new(&options) };
-    a.sim->tally = tally;
-    a.local_one_in = 3 * (uint32_t)random_below(&random, 2);
-    a.clients = (struct strict_clients){
-        .sim = a.sim, .think_ms_max = 8u << 2 * random_below(&random, 4), .script_ms_max = 30, .observe = observe
+    *a = (struct availability){ .sim = sim_new(&options) };
+    a->sim->tally = tally;
+    a->local_one_in = 3 * (uint32_t)random_below(&random, 2);
+    a->clients = (struct strict_clients){
+        .sim = a->sim, .think_ms_max = 8u << 2 * random_below(&random, 4), .script_ms_max = 30, .observe = observe
     };
-    sim_start_all(a.sim);
-    sim_run_ms(a.sim, 3000);
-    serve(&a, 200);
+    sim_start_all(a->sim);
+    sim_run_ms(a->sim, 3000);
+    serve(a, 200);
+}
+
+void scenario_strict_availability(uint64_t seed, struct tally *tally)
+{
+    struct availability a;
+    start(&a, seed, tally);
     for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
+    finish(&a);
+}
+
+/* Few joins meet a turn at the critical moment, so these runs are short and have no other fault. */
+void scenario_strict_during_join(uint64_t seed, struct tally *tally)
+{
+    struct availability a;
+    start(&a, seed, tally);
+    join(&a);
+    serve(&a, 2 * ENROL_MS_MAX);
     finish(&a);
 }
 

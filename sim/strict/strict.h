@@ -17,6 +17,8 @@ void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
 void scenario_strict_availability(uint64_t seed, struct tally *tally);
 /* The same checks for a node that fails in the middle of its turn, and returns at a bad moment. */
 void scenario_strict_races(uint64_t seed, struct tally *tally);
+/* The same checks while a node joins. */
+void scenario_strict_during_join(uint64_t seed, struct tally *tally);
 /* One of the two nodes that have the latest writes is down, and the other loses power or its disk. */
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally);
 /* Nodes that disagree on the members, or have not enrolled since a removal, acknowledge nothing. */

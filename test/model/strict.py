@@ -53,6 +53,7 @@ class Round:
     turn: Optional[Turn]               # None in a probe
     previous: int = 0                  # the number under which the turn was proposed before
     replies: dict[int, Acceptor] = field(default_factory=dict)
+    is_tied: bool = False              # a voter has refused phase 1, because it had promised the same ballot
 
 
 @dataclass
@@ -157,6 +158,7 @@ class World:
 
     def promise(self, node: Node, r: Round) -> bool:
         if r.number + (self.mutation == "promises_twice") <= node.acceptor.promised:
+            r.is_tied |= r.number == node.acceptor.promised
             return False
         node.acceptor = replace(node.acceptor, promised=r.number)
         if self.mutation != "promise_not_synced":
@@ -268,6 +270,8 @@ class World:
                 self.prepare(name, r.turn, r.previous or r.number)
             return
         if 2 * len(r.replies) + (self.mutation == "half_suffices") <= len(node.members()):
+            if r.turn and r.is_tied:
+                self.prepare(name, r.turn, r.previous)
             return
         if r.value is None:
             self.end_phase_1(name, r)

@@ -146,6 +146,7 @@ void proposer_propose(struct node *n, const struct writes *writes)
 struct tally {
     uint32_t votes, refusals;
     bool may_retry;                      /* a peer has refused, and this node holds its floor */
+    bool is_tied;                        /* a peer has refused phase 1, and its promise is that very ballot */
     const struct acceptor_state *latest; /* of those that have promised, the one with the highest accepted number */
 };
 
@@ -175,6 +176,7 @@ static struct tally collect_votes(struct node *n)
         tally.votes += has_voted;
         tally.refusals += reply == VOTE_REFUSE;
         tally.may_retry |= reply == VOTE_REFUSE && l->votes.lacking_ms == 0;
+        tally.is_tied |= reply == VOTE_REFUSE && l->votes.peer.promised == p->request.id.number;
         if (has_voted && reply == VOTE_PROMISE && l->votes.peer.accepted > tally.latest->accepted)
             tally.latest = &l->votes.peer;
     }
@@ -236,8 +238,12 @@ enum proposal_outcome proposer_step(struct node *n)
         p->request.id.electorate = electorate_id(n);
         const struct tally tally = collect_votes(n);
         if (!electorate_is_majority(n, tally.votes)) {
-            const bool may_win = electorate_is_majority(n, electorate_size(n) - tally.refusals);
-            return (p->is_probe ? !tally.may_retry : may_win) ? PROPOSAL_PENDING : PROPOSAL_REFUSED;
+            if (p->is_probe) return tally.may_retry ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
+            if (p->phase == PHASE_PREPARE && tally.is_tied) {
+                prepare(n); /* rule (5): the peer may have adopted this node's own promise when it enrolled */
+                continue;
+            }
+            return electorate_is_majority(n, electorate_size(n) - tally.refusals) ? PROPOSAL_PENDING : PROPOSAL_REFUSED;
         }
         if (p->phase == PHASE_PROPOSE)
             p->phase = PHASE_CHOSEN;

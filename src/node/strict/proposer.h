@@ -8,7 +8,8 @@
  *      once, and only in the same electorate.
  *  (4) Commands run under that number only when the node holds the chosen value: its floor and its writes.
  *  (5) If the electorate changes during a turn, the turn is proposed again after a new phase 1, unless that finds a
- *      later value.
+ *      later value. A voter that enrols meanwhile may adopt the promise for that ballot, and then has to refuse it. So
+ *      the turn takes a higher ballot if a voter has promised the same one, but not if it has promised a higher one.
  *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason. */
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
