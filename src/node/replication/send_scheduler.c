@@ -170,6 +170,8 @@ static void send_own(struct node *n, struct peer_link *l)
         node_send(n, l, shared_hold(f->frame));
     l->cursor = f->to;
     l->resync.is_checkpoint_due |= f->is_merged;
+    /* A gossip round may have sent the checkpoint ahead of these entries, when the peer could not use it. */
+    if (f->is_merged && n->own < l->digest.count) l->digest.entries[n->own].sent_checkpoint = 0;
 }
 
 /* A digest and a checkpoint follow the last entry. Only they prove to the requester that it lacks no entry that was
