@@ -214,13 +214,11 @@ static void inject_one(struct exact *e)
         partition(e, node, length_ms);
     else if (fault == INJECT_BAD_LINK && nodes > 2 && !linearizability_is_partitioned(&e->history))
         fail_link(e, length_ms);
-    else if (fault == INJECT_BAD_LINK)
-        serve(e, length_ms);
     else if (fault == INJECT_SLOW_DISK)
         slow_disk(e, node, length_ms);
     else if (fault == INJECT_BLACKOUT && !linearizability_is_partitioned(&e->history))
         blackout(e);
-    else if (fault == INJECT_BLACKOUT)
+    else if (fault == INJECT_BAD_LINK || fault == INJECT_BLACKOUT)
         serve(e, length_ms);
     else if (fault == INJECT_SHORT_PAUSE)
         stall_while_asking(e, node);
