@@ -4,6 +4,7 @@ import select
 import socket
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -23,7 +24,9 @@ def quipu(node, *words):
 
 
 class Valve:
-    """A proxy to a node that passes the first 40 kB of each connection's replies, and the rest once it is opened."""
+    """A proxy to a node that passes the first 40 kB of each connection's replies, and the rest once it is opened.
+
+    The 40 kB take two seconds, because a node applies part of a commit only if its transfer is slow or large."""
 
     def __init__(self, port):
         self.port, self.is_open, self.ends = port, False, False
@@ -40,9 +43,10 @@ class Valve:
         self.listener.close()
 
     def forward(self, near, far):
-        passed = 0
+        passed, began = 0, time.monotonic()
         while not self.ends:
-            for source in select.select([near, far] if self.is_open or passed < 40000 else [near], [], [], 0.01)[0]:
+            allowed = min(40000, 20000 * (time.monotonic() - began))
+            for source in select.select([near, far] if self.is_open or passed < allowed else [near], [], [], 0.01)[0]:
                 try:
                     data = source.recv(4096)
                     (far if source is near else near).sendall(data)

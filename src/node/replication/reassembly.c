@@ -45,7 +45,7 @@ static bool may_hold(const struct node *n, const struct reassembly *r, struct pa
     for (uint32_t i = 0; i < r->count; i++) bytes += r->items[i].blocks.len;
     delta->held_ms += lesser(n->now_ms - delta->arrived_ms, n->config.held_ms_max / 2);
     delta->arrived_ms = n->now_ms;
-    return bytes <= n->config.held_bytes_max && delta->held_ms < n->config.held_ms_max && !initial_sync_blocks(n);
+    return bytes <= n->config.held_bytes_max && delta->held_ms < n->config.held_ms_max;
 }
 
 /* Rule (2). */
