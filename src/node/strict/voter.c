@@ -2,6 +2,7 @@
 #include "node/strict/voter.h"
 
 #include "node/context.h"
+#include "node/replication/gossip.h"
 #include "node/strict/electorate.h"
 
 #define REQUEST_TIMEOUTS 8u /* by then its sender has given up */
@@ -72,6 +73,17 @@ static bool would_displace(const struct node *n, const struct peer_link *l)
            request->follows < acceptor_state(n)->promised;
 }
 
+/* A floor includes only chosen writes. Their proposer sends them too, unless its disk is stuck. */
+static void learn_from_floor(struct node *n, const struct frontier *floor, uint64_t since_ms)
+{
+    const struct writes *w = &acceptor_state(n)->writes;
+    if (!w->bytes || n->now_ms - since_ms < n->config.barrier_period_ms) return;
+    if (w->replica >= floor->count || floor->positions[w->replica].known < w->header.to) return;
+    if (writes_are_obsolete(n, w) || !gossip_takes_chosen(n, w->replica)) return;
+    if (n->syncs[w->replica].accepted >= w->header.to) return;
+    for (struct reader r = reader_of(writes_view(w)); reader_left(&r) > 0;) gossip_chosen(n, writes_next_block(&r));
+}
+
 /* VOTE_NONE: the request has to wait. */
 static enum vote_message decide(struct node *n, struct peer_link *l)
 {
@@ -85,6 +97,7 @@ static enum vote_message decide(struct node *n, struct peer_link *l)
     if (acceptor_is_reserved(n) || would_displace(n, l)) return VOTE_NONE;
     if (request->writes.bytes && n->journal_full) return VOTE_NONE; /* their receipts would not be journaled */
     if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {
+        learn_from_floor(n, &request->floor, l->votes.received_ms);
         frontier_fetch(n, &request->floor, l, l->votes.received_ms);
         return VOTE_NONE;
     }
