@@ -93,7 +93,8 @@ void send_scheduler_abandon(struct peer_link *l)
 bool send_scheduler_has_backlog(const struct node *n, const struct peer_link *l)
 {
     const struct send_scheduler *s = &l->scheduler;
-    const bool is_burst_late = l->cursor < own_top(n) && n->now_ms - s->burst_ms > 2 * BURST_INTERVAL_MS;
+    const bool has_unsent = n->own < n->syncs_count && l->cursor < own_top(n); /* a new ID has no row yet */
+    const bool is_burst_late = has_unsent && n->now_ms - s->burst_ms > 2 * BURST_INTERVAL_MS;
     return is_burst_late || s->scan || s->to_scan.count > 0 || s->serving.count > 0;
 }
 
