@@ -163,7 +163,7 @@ static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t s
         if (!l->digest.received_full) continue;
         if (l->options & OPTION_LEAVING || l->answered_us < n->admin_requests->leave_us) continue;
         struct digest_entry peer = digest_lookup(&l->digest, replica);
-        if (is_current_owner(n, l, replica)) return true;
+        if (is_current_owner(n, l, replica) && peer.durable >= n->syncs[replica].unsynced_to) return true;
         if (l->options & OPTION_DISKLESS && !n->config.is_diskless) continue;
         if (resync_peer_is_stale(n, l, replica)) continue;
         if (digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica)) return true;
@@ -186,6 +186,14 @@ static bool leave_is_safe(const struct node *n)
     return true;
 }
 
+/* A leaving node gets no more unsynced entries. A poll has the peers sync those that they have sent, and say so. */
+static void poll_unsynced_owners(struct node *n)
+{
+    bool has_unsynced = false;
+    for (uint32_t i = 1; i < n->syncs_count; i++) has_unsynced |= n->syncs[i].unsynced_to > 0;
+    if (has_unsynced) (void)barrier_poll_start(n);
+}
+
 static void leave_begin(struct node *n)
 {
     if (n->leave != LEAVE_NONE) return;
@@ -193,6 +201,7 @@ static void leave_begin(struct node *n)
     n->admin_requests->leave_by_ms = n->now_ms + LEAVE_WITHIN_MS;
     commit_update_write_refusal(n);
     leave_announce(n);
+    poll_unsynced_owners(n);
     node_notice(n, NOTICE_LEAVING, n->name, 0, "");
 }
 
