@@ -73,11 +73,11 @@ bool held_replies_begin_feed(struct resp_session *s)
     return must_go_on(s) || try_to_release(s);
 }
 
-bool held_replies_end_feed(struct resp_session *s)
+bool held_replies_end_feed(struct resp_session *s, bool has_run)
 {
     struct held_replies *h = &s->held;
     struct buffer *out = s->reply.out;
     if (out->len > h->out_start) buffer_bytes(&h->bytes, bytes_of(out->ptr + h->out_start, out->len - h->out_start));
     out->len = h->out_start;
-    return !must_go_on(s) && try_to_release(s);
+    return has_run && !must_go_on(s) && try_to_release(s);
 }

@@ -22,6 +22,8 @@ void held_replies_close(struct resp_session *s);
 /* For the start and the end of a feed, while command_holds_replies. Both release the replies if they can. False: the
  * session has to wait. */
 bool held_replies_begin_feed(struct resp_session *s);
-bool held_replies_end_feed(struct resp_session *s);
+/* has_run is false if held_replies_begin_feed has stopped this feed. The replies then stay even if the turn has just
+ * ended, because the session needs the wakeup for them to run the rest of its input. */
+bool held_replies_end_feed(struct resp_session *s, bool has_run);
 
 #endif

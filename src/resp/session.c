@@ -504,10 +504,10 @@ static void end_holds(struct resp_session *s)
 
 /* True if the replies of this feed stay with the session, so that a pipeline waits once. A client that receives
  * messages does not wait for the peers, because the messages would overtake its replies. */
-static bool hold_replies(struct resp_session *s)
+static bool hold_replies(struct resp_session *s, bool has_run)
 {
     if (s->close || session_is_subscribed(s) || s->monitor) s->context.has_replaced_meter = false;
-    return !held_replies_end_feed(s);
+    return !held_replies_end_feed(s, has_run);
 }
 
 void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer *out,
@@ -557,7 +557,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     client_publish(s, s->last);
     if (out->failed) s->close = true;
     end_holds(s);
-    const bool holds_replies = command_holds_replies(&s->context) && hold_replies(s);
+    const bool holds_replies = command_holds_replies(&s->context) && hold_replies(s, may_run);
     s->context.blocked.is_awake = false;
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,

@@ -92,6 +92,16 @@ def test_every_command(nodes, way, version):
     wait_digests(nodes)
 
 
+def test_a_pipeline_that_alternates_levels_gets_every_reply(nodes):
+    """Budget commands are strict, and the writes between them are local. A strict turn that only reads admits local
+    commands before it ends, so it can end while their session is being resumed. That takes many attempts to occur."""
+    budget_commands = [command for command in commands_of(nodes[0]) if command[0].startswith("quipu.budget|")]
+    assert budget_commands
+    for command in budget_commands * 12:
+        calls = calls_of(*command)
+        assert send_calls(nodes[0], calls, "direct", 3).count(b"+RESET\r\n") == len(calls), command
+
+
 @pytest.mark.parametrize("version", [2, 3])
 @pytest.mark.parametrize("name", sorted(STOP_THE_NODE))
 def test_commands_that_stop_the_node_do_so_cleanly(cluster, name, version):
