@@ -439,17 +439,22 @@ static void keep_busy(struct exact *e, uint32_t wait_ms_max)
         e->loads[node] = (struct workload){ .think_ms_max = 3, .write_percent = 100, .wait_ms_max = wait_ms_max };
 }
 
+static struct sim_options slow_disk_options(uint64_t seed, uint32_t segment_bytes)
+{
+    return (struct sim_options){ .seed = seed,
+                                 .nodes = 3,
+                                 .unchecked = true,
+                                 .async = seed % 4 == 3,
+                                 .latency_ms_min = 1,
+                                 .latency_ms_max = 1,
+                                 .sync_ms_max = 2,
+                                 .segment_bytes = segment_bytes };
+}
+
 /* The disk is slow from before the node's first command, or becomes so later. */
 void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
 {
-    const struct sim_options options = { .seed = seed,
-                                         .nodes = 3,
-                                         .unchecked = true,
-                                         .async = seed % 4 == 3,
-                                         .latency_ms_min = 1,
-                                         .latency_ms_max = 1,
-                                         .sync_ms_max = 2,
-                                         .segment_bytes = 1u << 20 };
+    const struct sim_options options = slow_disk_options(seed, 1u << 20);
     struct exact e;
     begin(&e, &options, tally);
     const uint32_t sync_ms = 100 + sim_random(e.sim, 100);
@@ -469,15 +474,8 @@ void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
  * is the only node with clients, so that it never has to pass the lock on. */
 void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally)
 {
-    const struct sim_options options = { .seed = seed,
-                                         .nodes = 3,
-                                         .unchecked = true,
-                                         .async = seed % 4 == 3,
-                                         .latency_ms_min = 1,
-                                         .latency_ms_max = 1,
-                                         .sync_ms_max = 2,
-                                         .segment_bytes = 256u << 10,
-                                         .snapshot_bytes = seed % 5 == 0 ? 2u << 10 : 320u << 10 };
+    struct sim_options options = slow_disk_options(seed, 256u << 10);
+    options.snapshot_bytes = seed % 5 == 0 ? 2u << 10 : 320u << 10;
     struct exact e;
     begin(&e, &options, tally);
     struct machine *slow = sim_machine(e.sim, 2);
