@@ -6,7 +6,7 @@
  *
  * The keyspace shows a turn's writes before they are decided, so the gate is closed to all others who use it. A thread
  * counts itself first and then reads is_closed; the node sets that first and then counts the holders. One of the two
- * sees the other. Those who wait get a turn of their own when the gate opens, so that they cannot starve. */
+ * sees the other. Waiting clients get a turn of their own when the gate opens, so that they cannot starve. */
 #ifndef QUIPU_NODE_STRICT_GATE_H
 #define QUIPU_NODE_STRICT_GATE_H
 
