@@ -457,10 +457,11 @@ def test_warning_about_an_expiring_ca(cluster, authority, tmp_path, days, expect
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="running the node as another user needs root")
 def test_recipe_gives_files_that_the_service_can_read(cluster):
-    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / "SECURITY.md").read_text().split("## TLS")[1], re.DOTALL)
+    blocks = [re.search(r"```sh\n(.*?)```", (ROOT / "docs" / page).read_text().split(heading)[1], re.DOTALL)[1]
+              for page, heading in (("internals/OPERATIONS.md", "### Create certificates"), ("SECURITY.md", "## TLS"))]
     with tempfile.TemporaryDirectory() as folder:  # that user cannot enter tmp_path
         os.chmod(folder, 0o755)
-        recipe = "".join(blocks[:2]).replace("/etc/quipu", f"{folder}/etc").replace("-g quipu", "-g nogroup")
+        recipe = "".join(blocks).replace("/etc/quipu", f"{folder}/etc").replace("-g quipu", "-g nogroup")
         subprocess.run(["bash", "-ec", "umask 022; mkdir etc\n" + recipe], cwd=folder, check=True, capture_output=True)
         node = cluster.new("--data-dir", "none", "--config", f"{folder}/etc/quipu.conf")
         node.program = shutil.copy(QUIPU, folder)
