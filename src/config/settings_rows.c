@@ -391,7 +391,7 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "PATH", NULL,
                        "a path of at most 3071 bytes without control characters",
                        "certificate chain (PEM); clients may then use TLS, and connections to peers always do. "
-                       "Reloaded on SIGHUP, with the key and CA certificates",
+                       "Reloaded when it, the key or the CA file changes",
                        FILE_PATH(tls_cert) },
     [ROW_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "PATH", NULL,
                       "a path of at most 3071 bytes without control characters", "private key for --tls-cert (PEM)",

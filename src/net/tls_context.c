@@ -6,7 +6,10 @@
 #include "os/log.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
+#include <xxhash.h>
 
+#define VERSION_UNWATCHED UINT64_MAX /* reading a pipe a second time could block forever */
 #define DAY_S 86400
 #define REMIND_DAYS 21 /* allows for weekly log checks; automatic renewal happens earlier */
 
@@ -17,7 +20,25 @@ struct tls_context {
     struct spinlock lock;
     struct tls_keys *keys; /* under the lock */
     time_t remind_at;      /* under the lock */
+    /* The main thread's: the version of the files before they were last read, and at the last check. */
+    uint64_t version_read, version_seen;
 };
+
+/* Changes when a file is written, replaced or removed, or a symbolic link leads to another one. */
+static uint64_t files_version(const struct tls_files *files)
+{
+    const char *const paths[] = { files->cert, files->key, files->ca };
+    uint64_t version = 0;
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        struct stat s;
+        if (stat(paths[i], &s) != 0) continue;
+        if (!S_ISREG(s.st_mode)) return VERSION_UNWATCHED;
+        const uint64_t fields[] = { s.st_dev, s.st_ino, (uint64_t)s.st_size, (uint64_t)s.st_ctim.tv_sec,
+                                    (uint64_t)s.st_ctim.tv_nsec };
+        version = XXH3_64bits_withSeed(fields, sizeof fields, version);
+    }
+    return version;
+}
 
 enum err tls_context_open(const struct settings *settings, struct tls_context **ret_context,
                           char ret_error[TLS_KEYS_ERROR_BYTES])
@@ -32,6 +53,7 @@ enum err tls_context_open(const struct settings *settings, struct tls_context **
     c->files = (struct tls_files){ .cert = settings->tls_cert, .key = settings->tls_key, .ca = settings->tls_ca };
     c->is_tls_only = settings->tls_only;
     c->demand = settings->tls_clients;
+    c->version_read = c->version_seen = files_version(&c->files);
     enum err err = tls_keys_read(&c->files, &c->keys, ret_error);
     if (err == ERR_OK)
         *ret_context = c;
@@ -50,6 +72,7 @@ void tls_context_close(struct tls_context *c)
 enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct tls_keys *keys = NULL;
+    c->version_read = files_version(&c->files);
     const enum err err = tls_keys_read(&c->files, &keys, ret_error);
     if (err != ERR_OK) return err;
     spinlock_take(&c->lock);
@@ -61,16 +84,23 @@ enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR
     return ERR_OK;
 }
 
+bool tls_context_has_new_files(struct tls_context *c)
+{
+    const uint64_t version = files_version(&c->files);
+    const bool is_stable = version == c->version_seen;
+    c->version_seen = version;
+    return is_stable && version != c->version_read && version != VERSION_UNWATCHED;
+}
+
 static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
 {
     if (expiry < 0 || expiry - now >= REMIND_DAYS * DAY_S) return;
     if (expiry <= now)
         log_event(LOG_ERROR,
-                  "a CA certificate in {path} has expired, so the certificates it issued are refused: replace it and "
-                  "send SIGHUP",
+                  "a CA certificate in {path} has expired, so the certificates it issued are refused: replace it",
                   log_kind("certificate_expired"), log_text("path", path));
     else
-        log_event(LOG_WARN, "a CA certificate in {path} expires in {days} days: replace it and send SIGHUP",
+        log_event(LOG_WARN, "a CA certificate in {path} expires in {days} days: replace it",
                   log_kind("certificate_expiring"), log_text("path", path),
                   log_number("days", (int)((expiry - now) / DAY_S)));
 }
@@ -87,12 +117,10 @@ void tls_context_warn_expiry(struct tls_context *c, time_t now)
     tls_keys_drop(keys);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
     if (end <= now)
-        log_event(
-            LOG_ERROR,
-            "TLS certificate {path} has expired, so peers and clients refuse this node: replace it and send SIGHUP",
-            log_kind("certificate_expired"), log_text("path", c->files.cert));
+        log_event(LOG_ERROR, "TLS certificate {path} has expired, so peers and clients refuse this node: replace it",
+                  log_kind("certificate_expired"), log_text("path", c->files.cert));
     else
-        log_event(LOG_WARN, "TLS certificate {path} expires in {days} days: replace it and send SIGHUP",
+        log_event(LOG_WARN, "TLS certificate {path} expires in {days} days: replace it",
                   log_kind("certificate_expiring"), log_text("path", c->files.cert),
                   log_number("days", (int)((end - now) / DAY_S)));
 }

@@ -14,8 +14,11 @@ MUST_USE enum err tls_context_open(const struct settings *settings, struct tls_c
                                    char ret_error[TLS_KEYS_ERROR_BYTES]);
 void tls_context_close(struct tls_context *c); /* NULL is fine */
 
-/* Rereads the files. After an error the old keys stay in use. */
+/* Main thread. Rereads the files. After an error the old keys stay in use. */
 MUST_USE enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES]);
+/* Main thread, every few seconds. Whether the files have changed since the last attempt to read them, but not since the
+ * previous call. That lets a writer finish: a chain that lacks its last certificate would load without error. */
+bool tls_context_has_new_files(struct tls_context *c);
 
 /* Logs once a day if the certificate or a CA certificate expires soon. */
 void tls_context_warn_expiry(struct tls_context *c, time_t now);

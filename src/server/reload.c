@@ -45,14 +45,15 @@ static void reload_secrets(const struct settings *settings, struct secrets *secr
     log_event(LOG_INFO, "SIGHUP: peer secrets reloaded", log_kind("reloaded"));
 }
 
-static void reload_certificates(struct tls_context *tls)
+static void reload_certificates(struct tls_context *tls, const char *cause)
 {
     char error[TLS_KEYS_ERROR_BYTES];
     if (tls_context_reload(tls, error) == ERR_OK)
-        log_event(LOG_INFO, "SIGHUP: certificates reloaded for new connections", log_kind("reloaded"));
+        log_event(LOG_INFO, "{cause}: certificates reloaded for new connections", log_kind("reloaded"),
+                  log_text("cause", cause));
     else
-        log_event(LOG_ERROR, "SIGHUP: the old certificates are kept: {detail}", log_kind("reload_failed"),
-                  log_text("detail", error));
+        log_event(LOG_ERROR, "{cause}: the old certificates are kept: {detail}", log_kind("reload_failed"),
+                  log_text("cause", cause), log_text("detail", error));
 }
 
 static void report_changed_settings(const struct settings *settings)
@@ -82,7 +83,12 @@ bool reload_files(const struct settings *settings, const struct guards *guards)
             LOG_WARN,
             "SIGHUP: nothing to reload: the node has no users, secrets or certificates; restart it to change settings");
     if (settings->origin.config_file) report_changed_settings(settings);
-    if (guards->tls) reload_certificates(guards->tls);
+    if (guards->tls) reload_certificates(guards->tls, "SIGHUP");
     if (guards->secrets) reload_secrets(settings, guards->secrets);
     return guards->users && reload_users(settings, guards->users);
+}
+
+void reload_changed_certificates(const struct guards *guards)
+{
+    if (guards->tls && tls_context_has_new_files(guards->tls)) reload_certificates(guards->tls, "TLS files changed");
 }

@@ -305,6 +305,7 @@ static void on_sighup(uv_signal_t *signal, int number)
 static void on_housekeeping(uv_timer_t *timer)
 {
     struct serve *s = timer->data;
+    reload_changed_certificates(s->guards);
     warn_certificate_expiry(s);
     scaling_tick(&s->scaling);
     log_report_suppressed();

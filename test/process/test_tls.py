@@ -318,6 +318,51 @@ def test_new_certificates_without_a_restart(node, authority):
     client.close()
 
 
+def test_changed_files_are_loaded_without_a_signal(cluster, authority, tmp_path):
+    """Each case has its own node, so that they all wait for the same two checks."""
+    old, new = authority.vouch("old"), authority.vouch("new")
+    cert, key, ca = (path.read_text() for path in (new.cert, new.key, authority.ca))
+    incomplete = {"old key": {"tls.crt": cert}, "cut key": {"tls.crt": cert, "tls.key": key[:100]},
+                  "cut chain": {"tls.crt": cert + ca[:200], "tls.key": key},
+                  "cut CA": {"tls.crt": cert, "tls.key": key, "ca.crt": ca + ca[:200]}}
+    complete = {"tls.crt": cert, "tls.key": key, "ca.crt": ca}
+
+    def write(folder, files):
+        folder.mkdir(parents=True, exist_ok=True)
+        for name, text in files.items():
+            (folder / name).write_text(text)
+
+    def start(case):
+        """On files that are laid out like the volume of a Kubernetes Secret."""
+        folder = tmp_path / case
+        write(folder / "1", complete | {"tls.crt": old.cert.read_text(), "tls.key": old.key.read_text()})
+        (folder / "..data").symlink_to("1")
+        for name in complete:
+            (folder / name).symlink_to(f"..data/{name}")
+        made = cluster.new("--tls-cert", folder / "tls.crt", "--tls-key", folder / "tls.key", "--tls-ca",
+                           folder / "ca.crt", "--discover", "off").start()
+        made.visitor = Visitor(authority)
+        return made
+
+    nodes = {case: start(case) for case in ["untouched", "swapped", *incomplete]}
+    first = serial(nodes["untouched"])
+    write(tmp_path / "swapped" / "2", complete)
+    (tmp_path / "swapped" / "..next").symlink_to("2")
+    (tmp_path / "swapped" / "..next").rename(tmp_path / "swapped" / "..data")
+    for case, files in incomplete.items():
+        write(tmp_path / case, files)
+    eventually(lambda: serial(nodes["swapped"]) != first, 20, "the new certificate is served")
+    for case in incomplete:
+        eventually(lambda: nodes[case].log_lines("the old certificates are kept"), 20, case)
+        assert serial(nodes[case]) == first, case
+
+    write(tmp_path / "old key", complete)
+    eventually(lambda: nodes["old key"].log_lines("certificates reloaded"), 20, "the completed pair is loaded")
+    assert serial(nodes["old key"]) == serial(nodes["swapped"])
+    assert {case: len(node.log_lines("TLS files changed")) for case, node in nodes.items()} == {
+        "untouched": 0, "swapped": 1, "old key": 2, "cut key": 1, "cut chain": 1, "cut CA": 1}
+
+
 def test_certificates_that_are_renewed_during_the_start(node):
     """The port is open before the journal is read, which takes a while here."""
     count_each(node, [f"long-{number}-{'x' * 900}" for number in range(30_000)])
