@@ -96,13 +96,16 @@ static int bind_all(struct listener *l, const struct addrinfo *addresses)
     return l->count > 0 ? 0 : skipped_error;
 }
 
-/* A separate socket, so that IPv4 clients do not appear under IPv4-mapped IPv6 addresses. */
-static void add_ipv4_wildcard(struct listener *l, uint16_t port)
+/* A separate socket, so that IPv4 clients do not appear under IPv4-mapped IPv6 addresses. On a machine without IPv6 it
+ * is the only one. Returns like bind_all. */
+static int add_ipv4_wildcard(struct listener *l, uint16_t port)
 {
     struct sockaddr_in any = { .sin_family = AF_INET, .sin_port = htons(port) };
     const struct addrinfo address = { .ai_family = AF_INET, .ai_addr = (void *)&any, .ai_addrlen = sizeof any };
     const int error = bind_all(l, &address);
+    if (l->count == 0) return error;
     if (error != 0) log_line(LOG_WARN, "accepting IPv6 only: cannot listen on 0.0.0.0:%u: %s", port, strerror(error));
+    return 0;
 }
 
 static enum err listen_on(struct listener *l, const struct endpoint *endpoint, char ret_error[LISTENER_ERROR_BYTES])
@@ -119,7 +122,8 @@ static enum err listen_on(struct listener *l, const struct endpoint *endpoint, c
     }
     int error = bind_all(l, addresses);
     freeaddrinfo(addresses);
-    if (error == 0 && endpoint_is_wildcard(endpoint)) add_ipv4_wildcard(l, endpoint->port);
+    if ((error == 0 || is_absent(error)) && endpoint_is_wildcard(endpoint))
+        error = add_ipv4_wildcard(l, endpoint->port);
     if (error == 0) return ERR_OK;
     (void)snprintf(ret_error, LISTENER_ERROR_BYTES, "cannot listen on %s: %s", endpoint->text,
                    error == EADDRINUSE ? "the port is in use by another process" : loop_strerror(-error));

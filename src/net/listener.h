@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* listener: the listening sockets of the node's port, on the main thread's loop. A host name binds all its addresses;
- * [::] binds 0.0.0.0 as well. */
+ * [::] binds 0.0.0.0 as well, or instead if the machine has no IPv6. */
 #ifndef QUIPU_NET_LISTENER_H
 #define QUIPU_NET_LISTENER_H
 

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Address families, hosts files and a stalled resolver."""
 import os
+import platform
 import socket
 import subprocess
+import sys
 
 import pytest
 
@@ -34,6 +36,30 @@ def test_the_ipv6_wildcard_accepts_ipv4(cluster):
     for host in ("127.0.0.1", "::1"):
         ping = ["nsenter", "--net", f"--target={node.pid}", "redis-cli", "-h", host, "-p", str(node.port), "PING"]
         assert subprocess.check_output(ping, timeout=10) == b"PONG\n"
+
+
+# Runs a command under a seccomp filter that refuses IPv6 sockets, like a kernel that was booted with ipv6.disable=1.
+WITHOUT_IPV6 = """
+import ctypes, errno, os, socket, struct, sys
+LOAD, SKIP_UNLESS, RETURN, ERRNO, ALLOW, NO_NEW_PRIVS, SECCOMP, FILTER = 0x20, 0x15, 6, 0x50000, 0x7fff0000, 38, 22, 2
+rules = [(LOAD, 0, 0, 0), (SKIP_UNLESS, 0, 3, int(sys.argv[1])), (LOAD, 0, 0, 16), (SKIP_UNLESS, 0, 1, socket.AF_INET6),
+         (RETURN, 0, 0, ERRNO | errno.EAFNOSUPPORT), (RETURN, 0, 0, ALLOW)]
+code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules))
+prctl = ctypes.CDLL(None).prctl
+assert prctl(NO_NEW_PRIVS, 1, 0, 0, 0) == 0
+assert prctl(SECCOMP, FILTER, struct.pack("HP", len(rules), ctypes.addressof(code))) == 0
+os.execv(sys.argv[2], sys.argv[2:])
+"""
+
+
+def test_the_ipv6_wildcard_works_without_ipv6(cluster):
+    socket_call = {"x86_64": "41", "aarch64": "198"}.get(platform.machine())
+    if not socket_call or subprocess.run(["unshare", "--net", "true"]).returncode != 0:
+        pytest.skip("needs network namespaces, and the number of the socket system call")
+    node = cluster.new("--insecure", prefix=["unshare", "--net", sys.executable, "-c", WITHOUT_IPV6, socket_call])
+    node.start("--node-id", f"192.0.2.1:{node.port}", "--listen", "[::]", wait=False)
+    eventually(lambda: node.log_lines("listening on"), 10)
+    assert node.log_lines(rf"port {node.port} is bound to 0\.0\.0\.0$")
 
 
 def test_stalled_lookups_do_not_delay_a_peer_given_by_address(cluster):
