@@ -305,15 +305,15 @@ const struct row settings_rows[ROW_COUNT] = {
                             "need",
                             NUMBER(meter_minutes_ms, 3600000, 8640000000) },
     [ROW_METER_HOURS] = { "--meter-hour-retention", "QUIPU_METER_HOUR_RETENTION", "MS", "62d", "1h to 731d",
-                          "how long meters keep their sums by hour, which other time zones than UTC need; the default "
-                          "rises with the minutes' retention",
+                          "how long meters keep their sums by hour, which time zones other than UTC need; the default "
+                          "rises with --meter-minute-retention",
                           NUMBER(meter_hours_ms, 3600000, 63158400000) },
     [ROW_METER_DAYS] = { "--meter-day-retention", "QUIPU_METER_DAY_RETENTION", "MS", "731d", "1d to 36500d",
                          "how long meters keep their sums by day; older usage is deleted",
                          NUMBER(meter_days_ms, 86400000, 3153600000000) },
     [ROW_METER_IDS] = { "--meter-id-retention", "QUIPU_METER_ID_RETENTION", "MS", "35d", "0 to 731d",
-                        "how long after its recording an event with an id and a time counts once; with 0, only the "
-                        "id window applies",
+                        "how long meters recognize a resent event that has an id and a time; with 0, only "
+                        "--id-window-ms applies",
                         NUMBER(meter_ids_ms, 0, 63158400000) },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
@@ -332,8 +332,8 @@ const struct row settings_rows[ROW_COUNT] = {
                                  FILE_PATH(kubernetes_account) },
     [ROW_RETIRE_DELETED_AFTER] = { "--retire-deleted-after-ms", "QUIPU_RETIRE_DELETED_AFTER_MS", "MS", "7d",
                                    "1 to 36500d",
-                                   "how long deleted counts of a forgotten node or a replaced disk are remembered, in "
-                                   "case it returns",
+                                   "how long nodes remember that counts of a forgotten node or a replaced disk were "
+                                   "deleted, in case it returns",
                                    NUMBER(retire_deleted_after_ms, 1, 3153600000000) },
     [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",
                            "whether a new node waits for the cluster's data or serves incomplete values meanwhile",

@@ -423,7 +423,7 @@ static const struct command commands[] = {
       .traits = TRAIT_NEEDS_CONNECTION | TRAIT_WHILE_SUBSCRIBED, .handler = pubsub_punsubscribe,
       ABOUT("2.0.0", "pubsub", "Unsubscribes from patterns.") },
     { NAME("quipu.addids"), NEEDS(WRITE), .arity = 4, .flags = COMMAND_WRITE | COMMAND_DENYOOM, ONE_KEY,
-      .handler = quipu_addids, ABOUT("0.5.0", "meter", "Makes a meter remember ids that another has listed.") },
+      .handler = quipu_addids, ABOUT("0.5.0", "meter", "For import: adds exported ids to a meter.") },
     { NAME("quipu.addreceipt"), NEEDS(WRITE), .arity = 4,
       .flags = COMMAND_WRITE | COMMAND_DENYOOM | COMMAND_NOSCRIPT | COMMAND_NO_MULTI, ONE_KEY,
       .handler = quipu_addreceipt,

@@ -177,7 +177,8 @@ def commands_page(commands: list[Command], compared_count: int) -> str:
 METRICS_INTRODUCTION = """
 `GET /metrics` reports these for one node; labels are in braces. Peer, certificate and free-space metrics appear only
 where they apply. Take request rates from `quipu_commands_total` and `quipu_http_responses_total`, since latency is
-sampled. A request in `quipu_lock_fallbacks_total` may have been inexact.
+sampled. A request in `quipu_lock_fallbacks_total` may have been inexact. A *turn* is a batch of `strict` commands that
+a majority accepts together.
 """
 METRIC_TYPES = {"gauge": "Gauges", "counter": "Counters", "histogram": "Histograms"}
 

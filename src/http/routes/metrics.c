@@ -34,20 +34,19 @@ static void write_label(struct buffer *out, const char *value)
 static void write_ids(struct buffer *out, const struct service *service)
 {
     const struct id_stats ids = status_ids(service);
-    metric_gauge(out, "quipu_ids", ids.count, "Receipts held for increments with an id.");
-    metric_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by receipts.");
+    metric_gauge(out, "quipu_ids", ids.count, "Recent ids that the node keeps to recognize retries.");
+    metric_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by recent ids.");
     metric_gauge(out, "quipu_ids_memory_limit_bytes", ids.bytes_max,
-                 "Memory at which old ids are abandoned or new ones refused.");
+                 "Memory at which the node drops old ids or refuses new ones.");
     metric_gauge(out, "quipu_duplicates_waiting", ids.waiting,
                  "Increments that count twice until all members are reachable.");
     metric_total(out, "quipu_duplicates_corrected_total", ids.corrected,
                  "Duplicate increments that this node has corrected.");
     metric_total(out, "quipu_ids_abandoned_total", ids.abandoned,
-                 "Ids given up early, which may have been counted twice.");
-    metric_total(out, "quipu_meter_ids_stored_total", ids.stored,
-                 "Ids that this node has moved from receipts into meters.");
+                 "Ids dropped early; their increments may have counted twice.");
+    metric_total(out, "quipu_meter_ids_stored_total", ids.stored, "Recent ids that this node has stored in meters.");
     metric_total(out, "quipu_meter_late_replays_total", ids.late_replays,
-                 "Events without a receipt that their meter recognized as replays.");
+                 "Resent events that their meter recognized after the id window.");
 }
 
 static void write_expiry(struct buffer *out, const struct service *service)
