@@ -92,6 +92,19 @@ static enum err add_authorities(struct tls_keys *keys, const struct tls_files *f
                 count < 0 ? gnutls_strerror(count) : "the file contains no certificate");
 }
 
+/* GnuTLS knows only the trust store of the distribution that built it, and the release archive carries Debian's. */
+static bool add_system_authorities(struct tls_keys *keys)
+{
+    static const char *const bundles[] = {
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* RHEL, Fedora, Amazon Linux */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+    };
+    int count = gnutls_certificate_set_x509_system_trust(keys->credentials);
+    for (size_t i = 0; count <= 0 && i < sizeof bundles / sizeof *bundles; i++)
+        count = gnutls_certificate_set_x509_trust_file(keys->credentials, bundles[i], GNUTLS_X509_FMT_PEM);
+    return count > 0;
+}
+
 enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys, char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct tls_keys *keys = mem_alloc_zero(1, sizeof *keys);
@@ -105,8 +118,7 @@ enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys
         err = ERR_NOMEM;
     if (err == ERR_OK && files->cert[0]) err = add_pair(keys, files, ret_error);
     if (err == ERR_OK && files->ca[0]) err = add_authorities(keys, files, ret_error);
-    if (err == ERR_OK && !files->ca[0] && files->trusts_system &&
-        gnutls_certificate_set_x509_system_trust(keys->credentials) <= 0) {
+    if (err == ERR_OK && !files->ca[0] && files->trusts_system && !add_system_authorities(keys)) {
         (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES,
                        "the system trust store has no CA certificates; install the package ca-certificates, or use %s",
                        files->ca_option ? files->ca_option : "--tls-ca");
