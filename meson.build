@@ -12,6 +12,9 @@ add_project_arguments(meson.get_compiler('c').get_supported_arguments('-mstringo
 # from before 2014 pass over the instruction.
 if host_machine.cpu_family() == 'x86_64'
   add_project_arguments('-mprfchw', language: 'c')
+else
+  # Nodes of different architectures must compute the same results. x86-64 does both of these by default.
+  add_project_arguments('-fsigned-char', '-ffp-contract=off', language: 'c')
 endif
 if get_option('hardening')
   add_project_arguments(
@@ -25,6 +28,7 @@ if get_option('b_sanitize').contains('address')
   add_project_arguments('-DQUIPU_CHECK', language: 'c') # src/base/invariant.h
 endif
 
+subdir('packaging/release')
 subdir('src')
 subdir('packaging')
 subdir('bench')

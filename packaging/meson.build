@@ -8,5 +8,6 @@ install_data('completions/quipu.fish', install_dir: share / 'fish/vendor_complet
 install_data('helm/quipu/files/alerts.yml', 'monitoring/grafana-dashboard.json',
   install_dir: share / 'quipu/monitoring')
 install_data('scripts/holds.lua', install_dir: share / 'quipu/scripts')
-custom_target('man', output: 'quipu.1', command: [find_program('python3'), files('../tools/man.py'), quipu],
+emulator = meson.get_external_property('emulator', []) # from a cross file
+custom_target('man', output: 'quipu.1', command: [find_program('python3'), files('../tools/man.py'), emulator, quipu],
   capture: true, install: true, install_dir: get_option('mandir') / 'man1')

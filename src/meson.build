@@ -103,5 +103,5 @@ cli = static_library('cli', cli_sources, include_directories: root, c_args: shel
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,
-  dependencies: allocator,
+  dependencies: [allocator, relocatable], install_rpath: library_path,
   link_args: ['-Wl,-z,relro,-z,now'], pie: get_option('hardening'), install: true)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The man page, made of what the program says of itself: man.py PROGRAM writes roff to standard output."""
+"""The man page, made of what the program says of itself: man.py [EMULATOR...] PROGRAM prints it as roff."""
 import re
 import subprocess
 import sys
@@ -28,8 +28,8 @@ The Debian package's service reads /etc/quipu/quipu.conf and keeps its data in /
 """
 
 
-def said(program: str, *words: str) -> str:
-    return subprocess.run([program, *words], check=True, capture_output=True, text=True).stdout
+def said(program: list[str], *words: str) -> str:
+    return subprocess.run([*program, *words], check=True, capture_output=True, text=True).stdout
 
 
 def roff(text: str) -> str:
@@ -75,7 +75,7 @@ def subcommand(text: str, shared: list[tuple[str, str]]) -> Iterator[str]:
         yield from tagged([entry for entry in entries(lines) if entry not in shared])
 
 
-def page(program: str) -> str:
+def page(program: list[str]) -> str:
     overview = sections(said(program, "help"))
     shared = entries(overview["options"] + overview["connection options"])
     body = [".SH OPTIONS", *tagged(shared), ".SH SUBCOMMANDS"]
@@ -85,4 +85,4 @@ def page(program: str) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(page(sys.argv[1]))
+    sys.stdout.write(page(sys.argv[1:]))
