@@ -11,6 +11,7 @@
 #define PLAN_ROOM 1002u
 #define PLAN_UNPLUG 1003u
 #define PLAN_LAST_DELTA 1004u
+#define PLAN_STOP 1005u
 
 static enum fault_request requests[FAULT_COUNT];
 
@@ -218,6 +219,17 @@ static void send_last_delta(struct run *r, uint32_t node)
     machine_of(r, node)->crash = CRASH_IN_DELTA;
 }
 
+/* One in four stops is that of a shard's node, which first steps down. */
+static void stop(struct run *r, uint32_t node)
+{
+    if (r->sim->now_ms % 4 == 0 && !r->hooks.permits) {
+        node_force_unready(sim_node(r->sim, node), true);
+        sim_plan_at(r->sim, 1 + r->sim->now_ms % 5000, PLAN_STOP, node);
+    } else {
+        sim_stop(r->sim, node);
+    }
+}
+
 static bool inject_lifecycle(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
@@ -245,7 +257,7 @@ static bool inject_lifecycle(struct run *r, enum fault fault)
     if (fault == FAULT_POWER) sim_power_cut(s, node);
     if (fault == FAULT_KILL_IN_STEP) sim_crash_in_step(s, node, false, run_draw(r, 6));
     if (fault == FAULT_POWER_IN_STEP) sim_crash_in_step(s, node, true, run_draw(r, 6));
-    if (fault == FAULT_STOP) sim_stop(s, node);
+    if (fault == FAULT_STOP) stop(r, node);
     if (fault == FAULT_PAUSE) {
         sim_pause(s, node);
         sim_plan_at(s, 100 + run_draw(r, 20000), PLAN_RESUME, node);
@@ -435,6 +447,8 @@ void fault_inject(struct run *r, uint32_t what, uint32_t node)
         sim_resume(r->sim, node);
     } else if (what == PLAN_START) {
         start(r, node);
+    } else if (what == PLAN_STOP) {
+        if (sim_is_up(r->sim, node)) sim_stop(r->sim, node);
     } else if (what == PLAN_UNPLUG) {
         unplug(r, node);
         run_burst(r, node);
@@ -455,4 +469,7 @@ void faults_end(struct run *r)
 {
     r->sim->network.fault_rates = (struct fault_rates){ 0 };
     network_end_tampered(r->sim);
+    for (uint32_t i = 0; i < nodes_of(r); i++) {
+        if (sim_is_up(r->sim, i)) node_force_unready(sim_node(r->sim, i), false);
+    }
 }

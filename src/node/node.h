@@ -102,6 +102,9 @@ const atomic_bool *node_loading_flag(const struct node *n);
 
 /* For the view, and for the peers from the next step on. */
 void node_report_usage(struct node *n, const struct member_usage *usage);
+/* From the next step on, the node reports that it is not ready, so clients are routed to other members. It still takes
+ * writes, replicates and votes. */
+void node_force_unready(struct node *n, bool is_forced);
 
 /* Rises whenever the peer list, a member's state, readiness or stopping changed. */
 uint64_t node_view_version(const struct node *n);

@@ -18,13 +18,14 @@ struct readiness {
     bool has_majority;
     bool caught_up;                     /* with the peers, once since the start */
     bool awaits_first_peer, is_refused; /* see membership.h */
-    bool has_changed;                   /* since the status was last sent */
+    bool is_forced_unready;
+    bool has_changed; /* since the status was last sent */
 };
 
 static bool readiness_serves(const struct node *n)
 {
     return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && !initial_sync_awaits_peer(n) &&
-           !n->readiness->is_refused;
+           !n->readiness->is_refused && !n->readiness->is_forced_unready;
 }
 
 bool readiness_has_report(const struct member *m)
@@ -79,6 +80,13 @@ void node_report_usage(struct node *n, const struct member_usage *usage)
     if (memcmp(&n->status.usage, usage, sizeof *usage) == 0) return;
     n->status.usage = *usage;
     r->has_changed = n->wake.readiness = true;
+}
+
+void node_force_unready(struct node *n, bool is_forced)
+{
+    n->readiness->is_forced_unready = is_forced;
+    n->wake.readiness = true;
+    n->view_version++;
 }
 
 static void review_settings(struct node *n, struct member *m)
