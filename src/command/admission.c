@@ -3,6 +3,7 @@
 
 #include "command/key_locks.h"
 #include "command/memory.h"
+#include "command/shard_table.h"
 #include "node/counters.h"
 #include "node/meters.h"
 
@@ -22,19 +23,20 @@ static uint64_t wall_ms(const struct command_context *c)
 static void on_loading_wait_ended(void *context)
 {
     struct command_context *c = context;
-    c->waits.loading_timeout_ms = status_is_loading(c->service) ? wall_ms(c) : 0;
+    const bool is_down = shard_table_own_state(c->service->shard_table) == OWN_SLOTS_DOWN;
+    c->waits.loading_timeout_ms = is_down || status_is_loading(c->service) ? wall_ms(c) : 0;
     blocked_complete(&c->blocked);
 }
 
 /* A client whose wait has just timed out is refused at once, so that a pipeline waits once. */
-static enum request_verdict await_initial_sync(struct command_context *c)
+static enum request_verdict await_data(struct command_context *c, const atomic_bool *is_missing,
+                                       enum request_verdict refusal)
 {
     const struct service *service = c->service;
-    if (wall_ms(c) - c->waits.loading_timeout_ms < LOADING_WAIT_MS) return ADMIT_LOADING;
+    if (wall_ms(c) - c->waits.loading_timeout_ms < LOADING_WAIT_MS) return refusal;
     blocked_prepare(&c->blocked);
-    void *handle =
-        service->ops->await_clear(service->worker, service->is_loading, LOADING_WAIT_MS, on_loading_wait_ended, c);
-    return blocked_on(&c->blocked, handle, service->ops->await_clear_cancel) == ERR_OK ? ADMIT_WAIT : ADMIT_LOADING;
+    void *handle = service->ops->await_clear(service->worker, is_missing, LOADING_WAIT_MS, on_loading_wait_ended, c);
+    return blocked_on(&c->blocked, handle, service->ops->await_clear_cancel) == ERR_OK ? ADMIT_WAIT : refusal;
 }
 
 /* --- Stalls, restarts and fences (node/replication/catch_up.h) --- */
@@ -123,7 +125,10 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (r->use == USES_NO_DATA) return ADMIT_RUN;
     /* The client closed its connection during a stall, and may have retried elsewhere (node/stall.h). */
     if (r->writes && c->service->input == INPUT_ABANDONED) return ADMIT_ABANDONED;
-    if (r->use == USES_ALL_VALUES && status_is_loading(c->service)) return await_initial_sync(c);
+    if (c->service->own_slots == OWN_SLOTS_DOWN)
+        return await_data(c, &c->service->shard_table->is_down, ADMIT_SHARD_DOWN);
+    if (r->use == USES_ALL_VALUES && status_is_loading(c->service))
+        return await_data(c, c->service->is_loading, ADMIT_LOADING);
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
@@ -189,6 +194,8 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
     };
     if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
     if (verdict == ADMIT_LOADING) return "this node is still receiving the cluster's data; retry, or use another node";
+    if (verdict == ADMIT_SHARD_DOWN)
+        return "CLUSTERDOWN this node lacks its shard's data and reaches no ready member; GET /readyz gives the cause";
     REQUIRE(verdict == ADMIT_NO_REPLICAS && c->waits.refusal != STRICT_ADMITTED);
     return no_replicas[c->waits.refusal];
 }

@@ -45,6 +45,7 @@ enum request_verdict {
     ADMIT_WAIT, /* the client is blocked */
     ADMIT_ABANDONED,
     ADMIT_LOADING,
+    ADMIT_SHARD_DOWN,
     ADMIT_NO_REPLICAS,
     ADMIT_NO_MEMORY,
 };

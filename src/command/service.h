@@ -124,6 +124,14 @@ struct command_stats;
 struct site;
 struct wait_queue;
 
+/* How a node of a shard treats requests for that shard's keys (shard_table.h). */
+enum own_slots {
+    OWN_SLOTS_SERVED,
+    OWN_SLOTS_STEPPING_DOWN, /* it can serve them, but is about to stop, so cluster clients are redirected */
+    OWN_SLOTS_MOVED,         /* it is not ready, so all clients are redirected to a member that is */
+    OWN_SLOTS_DOWN,          /* it lacks the shard's data and knows of no ready member: requests wait, then fail */
+};
+
 /* One per worker. */
 struct service {
     const struct service_ops *ops;
@@ -139,6 +147,7 @@ struct service {
     struct key_claims *claims;           /* NULL: other clients may see a command between its slices */
     struct wait_queue *waits;            /* NULL: the node never has peers */
     struct shard_table *shard_table;     /* NULL: there is no --shards-file */
+    enum own_slots own_slots;            /* as of this feed */
     enum consistency consistency;        /* --consistency */
     enum input_state input;              /* of the session that is being fed */
     uint64_t input_delay_ms;             /* upper bound on the delay, with INPUT_DELAYED */

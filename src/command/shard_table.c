@@ -74,6 +74,25 @@ void shard_table_replace(struct shard_table *table, uint32_t line, const struct 
     shard_report_drop(old);
 }
 
+/* A primary other than this node is ready (node/routing.h). */
+static enum own_slots own_state_of(const struct view *view, bool is_stepping_down)
+{
+    if (view->self->status.is_ready) return OWN_SLOTS_SERVED;
+    if (view->primary && !view->primary->is_self) return is_stepping_down ? OWN_SLOTS_STEPPING_DOWN : OWN_SLOTS_MOVED;
+    const bool lacks_data =
+        view->replicas_count == 0 || view->sync_state == SYNC_CONNECTING || view->sync_state == SYNC_LOADING;
+    return lacks_data && !view->ready ? OWN_SLOTS_DOWN : OWN_SLOTS_SERVED;
+}
+
+void shard_table_observe(struct shard_table *table, const struct view *view, bool is_stepping_down)
+{
+    const struct shard_report *report = shard_report_of_view(table->own_slots, view);
+    if (report) shard_table_replace(table, table->own, report); /* without memory, the next view tries again */
+    const enum own_slots state = own_state_of(view, is_stepping_down);
+    atomic_store(&table->own_state, state);
+    atomic_store(&table->is_down, state == OWN_SLOTS_DOWN);
+}
+
 static uint32_t line_of_slot(const struct shard_table *table, uint32_t slot)
 {
     uint32_t low = 0, high = table->count - 1;

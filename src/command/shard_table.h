@@ -5,12 +5,15 @@
  *  (1) The ranges are in order, cover every slot once, and never change while the process runs.
  *  (2) Each line always has a report with at least one node, so there is always an address to redirect to.
  *  (3) A dispatcher routes all keys of a request before it runs any part, so no node stores another shard's key.
+ *  (4) A ready node serves its shard's keys. Any other node redirects them only to a member that reports itself ready,
+ *      so redirects form no cycle. If there is none, it serves them unless it is empty or in its initial sync.
  *
  * Any thread. */
 #ifndef QUIPU_COMMAND_SHARD_TABLE_H
 #define QUIPU_COMMAND_SHARD_TABLE_H
 
 #include "base/lock.h"
+#include "command/service.h"
 #include "node/routing.h"
 
 struct slot_range {
@@ -52,6 +55,9 @@ struct shard_table {
     uint32_t count;
     struct shard_line *lines;
     struct spinlock lock;
+    atomic_uint own_state;         /* enum own_slots */
+    atomic_bool is_down;           /* whether that is OWN_SLOTS_DOWN, for the requests that wait */
+    _Atomic(const char *) unready; /* why the node is kept from being ready, as a static text; NULL: it is not */
 };
 
 /* These two return one reference, or NULL without memory. The first leaves the nodes zeroed. */
@@ -70,6 +76,14 @@ void shard_table_free(struct shard_table *table); /* accepts NULL */
 const struct shard_report *shard_table_report(struct shard_table *table, uint32_t line);
 /* Takes over one reference. */
 void shard_table_replace(struct shard_table *table, uint32_t line, const struct shard_report *report);
+
+/* Updates the report of this node's own shard, and the state of rule (4). */
+void shard_table_observe(struct shard_table *table, const struct view *view, bool is_stepping_down);
+
+static inline enum own_slots shard_table_own_state(const struct shard_table *table)
+{
+    return table ? (enum own_slots)atomic_load(&table->own_state) : OWN_SLOTS_SERVED;
+}
 
 static inline bool shard_table_owns(const struct shard_table *table, uint32_t slot)
 {

@@ -50,7 +50,10 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
 bool exchange_admit(struct exchange *x, bool uses_values)
 {
     static const enum fault faults[] = {
-        [ADMIT_ABANDONED] = FAULT_CLOSING, [ADMIT_LOADING] = FAULT_LOADING, [ADMIT_NO_REPLICAS] = FAULT_NO_REPLICAS
+        [ADMIT_ABANDONED] = FAULT_CLOSING,
+        [ADMIT_LOADING] = FAULT_LOADING,
+        [ADMIT_SHARD_DOWN] = FAULT_LOADING,
+        [ADMIT_NO_REPLICAS] = FAULT_NO_REPLICAS,
     };
     if (x->is_admitted) return true;
     const struct request_profile profile = describe(x, uses_values);
@@ -176,7 +179,9 @@ bool exchange_permits_item(struct exchange *x, struct bytes name)
 bool exchange_owns_keys(struct exchange *x)
 {
     struct shard_table *table = x->service->shard_table;
-    const enum route_verdict verdict = table ? key_route_verdict(x->keys, table, SPREAD_ONE_SHARD) : ROUTE_HERE;
+    enum route_verdict verdict = table ? key_route_verdict(x->keys, table, SPREAD_ONE_SHARD) : ROUTE_HERE;
+    const bool moves_own_keys = x->service->own_slots == OWN_SLOTS_MOVED && !x->is_node_local;
+    if (verdict == ROUTE_HERE && x->keys.spread != SPREAD_NO_KEYS && moves_own_keys) verdict = ROUTE_MOVED;
     if (verdict == ROUTE_TOO_WIDE) {
         answer_fail(x->answer, FAULT_CROSS_SHARD,
                     "the keys belong to several shards; send one request for each shard in /v1/shards, or give the "

@@ -60,6 +60,7 @@ struct exchange {
     bool names_key;          /* set by the router: `segment` is a key */
     enum data_use use;       /* set by the router */
     bool parses_first;       /* set by the router: the handler calls exchange_admit */
+    bool is_node_local;      /* set by the router: a node that is not ready does not redirect it */
     bool is_followed;        /* by a pipelined request */
     bool is_admitted;
     enum consistency level; /* set by the router */

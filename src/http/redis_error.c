@@ -16,19 +16,13 @@ static enum fault fault_of_error(struct bytes error)
         const char *start;
         enum fault fault;
     } faults[] = {
-        { "NOPERM ", FAULT_FORBIDDEN },
-        { "The user executing the script can't", FAULT_FORBIDDEN },
-        { "CROSSSLOT ", FAULT_CROSS_SHARD },
-        { "IDREUSED ", FAULT_ID_REUSED },
-        { "UNCONFIRMED ", FAULT_UNCONFIRMED },
-        { "LOADING ", FAULT_LOADING },
-        { "NOREPLICAS ", FAULT_NO_REPLICAS },
-        { "request discarded", FAULT_CLOSING },
-        { "Server is shutting down", FAULT_CLOSING },
-        { err_text(ERR_FENCED), FAULT_FENCED },
-        { err_text(ERR_SKEWED), FAULT_SKEWED },
-        { "MISCONF ", FAULT_DISK_FULL },
-        { "OOM ", FAULT_MEMORY },
+        { "NOPERM ", FAULT_FORBIDDEN },         { "The user executing the script can't", FAULT_FORBIDDEN },
+        { "CROSSSLOT ", FAULT_CROSS_SHARD },    { "IDREUSED ", FAULT_ID_REUSED },
+        { "UNCONFIRMED ", FAULT_UNCONFIRMED },  { "LOADING ", FAULT_LOADING },
+        { "CLUSTERDOWN ", FAULT_LOADING },      { "NOREPLICAS ", FAULT_NO_REPLICAS },
+        { "request discarded", FAULT_CLOSING }, { "Server is shutting down", FAULT_CLOSING },
+        { err_text(ERR_FENCED), FAULT_FENCED }, { err_text(ERR_SKEWED), FAULT_SKEWED },
+        { "MISCONF ", FAULT_DISK_FULL },        { "OOM ", FAULT_MEMORY },
     };
     if (!take_prefix(&error, "ERR ")) (void)take_prefix(&error, "EXECABORT Transaction discarded because of: ");
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
@@ -62,7 +56,8 @@ void redis_error_answer(struct exchange *x, struct bytes error)
     const struct shard_table *table = x->service->shard_table;
     uint16_t slot;
     struct bytes node;
-    if (table && moved_parse(error, &slot, &node) && !shard_table_owns(table, slot)) {
+    if (table && moved_parse(error, &slot, &node) &&
+        (!shard_table_owns(table, slot) || x->service->own_slots == OWN_SLOTS_MOVED)) {
         x->keys = (struct key_route){ slot, SPREAD_ONE_SLOT };
         REQUIRE(!exchange_owns_keys(x));
     } else {

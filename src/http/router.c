@@ -17,6 +17,7 @@ struct route {
     bool needs_data;        /* depends on existing values; increments decide by their body */
     bool parses_first;      /* the handler calls exchange_admit, once it knows its keys and conditions */
     bool runs_commands;     /* the handler calls exchange_call; the commands are admitted instead of the request */
+    bool is_node_local;     /* concerns this node's part of a key */
     bool has_db;            /* takes ?db= */
     bool repeats;           /* query parameters may repeat */
     bool any_host;          /* for monitoring, so any Host is accepted; reveals no counters */
@@ -51,10 +52,10 @@ static const struct route routes[] = {
     { "/v1/redis", STYLE_REDIS, .post = route_redis, REDIS_ROUTE },
     { "/v1/redis/pipeline", STYLE_REDIS, .post = route_redis_pipeline, REDIS_ROUTE },
     { "/v1/redis/multi-exec", STYLE_REDIS, .post = route_redis_transaction, REDIS_ROUTE },
-    { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .has_db = true, .needs_data = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
-    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .has_db = true, .needs_data = true,
-      .read_right = RIGHT_READ },
+    { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .is_node_local = true, .has_db = true,
+      .needs_data = true, .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .is_node_local = true, .has_db = true,
+      .needs_data = true, .read_right = RIGHT_READ },
     { "/v1/counters", STYLE_PROBLEM, .get = route_list, .has_db = true, .needs_data = true,
       .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
     { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, .parses_first = true,
@@ -357,6 +358,7 @@ handler *router_find(struct exchange *x)
     const bool uses_values = route->needs_data || (route->has_acks && request_is_conditional(r));
     x->use = uses_values ? USES_ALL_VALUES : route->has_acks ? USES_NO_VALUES : USES_NO_DATA;
     x->parses_first = route->parses_first;
+    x->is_node_local = route->is_node_local;
     x->names_key = route->has_db && x->segment.len > 0;
     x->ack->is_given = false;
     if (r->method == METHOD_OPTIONS && route->probe && r->origin.len == 0) {

@@ -16,7 +16,7 @@ static struct resp_session *executor_open(const struct command_context *owner)
     struct resp_session *s = resp_session_new_unlisted(owner->service, owner->peer);
     if (!s) return NULL;
     resp_session_set_wake(s, owner->blocked.wake, owner->blocked.wake_context);
-    s->redirect.is_disabled = true; /* only cluster and Sentinel clients can follow a redirect within the shard */
+    s->redirect.client = REDIRECT_HTTP;
     return s;
 }
 

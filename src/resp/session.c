@@ -197,13 +197,14 @@ static void count_rejection(struct resp_session *s, const struct request *q)
     if (s->transaction) transaction_mark_failed(s);
 }
 
-/* Refusing EXEC discards its transaction. NOREPLICAS keeps its code, by which clients know that they may retry. */
+/* Refusing EXEC discards its transaction. NOREPLICAS and CLUSTERDOWN keep their codes, by which clients know that they
+ * may retry. */
 static void reply_not_admitted(struct resp_session *s, const struct command *c, enum request_verdict verdict)
 {
     const char *start = refuse(s, c);
     if (verdict == ADMIT_NO_MEMORY)
         reply_refused(s, ERR_NOMEM);
-    else if (verdict == ADMIT_NO_REPLICAS)
+    else if (verdict == ADMIT_NO_REPLICAS || verdict == ADMIT_SHARD_DOWN)
         reply_error(&s->reply, command_refusal_text(&s->context, verdict));
     else
         reply_errorf(&s->reply, "%s %s", verdict == ADMIT_LOADING ? "LOADING" : start,
@@ -528,7 +529,9 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
     s->may_defer = s->may_defer || !command_try_gate(&s->context);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
-    if (s->service->resp->is_cluster_mode || s->service->resp->failover.name) redirect_begin(s);
+    if (s->service->resp->is_cluster_mode || s->service->resp->failover.name ||
+        s->service->own_slots != OWN_SLOTS_SERVED)
+        redirect_begin(s);
     if (s->subscriptions) subscriptions_flush(s);
     const bool is_sampled = s->service->command_stats->batches++ % TIMING_SAMPLE_PERIOD == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;

@@ -42,7 +42,7 @@ struct inbox {
     uv_mutex_t lock;
     struct post *first, **last;
     atomic_uint peers_waiting; /* here, and among node_thread.posts */
-    bool refuse_writes, stop, quit;
+    bool step_down, refuse_writes, stop, quit;
     atomic_bool dirty, has_progress;
 };
 
@@ -457,7 +457,9 @@ static void on_async(uv_async_t *async)
     in->first = NULL;
     in->last = &in->first;
     bool refuse_writes = in->refuse_writes, stop = in->stop, asked_to_quit = in->quit;
+    const bool steps_down = in->step_down && !stop;
     uv_mutex_unlock(&in->lock);
+    if (steps_down) shard_watch_step_down(nt->shard_watch);
     node_lock(nt);
     step_pending(nt);
     take_posts(nt, asked_to_quit);
@@ -535,8 +537,18 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     return ERR_OK;
 }
 
+static void on_force_unready(void *context, bool is_forced)
+{
+    struct node_thread *nt = context;
+    node_lock(nt);
+    node_force_unready(nt->node, is_forced);
+    step(nt, &(struct event){ .kind = EVENT_TICK });
+    node_unlock(nt);
+}
+
 static enum err watch_shard_table(struct node_thread *nt)
 {
+    if (!nt->options.shard_table) return ERR_OK;
     const struct shard_watch_options options = {
         .loop = &nt->loop,
         .table = nt->options.shard_table,
@@ -544,8 +556,14 @@ static enum err watch_shard_table(struct node_thread *nt)
         .tls = nt->options.tls,
         .secrets = nt->options.secrets,
         .random_seed = nt->options.random_seed,
+        .view = views_hold(&nt->views),
+        .force_unready = on_force_unready,
+        .context = nt,
     };
-    return options.table ? shard_watch_new(&options, &nt->shard_watch) : ERR_OK;
+    const enum err err = shard_watch_new(&options, &nt->shard_watch);
+    view_drop(options.view);
+    node_force_unready(nt->node, atomic_load(&options.table->unready) != NULL);
+    return err;
 }
 
 enum err node_thread_start(struct node_thread *nt, struct writer *writer)
@@ -704,6 +722,12 @@ static void set_inbox_flag(struct node_thread *nt, bool *which)
     *which = true;
     uv_mutex_unlock(&nt->inbox.lock);
     loop_wake(&nt->async);
+}
+
+void node_thread_step_down(struct node_thread *nt)
+{
+    REQUIRE(nt->options.shard_table);
+    set_inbox_flag(nt, &nt->inbox.step_down);
 }
 
 void node_thread_refuse_writes(struct node_thread *nt)

@@ -70,6 +70,8 @@ MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wante
                                   struct node_request *request);
 /* As node_report_pods. */
 void node_thread_report_pods(struct node_thread *nt, uint64_t count);
+/* As shard_watch_step_down; requires a shard table. */
+void node_thread_step_down(struct node_thread *nt);
 /* Refuses writes from now on. */
 void node_thread_refuse_writes(struct node_thread *nt);
 /* Notifies the peers and syncs the journal, then calls `stopped`. */

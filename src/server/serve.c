@@ -8,7 +8,10 @@
  *
  * Threads report by updating an atomic and waking the main loop. The first signal moves signal handling out of that
  * loop, so that a second one ends the process even if the main thread is blocked. SHUTDOWN and leave do not count as a
- * first signal, because service managers send one right after their stop command. */
+ * first signal, because service managers send one right after their stop command.
+ *
+ * A ready node of a shard first steps down, if another member is ready: it postpones the first signal and redirects its
+ * cluster clients. That ends after 5 s, at another signal, or when no ready member is left. */
 #include "server/serve.h"
 
 #include "base/alloc.h"
@@ -37,6 +40,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#define STEP_DOWN_MS 5000 /* with the three limits below, it fits into a grace period of 30 s */
 #define FINISH_MS 10000
 #define STOP_MS 10000
 #define END_MS 2000
@@ -64,8 +68,9 @@ struct serve {
     uv_loop_t loop;
     uv_async_t report;
     uv_signal_t sigterm, sigint, sighup;
-    uv_timer_t housekeeping, deadline;
+    uv_timer_t housekeeping, deadline, step_down;
     enum serve_phase phase;
+    atomic_int postponed_signal; /* 0: the node is not stepping down */
     bool handles_sighup;
     uint32_t worker_next;
     uint64_t delay_until_ms; /* accepting may be delayed until then */
@@ -115,6 +120,7 @@ static void report_view(void *context, const struct view *view)
 {
     struct serve *s = context;
     failover_observe(&s->server.resp->failover, view, clock_ms());
+    if (atomic_load(&s->postponed_signal) != 0) loop_wake(&s->report);
 }
 
 /* Connections */
@@ -245,6 +251,73 @@ static void handles_close(struct serve *s)
     uv_close((uv_handle_t *)&s->sighup, NULL);
     uv_close((uv_handle_t *)&s->housekeeping, NULL);
     uv_close((uv_handle_t *)&s->deadline, NULL);
+    uv_close((uv_handle_t *)&s->step_down, NULL);
+}
+
+static void finish_after_sigterm(void *context)
+{
+    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGTERM"));
+    finish(context);
+}
+
+static void obey_signal(struct serve *s, int number)
+{
+    arm_second_signal(s);
+    if (s->phase != SERVE_RUNNING) return;
+    if (number == SIGTERM) {
+        scaling_terminate(&s->scaling);
+        return;
+    }
+    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGINT"));
+    finish(s);
+}
+
+/* Whether another member can take this node's clients. */
+static bool has_ready_peer(const struct view *view)
+{
+    for (uint32_t i = 0; i < view->ring_count; i++) {
+        if (!view->ring[i]->is_self && view->ring[i]->status.is_ready) return true;
+    }
+    return false;
+}
+
+static void end_step_down(uv_timer_t *timer)
+{
+    struct serve *s = timer->data;
+    (void)uv_timer_stop(timer); /* always 0 */
+    obey_signal(s, atomic_exchange(&s->postponed_signal, 0));
+}
+
+static void review_step_down(struct serve *s)
+{
+    const struct view *view = node_thread_view(s->server.node_thread);
+    if (s->phase != SERVE_RUNNING || !has_ready_peer(view)) end_step_down(&s->step_down);
+    view_drop(view);
+}
+
+static bool should_step_down(const struct serve *s)
+{
+    if (s->phase != SERVE_RUNNING || !s->server.settings->shard_table) return false;
+    const struct view *view = node_thread_view(s->server.node_thread);
+    const bool should = view->self->status.is_ready && has_ready_peer(view);
+    view_drop(view);
+    return should;
+}
+
+static void on_signal(uv_signal_t *signal, int number)
+{
+    struct serve *s = signal->data;
+    if (atomic_load(&s->postponed_signal) != 0) {
+        end_step_down(&s->step_down);
+    } else if (should_step_down(s)) {
+        log_line(LOG_INFO, "stepping down: redirecting cluster clients for %u s; send another signal to stop now",
+                 STEP_DOWN_MS / 1000u);
+        atomic_store(&s->postponed_signal, number);
+        node_thread_step_down(s->server.node_thread);
+        REQUIRE(uv_timer_start(&s->step_down, end_step_down, STEP_DOWN_MS, 0) == 0);
+    } else {
+        obey_signal(s, number);
+    }
 }
 
 static void on_report(uv_async_t *async)
@@ -256,6 +329,7 @@ static void on_report(uv_async_t *async)
                   log_text("detail", has_left ? "this node has left the cluster" : "SHUTDOWN"));
         finish(s);
     }
+    if (atomic_load(&s->postponed_signal) != 0) review_step_down(s);
     if (s->phase == SERVE_FINISHING && atomic_load(&s->workers_finished) == s->server.workers_count) {
         s->phase = SERVE_STOPPING;
         node_thread_stop(s->server.node_thread);
@@ -267,25 +341,6 @@ static void on_report(uv_async_t *async)
         node_thread_join(s->server.node_thread);
         handles_close(s);
     }
-}
-
-static void finish_after_sigterm(void *context)
-{
-    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGTERM"));
-    finish(context);
-}
-
-static void on_signal(uv_signal_t *signal, int number)
-{
-    struct serve *s = signal->data;
-    arm_second_signal(s);
-    if (s->phase != SERVE_RUNNING) return;
-    if (number == SIGTERM) {
-        scaling_terminate(&s->scaling);
-        return;
-    }
-    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGINT"));
-    finish(s);
 }
 
 static void warn_certificate_expiry(const struct serve *s)
@@ -394,8 +449,9 @@ static enum err loop_init(struct serve *s)
     REQUIRE(uv_signal_init(&s->loop, &s->sighup) == 0);
     REQUIRE(uv_timer_init(&s->loop, &s->housekeeping) == 0);
     REQUIRE(uv_timer_init(&s->loop, &s->deadline) == 0);
+    REQUIRE(uv_timer_init(&s->loop, &s->step_down) == 0);
     s->server.report = &s->report;
-    s->sigterm.data = s->sigint.data = s->sighup.data = s->housekeeping.data = s->deadline.data = s;
+    s->sigterm.data = s->sigint.data = s->sighup.data = s->housekeeping.data = s->deadline.data = s->step_down.data = s;
     return ERR_OK;
 }
 

@@ -26,7 +26,11 @@ struct poll_link {
     struct buffer input;
 };
 
+/* What a line's nodes have said about the file. A later state replaces an earlier one. */
+enum agreement { LINE_SILENT, LINE_DISAGREES, LINE_AGREES };
+
 struct watched_line {
+    enum agreement agreement;
     uint32_t index;           /* in the table */
     struct poll_link *source; /* NULL: there is none */
     enum primary_state state; /* of the source's last report */
@@ -42,6 +46,8 @@ struct shard_watch {
     uv_timer_t timer;
     LIST_HEAD(, poll_link) all;
     link_id next_id; /* odd */
+    uint64_t started_ms;
+    bool is_empty, is_stepping_down; /* this node */
     struct watched_line lines[];
 };
 
@@ -96,6 +102,27 @@ static void send_report(struct shard_watch *w, struct poll_link *k)
     buffer_release(&message);
 }
 
+/* Readiness: rules (4) and (5) */
+
+static const char *why_unready(const struct shard_watch *w)
+{
+    if (w->is_stepping_down) return "not ready: shutting down";
+    const char *why = NULL;
+    for (uint32_t i = 0; w->is_empty && i < w->options.table->count; i++) {
+        if (w->lines[i].agreement == LINE_DISAGREES)
+            return "not ready: this node is empty, and another shard contradicts its --shards-file; see the log";
+        if (w->lines[i].agreement == LINE_SILENT && now_ms(w) - w->started_ms < SILENT_MS)
+            why = "not ready: checking --shards-file with the other shards";
+    }
+    return why;
+}
+
+static void review_readiness(struct shard_watch *w)
+{
+    const char *why = why_unready(w), *before = atomic_exchange(&w->options.table->unready, why);
+    if (!why != !before) w->options.force_unready(w->options.context, why != NULL);
+}
+
 /* Reports */
 
 static bool has_source(const struct shard_watch *w, const struct watched_line *line)
@@ -124,9 +151,12 @@ static void consider_report(struct shard_watch *w, struct poll_link *k, const st
                  shard_report_primary(report));
     shard_report_drop(old);
     shard_table_replace(w->options.table, line->index, shard_report_hold(report));
-    *line = (struct watched_line){
-        .index = line->index, .source = k, .state = report->state, .reported_ms = now_ms(w), .error = "no answer"
-    };
+    *line = (struct watched_line){ .agreement = line->agreement,
+                                   .index = line->index,
+                                   .source = k,
+                                   .state = report->state,
+                                   .reported_ms = now_ms(w),
+                                   .error = "no answer" };
 }
 
 /* Why the message is not about the link's shard, or NULL. */
@@ -141,6 +171,10 @@ static const char *check_sender(struct shard_watch *w, const struct poll_link *k
     if (mismatch && !k->line->has_warned_of_mismatch)
         log_line(LOG_WARN, "shard %u-%u: ignoring %s: %s", wanted.first, wanted.last, k->address, mismatch);
     k->line->has_warned_of_mismatch |= mismatch != NULL;
+    if (mismatch && k->line->agreement == LINE_SILENT && w->is_empty)
+        log_line(LOG_WARN, "this node is empty, so it serves no keys until shard %u-%u agrees with its --shards-file",
+                 wanted.first, wanted.last);
+    if (k->line->agreement != LINE_AGREES) k->line->agreement = mismatch ? LINE_DISAGREES : LINE_AGREES;
     return mismatch;
 }
 
@@ -170,6 +204,7 @@ static void on_received(struct shard_watch *w, struct poll_link *k, struct bytes
     }
     const char *error = receive_reports(w, k, received);
     if (error) link_end(w, k, error);
+    review_readiness(w);
 }
 
 static void on_event(void *context, struct event *event)
@@ -250,6 +285,7 @@ static void on_timer(uv_timer_t *timer)
         struct watched_line *line = &w->lines[i];
         if (i != w->options.table->own && !is_settled(w, line) && now_ms(w) >= line->dial_at_ms) search(w, line);
     }
+    review_readiness(w);
 }
 
 /* The interface */
@@ -272,8 +308,13 @@ enum err shard_watch_new(const struct shard_watch_options *options, struct shard
     }
     w->options = *options;
     w->next_id = 1;
+    uv_update_time(options->loop);
+    w->started_ms = now_ms(w);
     for (uint32_t i = 0; i < options->table->count; i++)
         w->lines[i] = (struct watched_line){ .index = i, .reported_ms = now_ms(w), .error = "no answer" };
+    w->lines[options->table->own].agreement = LINE_AGREES;
+    shard_watch_observe(w, options->view);
+    atomic_store(&options->table->unready, why_unready(w));
     REQUIRE(uv_timer_init(options->loop, &w->timer) == 0);
     REQUIRE(uv_timer_start(&w->timer, on_timer, 0, POLL_MS) == 0);
     w->timer.data = w;
@@ -288,9 +329,14 @@ void shard_watch_accept(struct shard_watch *w, int fd, struct tls *tls, struct b
 
 void shard_watch_observe(struct shard_watch *w, const struct view *view)
 {
-    struct shard_table *table = w->options.table;
-    const struct shard_report *report = shard_report_of_view(table->own_slots, view);
-    if (report) shard_table_replace(table, table->own, report); /* without memory, the next view tries again */
+    w->is_empty = view->replicas_count == 0;
+    shard_table_observe(w->options.table, view, w->is_stepping_down);
+}
+
+void shard_watch_step_down(struct shard_watch *w)
+{
+    w->is_stepping_down = true;
+    review_readiness(w);
 }
 
 static void on_links_stopped(void *context)

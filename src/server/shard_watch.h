@@ -6,6 +6,10 @@
  *  (2) While the source is missing or silent, or cannot confirm its primary, the node dials every address that the file
  *      or the last report names. So it finds nodes that are not in its file, and no dead address delays it.
  *  (3) A report with a better primary_state, or any usable one while the source is silent, makes its sender the source.
+ *  (4) An empty node has no data directory to vouch for its ranges, so it checks them with the other shards. It is not
+ *      ready until each of them has answered, or has had 700 ms to; nor while one has only contradicted the file. That
+ *      lasts until a node of that shard agrees.
+ *  (5) A node that steps down is not ready either.
  *
  * One thread. */
 #ifndef QUIPU_SERVER_SHARD_WATCH_H
@@ -23,13 +27,18 @@ struct shard_watch_options {
     struct tls_context *tls; /* these three as in struct links_options */
     const struct secrets *secrets;
     uint64_t random_seed;
+    const struct view *view;                       /* the first one; only used by shard_watch_new */
+    void (*force_unready)(void *context, bool is); /* table->unready was set or cleared; not from shard_watch_new */
+    void *context;
 };
 
 MUST_USE enum err shard_watch_new(const struct shard_watch_options *options, struct shard_watch **ret_watch);
 /* As links_accept. */
 void shard_watch_accept(struct shard_watch *w, int fd, struct tls *tls, struct bytes first, const char *address);
-/* Updates the report of this node's own shard. */
+/* Call for every view. */
 void shard_watch_observe(struct shard_watch *w, const struct view *view);
+/* Rule (5), for good. */
+void shard_watch_step_down(struct shard_watch *w);
 /* Closes its handles, after which the loop must run until it ends. Both accept NULL. */
 void shard_watch_stop(struct shard_watch *w);
 void shard_watch_free(struct shard_watch *w);

@@ -199,6 +199,8 @@ void ready_get(struct exchange *x)
     if (!view->ready) reason = "not ready: recovering, or no peer reached yet";
     if (!view->ready && view->awaits_first_peer) reason = "not ready: no peer reached yet; check --peers and the log";
     if (!view->ready && view->sync_state == SYNC_LOADING) reason = "not ready: initial sync in progress";
+    const char *forced = x->service->shard_table ? atomic_load(&x->service->shard_table->unready) : NULL;
+    if (!view->ready && forced) reason = forced;
     if (view->is_refused) reason = "not ready: its peers refuse this node; see the log";
     if (refused != ERR_OK) reason = "not ready: writes are refused";
     if (view->stopping) reason = "not ready: shutting down";

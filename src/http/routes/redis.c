@@ -216,7 +216,8 @@ static void finish_transaction(struct exchange *x)
     if (value.kind != REDIS_ERROR) {
         REQUIRE(value.kind == REDIS_ARRAY && value.number == count);
         answer_replies(x, rest, count);
-    } else if (redis_error_moved_to(value.text).len > 0 && !are_all_moved(queued, count)) {
+    } else if (redis_error_moved_to(value.text).len > 0 && !are_all_moved(queued, count) &&
+               x->service->own_slots != OWN_SLOTS_MOVED) {
         answer_fail(x->answer, FAULT_CROSS_SHARD,
                     "CROSSSLOT the commands do not all belong to one shard; give each a key with the same {hash tag}");
     } else {

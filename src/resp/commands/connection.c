@@ -55,7 +55,8 @@ void command_reset(struct resp_session *s, const struct request *q)
     transaction_discard(s);
     login_begin(s);
     s->context.db = 0;
-    s->redirect.reads_locally = s->redirect.is_disabled = false;
+    s->redirect.reads_locally = false;
+    s->redirect.client = REDIRECT_ALL;
     consistency_set(s, s->service->consistency);
     s->reply.version = 2;
     if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip applies to this reply */

@@ -194,7 +194,7 @@ void cluster_myid(struct resp_session *s, const struct request *q)
 void quipu_local(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    s->redirect.is_disabled = true;
+    s->redirect.client = REDIRECT_LOCAL;
     reply_ok(&s->reply);
 }
 

@@ -9,6 +9,11 @@
 
 void redirect_begin(struct resp_session *s)
 {
+    if (s->service->own_slots != OWN_SLOTS_SERVED) {
+        s->redirect.is_resuming = s->pause.waits;
+        s->needs_slow_path = true;
+        return;
+    }
     const struct resp_shared *shared = s->service->resp;
     const uint32_t demotions = atomic_load(&shared->failover.demotions);
     if (!shared->is_cluster_mode && s->redirect.demotions == demotions) return;
@@ -54,7 +59,7 @@ static bool refuses_slot(struct resp_session *s, const struct request *q, struct
 bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c)
 {
     const struct key_range keys = request_keys(q, c);
-    if (s->redirect.is_disabled || keys.first >= keys.end || c->traits & TRAIT_NODE_LOCAL) return false;
+    if (s->redirect.client != REDIRECT_ALL || keys.first >= keys.end || c->traits & TRAIT_NODE_LOCAL) return false;
     if (s->redirect.reads_locally && c->flags & COMMAND_READONLY) return false;
     if (transaction_length(s) > 0) return false; /* its first command has chosen the node */
     if (s->service->resp->is_cluster_mode) return refuses_slot(s, q, keys);
@@ -83,11 +88,21 @@ bool redirect_is_misrouted(const struct resp_session *s, const struct request *q
     return c && command_takes(c, q->argc) && redirect_verdict(s, q, c, SPREAD_ONE_SLOT) != ROUTE_HERE;
 }
 
+/* A node that steps down finishes a transaction or pipeline that it has begun. Clients cannot retry half of one, and an
+ * INCR would be left without its EXPIRE. */
+static bool moves_own_keys(const struct resp_session *s, const struct command *c)
+{
+    if (s->redirect.client == REDIRECT_LOCAL || c->traits & TRAIT_NODE_LOCAL) return false;
+    if (s->service->own_slots != OWN_SLOTS_STEPPING_DOWN) return s->service->own_slots == OWN_SLOTS_MOVED;
+    return s->redirect.client == REDIRECT_ALL && !s->redirect.is_resuming && transaction_length(s) <= 0;
+}
+
 bool redirect_refuses_keys(struct resp_session *s, const struct request *q, const struct command *c)
 {
     struct key_route route = { 0 };
     request_route_keys(&route, s, q, c);
-    const enum route_verdict verdict = key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT);
+    enum route_verdict verdict = key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT);
+    if (verdict == ROUTE_HERE && route.spread != SPREAD_NO_KEYS && moves_own_keys(s, c)) verdict = ROUTE_MOVED;
     if (verdict == ROUTE_TOO_WIDE) reply_error(&s->reply, CROSS_SLOT_ERROR);
     if (verdict == ROUTE_MOVED) {
         const struct shard_report *owner = key_route_owner(route, s->service->shard_table);

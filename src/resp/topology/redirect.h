@@ -12,11 +12,19 @@
 #define NO_CANDIDATE_TEXT "this node is not ready and reaches no member that is; retry, or use another node"
 #define CROSS_SLOT_ERROR "CROSSSLOT Keys in request don't hash to the same slot"
 
+/* Which redirects within its shard a client gets. */
+enum redirect_client {
+    REDIRECT_ALL,
+    REDIRECT_HTTP,  /* it would not remember the target, so it is redirected only if this node cannot serve it */
+    REDIRECT_LOCAL, /* QUIPU.LOCAL: none */
+};
+
 struct redirect {
     const struct view *view; /* held while input is executed; NULL: no command of it is redirected */
     uint32_t demotions;      /* failover.demotions when the client connected */
     bool reads_locally;      /* READONLY */
-    bool is_disabled;        /* QUIPU.LOCAL */
+    bool is_resuming;        /* the input begins with a request that has waited; set while the node steps down */
+    uint8_t client;          /* enum redirect_client */
 };
 
 /* Call around the execution of a session's input. */
@@ -34,7 +42,7 @@ enum route_verdict redirect_verdict(const struct resp_session *s, const struct r
                                     enum key_spread widest);
 /* Whether redirect_refuses_keys will refuse the request, whose command may be unknown or have the wrong arity. */
 bool redirect_is_misrouted(const struct resp_session *s, const struct request *q);
-/* True after a MOVED or CROSSSLOT error. */
+/* True after a MOVED or CROSSSLOT error. It also redirects this shard's keys while the node is not ready. */
 bool redirect_refuses_keys(struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif

@@ -7,6 +7,7 @@
 #include "cluster/link.h"
 #include "command/key_locks.h"
 #include "command/sample.h"
+#include "command/shard_table.h"
 #include "net/sniff.h"
 #include "os/clock.h"
 #include "os/log.h"
@@ -268,6 +269,7 @@ static bool admit_input(struct connection *c, size_t read_bytes)
         c->stall.served_ms = now_ms;
     else if (!connection_check_stall(c, now_ms, read_bytes, may_be_delayed))
         return false;
+    set->options.service.own_slots = shard_table_own_state(set->options.service.shard_table);
     set->options.service.input = c->stall.state;
     set->options.service.input_delay_ms = now_ms - c->stall.delayed_since_ms;
     set->options.service.may_be_behind =
