@@ -403,6 +403,20 @@ def test_import_warns_that_an_old_release_keeps_its_ids(cluster):
     assert ["recent ids" in warning for warning in json.loads(result.stdout)["warnings"]] == [True]
 
 
+def test_resharding_warns_until_the_source_is_drained(cluster, shards):
+    source, target = cluster.new().start(), shards[0].nodes[0]
+    client = source.redis()
+    assert client.incrby("usage", 7) and client.set("limit", 1, ex=600)
+    for words in ["--dry-run"], []:
+        result = quipu("import", f"redis://{source.id}", "--json", *words, node=target)
+        [warning] = json.loads(result.stdout)["warnings"]
+        assert result.returncode == 0 and "1 counter without a TTL may hold undrained counts" in warning
+    assert b"undrained" in quipu("import", f"redis://{target.id}", "--dry-run", node=source).stderr
+    assert client.execute_command("QUIPU.DRAIN", "usage")[3] == 7
+    out("import", f"redis://{source.id}", node=target)
+    assert owner(shards, "usage").redis().get("usage") == b"0"
+
+
 def test_import_warns_of_uncorrected_duplicates(cluster):
     a, b, c = cluster.start(3, *cluster.QUICK)
     target = cluster.new().start()

@@ -33,6 +33,7 @@ struct migration {
     struct caller caller;
     uint32_t target_db;
     uint64_t flushed_ms;
+    uint64_t drainable; /* counters that have a value and no TTL */
     struct scanner scanner;
     struct loader loader;
     struct redis_cluster cluster; /* no primaries: only the URL's server is read */
@@ -248,6 +249,8 @@ static bool copy_row(void *context, const struct row *row)
     struct migration *m = context;
     struct row moved = *row;
     moved.db = m->target_db;
+    m->drainable += row->type == DATA_COUNTER && !row->is_receipt && row->ttl_ms == 0 && row->expires_at_ms == 0 &&
+                    (row->value != 0 || row->has_text);
     return loader_add(&m->loader, &moved);
 }
 
@@ -269,6 +272,11 @@ static bool copy_servers(struct migration *m)
     if (m->scanner.lacks_receipts)
         warn(m, "the source runs a release before 0.5.0, which cannot list its recent ids, so a retry counts again in "
                 "the copy; upgrade the source first, or let the clients finish their retries there");
+    if (ok && m->drainable > 0 && m->scanner.is_quipu && (m->shards.count > 0 || m->loader.node.shards))
+        warn(m,
+             "%" PRIu64 " counter%s without a TTL may hold undrained counts, which no drain of the copy returns or "
+             "reports as a remainder; if you bill with drains, drain every node of the source, then import again",
+             m->drainable, output_plural(m->drainable));
     if (m->scanner.may_lack_field_ttls)
         warn(m, "the source refused HPTTL, so hash fields with their own TTL may have been copied without it");
     return ok;
