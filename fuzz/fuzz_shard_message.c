@@ -22,6 +22,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         REQUIRE(endpoint_parse(bytes_of_text(report->nodes[i].id), &endpoint) == ERR_OK);
         REQUIRE(strcmp(again.report->nodes[i].id, endpoint.text) == 0);
         REQUIRE(again.report->nodes[i].is_ready == report->nodes[i].is_ready);
+        REQUIRE(again.report->nodes[i].offset == report->nodes[i].offset);
     }
     shard_report_drop(report);
     shard_report_drop(again.report);

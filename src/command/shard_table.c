@@ -16,6 +16,13 @@ struct shard_report *shard_report_new(struct slot_range slots, uint32_t count)
     return report;
 }
 
+/* One more than the sequence numbers that this node holds, less its own that the member has not acknowledged. Clients
+ * such as Lettuce do not read from a replica at offset 0. */
+static uint64_t offset_of(const struct view_member *m, uint64_t held)
+{
+    return 1 + held - lesser(held, m->lag_entries);
+}
+
 struct shard_report *shard_report_of_view(struct slot_range slots, const struct view *view)
 {
     /* A node that has left the cluster is not in its own ring. */
@@ -23,10 +30,13 @@ struct shard_report *shard_report_of_view(struct slot_range slots, const struct 
     struct shard_report *report = shard_report_new(slots, count);
     if (!report) return NULL;
     if (view->primary) report->state = routing_confirmed_primary(view) ? PRIMARY_CONFIRMED : PRIMARY_UNCONFIRMED;
+    uint64_t held = 0;
+    for (uint32_t i = 0; i < view->replicas_count; i++) held += view->replicas[i].known;
     for (uint32_t i = 0; i < count; i++) {
         const struct view_member *m = view->ring_count > 0 ? view->ring[i] : view->self;
         memcpy(report->nodes[i].id, m->node, sizeof m->node);
         report->nodes[i].is_ready = m->status.is_ready || m->is_candidate;
+        report->nodes[i].offset = report->nodes[i].is_ready ? offset_of(m, held) : 0;
         if (m == (view->primary ? view->primary : view->self)) report->primary = i;
     }
     return report;

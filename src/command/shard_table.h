@@ -31,6 +31,7 @@ enum primary_state {
 struct shard_node {
     char id[ADDRESS_BYTES_MAX];
     bool is_ready;
+    uint64_t offset; /* stands for Redis's replication offset; 0 exactly if it is not ready */
 };
 
 /* The members of one shard. Reference-counted, and immutable once it is in the table. */

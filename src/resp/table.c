@@ -490,7 +490,7 @@ static const struct command commands[] = {
       .traits = TRAIT_NEEDS_CONNECTION | TRAIT_NOT_QUEUED | TRAIT_WHILE_SUBSCRIBED, .handler = command_reset,
       ABOUT("6.2.0", "connection", "Restores the connection's initial state.") },
     { NAME("role"), NEEDS(READ), .arity = 1, .flags = CONNECTION | COMMAND_NOSCRIPT, .handler = server_role,
-      ABOUT("2.8.12", "server", "Returns master: every node accepts writes.") },
+      ABOUT("2.8.12", "server", "Returns master, except on a shard's replica.") },
     { NAME("sadd"), NEEDS(WRITE), .arity = -3, .flags = FAST_WRITE, .categories = CATEGORY_SET, ONE_KEY,
       .handler = set_sadd, ABOUT("1.0.0", "set", "Adds members and counts the new ones.") },
     { NAME("save"), NEEDS(ADMIN), .arity = 1, .flags = COMMAND_ADMIN | COMMAND_NOSCRIPT | COMMAND_NO_MULTI,

@@ -21,6 +21,7 @@ void shard_message_write(struct buffer *out, const char *cluster, const struct s
         buffer_u8(out, report->nodes[i].is_ready);
         buffer_string(out, bytes_of_text(report->nodes[i].id));
     }
+    for (uint32_t i = 0; i < report->count; i++) buffer_u64(out, report->nodes[i].offset);
     if (!out->failed) buffer_patch_u32(out, start, (uint32_t)(out->len - start - LENGTH_BYTES));
 }
 
@@ -33,6 +34,9 @@ static bool read_nodes(struct reader *r, struct shard_report *report)
         if (r->failed || endpoint_parse(id, &endpoint) != ERR_OK) return false;
         memcpy(report->nodes[i].id, id.ptr, id.len);
     }
+    const bool has_offsets = reader_left(r) / sizeof(uint64_t) >= report->count;
+    for (uint32_t i = 0; i < report->count; i++)
+        report->nodes[i].offset = has_offsets ? reader_u64(r) : report->nodes[i].is_ready;
     return true;
 }
 

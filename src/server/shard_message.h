@@ -2,9 +2,9 @@
 /* shard_message: a shard's report as it travels to a node of another shard.
  *
  *   body length u32 | cluster name, string | first slot u16 | last slot u16 | state u8 | primary u16 | count u16 |
- *   count times: ready u8, node ID string
+ *   count times: ready u8, node ID string | count times: offset u64
  *
- * Later versions may add bytes at the end of the body. */
+ * Release 0.5.0 sends no offsets. Later versions may add bytes at the end of the body. */
 #ifndef QUIPU_SERVER_SHARD_MESSAGE_H
 #define QUIPU_SERVER_SHARD_MESSAGE_H
 

@@ -94,8 +94,9 @@ class Load:
             for client in (node.redis() for node in shard.nodes):
                 for key, tally in tallies.items():
                     if shard.owns(key):
-                        assert (int(client.get(key)), tally["stale"]) == (tally["acknowledged"], 0), (key, tally)
-                        assert client.ttl(key) > 0, key
+                        halves = len(tally["errors"]) if key.endswith("pipeline") else 0  # only the EXPIRE failed
+                        assert 0 <= int(client.get(key)) - tally["acknowledged"] <= halves, (key, tally)
+                        assert tally["stale"] == 0 and client.ttl(key) > 0, (key, tally)
         return {key: tally["errors"] for key, tally in tallies.items() if tally["errors"]}
 
 
@@ -143,7 +144,8 @@ def test_clients_leave_a_full_disk_and_an_empty_one(cluster):
             node.thaw()
         load.wait_progress()
         wait_routes(shards)
-        print(load.finish())
+        errors = load.finish()
+    assert all(len(texts) <= 10 for texts in errors.values()), "only requests at the moment of a failure may fail"
 
 
 # --- Stepping down

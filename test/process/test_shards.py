@@ -4,15 +4,17 @@ import json
 import random
 import re
 import shutil
+import socket
 import subprocess
 import time
 from urllib.parse import quote, urlsplit
 
 import pytest
+import redis
 
 from certificates import Authority, Visitor
 from cluster import Cluster, free_port, wait_mesh
-from programs import needs
+from programs import needs, needs_redis_72
 from raw_resp import Raw
 from sharding import Shard, all_nodes, new_shards, run_shards, slot_of, start_shards, wait_routes, write_shards_file
 from support.cli import run_quipu as quipu
@@ -260,6 +262,56 @@ def test_listings_agree_with_redis_cli(cluster):
     report = subprocess.check_output([needs("redis-cli"), "--cluster", "check", shards[0].nodes[0].id], text=True)
     assert "All nodes agree" in report and "All 16384 slots covered" in report and report.count("replicates") == 2
     assert all(node.redis().incr(shard.key()) for shard in shards for node in shard.nodes), "replicas serve too"
+
+
+def test_roles_agree_with_the_listings(cluster):
+    shard, other = start_shards(cluster, 2, 2)
+    master = shard.primary()
+    [replica] = (node for node in shard.nodes if node is not master)
+
+    def ask(node, *words):
+        connection = node.redis(decode_responses=True).connection_pool.get_connection("ROLE")
+        connection.send_command(*words)
+        return connection.read_response()
+
+    def agreed_offset():
+        of_master, of_replica = (node.redis().info("replication") for node in (master, replica))
+        offset = of_master["master_repl_offset"]
+        assert (of_master["role"], of_master["connected_slaves"]) == ("master", 1)
+        assert (of_master["slave0"]["port"], of_master["slave0"]["offset"]) == (replica.port, offset)
+        assert [of_replica[name] for name in ("role", "master_port", "master_link_status", "master_repl_offset",
+                                              "slave_repl_offset")] == ["slave", master.port, "up", offset, offset]
+        assert ask(master, "ROLE") == ["master", offset, [["localhost", str(replica.port), str(offset)]]]
+        assert ask(replica, "ROLE") == ["slave", "localhost", master.port, "connected", offset]
+        for node in master, replica, other.nodes[0]:
+            assert [listed[listed.index("replication-offset") + 1]
+                    for listed in ask(node, "CLUSTER", "SHARDS")[0][3]] == [offset, offset]
+        return offset
+    before = eventually(agreed_offset, 10, "an offset above 0, which Lettuce needs to read from a replica")
+    assert replica.redis().incr(shard.key())
+    eventually(lambda: agreed_offset() > before, 10)
+    for node, hello, flag in (master, "master", "myself,master"), (replica, "replica", "myself,slave"):
+        assert ask(node, "HELLO", 2)[-3] == hello and flag in ask(node, "CLUSTER", "NODES")
+
+
+def test_commands_have_the_routing_tips_of_redis(cluster, shards):
+    def policies(port):
+        connection = redis.Connection("127.0.0.1", port, decode_responses=True)
+        connection.send_command("COMMAND")
+        return {row[0]: [tip for tip in row[7] if "_policy:" in tip]
+                for command in connection.read_response() for row in (command, *command[9])}
+    port = free_port()
+    with subprocess.Popen([needs_redis_72(), "--port", str(port), "--bind", "127.0.0.1", "--save", ""],
+                          cwd=cluster.folder, stdout=subprocess.DEVNULL) as server:
+        try:
+            eventually(lambda: socket.create_connection(("127.0.0.1", port)).close() is None, 10)
+            expected = policies(port)
+        finally:
+            server.kill()
+    ours = policies(shards[0].nodes[0].port)
+    assert ours == {name: expected.get(name, []) for name in ours} and ours["dbsize"]
+    # Without shards, every master has all keys.
+    assert not any(policies(cluster.new("--cluster-mode").start().port).values())
 
 
 def test_map_follows_frozen_and_killed_primaries_with_tls_and_a_secret(cluster):

@@ -10,6 +10,7 @@ import pytest
 
 from cluster import Cluster
 from npm_clients import start_node_js
+from sharding import all_nodes, new_shards, start_shards
 from support.cli import run_quipu
 from support.levels import STRICT, TOLERANT, wait_strict
 from waiting import eventually
@@ -101,3 +102,25 @@ def test_a_retry_counts_the_hits_of_a_lost_reply_again(cluster, run, retries):
         outcome = run("hit", [address], hits=4, options={} if retries else {"retry": False}, **limiter)
     assert outcome == 4 if retries else "fetch failed" in outcome["error"]
     assert run("remaining", [survivor.id], **limiter) == [100 - 8 - (8 if retries else 4)]
+
+
+def test_limiters_follow_redirects_between_shards(cluster, run):
+    nodes = all_nodes(start_shards(cluster, 2, 1))
+    for algorithm in "fixed", "bucket":  # the sliding window's two keys have no common hash tag
+        limiter = {"algorithm": algorithm, "limit": 10}
+        assert run("hit", ids(nodes), hits=8, **limiter) == 10
+        assert run("remaining", ids(nodes), **limiter) == [0, 0]
+    assert sum(node.redis().dbsize() for node in nodes) == 2
+    assert "CROSSSLOT" in run("hit", ids(nodes), hits=4, algorithm="sliding", limit=10)["error"]
+
+
+def test_redirect_to_another_shard_loses_the_token(cluster, run):
+    """Node.js drops Authorization when the host changes. The client gets an error, and nothing is counted."""
+    users = cluster.folder / "users"
+    token = run_quipu("create-token", users, "web", "writer").stdout.strip()
+    nodes = [node.start() for node in all_nodes(new_shards(cluster, 2, 1, "--users-file", users))]
+    for node in nodes:
+        node.wait_ready()
+    results = [run("hit", [node.id], token, hits=4, algorithm="fixed", limit=10) for node in nodes]
+    [refused] = (result for result in results if result != 4)
+    assert "UpstashError" in refused["error"]

@@ -3,6 +3,7 @@
 #include "command/glob.h"
 #include "resp/handler.h"
 #include "resp/locking.h"
+#include "resp/topology/tips.h"
 
 /* parent is NULL for a top-level command. */
 struct command_ref {
@@ -91,21 +92,24 @@ static void put_key_specs(struct reply *r, const struct command *c)
     }
 }
 
-static void put_info(struct reply *r, const struct command_ref *ref)
+static void put_info(struct resp_session *s, const struct command_ref *ref)
 {
+    struct reply *r = &s->reply;
     const struct command *c = ref->command;
+    char name[COMMAND_FULL_NAME_BYTES_MAX];
+    command_full_name(ref->parent, c, name);
     reply_array(r, 10);
-    put_name(r, ref);
+    reply_bulk_text(r, name);
     reply_integer(r, c->arity);
     put_flags(r, c);
     reply_integer(r, c->key_first);
     reply_integer(r, c->key_last);
     reply_integer(r, c->key_step);
     put_categories(r, c);
-    reply_set(r, 0); /* tips */
+    tips_write(r, s->service, name);
     put_key_specs(r, c);
     reply_set(r, c->children_count);
-    for (uint32_t i = 0; i < c->children_count; i++) put_info(r, &(struct command_ref){ c, &c->children[i] });
+    for (uint32_t i = 0; i < c->children_count; i++) put_info(s, &(struct command_ref){ c, &c->children[i] });
 }
 
 static void put_docs(struct reply *r, const struct command_ref *ref)
@@ -127,7 +131,7 @@ void command_all(struct resp_session *s, const struct request *q)
     (void)q;
     reply_array(&s->reply, command_table_count());
     for (uint32_t i = 0; i < command_table_count(); i++) {
-        put_info(&s->reply, &(struct command_ref){ NULL, command_table_at(i) });
+        put_info(s, &(struct command_ref){ NULL, command_table_at(i) });
     }
 }
 
@@ -158,7 +162,7 @@ void command_info(struct resp_session *s, const struct request *q)
         struct command_ref ref;
         ref.command = command_find_full(request_arg(q, i), &ref.parent);
         if (ref.command) {
-            put_info(&s->reply, &ref);
+            put_info(s, &ref);
         } else {
             reply_null(&s->reply);
         }

@@ -6,6 +6,7 @@
 #include "resp/handler.h"
 #include "resp/pubsub/subscriber_counts.h"
 #include "resp/shared.h"
+#include "resp/topology/role.h"
 
 #include <inttypes.h>
 
@@ -142,7 +143,6 @@ static void put_stats(struct buffer *out, const struct sources *from)
     put_stat(out, "quipu_journal_syncs", from, STAT_journal_syncs);
 }
 
-/* To a Redis client every node is a master without replicas, because it accepts writes regardless of its peers. */
 static void put_replication(struct buffer *out, const struct sources *from)
 {
     const struct service *service = from->session->service;
@@ -150,10 +150,7 @@ static void put_replication(struct buffer *out, const struct sources *from)
     uint64_t peers = 0;
     for (uint32_t i = 0; i < view->members_count; i++) peers += view_member_is_peer(&view->members[i]);
     view_drop(view);
-    put_text(out, "role", "master");
-    put_number(out, "connected_slaves", 0);
-    put_text(out, "master_failover_state", "no-failover");
-    put_number(out, "master_repl_offset", 0);
+    role_write_info(service, out);
     put_number(out, "quipu_peers", peers);
     put_number(out, "quipu_duplicates_waiting", status_ids(service).waiting);
 }

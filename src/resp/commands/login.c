@@ -6,6 +6,7 @@
 #include "resp/commands/counter.h"
 #include "resp/locking.h"
 #include "resp/shared.h"
+#include "resp/topology/role.h"
 #include "resp/transaction.h"
 
 static const char too_many[] = "ERR too many concurrent logins, try again";
@@ -172,7 +173,7 @@ static void hello_accept(struct resp_session *s)
     reply_pair_integer(r, "proto", r->version);
     reply_pair_integer(r, "id", (int64_t)s->context.peer->id);
     reply_pair_text(r, "mode", redirect_is_cluster(s->service) ? "cluster" : "standalone");
-    reply_pair_text(r, "role", "master");
+    reply_pair_text(r, "role", role_is_replica(s->service) ? "replica" : "master");
     reply_bulk_text(r, "modules");
     reply_array(r, 0);
 }

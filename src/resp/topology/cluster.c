@@ -62,7 +62,7 @@ static void put_shard_node(struct reply *r, const struct listed_node *node)
     for (size_t i = 0; i < count; i++) reply_bulk_text(r, texts[i]);
     reply_pair_integer(r, "port", address.port);
     reply_pair_integer(r, "tls-port", address.port); /* one port serves both */
-    reply_pair_integer(r, "replication-offset", 0);
+    reply_pair_integer(r, "replication-offset", (int64_t)node->offset);
 }
 
 static void put_shard(struct reply *r, const struct slot_listing *l, uint32_t master)

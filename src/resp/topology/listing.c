@@ -41,6 +41,7 @@ static void add_node(struct slot_listing *l, const struct shard_node *node, uint
     *added = (struct listed_node){
         .master = master, .is_self = is_self, .is_up = node->is_ready, .has_slots = master == l->nodes_count
     };
+    added->offset = node->offset;
     memcpy(added->id, node->id, sizeof node->id);
     l->nodes_count++;
 }

@@ -12,6 +12,7 @@
 struct listed_node {
     char id[ADDRESS_BYTES_MAX];
     uint32_t master; /* an index; a master's own. Replicas directly follow their master */
+    uint64_t offset; /* as in struct shard_node; 0 without shards */
     bool is_self, is_up, has_slots;
 };
 

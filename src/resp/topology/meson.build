@@ -5,5 +5,7 @@ resp_sources += files(
   'failover.c',
   'listing.c',
   'redirect.c',
+  'role.c',
   'sentinel.c',
+  'tips.c',
 )

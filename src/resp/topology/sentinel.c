@@ -110,12 +110,3 @@ void sentinel_address(struct resp_session *s, const struct request *q)
     else
         put_address(s);
 }
-
-void server_role(struct resp_session *s, const struct request *q)
-{
-    (void)q;
-    reply_array(&s->reply, 3);
-    reply_bulk_text(&s->reply, "master");
-    reply_integer(&s->reply, 0);
-    reply_array(&s->reply, 0);
-}
