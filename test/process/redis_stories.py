@@ -24,7 +24,7 @@ ALLOWED = {
     ("SETRANGE", "b", "524288", "x"): (b"-ERR string exceeds maximum allowed size (512 KiB)\r\n",
                                        "a value has at most 512 KiB"),
     ("GET", ""): (BAD_NAME, "empty keys are refused"),
-    ("ROLE",): (b"*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n", "the replication offset is always 0"),
+    ("ROLE",): (b"*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n", "the replication offset is 0 without shards"),
     ("READONLY",): (b"+OK\r\n", "accepted outside cluster mode"),
     ("READWRITE",): (b"+OK\r\n", "accepted outside cluster mode"),
     ("CONFIG", "SET", "slowlog-max-len", "-1"): (

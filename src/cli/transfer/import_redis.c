@@ -275,7 +275,8 @@ static bool copy_servers(struct migration *m)
     if (ok && m->drainable > 0 && m->scanner.is_quipu && (m->shards.count > 0 || m->loader.node.shards))
         warn(m,
              "%" PRIu64 " counter%s without a TTL may hold undrained counts, which no drain of the copy returns or "
-             "reports as a remainder; if you bill with drains, drain every node of the source, then import again",
+             "reports as a remainder; if you bill with drains, drain every node of the source, and then import into "
+             "an empty cluster",
              m->drainable, output_plural(m->drainable));
     if (m->scanner.may_lack_field_ttls)
         warn(m, "the source refused HPTTL, so hash fields with their own TTL may have been copied without it");
