@@ -204,11 +204,12 @@ def test_an_increment_resent_to_the_next_primary_counts_once(cluster, level):
     used = pooled(old)
     with stalled(old, 0):
         new = agreed_primary([node for node in nodes if node is not old])
-        give_up(used, resp(("INCR", "pooled")))
-        give_up(old.connect(), resp(("INCR", "new")))
-        give_up(old.connect(), http("POST", "/v1/counters/http/increment"))
+        senders = [half_close(used, resp(("INCR", "pooled"))), half_close(old.connect(), resp(("INCR", "new"))),
+                   half_close(old.connect(), http("POST", "/v1/counters/http/increment"))]
         assert [new.redis().incr(key) for key in ("pooled", "new", "http")] == [1, 1, 1]
-    wait_discarded(old, 3)
+    *resp_replies, http_reply = map(read_all, senders)
+    # A node that has already noticed its demotion closes a Sentinel client's connection instead of replying.
+    assert set(resp_replies) <= {b"-ERR %s\r\n" % DISCARDED, b""} and DISCARDED in http_reply
     wait_digests(nodes)
     assert [old.count(key) for key in ("pooled", "new", "http")] == [1, 1, 1]
 
