@@ -5,6 +5,7 @@
 #include "node/replication/divergence.h"
 #include "sim/exact/worker.h"
 #include "sim/scenarios/scenario_common.h"
+#include "sim/strict/strict_clients.h"
 #include "sim/world/bad_link.h"
 #include "sim/world/world.h"
 
@@ -38,6 +39,7 @@ struct exact {
     struct workload loads[EXACT_NODES_MAX];
     struct sim_worker workers[EXACT_NODES_MAX * WORKERS_PER_NODE];
     struct sim_session readers[EXACT_NODES_MAX]; /* of the level `local` */
+    struct strict_clients *strict;               /* may be NULL */
 };
 
 static uint32_t pick(struct sim *s, const uint32_t *choices, uint32_t count)
@@ -53,7 +55,9 @@ static void read_local(struct exact *e, uint32_t node)
     if (!sim_session_is_open(reader)) sim_session_open(reader, e->sim, node);
     if (reader->verdict != ADMIT_WAIT)
         (void)sim_session_send(reader, (struct request_profile){ .use = USES_ALL_VALUES });
-    if (sim_session_poll(reader) == ADMIT_RUN) linearizability_read_local(&e->history, node);
+    if (sim_session_poll(reader) != ADMIT_RUN) return;
+    linearizability_read_local(&e->history, node);
+    sim_session_end_feed(reader);
 }
 
 /* Workers run first, so after a stall they act before their node has noticed it. */
@@ -63,6 +67,7 @@ static void serve(struct exact *e, uint32_t ms)
         for (uint32_t node = 0; node < e->sim->options.nodes; node++) read_local(e, node);
         for (uint32_t k = 0; k < e->sim->options.nodes * WORKERS_PER_NODE; k++)
             sim_worker_step(&e->workers[k], &e->history, &e->loads[e->workers[k].node]);
+        if (e->strict) strict_clients_step(e->strict);
         bad_link_step(e->sim, &e->bad_link);
         sim_run_ms(e->sim, 1);
         linearizability_poll(&e->history);
@@ -467,6 +472,42 @@ void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
     sim_slow_disk(e.sim, 2, 0);
     serve(&e, sync_ms);
     scenario_expect(e.sim, 10 * slow > 9 * writes_of_healthy_nodes(&e, 1000), "the other nodes keep their rate");
+    sim_free(e.sim);
+}
+
+/* Strict turns share the region lock. The disk becomes slow before the first of them or later, and its node keeps
+ * starting segments and snapshots. In half of the runs it has no clients, and receives more during a sync than one
+ * commit takes. */
+void scenario_exact_beside_strict(uint64_t seed, struct tally *tally)
+{
+    struct sim_options options = slow_disk_options(seed, 2u << 20);
+    options.has_gc = true;
+    options.snapshot_bytes = seed % 3 == 0 ? 2u << 10 : 8u << 20;
+    struct exact e;
+    begin(&e, &options, tally);
+    struct strict_clients strict = { .sim = e.sim, .think_ms_max = 1 + sim_random(e.sim, 40) };
+    struct machine *slow = sim_machine(e.sim, 2);
+    e.strict = &strict;
+    keep_busy(&e, 6 * WAIT_MS_MAX);
+    if (seed % 2) {
+        e.workers[2].is_resting = e.workers[5].is_resting = true;
+        strict.idle_nodes = 1u << 2;
+    }
+    serve(&e, sim_random(e.sim, 1) * 300);
+    sim_slow_disk(e.sim, 2, (seed % 2 ? 400 : 100) + sim_random(e.sim, 100));
+    slow->pause_ms = 3 * slow->extra_sync_ms;
+    for (uint32_t ms = 0; ms < 2000; ms++) {
+        const bool may_write = !atomic_load(&node_strict_gate(sim_node(e.sim, 0))->is_closed);
+        if (seed % 2 && may_write) scenario_add_long_names(e.sim, 0, 4, 1000);
+        serve(&e, 1);
+    }
+    sim_slow_disk(e.sim, 2, 0);
+    slow->pause_ms = 0;
+    set_resting(&e, true);
+    serve(&e, WAIT_MS_MAX);
+    for (uint32_t node = 0; node < options.nodes; node++) sim_session_close(&e.readers[node]);
+    strict_clients_conclude(&strict);
+    strict_clients_release(&strict);
     sim_free(e.sim);
 }
 

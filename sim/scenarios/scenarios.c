@@ -127,6 +127,7 @@ static const struct scenario scenarios[] = {
     { "SIM-41m", "no entry is sent unsynced before the boot marker is synced", scenario_exact_before_the_marker },
     { "SIM-41n", "replies also wait for unsynced entries that were forwarded", scenario_exact_with_forwarded_entries },
     { "SIM-41o", "no peer waits for the segments and snapshots of a slow disk", scenario_exact_with_slow_snapshots },
+    { "SIM-41p", "a slow disk costs no exactness when strict clients share the lock", scenario_exact_beside_strict },
     { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy",
       scenario_bad_link_is_masked },
     { "SIM-42b", "a link that keeps failing stays relayed", scenario_flapping_link_stays_relayed },

@@ -307,11 +307,13 @@ static void run_deliver(struct sim *s, const struct sim_task *task)
         deliver_schedule(s, task->wire, task->end);
         return;
     }
-    if (!node_takes_bytes(sim_machine(s, e->node)->node)) {
+    const enum intake intake = node_intake(sim_machine(s, e->node)->node);
+    if (intake == INTAKE_NONE || (intake == INTAKE_ONE_READ && e->has_had_one_read)) {
         e->scheduled = true;
         end_schedule(s, SIM_TASK_DELIVER, task->wire, task->end, s->now_ms + POLL_MS);
         return;
     }
+    e->has_had_one_read = intake == INTAKE_ONE_READ;
     e->first = p->next;
     e->queued -= p->len;
     if (!e->first) e->last = NULL;

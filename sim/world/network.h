@@ -36,6 +36,7 @@ struct wire_end {
     uint64_t last_received_ms;  /* last delivery, on the node's clock */
     uint64_t queued;            /* bytes in transit to this end */
     uint64_t unreported;        /* bytes sent from this end and not yet reported in LINK_SENT */
+    bool has_had_one_read;      /* under INTAKE_ONE_READ */
 };
 struct wire {
     struct wire_end ends[2];
