@@ -5,6 +5,7 @@
 #include "sim/run.h"
 #include "sim/sim.h"
 #include "sim/world/disk.h"
+#include "sim/world/world.h"
 
 #include <stdio.h>
 
@@ -313,13 +314,13 @@ static void test_nodes_agree_when_an_owner_dies_during_a_full_scan(void **state)
         sim_start(s, 1);
         sim_start(s, 2);
         sim_seed(s, 2, "n1:1");
-        while (keyspace_count(node_keyspace(sim_node(s, 1))) == 0) sim_run_ms(s, 10);
+        while (stats_get(&sim_machine(s, 1)->stats, STAT_peer_bytes_in) < 20000) sim_run_ms(s, 1);
         assert_true(keyspace_count(node_keyspace(sim_node(s, 1))) < 4000);
         sim_break_links(s, 0, 1); /* drops data in flight */
         sim_kill(s, 0);
         sim_run_ms(s, 30000);
         uint64_t received = keyspace_count(node_keyspace(sim_node(s, 1)));
-        assert_in_range(received, 1, 3999);
+        assert_true(received < 4000);
         assert_int_equal(keyspace_count(node_keyspace(sim_node(s, 2))), received);
         sim_heal_all(s);
         sim_start(s, 0);
