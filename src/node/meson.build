@@ -2,6 +2,7 @@
 node_sources = files(
   'actions.c',
   'boot_marker.c',
+  'bottleneck.c',
   'check.c',
   'commit.c',
   'flush.c',

@@ -333,6 +333,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
     if (timed || !n->ready) skew_evaluate(n);
+    if (timed) drift_evaluate(n);
     if (timed) snapshots_tick(n);
     n->wake.gc |= timed;
     turns_conclude(n);

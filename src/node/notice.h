@@ -47,6 +47,8 @@
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
     X(CLOCK_OFF, ERROR)      /* TTLs are refused; number: seconds; detail: "behind" or "ahead of" */                   \
     X(CLOCK_RIGHT, INFO)     /* ... and accepted again */                                                              \
+    X(CLOCK_SKEWED, WARN)    /* by too little to refuse TTLs; as CLOCK_OFF */                                          \
+    X(CLOCK_ALIGNED, INFO)   /* ... and no longer */                                                                   \
     X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
     X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \
     X(SETTING_DIFFERS, WARN) /* detail: its name */                                                                    \

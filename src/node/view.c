@@ -23,6 +23,7 @@ void view_drop(const struct view *v)
     mem_free(mine->ring);
     mem_free(mine->replicas);
     mem_free(mine->contacts);
+    mem_free(mine->waits);
     mem_free(mine);
 }
 
@@ -177,6 +178,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     v->forget_after_ms = n->members.forget_after_ms;
     v->clock_ahead_ms = skew_ahead_ms(n);
     v->clock_is_off = skew_status(n).is_off;
+    v->clock_skew_ms = drift_ahead_ms(n);
     show_self(n, &v->members[0]);
     for (uint32_t i = 0; i < n->members.members_count; i++)
         show_member(n, now_ms, &n->members.members[i], &v->members[i + 1]);

@@ -8,6 +8,7 @@
 #include "cluster/link.h"
 #include "cluster/member_state.h"
 #include "cluster/member_status.h"
+#include "node/bottleneck.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -53,6 +54,16 @@ struct view_contact {
     bool is_unreached;            /* a configured peer that has never answered, and so is not among the members */
 };
 
+#define VIEW_WARNING_BYTES (2 * ADDRESS_BYTES_MAX + 256)
+
+/* The time that this node's clients have waited for one cause on one member. */
+struct view_wait {
+    enum wait_cause cause;
+    char member[ADDRESS_BYTES_MAX];
+    uint64_t waited_us, recent_us;    /* since the start, and in the last ten seconds */
+    char warning[VIEW_WARNING_BYTES]; /* empty unless the waits are long */
+};
+
 enum sync_state {
     SYNC_IDLE,       /* no initial sync is pending */
     SYNC_CONNECTING, /* the peers have not said yet what they hold */
@@ -73,6 +84,7 @@ struct view {
     uint32_t sync_percent;
     int64_t clock_ahead_ms;      /* relative to most peers; 0 if they disagree */
     bool clock_is_off;           /* by so much that TTLs are refused */
+    int64_t clock_skew_ms;       /* as clock_ahead_ms, but 0 unless it is confirmed to be about 2 s or more */
     struct view_member *members; /* by name, the node itself among them */
     uint32_t members_count;
     uint32_t ring_count;
@@ -82,6 +94,8 @@ struct view {
     uint32_t replicas_count;
     struct view_contact *contacts;
     uint32_t contacts_count;
+    uint32_t waits_count;
+    struct view_wait *waits; /* added by the server before it shares the view */
 };
 
 /* The member that drains the replica's increments: it writes under that id, or did before a rotation. NULL if that

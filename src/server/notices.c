@@ -50,6 +50,9 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",
     [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with its peers again",
+    [NOTICE_CLOCK_SKEWED] =
+        "this node's clock is about %u s %d its peers, so TTLs and holds end early or late; check NTP",
+    [NOTICE_CLOCK_ALIGNED] = "this node's clock is within 2 s of its peers again",
     [NOTICE_MERGE_REFUSED] = "link with %n refused: %d",
     [NOTICE_PEER_UNREACHED] = "configured peer %n has not been reached: %d; values served here may lack its counts",
     [NOTICE_SETTING_DIFFERS] = "peer %n has a different %d; it must be the same on all nodes",
@@ -73,7 +76,7 @@ static const char *const number_keys[NOTICE_COUNT] = {
     [NOTICE_RETRY] = "retry_ms",         [NOTICE_ROLLBACK] = "sequence",     [NOTICE_RESTORED] = "sequence",
     [NOTICE_SPLIT] = "sequence",         [NOTICE_HISTORIES] = "sequence",    [NOTICE_PAUSED] = "duration_ms",
     [NOTICE_FORMAT_UPGRADED] = "format", [NOTICE_CLOCK_OFF] = "skew_s",      [NOTICE_SYNC_PROGRESS] = "percent",
-    [NOTICE_SYNC_DONE] = "duration_ms",  [NOTICE_CAUGHT_UP] = "duration_ms",
+    [NOTICE_SYNC_DONE] = "duration_ms",  [NOTICE_CAUGHT_UP] = "duration_ms", [NOTICE_CLOCK_SKEWED] = "skew_s",
 };
 
 static void put(char *text, size_t *len, const char *piece)

@@ -2,6 +2,7 @@
 #include "node/peers/heartbeat.h"
 
 #include "node/context.h"
+#include "node/peers/region.h"
 #include "node/peers/skew.h"
 
 void heartbeat_send(struct node *n, struct peer_link *l)
@@ -18,7 +19,10 @@ void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
         link_broken(n, l, "malformed heartbeat");
         return;
     }
-    if (beat_read(token, &beat) == ERR_OK) skew_peer_time(n, l, beat.wall_s * 1000);
+    if (beat_read(token, &beat) == ERR_OK) {
+        skew_peer_time(n, l, beat.wall_s * 1000);
+        drift_peer_time(n, l, beat.wall_s * 1000);
+    }
     sync_confirm_requested(n, l);
     if (node_may_answer(l)) node_send(n, l, frame_new(FRAME_PONG, token));
 }
@@ -31,7 +35,6 @@ void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes token)
         return;
     }
     l->rtt_us = beat_age_us(&beat, n->now_us);
-    if (l->rtt_samples == 0 || l->rtt_us < l->rtt_us_min) l->rtt_us_min = l->rtt_us;
-    l->rtt_samples++;
     l->answered_us = n->now_us - l->rtt_us;
+    region_note_round_trip(n, l);
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
+  'drift.c',
   'heartbeat.c',
   'initial_sync.c',
   'link_monitor.c',

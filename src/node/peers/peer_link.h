@@ -9,9 +9,11 @@
 #include "node/gc/resync.h"
 #include "node/gc/watermarks.h"
 #include "node/ids/receipt_sync.h"
+#include "node/peers/drift.h"
 #include "node/peers/link_monitor.h"
 #include "node/peers/peering.h"
 #include "node/peers/readiness.h"
+#include "node/peers/region.h"
 #include "node/peers/tunnel.h"
 #include "node/replication/acks.h"
 #include "node/replication/barrier.h"
@@ -64,7 +66,7 @@ struct peer_link {
 
     /* Written by heartbeat.c. */
     uint64_t answered_us; /* when the last answered heartbeat was sent */
-    uint64_t rtt_us, rtt_us_min, rtt_samples;
+    uint64_t rtt_us;
 
     /* Written by skew.c. */
     bool has_wall_clock;  /* its heartbeats have reported its wall clock, */
@@ -100,6 +102,8 @@ struct peer_link {
     /* Private to the part that declares the type. */
     struct peering_link peering;
     struct readiness_link readiness;
+    struct drift_link drift;
+    struct region_distance distance;
     struct send_scheduler scheduler;
     struct reassembly reassembly;
     struct confirm_link confirm;

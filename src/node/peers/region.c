@@ -3,7 +3,9 @@
 
 #include "node/context.h"
 
-#define RTT_SAMPLES_MIN 3u /* the first heartbeats of a link queue behind its initial transfer */
+#define EVIDENCE_NEEDED 120u /* round trips under load */
+#define EVIDENCE_QUIET 40u   /* the weight of one without load */
+#define QUIET_BYTES_MAX (128u << 10)
 #define MARKER_TAG "foreign"
 
 struct id128 region_foreign_marker(const struct node *n)
@@ -38,10 +40,24 @@ void region_redial(struct node *n, struct member *m)
     n->wake.members_ms = n->now_ms;
 }
 
+/* A heartbeat queues behind entries, which a node reads only as fast as its disk takes them. So a round trip says
+ * little about the distance while entries flow, or the peer is catching up. */
+void region_note_round_trip(const struct node *n, struct peer_link *l)
+{
+    struct region_distance *d = &l->distance;
+    const uint64_t bytes = stats_get(n->stats, STAT_peer_bytes_in) + stats_get(n->stats, STAT_peer_bytes_out);
+    const bool is_quiet = bytes - d->peer_bytes < QUIET_BYTES_MAX && n->members.members[l->member].status.rank > 0;
+    if (d->replied_us == 0 || l->rtt_us < d->rtt_us_min) d->rtt_us_min = l->rtt_us;
+    if (l->answered_us >= d->replied_us) d->evidence += is_quiet ? EVIDENCE_QUIET : 1; /* not for a burst of replies */
+    d->replied_us = n->now_us;
+    d->peer_bytes = bytes;
+}
+
 void region_check_distance(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
-    if (m->coordination.was_warned_of || l->rtt_samples < RTT_SAMPLES_MIN || l->rtt_us_min <= REGION_RTT_US_MAX) return;
+    const struct region_distance *d = &l->distance;
+    if (m->coordination.was_warned_of || d->evidence < EVIDENCE_NEEDED || d->rtt_us_min <= REGION_RTT_US_MAX) return;
     m->coordination.was_warned_of = true;
-    node_notice(n, NOTICE_PEER_FAR, m->name, l->rtt_us_min / 1000, "");
+    node_notice(n, NOTICE_PEER_FAR, m->name, d->rtt_us_min / 1000, "");
 }

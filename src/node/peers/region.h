@@ -10,6 +10,13 @@
 
 #define REGION_RTT_US_MAX 20000u
 
+/* What a link's heartbeats say about the peer's distance. */
+struct region_distance {
+    uint64_t rtt_us_min;
+    uint64_t evidence;
+    uint64_t replied_us, peer_bytes; /* at the latest reply: the time, and this node's traffic with all peers */
+};
+
 static inline bool region_includes(const struct member *m)
 {
     return member_is_active(m) && !m->coordination.is_foreign;
@@ -32,6 +39,8 @@ void region_discard(struct node *n);                                            
 struct peer_link *region_link(struct node *n, const struct member *m);
 /* Dials a member that has no direct link, outside its backoff, at most twice per barrier timeout. */
 void region_redial(struct node *n, struct member *m);
+/* Call when the peer has answered a heartbeat. */
+void region_note_round_trip(const struct node *n, struct peer_link *l);
 /* Call when clients wait for this peer. Warns once if it is far away. */
 void region_check_distance(struct node *n, const struct peer_link *l);
 

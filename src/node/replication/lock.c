@@ -214,8 +214,8 @@ static const char *skip_cause(const struct node *n, const struct member *m, cons
 {
     if (!m->coordination.is_silent) return m->has_shut_down ? "it has shut down" : "its port is closed";
     if (!l && m->health.is_refused) return "the link to it was refused";
-    const bool is_heard = l && n->now_ms - l->heard_ms < n->config.barrier_timeout_ms;
-    return is_heard ? "it is reachable, but gave no permission in time"
+    const bool is_heard = l && n->now_ms - l->answered_us / 1000 < n->config.barrier_timeout_ms;
+    return is_heard ? "it answers heartbeats, but gave no permission in time"
                     : "it answers neither directly nor through another member";
 }
 

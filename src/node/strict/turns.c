@@ -382,6 +382,16 @@ bool turns_is_timed(const struct node *n)
     return acceptor_state(n)->writes.bytes && find_obstacle(n) == STRICT_ADMITTED;
 }
 
+enum wait_cause turns_wait_cause(const struct node *n)
+{
+    const enum turn_stage stage = n->turns->stage;
+    if (stage == TURN_IDLE && !has_waiters(n)) return WAIT_CAUSES;
+    if (stage == TURN_IDLE) return electorate_is_enrolled(n) ? CAUSE_LOCK : CAUSE_CATCH_UP;
+    if (stage == TURN_LOCKING || stage == TURN_RUNNING) return CAUSE_LOCK;
+    if (stage == TURN_PROBING || stage == TURN_VOTING) return CAUSE_VOTES;
+    return stage == TURN_DRAINING && atomic_load(&n->turns->gate.others.holders) > 0 ? CAUSE_SCRIPT : CAUSE_DISK;
+}
+
 static const char *check(const struct node *n)
 {
     const struct turns *t = n->turns;

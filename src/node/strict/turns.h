@@ -19,6 +19,7 @@
 #ifndef QUIPU_NODE_STRICT_TURNS_H
 #define QUIPU_NODE_STRICT_TURNS_H
 
+#include "node/bottleneck.h"
 #include "node/commit.h"
 
 /* Ends a turn that is publishing or abandoning its writes. Call before the work that rule (2) holds back. */
@@ -29,5 +30,7 @@ enum commit_demand turns_seal(struct node *n, enum commit_demand demand);
 bool turns_step(struct node *n);
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool turns_is_timed(const struct node *n);
+/* What the current turn is waiting for, or WAIT_CAUSES if there is no turn and no client wants one. */
+enum wait_cause turns_wait_cause(const struct node *n);
 
 #endif

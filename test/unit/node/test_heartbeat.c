@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Clock skew detection from heartbeats, and the behaviour of a node whose own clock is wrong. */
+#include "node/peers/region.h"
 #include "node/peers/skew.h"
 #include "test/unit/node/protocol_fixture.h"
 
@@ -122,12 +123,101 @@ static void test_peers_of_version_0_1_0_send_no_wall_clock(void **state)
     peer_fixture_free(s);
 }
 
+/* A peer whose heartbeats and replies arrive delay_ms late. */
+struct remote {
+    int64_t ahead_ms;
+    uint64_t delay_ms;
+};
+
+static void send_beat(struct peer_fixture *s, enum frame_kind kind, struct beat beat)
+{
+    struct buffer token = { 0 };
+    beat_write(&token, &beat);
+    assert_ok(mock_send_buffer(&s->w, s->good, kind, &token));
+}
+
+/* The reply comes 450 ms before the peer's own heartbeat, which is the worst case for the bound on the delay. */
+static void exchange_for_ms(struct peer_fixture *s, struct remote peer, uint64_t ms)
+{
+    for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
+        send_beat(s, FRAME_PONG, (struct beat){ (s->w.now_ms - peer.delay_ms) * 1000, WALL_S });
+        assert_ok(mock_run_ms(&s->w, 450));
+        const int64_t wall_ms = (int64_t)(WALL_S * 1000ull + s->w.now_ms - peer.delay_ms) + peer.ahead_ms;
+        send_beat(s, FRAME_PING, (struct beat){ 5, (uint64_t)wall_ms / 1000 });
+        assert_ok(mock_run_ms(&s->w, 50));
+    }
+}
+
+static void test_two_seconds_cause_a_warning_and_one_does_not(void **state)
+{
+    (void)state;
+    static const int64_t offsets_ms[] = { 0, 1000, -1000, 2000, -2000, 30000, -30000 };
+    for (size_t i = 0; i < sizeof offsets_ms / sizeof *offsets_ms; i++) {
+        for (uint64_t phase_ms = 1; phase_ms < 500; phase_ms += 83) {
+            struct peer_fixture *s = peer_fixture_new();
+            const bool is_skewed = llabs(offsets_ms[i]) >= 2000;
+            assert_ok(mock_run_ms(&s->w, phase_ms));
+            exchange_for_ms(s, (struct remote){ .ahead_ms = offsets_ms[i] }, 5000);
+            assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], is_skewed);
+            assert_true(llabs(drift_ahead_ms(s->w.node) + (is_skewed ? offsets_ms[i] : 0)) <= 300);
+            assert_ok(set_with_ttl(s));
+            exchange_for_ms(s, (struct remote){ 0 }, 5000);
+            assert_int_equal(s->w.notices[NOTICE_CLOCK_ALIGNED], is_skewed);
+            assert_int_equal(drift_ahead_ms(s->w.node), 0);
+            peer_fixture_free(s);
+        }
+    }
+}
+
+static void test_a_slow_link_is_not_taken_for_skew(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    exchange_for_ms(s, (struct remote){ 0 }, 10000);
+    exchange_for_ms(s, (struct remote){ .delay_ms = 8000 }, 20000);
+    exchange_for_ms(s, (struct remote){ 0 }, 3000);
+    s->w.now_ms += 5000; /* a stall, after which the old heartbeats arrive together */
+    for (int64_t i = 0; i < 10; i++) beat(s, s->good, i / 2 - 5);
+    assert_ok(mock_run_ms(&s->w, 100));
+    exchange_for_ms(s, (struct remote){ 0 }, 5000);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], 0);
+    exchange_for_ms(s, (struct remote){ .ahead_ms = -30000, .delay_ms = 8000 }, 5000);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], 1);
+    peer_fixture_free(s);
+}
+
+/* Entries queue ahead of the heartbeats, as they do in front of a slow disk. */
+static void test_round_trips_under_load_do_not_make_a_peer_distant(void **state)
+{
+    (void)state;
+    for (int is_loaded = 0; is_loaded < 2; is_loaded++) {
+        struct peer_fixture *s = peer_fixture_new();
+        struct node *n = s->w.node;
+        n->members.members[n->links[0]->member].status.rank = 1;
+        assert_ok(mock_run_ms(&s->w, 100));
+        for (int i = 0; i < 20; i++) {
+            stats_add(n->stats, STAT_peer_bytes_in, is_loaded ? 1u << 20 : 100);
+            exchange_for_ms(s, (struct remote){ .delay_ms = 26 }, 500);
+        }
+        struct actions actions = { 0 };
+        n->actions = &actions;
+        region_check_distance(n, n->links[0]);
+        n->actions = NULL;
+        assert_int_equal(actions.count, !is_loaded);
+        actions_release(&actions);
+        peer_fixture_free(s);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_node_outvoted_on_the_time_refuses_ttls),
         cmocka_unit_test(test_peers_that_disagree_prove_nothing),
         cmocka_unit_test(test_delayed_heartbeats_do_not_indicate_skew),
+        cmocka_unit_test(test_two_seconds_cause_a_warning_and_one_does_not),
+        cmocka_unit_test(test_a_slow_link_is_not_taken_for_skew),
+        cmocka_unit_test(test_round_trips_under_load_do_not_make_a_peer_distant),
         cmocka_unit_test(test_peers_of_version_0_1_0_send_no_wall_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
