@@ -51,6 +51,31 @@ tests:
               summary: The node refuses to set TTLs because its clock differs from its peers'. Check NTP.
   - interval: 1m
     input_series:
+      - { series: 'quipu_clock_skewed{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_clock_off{instance="bad"}', values: '0x60' }
+      - { series: 'quipu_clock_skewed{instance="good"}', values: '0x59 1' }
+      - { series: 'quipu_clock_skewed{instance="off"}', values: '1x60' }
+      - { series: 'quipu_clock_off{instance="off"}', values: '1x60' }
+    alert_rule_test:
+      - alertname: QuipuClockDrifting
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: The node's clock differs from its peers' by 2 s or more, so TTLs end early or late. Check NTP.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_wait_slow{instance="bad",cause="lock",member="a:8000"}', values: '1x57 0 1 1' }
+      - { series: 'quipu_wait_slow{instance="good",cause="lock",member="a:8000"}', values: '0x57 1 0 1' }
+    alert_rule_test:
+      - alertname: QuipuLongWaits
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning, cause: lock, member: 'a:8000' }
+            exp_annotations:
+              summary: Requests wait long for a:8000 (cause lock). Run quipu status.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_request_duration_seconds_bucket{instance="bad",le="0.25"}', values: '0+900x60' }
       - { series: 'quipu_request_duration_seconds_bucket{instance="bad",le="0.5"}', values: '0+1000x60' }
       - { series: 'quipu_request_duration_seconds_bucket{instance="bad",le="+Inf"}', values: '0+1000x60' }

@@ -20,9 +20,17 @@ static uint64_t wall_ms(const struct command_context *c)
     return c->service->ops->wall_us(c->service->server) / 1000;
 }
 
+static void cancel_loading_wait(void *context)
+{
+    struct command_context *c = context;
+    c->service->ops->await_clear_cancel(c->waits.loading_wait);
+    if (c->service->waits) wait_changes_add(&c->service->waits->times.ended, TARGET_CATCH_UP);
+}
+
 static void on_loading_wait_ended(void *context)
 {
     struct command_context *c = context;
+    if (c->service->waits) wait_changes_add(&c->service->waits->times.ended, TARGET_CATCH_UP);
     const bool is_down = shard_table_own_state(c->service->shard_table) == OWN_SLOTS_DOWN;
     c->waits.loading_timeout_ms = is_down || status_is_loading(c->service) ? wall_ms(c) : 0;
     blocked_complete(&c->blocked);
@@ -35,8 +43,11 @@ static enum request_verdict await_data(struct command_context *c, const atomic_b
     const struct service *service = c->service;
     if (wall_ms(c) - c->waits.loading_timeout_ms < LOADING_WAIT_MS) return refusal;
     blocked_prepare(&c->blocked);
-    void *handle = service->ops->await_clear(service->worker, is_missing, LOADING_WAIT_MS, on_loading_wait_ended, c);
-    return blocked_on(&c->blocked, handle, service->ops->await_clear_cancel) == ERR_OK ? ADMIT_WAIT : refusal;
+    c->waits.loading_wait =
+        service->ops->await_clear(service->worker, is_missing, LOADING_WAIT_MS, on_loading_wait_ended, c);
+    if (blocked_on(&c->blocked, c->waits.loading_wait ? c : NULL, cancel_loading_wait) != ERR_OK) return refusal;
+    if (service->waits) wait_changes_add(&service->waits->times.begun, TARGET_CATCH_UP);
+    return ADMIT_WAIT;
 }
 
 /* --- Stalls, restarts and fences (node/replication/catch_up.h) --- */

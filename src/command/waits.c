@@ -5,6 +5,11 @@
 
 #define FENCE_PAUSE_MS 1000u /* so that a pipeline times out once, and not once per write */
 
+static const enum wait_target targets[WAIT_KINDS] = {
+    [WAIT_LOCK] = TARGET_LOCK,     [WAIT_GATE] = TARGET_STRICT,     [WAIT_OUTCOME] = TARGET_STRICT,
+    [WAIT_STRICT] = TARGET_STRICT, [WAIT_BARRIER] = TARGET_BARRIER, [WAIT_CATCH_UP] = TARGET_CATCH_UP,
+};
+
 static bool is_turn(enum wait_kind kind)
 {
     return kind == WAIT_LOCK || kind == WAIT_GATE || kind == WAIT_STRICT;
@@ -69,12 +74,16 @@ static void enqueue(struct command_context *c, struct client_wait *w, enum wait_
     REQUIRE(w->number == 0);
     *w = (struct client_wait){ .context = c, .kind = kind, .number = number };
     TAILQ_INSERT_TAIL(&c->service->waits->lists[kind].waits, w, entry);
+    wait_changes_add(&c->service->waits->times.begun, targets[kind]);
 }
 
 static void dequeue(void *wait)
 {
     struct client_wait *w = wait;
-    if (w->number > 0) TAILQ_REMOVE(&w->context->service->waits->lists[w->kind].waits, w, entry);
+    if (w->number == 0) return;
+    struct wait_queue *q = w->context->service->waits;
+    TAILQ_REMOVE(&q->lists[w->kind].waits, w, entry);
+    wait_changes_add(&q->times.ended, targets[w->kind]);
     w->number = 0;
 }
 

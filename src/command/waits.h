@@ -10,6 +10,7 @@
 #ifndef QUIPU_COMMAND_WAITS_H
 #define QUIPU_COMMAND_WAITS_H
 
+#include "command/wait_times.h"
 #include "node/admission.h"
 #include "node/strict_gate.h"
 
@@ -52,6 +53,7 @@ struct client_waits {
     uint64_t first_turn, last_turn; /* the strict turns of the commands whose replies are held; 0: there are none */
     uint64_t fence_wait_ms;         /* before this, a fenced write is refused, since a wait has just timed out */
     uint64_t loading_timeout_ms;    /* when a wait for the initial sync last timed out */
+    void *loading_wait;             /* the handle of that wait */
     size_t input_bytes;             /* received and not yet consumed */
     bool covers_input;              /* the latest read barrier was requested after all of that had arrived */
     bool confirms_input;            /* likewise for the latest ADMIN_CONFIRM (meters.h) */
@@ -81,6 +83,7 @@ struct wait_queue_options {
 struct wait_queue {
     struct wait_queue_options options;
     struct wait_list lists[WAIT_KINDS];
+    struct wait_times times;
     void (*deferred)(void *context); /* the worker's own work that waits at the strict gate; NULL: none */
     void *deferred_context;
     bool keeps_lock; /* it holds the region lock for clients that wait at that gate, or they would never have both */

@@ -12,6 +12,7 @@ server_sources = files(
   'startup.c',
   'startup_session.c',
   'views.c',
+  'wait_ledger.c',
 )
 subdir('disk')
 subdir('ops')

@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "net/links.h"
 #include "net/names.h"
-#include "node/barrier_rounds.h"
+#include "node/admission.h"
 #include "node/pod.h"
 #include "os/clock.h"
 #include "os/log.h"
@@ -12,6 +12,7 @@
 #include "server/notices.h"
 #include "server/shard_watch.h"
 #include "server/views.h"
+#include "server/wait_ledger.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -74,6 +75,10 @@ struct node_thread {
     bool is_refusing;
     enum intake intake;
     uint64_t view_version;
+    struct wait_ledger *wait_ledger;
+    struct admission admission;
+    uint64_t stepped_us; /* of the latest step; 0: the ledger has seen its result */
+    bool had_waits;
 };
 
 static _Noreturn void node_thread_die(const char *what, enum err err)
@@ -167,7 +172,19 @@ static void step(struct node_thread *nt, struct event *event)
     event->wall_ms = clock_wall_us() / 1000;
     enum err err = node_step(nt->node, event, &nt->actions);
     if (err != ERR_OK) node_thread_die("cannot process an event", err);
+    nt->stepped_us = event->now_us;
     carry_out_all(nt);
+}
+
+/* Call before releasing the node lock. */
+static void observe_waits(struct node_thread *nt)
+{
+    if (nt->stepped_us == 0) return;
+    struct bottleneck bottlenecks[WAIT_TARGETS];
+    const uint32_t pending = node_bottlenecks(nt->node, &nt->admission, bottlenecks);
+    if (pending != 0 || nt->had_waits) wait_ledger_observe(nt->wait_ledger, pending, bottlenecks, nt->stepped_us);
+    nt->had_waits = pending != 0;
+    nt->stepped_us = 0;
 }
 
 /* Views */
@@ -181,12 +198,22 @@ static void report_usage(struct node_thread *nt)
     node_report_usage(nt->node, &usage);
 }
 
+static enum err report_waits(struct node_thread *nt, const struct view *unshared)
+{
+    observe_waits(nt);
+    const uint64_t now_us = clock_us();
+    struct wait_readings readings = { .disk = writer_io_times(nt->writer, now_us) };
+    nt->options.read_waits(nt->options.context, now_us, readings.clients);
+    return wait_ledger_report(nt->wait_ledger, &readings, now_us, (struct view *)unshared);
+}
+
 static void publish_view(struct node_thread *nt)
 {
     report_usage(nt);
     const struct view *latest = NULL;
     uint64_t version = node_view_version(nt->node), ticket = views_last_ticket(&nt->views);
-    if (node_view(nt->node, clock_ms(), &latest) != ERR_OK) {
+    if (node_view(nt->node, clock_ms(), &latest) != ERR_OK || report_waits(nt, latest) != ERR_OK) {
+        view_drop(latest);
         log_line(LOG_WARN, "cannot update the cluster status: out of memory");
         return;
     }
@@ -310,6 +337,7 @@ static void step_inline(struct node_thread *nt, enum flush_role role)
         nt->has_submitted = false;
         step_pending(nt);
         send_inline(nt);
+        observe_waits(nt);
         nt->is_inline = false;
         const bool has_submitted = nt->has_submitted;
         const bool is_thread_wanted = nt->actions.count > 0 || node_wake_at_ms(nt->node) < nt->wake_armed_ms ||
@@ -348,6 +376,7 @@ static void node_lock(struct node_thread *nt)
 
 static void node_unlock(struct node_thread *nt)
 {
+    observe_waits(nt);
     nt->options.changed(nt->options.context);
     if (node_view_version(nt->node) != nt->view_version || views_has_request(&nt->views)) publish_view(nt);
     arm_wake(nt);
@@ -510,8 +539,10 @@ static enum err parts_init(struct node_thread *nt)
     err = node_view(nt->node, clock_ms(), &first);
     if (err != ERR_OK) goto failed_links;
     views_init(&nt->views, first);
-    err = loop_init(nt);
+    err = wait_ledger_new(first->node, clock_us(), &nt->wait_ledger);
+    if (err == ERR_OK) err = loop_init(nt);
     if (err == ERR_OK) return ERR_OK;
+    wait_ledger_free(nt->wait_ledger);
     views_release(&nt->views);
 failed_links:
     links_free(nt->links);
@@ -525,6 +556,7 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     memset(nt, 0, sizeof *nt);
     nt->options = *options;
     nt->node = options->node;
+    nt->admission = node_admission(nt->node);
     atomic_init(&nt->is_lock_wanted, true); /* the writer may report before node_thread_start, and must not step */
     nt->inbox.last = &nt->inbox.first;
     nt->posts_last = &nt->posts;
@@ -604,6 +636,7 @@ void node_thread_free(struct node_thread *nt)
     actions_release(&nt->actions);
     posts_free(nt->inbox.first);
     views_release(&nt->views);
+    wait_ledger_free(nt->wait_ledger);
     uv_mutex_destroy(&nt->lock);
     uv_mutex_destroy(&nt->inbox.lock);
     free(nt);

@@ -110,6 +110,15 @@ static void wake_subscribers(void *context)
     for (uint32_t i = 0; i < s->server.workers_count; i++) worker_notify(s->server.workers[i]);
 }
 
+static void read_waits(void *context, uint64_t now_us, uint64_t sums[WAIT_TARGETS])
+{
+    const struct server *server = &((struct serve *)context)->server;
+    for (uint32_t i = 0; i < server->workers_count; i++) {
+        for (enum wait_target target = 0; target < WAIT_TARGETS; target++)
+            sums[target] += wait_times_read(worker_wait_times(server->workers[i]), target, now_us);
+    }
+}
+
 static void measure_usage(void *context, struct member_usage *ret_usage)
 {
     const struct serve *s = context;
@@ -475,6 +484,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .stopped = report_node_stopped,
         .ended = report_node_ended,
         .measure = measure_usage,
+        .read_waits = read_waits,
         .published = report_view,
         .changed = wake_subscribers,
         .context = s,

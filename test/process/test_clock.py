@@ -8,6 +8,7 @@ import pytest
 import redis
 
 from cluster import PRELOAD, Cluster, wait_counts, wait_digests
+from support.cli import output_at
 from waiting import always, eventually
 
 
@@ -48,6 +49,19 @@ def test_a_clock_that_is_off_sets_no_deadlines(cluster, ahead, side):
     eventually(lambda: clock_of(wrong) == "ok", 10, "the node has seen that its clock is right")
     assert wrong.log_lines("agrees with its peers again")
     assert client.set("a", 1, ex=100)
+
+
+def test_a_clock_that_is_seconds_off_causes_a_warning_and_still_sets_ttls(cluster):
+    good = cluster.start(2, *Cluster.QUICK)
+    wrong, setting = start_with_clock(cluster, 2, good)
+    eventually(lambda: wrong.metric("quipu_clock_skewed") == 1, 10)
+    assert [line.level for line in wrong.log_lines("clock is about 2 s ahead of its peers")] == ["warn"]
+    assert f"the clock of {wrong.id} is about 2 s ahead" in output_at(good[0], "status", "--check", status=1)
+    assert clock_of(wrong) == "ok" and wrong.redis().set("a", 1, ex=100)
+    assert [node.log_lines("node.s clock") for node in good] == [[], []]
+    setting.write_text("0")
+    eventually(lambda: wrong.log_lines("within 2 s of its peers again"), 10)
+    eventually(lambda: output_at(good[0], "status", "--check"))
 
 
 def test_a_clock_that_is_behind_clears_and_sets_all_the_same(cluster):

@@ -568,6 +568,19 @@ def test_member_list_names_the_relay(cluster, browser):
         assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
 
 
+def test_warnings_are_shown_and_short_names_stay_on_one_line(cluster, browser):
+    node, _ = cluster.start(2, "--region", "eu-west-1")
+    report = {**node.http.get("/v1/cluster").json, "clock_skew_ms": -30000,
+              "waits": [{"warning": f"requests wait for {HOSTILE}"}]}
+    browser.open(node)
+    browser("page.route('**/v1/cluster', (route) => route.fulfill({ json: % })).then(() => null)", report)
+    browser.sees(f"Requests wait for {HOSTILE}. This node's clock is about 30 s behind its peers", "#verdict")
+    for width in (1280, 1160, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        assert browser("page.locator('#members tbody a').evaluate((link) => link.getClientRects().length)") == 1
+        assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
+
+
 def test_latency_is_the_99th_percentile_of_new_observations(cluster, browser):
     """Each poll adds 98 requests under 1 ms and 2 between 1 and 5 ms. The slow ones are older than the page."""
     buckets = [(f'quipu_request_duration_seconds_bucket{{protocol="{protocol}",le="{bound}"}}', old, new)

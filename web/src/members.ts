@@ -5,6 +5,7 @@ import { bytes, counted, duration } from './numbers';
 import type { Cluster, Member } from './wire';
 
 const HEARD_NOW_MS = 2000;
+const SHORT_NAME_MAX = 21; // any IPv4 address and port; longer names may wrap
 const LAG_MS_MAX = 5000; // under load somebody is always some milliseconds behind
 
 const STATES: Record<Member['state'], string> = {
@@ -25,6 +26,7 @@ export function linkTo(node: string, text = node): Node {
 
 function newRow(node: string, isSelf: boolean): HTMLTableRowElement {
   const row = make('tr', { role: 'row' }, make('th', { role: 'rowheader', scope: 'row' }));
+  row.cells[0]?.classList.toggle('short', node.length <= SHORT_NAME_MAX);
   row.cells[0]?.append(isSelf ? node : linkTo(node));
   for (const label of ['', 'consistency', 'region', 'version', 'memory', 'disk', 'free', 'round trip', 'seen', 'lag']) {
     row.append(make('td', { role: 'cell', 'data-label': label, ...(label ? { class: 'number' } : {}) }));
@@ -74,6 +76,17 @@ function listed(members: Member[]): string {
   return members.length > 3 ? `${names.join(', ')} and ${members.length - 3} more` : names.join(' and ');
 }
 
+/** About this node's clock and its long waits. A clock that is off has a banner of its own. */
+function warningsOf(cluster: Cluster): string[] {
+  const warnings = cluster.waits.flatMap(({ warning }) => warning ?? []);
+  if (cluster.clock_skew_ms !== 0 && cluster.clock !== 'off') {
+    const skew = `${Math.round(Math.abs(cluster.clock_skew_ms) / 1000)} s`;
+    const side = cluster.clock_skew_ms > 0 ? 'ahead of' : 'behind';
+    warnings.push(`this node's clock is about ${skew} ${side} its peers, so TTLs end early or late; check NTP`);
+  }
+  return warnings.map((text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`);
+}
+
 /** Worst news first. */
 export function verdictOn(cluster: Cluster): { mood: 'good' | 'uneasy' | 'bad'; text: string } {
   const all = cluster.members.filter((member) => member.state !== 'left');
@@ -93,6 +106,8 @@ export function verdictOn(cluster: Cluster): { mood: 'good' | 'uneasy' | 'bad'; 
     const text = `${listed(indirect)} ${is(indirect)} reachable only through other members. Check the network.`;
     return { mood: 'uneasy', text };
   }
+  const warnings = warningsOf(cluster);
+  if (warnings.length > 0) return { mood: 'uneasy', text: warnings.join(' ') };
   if (joining.length > 0) return { mood: 'uneasy', text: `${listed(joining)} ${is(joining)} joining.` };
   if (late.length > 0) {
     return { mood: 'uneasy', text: `${listed(late)} ${is(late)} catching up with this node's writes.` };

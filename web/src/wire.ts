@@ -40,6 +40,8 @@ export interface Cluster {
   cluster: string;
   clock: 'ok' | 'off';
   clock_ahead_ms: number;
+  clock_skew_ms: number; // 0 unless the node warns of it
+  waits: { warning?: string }[];
   members: Member[];
 }
 

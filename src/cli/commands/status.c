@@ -152,6 +152,56 @@ static json_t *ask_member(const struct options *o, const json_t *member)
     return NULL;
 }
 
+/* An object with the reports of this node and of the members that answer in time, by name. NULL: out of memory. */
+static json_t *ask_members(const struct options *o, json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    const uint64_t until_ms = clock_ms() + ALL_MEMBERS_MS;
+    const bool asks_peers = !o->json || o->check;
+    json_t *reports = json_object();
+    for (size_t i = 0; reports && i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *node = ask_text(member, "node");
+        json_t *report = NULL;
+        if (node && ask_text_is(cluster, "node", node))
+            report = json_incref(cluster);
+        else if (asks_peers && clock_ms() < until_ms)
+            report = ask_member(o, member);
+        if (report && json_object_set_new(reports, node, report) != 0) {
+            json_decref(reports);
+            return NULL;
+        }
+    }
+    return reports;
+}
+
+static bool warn_of_clock(const struct output *out, const char *node, const json_t *report)
+{
+    const bool is_off = ask_text_is(report, "clock", "off");
+    int64_t ahead_ms = 0;
+    if (!ask_integer(report, is_off ? "clock_ahead_ms" : "clock_skew_ms", &ahead_ms) || ahead_ms == 0) return false;
+    output_error(out, "the clock of %s is about %.0f s %s its peers, so %s; check NTP", node,
+                 (double)ahead_ms / (ahead_ms < 0 ? -1000 : 1000), ahead_ms < 0 ? "behind" : "ahead of",
+                 is_off ? "it refuses to set TTLs" : "TTLs and holds end early or late");
+    return true;
+}
+
+/* Only a member itself knows of its clock and of its clients' waits. */
+static bool warn_of_reports(const struct output *out, json_t *reports)
+{
+    bool warned = false;
+    for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
+        const json_t *report = json_object_iter_value(at), *waits = json_object_get(report, "waits");
+        warned |= warn_of_clock(out, json_object_iter_key(at), report);
+        for (size_t i = 0; i < json_array_size(waits); i++) {
+            const char *warning = ask_text(json_array_get(waits, i), "warning");
+            if (warning) output_error(out, "%s", warning);
+            warned |= warning != NULL;
+        }
+    }
+    return warned;
+}
+
 static bool warn_of_settings(const struct output *out, const char *node, const json_t *names)
 {
     for (size_t i = 0; i < json_array_size(names); i++) {
@@ -203,7 +253,7 @@ static bool all_are_alive(const json_t *members)
     return true;
 }
 
-static int show_status(const struct options *o, struct output *out, const json_t *cluster)
+static int show_status(const struct options *o, struct output *out, const json_t *cluster, const json_t *reports)
 {
     static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
                                           "LAG",  "VERSION", "COUNTERS", "MEMORY" };
@@ -219,7 +269,6 @@ static int show_status(const struct options *o, struct output *out, const json_t
     buffer_text(&out->text, out->table ? "\nreplica " : ", replica ");
     output_shown(out, bytes_of_text(replica));
     buffer_text(&out->text, "\n");
-    const uint64_t until_ms = clock_ms() + ALL_MEMBERS_MS;
     struct sheet sheet;
     if (out->table)
         sheet_init(&sheet, terminal_titles, sizeof terminal_titles / sizeof *terminal_titles);
@@ -229,9 +278,8 @@ static int show_status(const struct options *o, struct output *out, const json_t
         member = json_array_get(members, i);
         const bool is_self = ask_text_is(member, "node", self);
         put_member(&sheet, member, is_self, out->table);
-        json_t *report = !is_self && clock_ms() < until_ms ? ask_member(o, member) : NULL;
-        put_figures(&sheet, is_self ? cluster : report, out->table);
-        json_decref(report);
+        const char *node = ask_text(member, "node");
+        put_figures(&sheet, node ? json_object_get(reports, node) : NULL, out->table);
     }
     sheet_end(&sheet, out);
     if (out->table) show_levels(out, members);
@@ -243,16 +291,21 @@ static int report_status(const struct options *o, struct output *out, void *cont
     (void)context;
     int status = EXIT_FAILED;
     json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
-    if (cluster && o->json && !json_is_object(cluster)) {
+    json_t *reports = ask_members(o, cluster);
+    if (!reports) {
+        output_error(out, "out of memory");
+    } else if (cluster && o->json && !json_is_object(cluster)) {
         status = ask_report_unexpected(out, &o->node);
     } else if (cluster && o->json) {
         output_json(out, cluster);
         status = EXIT_OK;
     } else if (cluster) {
-        status = show_status(o, out, cluster);
+        status = show_status(o, out, cluster, reports);
     }
-    const bool warned = status == EXIT_OK && status_warn(out, cluster);
+    bool warned = status == EXIT_OK && status_warn(out, cluster);
+    if (status == EXIT_OK) warned |= warn_of_reports(out, reports);
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
+    json_decref(reports);
     json_decref(cluster);
     return status;
 }

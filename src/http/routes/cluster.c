@@ -75,6 +75,25 @@ static void write_contacts(struct buffer *out, const struct view *view)
     buffer_u8(out, ']');
 }
 
+static void write_waits(struct buffer *out, const struct view *view)
+{
+    buffer_text(out, ",\"waits\":[");
+    for (uint32_t i = 0, shown = 0; i < view->waits_count; i++) {
+        const struct view_wait *wait = &view->waits[i];
+        if (wait->waited_us < 1000 && !wait->warning[0]) continue;
+        buffer_printf(out, "%s{\"cause\":\"%s\",\"member\":", shown++ > 0 ? "," : "", wait_cause_name(wait->cause));
+        json_write_text(out, bytes_of_text(wait->member));
+        buffer_printf(out, ",\"total_ms\":%" PRIu64 ",\"recent_ms\":%" PRIu64, wait->waited_us / 1000,
+                      wait->recent_us / 1000);
+        if (wait->warning[0]) {
+            buffer_text(out, ",\"warning\":");
+            json_write_text(out, bytes_of_text(wait->warning));
+        }
+        buffer_u8(out, '}');
+    }
+    buffer_u8(out, ']');
+}
+
 static void write_figures(struct buffer *out, const struct service *service, const struct view *view)
 {
     struct service_info info = { 0 };
@@ -109,6 +128,8 @@ void cluster_get(struct exchange *x)
     buffer_u8(body, ']');
     write_contacts(body, view);
     write_figures(body, x->service, view);
+    buffer_printf(body, ",\"clock_skew_ms\":%" PRId64, view->clock_skew_ms);
+    write_waits(body, view);
     buffer_u8(body, '}');
     view_drop(view);
 }

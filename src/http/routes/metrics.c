@@ -177,6 +177,31 @@ static void write_peer_metric(struct buffer *out, const struct view *view, size_
     }
 }
 
+static void write_wait_labels(struct buffer *out, const char *name, const struct view_wait *wait)
+{
+    buffer_printf(out, "%s{cause=\"%s\",member=", name, wait_cause_name(wait->cause));
+    write_label(out, wait->member);
+    buffer_u8(out, '}');
+}
+
+static void write_waits(struct buffer *out, const struct view *view)
+{
+    const char *total = "quipu_wait_seconds_total", *slow = "quipu_wait_slow";
+    if (view->waits_count == 0) return;
+    metric_header(out, total, "counter",
+                  "Time that connections have waited, by the responsible member and the cause: disk, script, lock, "
+                  "votes, barrier or catch_up.");
+    for (const struct view_wait *wait = view->waits; wait < view->waits + view->waits_count; wait++) {
+        write_wait_labels(out, total, wait);
+        write_fraction(out, (struct fraction){ wait->waited_us, 1000000 });
+    }
+    metric_header(out, slow, "gauge", "Whether the node warns of long waits for that member and cause.");
+    for (const struct view_wait *wait = view->waits; wait < view->waits + view->waits_count; wait++) {
+        write_wait_labels(out, slow, wait);
+        buffer_text(out, wait->warning[0] ? " 1\n" : " 0\n");
+    }
+}
+
 static void write_cluster(struct buffer *out, const struct service *service)
 {
     const struct view *view = service->ops->view(service->server);
@@ -193,6 +218,8 @@ static void write_cluster(struct buffer *out, const struct service *service)
     metric_header(out, "quipu_clock_ahead_seconds", "gauge",
                   "How far this node's clock is ahead of the majority of its peers.");
     buffer_printf(out, "quipu_clock_ahead_seconds %" PRId64 "\n", view->clock_ahead_ms / 1000);
+    metric_gauge(out, "quipu_clock_skewed", view->clock_skew_ms != 0,
+                 "Whether this node's clock differs from most peers' by 2 s or more.");
     if (view->self && view->self->status.usage.disk_bytes > 0)
         metric_gauge(out, "quipu_disk_free_bytes", view->self->status.usage.disk_free_bytes,
                      "Free space on the data directory's file system.");
@@ -201,6 +228,7 @@ static void write_cluster(struct buffer *out, const struct service *service)
     metric_gauge(out, "quipu_peers_up", up, "Peers that are connected, directly or through a relay.");
     metric_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
     for (size_t i = 0; i < PEER_METRICS; i++) write_peer_metric(out, view, i);
+    write_waits(out, view);
     view_drop(view);
 }
 

@@ -28,7 +28,8 @@ struct writer {
     struct stats stats; /* written under journal_lock, like the next three */
     struct histogram sync_times;
     struct durations sync_durations, commit_durations;
-    uint64_t commit_began_us; /* the first attempt to write the unacknowledged append; 0: none */
+    uint64_t commit_began_us;                /* the first attempt to write the unacknowledged append; 0: none */
+    struct io_timer write_timer, sync_timer; /* a sync counts only if replies wait for it */
     struct writer_options options;
     struct flusher flush;
     struct snapshotter snapshotter;
@@ -79,8 +80,10 @@ static void complete_sync(struct writer *w, bool has_unreported_write)
     writer_wake(w); /* the writer thread takes over the writes */
     if (has_unreported_write) w->options.progress(w->options.context, WRITER_CALLER_IDLE);
     const uint64_t began_us = clock_us();
+    if (!is_async) io_timer_begin(&w->sync_timer, began_us);
     exit_on_error(w, "fdatasync", flush_sync(&w->flush));
     const uint64_t us = clock_us() - began_us;
+    if (!is_async) io_timer_end(&w->sync_timer, us);
     lock_journal(w);
     flush_sync_end(&w->flush);
     histogram_add(&w->sync_times, us);
@@ -152,7 +155,9 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     else if (!try_lock_journal(w))
         return false;
     enum flush_task task;
+    io_timer_begin(&w->write_timer, now_us);
     const enum err err = flush_step(&w->flush, role, now_us, &task);
+    io_timer_end(&w->write_timer, task == FLUSH_NOTHING || task == FLUSH_SYNC ? 0 : clock_us() - now_us);
     exit_on_error(w, operation_of(task), err);
     if (task == FLUSH_WRITE && w->commit_began_us == 0 && !is_sync_deferred(w)) w->commit_began_us = now_us;
     const bool has_worked = task != FLUSH_NOTHING;
@@ -284,6 +289,14 @@ const struct stats *writer_stats(const struct writer *w)
 uint64_t writer_sync_p99_us(const struct writer *w)
 {
     return histogram_percentile(&w->sync_times, 99);
+}
+
+struct io_times writer_io_times(struct writer *w, uint64_t now_us)
+{
+    struct io_times sum = { 0 };
+    io_timer_read(&w->write_timer, now_us, &sum);
+    io_timer_read(&w->sync_timer, now_us, &sum);
+    return sum;
 }
 
 void writer_write_metrics(const struct writer *w, struct buffer *out)

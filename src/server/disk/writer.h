@@ -9,6 +9,7 @@
 
 #include "node/flush.h"
 #include "server/disk/commit_watermark.h"
+#include "server/disk/io_timer.h"
 
 struct files;
 struct latency;
@@ -50,6 +51,8 @@ void writer_try_flush(struct writer *w, enum flush_role role);
 void writer_hurry(struct writer *w, bool is_snapshot_awaited);
 const struct stats *writer_stats(const struct writer *w);
 uint64_t writer_sync_p99_us(const struct writer *w);
+/* Of the journal's writes, and under `sync` also of its syncs. For one reader. */
+struct io_times writer_io_times(struct writer *w, uint64_t now_us);
 void writer_write_metrics(const struct writer *w, struct buffer *out);
 /* journal_files under the journal lock, so that the files are consistent. May wait for the disk. */
 void writer_files(struct writer *w, journal_file_visitor *visitor, void *context);

@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "command/service.h"
+#include "command/wait_times.h"
 #include "http/session.h"
 #include "net/tls_context.h"
 #include "node/admission.h"
@@ -68,6 +69,7 @@ struct connections_options {
     bool has_users;          /* input may then contain passwords, and is wiped */
     const struct commit_watermark *watermark;
     struct watermark_waiter *waiter;
+    struct wait_times *wait_times;
     struct traffic *traffic;
     void (*commit_early)(void *context); /* after a read, at EARLY_COMMIT_BYTES; may release replies */
     connections_peer *peer;

@@ -225,6 +225,7 @@ void connections_add_waiting(struct connection *c)
     struct connections *set = c->set;
     if (c->is_waiting) return;
     c->is_waiting = true;
+    wait_changes_add(&set->options.wait_times->begun, TARGET_COMMIT);
     c->prev_waiting = NULL;
     c->next_waiting = set->waiting;
     if (set->waiting) set->waiting->prev_waiting = c;
@@ -235,6 +236,7 @@ void connections_remove_waiting(struct connection *c)
 {
     if (!c->is_waiting) return;
     c->is_waiting = false;
+    wait_changes_add(&c->set->options.wait_times->ended, TARGET_COMMIT);
     if (c->prev_waiting) c->prev_waiting->next_waiting = c->next_waiting;
     if (c->next_waiting) c->next_waiting->prev_waiting = c->prev_waiting;
     if (c->set->waiting == c) c->set->waiting = c->next_waiting;

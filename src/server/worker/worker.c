@@ -112,6 +112,26 @@ static void quit(struct worker *w)
     scheduler_close(&w->scheduler);
 }
 
+/* Waiting time */
+
+static void stamp_waits(struct worker *w)
+{
+    struct wait_times *times = &w->waits.times;
+    if (times->begun.targets == 0 && times->ended.targets == 0) return;
+    const uint64_t now_us = clock_us();
+    wait_times_stamp_begun(times, now_us);
+    wait_times_stamp_ended(times, now_us);
+}
+
+/* The waits end before their clients' commands run, which may take long. */
+static void resume_waits(struct worker *w)
+{
+    const uint64_t now_us = clock_us();
+    wait_times_stamp_begun(&w->waits.times, now_us);
+    wait_queue_resume(&w->waits);
+    wait_times_stamp_ended(&w->waits.times, now_us);
+}
+
 /* Balancing */
 
 static void count_busy(struct worker *w, uint64_t since_us)
@@ -128,8 +148,10 @@ static void count_busy(struct worker *w, uint64_t since_us)
 static void send_replies(struct worker *w)
 {
     const bool counts = w->connections.waiting && !w->connections.fed; /* otherwise the iteration includes it */
-    const uint64_t began_us = counts ? clock_us() : 0;
+    const uint64_t began_us = w->connections.waiting ? clock_us() : 0;
+    if (began_us > 0) wait_times_stamp_begun(&w->waits.times, began_us);
     connections_release_replies(&w->connections);
+    if (began_us > 0) wait_times_stamp_ended(&w->waits.times, began_us);
     if (counts) count_busy(w, began_us);
 }
 
@@ -212,6 +234,7 @@ static void sync_fed(struct worker *w)
     if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(server->keyspace)) return;
     if (!standby_claim(server->standby)) return;
     count_busy(w, w->connections.fed_at_us);
+    stamp_waits(w);
     (void)watermark_unregister(w->waiter); /* the next thread to run the loop sends replies and registers again */
     w->waits.needs_step = false;           /* the commit is that step */
     standby_leave(server->standby, &w->async, WATERMARK_BLOCK_US);
@@ -240,6 +263,7 @@ static void commit_fed(struct worker *w, bool is_iteration_over)
         node_thread_note_dirty(w->server->node_thread);
         return;
     }
+    stamp_waits(w);
     const uint64_t wanted = watermark_unregister(w->waiter);
     node_thread_commit(w->server->node_thread, FLUSH_WORKER);
     if (may_block && wanted != WATERMARK_NONE)
@@ -286,6 +310,7 @@ static void on_prepare(uv_prepare_t *prepare)
     const struct feed *feed = keyspace_feed(w->server->keyspace);
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
+    stamp_waits(w);
     if (w->waits.needs_step) step_for_waits(w);
     expedite_reads(w);
     arm_dispatchers(w);
@@ -326,7 +351,7 @@ static void on_async(uv_async_t *async)
     take_arrivals(w, arrivals, moved);
     if (asked_to_end_killed) connections_end_killed(&w->connections);
     send_replies(w);
-    wait_queue_resume(&w->waits);
+    resume_waits(w);
     finish_begin(w, finish_deadline_ms);
     if (asked_to_quit) quit(w);
 }
@@ -398,6 +423,7 @@ static enum err connections_open(struct worker *w)
         .tls = server->tls,
         .watermark = &server->watermark,
         .waiter = w->waiter,
+        .wait_times = &w->waits.times,
         .traffic = &server->traffic,
         .commit_early = on_commit_early,
         .peer = node_thread_take_peer,
@@ -525,6 +551,11 @@ void worker_quit(struct worker *w)
 const struct stats *worker_stats(const struct worker *w)
 {
     return &w->stats;
+}
+
+const struct wait_times *worker_wait_times(const struct worker *w)
+{
+    return &w->waits.times;
 }
 
 void worker_merge_metrics(const struct worker *w, struct request_metrics *sum)

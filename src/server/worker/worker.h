@@ -45,6 +45,7 @@ void worker_notify(struct worker *w);
 void worker_quit(struct worker *w);
 
 const struct stats *worker_stats(const struct worker *w);
+const struct wait_times *worker_wait_times(const struct worker *w);
 /* For service_ops; call on the worker's thread. */
 uv_loop_t *worker_loop(struct worker *w);
 struct server *worker_server(struct worker *w);

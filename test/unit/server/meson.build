@@ -8,5 +8,6 @@ unit_tests = {
   'server_outbox': { 'link': server, 'threaded': false },
   'server_threads': { 'link': server, 'threaded': true },
   'big_reader_lock': { 'link': server, 'threaded': true },
+  'wait_ledger': { 'link': server, 'threaded': false },
   'standby': { 'link': server, 'threaded': true },
 }

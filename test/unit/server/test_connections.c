@@ -17,6 +17,7 @@ struct worker_fixture {
     uv_loop_t loop;
     struct commit_watermark watermark;
     struct watermark_waiter waiter;
+    struct wait_times wait_times;
     struct traffic traffic;
     struct connections set;
     struct big_reader_lock *big_reader_lock;
@@ -44,6 +45,7 @@ static struct worker_fixture *worker_fixture_new(void)
                                                  .service = g->f.service,
                                                  .watermark = &g->watermark,
                                                  .waiter = &g->waiter,
+                                                 .wait_times = &g->wait_times,
                                                  .traffic = &g->traffic };
     assert_ok(connections_init(&g->set, &options));
     int ends[2];

@@ -26,6 +26,18 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The node refuses to set TTLs because its clock differs from its peers'. Check NTP.
+      - alert: QuipuClockDrifting
+        expr: quipu_clock_skewed == 1 unless quipu_clock_off == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The node's clock differs from its peers' by 2 s or more, so TTLs end early or late. Check NTP.
+      - alert: QuipuLongWaits
+        expr: avg_over_time(quipu_wait_slow[5m]) > 0.5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Requests wait long for {{ $labels.member }} (cause {{ $labels.cause }}). Run quipu status.
       - alert: QuipuSlowRequests
         expr: histogram_quantile(0.99, rate(quipu_request_duration_seconds_bucket[5m])) > 0.25
         for: 10m
