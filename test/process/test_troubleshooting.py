@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Provokes the symptoms in docs/TROUBLESHOOTING.md, and follows the page. test_waits.py has the slow requests."""
+from datetime import datetime, timedelta, timezone
+
+import pytest
+import redis
+
+from cluster import ROOT, Cluster
+from power import PoweredNode
+from support.cli import output_at, run_at
+from support.levels import EXACT, STRICT, TOLERANT, ask, start, wait_strict
+from waiting import eventually
+
+PAGE = " ".join((ROOT / "docs" / "TROUBLESHOOTING.md").read_text().split())
+
+
+def documented(text):
+    assert text in PAGE
+    return text
+
+
+def wait_reason(node, reason):
+    eventually(lambda: documented(reason) in node.http.get("/readyz").body.decode(), 15, reason)
+
+
+def test_too_many_admitted(cluster):
+    a, b = start(cluster, 2, *EXACT)
+    assert a.redis().incr("limit") == 1
+    b.kill()
+    assert a.redis().incr("limit") == 2
+    assert a.id in output_at(a, "explain", "limit")
+    assert b"exact" in ask(a, documented("QUIPU.CONSISTENCY"))
+    assert a.metric(documented("quipu_lock_fallbacks_total")) > 0
+    eventually(lambda: a.log_lines(f"{documented('exact commands go on without')} {b.id}"))
+    assert ask(a, "LPUSH", "hits", 1).startswith(b"-")
+    assert a.metric(documented("quipu_unsupported_commands_total")) == 1
+    eventually(lambda: a.log_lines("(?i)lpush"))
+
+
+def test_noreplicas(cluster):
+    a, b = wait_strict(cluster.start(2, *STRICT, *TOLERANT, *Cluster.QUICK))
+    b.kill()
+    eventually(lambda: f"NOREPLICAS {documented('no majority')}" in ask(a, "GET", "n").decode())
+    eventually(lambda: documented("down") in output_at(a, "status"))
+    output_at(a, "forget", b.id)
+    wait_strict([a])
+    assert a.redis().incr("n") == 1
+
+
+def test_oom(cluster):
+    client = cluster.new("--max-memory", "1mb", "--data-dir", "none").start().redis()
+    with pytest.raises(redis.ResponseError, match="memory"):
+        for batch in range(200):
+            client.mset({f"key:{batch}:{i}": 1 for i in range(500)})
+    assert client.incr("key:0:0") == 2
+    assert client.info("memory")[documented("maxmemory")] == 1 << 20
+    assert client.info("keyspace")["db0"][documented("expires")] == 0
+    client.execute_command(*documented("CONFIG SET maxmemory 4gb").split())
+    assert client.mset({f"new:{i}": 1 for i in range(500)})
+
+
+def test_incomplete_invoice(cluster):
+    a, b = cluster.start(2, *Cluster.QUICK)
+    day = datetime.now(timezone.utc).replace(day=1) - timedelta(days=1)
+    invoice = ("usage", "usage:*", "--month", f"{day:%Y-%m}", "--complete")
+    output_at(b, "record", "usage:acme", 250, "--at", f"{day:%Y-%m-%d}T12:00:00Z")
+    b.kill()
+    assert b.id in output_at(a, *invoice, "--timeout", "1s", status=1)
+    b.start()
+    assert "250" in output_at(a, *invoice)
+
+
+def test_not_ready_without_a_peer(cluster):
+    peer = cluster.new(*Cluster.QUICK)
+    node = cluster.new(*Cluster.QUICK, peers=[peer]).start()
+    wait_reason(node, "no peer reached yet")
+    eventually(lambda: f"{peer.id} has not been reached: connection refused" in run_at(node, "status").stderr.lower())
+    peer.start()
+    node.wait_ready()
+
+
+def test_not_ready_in_the_wrong_cluster(cluster):
+    peer = cluster.new(*Cluster.QUICK).start()
+    node = cluster.new(*Cluster.QUICK, "--data-dir", "none", peers=[peer]).start("--cluster", "other")
+    wait_reason(node, "its peers refuse this node")
+    assert node.log_lines("refused.*cluster")
+    node.kill()
+    node.start().wait_ready()
+
+
+def test_not_ready_with_a_full_disk(cluster):
+    disk = PoweredNode(cluster)
+    node = disk.node.start()
+    node.wait_ready()
+    disk.fail_nth("ENOSPC+", "write", 1)
+    client = node.connect()
+    client.sendall(b"INCR n\r\n")
+    wait_reason(node, "writes are refused")
+    disk.mend()
+    node.wait_ready()
+    client.close()
