@@ -45,15 +45,31 @@ class Release:
     def helm(self, *words):
         return run("helm", "--namespace", self.namespace, *words)
 
-    def deploy(self, verb, values={}, *flags):
-        values = self.values | values
-        self.helm(verb, "quipu", CHART, *flags, *(f"--set={name}={value}" for name, value in values.items()))
-        self.values = values
+    def run_chart(self, verb, values, *flags, chart=CHART):
+        settings = (f"--set={name}={value}" for name, value in (self.values | values).items())
+        return self.helm(verb, "quipu", chart, *flags, *settings)
+
+    def deploy(self, verb, values={}, *flags, chart=CHART):
+        self.run_chart(verb, values, *flags, chart=chart)
+        self.values |= values
         self.password = self.password or self.secret("password")
         self.wait_for_pods()
 
+    def apply(self, values):
+        """Deploys rendered manifests, like Argo CD."""
+        self.kubectl("apply", "-f", "-", stdin=self.run_chart("template", values, "--skip-tests"))
+
+    def read(self, *words):
+        return json.loads(self.kubectl("get", *words, "-o", "json"))
+
     def secret(self, key):
-        return base64.b64decode(json.loads(self.kubectl("get", "secret/quipu", "-o", "json"))["data"][key]).decode()
+        return base64.b64decode(self.read("secret/quipu")["data"][key]).decode()
+
+    def change_secret(self, values):
+        self.kubectl("patch", "secret/quipu", "--patch", json.dumps({"stringData": values}))
+        self.password = self.secret("password")
+        self.kubectl("rollout", "restart", "statefulset", "-l", "app=quipu")
+        self.wait_for_pods()
 
     def stateful_sets(self):
         shards = self.values.get("shards", 1)
@@ -64,6 +80,9 @@ class Release:
         return [f"{stateful_set}-{ordinal}.quipu-peers.{self.namespace}.svc" for ordinal in ordinals]
 
     def wait_for_pods(self):
+        if self.values.get("replicas") == 0:
+            self.kubectl("wait", "--for=delete", "pods", "--selector=app=quipu", f"--timeout={TIMEOUT_S}s")
+            return
         for name in self.stateful_sets():
             self.kubectl("rollout", "status", f"statefulset/{name}", f"--timeout={TIMEOUT_S}s")
             self.kubectl("wait", f"statefulset/{name}", f"--timeout={TIMEOUT_S}s",

@@ -1,22 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Helm chart on a real Kubernetes, under load. Run it with `./dev test kubernetes`."""
 import contextlib
+import json
+import os
 import re
 import ssl
 
 import pytest
 
 from certificates import Authority
-from release import CHART, Load, Release, run, wait
+from cluster import ROOT
+from release import CHART, KEYS, TIMEOUT_S, Load, Release, run, wait
+from test_versions import listed_versions
 
 
 @pytest.fixture
 def release(request):
-    made = Release(request.node.name.removeprefix("test_").replace("_", "-"))
+    made = Release("-".join(re.findall("[a-z]+", request.node.name)[1:]))
     yield made
     print(made.kubectl("get", "pods"))  # shown after a failure
     print(made.kubectl("logs", "--selector=app=quipu", "--prefix", "--tail=40", "--ignore-errors"))
-    made.kubectl("delete", "statefulsets,pods", "--all", "--force", "--grace-period=0")
+    made.kubectl("delete", "cronjobs,jobs,statefulsets,pods", "--all", "--force", "--grace-period=0")
 
 
 @contextlib.contextmanager
@@ -99,15 +103,74 @@ def test_scaling_under_strict(release):
         with step(load):
             release.deploy("upgrade", {"replicas": replicas})
 
+    def is_ready():
+        return release.read("pod/quipu-0")["status"]["containerStatuses"][0]["ready"]
 
-def test_upgrade_from_the_previous_release(release):
-    release.deploy("install", {"image.tag": "old"})
-    release.wait_until_synced()
+    run("kubectl", "cordon", "node")
+    try:  # a pod without a majority leaves the Service
+        release.kubectl("delete", "pod/quipu-1")
+        wait(lambda: not is_ready(), "the remaining pod is not ready")
+    finally:
+        run("kubectl", "uncordon", "node")
+    wait(is_ready, "the pod is ready again")
+    load.check()
+
+
+def test_helm_after_kubectl_scale(release):
+    release.deploy("install", {"replicas": 1})
+    release.kubectl("scale", "statefulset/quipu", "--replicas=2")
+    with pytest.raises(AssertionError, match="conflict.*replicas"):
+        release.deploy("upgrade")
+    release.deploy("upgrade", {}, "--force-conflicts")
+    release.deploy("upgrade", {"replicas": 0})
+
+
+def test_ip_versions(release):
+    release.deploy("install", {"service.ipFamilyPolicy": "PreferDualStack"})
     with step(Load(release)):
-        release.deploy("upgrade", {"image.tag": "new"})
+        release.kubectl("delete", "pod/quipu-1")
+    addresses = release.read("service/quipu")["spec"]["clusterIPs"]
+    assert ["6" if ":" in address else "4" for address in addresses] == os.environ["QUIPU_TEST_IP"].split()
+    for address in addresses:
+        assert release.ask(address, "PING") == b"+PONG\r\n"
+    assert "replicas_unknown" not in release.events("quipu-1")
+    release.helm("test", "quipu")
+
+
+def test_upgrade_from_the_previous_release(release, tmp_path):
+    _, commit = listed_versions()[-1]
+    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tgz", f"{commit}:packaging/helm", "quipu")
+    release.deploy("install", {"image.tag": "old"}, chart=tmp_path / "chart.tgz")
+    release.wait_until_synced()
+    load, secrets = Load(release), release.read("secret/quipu")["data"]
+    with step(load):
+        release.deploy("upgrade", {"image.tag": "new"}, "--reuse-values")
+    assert release.read("secret/quipu")["data"] == secrets
     members = release.get(release.service, "/v1/cluster").json["members"]
     assert len(members) == 3 and f"appVersion: {members[0]['version']}\n" in (CHART / "Chart.yaml").read_text()
     release.helm("test", "quipu")
+    with step(load):
+        release.helm("rollback", "quipu", "1")
+        release.wait_for_pods()
+    assert release.read("secret/quipu")["data"] == secrets
+
+
+def test_changed_secrets(release):
+    release.deploy("install", {"replicas": 2})
+    old, new = release.secret("peers.secret"), "n" * 64
+    with step(Load(release)):
+        release.change_secret({"peers.secret": f"{old}\n{new}", "password": "changed"})
+        release.change_secret({"peers.secret": f"{new}\n{old}"})
+        release.change_secret({"peers.secret": new})
+    secrets = release.read("secret/quipu")["data"]
+    release.deploy("upgrade")
+    release.helm("rollback", "quipu", "1")
+    assert release.read("secret/quipu")["data"] == secrets
+
+    release.kubectl("patch", "secret/quipu", "--patch", json.dumps({"data": {"metrics-token": None}}))
+    release.deploy("upgrade")
+    assert release.secret("metrics-token").startswith("quipu-metrics.")
+    assert release.read("secret/quipu")["data"] | {"metrics-token": secrets["metrics-token"]} == secrets
 
 
 def test_tls_and_own_secret(release, tmp_path):
@@ -126,6 +189,20 @@ def test_tls_and_own_secret(release, tmp_path):
         release.deploy("upgrade", {"tls.required": "true"})
     release.helm("test", "quipu")
     release.kubectl("exec", "quipu-0", "--", "quipu", "verify")
+
+    def serial(host):
+        raw = release.connect(host)
+        try:
+            return raw.socket.getpeercert()["serialNumber"]
+        finally:
+            raw.close()
+
+    first = serial(release.service)
+    cert, key = authority.vouch("node", "serverAuth", names)
+    renewed = {"stringData": {"tls.crt": cert.read_text(), "tls.key": key.read_text()}}
+    release.kubectl("patch", "secret/certificate", "--patch", json.dumps(renewed))
+    release.kubectl("annotate", "pods", "--selector=app=quipu", "refresh=now")  # or the kubelet waits up to a minute
+    wait(lambda: first not in map(serial, release.hosts("quipu")), "all pods serve the renewed certificate")
     release.tls = None
     assert release.get(release.service, "/v1/cluster").status == 400
 
@@ -145,3 +222,56 @@ def test_two_shards(release):
     for shards in (1, 3):
         with pytest.raises(AssertionError, match=f"shards cannot change from 2 to {shards}.*quipu import"):
             release.deploy("upgrade", {"shards": shards})
+
+
+def test_rendered_manifests_cannot_change_shards(release):
+    release.password = "sesame"
+    release.kubectl("create", "secret", "generic", "own", "--from-literal=password=sesame",
+                    f"--from-literal=peers.secret={'s' * 64}")
+    release.values |= {"existingSecret": "own", "replicas": 1}
+    release.apply({})
+    release.wait_for_pods()
+    assert wait(lambda: release.ask(release.service, "INCRBY", "a", 100), "the Service answers") == b":100\r\n"
+    with pytest.raises(AssertionError, match="quipu-shard-count.*immutable"):
+        release.apply({"shards": 2})
+    release.kubectl("delete", "statefulset/quipu")  # Argo CD may prune it
+
+    def refusals():
+        pods = release.read("pods", "--selector=shard")["items"]
+        return [json.dumps(pod["status"]).count("shards cannot change from 1 to 2") > 0 for pod in pods]
+
+    wait(lambda: refusals() == [True, True], "the new pods say why they do not start")
+    release.kubectl("wait", "--for=delete", "pod/quipu-0", f"--timeout={TIMEOUT_S}s")
+    with pytest.raises(OSError):
+        release.ask(release.service, "INCR", "a")
+    release.apply({})
+    release.wait_for_pods()
+    assert wait(lambda: release.ask(release.service, "INCR", "a"), "the Service answers") == b":101\r\n"
+
+
+@pytest.mark.parametrize("values", [{"replicas": 3, "settings.consistency": "strict"}, {"replicas": 2, "shards": 2}],
+                         ids=["strict", "shards"])
+def test_backup_and_restore(release, values):
+    """Follows docs/RECOVERY.md."""
+    release.kubectl("create", "-f", "-", stdin=json.dumps({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}))
+    release.deploy("install", values | {"backup.existingClaim": "backups", "backup.schedule": "@yearly"})
+    load = Load(release)
+    with load:
+        load.wait_for_writes()
+    release.kubectl("create", "job", "backup", "--from=cronjob/quipu-backup")
+    release.kubectl("wait", "job/backup", "--for=condition=Complete", f"--timeout={TIMEOUT_S}s")
+    file = re.search(r"quipu-\w+\.tar", release.kubectl("logs", "job/backup"))[0]
+    for key in KEYS:
+        assert release.ask(release.service, "DEL", f"{{{key}}}:id") == b":1\r\n"
+        assert release.ask(release.service, "INCRBY", f"{{{key}}}:plain", 1000).startswith(b":")
+
+    release.deploy("upgrade", {"replicas": 0})
+    with pytest.raises(AssertionError, match="would bring back newer data"):
+        release.deploy("upgrade", {"replicas": 1, "backup.restore": file})
+    release.kubectl("delete", "pvc", "--selector=app=quipu")
+    release.deploy("upgrade", {"replicas": 1, "backup.restore": file}, "--wait")
+    load.check()
+    with step(load):
+        release.deploy("upgrade", {"replicas": values["replicas"], "backup.restore": ""})

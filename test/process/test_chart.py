@@ -3,6 +3,7 @@
 import base64
 import os
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -31,6 +32,13 @@ def pod_of(objects, name="quipu"):
     return objects["StatefulSet", name]["spec"]["template"]["spec"]
 
 
+def run_script(pod, name, arguments, **variables):
+    """Runs a container's command, with other values for some of its arguments."""
+    command, = (item["command"] for item in pod.get("initContainers", []) + pod["containers"] if item["name"] == name)
+    return subprocess.run([arguments.get(word, word) for word in command], capture_output=True, text=True, timeout=60,
+                          env={"PATH": f"{QUIPU.parent}:{os.environ['PATH']}", **variables}, check=False)
+
+
 def test_chart_passes_lint_and_has_the_version_of_the_program():
     is_valid, text = helm("lint", "--strict", values="")
     assert is_valid, text
@@ -39,11 +47,13 @@ def test_chart_passes_lint_and_has_the_version_of_the_program():
 
 
 @pytest.mark.parametrize("values, message", [
-    ("image.repository=", "set image.repository"), ("replicas=0", "replicas"), ("shards=two", "shards"),
+    ("image.repository=", "set image.repository"), ("replicas=-1", "replicas"), ("shards=two", "shards"),
     ("replica=5", "replica"), ("resources.limits.memory=100Mi", "at least 256Mi"),
     ("resources.limits.memory=2GB", "like 512Mi"), ("settings.peers=a", "set by the chart"),
     ("settings.tls-client-auth=required", "probes"), ("settings.max-memroy=1gb", "max-memroy is not a setting"),
     ("settings.consistency=exakt", "allowed: local, fresh, exact, strict"), ("settings.slot-map=2", "is invalid"),
+    ("backup.schedule=@daily", "need backup.existingClaim"),
+    ("backup.existingClaim=b,backup.restore=a.tar", "needs replicas: 1"),
     ("shards=2,settings.sentinel=m", "needs shards: 1"),
     ("settings.cluster-mode=true,settings.sentinel=m", "conflicts with settings.cluster-mode")])
 def test_bad_values_are_refused(values, message):
@@ -81,8 +91,8 @@ def test_a_node_accepts_the_flags_and_the_secret(cluster, tmp_path):
         (tmp_path / key).write_bytes(base64.b64decode(value))
     subprocess.run([QUIPU, "create-token", tmp_path / "users", "app", "writer"], check=True)
     pod = pod_of(objects)
-    subprocess.run([*pod["initContainers"][0]["command"][:-2], tmp_path, tmp_path / "hashed"], check=True,
-                   env={"PATH": f"{QUIPU.parent}:{os.environ['PATH']}"})
+    assert run_script(pod, "users", {"/run/quipu/secret": tmp_path,
+                                     "/run/quipu/users/users": tmp_path / "hashed"}).returncode == 0
     roles = [line.split()[1] for line in (tmp_path / "hashed").read_text().splitlines() if line]
     assert roles == ["writer", "writer", "admin", "reader"]
     node = cluster.new(*pod["containers"][0]["args"][1:], "--users-file", tmp_path / "hashed",
@@ -109,6 +119,81 @@ def test_shards_cover_the_slots_and_scaling_restarts_no_pod():
     assert small["ConfigMap", "quipu-shards"]["data"]["shards"].splitlines() == [
         f"{slots} quipu-shard{shard}-0.quipu-peers.default.svc:8000"
         for shard, slots in enumerate(["0-5460", "5461-10921", "10922-16383"])]
+
+
+@pytest.mark.parametrize("installed, wanted", [(1, 1), (2, 2), (1, 2), (2, 1), (3, 2)])
+def test_a_pod_starts_only_with_the_installed_number_of_shards(tmp_path, installed, wanted):
+    record, objects = render(f"shards={installed}")["ConfigMap", "quipu-shard-count"], render(f"shards={wanted}")
+    assert record["immutable"]
+    if wanted > 1:
+        (tmp_path / "shards").write_text(objects["ConfigMap", "quipu-shards"]["data"]["shards"])
+    done = run_script(pod_of(objects, "quipu" if wanted == 1 else "quipu-shard1"), "check-shards",
+                      {"$(INSTALLED)": record["data"]["shards"], "/run/quipu/shards/shards": tmp_path / "shards"})
+    assert (done.returncode == 0) == (installed == wanted)
+    assert (f"shards cannot change from {installed} to {wanted}" in done.stderr) == (installed != wanted)
+
+
+def test_generated_secrets_are_not_in_the_manifest_of_a_revision():
+    is_valid, text = helm("template", "quipu", "--no-hooks", values="")
+    assert is_valid and "kind: Secret" not in text
+
+
+@pytest.mark.parametrize("level, path", [("exact", "/readyz"), ("strict", "/readyz/synced"),
+                                         ("Strict", "/readyz/synced")])
+def test_the_readiness_probe_suits_the_consistency_level(level, path):
+    container, = pod_of(render(f"settings.consistency={level}"))["containers"]
+    assert container["readinessProbe"]["httpGet"]["path"] == path
+
+
+def test_a_parent_chart_can_switch_it_on_and_off(tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts" / "quipu")
+    (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0, "
+                                         "dependencies: [{name: quipu, version: '*', condition: quipu.enabled}]}")
+    for is_enabled in (True, False):
+        text = subprocess.check_output([needs_helm(), "template", "shop", tmp_path, "--set",
+                                        f"quipu.enabled={is_enabled},quipu.image.repository=quipu"], text=True)
+        assert ("kind: StatefulSet" in text) == is_enabled
+
+
+@pytest.mark.parametrize("values, warns", [
+    ("service.type=LoadBalancer,shards=2", True), ("service.type=NodePort,settings.sentinel=m", True),
+    ("service.type=LoadBalancer", False), ("shards=2", False)])
+def test_the_notes_warn_of_addresses_that_outside_clients_cannot_reach(values, warns):
+    is_valid, text = helm("install", "quipu", "--dry-run=client", values=values)
+    assert is_valid and ("a client outside Kubernetes" in text) == warns
+
+
+def test_backups_are_pruned_only_after_a_success_and_restored_only_once(cluster, tmp_path):
+    objects = render("replicas=1,backup.existingClaim=b,backup.schedule=@daily,backup.keep=2,backup.restore=chosen")
+    cron_job = objects["CronJob", "quipu-backup"]["spec"]
+    job = cron_job["jobTemplate"]["spec"]["template"]
+    assert cron_job["suspend"] and "app" not in job["metadata"]["labels"]
+    backups, node = tmp_path / "backups", cluster.new().start()
+    backups.mkdir()
+    earlier = ["quipu-20010101T000000Z.tar", "quipu-20020101T000000Z.tar", "quipu-other-20000101T000000Z.tar"]
+    for name in earlier:
+        (backups / name).touch()
+
+    def back_up():
+        return run_script(job["spec"], "backup", {"/backups": backups}, QUIPU_NODE=f"localhost:{node.port}").returncode
+
+    node.increment(5)
+    assert back_up() == 0
+    kept, newest, foreign = files = sorted(backups.iterdir())
+    assert [kept.name, foreign.name] == earlier[1:]
+    node.stop()
+    assert back_up() != 0 and sorted(backups.iterdir()) == files
+
+    def restore(file):
+        return run_script(pod_of(objects), "restore", {"/backups/chosen": file, "/var/lib/quipu": node.data})
+
+    assert "not empty" in restore(newest).stderr
+    shutil.rmtree(node.data)
+    assert restore(newest).returncode == 0
+    node.start().increment(1)
+    node.stop()
+    assert restore(newest).returncode == 0 and restore(kept).returncode != 0
+    assert node.start().count() == 6
 
 
 def test_monitoring_has_the_packaged_rules_and_selects_one_service():

@@ -18,6 +18,11 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The range of slots for a list of a shard's index and the number of shards. */}}
+{{- define "quipu.slots" -}}
+{{ div (mul (first .) 16384) (last .) }}-{{ sub (div (mul (add1 (first .)) 16384) (last .)) 1 }}
+{{- end -}}
+
 {{- define "quipu.secret" -}}
 {{ .Values.existingSecret | default (include "quipu.name" .) }}
 {{- end -}}
@@ -37,6 +42,19 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end -}}
 
+{{/* A command that runs a script, for a list of the chart's files, the script's name and its arguments. */}}
+{{- define "quipu.script" -}}
+command:
+  - sh
+  - -c
+  - |
+    {{- (first .).Get (printf "files/%s.sh" (index . 1)) | trim | nindent 4 }}
+  {{- range rest . }}
+  - {{ quote . }}
+  {{- end }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end -}}
+
 {{/* The fields that all pods share. */}}
 {{- define "quipu.pod" -}}
 enableServiceLinks: false
@@ -49,6 +67,17 @@ imagePullSecrets:
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
+{{- end -}}
+
+{{/* The volume with a client's credential and the CA, for a list of the root context and a key of the Secret. */}}
+{{- define "quipu.clientVolume" -}}
+- name: client
+  projected:
+    sources:
+      - secret: {name: {{ include "quipu.secret" (first .) | quote }}, items: [{key: {{ last . }}, path: {{ last . }}}]}
+      {{- with (first .).Values.tls.existingSecret }}
+      - secret: {name: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}
+      {{- end }}
 {{- end -}}
 
 {{/* A value as text. Helm would print a large number with an exponent. */}}

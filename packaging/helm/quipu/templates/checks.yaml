@@ -30,12 +30,25 @@
 {{- fail "settings.sentinel conflicts with settings.cluster-mode; set only one of the two" -}}
 {{- end -}}
 
+{{- $backup := .Values.backup | default dict -}}
+{{- if and (or $backup.schedule $backup.restore) (not $backup.existingClaim) -}}
+{{- fail "backup.schedule and backup.restore need backup.existingClaim, the claim that holds the backups" -}}
+{{- else if and $backup.restore (gt (int .Values.replicas) 1) -}}
+{{- fail "backup.restore needs replicas: 1; once that pod is ready, set backup.restore to \"\" and add the others" -}}
+{{- end -}}
+
 {{- /* Claims outlive `helm uninstall`, and have the labels of their StatefulSet's selector. */ -}}
 {{- $existing := dict -}}
 {{- range concat ((lookup "apps/v1" "StatefulSet" .Release.Namespace "").items | default list)
     ((lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items | default list) -}}
-{{- if eq (dig "metadata" "labels" "app" "" .) $name -}}
+{{- $object := .metadata.name -}}
+{{- if and (eq (dig "metadata" "labels" "app" "" .) $name)
+    (regexMatch (printf "^(data-)?%s(-shard[0-9]+)?(-[0-9]+)?$" $name) $object) -}}
 {{- $_ := set $existing (dig "metadata" "labels" "shard" "" .) true -}}
+{{- if and $backup.restore (regexMatch "^data-.*-[1-9][0-9]*$" $object) -}}
+{{- fail (printf "backup.restore: the claim %s would bring back newer data. %s" $object
+    (printf "Set replicas to 0, then run `kubectl delete pvc -l app=%s`." $name)) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- if and $existing (ne (len $existing) (int .Values.shards)) -}}

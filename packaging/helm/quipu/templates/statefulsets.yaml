@@ -4,6 +4,8 @@
 {{- $isSharded := gt (int .Values.shards) 1 }}
 {{- $tls := .Values.tls }}
 {{- $scheme := and $tls.existingSecret $tls.required | empty | ternary "HTTP" "HTTPS" }}
+{{- $isStrict := eq (get (.Values.settings | default dict) "consistency" | include "quipu.choice") "strict" }}
+{{- $backup := .Values.backup | default dict }}
 {{- range $shard, $set := include "quipu.statefulSets" . | splitList " " }}
 {{- with $ }}
 {{- $selector := dict "app" $name }}
@@ -49,17 +51,33 @@ spec:
           labelSelector: {matchLabels: {{ toJson $selector }}}
         {{- end }}
       initContainers:
+        - name: check-shards
+          {{- include "quipu.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
+          {{- include "quipu.script" (list .Files "check-shards" "$(INSTALLED)" "/run/quipu/shards/shards")
+              | nindent 10 }}
+          env: [{name: INSTALLED, valueFrom: {configMapKeyRef: {name: {{ $name }}-shard-count, key: shards}}}]
+          {{- if $isSharded }}
+          volumeMounts: [{name: shards, mountPath: /run/quipu/shards, readOnly: true}]
+          {{- end }}
+        {{- with $backup.restore }}
+        {{- $arguments := list (print "/backups/" .) "/var/lib/quipu" }}
+        {{- if $isSharded }}
+        {{- $arguments = append $arguments (include "quipu.slots" (list $shard $.Values.shards)) }}
+        {{- end }}
+        - name: restore
+          {{- include "quipu.container" $ | nindent 10 }}
+          resources: {{ toJson $.Values.resources }}
+          {{- include "quipu.script" (concat (list $.Files "restore") $arguments) | nindent 10 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quipu}
+            - {name: backups, mountPath: /backups, readOnly: true}
+        {{- end }}
         - name: users
           {{- include "quipu.container" . | nindent 10 }}
           resources: {{ toJson .Values.resources }}
-          command:
-            - sh
-            - -c
-            - |
-              {{- .Files.Get "files/write-users.sh" | trim | nindent 14 }}
-            - write-users
-            - /run/quipu/secret
-            - /run/quipu/users/users
+          {{- include "quipu.script" (list .Files "write-users" "/run/quipu/secret" "/run/quipu/users/users")
+              | nindent 10 }}
           volumeMounts:
             - {name: secret, mountPath: /run/quipu/secret, readOnly: true}
             - {name: users, mountPath: /run/quipu/users}
@@ -95,7 +113,7 @@ spec:
           ports: [{name: quipu, containerPort: 8000}]
           livenessProbe: {httpGet: {path: /livez, port: quipu, scheme: {{ $scheme }}}, timeoutSeconds: 5}
           readinessProbe:
-            httpGet: {path: /readyz, port: quipu, scheme: {{ $scheme }}}
+            httpGet: {path: /readyz{{ if $isStrict }}/synced{{ end }}, port: quipu, scheme: {{ $scheme }}}
             periodSeconds: 2
           lifecycle:
             preStop: {exec: {command: [sleep, "5"]}}  # until the Service stops sending new connections
@@ -117,6 +135,9 @@ spec:
         {{- end }}
         {{- if $tls.existingSecret }}
         - {name: tls, secret: {secretName: {{ quote $tls.existingSecret }}, defaultMode: 0440}}
+        {{- end }}
+        {{- if $backup.restore }}
+        - {name: backups, persistentVolumeClaim: {claimName: {{ quote $backup.existingClaim }}}}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}

@@ -33,10 +33,4 @@ spec:
         {{- end }}
       volumeMounts: [{name: client, mountPath: /run/quipu, readOnly: true}]
   volumes:
-    - name: client
-      projected:
-        sources:
-          - secret: {name: {{ include "quipu.secret" . | quote }}, items: [{key: password, path: password}]}
-          {{- with .Values.tls.existingSecret }}
-          - secret: {name: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}
-          {{- end }}
+    {{- include "quipu.clientVolume" (list . "password") | nindent 4 }}
