@@ -111,13 +111,16 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "src/node/replication/send_scheduler.c", "            unsynced_announce(n, l, s->replica, s->from);\n", ""),
 )) + tuple(Mutant(*fields, scenario="SIM-41o") for fields in (
     ("journal_pauses_unasked", "the journal pauses only when the node allows it", LOCK,
-     "    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&k->pause.stage, PAUSE_NONE);\n", ""),
+     "    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&n->journal_pause.stage, PAUSE_NONE);\n", ""),
     ("pause_holds_locked_writes", "a pause begins after the writes under the lock are in the journal", LOCK,
      "(k->yields_to_pause && !has_locked_writes)", "k->yields_to_pause"),
     ("pauses_starve_clients", "clients get a turn between two pauses", LOCK,
      "(k->owes_turn || has_begun);", "k->owes_turn;"),
     ("grant_waits_for_pause", "a grant does not wait for `local` writes during a pause", BARRIER,
      "if (has_locked_writes || n->commits.published <", "if (has_locked_writes || n->commits.published <="),
+)) + tuple(Mutant(*fields, scenario="SIM-41p") for fields in (
+    ("paused_links_await_sync", "a node that has paused its links writes their blocks without waiting for a sync",
+     EARLY, "node_intake(n) == INTAKE_ONE_READ;", "node_intake(n) == INTAKE_NONE;"),
 )) + tuple(Mutant(*fields, often=("POWER", "SYNC_STALLS")) for fields in (
     ("published_counts_as_durable", "a commit that is published early is not reported as durable", COMMIT,
      "        commit_offer(n, c);\n",

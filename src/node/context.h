@@ -13,6 +13,7 @@
 #include "cluster/frame.h"
 #include "cluster/membership.h"
 #include "crdt/replicas.h"
+#include "node/journal_pause.h"
 #include "node/node.h"
 #include "node/peers/peer_link.h"
 
@@ -111,6 +112,9 @@ struct node {
     /* Written by commit.c, merge_queue.c. */
     struct commit_progress commits;
     bool journal_full;
+
+    /* Written by lock.c, and by the flusher's threads. */
+    struct journal_pause journal_pause;
 
     /* Written by divergence.c. */
     bool reassignments_due, fenced; /* a reassignment is pending; client writes are refused for it */

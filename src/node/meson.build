@@ -7,6 +7,7 @@ node_sources = files(
   'commit.c',
   'flush.c',
   'identity.c',
+  'journal_pause.c',
   'node.c',
   'records.c',
   'rotation.c',

@@ -28,7 +28,6 @@ struct lock {
     bool is_bypassed;      /* rule (8): clients run without it */
     uint64_t withdrawn_ms; /* since when clients have waited under rule (8); 0: they have not */
     struct disk_wait write, sync;
-    struct journal_pause pause;
     enum pause_stage pause_seen; /* by the latest step */
     uint64_t paused_ms;          /* when the pause began */
     bool yields_to_pause;
@@ -49,11 +48,6 @@ struct lock_state {
 struct admission node_admission(struct node *n)
 {
     return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared };
-}
-
-struct journal_pause *node_journal_pause(struct node *n)
-{
-    return &n->lock->pause;
 }
 
 static uint32_t lease_ms(const struct node *n)
@@ -83,9 +77,9 @@ static void observe_pause(struct node *n)
             if (m->coordination.awaited_ms > 0) m->coordination.awaited_ms += n->now_ms - k->step_ms;
         }
     }
-    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&k->pause.stage, PAUSE_NONE);
+    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&n->journal_pause.stage, PAUSE_NONE);
     const bool had_begun = k->pause_seen == PAUSE_BEGUN;
-    k->pause_seen = atomic_load(&k->pause.stage);
+    k->pause_seen = atomic_load(&n->journal_pause.stage);
     if (!had_begun) k->paused_ms = n->now_ms;
     if (had_begun || k->pause_seen == PAUSE_BEGUN) k->write.since_ms = k->sync.since_ms = 0;
 }
@@ -377,7 +371,7 @@ static void step_pause(struct node *n, const struct lock_state *s)
     const bool has_locked_writes = k->locked_append > n->commits.written;
     enum pause_stage wanted = PAUSE_WANTED;
     if (k->pause_seen == PAUSE_WANTED && ((k->yields_to_pause && !has_locked_writes) || k->is_bypassed) &&
-        atomic_compare_exchange_strong(&k->pause.stage, &wanted, PAUSE_BEGUN))
+        atomic_compare_exchange_strong(&n->journal_pause.stage, &wanted, PAUSE_BEGUN))
         k->pause_seen = PAUSE_BEGUN;
     k->is_timed |= k->pause_seen != PAUSE_NONE;
     if (k->pause_seen != PAUSE_BEGUN || s->is_disk_stuck) return;
@@ -434,11 +428,6 @@ bool lock_has_holders(const struct node *n)
 bool lock_is_bypassed(const struct node *n)
 {
     return n->lock->is_bypassed;
-}
-
-bool node_journal_is_paused(const struct node *n)
-{
-    return atomic_load(&n->lock->pause.stage) == PAUSE_BEGUN;
 }
 
 bool lock_is_timed(const struct node *n)
