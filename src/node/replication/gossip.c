@@ -119,10 +119,12 @@ static void accept_block(struct node *n, struct peer_link *l, uint32_t replica, 
     if (item.replica == link_replica(n, l)) l->entries_ms = n->now_ms;
 }
 
+/* A transfer that the owner has taken over is cancelled at its first block. If its blocks were held, each could be
+ * overtaken by the owner's, and the peer would send all of them. */
 static void reassemble(struct node *n, struct peer_link *l, const struct received_block *block)
 {
     struct buffer ready;
-    if (!reassembly_take(n, l, block, &ready)) {
+    if (must_come_from_owner(n, l, block->replica) || !reassembly_take(n, l, block, &ready)) {
         accept_block(n, l, block->replica, block->bytes);
         return;
     }
