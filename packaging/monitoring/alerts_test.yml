@@ -99,7 +99,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: warning, certificate: ca }
             exp_annotations:
-              summary: The ca certificate expires within 21 days. Replace it and send SIGHUP.
+              summary: The ca certificate expires within 21 days. Replace its file.
   - interval: 1m
     input_series:
       - { series: 'quipu_certificate_expiry_timestamp_seconds{instance="bad",certificate="node"}', values: '60x60' }
@@ -110,7 +110,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: critical, certificate: node }
             exp_annotations:
-              summary: The node certificate has under 3 days left. Replace it and send SIGHUP.
+              summary: The node certificate has under 3 days left. Replace its file.
   - interval: 1m
     input_series:
       - { series: 'quipu_peer_up{instance="bad",peer="c"}', values: '0x60' }

@@ -48,12 +48,12 @@ groups:
         expr: quipu_certificate_expiry_timestamp_seconds - time() < 21 * 86400 >= 3 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The {{ $labels.certificate }} certificate expires within 21 days. Replace it and send SIGHUP.
+          summary: The {{ $labels.certificate }} certificate expires within 21 days. Replace its file.
       - alert: QuipuCertificateExpiring
         expr: quipu_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         labels: { severity: critical }
         annotations:
-          summary: The {{ $labels.certificate }} certificate has under 3 days left. Replace it and send SIGHUP.
+          summary: The {{ $labels.certificate }} certificate has under 3 days left. Replace its file.
   - name: quipu-replication
     rules:
       - alert: QuipuPeerDown
