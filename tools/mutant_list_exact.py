@@ -111,7 +111,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "src/node/replication/send_scheduler.c", "            unsynced_announce(n, l, s->replica, s->from);\n", ""),
 )) + tuple(Mutant(*fields, scenario="SIM-41o") for fields in (
     ("journal_pauses_unasked", "the journal pauses only when the node allows it", LOCK,
-     "    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&n->journal_pause.stage, PAUSE_NONE);\n", ""),
+     "    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&node_journal_pause(n)->stage, PAUSE_NONE);\n", ""),
     ("pause_holds_locked_writes", "a pause begins after the writes under the lock are in the journal", LOCK,
      "(k->yields_to_pause && !has_locked_writes)", "k->yields_to_pause"),
     ("pauses_starve_clients", "clients get a turn between two pauses", LOCK,

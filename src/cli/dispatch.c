@@ -137,8 +137,8 @@ static const struct subcommand subcommands[] = {
       "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n" },
     { "status", "", subcommand_status, 0, 0, ON_NODE | TAKES_CHECK,
       "show the members of the cluster as the node sees them",
-      "It warns of wrong clocks and long waits on any member. KEYS is the number of keys. Piped output has COUNTERS "
-      "instead: the number of stored values, in which each field, set member and meter bucket counts.",
+      "It warns of wrong clocks and long waits on any member. KEYS is the number of keys. Piped output has no "
+      "headings, and shows the number of stored values instead: each field, set member and meter bucket counts.",
       "  quipu status --node 10.0.0.1,10.0.0.2 --token-file root.token\n"
       "  quipu status --config /etc/quipu/quipu.conf --check\n" },
     { "verify", "", subcommand_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",

@@ -13,7 +13,6 @@
 #include "cluster/frame.h"
 #include "cluster/membership.h"
 #include "crdt/replicas.h"
-#include "node/journal_pause.h"
 #include "node/node.h"
 #include "node/peers/peer_link.h"
 
@@ -30,7 +29,7 @@
     X(skew) X(drift) /* the clock */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
-    X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */ \
+    X(acks) X(barrier) X(catch_up) X(lock) X(pauses) X(sharing) /* waiting clients */ \
     X(electorate) X(acceptor) X(voter) X(proposer) X(turns) /* the level strict */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
@@ -112,9 +111,6 @@ struct node {
     /* Written by commit.c, merge_queue.c. */
     struct commit_progress commits;
     bool journal_full;
-
-    /* Written by lock.c, and by the flusher's threads. */
-    struct journal_pause journal_pause;
 
     /* Written by divergence.c. */
     bool reassignments_due, fenced; /* a reassignment is pending; client writes are refused for it */

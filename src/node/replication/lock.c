@@ -77,9 +77,9 @@ static void observe_pause(struct node *n)
             if (m->coordination.awaited_ms > 0) m->coordination.awaited_ms += n->now_ms - k->step_ms;
         }
     }
-    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&n->journal_pause.stage, PAUSE_NONE);
+    if (k->pause_seen == PAUSE_UNGUARDED) atomic_store(&node_journal_pause(n)->stage, PAUSE_NONE);
     const bool had_begun = k->pause_seen == PAUSE_BEGUN;
-    k->pause_seen = atomic_load(&n->journal_pause.stage);
+    k->pause_seen = atomic_load(&node_journal_pause(n)->stage);
     if (!had_begun) k->paused_ms = n->now_ms;
     if (had_begun || k->pause_seen == PAUSE_BEGUN) k->write.since_ms = k->sync.since_ms = 0;
 }
@@ -371,7 +371,7 @@ static void step_pause(struct node *n, const struct lock_state *s)
     const bool has_locked_writes = k->locked_append > n->commits.written;
     enum pause_stage wanted = PAUSE_WANTED;
     if (k->pause_seen == PAUSE_WANTED && ((k->yields_to_pause && !has_locked_writes) || k->is_bypassed) &&
-        atomic_compare_exchange_strong(&n->journal_pause.stage, &wanted, PAUSE_BEGUN))
+        atomic_compare_exchange_strong(&node_journal_pause(n)->stage, &wanted, PAUSE_BEGUN))
         k->pause_seen = PAUSE_BEGUN;
     k->is_timed |= k->pause_seen != PAUSE_NONE;
     if (k->pause_seen != PAUSE_BEGUN || s->is_disk_stuck) return;
