@@ -390,6 +390,13 @@ GC_MUTANTS = (
         "p->state = PROGRESS_AWAITED;",
         scenario="SIM-51b"),
     Mutant(
+        "writer_lacks_own_entries",
+        "a member is not stalled for its own entries",
+        "src/node/gc/progress.c",
+        "if (i != own && replicas_version",
+        "if ((i != own || own > 0) && replicas_version",
+        scenario="SIM-51e"),
+    Mutant(
         "any_request_is_progress",
         "a member with a stuck disk shows no progress by asking for more",
         "src/node/gc/progress.c",

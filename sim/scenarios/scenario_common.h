@@ -103,6 +103,7 @@ void scenario_random_outages(uint64_t seed, struct tally *tally);
 
 /* scenario_stalled_member.c */
 void scenario_stalled_member(uint64_t seed, struct tally *tally);
+void scenario_only_writer(uint64_t seed, struct tally *tally);
 void scenario_backlog_of_ids(uint64_t seed, struct tally *tally);
 void scenario_applications_with_a_stalled_disk(uint64_t seed, struct tally *tally);
 

@@ -93,6 +93,19 @@ static void wait_for_a_slow_link(uint64_t seed, struct tally *tally)
     sim_free(s);
 }
 
+/* The idle peers always have more of the writer's entries than its last digest reported. */
+void scenario_only_writer(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_scenario_begin(3, seed, tally);
+    for (uint32_t ms = 0; ms < 4 * GRACE_MS; ms += 2) {
+        scenario_add(s, 0, "k", 1);
+        sim_run_ms(s, 2);
+    }
+    for (uint32_t i = 0; i < 3; i++)
+        scenario_expect(s, sim_notices(s, i, NOTICE_STALLED) == 0, "no member of a healthy cluster is stalled");
+    scenario_end(s);
+}
+
 void scenario_stalled_member(uint64_t seed, struct tally *tally)
 {
     for (enum disk_stall stall = 0; stall < DISK_STALL_COUNT; stall++) recover(stall, seed, tally);

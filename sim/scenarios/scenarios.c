@@ -195,6 +195,7 @@ static const struct scenario scenarios[] = {
     { "SIM-51b", "... and the other nodes' memory levels off meanwhile", stalled_disk_run },
     { "SIM-51c", "... and applications read what they expect", scenario_applications_with_a_stalled_disk },
     { "SIM-51d", "a backlog of ids is journaled in slices", scenario_backlog_of_ids },
+    { "SIM-51e", "the only node that takes writes is not mistaken for a stalled one", scenario_only_writer },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       scenario_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", scenario_last_copy_returns },

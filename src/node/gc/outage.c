@@ -290,7 +290,7 @@ static void suspend(struct node *n, struct peer_link *l)
 
 static void step_link(struct node *n, struct peer_link *l)
 {
-    if (n->config.gc_enabled) progress_step(n, l, lag_of(n, l).missing > 0, outage_holds_link(n, l));
+    if (n->config.gc_enabled) progress_step(n, l, outage_holds_link(n, l));
     if (!link_is_present(n, l))
         continue_probation(n, l);
     else if (l->progress.state == PROGRESS_STALLED)

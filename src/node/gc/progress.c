@@ -22,6 +22,18 @@ static uint64_t period_ms(const struct node *n)
     return n->config.grace_ms + n->links_count * round_ms;
 }
 
+/* Rule (1). A peer has all of its own entries, although its latest digest may report fewer than it has sent. */
+static bool lacks_entries(const struct node *n, struct peer_link *l)
+{
+    const uint32_t own = link_replica(n, l);
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const struct digest_entry peer = digest_lookup(&l->digest, i);
+        if (i != own && replicas_version(n->replicas, i)->durable > peer.durable && digest_entry_matches(&peer))
+            return true;
+    }
+    return false;
+}
+
 /* Rule (2). */
 static bool take_progress(const struct node *n, struct peer_link *l)
 {
@@ -37,11 +49,11 @@ static bool take_progress(const struct node *n, struct peer_link *l)
     return has_progress;
 }
 
-void progress_step(const struct node *n, struct peer_link *l, bool lacks_entries, bool is_held)
+void progress_step(const struct node *n, struct peer_link *l, bool is_held)
 {
     struct progress_link *p = &l->progress;
     REQUIRE(l->stage == LINK_ESTABLISHED);
-    const bool is_behind = lacks_entries || !l->digest.received_full;
+    const bool is_behind = lacks_entries(n, l) || !l->digest.received_full;
     const bool is_delayed_here = is_held || (p->state == PROGRESS_SENDING && l->answered_us != p->answered_us);
     p->answered_us = l->answered_us;
     const bool has_progress = take_progress(n, l), was_stalled = p->state == PROGRESS_STALLED;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* progress: whether a connected peer stores the entries that it lacks (docs/internals/GC.md). Private to src/node.
  *
- *  (1) A peer is stalled once it has lacked entries for the grace period, and has shown no progress. The cause does not
- *      matter. The period is extended by the time in which the peer sends a full digest to each of its own peers.
+ *  (1) A peer is stalled once it has lacked other nodes' entries for the grace period, and has shown no progress. The
+ *      cause does not matter. The period is extended by the time in which the peer sends a full digest to each of its
+ *      own peers.
  *  (2) Progress is a change in what it has on disk of other nodes' entries. A stalled peer gets no entries, so it also
  *      counts if the peer shows that it can store some: it becomes ready, requests the region lock, or requests the
  *      entries that follow those on its disk. A node whose disk is full or stuck does none of this repeatedly.
@@ -27,8 +28,8 @@ struct progress_link {
     bool has_backlog;              /* rule (3) */
 };
 
-/* Call on every tick. lacks_entries: by its digests. is_held: this node does not send entries on the link. */
-void progress_step(const struct node *n, struct peer_link *l, bool lacks_entries, bool is_held);
+/* Call on every tick. is_held: this node does not send entries on the link. */
+void progress_step(const struct node *n, struct peer_link *l, bool is_held);
 /* Call after sending what the link has room for. */
 void progress_note_backlog(struct peer_link *l, bool has_backlog);
 /* The peer has requested a replica's entries above `from`. */
