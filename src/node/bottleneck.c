@@ -3,6 +3,7 @@
 
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/replication/merge_queue.h"
 #include "node/strict/turns.h"
 #include "node/strict/voter.h"
 #include "node/strict_gate.h"
@@ -21,10 +22,16 @@ static struct bottleneck here(enum wait_cause cause)
     return (struct bottleneck){ .cause = cause };
 }
 
+/* A script or transaction holds up the next commit once it has written, and the merge of peers' entries in any case. */
+static bool awaits_script(const struct node *n)
+{
+    return n->commits.awaits_writers || (n->commits.merged < n->commits.written && !merge_queue_is_merging(n));
+}
+
 /* A peer's reply counts once its entries are merged, so this is also the cause when all peers have replied. */
 static struct bottleneck of_commit(const struct node *n)
 {
-    return here(n->commits.awaits_writers ? CAUSE_SCRIPT : CAUSE_DISK);
+    return here(awaits_script(n) ? CAUSE_SCRIPT : CAUSE_DISK);
 }
 
 /* The peers that are queued ahead of this node withhold their permission too, and no message says which one is running
@@ -101,7 +108,7 @@ static uint32_t put(struct bottleneck *bottlenecks, enum wait_target target, str
 uint32_t node_bottlenecks(struct node *n, const struct admission *a, struct bottleneck ret_bottlenecks[WAIT_TARGETS])
 {
     uint32_t pending = 0;
-    if (n->commits.awaits_writers) pending |= put(ret_bottlenecks, TARGET_COMMIT, of_commit(n), n->commits.appended);
+    if (awaits_script(n)) pending |= put(ret_bottlenecks, TARGET_COMMIT, of_commit(n), n->commits.appended);
     if (atomic_load(&a->lock->turns.waiters) > 0)
         pending |= put(ret_bottlenecks, TARGET_LOCK, of_lock(n, a->lock), atomic_load(&a->lock->turns.begun));
     if (turns_wait_cause(n) != WAIT_CAUSES)

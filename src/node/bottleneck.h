@@ -12,7 +12,7 @@ enum wait_target { TARGET_COMMIT, TARGET_LOCK, TARGET_STRICT, TARGET_BARRIER, TA
 /* Why that event has not happened yet. */
 enum wait_cause {
     CAUSE_DISK,     /* this node's journal */
-    CAUSE_SCRIPT,   /* a script or transaction on this node holds up the next commit */
+    CAUSE_SCRIPT,   /* a script or transaction on this node holds up a commit or a merge */
     CAUSE_LOCK,     /* the member holds the region lock, or does not answer the request for it */
     CAUSE_VOTES,    /* the member has not voted on a strict turn */
     CAUSE_BARRIER,  /* the member has not answered a read barrier */

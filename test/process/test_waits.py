@@ -87,6 +87,17 @@ def test_the_time_of_each_waiting_client_is_counted(cluster):
     assert 4 < waited(node, "disk", node) <= 4 * longest
 
 
+def test_a_script_that_holds_up_merges_is_not_blamed_on_the_disk(cluster):
+    """The script writes nothing, but its node cannot merge the writes that precede the region lock."""
+    a, b = start(cluster, 2, *EXACT, *PATIENT, "--durability", "async", "--workers", 4)
+    reader = b.redis(single_connection_client=True)
+    reader.execute_command("QUIPU.CONSISTENCY", "local")
+    script = "redis.call('GET', KEYS[1]) for i = 1, 20000000 do end"
+    with running(lambda: reader.eval(script, 1, "report"), increments(a), *(increments(b) for _ in range(3))):
+        eventually(lambda: waited(b, "script", b) > 0.5, 10)
+    assert waited(b, "script", b) > waited(b, "disk", b)
+
+
 def test_a_script_that_holds_up_commits_is_not_blamed_on_the_disk(cluster):
     node = cluster.new("--durability", "async", "--workers", 4).start()
     with running(slow_script(node), *(increments(node) for _ in range(3))):
