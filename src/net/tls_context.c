@@ -18,10 +18,10 @@ struct tls_context {
     enum tls_demand demand; /* for clients */
     bool is_tls_only;
     struct spinlock lock;
-    struct tls_keys *keys; /* under the lock */
-    time_t remind_at;      /* under the lock */
-    /* The main thread's: the version of the files before they were last read, and at the last check. */
-    uint64_t version_read, version_seen;
+    struct tls_keys *keys;         /* under the lock */
+    time_t remind_at;              /* under the lock */
+    _Atomic uint64_t version_read; /* of the files, before they were last read */
+    uint64_t version_seen;         /* at the last check; the main thread's */
 };
 
 /* Changes when a file is written, replaced or removed, or a symbolic link leads to another one. */

@@ -14,7 +14,7 @@ MUST_USE enum err tls_context_open(const struct settings *settings, struct tls_c
                                    char ret_error[TLS_KEYS_ERROR_BYTES]);
 void tls_context_close(struct tls_context *c); /* NULL is fine */
 
-/* Main thread. Rereads the files. After an error the old keys stay in use. */
+/* Rereads the files. After an error the old keys stay in use. */
 MUST_USE enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES]);
 /* Main thread, every few seconds. Whether the files have changed since the last attempt to read them, but not since the
  * previous call. That lets a writer finish: a chain that lacks its last certificate would load without error. */
