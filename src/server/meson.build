@@ -10,6 +10,7 @@ server_sources = files(
   'shard_message.c',
   'shard_watch.c',
   'startup.c',
+  'step_down.c',
   'startup_session.c',
   'views.c',
   'wait_ledger.c',

@@ -10,8 +10,7 @@
  * loop, so that a second one ends the process even if the main thread is blocked. SHUTDOWN and leave do not count as a
  * first signal, because service managers send one right after their stop command.
  *
- * A ready node of a shard first steps down, if another member is ready: it postpones the first signal and redirects its
- * cluster clients. That ends after 5 s, at another signal, or when no ready member is left. */
+ * A node of a shard postpones the first signal while it steps down (step_down.h). Another signal ends that early. */
 #include "server/serve.h"
 
 #include "base/alloc.h"
@@ -32,6 +31,7 @@
 #include "server/scaling.h"
 #include "server/service.h"
 #include "server/startup.h"
+#include "server/step_down.h"
 #include "server/worker/standby.h"
 
 #include <fcntl.h>
@@ -40,7 +40,6 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#define STEP_DOWN_MS 5000 /* with the three limits below, it fits into a grace period of 30 s */
 #define FINISH_MS 10000
 #define STOP_MS 10000
 #define END_MS 2000
@@ -68,9 +67,10 @@ struct serve {
     uv_loop_t loop;
     uv_async_t report;
     uv_signal_t sigterm, sigint, sighup;
-    uv_timer_t housekeeping, deadline, step_down;
+    uv_timer_t housekeeping, deadline;
+    struct step_down step_down;
     enum serve_phase phase;
-    atomic_int postponed_signal; /* 0: the node is not stepping down */
+    int postponed_signal; /* while the node steps down */
     bool handles_sighup;
     uint32_t worker_next;
     uint64_t delay_until_ms; /* accepting may be delayed until then */
@@ -86,6 +86,13 @@ static void report_worker_finished(void *context)
 {
     struct serve *s = context;
     atomic_fetch_add(&s->workers_finished, 1);
+    loop_wake(&s->report);
+}
+
+static void report_worker_drained(void *context)
+{
+    struct serve *s = context;
+    atomic_fetch_add(&s->step_down.workers_drained, 1);
     loop_wake(&s->report);
 }
 
@@ -129,7 +136,7 @@ static void report_view(void *context, const struct view *view)
 {
     struct serve *s = context;
     failover_observe(&s->server.resp->failover, view, clock_ms());
-    if (atomic_load(&s->postponed_signal) != 0) loop_wake(&s->report);
+    if (step_down_is_active(&s->step_down)) loop_wake(&s->report);
 }
 
 /* Connections */
@@ -260,7 +267,7 @@ static void handles_close(struct serve *s)
     uv_close((uv_handle_t *)&s->sighup, NULL);
     uv_close((uv_handle_t *)&s->housekeeping, NULL);
     uv_close((uv_handle_t *)&s->deadline, NULL);
-    uv_close((uv_handle_t *)&s->step_down, NULL);
+    step_down_close(&s->step_down);
 }
 
 static void finish_after_sigterm(void *context)
@@ -281,52 +288,21 @@ static void obey_signal(struct serve *s, int number)
     finish(s);
 }
 
-/* Whether another member can take this node's clients. */
-static bool has_ready_peer(const struct view *view)
+static void obey_postponed_signal(void *context)
 {
-    for (uint32_t i = 0; i < view->ring_count; i++) {
-        if (!view->ring[i]->is_self && view->ring[i]->status.is_ready) return true;
-    }
-    return false;
-}
-
-static void end_step_down(uv_timer_t *timer)
-{
-    struct serve *s = timer->data;
-    (void)uv_timer_stop(timer); /* always 0 */
-    obey_signal(s, atomic_exchange(&s->postponed_signal, 0));
-}
-
-static void review_step_down(struct serve *s)
-{
-    const struct view *view = node_thread_view(s->server.node_thread);
-    if (s->phase != SERVE_RUNNING || !has_ready_peer(view)) end_step_down(&s->step_down);
-    view_drop(view);
-}
-
-static bool should_step_down(const struct serve *s)
-{
-    if (s->phase != SERVE_RUNNING || !s->server.settings->shard_table) return false;
-    const struct view *view = node_thread_view(s->server.node_thread);
-    const bool should = view->self->status.is_ready && has_ready_peer(view);
-    view_drop(view);
-    return should;
+    struct serve *s = context;
+    obey_signal(s, s->postponed_signal);
 }
 
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct serve *s = signal->data;
-    if (atomic_load(&s->postponed_signal) != 0) {
-        end_step_down(&s->step_down);
-    } else if (should_step_down(s)) {
-        log_line(LOG_INFO, "stepping down: redirecting cluster clients for %u s; send another signal to stop now",
-                 STEP_DOWN_MS / 1000u);
-        atomic_store(&s->postponed_signal, number);
-        node_thread_step_down(s->server.node_thread);
-        REQUIRE(uv_timer_start(&s->step_down, end_step_down, STEP_DOWN_MS, 0) == 0);
-    } else {
+    if (step_down_is_active(&s->step_down))
+        step_down_end(&s->step_down);
+    else if (s->phase == SERVE_RUNNING && step_down_begin(&s->step_down))
+        s->postponed_signal = number;
+    else
         obey_signal(s, number);
-    }
 }
 
 static void on_report(uv_async_t *async)
@@ -337,8 +313,9 @@ static void on_report(uv_async_t *async)
         log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
                   log_text("detail", has_left ? "this node has left the cluster" : "SHUTDOWN"));
         finish(s);
+        step_down_end(&s->step_down);
     }
-    if (atomic_load(&s->postponed_signal) != 0) review_step_down(s);
+    step_down_review(&s->step_down);
     if (s->phase == SERVE_FINISHING && atomic_load(&s->workers_finished) == s->server.workers_count) {
         s->phase = SERVE_STOPPING;
         node_thread_stop(s->server.node_thread);
@@ -458,9 +435,9 @@ static enum err loop_init(struct serve *s)
     REQUIRE(uv_signal_init(&s->loop, &s->sighup) == 0);
     REQUIRE(uv_timer_init(&s->loop, &s->housekeeping) == 0);
     REQUIRE(uv_timer_init(&s->loop, &s->deadline) == 0);
-    REQUIRE(uv_timer_init(&s->loop, &s->step_down) == 0);
+    step_down_init(&s->step_down, &s->loop, &s->server, obey_postponed_signal, s);
     s->server.report = &s->report;
-    s->sigterm.data = s->sigint.data = s->sighup.data = s->housekeeping.data = s->deadline.data = s->step_down.data = s;
+    s->sigterm.data = s->sigint.data = s->sighup.data = s->housekeeping.data = s->deadline.data = s;
     return ERR_OK;
 }
 
@@ -529,6 +506,7 @@ static enum err make_worker(struct serve *s, uint32_t number)
         .number = number,
         .random_seed = entropy_u64(),
         .changed = wake_subscribers,
+        .drained = report_worker_drained,
         .finished = report_worker_finished,
         .context = s,
     };

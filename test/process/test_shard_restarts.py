@@ -14,6 +14,7 @@ from cluster import PRELOAD, Cluster, wait_digests
 from npm_clients import start_node_js
 from raw_resp import Raw
 from sharding import Shard, all_nodes, new_shards, run_shards, slot_of, start_shards, wait_routes, write_shards_file
+from support.slowness import slow_disk
 from waiting import SLOW, always, eventually
 
 EXACT = ("--consistency", "exact", "--barrier-timeout-ms", 10000)
@@ -173,6 +174,39 @@ def test_node_that_steps_down_redirects_new_requests_and_finishes_begun_ones(clu
     assert SLOW > 1 or time.monotonic() - began < STEP_DOWN_S, "the second signal skips the wait"
     eventually(lambda: successor.redis().get(key) == b"4")
     assert successor.stop() == 0 and not successor.log_lines("stepping down"), "it has no successor"
+
+
+@pytest.mark.parametrize("level", ["local", "exact", "strict"])
+def test_command_that_ran_is_answered_before_the_new_primary_is_named(cluster, level):
+    """node-redis drops its connection to a former primary, and its users resend the unanswered commands."""
+    shards = shard, _ = new_shards(cluster, 2, 2, "--consistency", level, "--barrier-timeout-ms", 10000)
+    for node in shard.nodes:
+        node.environment = slow_disk(sync_ms=50)
+    run_shards(shards)
+    node, key = shard.primary(), shard.key()
+    [successor] = (other for other in shard.nodes if other is not node)
+    client, observer = raw(node), raw(node)
+    eventually(lambda: client.ask("INCR", key) == b":1\r\n", 20)
+    client.send("INCR", key)
+    terminate(node)
+    eventually(lambda: b"slave" in observer.ask("ROLE"), 10, "the node names another primary")
+    is_answered = bool(select.select([client.socket], [], [], 0)[0])
+    reply = client.read()
+    assert reply == moved(key, successor) or (reply == b":2\r\n" and is_answered), reply
+
+
+def test_blocked_client_does_not_prevent_stepping_down(cluster):
+    shard, _ = start_shards(cluster, 2, 2)
+    node, key = shard.primary(), shard.key()
+    blocked, client = raw(node), raw(node)
+    assert blocked.ask("INCR", key) == b":1\r\n"
+    blocked.send("WAIT", 5, 0)
+    assert client.ask("PING") == b"+PONG\r\n"
+    terminate(node)
+    wait_not_ready(node, "shutting down")
+    assert client.ask("INCR", key).startswith(b"-MOVED")
+    blocked.close()
+    assert node.wait_end(STEP_DOWN_S + 15) == 0
 
 
 def test_unsharded_node_does_not_step_down(cluster):

@@ -526,10 +526,11 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 }
 
 /* A held client rarely sends more, so its socket is watched until it does. That saves two system calls per wait. */
-static void set_reading(struct connection *c)
+void connection_set_reading(struct connection *c)
 {
     const bool waits = c->has_ended || c->ignores_input || (c->is_held && !c->is_reading) || c->streams || c->is_paused;
-    const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits);
+    const bool drains = c->set->is_draining && c->protocol == PROTOCOL_RESP;
+    const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits && !drains);
     if (wants == c->is_reading) return;
     if (!wants) {
         stop_reading(c);
@@ -563,5 +564,5 @@ void connection_advance(struct connection *c)
     if (ends) connection_linger(c);
     if (is_drained && c->has_ended && !c->is_paused) connection_close(c);
     if (is_drained && connection_try_move(c)) return;
-    if (c->phase != PHASE_CLOSED && charge_memory(c)) set_reading(c);
+    if (c->phase != PHASE_CLOSED && charge_memory(c)) connection_set_reading(c);
 }

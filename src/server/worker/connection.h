@@ -96,6 +96,7 @@ struct connections {
     bool fed;                 /* a session was fed since the worker last checked */
     uint64_t fed_bytes;       /* input consumed since then */
     bool has_immediate_reply; /* some reply did not have to wait for a commit */
+    bool is_draining;         /* no input is read from Redis clients */
     struct batching batching;
     uint64_t fed_at_us; /* when `fed` was set */
     struct request_sampler resp_times, http_times;
@@ -117,6 +118,10 @@ void connections_adopt(struct connections *set, struct connection *list, bool is
 void connections_release_replies(struct connections *set);
 /* Closes connections that have timed out; call once a second. Time during which the process stalled does not count. */
 void connections_sweep(struct connections *set);
+/* Stops or resumes reading from Redis clients. Input that has been read is still served. */
+void connections_drain(struct connections *set, bool is_draining);
+/* Whether no Redis client has a command that waits or runs, or a reply that waits for a commit. */
+bool connections_are_drained(const struct connections *set);
 /* Stops reading input. Each connection closes once its replies are sent. */
 void connections_finish(struct connections *set);
 void connections_close_all(struct connections *set);

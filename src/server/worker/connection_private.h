@@ -81,6 +81,7 @@ static inline int connection_fd(const struct connection *c)
 /* Makes progress after any change: writes, resumes feeding or closes. The connection may be gone afterwards. */
 void connection_advance(struct connection *c);
 void connection_close(struct connection *c);
+void connection_set_reading(struct connection *c);       /* starts or stops reading, as its state requires */
 void connection_abandon(struct connection *c);           /* for a closed one: abandons its unfinished command */
 bool connection_needs_login(const struct connection *c); /* must still log in */
 /* Feeds the client's input. input is all unconsumed data, in the connection's buffer or a shared one; its last `got`

@@ -426,6 +426,23 @@ void connections_sweep(struct connections *set)
     }
 }
 
+void connections_drain(struct connections *set, bool is_draining)
+{
+    if (set->is_draining == is_draining) return;
+    set->is_draining = is_draining;
+    for (struct connection *c = set->all; c; c = c->next) {
+        if (c->phase == PHASE_OPEN) connection_set_reading(c);
+    }
+}
+
+bool connections_are_drained(const struct connections *set)
+{
+    for (const struct connection *c = set->all; c; c = c->next) {
+        if (c->phase == PHASE_OPEN && c->protocol == PROTOCOL_RESP && (c->is_held || c->is_waiting)) return false;
+    }
+    return true;
+}
+
 void connections_finish(struct connections *set)
 {
     for (struct connection *c = set->all; c; c = c->next) {

@@ -38,7 +38,7 @@ struct worker_inbox {
     struct arrival *first, *last;
     struct connection *moved;
     uint64_t finish_deadline_ms; /* 0: not asked */
-    bool end_killed, quit;
+    bool is_draining, end_killed, quit;
 };
 
 struct worker {
@@ -67,7 +67,7 @@ struct worker {
     struct random random;
     struct command_stats *command_stats;
     uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
-    bool is_input_over, is_finish_reported;
+    bool is_input_over, is_drain_reported, is_finish_reported;
     atomic_bool listens; /* wants a wake-up for feed changes; cleared by the waker */
     /* Written by the worker's thread, read by all. */
     struct stats stats;
@@ -75,6 +75,13 @@ struct worker {
 };
 
 /* Shutdown */
+
+static void drain_check(struct worker *w)
+{
+    if (!w->connections.is_draining || w->is_drain_reported || !connections_are_drained(&w->connections)) return;
+    w->is_drain_reported = true;
+    w->options.drained(w->options.context);
+}
 
 static void finish_check(struct worker *w)
 {
@@ -314,6 +321,7 @@ static void on_prepare(uv_prepare_t *prepare)
     if (w->waits.needs_step) step_for_waits(w);
     expedite_reads(w);
     arm_dispatchers(w);
+    drain_check(w);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->announced) {
         w->announced = feed_last(feed); /* a read may have expired a counter */
@@ -345,10 +353,11 @@ static void on_async(uv_async_t *async)
     in->first = in->last = NULL;
     in->moved = NULL;
     uint64_t finish_deadline_ms = in->finish_deadline_ms;
-    bool asked_to_quit = in->quit, asked_to_end_killed = in->end_killed;
+    bool asked_to_quit = in->quit, asked_to_end_killed = in->end_killed, is_draining = in->is_draining;
     in->end_killed = false;
     uv_mutex_unlock(&in->lock);
     take_arrivals(w, arrivals, moved);
+    connections_drain(&w->connections, is_draining);
     if (asked_to_end_killed) connections_end_killed(&w->connections);
     send_replies(w);
     resume_waits(w);
@@ -514,6 +523,14 @@ enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *fr
     uv_mutex_unlock(&in->lock);
     loop_wake(&w->async);
     return ERR_OK;
+}
+
+void worker_drain(struct worker *w, bool is_draining)
+{
+    uv_mutex_lock(&w->inbox.lock);
+    w->inbox.is_draining = is_draining;
+    uv_mutex_unlock(&w->inbox.lock);
+    loop_wake(&w->async);
 }
 
 void worker_finish(struct worker *w, uint64_t deadline_ms)

@@ -23,6 +23,7 @@ struct worker_options {
     uint32_t number;               /* this worker's index */
     uint64_t random_seed;
     void (*changed)(void *context);  /* the feed may have changed: wakes the workers with subscribers */
+    void (*drained)(void *context);  /* called on the worker's thread; see worker_drain */
     void (*finished)(void *context); /* called on the worker's thread once worker_finish has closed all connections */
     void *context;
 };
@@ -35,6 +36,8 @@ void worker_free(struct worker *w);
 /* --- Any thread, from start to quit --- */
 /* Takes over fd, an accepted socket. ERR_NOMEM: the caller still owns it. */
 MUST_USE enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *from);
+/* Stops or resumes reading from Redis clients. Once the commands that were read are answered, it calls `drained`. */
+void worker_drain(struct worker *w, bool is_draining);
 /* Stops reading after a short grace period. Replies have until deadline_ms (of clock_ms) to be sent. */
 void worker_finish(struct worker *w, uint64_t deadline_ms);
 /* Ends the connections whose sessions were killed. */

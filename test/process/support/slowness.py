@@ -41,7 +41,11 @@ def slow_script(node):
     return lambda: client.eval(SPIN, 1, "report", 20_000_000)
 
 
+def slow_disk(sync_ms):
+    """The environment of a node whose syncs take that long."""
+    return {"LD_PRELOAD": str(SLOW_SYNC), "SLOW_SYNC_US": str(1000 * sync_ms),
+            "ASAN_OPTIONS": "verify_asan_link_order=0"}
+
+
 def start_with_slow_disk(cluster, *flags, peers=(), sync_ms=100):
-    environment = {"LD_PRELOAD": str(SLOW_SYNC), "SLOW_SYNC_US": str(1000 * sync_ms),
-                   "ASAN_OPTIONS": "verify_asan_link_order=0"}
-    return cluster.new(*flags, peers=peers, environment=environment).start()
+    return cluster.new(*flags, peers=peers, environment=slow_disk(sync_ms)).start()
