@@ -2,6 +2,7 @@
 """quipu record --file: vendors' files, compressed files, and reloads that must not change an invoice."""
 import gzip
 import json
+import time
 from datetime import timedelta
 from decimal import Decimal
 
@@ -157,7 +158,7 @@ def test_parts_of_an_export(node):  # noqa: F811
 
 def test_rows_beyond_the_id_retention(cluster):
     short = cluster.new("--data-dir", "none", "--meter-id-retention", "1d").start()
-    text = f"name,amount,time\nm,1,{AT}\nm,2,{MS + 60 * 3_600_000}\n"
+    text = f"name,amount,time\nm,1,{AT}\nm,2,{int(time.time() * 1000)}\n"
     assert "--meter-id-retention (1 days): 1;" in load(short, text, "--dry-run")[1]
     assert load(short, text, "--from", f"{NEXT_DAY}T00:00:00Z") == ((1, 0, 0), "") and total(short) == 2
 
