@@ -76,10 +76,22 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
     return nothing;
 }
 
+/* Under the lock. */
+static void update_status(struct flusher *f)
+{
+    const bool is_full = f->state.is_stuck || f->state.is_space_low || journal_is_full(f->options.journal);
+    f->has_status |= is_full != f->state.is_full;
+    f->state.is_full = is_full;
+    f->state.bytes = journal_bytes(f->options.journal);
+    f->state.snapshot_bytes = journal_snapshot_bytes(f->options.journal);
+}
+
 void flush_init(struct flusher *f, const struct flush_options *options)
 {
     *f = (struct flusher){ .options = *options, .state.durability_sync = options->durability_sync };
     f->state.polls_space = options->is_space_low != NULL;
+    f->state.is_space_low = f->state.polls_space && options->is_space_low(options->storage.disk);
+    if (f->state.is_space_low) update_status(f);
     f->append.kind = ACTION_APPEND;
     f->snapshot_action.kind = ACTION_SNAPSHOT;
 }
@@ -180,16 +192,6 @@ uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MA
     f->has_status = f->has_outcome = false;
     spinlock_give(&f->lock);
     return (uint32_t)(next - ret_events);
-}
-
-/* Under the lock. */
-static void update_status(struct flusher *f)
-{
-    const bool is_full = f->state.is_stuck || f->state.is_space_low || journal_is_full(f->options.journal);
-    f->has_status |= is_full != f->state.is_full;
-    f->state.is_full = is_full;
-    f->state.bytes = journal_bytes(f->options.journal);
-    f->state.snapshot_bytes = journal_snapshot_bytes(f->options.journal);
 }
 
 static void report_outcome(struct flusher *f, struct event outcome)

@@ -111,6 +111,7 @@ struct flusher {
     enum err walk_result;
 };
 
+/* If space is low already, flush_events reports that at once, before the node accepts a write that would get stuck. */
 void flush_init(struct flusher *f, const struct flush_options *options);
 void flush_release(struct flusher *f); /* abandons a running snapshot; leaves the journal open */
 

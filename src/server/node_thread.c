@@ -604,6 +604,7 @@ enum err node_thread_start(struct node_thread *nt, struct writer *writer)
     enum err err = watch_shard_table(nt);
     if (err == ERR_OK) err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
     if (err != ERR_OK) return err;
+    atomic_store(&nt->inbox.has_progress, true); /* the disk may be full from the start */
     node_lock(nt);
     step_pending(nt);
     node_unlock(nt);

@@ -80,9 +80,8 @@ def test_full_btrfs_refuses_writes_and_serves_reads(cluster, btrfs, snapshot):
     node.stop()
     fill(btrfs / "filler")
     node.start()
-    eventually(lambda: node.http.get("/readyz").status == 503, 10, "the node notices the full disk")
+    assert_writes_are_refused(node)  # from the first request on
     assert node.count() == 3 and node.redis().dbsize() == acknowledged + 1
-    assert_writes_are_refused(node)
 
     (btrfs / "filler").unlink()
     subprocess.run(["sync", "--file-system", btrfs], check=True)
