@@ -294,13 +294,14 @@ static void test_briefly_full_disk_leaves_no_gap(void **state)
     assert_true(found_full > 0);
 }
 
-/* The part of a full scan that arrived before its owner died must reach all nodes or none. */
+/* A full scan beyond the reassembly limit is merged in parts. Those that arrived before its owner died must reach all
+ * nodes. */
 static void test_nodes_agree_when_an_owner_dies_during_a_full_scan(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
-        struct sim *s =
-            sim_new(&(struct sim_options){ .nodes = 3, .seed = seed, .latency_ms_min = 100, .latency_ms_max = 200 });
+        struct sim *s = sim_new(&(struct sim_options){
+            .nodes = 3, .seed = seed, .latency_ms_min = 100, .latency_ms_max = 200, .held_bytes_max = 4096 });
         sim_start(s, 0);
         char name[64];
         for (int i = 0; i < 4000; i++) {
@@ -314,13 +315,12 @@ static void test_nodes_agree_when_an_owner_dies_during_a_full_scan(void **state)
         sim_start(s, 1);
         sim_start(s, 2);
         sim_seed(s, 2, "n1:1");
-        while (stats_get(&sim_machine(s, 1)->stats, STAT_peer_bytes_in) < 20000) sim_run_ms(s, 1);
-        assert_true(keyspace_count(node_keyspace(sim_node(s, 1))) < 4000);
+        while (keyspace_count(node_keyspace(sim_node(s, 1))) == 0) sim_run_ms(s, 1);
         sim_break_links(s, 0, 1); /* drops data in flight */
         sim_kill(s, 0);
         sim_run_ms(s, 30000);
         uint64_t received = keyspace_count(node_keyspace(sim_node(s, 1)));
-        assert_true(received < 4000);
+        assert_in_range(received, 1, 3999);
         assert_int_equal(keyspace_count(node_keyspace(sim_node(s, 2))), received);
         sim_heal_all(s);
         sim_start(s, 0);
