@@ -2,9 +2,7 @@
 """A large command is refused whole or applied whole, and other clients see a key whole while one replaces it."""
 import re
 import resource
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Callable, NamedTuple, Optional
@@ -14,6 +12,7 @@ import pytest
 from certificates import Authority, Visitor
 from cluster import QUIPU, ROOT
 from raw_resp import Raw, encode
+from support.slowness import running
 from waiting import SLOW, eventually
 
 MIB = 1 << 20
@@ -431,22 +430,12 @@ def test_many_small_clients_do_not_end_a_capped_process(cluster):
 @contextmanager
 def reading(*readers):
     """Calls each reader in a loop while the block runs, and once more afterwards. Their failures end the test."""
-    is_over = threading.Event()
-
-    def loop(read):
-        while not is_over.is_set():
-            read()
-        read()
     for read in readers:
         read()
-    with ThreadPoolExecutor(len(readers)) as pool:
-        results = [pool.submit(loop, read) for read in readers]
-        try:
-            yield
-        finally:
-            is_over.set()
-        for result in results:
-            result.result()
+    with running(*readers):
+        yield
+    for read in readers:
+        read()
 
 
 def readers_of(node, kind, count):
