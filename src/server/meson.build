@@ -10,8 +10,8 @@ server_sources = files(
   'shard_message.c',
   'shard_watch.c',
   'startup.c',
-  'step_down.c',
   'startup_session.c',
+  'step_down.c',
   'views.c',
   'wait_ledger.c',
 )

@@ -568,7 +568,6 @@ static void apply_address_space_cap(struct keyspace *keyspace)
 static enum err start_threads(struct serve *s)
 {
     struct server *server = &s->server;
-    writer_try_flush(server->writer, FLUSH_WRITER); /* checks for a full disk before any client can write */
     enum err err = writer_start(server->writer);
     if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);

@@ -87,7 +87,8 @@ void step_down_review(struct step_down *d)
 void step_down_end(struct step_down *d)
 {
     if (!step_down_is_active(d)) return;
-    (void)uv_timer_stop(&d->timer); /* always 0 */
+    if (atomic_load(&d->state) == STEP_DOWN_DRAINING) announce(d); /* the node may yet have to leave the cluster */
+    (void)uv_timer_stop(&d->timer);                                /* always 0 */
     enter(d, STEP_DOWN_NONE);
     d->ended(d->context);
 }

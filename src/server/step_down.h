@@ -5,8 +5,8 @@
  *     ANNOUNCING   the node reports that it is not ready, so the shard chooses another primary
  *     REDIRECTING  the workers read again, and answer with MOVED (5 s)
  *
- * Some clients drop their connection to a former primary as soon as any node names the new one. Because of the first
- * state, the commands that such a client abandons have not run, and it can resend them.
+ * Some clients drop their connection to a former primary as soon as any node names the new one. The first state
+ * lets such a client resend the commands that it abandons. docs/internals/SHARDS.md lists the exceptions.
  *
  * Main thread, except where noted. */
 #ifndef QUIPU_SERVER_STEP_DOWN_H
