@@ -48,6 +48,7 @@ struct shard_watch {
     link_id next_id; /* odd */
     uint64_t started_ms;
     bool is_empty, is_stepping_down; /* this node */
+    bool has_new_primary;            /* which the polling nodes have yet to be told */
     struct watched_line lines[];
 };
 
@@ -280,12 +281,23 @@ static void on_timer(uv_timer_t *timer)
             link_end(w, k, NULL);
         else if (k->line && k->is_up)
             send_poll(w, k);
+        else if (!k->line && w->has_new_primary)
+            send_report(w, k);
     }
+    w->has_new_primary = false;
     for (uint32_t i = 0; i < w->options.table->count; i++) {
         struct watched_line *line = &w->lines[i];
         if (i != w->options.table->own && !is_settled(w, line) && now_ms(w) >= line->dial_at_ms) search(w, line);
     }
     review_readiness(w);
+}
+
+/* Rule (1). The timer sends the reports, because the caller holds the node's lock. */
+static void report_new_primary(struct shard_watch *w)
+{
+    if (!uv_is_active((uv_handle_t *)&w->timer)) return; /* not started yet, or stopped */
+    w->has_new_primary = true;
+    REQUIRE(uv_timer_start(&w->timer, on_timer, 0, POLL_MS) == 0);
 }
 
 /* The interface */
@@ -329,8 +341,14 @@ void shard_watch_accept(struct shard_watch *w, int fd, struct tls *tls, struct b
 
 void shard_watch_observe(struct shard_watch *w, const struct view *view)
 {
+    struct shard_table *table = w->options.table;
     w->is_empty = view->replicas_count == 0;
-    shard_table_observe(w->options.table, view, w->is_stepping_down);
+    const struct shard_report *before = shard_table_report(table, table->own);
+    shard_table_observe(table, view, w->is_stepping_down);
+    const struct shard_report *after = shard_table_report(table, table->own);
+    if (strcmp(shard_report_primary(before), shard_report_primary(after)) != 0) report_new_primary(w);
+    shard_report_drop(before);
+    shard_report_drop(after);
 }
 
 void shard_watch_step_down(struct shard_watch *w)

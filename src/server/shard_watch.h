@@ -3,6 +3,7 @@
  * have the TLS and the authentication of peer links, but their own greeting, so they never reach the core.
  *
  *  (1) A node polls one node of each other shard, its source: any byte asks for a report (shard_message.h).
+ *      A source whose shard has a new primary reports at once.
  *  (2) While the source is missing or silent, or cannot confirm its primary, the node dials every address that the file
  *      or the last report names. So it finds nodes that are not in its file, and no dead address delays it.
  *  (3) A report with a better primary_state, or any usable one while the source is silent, makes its sender the source.

@@ -3,8 +3,10 @@
 
 #include "os/log.h"
 
-/* With the limits in serve.c, these two fit into a grace period of 30 s. */
+/* With the limits in serve.c, these fit into a grace period of 30 s. */
 #define DRAIN_MS 1000
+#define ANNOUNCE_MS 1000 /* only a stuck node thread takes that long */
+#define SPREAD_MS 100    /* well below 250 ms, the default timeout of valkey-glide */
 #define REDIRECT_MS 5000
 
 /* Whether another member can take this node's clients. */
@@ -19,7 +21,7 @@ static bool has_ready_peer(const struct view *view)
 static void enter(struct step_down *d, enum step_down_state state)
 {
     atomic_store(&d->state, state);
-    const bool drains = state == STEP_DOWN_DRAINING || state == STEP_DOWN_ANNOUNCING;
+    const bool drains = state != STEP_DOWN_NONE && state != STEP_DOWN_REDIRECTING;
     for (uint32_t i = 0; i < d->server->workers_count; i++) worker_drain(d->server->workers[i], drains);
 }
 
@@ -28,12 +30,25 @@ static void on_redirect_timeout(uv_timer_t *timer)
     step_down_end(timer->data);
 }
 
+static void on_spread_timeout(uv_timer_t *timer)
+{
+    enter(timer->data, STEP_DOWN_REDIRECTING);
+    REQUIRE(uv_timer_start(timer, on_redirect_timeout, REDIRECT_MS, 0) == 0);
+}
+
+/* Requires a view in which this node is not ready. The shard table follows a view before that is published. */
+static void spread(struct step_down *d)
+{
+    enter(d, STEP_DOWN_SPREADING);
+    REQUIRE(uv_timer_start(&d->timer, on_spread_timeout, SPREAD_MS, 0) == 0);
+}
+
 static void announce(struct step_down *d)
 {
     REQUIRE(atomic_load(&d->state) == STEP_DOWN_DRAINING);
     enter(d, STEP_DOWN_ANNOUNCING);
     node_thread_step_down(d->server->node_thread);
-    REQUIRE(uv_timer_start(&d->timer, on_redirect_timeout, REDIRECT_MS, 0) == 0);
+    REQUIRE(uv_timer_start(&d->timer, on_spread_timeout, ANNOUNCE_MS, 0) == 0);
 }
 
 static void on_drain_timeout(uv_timer_t *timer)
@@ -80,7 +95,7 @@ void step_down_review(struct step_down *d)
     else if (state == STEP_DOWN_DRAINING && atomic_load(&d->workers_drained) == d->server->workers_count)
         announce(d);
     else if (state == STEP_DOWN_ANNOUNCING && !view->self->status.is_ready)
-        enter(d, STEP_DOWN_REDIRECTING); /* the shard table follows a view before that is published */
+        spread(d);
     view_drop(view);
 }
 

@@ -3,10 +3,12 @@
  *
  *     DRAINING     the workers read no more Redis commands, and answer those that they have read (1 s at most)
  *     ANNOUNCING   the node reports that it is not ready, so the shard chooses another primary
+ *     SPREADING    the other shards learn of that primary (100 ms)
  *     REDIRECTING  the workers read again, and answer with MOVED (5 s)
  *
- * Some clients drop their connection to a former primary as soon as any node names the new one. The first state
- * lets such a client resend the commands that it abandons. docs/internals/SHARDS.md lists the exceptions.
+ * Some clients drop a connection as soon as any node names another primary, and their users resend the commands that
+ * were in flight. DRAINING ensures that those have not run here. SPREADING ensures that a client which has moved to the
+ * new primary does not drop that connection because of another shard's outdated map.
  *
  * Main thread, except where noted. */
 #ifndef QUIPU_SERVER_STEP_DOWN_H
@@ -16,7 +18,13 @@
 
 #include <uv.h>
 
-enum step_down_state { STEP_DOWN_NONE, STEP_DOWN_DRAINING, STEP_DOWN_ANNOUNCING, STEP_DOWN_REDIRECTING };
+enum step_down_state {
+    STEP_DOWN_NONE,
+    STEP_DOWN_DRAINING,
+    STEP_DOWN_ANNOUNCING,
+    STEP_DOWN_SPREADING,
+    STEP_DOWN_REDIRECTING,
+};
 
 struct step_down {
     struct server *server;

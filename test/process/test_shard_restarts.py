@@ -101,6 +101,11 @@ class Load:
         return {key: tally["errors"] for key, tally in tallies.items() if tally["errors"]}
 
 
+def wait_glide_connected(node):
+    """While valkey-glide backs off from a node that was down, it fails the pipelines that are redirected there."""
+    eventually(lambda: b"lib-name=Glide" in raw(node).ask("CLIENT", "LIST"), 20, f"valkey-glide returns to {node.id}")
+
+
 def test_rolling_restart_costs_cluster_clients_no_error(cluster):
     shards = start_shards(cluster, 2, 2, *EXACT)
     with contextlib.ExitStack() as stack:
@@ -115,6 +120,8 @@ def test_rolling_restart_costs_cluster_clients_no_error(cluster):
             for node in primaries:
                 node.start()
             wait_routes(shards)
+            for node in primaries:
+                wait_glide_connected(node)
             load.wait_progress()
         assert load.finish() == {}
 
@@ -193,6 +200,17 @@ def test_command_that_ran_is_answered_before_the_new_primary_is_named(cluster, l
     is_answered = bool(select.select([client.socket], [], [], 0)[0])
     reply = client.read()
     assert reply == moved(key, successor) or (reply == b":2\r\n" and is_answered), reply
+
+
+def test_other_shards_name_the_new_primary_before_the_first_redirect(cluster):
+    """Otherwise their maps would send a client back, and node-redis would drop its connection to the new primary."""
+    shards = start_shards(cluster, 3, 2)
+    for shard, observed in zip(shards, shards[1:]):
+        node, key = shard.primary(), shard.key()
+        client, observers = raw(node), [raw(other) for other in observed.nodes]
+        terminate(node)
+        redirect = eventually(lambda: (reply := client.ask("GET", key)).startswith(b"-MOVED") and reply)
+        assert [observer.ask("GET", key) for observer in observers] == [redirect] * 2
 
 
 def test_blocked_client_does_not_prevent_stepping_down(cluster):

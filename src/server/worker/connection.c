@@ -318,11 +318,20 @@ bool connection_needs_login(const struct connection *c)
                                         : http_session_needs_login(c->session.http);
 }
 
+static bool is_draining(const struct connection *c)
+{
+    return c->set->is_draining && c->protocol == PROTOCOL_RESP;
+}
+
 /* Feeds the session while it makes progress, and returns the bytes consumed. read_bytes of the input are new. */
 static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
 {
     size_t at = 0;
-    if (c->protocol == PROTOCOL_UNKNOWN && !choose_protocol(c, input)) return 0;
+    if (c->protocol == PROTOCOL_UNKNOWN) {
+        if (!choose_protocol(c, input)) return 0;
+        c->is_paused = is_draining(c); /* this input was read only to learn the protocol */
+        if (c->is_paused) return 0;
+    }
     if (!admit_input(c, read_bytes)) {
         c->is_held = true;
         return 0;
@@ -526,11 +535,10 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 }
 
 /* A held client rarely sends more, so its socket is watched until it does. That saves two system calls per wait. */
-void connection_set_reading(struct connection *c)
+static void set_reading(struct connection *c)
 {
     const bool waits = c->has_ended || c->ignores_input || (c->is_held && !c->is_reading) || c->streams || c->is_paused;
-    const bool drains = c->set->is_draining && c->protocol == PROTOCOL_RESP;
-    const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits && !drains);
+    const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits && !is_draining(c));
     if (wants == c->is_reading) return;
     if (!wants) {
         stop_reading(c);
@@ -544,7 +552,7 @@ void connection_set_reading(struct connection *c)
 static bool resumes(const struct connection *c)
 {
     const size_t unread = connection_unread_bytes(c);
-    if (c->phase != PHASE_OPEN || is_ahead_of_disk(c)) return false;
+    if (c->phase != PHASE_OPEN || is_ahead_of_disk(c) || is_draining(c)) return false;
     return c->streams ? !c->is_held && unread == 0 : c->is_paused && unread < unread_bytes_max(c) / 2;
 }
 
@@ -564,5 +572,5 @@ void connection_advance(struct connection *c)
     if (ends) connection_linger(c);
     if (is_drained && c->has_ended && !c->is_paused) connection_close(c);
     if (is_drained && connection_try_move(c)) return;
-    if (c->phase != PHASE_CLOSED && charge_memory(c)) connection_set_reading(c);
+    if (c->phase != PHASE_CLOSED && charge_memory(c)) set_reading(c);
 }

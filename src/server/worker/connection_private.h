@@ -40,7 +40,7 @@ struct connection {
     bool listens;    /* it may be woken at any time to deliver a notification */
     bool is_working; /* it waits for its own incremental work */
     bool streams;    /* a streamed response: fed whenever the output drains */
-    bool is_paused;  /* too many unread replies, or uncommitted requests */
+    bool is_paused;  /* too many unread replies or uncommitted requests, or it began during a drain */
     bool is_reading, is_writing;
     bool has_ended;        /* no more input will come */
     bool ignores_input;    /* input is ignored because the node is stopping */
@@ -81,7 +81,6 @@ static inline int connection_fd(const struct connection *c)
 /* Makes progress after any change: writes, resumes feeding or closes. The connection may be gone afterwards. */
 void connection_advance(struct connection *c);
 void connection_close(struct connection *c);
-void connection_set_reading(struct connection *c);       /* starts or stops reading, as its state requires */
 void connection_abandon(struct connection *c);           /* for a closed one: abandons its unfinished command */
 bool connection_needs_login(const struct connection *c); /* must still log in */
 /* Feeds the client's input. input is all unconsumed data, in the connection's buffer or a shared one; its last `got`

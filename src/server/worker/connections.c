@@ -430,8 +430,10 @@ void connections_drain(struct connections *set, bool is_draining)
 {
     if (set->is_draining == is_draining) return;
     set->is_draining = is_draining;
-    for (struct connection *c = set->all; c; c = c->next) {
-        if (c->phase == PHASE_OPEN) connection_set_reading(c);
+    struct connection *next;
+    for (struct connection *c = set->all; c; c = next) {
+        next = c->next;
+        if (c->phase == PHASE_OPEN && c->protocol == PROTOCOL_RESP) connection_advance(c);
     }
 }
 
