@@ -165,6 +165,13 @@ GC_MUTANTS = (
         "",
         scenario="SIM-70c"),
     Mutant(
+        "retired_without_stalled_member",
+        "retirement waits for a stalled member",
+        "src/node/replication/finalize.c",
+        " && link_is_present(n, l)",
+        "",
+        scenario="SIM-70f"),
+    Mutant(
         "retired_owner_keeps_id",
         "an owner whose entries were retired takes a new id",
         "src/node/gc/reconcile.c",

@@ -134,6 +134,7 @@ void scenario_two_return(uint64_t seed, struct tally *tally);
 /* scenario_retire.c */
 void scenario_retirement(uint64_t seed, struct tally *tally);
 void scenario_retirement_awaits_extensions(uint64_t seed, struct tally *tally);
+void scenario_retirement_awaits_stalled_member(uint64_t seed, struct tally *tally);
 void scenario_retirement_awaits_owners(uint64_t seed, struct tally *tally);
 void scenario_random_retirement(uint64_t seed, struct tally *tally);
 void scenario_retired_owner_returns(uint64_t seed, struct tally *tally);

@@ -3,6 +3,7 @@
 #include "sim/scenarios/scenario_common.h"
 
 #include "node/counters.h"
+#include "sim/application/stalled_disk.h"
 #include "sim/run.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -97,6 +98,34 @@ void scenario_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
     sim_run_ms(s, FREED_WITHIN_MS - 3000);
     expire(s, 1, "k", 100 * FREED_WITHIN_MS);
     expect_value(s, "k", 5, "a node whose clock is ahead does not retire what another can extend");
+    scenario_end(s);
+}
+
+/* Node 2 stays connected while it is excused, and cannot send its extensions until its disk resumes. */
+void scenario_retirement_awaits_stalled_member(uint64_t seed, struct tally *tally)
+{
+    static const char *const names[] = { "ownerless", "shared", "expired" };
+    struct sim *s = begin(seed, 1, tally);
+    scenario_add(s, 0, "shared", 2);
+    sim_run_ms(s, 1000);
+    for (uint32_t i = 0; i < 3; i++) {
+        scenario_add(s, 1, names[i], 5);
+        expire(s, 1, names[i], FREED_WITHIN_MS);
+    }
+    replace_disk(s, 1);
+    sim_run_ms(s, FREED_WITHIN_MS / 2);
+    stalled_disk_begin(s, 2, DISK_STALL_STUCK);
+    expire(s, 2, "ownerless", 100 * FREED_WITHIN_MS);
+    expire(s, 2, "shared", 100 * FREED_WITHIN_MS);
+    scenario_add(s, 0, "k", 1);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_expect(s, sim_notices(s, 0, NOTICE_STALLED) == 1 && sim_notices(s, 0, NOTICE_EXCUSED) == 1,
+                    "the member is stalled and excused");
+    stalled_disk_end(s, 2);
+    sim_run_ms(s, FREED_WITHIN_MS / 2);
+    expect_value(s, "shared", 7, "a stalled member's extension keeps the increments of every replica");
+    expect_value(s, "ownerless", 5, "also if none of them has an owner");
+    scenario_expect(s, nodes_storing(s, "expired") == 0, "retirement resumes once the member has recovered");
     scenario_end(s);
 }
 

@@ -219,6 +219,7 @@ static const struct scenario scenarios[] = {
     { "SIM-70d", "a random run with every command and lost disks leaves nothing behind", scenario_random_retirement },
     { "SIM-70e", "a TTL stays until the owners have discarded the expired increments",
       scenario_retirement_awaits_owners },
+    { "SIM-70f", "a TTL that a stalled member extended is not retired", scenario_retirement_awaits_stalled_member },
     { "SIM-80", "a sliding TTL loses no increment", scenario_sliding_ttls },
     { "SIM-80b", "a fixed window lasts until its reported expiry", scenario_fixed_windows },
     { "SIM-80c", "a gauge keeps its increments and decrements", scenario_gauges },

@@ -55,6 +55,7 @@ static bool scan_begin(struct node *n)
     if (!update_owners(n)) return false;
     watermarks_await(n, wall_ms); /* the members' answers serve the next scan */
     if (!watermarks_find(n, &marks)) return false;
+    REQUIRE(marks.contact_ms == 0); /* they would leave out an excused member, which may have extended a TTL */
     r->replicated.len = 0;
     buffer_bytes(&r->replicated, bytes_of(marks.replicated, marks.count * sizeof *marks.replicated));
     node_fail(n, buffer_end(&r->replicated));

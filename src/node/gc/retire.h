@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* retire: frees the expired and deleted entries of replicas that no member owns (crdt/gc/retirement.h).
  *
- * While all members are connected and such a replica has entries, each node scans its keyspace periodically. It
+ * While no member is absent or stalled and such a replica has entries, each node scans its keyspace periodically. It
  * journals what it removes and sends the list to its peers; a peer that misses it reconciles. Until all have removed
  * the same entries their fingerprints differ, which keeps GC from dropping the baselines that cleared them. */
 #ifndef QUIPU_NODE_GC_RETIRE_H

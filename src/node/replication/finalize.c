@@ -105,15 +105,15 @@ static bool needs_new_id(const struct node *n)
     return false;
 }
 
-/* Every member is connected, and has been for long enough to have introduced the nodes that it knows. */
+/* Every member gets entries, and has been connected for long enough to have introduced the nodes that it knows. */
 static bool is_membership_stable(const struct node *n)
 {
     uint32_t members = 0, stable = 0;
     FOR_EACH_MEMBER (n, m) members += member_is_active(m);
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        stable +=
-            member_is_active(m) && m->link == l->id && m->checked && n->now_ms - l->established_ms >= meeting_ms(n);
+        stable += member_is_active(m) && m->link == l->id && link_is_present(n, l) && m->checked &&
+                  n->now_ms - l->established_ms >= meeting_ms(n);
     }
     return members > 0 && stable == members && n->now_ms - n->started_ms >= meeting_ms(n);
 }

@@ -14,7 +14,8 @@
 /* An incarnation that has written this many entries holds enough memory to be finalized early. */
 #define FINALIZE_BUSY_ENTRIES 4096u
 
-/* Whether a replica that no connected peer owns can be taken to have no owner. */
+/* Whether a replica that no connected peer owns can be taken to have no owner. False while a member is absent, stalled
+ * or on probation, so true implies that none is excused. */
 bool finalize_knows_all_owners(const struct node *n);
 /* Call once per gossip round. */
 void finalize_round(struct node *n);
