@@ -174,6 +174,10 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     Mutant("tunnel_ignores_acknowledgements", "a tunnel's window opens only as the peer acknowledges",
            "src/node/peers/tunnel.c", "    t->sent += total;\n", "    t->acknowledged = t->sent += total;\n",
            scenario="SIM-42c"),
+    Mutant("tunnel_sends_large_messages", "a check sees a tunnel's transfer advance", "src/node/peers/tunnel.c",
+           "#define TUNNEL_LINK_BIT",
+           "#undef TUNNEL_MESSAGE_BYTES\n#define TUNNEL_MESSAGE_BYTES RELAY_DATA_BYTES_MAX\n#define TUNNEL_LINK_BIT",
+           scenario="SIM-42h"),
     Mutant("busy_link_is_replaced", "a link that moves a backlog is kept", MONITOR,
            "return in > 0 && out > 0 &&", "return in == UINT64_MAX && in > 0 && out > 0 &&", scenario="SIM-42e"),
 )

@@ -164,3 +164,24 @@ void scenario_good_link_is_kept(uint64_t seed, struct tally *tally)
     scenario_expect(s, notices(s, NOTICE_LINK_RELAYED) <= at_start, "a transfer starts no relay");
     scenario_end(s);
 }
+
+static void transfer_through_tunnel(uint64_t seed, uint32_t bytes_per_ms, struct tally *tally)
+{
+    const uint32_t name_bytes = 500, direct_ms = 1500, keys = direct_ms * bytes_per_ms / name_bytes;
+    struct sim *s = begin(
+        (struct sim_options){ .seed = seed, .nodes = 5, .unchecked = true, .link_bytes_per_ms = bytes_per_ms }, tally);
+    sim_partition(s, 0, 4);
+    sim_run_ms(s, FOUNDED_MS);
+    scenario_expect(s, is_relayed(s, 0, 4), "the partitioned link is relayed");
+    scenario_add_long_names(s, 0, keys, name_bytes);
+    sim_run_ms(s, 6 * direct_ms);
+    scenario_expect(s, keyspace_count(node_keyspace(sim_node(s, 4))) == keys, "the writes arrive through a tunnel");
+    scenario_end(s);
+}
+
+/* SIM-42h: on a slow network, a tunnel's heartbeats wait behind its transfer, while the other relays answer at once. */
+void scenario_busy_tunnel_is_kept(uint64_t seed, struct tally *tally)
+{
+    for (uint32_t bytes_per_ms = 6; bytes_per_ms <= 18; bytes_per_ms += 4)
+        transfer_through_tunnel(seed, bytes_per_ms, tally);
+}

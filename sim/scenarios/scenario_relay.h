@@ -10,5 +10,6 @@ void scenario_flapping_link_stays_relayed(uint64_t seed, struct tally *tally);
 void scenario_relay_memory_is_bounded(uint64_t seed, struct tally *tally);
 void scenario_relay_fails(uint64_t seed, struct tally *tally);
 void scenario_good_link_is_kept(uint64_t seed, struct tally *tally);
+void scenario_busy_tunnel_is_kept(uint64_t seed, struct tally *tally);
 
 #endif

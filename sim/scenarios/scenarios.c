@@ -136,6 +136,7 @@ static const struct scenario scenarios[] = {
     { "SIM-42e", "a good link is kept through a stall and a long transfer", scenario_good_link_is_kept },
     { "SIM-42f", "memory levels off while one link stays bad", bad_link_run },
     { "SIM-42g", "applications read what they expect meanwhile", bad_link_run_applications },
+    { "SIM-42h", "a transfer gets through a tunnel on a slow network", scenario_busy_tunnel_is_kept },
     { "SIM-43", "strict commands are strictly serializable, under all faults", scenario_strict_safety },
     { "SIM-43b", "... also while members change and disks are lost", scenario_strict_in_churn },
     { "SIM-43c", "... and fail only without a majority, within a second", scenario_strict_availability },

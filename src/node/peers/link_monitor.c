@@ -20,6 +20,8 @@
 #define PROBATION_PROBES 4u
 #define FAILURES_MAX 5u
 
+_Static_assert(TUNNEL_MESSAGE_BYTES <= PADDING_BYTES, "a check has to see a tunnel's transfer advance");
+
 static uint32_t index_of(const struct node *n, const struct member *m)
 {
     return (uint32_t)(m - n->members.members);

@@ -98,8 +98,8 @@ static void send_output(struct node *n, struct peer_link *carrier, struct peer_l
     struct tunnel *t = &l->tunnel;
     const size_t total = lesser(t->output.len, TUNNEL_WINDOW_BYTES - (t->sent - t->acknowledged));
     if (total == 0) return;
-    for (size_t at = 0; at < total; at += RELAY_DATA_BYTES_MAX) {
-        const struct bytes data = bytes_of(t->output.ptr + at, lesser(total - at, RELAY_DATA_BYTES_MAX));
+    for (size_t at = 0; at < total; at += TUNNEL_MESSAGE_BYTES) {
+        const struct bytes data = bytes_of(t->output.ptr + at, lesser(total - at, TUNNEL_MESSAGE_BYTES));
         relay_send(n, carrier, t->peer,
                    (struct relay_message){ .type = RELAY_DATA, .id = t->id, .count = t->sent + at, .data = data });
     }

@@ -6,7 +6,9 @@
  *      in the byte offsets, which shows that the relay has lost or dropped data. Nothing is retransmitted.
  *  (2) At most TUNNEL_WINDOW_BYTES are unacknowledged in each direction, which bounds the relay's memory. The rest
  *      waits at the sender and counts as the link's `outstanding`.
- *  (3) A node keeps at most one unfinished handshake with a member in each direction. */
+ *  (3) A node keeps at most one unfinished handshake with a member in each direction.
+ *  (4) Its data travels in messages of at most TUNNEL_MESSAGE_BYTES. The relay and the peer take only whole messages,
+ *      so a slow transfer in larger ones would look like silence to a check (link_monitor.h). */
 #ifndef QUIPU_NODE_PEERS_TUNNEL_H
 #define QUIPU_NODE_PEERS_TUNNEL_H
 
@@ -14,6 +16,7 @@
 #include "node/part.h"
 
 #define TUNNEL_WINDOW_BYTES (128u << 10)
+#define TUNNEL_MESSAGE_BYTES 1024u
 
 struct tunnel {
     link_id carrier;      /* 0: the link is direct */
