@@ -87,10 +87,12 @@ static bool forces_small_frames(enum force force)
 }
 
 /* SIM-40c: the reply arrives without the entry for k. Node 1 then rewrites k, so its retransmission passes the reply's
- * seq several frames before it includes k. */
+ * seq several frames before it includes k. Node 0 merges those frames one by one, as it does in a large transfer. */
 void scenario_barrier_after_lost_entries(uint64_t seed, struct tally *tally)
 {
-    const struct sim_options options = { .nodes = 2, .seed = seed, .piece_bytes_max = 100, .link_bytes_per_ms = 20 };
+    const struct sim_options options = {
+        .nodes = 2, .seed = seed, .piece_bytes_max = 100, .link_bytes_per_ms = 20, .held_bytes_max = 1
+    };
     struct sim *s = scenario_begin(&options, tally);
     const struct barrier_rounds *rounds = node_barrier_rounds(sim_node(s, 0));
     sim_run_ms(s, 10000);
@@ -104,8 +106,13 @@ void scenario_barrier_after_lost_entries(uint64_t seed, struct tally *tally)
     s->network.fault_rates.drop = 0;
     force_decide_by(forces_small_frames);
     scenario_add(s, 1, "k", 1);
-    while (!barrier_has_ended(rounds, round)) sim_run_ms(s, 1);
+    bool was_partial = false;
+    while (!barrier_has_ended(rounds, round)) {
+        sim_run_ms(s, 1);
+        was_partial |= scenario_writers(s, 0) > 0 && sim_value(s, 0, "k") == 0;
+    }
     force_decide_by(NULL);
+    scenario_expect(s, was_partial, "other entries are merged before k");
     scenario_expect(s, barrier_is_complete(rounds, round) && sim_value(s, 0, "k") == 2, "the barrier waits for k");
     scenario_end(s);
 }
