@@ -128,9 +128,11 @@ static void receive_backlog_of_ids(enum disk_stall stall, uint64_t seed, struct 
     stalled_disk_begin(s, 2, stall);
     if (stall == DISK_STALL_FULL) fill_disk(s);
     add_with_ids(s, count);
-    sim_run_ms(s, 2000);
-    stalled_disk_end(s, 2);
+    sim_run_ms(s, GRACE_MS / 2); /* the node reads slowly until it finds that its disk is stuck */
     const struct node *n = sim_node(s, 2);
+    scenario_expect(s, stall == DISK_STALL_FULL || receipt_sync_unjournaled(n) >= RECEIPTS_UNJOURNALED_MAX,
+                    "the backlog reaches its limit");
+    stalled_disk_end(s, 2);
     for (uint32_t ms = 0; sim_value(s, 2, "k") != count; ms++) {
         const uint64_t receipts = journaled_receipts(n), appends = n->commits.appended;
         scenario_expect(s, ms < PHASE_MS, "the node catches up");
