@@ -334,6 +334,31 @@ void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+static struct id128 replica_of(struct sim *s, uint32_t node)
+{
+    return *replicas_id(sim_node(s, node)->replicas, sim_node(s, node)->own);
+}
+
+/* Node 1 takes a new replica ID, and its last writes under the former ID are lost with the link. The next link breaks
+ * as soon as node 0 asks for them. Returns false if node 0 did not have to ask. */
+static bool lose_request_after_rotation(struct exact *e)
+{
+    struct sim *s = e->sim;
+    const struct node *n = sim_node(s, 0);
+    const struct id128 id = replica_of(s, 1);
+    const uint32_t former = replicas_find(n->replicas, &id);
+    sim_partition_one_way(s, 1, 0);
+    serve(e, 3);
+    divergence_rotate(sim_node(s, 1));
+    while (sim_node(s, 1)->reassignments_due) serve(e, 1);
+    sim_break_links(s, 0, 1);
+    sim_heal_all(s);
+    for (uint32_t ms = 0; ms < WAIT_MS_MAX && n->syncs[former].request.at_ms == 0; ms++) serve(e, 1);
+    if (n->syncs[former].accepted >= n->syncs[former].relay.to) return false;
+    sim_break_links(s, 0, 1);
+    return true;
+}
+
 /* After each new replica ID, the peer has a permission before it has the last writes of the former ID. */
 void scenario_exact_with_rotations(uint64_t seed, struct tally *tally)
 {
@@ -346,6 +371,11 @@ void scenario_exact_with_rotations(uint64_t seed, struct tally *tally)
     for (uint32_t round = 0; round < 10; round++) {
         serve(&e, WAIT_MS_MAX);
         divergence_rotate(sim_node(e.sim, 1));
+    }
+    serve(&e, WAIT_MS_MAX);
+    for (uint32_t round = 0; !lose_request_after_rotation(&e); round++) {
+        scenario_expect(e.sim, round < 30, "a request is lost with its link");
+        serve(&e, WAIT_MS_MAX);
     }
     serve(&e, WAIT_MS_MAX);
     sim_free(e.sim);
@@ -555,11 +585,6 @@ void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally)
         bad_link_end(e.sim, &e.bad_link);
     }
     sim_free(e.sim);
-}
-
-static struct id128 replica_of(struct sim *s, uint32_t node)
-{
-    return *replicas_id(sim_node(s, node)->replicas, sim_node(s, node)->own);
 }
 
 /* A clone of a running node looks like that node after a power loss, but must not drain the original's counts. */
