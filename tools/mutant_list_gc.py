@@ -465,7 +465,7 @@ GC_MUTANTS = (
         "src/node/gc/horizon.c",
         "    staging_request(n, RECORD_VECTOR);\n",
         "",
-        scenario="SIM-50f"),
+        scenario="SIM-60h"),
     Mutant(
         "reset_collected_before_reassignment",
         "a reset stays while a reassignment can restore the value that it ended",

@@ -41,8 +41,6 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
 )) + tuple(Mutant(*fields, scenario="SIM-25h") for fields in (
     ("meter_ids_without_anchor", "a deletion voids the ids that a concurrent handover stores", ID_BLOCKS,
      "copy->epoch == NO_EPOCH || anchor_holds(", "copy->epoch != NO_EPOCH + 1 || anchor_holds("),
-    ("meter_hands_over_early", "a handover waits for its poll", ROUND,
-     "HANDOVER_POLLING && poll == POLL_COMPLETE", "HANDOVER_POLLING && poll != POLL_VOID"),
     ("meter_deleted_event_replays", "a deleted event can be sent again", "src/keyspace/receipts/effect.c",
      " && receipt_counts_in_meter(o, ref))", ")"),
     ("meter_twins_not_corrected", "a live event and its row in a file are duplicates",
@@ -68,6 +66,8 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     ("meter_reset_takes_floor", "a floor survives with the events that depend on it", "src/keyspace/meter/record.c",
      "leaf.resolution > RESOLUTION_MINUTE ? meter_hold_floor(", "leaf.resolution > RESOLUTION_DAY ? meter_hold_floor("),
 )) + (
+    Mutant("meter_hands_over_early", "a handover waits for its poll", ROUND,
+           "HANDOVER_POLLING && poll == POLL_COMPLETE", "HANDOVER_POLLING && poll != POLL_VOID", scenario="SIM-25i"),
     Mutant("meter_exists_by_metadata", "only buckets make a meter exist", "src/keyspace/store/collection.c",
            ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-43c"),
 )

@@ -2,6 +2,7 @@
 #include "sim/meters/rebuilding.h"
 
 #include "keyspace/keys/key_job.h"
+#include "keyspace/meter/id_blocks.h"
 #include "node/context.h"
 #include "node/ids/handover_round.h"
 #include "sim/meters/recording.h"
@@ -207,4 +208,66 @@ void scenario_rebuilding(uint64_t seed, struct tally *tally)
     ids_heal(s);
     resend_and_check(&b);
     scenario_end(s);
+}
+
+static bool has_anchor(struct sim *s, uint32_t node)
+{
+    struct keyspace *k = ids_keyspace(s, node);
+    const struct key_ref key = billing_key(k, 0);
+    struct open_key o = key_lock(k, &key);
+    const bool is_found = key_member_find(&o, KEY_METER, bytes_of_text(ANCHOR_NAME)).cell != 0;
+    key_unlock(&o);
+    return is_found;
+}
+
+static bool begins_handover(struct sim *s, uint32_t limit_ms)
+{
+    for (uint32_t ms = 0; ms < limit_ms && handover_round_state(sim_node(s, 0)) == HANDOVER_IDLE; ms++)
+        sim_run_ms(s, 1);
+    return handover_round_state(sim_node(s, 0)) != HANDOVER_IDLE;
+}
+
+/* Node 0 creates the anchors in its first handover, and its disk stalls until lead_ms before the second is due. Node 1
+ * deletes the meters just before it receives the anchors, and node 0 cannot merge the deletion because its disk stalls
+ * again. Returns whether the second handover began in that state, with anchors that both nodes had on disk. */
+static bool delete_before_second_handover(struct billing *b, uint32_t lead_ms)
+{
+    struct sim *s = b->sim;
+    const struct node *n = sim_node(s, 0);
+    for (uint32_t number = 0; number < EVENTS; number++) recording_attempt(b, 0, number);
+    ids_commit(s, 0);
+    sim_run_ms(s, 30);
+    sim_hold_disk(s, 0, true);
+    for (uint32_t ms = 0; ms < 1000 && !has_anchor(s, 0); ms++) sim_run_ms(s, 1);
+    sim_run_ms(s, IDS_WINDOW_MS * 9 / 10 - lead_ms);
+    sim_partition_one_way(s, 0, 1);
+    sim_hold_disk(s, 0, false);
+    sim_run_ms(s, 20);
+    const uint64_t anchors_seq = replicas_version(n->replicas, n->own)->durable;
+    sim_hold_disk(s, 0, true);
+    const bool misses_anchor = has_anchor(s, 0) && !has_anchor(s, 1);
+    for (uint32_t meter = 0; meter < METERS; meter++) delete_key(s, 1, meter);
+    ids_commit(s, 1);
+    sim_heal_all(s);
+    const bool has_begun =
+        misses_anchor && begins_handover(s, 500) && receipt_sync_replicated_seq(n, n->own) >= anchors_seq;
+    sim_run_ms(s, 100);
+    sim_hold_disk(s, 0, false);
+    return has_begun;
+}
+
+/* Another poll of node 0 may come between, and then delays the handover. So the timing varies until none does. */
+void scenario_deletion_in_transit(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .seed = seed, .nodes = 2, .latency_ms_min = 1, .latency_ms_max = 2 };
+    bool has_begun = false;
+    for (uint32_t lead_ms = 100; !has_begun; lead_ms += 25) {
+        struct billing b = { .sim = ids_begin(options, tally), .remembered = REMEMBERS_ALL };
+        scenario_expect(b.sim, lead_ms < 400, "a handover begins before the deletion is merged");
+        b.from_ms = floor_round_down(RESOLUTION_DAY, sim_wall_ms(b.sim, 0)) - BILLED_DAYS * DAY_MS;
+        for (uint32_t node = 0; node < options.nodes; node++) billing_start(b.sim, node);
+        has_begun = delete_before_second_handover(&b, lead_ms);
+        resend_and_check(&b);
+        scenario_end(b.sim);
+    }
 }

@@ -251,6 +251,39 @@ void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
+static uint64_t horizon_of_owner(struct sim *s, uint32_t node)
+{
+    const struct node *owner = sim_node(s, 0);
+    const struct replicas *replicas = node_replicas(sim_node(s, node));
+    return replicas_version(replicas, replicas_find(replicas, replicas_id(owner->replicas, owner->own)))->gc_horizon;
+}
+
+/* Node 2 misses a collection. It is killed as soon as it has a later entry, and restarts without its peers. */
+void scenario_restart_with_an_inherited_horizon(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    sim_kill(s, 2);
+    delete_and_collect(s);
+    scenario_add(s, 0, LIVE, 1);
+    sim_run_ms(s, 1000);
+    sim_start(s, 2);
+    for (uint32_t ms = 0; sim_value(s, 2, LIVE) != 8; ms++) {
+        scenario_expect(s, ms < 10000, "the node receives the later entry");
+        sim_run_ms(s, 1);
+    }
+    const uint64_t horizon = horizon_of_owner(s, 2);
+    scenario_expect(s, horizon > 0, "it inherits the horizon");
+    sim_kill(s, 2);
+    sim_isolate(s, 2);
+    sim_start(s, 2);
+    scenario_expect(s, sim_value(s, 2, LIVE) == 8, "it recovers the entry");
+    scenario_expect(s, horizon_of_owner(s, 2) == horizon, "it recovers the horizon too");
+    sim_heal_all(s);
+    scenario_converge(s, PHASE_MS);
+    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, DELETED) == 0, "the counter stays deleted");
+    scenario_end(s);
+}
+
 /* Such lists need a divergence or a retirement at one exact moment, so they are applied directly. */
 void scenario_discards_spare_live_entries(uint64_t seed, struct tally *tally)
 {
