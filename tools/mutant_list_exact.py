@@ -70,7 +70,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("turn_always_reserved", "a node whose clients come back late reserves no turn", LOCK,
      "2 * k->requested_us < k->granted_us + n->now_us;", "k->requested_us < k->granted_us + n->now_us;"),
     ("empty_turn_reserved_again", "no reservation follows a turn without clients", LOCK,
-     "k->expects_clients = waiters > 0 && ", "k->expects_clients = "),
+     "k->expects_clients = waiters > 0 && ", "k->expects_clients = waiters + 1 > 0 && "),
 )) + tuple(Mutant(*fields, scenario="SIM-41i") for fields in (
     ("grant_awaits_sync", "a grant does not wait for the sync", EARLY,
      "if (append > 0 && !early_release_publish(n))", "if (append > 0)"),
