@@ -70,10 +70,10 @@ static inline bool survey_has_live(const struct survey *s)
 }
 
 /* Whether a write may stay in `g`, a live generation that ends at end_ms, instead of entering `joined`. An older one
- * that only follows a TTL may not, since its own TTL may be in transit and have passed. */
+ * that no TTL covers may not, even if it looks persistent, since its TTL may be in transit and have passed. */
 static inline bool survey_allows_write(const struct survey *s, generation_id g, uint64_t end_ms)
 {
-    return end_ms == s->last_end_ms && (g == s->joined || g >= s->oldest_certain || end_ms == EXPIRY_NEVER);
+    return end_ms == s->last_end_ms && (g == s->joined || g >= s->oldest_certain);
 }
 
 /* The expiry time that clients see; 0: the key is persistent or absent. */

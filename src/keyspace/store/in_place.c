@@ -109,7 +109,7 @@ enum err stripe_prepare_increment(struct stripe *s, uint32_t number)
         const struct entry entry = serialized_find(cell_serialized(s, c), own.replica, &found, &place);
         if (entry.seq == 0)
             err = stripe_put_entry(s, number, &place, &own);
-        else if (!entry_has_open_part(&entry) && entry.generation != c->generation)
+        else if (entry.generation != c->generation) /* the increment may have to leave its generation */
             err = ERR_TOO_LONG;
     }
     if (err == ERR_OK) c->is_steady = true;

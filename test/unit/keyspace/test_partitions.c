@@ -156,11 +156,36 @@ static void test_an_increment_lasts_until_the_expiry_that_its_node_reported(void
     }
 }
 
+/* Node 1 has missed the TTL of the first window, and the second has none yet, so both look persistent. */
+static void test_an_increment_gets_the_ttl_that_follows_it_while_catching_up(void **state)
+{
+    (void)state;
+    for (enum key_type type = KEY_COUNTER; type <= KEY_HASH; type++) {
+        struct cluster c;
+        cluster_start_all(&c, 3);
+        add(&c, 0, type, 1);
+        cluster_sync_pair(&c, &c.nodes[0], &c.nodes[1]);
+        add(&c, 1, type, 2);
+        expire(&c.nodes[0], 10);
+        c.now_us += 20000;
+        add(&c, 2, type, 4);
+        cluster_sync_pair(&c, &c.nodes[1], &c.nodes[2]);
+        keyspace_set_catching_up(c.nodes[1].keyspace, true);
+        add(&c, 1, type, 8);
+        expire(&c.nodes[1], 60000);
+        cluster_sync(&c);
+        const struct key_state r = read_key(&c, &c.nodes[1]);
+        assert_int_equal(type == KEY_HASH ? r.fields[1] : r.value, 12);
+        cluster_release(&c);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_hash_converges_and_survives_restarts),
         cmocka_unit_test(test_an_increment_lasts_until_the_expiry_that_its_node_reported),
+        cmocka_unit_test(test_an_increment_gets_the_ttl_that_follows_it_while_catching_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
