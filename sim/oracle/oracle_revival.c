@@ -40,7 +40,10 @@ static uint64_t value_time(const struct replica_entry *stored)
 static uint32_t count_ttl_records(struct counter_view view)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < view.count; i++) count += extras_have_ttl(view.entries[i].entry.extras);
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct extras *x = view.entries[i].entry.extras;
+        count += extras_have_ttl(x) && !ttl_is_cancelled(&x->ttls.current);
+    }
     return count;
 }
 

@@ -118,10 +118,11 @@ generation_id lifetime_start(const struct lifetime *l, uint64_t timestamp)
         const struct ttl *ttl = ttl_at(l, slot);
         runs = ttl && ttl->at_ms > l->now_ms;
     }
-    /* A superseded legacy TTL becomes the latest one again when garbage collection drops the value of its successor. */
+    /* A superseded legacy TTL becomes the latest one again when garbage collection drops the value of its successor.
+     * A cancelled TTL still runs on a member that lags. */
     for (uint32_t i = 0; i < l->holders_count && !runs; i++) {
         const struct extras *x = l->holders[i].entry.extras;
-        runs = x && x->legacy.set.time > 0 && x->legacy.at_ms > l->now_ms;
+        runs = x && ((x->legacy.set.time > 0 && x->legacy.at_ms > l->now_ms) || ttl_is_cancelled(&x->ttls.current));
     }
     return generation_make(timestamp, runs ? ORIGIN_AFTER_TTL : ORIGIN_WITHOUT_TTL);
 }

@@ -61,6 +61,8 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "discard": (promises.sliding, 0),
     "record-contact": (promises.outage, 18),
     "record-last": (promises.outage, 12),
+    "cancel": (scripts.scripted, 0),
+    "cancelled-runs": (scripts.scripted, 0),
     "legacy-exempt": (migration.quiescent, 9),
     "legacy-stale": (migration.mid_replication, 408),
     "legacy-cleared": (migration.quiescent, 90),

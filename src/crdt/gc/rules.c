@@ -260,7 +260,9 @@ enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint
     if (!(plan->removals & GC_TTL_RECORD)) return ERR_OK;
     mem_free(x->legacy.observed.items);
     x->legacy = (struct legacy_ttl){ 0 };
+    const struct ttl last = x->ttls.current;
     x->ttls = (struct ttl_record){ 0 };
+    if (last.at_ms > g->lifetime->now_ms && !g->marks->is_alone) x->ttls.current = ttl_cancelled(last.timestamp);
     return ERR_OK;
 }
 

@@ -5,7 +5,8 @@
  *      parts are then discarded, and its value becomes "none".
  *  (2) A baseline goes once its target's owner has recorded it, and a value once a later reset hides it on all members.
  *  (3) "None" goes once it has no value to hide, and no write that is concurrent with it can still arrive.
- *  (4) The TTL record goes last, when the key holds nothing and no write to its generations can still arrive.
+ *  (4) The TTL record goes last, when the key holds nothing and no write to its generations can still arrive. A TTL
+ *      that still runs is first cancelled, so that no member applies it to a generation that starts after the removal.
  *
  * An entry with nothing left becomes a tombstone: net 0, cleared at its own seq. A reset after that has seen a net of
  * 0, so the owner can begin again at 0. A counter with only tombstones can be dropped. */

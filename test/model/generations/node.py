@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from random import Random
 
 from .reader import Reader
-from .state import (DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS, UNRECORDED, Entries, Entry, Part, Record, Ttl,
-                    born, generation, rule)
+from .state import (CANCELLED, DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS, UNRECORDED, Entries, Entry, Part,
+                    Record, Ttl, born, generation, rule)
 
 FIELDS, TTL, CLOSED_PARTS_GOAL = "xyz", 12, 8
 
@@ -86,7 +86,9 @@ class Node:
     def start(self) -> int:
         """A superseded legacy TTL becomes the latest again when GC drops the value of its successor."""
         carried = [e.legacy.at for e in self.fields["x"].values() if e.legacy and rule("legacy-superseded")]
-        return generation(self.stamp(), any(at > self.read.now for at in [t.at for t in self.read.ttls] + carried))
+        runs = any(at > self.read.now for at in [t.at for t in self.read.ttls] + carried)
+        is_cancelled = any(r.current and r.current.at == CANCELLED for r in self.records.values())
+        return generation(self.stamp(), runs or is_cancelled and rule("cancelled-runs"))
 
     def join(self) -> int:
         return rule("join") and self.read.joined() or self.start()
@@ -243,6 +245,9 @@ class Node:
             return
         _, *ttls = self.records.get(self.me, Record())
         if any(ttls) and all(born(t.since) // TICKS >= contact for t in ttls if t):
-            self.store_record(self.me, Record(next(self.world.numbers)))
+            last, left = ttls[0], None
+            if last and last.at > self.read.now and rule("cancel"):
+                left = Ttl(last.stamp, CANCELLED, generation(last.stamp, True))
+            self.store_record(self.me, Record(next(self.world.numbers), left))
         if not contact:
             self.put("x", self.own("x")._replace(legacy=None))

@@ -30,6 +30,8 @@ SCRIPTS = {
         "a expire 90",
     "a fast clock does not make a TTL pass": "a add +; a expire 9; sync; a skew 900; a add +; a expire 9; a skew 0",
     "a split keeps an expired part apart": "c backup; c add; c expire 9; wait 20; c add +; c expire 9; c split",
+    "a collected TTL is not inherited":
+        "a add; a expire 9; a del; sync; a drop; sync a b; b add +; c entries b; wait 20; c reads",
     "a duplicate is being collected": "a duplicate; a expire 9; sync; wait 20; sync; a collect; a drop; b correct",
     "a duplicate only seems to have ended":
         "a add +; a expire 9; sync; c duplicate +; wait 8; a expire 9; wait 2; c correct; sync; c correct +",
@@ -69,9 +71,11 @@ def play(script: str) -> tuple[set[int], list[set[int]]]:
                 backup.receive(nodes["c"])
             case ["c", "split"]:
                 nodes["c"].split(backup, 3)
-            case [n, "entries", "a"]:
-                nodes[n].store("x", 0, nodes["a"].own("x"))
+            case [n, "entries", owner]:
+                nodes[n].store("x", nodes[owner].me, nodes[owner].own("x"))
                 nodes[n].behind = {0}
+            case [n, "reads"]:
+                assert nodes[n].read.value == expected, script
             case [n, "duplicate", *counts]:
                 duplicate = nodes[n].add()
                 expected.update([duplicate] if counts else [])

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 TICKS, NEVER = 1000, 2**62
 UNRECORDED, DISCARDED, FIRST = 0, 1, 2**48
+CANCELLED = 0  # the end of a running TTL that GC is removing
 LEGACY_PERSISTENT = FIRST - 1  # the other legacy generations are named by the time at which they end
 
 removed: set[str] = set()  # the rules that a mutation has removed

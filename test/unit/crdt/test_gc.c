@@ -100,6 +100,53 @@ static void test_the_ttl_record_goes_after_all_parts(void **state)
     assert_true(is_collected(c));
 }
 
+/* B starts a generation after each step of A's GC. A member that lacks that step must not apply the old TTL to it. */
+static void expect_no_inherited_ttl(struct counter *c, enum gc_role role, uint64_t now_ms)
+{
+    for (uint32_t step = 0; extras_have_ttl(entry_of(c, A)->extras); step++) {
+        assert_true(step < 2);
+        struct extras earlier = { .ttls = entry_of(c, A)->extras->ttls };
+        const struct replica_entry stale = { A, { .seq = 1, .extras = &earlier } };
+        const struct lifetime lagging = { .holders = &stale, .holders_count = 1 };
+        struct watermarks unstable = delivered_to(now_ms);
+        unstable.stable = entry_of(c, A)->seq - 1;
+        assert_false(collect_as(c, A, role, now_ms, unstable).removals & GC_TTL_RECORD);
+        assert_true(collect_as(c, A, role, now_ms, delivered_to(now_ms)).removals & GC_TTL_RECORD);
+        const struct lifetime l = lifetime_at(c, now_ms);
+        assert_int_equal(lifetime_end_ms(&lagging, lifetime_start(&l, now_ms * 1000)), EXPIRY_NEVER);
+    }
+    assert_true(is_collected(c));
+}
+
+static void test_a_new_counter_does_not_inherit_the_collected_ttl_of_a_deleted_one(void **state)
+{
+    struct counter *c = *state;
+    add(c, A, born_at(10), 5);
+    expire(c, A, born_at(10), 11, 100);
+    del(c, A, SEES_ALL, 20);
+    expect_no_inherited_ttl(c, GC_HOLDS_DATA, 50);
+}
+
+static void test_a_new_collection_does_not_inherit_a_collected_ttl_that_was_shortened(void **state)
+{
+    struct counter *c = *state;
+    expire(c, A, born_at(10), 11, 100);
+    expire(c, B, born_at(10), 12, 20);
+    (void)collect_as(c, B, GC_HEAD_NOT_IN_USE, 50, delivered_to(50));
+    expect_no_inherited_ttl(c, GC_HEAD_NOT_IN_USE, 50);
+}
+
+static void test_a_cancelled_ttl_stays_for_an_excused_member_that_may_have_the_running_one(void **state)
+{
+    struct counter *c = *state;
+    struct watermarks marks = delivered_to(50);
+    expire(c, A, born_at(10), 11, 100);
+    (void)collect(c, A, 50, marks);
+    marks.contact_ms = 50;
+    collect_all(c, 200, marks);
+    assert_true(ttl_is_cancelled(&entry_of(c, A)->extras->ttls.current));
+}
+
 static void test_final_parts_go_and_live_ones_stay(void **state)
 {
     struct counter *c = *state;
@@ -274,6 +321,9 @@ int main(void)
         counter_test(test_a_live_counter_needs_no_collection),
         counter_test(test_an_ended_part_stays_while_an_extension_may_be_in_transit),
         counter_test(test_the_ttl_record_goes_after_all_parts),
+        counter_test(test_a_new_counter_does_not_inherit_the_collected_ttl_of_a_deleted_one),
+        counter_test(test_a_new_collection_does_not_inherit_a_collected_ttl_that_was_shortened),
+        counter_test(test_a_cancelled_ttl_stays_for_an_excused_member_that_may_have_the_running_one),
         counter_test(test_final_parts_go_and_live_ones_stay),
         counter_test(test_an_excused_member_keeps_only_generations_that_it_may_have_seen),
         counter_test(test_an_expired_value_hides_an_older_one_until_that_has_gone),
