@@ -163,7 +163,8 @@ static bool is_provisional_everywhere(struct sim *s, const struct id128 *replica
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct replicas *replicas = node_replicas(sim_node(s, i));
-        if (!incarnations_have_provisional(replicas_history(replicas, replicas_find(replicas, replica)), 0, UINT64_MAX))
+        const uint32_t index = replicas_find(replicas, replica);
+        if (index == REPLICA_NONE || !incarnations_have_provisional(replicas_history(replicas, index), 0, UINT64_MAX))
             return false;
     }
     return true;
