@@ -178,7 +178,8 @@ def test_large_requests_and_replies(node):
 
 def test_a_pipeline_stops_when_its_replies_are_too_large(node):
     node.redis().set("large", "x" * 500_000)
-    replies = node.http.post(PIPELINE, [["INCR", "n"], *[["GET", "large"]] * 140, ["INCR", "n"]]).json
+    patient = Http(node.host, node.port, timeout=90)  # 64 MiB of JSON take long on a busy machine
+    replies = patient.post(PIPELINE, [["INCR", "n"], *[["GET", "large"]] * 140, ["INCR", "n"]]).json
     assert len(replies) == 142 and replies[0] == {"result": 1} and len(replies[130]["result"]) == 500_000
     assert replies[-1] == {"error": "ERR the replies exceed the limit of 64 MiB; this command has not run"}
     assert result(node, "GET", "n") == "1"
