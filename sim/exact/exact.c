@@ -404,6 +404,34 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+static bool has_waited_a_timeout(struct node *n)
+{
+    FOR_EACH_MEMBER (n, m) {
+        const uint64_t awaited_ms = m->coordination.awaited_ms;
+        if (awaited_ms > 0 && n->now_ms - awaited_ms >= BARRIER_TIMEOUT_MS_DEFAULT) return true;
+    }
+    return false;
+}
+
+/* The cluster has two nodes, so that no relay takes over before the reset. */
+void scenario_exact_with_reset_of_busy_link(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 2, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
+    e.loads[0] = (struct workload){ .think_ms_max = 10, .write_percent = 100, .wait_ms_max = 2 * WAIT_MS_MAX };
+    for (uint32_t k = 1; k < 2 * WORKERS_PER_NODE; k += 2) e.workers[k].is_resting = true;
+    serve(&e, 500);
+    struct node *n = sim_node(e.sim, 0);
+    for (uint32_t ms = 0; ms < 1000 && !has_waited_a_timeout(n); ms++) {
+        if (ms < 300 && ms % 10 == 0) scenario_add_long_names(e.sim, 1, 1, 1000);
+        serve(&e, 1);
+    }
+    scenario_expect(e.sim, has_waited_a_timeout(n), "the permission is queued behind the entries");
+    sim_break_links(e.sim, 0, 1);
+    serve(&e, 2000);
+    sim_free(e.sim);
+}
+
 struct costs {
     uint64_t turns, syncs, transactions;
     uint64_t reservations; /* lock requests of node 0 while none of its clients waited */

@@ -13,6 +13,8 @@ void scenario_exact(uint64_t seed, struct tally *tally);
 void scenario_exact_with_backlog(uint64_t seed, struct tally *tally);
 void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally);
 void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
+/* A link is reset once a node has waited a whole timeout for a permission that is queued on it. */
+void scenario_exact_with_reset_of_busy_link(uint64_t seed, struct tally *tally);
 void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
 void scenario_exact_with_rotations(uint64_t seed, struct tally *tally);
 void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally);

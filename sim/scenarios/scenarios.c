@@ -129,6 +129,8 @@ static const struct scenario scenarios[] = {
     { "SIM-41n", "replies also wait for unsynced entries that were forwarded", scenario_exact_with_forwarded_entries },
     { "SIM-41o", "no peer waits for the segments and snapshots of a slow disk", scenario_exact_with_slow_snapshots },
     { "SIM-41p", "a slow disk costs no exactness when strict clients share the lock", scenario_exact_beside_strict },
+    { "SIM-41q", "a node keeps waiting for a peer whose congested link is reset",
+      scenario_exact_with_reset_of_busy_link },
     { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy",
       scenario_bad_link_is_masked },
     { "SIM-42b", "a link that keeps failing stays relayed", scenario_flapping_link_stays_relayed },

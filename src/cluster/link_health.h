@@ -34,7 +34,7 @@ struct link_check {
 
 struct link_health {
     struct link_check check;
-    uint64_t switched_ms;     /* when a check last chose another route; 0: never */
+    uint64_t switched_ms;     /* when its link last ended or was replaced, or a check chose another; 0: never */
     uint64_t reconnect_by_ms; /* its link has just ended, and it counts as reachable until then; 0: it does not */
     uint64_t port_closed_ms;  /* when the last dial found its port closed; 0: it did not */
     uint64_t direct_ms;       /* when its last direct link came up */

@@ -162,12 +162,12 @@ static bool is_moving_backlog(const struct link_check *c, uint64_t bytes_in, uin
     return in > 0 && out > 0 && in + out >= BULK_BYTES;
 }
 
-/* Between synced nodes, such a wait is not due to a transfer that will end. The lock is about to give up. */
+/* Between synced nodes, such a wait is not due to a transfer that will end. A new link gets a whole timeout too. */
 static bool holds_up_the_lock(const struct node *n, const struct member *m)
 {
-    const uint64_t awaited_ms = m->coordination.awaited_ms;
-    return awaited_ms > 0 && n->now_ms - awaited_ms >= n->config.barrier_timeout_ms && n->status.rank > 0 &&
-           m->status.rank > 0;
+    const uint64_t needed_ms = m->coordination.needed_ms, switched_ms = m->health.switched_ms;
+    const uint64_t waited_ms = n->now_ms - (needed_ms > switched_ms ? needed_ms : switched_ms);
+    return needed_ms > 0 && waited_ms >= n->config.barrier_timeout_ms && n->status.rank > 0 && m->status.rank > 0;
 }
 
 /* Rule (2). */
@@ -300,6 +300,7 @@ void link_monitor_linked(struct node *n, const struct peer_link *l)
     struct member *m = &n->members.members[l->member];
     struct link_health *h = &m->health;
     const bool is_relayed = link_is_tunnel(l);
+    if (m->link != 0) h->switched_ms = n->now_ms;
     if (is_relayed && !h->is_relayed && member_is_connected(m)) {
         if (n->now_ms - h->direct_ms >= STABLE_MS) h->failures = 0;
         h->failures += h->failures < FAILURES_MAX;
@@ -323,6 +324,7 @@ void link_monitor_unlinked(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     if (m->state != MEMBER_ALIVE || n->stopping) return;
+    m->health.switched_ms = n->now_ms;
     m->health.reconnect_by_ms = n->now_ms + n->config.barrier_timeout_ms;
     relay_wake_by(n, m->health.reconnect_by_ms);
     const bool has_lasted = n->now_ms - l->established_ms >= n->config.heartbeat_ms;

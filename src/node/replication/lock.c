@@ -150,6 +150,7 @@ static void take_messages(struct node *n, struct peer_link *l)
     const uint64_t until_ms = l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);
     if (until_ms <= n->now_ms) return;
     link->permission_until_ms = until_ms;
+    c->needed_ms = 0;
     if (c->is_skip_logged) node_notice(n, NOTICE_LOCK_INCLUDES_PEER, link_name(n, l), 0, "");
     c->is_skip_logged = false;
     restart_timeout(c);
@@ -189,16 +190,18 @@ static bool pursue(struct node *n, struct member *m, const struct lock_state *s)
     struct peer_link *l = region_link(n, m);
     if (!l && region_has_stopped(m, n->lock->resumed_ms)) {
         restart_timeout(c);
+        c->needed_ms = 0;
         return false;
     }
     if (s->is_withdrawn && !s->is_unfit) return !c->is_silent; /* rule (11) */
     const bool is_due = s->is_wanted && permission_until_ms(l) + n->config.barrier_period_ms <= n->now_ms + lease_ms(n);
     if (l && !s->is_withdrawn && (is_due || c->is_silent)) ask(n, l);
     if (!is_due || c->is_silent) {
-        c->awaited_ms = 0;
+        c->awaited_ms = c->needed_ms = 0;
         return !c->is_silent;
     }
     if (c->awaited_ms == 0) c->awaited_ms = n->now_ms;
+    if (c->needed_ms == 0) c->needed_ms = n->now_ms;
     if (!l || n->now_ms - c->awaited_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
     if (is_overdue(n, m, l)) time_out(n, m, l);
     return !c->is_silent;

@@ -11,7 +11,7 @@
  *      A lock in use is renewed in the background. A permission also ends with its link, since rule (7) needs the
  *      version vector that came with it.
  *  (5) A peer is silent after one timeout without a timely permission or BARRIER_BUSY, until it sends one of those or
- *      a request. It has longer while its entries arrive, or while it answers only through another member
+ *      a request. It has longer while its entries arrive, or while its link is being replaced
  *      (link_monitor.h). A node sends BARRIER_BUSY while it defers a request, unless its disk is stuck.
  *  (6) After its own stall, a node restarts all timeouts and considers no peer silent.
  *  (7) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
