@@ -12,7 +12,6 @@
 #include <stdio.h>
 
 #define CLEARED_MAX 256u
-#define DELIVERY_MS 1000u /* for what a sync has released */
 
 enum cleared_kind { CLEARED_INCREMENTS, CLEARED_VALUE, CLEARED_GENERATION };
 
@@ -82,27 +81,14 @@ static void note_cleared(const struct gc_subject *g)
     }
 }
 
-/* A node that was cut off has collected a TTL that no peer had seen. If its disk stalls while the link returns, the
- * peers get that TTL before its removal (COMPOUND_FAULTS.md). */
-static bool may_be_late_removal(const struct sim *s)
-{
-    for (uint32_t node = 0; node < s->options.nodes; node++) {
-        const struct machine *m = sim_machine(s, node);
-        const bool was_cut_off = m->outage.has_excused || m->notices[NOTICE_PEER_UNREACHED] > 0;
-        if (was_cut_off && m->stalled_until_ms > 0 && s->now_ms - m->stalled_until_ms < DELIVERY_MS) return true;
-    }
-    return false;
-}
-
 /* Returns what has come back in a holding that counts, or NULL. */
 static const char *revived(const struct gc_subject *g, const struct holding *h, const struct cleared *c)
 {
     const struct replica_entry *stored = &g->view.entries[h->entry_index];
     if (stored->replica != c->replica) return NULL;
-    if (c->kind == CLEARED_GENERATION) { /* unless a TTL was extended, which is allowed */
-        const bool has_lost_ttl = h->generation == c->generation && count_ttl_records(g->view) < before.ttl_records;
-        return has_lost_ttl && !may_be_late_removal(before.sim) ? "an expired count" : NULL;
-    }
+    if (c->kind == CLEARED_GENERATION) /* unless a TTL was extended, which is allowed */
+        return h->generation == c->generation && count_ttl_records(g->view) < before.ttl_records ? "an expired count"
+                                                                                                 : NULL;
     if (h->kind == HOLDING_VALUE)
         return c->kind == CLEARED_VALUE && value_time(stored) == c->value_time ? "a hidden value" : NULL;
     bool is_foreign;

@@ -224,7 +224,6 @@ static enum err schedule_sync(struct sim *s, uint32_t node)
     const uint32_t length_ms = sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max);
     schedule_for(s, node, SIM_TASK_SYNC, length_ms + m->extra_sync_ms);
     s->tally->faults[FAULT_SYNC_STALLS] += m->stalls;
-    if (m->stalls) m->stalled_until_ms = s->now_ms + length_ms + m->extra_sync_ms;
     m->stalls = false;
     m->is_sync_early = sim_random(s, 1) == 0;
     return m->is_sync_early ? flush_sync(&m->flush) : ERR_OK;

@@ -67,7 +67,6 @@ struct machine {
     uint64_t flush_due_ms;    /* of the next SIM_TASK_RETRY */
     bool write_scheduled;
     bool is_sync_early, stalls; /* stalls: the next sync is slow */
-    uint64_t stalled_until_ms;  /* the end of the last such sync */
     uint64_t wake_ms;           /* simulated time */
     struct clock clock;
     struct sim_task *deferred; /* deferred while it is paused */
