@@ -102,6 +102,7 @@ void scenario_relay_memory_is_bounded(uint64_t seed, struct tally *tally)
     sim_run_ms(s, DETECTED_MS);
     const struct stats *relay = &sim_machine(s, 1)->stats;
     const uint64_t before = stats_get(relay, STAT_relayed_bytes);
+    const uint32_t tunnels = sim_notices(s, 0, NOTICE_LINK_RELAYED); /* two if both ends opened one at once */
     network_path(s, 1, 2)->clogged_until_ms = s->now_ms + 2000;
     scenario_add_long_names(s, 0, BACKLOG_KEYS, 500);
     sim_run_ms(s, 1900);
@@ -111,7 +112,7 @@ void scenario_relay_memory_is_bounded(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 2000);
     scenario_expect(s, stats_get(relay, STAT_relayed_bytes) - before > 2 * held, "the backlog exceeds the window");
     scenario_expect(s, keyspace_count(node_keyspace(sim_node(s, 2))) == BACKLOG_KEYS, "it arrives");
-    scenario_expect(s, sim_notices(s, 0, NOTICE_LINK_RELAYED) == 1, "... through the same tunnel");
+    scenario_expect(s, sim_notices(s, 0, NOTICE_LINK_RELAYED) == tunnels, "... through the same tunnel");
     sim_heal_all(s);
     scenario_end(s);
 }
