@@ -326,6 +326,13 @@ GC_MUTANTS = (
         "a->ended_append = 0;",
         scenario="SIM-50i"),
     Mutant(
+        "new_member_gets_collected_ttl",
+        "a new member gets no entries until what GC rewrote is on disk",
+        "src/node/peers/roster.c",
+        "        gc_note_new_member(n, m);",
+        "        if (n->failed) gc_note_new_member(n, m);",
+        scenario="SIM-52"),
+    Mutant(
         "contact_keeps_clock_jump",
         "the contact time comes down again after a clock was far ahead",
         "src/node/gc/outage.c",

@@ -319,6 +319,30 @@ void scenario_delays_during_an_outage(uint64_t seed, struct tally *tally)
     return_unrecorded(seed, tally);
 }
 
+/* Two nodes create a key before they have met, one of them with a TTL. That node collects its key while its disk is
+ * stuck, so the version that it could send still has the TTL. */
+void scenario_first_contact_during_a_collection(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .nodes = 2, .seed = seed, .commands = true, .has_gc = true, .skew_ms = 1, .no_seeds = true, .no_waits = true
+    };
+    struct sim *s = scenario_begin(&options, tally);
+    sim_run_ms(s, 2 * PHASE_MS);
+    scenario_add(s, 1, "k", 5);
+    scenario_add(s, 0, "k", 1);
+    expire(s, 0, "k", 2000);
+    sim_run_ms(s, 1900);
+    sim_hold_disk(s, 0, true);
+    sim_run_ms(s, 5000);
+    sim_seed(s, (uint32_t)(seed % 2), seed % 2 ? "n0:1" : "n1:1");
+    for (uint32_t ms = 0; ms < 4000; ms++) {
+        if (ms == 2000) sim_hold_disk(s, 0, false);
+        sim_run_ms(s, 1);
+        scenario_expect(s, sim_value(s, 1, "k") == 5, "a collected TTL does not hide the count");
+    }
+    expect_after_healing(s, 5, "the count without a TTL is kept");
+}
+
 void scenario_clock_jump_before_an_outage(uint64_t seed, struct tally *tally)
 {
     struct sim *s = outage_scenario_begin(3, seed, tally);

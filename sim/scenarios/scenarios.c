@@ -200,6 +200,8 @@ static const struct scenario scenarios[] = {
     { "SIM-51c", "... and applications read what they expect", scenario_applications_with_a_stalled_disk },
     { "SIM-51d", "a backlog of ids is journaled in slices", scenario_backlog_of_ids },
     { "SIM-51e", "the only node that takes writes is not mistaken for a stalled one", scenario_only_writer },
+    { "SIM-52", "a new member does not get a TTL whose removal is not yet on disk",
+      scenario_first_contact_during_a_collection },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       scenario_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", scenario_last_copy_returns },

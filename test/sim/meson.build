@@ -3,7 +3,7 @@
 
 quick_scenarios = [
   'SIM-2h', 'SIM-3', 'SIM-13', 'SIM-15', 'SIM-16', 'SIM-18', # replication, partitions and disks
-  'SIM-8', 'SIM-8b', 'SIM-8d', 'SIM-50', 'SIM-50f', 'SIM-60', 'SIM-70', 'SIM-70f', # deletes and garbage collection
+  'SIM-8', 'SIM-8b', 'SIM-8d', 'SIM-50', 'SIM-50f', 'SIM-52', 'SIM-60', 'SIM-70', 'SIM-70f', # deletes and GC
   'SIM-25', 'SIM-25f', 'SIM-25h', # ids and meters
   'SIM-28', 'SIM-41', 'SIM-41o', 'SIM-41q', 'SIM-80', 'SIM-81', 'SIM-82', # TTLs, exact consistency and all types
   'SIM-66', # whole transactions

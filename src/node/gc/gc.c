@@ -13,7 +13,8 @@
 struct gc {
     enum gc_pace pace;
     uint64_t pass_at_ms;
-    uint64_t rewrite_append; /* commits the many entries that the last pass rewrote */
+    uint64_t rewrite_append; /* commits the last entry that was rewritten */
+    uint64_t bulk_append;    /* commits the last pass that rewrote many */
     uint64_t refetch_append; /* journals the last block with older versions */
     uint64_t round;          /* as in struct gc_pass */
     struct buffer inputs;    /* of the last round */
@@ -58,7 +59,7 @@ static void collect(struct node *n)
     const enum gc_mode mode = gc_decide((struct gc_conditions){
         .has_garbage = keyspace_has_garbage(n->keyspace),
         .can_write = !n->reassignments_due && keyspace_writes_refused(n->keyspace) == ERR_OK,
-        .awaits_sync = n->commits.synced < gc->rewrite_append,
+        .awaits_sync = n->commits.synced < gc->bulk_append,
         .awaits_refetch = n->commits.merged < gc->refetch_append,
         .is_snapshotting = snapshots_has_boundary(n),
     });
@@ -70,7 +71,8 @@ static void collect(struct node *n)
     node_fail(n, keyspace_collect(n->keyspace, &pass));
     REQUIRE(pass.may_drop || pass.dropped == 0);
     watermarks_await(n, pass.until_ms);
-    if (pass.written >= BUSY_CELLS) gc->rewrite_append = n->commits.appended + 1;
+    if (pass.written > 0) gc->rewrite_append = n->commits.appended + 1;
+    if (pass.written >= BUSY_CELLS) gc->bulk_append = gc->rewrite_append;
     /* A pass that achieves little may be visiting counters that will wait for a long time. */
     gc->pace = !pass.more ? GC_PACE_IDLE : pass.dropped + pass.written >= BUSY_CELLS ? GC_PACE_URGENT : GC_PACE_STEADY;
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / DIGEST_ENTRIES_PER_MS;
@@ -95,6 +97,11 @@ enum gc_pace gc_pace(const struct node *n)
 void gc_note_refetch(struct node *n)
 {
     n->gc->refetch_append = n->commits.appended + 1;
+}
+
+void gc_note_new_member(const struct node *n, struct member *m)
+{
+    if (m->absence.ended_append < n->gc->rewrite_append) m->absence.ended_append = n->gc->rewrite_append;
 }
 
 static void release(struct node *n)

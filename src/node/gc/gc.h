@@ -21,5 +21,7 @@ void gc_tick(struct node *n);
 enum gc_pace gc_pace(const struct node *n);
 /* A block with older versions was accepted. No tombstone is dropped until it is merged. */
 void gc_note_refetch(struct node *n);
+/* GC has run without this member so far, so rule (3) of outage.h applies. */
+void gc_note_new_member(const struct node *n, struct member *m);
 
 #endif

@@ -8,7 +8,8 @@
  *  (2) A member has seen no TTL whose timestamp is later than its contact time. Reports carry that time, and nodes
  *      keep the maximum.
  *  (3) The members record holds the absences. After a start, a member without one counts as just contacted. So a
- *      returning member gets no entries until a record without its absence is on disk.
+ *      returning member gets no entries until a record without its absence is on disk. A new member gets none until the
+ *      entries that GC rewrote without it are on disk, since their previous versions may have a collected TTL.
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
  *      verified member may be skipped (finalize.h).
  *  (5) Whatever a member receives has to be kept for it, until GC has run with it. So a member that restarts after its

@@ -4,6 +4,7 @@
 
 #include "base/force.h"
 #include "node/context.h"
+#include "node/gc/gc.h"
 #include "node/peers/heartbeat.h"
 #include "node/replication/lock.h"
 
@@ -30,7 +31,10 @@ static void apply_change(struct node *n, uint32_t index, enum membership_change 
                          const char *from)
 {
     struct member *m = &n->members.members[index];
-    if (change == MEMBERSHIP_JOINED) node_notice(n, NOTICE_MEMBER_NEW, m->name, 0, from);
+    if (change == MEMBERSHIP_JOINED) {
+        node_notice(n, NOTICE_MEMBER_NEW, m->name, 0, from);
+        gc_note_new_member(n, m);
+    }
     if (change == MEMBERSHIP_LEFT) {
         node_notice(n, NOTICE_PEER_LEFT, m->name, 0, from);
         close_links(n, m);
