@@ -67,7 +67,8 @@ void oracle_barrier_stepped(struct sim *s, uint32_t node)
         return;
     }
     const bool has_lost_data = s->disks_lost + s->disks_old + s->disks_copied + s->corruptions > 0;
-    if (barrier_is_complete(rounds, check->round) && !has_lost_data) {
+    /* The ledgers may have stopped during the round, as they do at the first strict proposal. */
+    if (barrier_is_complete(rounds, check->round) && !has_lost_data && !s->options.unchecked) {
         s->tally->checks[CHECK_BARRIER]++;
         for (uint32_t i = 0; i < checked_nodes(s); i++) check_writes_of(s, node, i);
     }
