@@ -136,10 +136,22 @@ static bool is_picked(const struct sim_arguments *a, uint64_t seed)
     return (!a->small || run_is_small(seed)) && (!a->ttls || run_has_ttls(seed, a->nodes));
 }
 
-static void work(const struct sim_arguments *a, uint32_t job)
+/* Each process takes every nth scenario, and runs it with all seeds, or for its share of the time. */
+static void run_all_scenarios(const struct sim_arguments *a, uint32_t job)
 {
     struct sim_job *p = &sim_jobs[job];
-    p->tally.prints_trace = a->trace;
+    for (uint32_t i = job; i < scenarios_count(); i += a->jobs) {
+        const double until = seconds_now() + a->minutes * 60.0 * a->jobs / scenarios_count();
+        for (uint64_t k = 0; k < a->count || seconds_now() < until; k++) {
+            p->seed = a->first + k;
+            run_scenario(a, p, i);
+        }
+    }
+}
+
+static void run_seeds(const struct sim_arguments *a, uint32_t job)
+{
+    struct sim_job *p = &sim_jobs[job];
     uint32_t only = 0;
     const bool is_one = a->scenario && scenario_find(a->scenario, &only);
     double until = seconds_now() + a->minutes * 60.0;
@@ -156,7 +168,13 @@ static void work(const struct sim_arguments *a, uint32_t job)
     p->seed = a->first;
     const bool does_all = !is_one && !a->no_scenarios && (a->count >= TABLE_COMPLETE_AT || a->minutes > 0);
     for (uint32_t i = job; does_all && i < scenarios_count(); i += a->jobs) run_scenario(a, p, i);
-    p->seed = 0;
+}
+
+static void work(const struct sim_arguments *a, uint32_t job)
+{
+    sim_jobs[job].tally.prints_trace = a->trace;
+    (a->all_scenarios ? run_all_scenarios : run_seeds)(a, job);
+    sim_jobs[job].seed = 0;
     exit(0); /* exit(), so that a coverage build writes its counts */
 }
 
@@ -231,7 +249,7 @@ static void write_summary(FILE *to, const struct sim_arguments *a, const struct 
             "%s: %" PRIu64 " %s from %" PRIu64 ", %" PRIu64 " simulated node-seconds, %.0f CPU seconds, %" PRIu64
             " steps, %" PRIu64 " increments, %" PRIu64 " other commands, %" PRIu64
             " runs excused by an alarm, slowest convergence %.1f s%s\n",
-            a->commit, a->scenario ? scenarios : t->runs, a->scenario ? "times that scenario" : "seeds", a->first,
+            a->commit, a->scenario ? scenarios : t->runs, a->scenario ? "scenario runs" : "seeds", a->first,
             t->node_ms / 1000, cpu_seconds(RUSAGE_CHILDREN) - cpu_before, t->events, t->increments, t->commands,
             t->excused, (double)t->converged_ms_max / 1000, good ? "" : "; FAILED");
 }

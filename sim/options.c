@@ -96,7 +96,8 @@ static bool parse_option(struct sim_arguments *a, int option)
         return small(optarg, &a->jobs) && a->jobs <= JOBS_MAX;
     case 'c':
         a->scenario = optarg;
-        return scenario_find(optarg, &(uint32_t){ 0 }) != NULL;
+        a->all_scenarios = strcmp(optarg, "all") == 0;
+        return a->all_scenarios || scenario_find(optarg, &(uint32_t){ 0 }) != NULL;
     case 'w':
         return request_fault(a, "with", REQUEST_FAULT_WITH);
     case 'a':
@@ -140,7 +141,8 @@ static const char *find_conflict(const struct sim_arguments *a)
     if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks))
         return "--speed takes only --seed, --length and --trace";
     if (!a->scenario) return NULL;
-    if (!scenario_find(a->scenario, &(uint32_t){ 0 })->run) return "that scenario waits for its feature";
+    if (!a->all_scenarios && !scenario_find(a->scenario, &(uint32_t){ 0 })->run)
+        return "that scenario waits for its feature";
     if (a->nodes || a->length_s || picks || a->no_scenarios)
         return "--scenario takes none of --nodes, --length, --small, --deadlines and --no-scenarios";
     return NULL;
@@ -152,7 +154,8 @@ static bool usage(void)
             "usage: quipu-sim [--seed N | --seeds A..B] [--minutes M] [--nodes 1..%u] [--length SECONDS] [--jobs N]\n"
             "                 [--scenario NAME | --no-scenarios] [--small] [--deadlines] [--list] [--trace] [--speed]\n"
             "                 [--with FAULT] [--always FAULT] [--often FAULT] [--commit TEXT] [--log FILE]\n"
-            "Seeds begin at 1; --list names the scenarios, sim/report.h the faults.\n",
+            "Seeds begin at 1; --list names the scenarios, sim/report.h the faults.\n"
+            "--scenario all runs each scenario with the given seeds, or for an equal share of --minutes.\n",
             RUN_NODES_MAX);
     return false;
 }
@@ -174,6 +177,6 @@ bool arguments_read(struct sim_arguments *a, int argc, char **argv)
     }
     const char *why = find_conflict(a);
     if (why) fprintf(stderr, "sim: %s\n", why);
-    if (a->minutes == 0 && a->jobs > a->count) a->jobs = (uint32_t)a->count;
+    if (a->minutes == 0 && !a->all_scenarios && a->jobs > a->count) a->jobs = (uint32_t)a->count;
     return !why;
 }

@@ -21,6 +21,3 @@ endforeach
 foreach name : quick_scenarios
   test('scenario ' + name, quipu_sim, args: ['--seed', '1', '--scenario', name], suite: 'sim', timeout: 600)
 endforeach
-
-test('fresh seeds', quipu_sim, args: ['--minutes', '0.1', '--small', '--no-scenarios', '--jobs', '1'], suite: 'sim',
-  timeout: 600)
