@@ -423,6 +423,11 @@ void lock_step(struct node *n)
     reserve_with_grant(n, &s);
 }
 
+void lock_await_again(struct member *m)
+{
+    restart_timeout(&m->coordination);
+}
+
 bool lock_has_holders(const struct node *n)
 {
     return atomic_load(&n->lock->shared.turns.holders) > 0;
