@@ -101,7 +101,7 @@ void gc_note_refetch(struct node *n)
 
 void gc_note_new_member(const struct node *n, struct member *m)
 {
-    if (m->absence.ended_append < n->gc->rewrite_append) m->absence.ended_append = n->gc->rewrite_append;
+    outage_hold_until(m, n->gc->rewrite_append);
 }
 
 static void release(struct node *n)

@@ -84,6 +84,11 @@ static void end_membership(struct node *n, struct absence *a)
     a->overdue_at_ms = a->probation_ms = a->backlog = a->backlog_min = 0;
 }
 
+void outage_hold_until(struct member *m, uint64_t append)
+{
+    if (m->absence.ended_append < append) m->absence.ended_append = append;
+}
+
 bool outage_holds_link(const struct node *n, const struct peer_link *l)
 {
     if (l->stage != LINK_ESTABLISHED) return false;

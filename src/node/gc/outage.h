@@ -42,6 +42,8 @@ uint64_t outage_contact_ms(const struct node *n);
 void outage_link_up(struct node *n, struct peer_link *l);
 /* Rule (6): whether a peer has put this node on probation. */
 bool outage_is_on_probation(const struct node *n);
+/* Rule (3): the member gets no entries until that append is synced. */
+void outage_hold_until(struct member *m, uint64_t append);
 /* Rules (3), (5) and (7): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
 /* Sends the report if it has changed. Call before sending stability watermarks, which are interpreted by it. */
