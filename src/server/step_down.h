@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* step_down: how a ready node of a shard hands its cluster clients to another member before it stops.
  *
+ *     WAITING      only if a member is silent: the node serves until it answers or counts as down (4 s at most)
  *     DRAINING     the workers read no more Redis commands, and answer those that they have read (1 s at most)
  *     ANNOUNCING   the node reports that it is not ready, so the shard chooses another primary
  *     SPREADING    the other shards learn of that primary (100 ms)
@@ -20,6 +21,7 @@
 
 enum step_down_state {
     STEP_DOWN_NONE,
+    STEP_DOWN_WAITING,
     STEP_DOWN_DRAINING,
     STEP_DOWN_ANNOUNCING,
     STEP_DOWN_SPREADING,

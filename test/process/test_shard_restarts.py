@@ -213,6 +213,37 @@ def test_other_shards_name_the_new_primary_before_the_first_redirect(cluster):
         assert [observer.ask("GET", key) for observer in observers] == [redirect] * 2
 
 
+@pytest.mark.parametrize("level", ["fresh", "exact", "strict"])
+def test_no_command_runs_behind_a_redirected_transaction(cluster, level):
+    """The aborted EXEC waits for the peer. Meanwhile node-redis drops the connection, and the rest is resent."""
+    shard, _ = start_shards(cluster, 2, 2, "--consistency", level, "--barrier-timeout-ms", 10000)
+    node, key = shard.primary(), shard.key()
+    [successor] = (other for other in shard.nodes if other is not node)
+    client, redirect = raw(node), moved(key, successor)
+    terminate(node)
+    eventually(lambda: client.ask("GET", key) == redirect, 10)
+    eventually(lambda: raw(successor).ask("INCR", key) == b":1\r\n", 10, "the successor takes the lock")
+    assert client.ask_all([["MULTI"], ["INCR", key], ["EXEC"], ["INCR", key]]) == [OK, redirect, ABORTED, redirect]
+
+
+def test_clients_are_not_redirected_to_a_silent_member(cluster):
+    shards = shard, _ = start_shards(cluster, 2, 3)
+    node, key = shard.primary(), shard.key()
+    frozen, healthy = (other for other in shard.nodes if other is not node)
+    healthy.kill()
+    healthy.start()  # a node that returns is last in line
+    wait_routes(shards)
+    eventually(lambda: healthy.http.get("/readyz/synced").status == 200, 10)
+    client = raw(node)
+    frozen.freeze()
+    eventually(lambda: any(member["node"] == frozen.id and member["last_heard_ms"] > 1000
+                           for member in node.http.get("/v1/cluster").json["members"]), 10)
+    terminate(node)
+    redirect = eventually(lambda: (reply := client.ask("GET", key)).startswith(b"-MOVED") and reply, 10)
+    frozen.thaw()
+    assert redirect == moved(key, healthy)
+
+
 def test_blocked_client_does_not_prevent_stepping_down(cluster):
     shard, _ = start_shards(cluster, 2, 2)
     node, key = shard.primary(), shard.key()

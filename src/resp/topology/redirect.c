@@ -10,7 +10,7 @@
 void redirect_begin(struct resp_session *s)
 {
     if (s->service->own_slots != OWN_SLOTS_SERVED) {
-        s->redirect.is_resuming = s->pause.waits;
+        s->redirect.has_stepped_down |= s->service->own_slots == OWN_SLOTS_STEPPING_DOWN && !s->pause.waits;
         s->needs_slow_path = true;
         return;
     }
@@ -94,7 +94,7 @@ static bool moves_own_keys(const struct resp_session *s, const struct command *c
 {
     if (s->redirect.client == REDIRECT_LOCAL || c->traits & TRAIT_NODE_LOCAL) return false;
     if (s->service->own_slots != OWN_SLOTS_STEPPING_DOWN) return s->service->own_slots == OWN_SLOTS_MOVED;
-    return s->redirect.client == REDIRECT_ALL && !s->redirect.is_resuming && transaction_length(s) <= 0;
+    return s->redirect.client == REDIRECT_ALL && s->redirect.has_stepped_down && transaction_length(s) <= 0;
 }
 
 bool redirect_refuses_keys(struct resp_session *s, const struct request *q, const struct command *c)

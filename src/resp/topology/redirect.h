@@ -23,7 +23,7 @@ struct redirect {
     const struct view *view; /* held while input is executed; NULL: no command of it is redirected */
     uint32_t demotions;      /* failover.demotions when the client connected */
     bool reads_locally;      /* READONLY */
-    bool is_resuming;        /* the input begins with a request that has waited; set while the node steps down */
+    bool has_stepped_down;   /* the node steps down, and the pipeline that was waiting at that time has ended */
     uint8_t client;          /* enum redirect_client */
 };
 
