@@ -200,6 +200,8 @@ def test_relay_is_reported_until_the_link_is_direct_again(start_hosts):  # noqa:
             assert status.returncode == 1
             assert f"link from {node.id} to {peer.id} is broken or slow, and is relayed by {b.id}" \
                 in status.stderr.decode()
+        status = quipu("status", "--check", node=b)
+        assert status.returncode == 1 and status.stderr.decode().count(f"is relayed by {b.id}") == 1
         assert a.redis().incr("k") and a.redis().wait(2, 10000) == 2
     wait_direct(a, c)
     for node, peer in (a, c), (c, a):

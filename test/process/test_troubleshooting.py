@@ -48,15 +48,21 @@ def test_noreplicas(cluster):
 
 
 def test_oom(cluster):
-    client = cluster.new("--max-memory", "1mb", "--data-dir", "none").start().redis()
+    node = cluster.new("--max-memory", "1mb", "--data-dir", "none").start()
+    client = node.redis()
     with pytest.raises(redis.ResponseError, match="memory"):
         for batch in range(200):
             client.mset({f"key:{batch}:{i}": 1 for i in range(500)})
+    with pytest.raises(redis.ResponseError, match="memory"):  # a small write fits where a large one does not
+        for i in range(20000):
+            client.incr(f"last:{i}")
     assert client.incr("key:0:0") == 2
+    assert f"{node.id} uses over 90 % of --max-memory" in output_at(node, "status", "--check", status=1)
     assert client.info("memory")[documented("maxmemory")] == 1 << 20
     assert client.info("keyspace")["db0"][documented("expires")] == 0
     client.execute_command(*documented("CONFIG SET maxmemory 4gb").split())
     assert client.mset({f"new:{i}": 1 for i in range(500)})
+    assert run_at(node, "status", "--check").returncode == 0
 
 
 def test_incomplete_invoice(cluster):
@@ -96,6 +102,8 @@ def test_not_ready_with_a_full_disk(cluster):
     client = node.connect()
     client.sendall(b"INCR n\r\n")
     wait_reason(node, "writes are refused")
+    assert f"the disk of {node.id} is full" in output_at(node, "status", "--check", status=1)
     disk.mend()
     node.wait_ready()
+    assert run_at(node, "status", "--check").returncode == 0
     client.close()

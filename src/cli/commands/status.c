@@ -186,13 +186,46 @@ static bool warn_of_clock(const struct output *out, const char *node, const json
     return true;
 }
 
-/* Only a member itself knows of its clock and of its clients' waits. */
-static bool warn_of_reports(const struct output *out, json_t *reports)
+static bool warn_of_limits(const struct output *out, const char *node, const json_t *report)
+{
+    const bool has_full_disk = json_is_true(json_object_get(report, "disk_full"));
+    const bool has_high_memory = json_is_true(json_object_get(report, "memory_high"));
+    if (has_full_disk) output_error(out, "the disk of %s is full, so it refuses writes", node);
+    if (has_high_memory) output_error(out, "%s uses over 90 %% of --max-memory, at which it refuses new keys", node);
+    return has_full_disk || has_high_memory;
+}
+
+static bool warn_of_relay(const struct output *out, const char *self, const char *node, const char *relay)
+{
+    if (!self || !relay) return false;
+    output_error(out, "the link from %s to %s is broken or slow, and is relayed by %s", self, node, relay);
+    return true;
+}
+
+/* Both ends report a relayed link, and status_warn has named those of the node `self`. */
+static bool warn_of_other_relays(const struct output *out, const char *self, const char *node, const json_t *report)
+{
+    const json_t *members = json_object_get(report, "members");
+    bool warned = false;
+    for (size_t i = 0; i < json_array_size(members) && strcmp(node, self) != 0; i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *peer = ask_text(member, "node");
+        if (peer && strcmp(peer, self) != 0 && strcmp(node, peer) < 0)
+            warned |= warn_of_relay(out, node, peer, ask_text(member, "relay"));
+    }
+    return warned;
+}
+
+/* Only a member itself knows of its clock, its limits, its links and its clients' waits. self may be NULL. */
+static bool warn_of_reports(const struct output *out, const char *self, json_t *reports)
 {
     bool warned = false;
     for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
+        const char *node = json_object_iter_key(at);
         const json_t *report = json_object_iter_value(at), *waits = json_object_get(report, "waits");
-        warned |= warn_of_clock(out, json_object_iter_key(at), report);
+        warned |= warn_of_clock(out, node, report);
+        warned |= warn_of_limits(out, node, report);
+        if (self) warned |= warn_of_other_relays(out, self, node, report);
         for (size_t i = 0; i < json_array_size(waits); i++) {
             const char *warning = ask_text(json_array_get(waits, i), "warning");
             if (warning) output_error(out, "%s", warning);
@@ -209,13 +242,6 @@ static bool warn_of_settings(const struct output *out, const char *node, const j
         if (name) output_error(out, "member %s has a different %s; it must be the same on all nodes", node, name);
     }
     return json_array_size(names) > 0;
-}
-
-static bool warn_of_relay(const struct output *out, const char *self, const char *node, const char *relay)
-{
-    if (!self || !relay) return false;
-    output_error(out, "the link from %s to %s is broken or slow, and is relayed by %s", self, node, relay);
-    return true;
 }
 
 bool status_warn(const struct output *out, const json_t *cluster)
@@ -303,7 +329,7 @@ static int report_status(const struct options *o, struct output *out, void *cont
         status = show_status(o, out, cluster, reports);
     }
     bool warned = status == EXIT_OK && status_warn(out, cluster);
-    if (status == EXIT_OK) warned |= warn_of_reports(out, reports);
+    if (status == EXIT_OK) warned |= warn_of_reports(out, ask_text(cluster, "node"), reports);
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
     json_decref(reports);
     json_decref(cluster);

@@ -105,6 +105,9 @@ static void write_figures(struct buffer *out, const struct service *service, con
     uint64_t keys = 0, with_ttl;
     for (uint32_t db = 0; db < DATABASES; db++) keys += status_db_size(service, db, &with_ttl);
     buffer_printf(out, ",\"keys\":%" PRIu64, keys);
+    const bool is_memory_high = info.max_memory > 0 && status_key_bytes(service) > info.max_memory / 10 * 9;
+    buffer_printf(out, ",\"disk_full\":%s,\"memory_high\":%s",
+                  status_writes_refused(service) == ERR_FULL ? "true" : "false", is_memory_high ? "true" : "false");
     buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
                   sync_state_text(view->sync_state), view->sync_percent);
 }
