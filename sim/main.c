@@ -141,6 +141,7 @@ static void run_all_scenarios(const struct sim_arguments *a, uint32_t job)
 {
     struct sim_job *p = &sim_jobs[job];
     for (uint32_t i = job; i < scenarios_count(); i += a->jobs) {
+        if (!scenario_at(i)->run) continue;
         const double until = seconds_now() + a->minutes * 60.0 * a->jobs / scenarios_count();
         for (uint64_t k = 0; k < a->count || seconds_now() < until; k++) {
             p->seed = a->first + k;
