@@ -385,6 +385,7 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
 {
     struct exact e;
     begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
+    scenario_add(e.sim, 2, "earlier", 1); /* all clients may be readers, and an empty node would answer LOADING */
     serve(&e, 500);
     linearizability_fault_begins(&e.history, 2);
     sim_kill(e.sim, 2);
