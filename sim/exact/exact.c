@@ -300,6 +300,12 @@ void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* Clients may only read. A node that restarts without any peer's data is new, and answers LOADING while it syncs. */
+static void write_on_each_node(struct exact *e)
+{
+    for (uint32_t node = 0; node < e->sim->options.nodes; node++) scenario_add(e->sim, node, "earlier", 1);
+}
+
 /* The member is excused, and after the second start on probation (node/gc/outage.h). */
 void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
 {
@@ -309,6 +315,7 @@ void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
     begin(&e, &options, tally);
     e.loads[0].wait_ms_max +=
         CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT; /* its own clients wait for its catch-up */
+    write_on_each_node(&e);
     serve(&e, 500);
     for (uint32_t run = 0; run < 4; run++) {
         fail_node(&e, 0, INJECT_KILL, 100 + sim_random(e.sim, 1500));
@@ -385,7 +392,7 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
 {
     struct exact e;
     begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
-    scenario_add(e.sim, 2, "earlier", 1); /* all clients may be readers, and an empty node would answer LOADING */
+    write_on_each_node(&e);
     serve(&e, 500);
     linearizability_fault_begins(&e.history, 2);
     sim_kill(e.sim, 2);
