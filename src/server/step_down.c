@@ -4,6 +4,7 @@
 #include "os/log.h"
 
 #define WAIT_MS 4000 /* covers the default peer timeout */
+/* With the limits in serve.c, these fit into a grace period of 30 s. */
 #define DRAIN_MS 1000
 #define ANNOUNCE_MS 1000 /* only a stuck node thread takes that long */
 #define SPREAD_MS 100    /* well below 250 ms, the default timeout of valkey-glide */
