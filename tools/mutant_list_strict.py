@@ -134,8 +134,8 @@ MEMBERS = tuple(Mutant(*fields, scenario="SIM-43f") for fields in (
 LEARNERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
     ("strict_joiner_counts", "a member that joins is a learner", ELECTORATE,
      ".is_learner = hash != 0 && admits_learners };", ".is_learner = hash != 0 && admits_learners && n->failed };"),
-    ("strict_promoted_stays_silent", "the lock waits for a promoted learner", ELECTORATE,
-     "is_learner) lock_await_again(", "is_learner && n->failed) lock_await_again("),
+    ("strict_promoted_stays_silent", "the lock waits for a promoted learner", "src/node/replication/lock.c",
+     "was_learner && !is_learner)", "was_learner && !is_learner && n->failed)"),
     ("strict_joiner_asks_early", "a new node asks for floors once it has caught up", ELECTORATE,
      "state != SYNC_CONNECTING && state != SYNC_LOADING;", "state != SYNC_CONNECTING;"),
     ("strict_forgets_learners", "a restarted node still knows the learners", ELECTORATE,

@@ -33,8 +33,6 @@
 
 /* Call after catch_up_step. */
 void lock_step(struct node *n);
-/* Gives the member a whole timeout, even if it is silent. */
-void lock_await_again(struct member *m);
 bool lock_has_holders(const struct node *n);
 /* Rule (8): whether turns begin without the lock. */
 bool lock_is_bypassed(const struct node *n);

@@ -4,7 +4,6 @@
 #include "node/context.h"
 #include "node/peers/initial_sync.h"
 #include "node/peers/region.h"
-#include "node/replication/lock.h"
 #include "node/staging.h"
 
 /* A node enrols before any client asks, so that the first strict command may come during a failure. In a larger region
@@ -113,19 +112,6 @@ static void clear_learners(struct electorate *e)
     for (uint32_t i = 0; i < e->seats_count; i++) e->seats[i].is_learner = false;
 }
 
-/* The lock may have given up on a learner while its requests were queued behind the learner's backlog. A silent voter
- * would make turns fail at once. */
-static void promote_learners(struct node *n)
-{
-    struct electorate *e = n->electorate;
-    for (uint32_t i = 0; i < e->seats_count; i++) {
-        if (e->seats[i].is_learner) lock_await_again(&n->members.members[i]);
-    }
-    clear_learners(e);
-    count_seats(n);
-    staging_request(n, RECORD_MEMBERS);
-}
-
 static bool has_caught_up(const struct node *n, const struct peer_link *l)
 {
     const enum sync_state state = initial_sync_state(n);
@@ -167,7 +153,10 @@ void electorate_step(struct node *n, bool timed)
         e->runs_paxos = true;
         count_seats(n);
     }
-    if (e->learners > 0 && (has_rejoined || is_promotion_due(n))) promote_learners(n);
+    if (e->learners == 0 || !(has_rejoined || is_promotion_due(n))) return;
+    clear_learners(e);
+    count_seats(n);
+    staging_request(n, RECORD_MEMBERS);
 }
 
 /* So a peer that has missed a promotion learns of it, and separate clusters that were joined count each other. */
