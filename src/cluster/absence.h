@@ -19,7 +19,8 @@ struct absence {
     enum absence_state state;
     uint64_t contact_ms;           /* (2), wall clock */
     uint64_t overdue_at_ms;        /* (1), monotonic; 0 while the member makes progress */
-    uint64_t ended_append;         /* (3): the member gets no entries until this append is synced */
+    uint64_t ended_append;         /* (3): the append that records the member's return */
+    uint64_t joined_append;        /* (3): the last append with rewrites that GC made before the member joined */
     uint64_t run_incarnation_id;   /* (5): the member's last incarnation that got entries */
     uint64_t backlog, backlog_min; /* (5): 1 + the entries that it lacked, and the least of earlier runs; 0: unknown */
     uint64_t probation_ms;         /* (5): for a later incarnation; 0: none */

@@ -107,3 +107,19 @@ def test_not_ready_with_a_full_disk(cluster):
     node.wait_ready()
     assert run_at(node, "status", "--check").returncode == 0
     client.close()
+
+
+def test_node_joins_while_a_member_has_a_full_disk(cluster):
+    """The disk fills when GC rewrites an expired key, so that change never becomes durable."""
+    disk = PoweredNode(cluster)
+    full = disk.node.start()
+    full.wait_ready()
+    client = full.redis()
+    assert client.pipeline().incrby("k", 5).expire("k", 600).set("short", 1, px=1000).execute() == [5, True, True]
+    disk.fail_nth("ENOSPC+", "write", 1)
+    wait_reason(full, "writes are refused")
+    joining = cluster.new()
+    joining.flags[joining.flags.index("--peers") + 1] = full.id
+    joining.start()
+    eventually(lambda: joining.http.get("/v1/counters/k").json.get("value") == 5, 15, "the new node has the count")
+    disk.mend()

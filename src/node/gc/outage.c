@@ -86,13 +86,16 @@ static void end_membership(struct node *n, struct absence *a)
 
 void outage_hold_until(struct member *m, uint64_t append)
 {
-    if (m->absence.ended_append < append) m->absence.ended_append = append;
+    m->absence.joined_append = append;
 }
 
 bool outage_holds_link(const struct node *n, const struct peer_link *l)
 {
     if (l->stage != LINK_ESTABLISHED) return false;
-    return !link_is_present(n, l) || n->commits.synced < n->members.members[l->member].absence.ended_append;
+    const struct absence *a = &n->members.members[l->member].absence;
+    const bool is_new_link = n->now_ms - l->established_ms < n->members.peer_timeout_ms;
+    if (is_new_link && n->commits.synced < a->joined_append) return true;
+    return !link_is_present(n, l) || n->commits.synced < a->ended_append;
 }
 
 /* What is left of the grace period of an absence that began before this process. */

@@ -9,7 +9,8 @@
  *      keep the maximum.
  *  (3) The members record holds the absences. After a start, a member without one counts as just contacted. So a
  *      returning member gets no entries until a record without its absence is on disk. A new member gets none until the
- *      entries that GC rewrote without it are on disk, since their previous versions may have a collected TTL.
+ *      entries that GC rewrote without it are on disk, since their previous versions may have a collected TTL. It
+ *      waits at most one peer timeout, so that a full or stuck disk does not block a join.
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
  *      verified member may be skipped (finalize.h).
  *  (5) Whatever a member receives has to be kept for it, until GC has run with it. So a member that restarts after its
@@ -42,7 +43,7 @@ uint64_t outage_contact_ms(const struct node *n);
 void outage_link_up(struct node *n, struct peer_link *l);
 /* Rule (6): whether a peer has put this node on probation. */
 bool outage_is_on_probation(const struct node *n);
-/* Rule (3): the member gets no entries until that append is synced. */
+/* Rule (3), for a new member. */
 void outage_hold_until(struct member *m, uint64_t append);
 /* Rules (3), (5) and (7): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
