@@ -18,8 +18,8 @@ struct sim_arguments {
         const char *option, *fault;
     } with[WITH_MAX];
     uint32_t with_count;
-    bool no_scenarios;  /* only random runs */
     bool all_scenarios; /* --scenario all */
+    bool no_scenarios;  /* only random runs */
     bool small;         /* ... only those with few counters */
     bool ttls;          /* ... only those with TTLs */
     bool list, trace, speed;

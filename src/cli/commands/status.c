@@ -191,7 +191,8 @@ static bool warn_of_limits(const struct output *out, const char *node, const jso
     const bool has_full_disk = json_is_true(json_object_get(report, "disk_full"));
     const bool has_high_memory = json_is_true(json_object_get(report, "memory_high"));
     if (has_full_disk) output_error(out, "the disk of %s is full, so it refuses writes", node);
-    if (has_high_memory) output_error(out, "%s uses over 90 %% of --max-memory, at which it refuses new keys", node);
+    if (has_high_memory)
+        output_error(out, "%s uses over 90 %% of --max-memory; at the limit it refuses new keys", node);
     return has_full_disk || has_high_memory;
 }
 
