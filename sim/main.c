@@ -121,7 +121,6 @@ static void run_and_repeat(const struct sim_arguments *a, struct sim_job *p, con
 static void run_scenario(const struct sim_arguments *a, struct sim_job *p, uint32_t index)
 {
     const struct scenario *scenario = scenario_at(index);
-    if (!scenario->run) return;
     p->scenario = scenario->name;
     if (a->scenario)
         run_and_repeat(a, p, scenario);
@@ -141,7 +140,6 @@ static void run_all_scenarios(const struct sim_arguments *a, uint32_t job)
 {
     struct sim_job *p = &sim_jobs[job];
     for (uint32_t i = job; i < scenarios_count(); i += a->jobs) {
-        if (!scenario_at(i)->run) continue;
         const double until = seconds_now() + a->minutes * 60.0 * a->jobs / scenarios_count();
         for (uint64_t k = 0; k < a->count || seconds_now() < until; k++) {
             p->seed = a->first + k;
@@ -277,7 +275,7 @@ static int list(void)
 {
     for (uint32_t i = 0; i < scenarios_count(); i++) {
         const struct scenario *s = scenario_at(i);
-        printf("%-8s %s%s\n", s->name, s->run ? "" : "(waits) ", s->text);
+        printf("%-8s %s\n", s->name, s->text);
     }
     return 0;
 }

@@ -141,8 +141,6 @@ static const char *find_conflict(const struct sim_arguments *a)
     if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks))
         return "--speed takes only --seed, --length and --trace";
     if (!a->scenario) return NULL;
-    if (!a->all_scenarios && !scenario_find(a->scenario, &(uint32_t){ 0 })->run)
-        return "that scenario waits for its feature";
     if (a->nodes || a->length_s || picks || a->no_scenarios)
         return "--scenario takes none of --nodes, --length, --small, --deadlines and --no-scenarios";
     return NULL;

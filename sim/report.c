@@ -46,11 +46,11 @@ void trace_ring_print(const struct trace_ring *m)
     }
 }
 
-/* Returns 1 if the row is expected and never occurred. */
-static uint32_t row(const char *name, uint64_t count, const char *text, bool expected)
+/* Returns 1 if the row never occurred. */
+static uint32_t row(const char *name, uint64_t count, const char *text)
 {
-    bool missing = expected && count == 0;
-    printf("  %-20s %14" PRIu64 "  %s%s\n", name, count, text, missing ? "   <-- never" : expected ? "" : "   (off)");
+    bool missing = count == 0;
+    printf("  %-20s %14" PRIu64 "  %s%s\n", name, count, text, missing ? "   <-- never" : "");
     return missing;
 }
 
@@ -58,19 +58,19 @@ uint32_t tally_print(const struct tally *t)
 {
     uint32_t missing = 0;
     printf("faults\n");
-#define X(name, text) missing += row(#name, t->faults[FAULT_##name], text, true);
+#define X(name, text) missing += row(#name, t->faults[FAULT_##name], text);
     FAULT_LIST(X)
 #undef X
     printf("forced branches\n");
-#define X(name, text) missing += row(#name, t->forces[FORCE_##name], text, true);
+#define X(name, text) missing += row(#name, t->forces[FORCE_##name], text);
     FORCE_LIST(X)
 #undef X
     printf("checks\n");
-#define X(name, text) missing += row(#name, t->checks[CHECK_##name], text, true);
+#define X(name, text) missing += row(#name, t->checks[CHECK_##name], text);
     CHECK_LIST(X)
 #undef X
     printf("scenarios\n");
     for (uint32_t i = 0; i < scenarios_count(); i++)
-        missing += row(scenario_at(i)->name, t->scenarios[i], scenario_at(i)->text, scenario_at(i)->run != NULL);
+        missing += row(scenario_at(i)->name, t->scenarios[i], scenario_at(i)->text);
     return missing;
 }

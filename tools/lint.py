@@ -449,7 +449,7 @@ def check_guarantees(root: Path, every: list[Source]) -> Iterator[Finding]:
     row of the guarantees, or states a guarantee of its own in a middle column."""
     tests = {name for source in every if source.folder == "test" for name in TEST_NAME.findall(source.text)}
     scenarios = "".join(source.text for source in every if source.path == "sim/scenarios/scenarios.c")
-    stories = set(re.findall(r'\{ "(SIM-\w+)",[^{}]*\bscenario_', scenarios))
+    stories = set(re.findall(r'\{ "(SIM-\w+)",', scenarios))
     guarantees = list(table_rows(every, GUARANTEES))
     tested = set()
     for number, row, cells in table_rows(every, GUARANTEE_TESTS):

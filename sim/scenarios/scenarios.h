@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* scenarios: the table of named scenarios. One that waits for a feature has no `run`, and its text names the
- * feature. */
+/* scenarios: the table of named scenarios. */
 #ifndef QUIPU_SIM_SCENARIOS_SCENARIOS_H
 #define QUIPU_SIM_SCENARIOS_SCENARIOS_H
 

@@ -167,7 +167,7 @@ def test_guarantee_without_a_test_that_exists_is_found(tmp_path):
                       "| f | x | `test_there` |\n| g | x | nothing |\n| h | x | `test_gone` |\n",
         "test/process/test_a.py": "# SPDX-License-Identifier: Apache-2.0\ndef test_there():\n    pass\n",
         "sim/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('scenarios/scenarios.c')\n",
-        "sim/scenarios/scenarios.c": SPDX + '{ "SIM-1", "a story", scenario_a },\n{ "SIM-2", "waits", NULL },\n',
+        "sim/scenarios/scenarios.c": SPDX + '{ "SIM-1", "a story", scenario_a },\n',
     }) == ["docs/GUARANTEES.md:5: guarantee", "docs/GUARANTEES.md:6: guarantee", f"{tests}:4: guarantee",
            f"{tests}:6: guarantee", f"{tests}:8: guarantee", f"{tests}:9: guarantee"]
 

@@ -38,7 +38,7 @@ def test_a_seed_repeats_itself():
     ("--seeds 1..3 --seed 7", "--seed 7"),
     ("--seeds 1..500 --minutes 1", "no range"),
     ("--nodes 70", "--nodes 70"),
-    ("--scenario SIM-26", "waits"),
+    ("--scenario SIM-26", "SIM-26"),
     ("--scenario SIM-3 --nodes 9", "--nodes"),
     ("--speed --nodes 9", "--speed"),
 ])
