@@ -11,7 +11,7 @@ import pytest
 from certificates import Authority
 from cluster import ROOT
 from release import CHART, KEYS, TIMEOUT_S, Load, Release, run, wait
-from test_versions import listed_versions
+from releases import listed_versions
 
 
 @pytest.fixture

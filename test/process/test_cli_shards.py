@@ -13,10 +13,10 @@ import pytest
 
 from certificates import Authority, Visitor
 from cluster import QUIPU, ROOT, clean_environment, wait_digests, wait_mesh
+from releases import release
 from sharding import SLOTS, Shard, all_nodes, new_shards, run_shards, start_shards
 from support.all_types import contents, fill
 from test_cli import Stub, fails, http, out, quipu
-from test_versions import release
 from waiting import SLOW, eventually
 
 DAY_MS = 86400000

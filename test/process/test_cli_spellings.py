@@ -7,7 +7,7 @@ from datetime import date, timedelta
 import pytest
 
 from cluster import QUIPU, clean_environment
-from test_versions import earlier  # noqa: F401 (fixture)
+from releases import previous_release
 
 FILES = {"rows.csv": "name,value\nx,1\ny,2\n", "-rows.csv": "name,value\nz,3\n",
          "events.csv": "name,amount,id\nm,,first\n"}
@@ -53,11 +53,11 @@ REFUSED = [
 
 
 @pytest.fixture
-def run(cluster, tmp_path, earlier):  # noqa: F811
+def run(cluster, tmp_path):
     """Runs a line with both programs, each against a node of its own. Returns their exit statuses and outputs."""
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
-    nodes = {program: cluster.new().start() for program in (earlier, QUIPU.resolve())}
+    nodes = {program: cluster.new().start() for program in (previous_release(), QUIPU.resolve())}
 
     def run_one(program, line):
         words = shlex.split(line.replace("NODE", nodes[program].id))

@@ -7,9 +7,10 @@ import time
 import pytest
 
 from cluster import QUIPU, clean_environment, wait_counts, wait_digests
+from releases import listed_formats, listed_versions, release
 from support.cli import output_at, run_quipu
 from support.levels import STRICT, TOLERANT, wait_strict
-from test_versions import DAY_MS, build, commit_of, listed_formats, listed_versions, release, run_on, start_earlier
+from test_versions import DAY_MS, run_on, start_earlier
 from waiting import eventually
 
 # 0.1.0 has neither backups nor TTLs, and a test of its own.
@@ -80,7 +81,7 @@ def read(node, databases=(0, 15)):
 @pytest.mark.parametrize("name", COMMITS)
 def test_directory_and_backup_open_whole(cluster, tmp_path, name):
     node, restored = cluster.new(), cluster.new()
-    node.program = build(commit_of(COMMITS[name]))
+    node.program = release(name)
     node.start().wait_ready()
     version = NEWEST_FORMAT.get(name) or int(name.removeprefix("format-"))
     expected = write(node, b"-in-snapshot", version)
@@ -110,7 +111,7 @@ def test_directory_and_backup_open_whole(cluster, tmp_path, name):
 
 def test_directories_and_backups_with_strict_votes_open_whole(cluster, tmp_path):
     """Only a region that has used `strict` is in format 5."""
-    program, backup, restored = build(commit_of(COMMITS["format-5"])), tmp_path / "backup.tar", cluster.new()
+    program, backup, restored = release("format-5"), tmp_path / "backup.tar", cluster.new()
     nodes = wait_strict(start_earlier(cluster, program, 3, *STRICT, *TOLERANT))
     expected = write(nodes[0], b"-in-snapshot", 5)
     assert nodes[0].redis().save()

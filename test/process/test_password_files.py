@@ -5,8 +5,8 @@ import subprocess
 import pytest
 
 from cluster import QUIPU
+from releases import release
 from test_cli import fails, out
-from test_versions import build, commit_of, listed_versions
 
 PASSWORD, BOM = b"correct horse", b"\xef\xbb\xbf"
 FILES = [BOM + PASSWORD + b"\r\n", PASSWORD + b" \n", BOM + PASSWORD + b"\t", b"# for the app\n\n" + PASSWORD,
@@ -46,7 +46,7 @@ def test_an_empty_file_is_reported_if_the_node_requires_a_login(cluster):
 @pytest.mark.parametrize("version", ["0.2.0", None])
 def test_a_file_matches_the_hash_that_was_made_of_it(cluster, version):
     texts = [*FILES, b"#word\nnotes\n", b"# two words\n", b"   \n"]
-    program = build(commit_of(dict(listed_versions())[version])) if version else QUIPU
+    program = release(version) if version else QUIPU
     node = start_with_passwords(cluster, program, texts)
     for user, text in enumerate(texts):
         assert out(*increment_as(cluster, user, text), node=node) == f"{user + 1}\n"

@@ -16,11 +16,11 @@ import redis
 from cluster import ROOT, wait_counts, wait_mesh
 from npm_clients import start_node_js
 from programs import compile_go_redis, compile_hiredis, needs
+from releases import release
 from test_ids import incr
 from test_joining import half_filled, valve  # noqa: F401 (a fixture)
 from test_startup import recovering
 from test_users import hash_of
-from test_versions import build, commit_of, listed_versions
 from waiting import eventually
 
 ROW = 10
@@ -111,7 +111,7 @@ def test_programs(cluster, client):
 def old(cluster):
     """A 0.2.0 node, which refuses ids."""
     node = cluster.new()
-    node.program = build(commit_of(dict(listed_versions())["0.2.0"]))
+    node.program = release("0.2.0")
     return node.start()
 
 

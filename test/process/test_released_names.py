@@ -8,7 +8,7 @@ import pytest
 from cluster import QUIPU, Cluster, clean_environment, wait_mesh
 from http_client import Http
 from raw_resp import Raw
-from test_versions import build, commit_of, listed_versions
+from releases import listed_versions, release
 
 # One name of each kind that all releases have, so that a broken extraction cannot pass by finding nothing.
 KNOWN = {"subcommand": "incr", "flag": "serve --peers", "variable": "serve QUIPU_DATA_DIR", "command": "config|get",
@@ -95,7 +95,7 @@ def start_with_peer(cluster, program):
 
 @pytest.mark.parametrize("version", dict(listed_versions()))
 def test_every_name_of_a_release_still_exists(cluster, version):
-    old = start_with_peer(cluster, build(commit_of(dict(listed_versions())[version])))
+    old = start_with_peer(cluster, release(version))
     new = start_with_peer(cluster, QUIPU)
     # 0.1.0 serves no OpenAPI document, so the paths come from the release's route table.
     router = old.program.parents[2] / "src" / "http" / "router.c"

@@ -14,8 +14,9 @@ import redis
 
 from cluster import QUIPU, wait_digests
 from holds import connect, keys_of, released_source
+from releases import release
 from sharding import all_nodes, new_shards, run_shards, wait_routes
-from test_versions import DAY_MS, release, upgrade
+from test_versions import DAY_MS, upgrade
 from waiting import SLOW, eventually
 
 LEVELS = "local", "fresh", "exact", "strict"

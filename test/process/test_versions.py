@@ -1,125 +1,32 @@
 # SPDX-License-Identifier: Apache-2.0
 """The compatibility policy of docs/VERSIONS.md. Each release is built from its commit. The previous one upgrades
 node by node; older ones are refused, but their data directories open."""
-import fcntl
-import io
 import re
-import shutil
 import subprocess
-import tarfile
 import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Optional
 
 import pytest
 
 from books import count_each
-from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
+from cluster import QUIPU, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
-from programs import missing, needs
+from releases import listed_versions, previous_release, release
 from support.levels import STRICT, TOLERANT, wait_strict
 from test_meter_ids import pass_window, send, total
 from test_strict import Counting
 from waiting import SLOW, eventually
 
-VERSIONS = ROOT / "docs" / "VERSIONS.md"
-BUILT = ROOT / "build" / "versions"  # a folder for each commit, kept
-LLHTTP = ROOT / "build" / "llhttp"
 DAY_MS = 86_400_000
-
-
-def listed_versions() -> list[tuple[str, str]]:
-    return re.findall(r"^(\d+\.\d+\.\d+) (\w+)$", VERSIONS.read_text(), re.MULTILINE)
-
-
-def listed_formats() -> list[tuple[str, str]]:
-    """Commits that pin a format version which no release has yet."""
-    return re.findall(r"^(format-\d+) (\w+)$", VERSIONS.read_text(), re.MULTILINE)
-
-
-def git(*words: str) -> Optional[bytes]:
-    # The tree may belong to another user than the tests run as, in a container for example.
-    run = subprocess.run([needs("git"), "-c", f"safe.directory={ROOT}", "-C", ROOT, *words], capture_output=True,
-                         check=False)
-    return run.stdout if run.returncode == 0 else None
-
-
-def commit_of(name: str) -> str:
-    """In full. A clone may know main by its other name, or not at all; a shallow one has to ask for a commit."""
-    if git("rev-parse", "--git-dir") is None:
-        missing("this folder is not a git clone")
-    candidates = (name, f"origin/{name}", "HEAD") if name == "main" else (name,)
-    for candidate in candidates:
-        found = git("rev-parse", "--verify", "--quiet", f"{candidate}^{{commit}}")
-        if found is not None:
-            return found.decode().strip()
-    if git("rev-parse", "--is-shallow-repository") != b"true\n":
-        pytest.fail(f"docs/{VERSIONS.name} names commit {name}, which is not in this clone")
-    if git("fetch", "--quiet", "--depth=1", "origin", name) is None:
-        pytest.skip(f"this clone is shallow, and commit {name} could not be fetched: git fetch --unshallow brings it")
-    return name
-
-
-def run_quietly(*words: object) -> None:
-    run = subprocess.run([str(word) for word in words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-    assert run.returncode == 0, run.stdout.decode()[-3000:]
-
-
-def unlisted_builds() -> list[Path]:
-    """Those of earlier newest commits of main."""
-    listed = {commit_of(name) for _, name in listed_versions() + listed_formats()}
-    return [folder for folder in BUILT.glob("*") if folder.name not in listed]
-
-
-def llhttp_options(folder: Path) -> list[str]:
-    """Releases up to 0.2.0 insist on llhttp's sources. Without them, supply empty files and link the system library."""
-    if LLHTTP.exists():
-        return [f"-Dllhttp={LLHTTP}"]
-    sources = folder / "llhttp" / "usr" / "share" / "llhttp"
-    sources.mkdir(parents=True)
-    for name in ("api.c", "http.c", "llhttp.c"):
-        (sources / name).touch()
-    return ["-Dllhttp=llhttp", "-Db_asneeded=false", "-Dc_link_args=-lllhttp"]
-
-
-def build(commit: str) -> Path:
-    """Test files run in parallel, and several need the same release."""
-    with open(BUILT.with_suffix(".lock"), "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        return build_locked(commit)
-
-
-def build_locked(commit: str) -> Path:
-    """The program of that commit. Only what src/ needs, from git's archive: no worktree is left behind in .git."""
-    folder = BUILT / commit
-    program = folder / "build" / "src" / "quipu"
-    if program.exists():
-        return program
-    archive = git("archive", commit)
-    assert archive is not None
-    for old in [folder, *unlisted_builds()]:
-        shutil.rmtree(old, ignore_errors=True)
-    folder.mkdir(parents=True)
-    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        tar.extractall(folder)  # git made it from our own tree
-    level = int(commit == listed_versions()[-1][1])  # only the previous release runs under load
-    run_quietly("/usr/bin/meson", "setup", folder / "build", folder, f"-Doptimization={level}", "-Dtests=disabled",
-                "-Ddebug=false", "-Dwerror=false", "-Db_lto=false", *llhttp_options(folder))
-    run_quietly("ninja", "-C", folder / "build", "src/quipu")
-    return program
-
-
-def release(version: str) -> Path:
-    return build(commit_of(dict(listed_versions())[version]))
 
 
 @pytest.fixture
 def earlier() -> Path:
     """The program of the previous release."""
-    return release(listed_versions()[-1][0])
+    return previous_release()
 
 
 def run_on(programs: list[Path], nodes: list[Node]) -> None:
