@@ -75,14 +75,14 @@ def package_chart(image_name: str) -> Path:
 
 
 def push_image(name: str) -> None:
-    """The version's tag names a list of one image for each architecture."""
+    """The version's tag names an index with one image for each architecture. With Docker's containerd image store, each
+    part is itself an index, of an image and its attestation, which `docker manifest create` refuses as a source."""
     parts = {architecture: f"{name}:{version()}-{architecture}" for architecture in ARCHITECTURES.values()}
     for architecture, part in parts.items():
         run("docker", "load", "--input", image_file(architecture))
         run("docker", "tag", local_image(architecture), part)
         run("docker", "push", part)
-    run("docker", "manifest", "create", "--amend", f"{name}:{version()}", *parts.values())
-    run("docker", "manifest", "push", f"{name}:{version()}")
+    run("docker", "buildx", "imagetools", "create", "--tag", f"{name}:{version()}", *parts.values())
 
 
 def publish() -> None:

@@ -17,6 +17,7 @@ case "$call" in
 *"${FAILING:-no call}"*) echo "the mock refuses" >&2; exit 1 ;;
 *--password-stdin*) [ "$(cat)" = "$GH_TOKEN" ] ;;
 "gh release list"*) echo "${IS_DRAFT:-}" ;;
+"docker manifest create"*) echo "the source is a manifest list" >&2; exit 1 ;;
 "docker save"*) echo image >"$3" ;;
 "helm package"*) exec "$HELM" "$@" ;;
 esac
@@ -107,15 +108,15 @@ def test_publishing_uploads_everything_and_then_shows_the_release(built):
     assert {line.removesuffix(": OK") for line in checked.splitlines()} == uploaded - {"SHA256SUMS"}
     parts = [f"{IMAGE}:{version}-amd64", f"{IMAGE}:{version}-arm64"]
     assert [call.split()[-1] for call in built.calls("docker push")] == parts
-    assert built.calls()[-4:] == [f"docker manifest create --amend {IMAGE}:{version} {' '.join(parts)}",
-                                  f"docker manifest push {IMAGE}:{version}", f"helm push {chart} oci://{IMAGE}/charts",
+    assert built.calls()[-3:] == [f"docker buildx imagetools create --tag {IMAGE}:{version} {' '.join(parts)}",
+                                  f"helm push {chart} oci://{IMAGE}/charts",
                                   f"gh release edit v{version} --draft=false --repo Acme/Quipu"]
     assert "--draft " in built.calls("gh release create")[0] and TOKEN not in built.log.read_text()
     values = needs_module("yaml").safe_load(subprocess.check_output([needs_helm(), "show", "values", chart]))
     assert values["image"]["repository"] == IMAGE
 
 
-@pytest.mark.parametrize("failing", ["gh release upload", "docker login", "docker push", "helm push"])
+@pytest.mark.parametrize("failing", ["gh release upload", "docker login", "docker push", "docker buildx", "helm push"])
 def test_a_failed_upload_leaves_a_draft_that_the_next_run_completes(built, failing):
     result = built.release("publish", FAILING=failing)
     assert result.returncode == 1 and "the mock refuses" in result.stderr and TOKEN not in result.stderr
