@@ -15,12 +15,18 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: ./dev release check "$GITHUB_REF_NAME"
 
   ci:
     needs: check
-    uses: ./.github/workflows/ci.yml
+    uses: ./.github/workflows/debian.yml
+    with: {command: .ci/run, timeout-minutes: 60}
+
+  full:
+    needs: check
+    uses: ./.github/workflows/debian.yml
+    with: {command: ./dev test --all, timeout-minutes: 150}
 
   archives:
     needs: check
@@ -32,10 +38,10 @@ jobs:
     steps:
       - name: Install git, which lists the files of the source archive
         run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: ./dev dist
       - run: ./dev test dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: archives, path: build/dist/*.tar.gz, if-no-files-found: error}
 
   package:
@@ -47,9 +53,9 @@ jobs:
     runs-on: ${{ matrix.runner }}
     container: debian:${{ matrix.debian }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: ./dev release package "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: package-${{ matrix.debian }}-${{ matrix.runner }}
           path: build/dist/*.deb
@@ -62,23 +68,23 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: ./dev release image "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: image-${{ matrix.runner }}
           path: build/dist/image-*.tar
           if-no-files-found: error
 
   publish:
-    needs: [ci, archives, package, image]
+    needs: [ci, full, archives, package, image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {path: build/dist, merge-multiple: true}
       - run: ./dev release publish "$GITHUB_REF_NAME"
         env:

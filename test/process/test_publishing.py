@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`./dev release` in a copy of the project. Mock programs replace docker, gh and helm's uploads."""
+"""`./dev release` in a copy of the project. Mock programs replace docker, gh and helm's uploads. Also checks
+which suites the workflows run."""
 import os
+import re
 import shutil
 import subprocess
 
@@ -10,6 +12,7 @@ from cluster import QUIPU, ROOT
 from programs import needs_helm, needs_module
 
 TOKEN, IMAGE = "secret-token", "registry.invalid/acme/quipu"
+WORKFLOWS = ROOT / ".github" / "workflows"
 MOCK = """#!/bin/sh
 call="${0##*/} $*"
 echo "$call" >>"$CALLS"
@@ -136,7 +139,52 @@ def test_nothing_is_published_without_every_file_and_variable(built):
     assert "lacks image-arm64.tar" in built.release("publish").stderr and built.calls() == []
 
 
+def workflow(name):
+    """Every scalar stays a string. Otherwise the key `on` would become True."""
+    yaml = needs_module("yaml")
+    return yaml.load((WORKFLOWS / name).read_text(), yaml.BaseLoader)
+
+
+def suites(jobs):
+    """The commands that these jobs pass to debian.yml. No condition may skip one, or let it fail unnoticed."""
+    commands = set()
+    for job in jobs:
+        assert not {"if", "continue-on-error"} & set(job)
+        if job.get("uses") == "./.github/workflows/debian.yml":
+            command = job["with"]["command"]
+            commands.update(job["strategy"]["matrix"]["command"] if command == "${{ matrix.command }}" else [command])
+    return commands
+
+
 def test_the_release_workflow_publishes_only_after_every_other_job():
-    jobs = needs_module("yaml").safe_load((ROOT / ".github/workflows/release.yml").read_text())["jobs"]
+    jobs = workflow("release.yml")["jobs"]
     assert {"check", "publish", *jobs["publish"]["needs"]} == set(jobs)
     assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
+
+
+def test_publishing_needs_lint_and_the_full_suite_but_no_new_seeds():
+    jobs = workflow("release.yml")["jobs"]
+    assert suites(jobs[name] for name in ["publish", *jobs["publish"]["needs"]]) == {".ci/run", "./dev test --all"}
+    assert "./dev lint" in (ROOT / ".ci/run").read_text()
+
+
+@pytest.mark.parametrize("name, triggers, commands", [
+    ("ci.yml", {"push", "pull_request"}, {".ci/run"}),
+    ("nightly.yml", {"schedule", "workflow_dispatch"},
+     {"./dev test --all", "./dev soak --minutes 20", "./dev soak --minutes 20 --scenario all"})])
+def test_each_tier_has_its_triggers(name, triggers, commands):
+    assert set(workflow(name)["on"]) == triggers and suites(workflow(name)["jobs"].values()) == commands
+
+
+def test_the_suites_get_history_and_privileges_and_fail_without_a_dependency():
+    [job] = workflow("debian.yml")["jobs"].values()
+    *_, checkout, command = job["steps"]
+    assert checkout["with"]["fetch-depth"] == "0" and command == {"run": "${{ inputs.command }}"}
+    assert "--privileged" in job["container"]["options"] and job["env"]["CI"] == "true"
+    assert not {"if", "continue-on-error"} & set(job)
+
+
+def test_no_action_runs_on_node_20():
+    first_with_node_24 = {"actions/checkout": 5, "actions/upload-artifact": 6, "actions/download-artifact": 7}
+    used = {use for file in WORKFLOWS.iterdir() for use in re.findall(r"uses: (\S+)@v(\d+)", file.read_text())}
+    assert used and [(name, major) for name, major in used if int(major) < first_with_node_24[name]] == []
