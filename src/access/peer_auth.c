@@ -19,7 +19,7 @@ static struct bytes transcript(const struct peer_auth *p, bool dials, uint8_t te
 static void send_signature(const struct peer_auth *p, struct buffer *out)
 {
     uint8_t text[TRANSCRIPT_BYTES], mac[SIGNATURE_BYTES];
-    (p->signs_verbatim ? secrets_sign_verbatim : secrets_sign)(p->secrets, transcript(p, true, text), mac);
+    secrets_sign(p->secrets, transcript(p, true, text), mac);
     buffer_bytes(out, bytes_of(mac, sizeof mac));
 }
 

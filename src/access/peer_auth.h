@@ -28,7 +28,6 @@
 struct peer_auth {
     const struct secrets *secrets; /* must outlive this struct */
     bool dials;
-    bool signs_verbatim; /* see secrets.h; the dialing side may set it after peer_auth_begin */
     uint32_t generation; /* of the secrets, when the peer's signature was last verified */
     uint8_t step, received_len;
     uint8_t received[PEER_AUTH_MESSAGE_BYTES_MAX];

@@ -120,29 +120,11 @@ static void hmac(struct bytes key, struct bytes text, uint8_t ret_mac[SIGNATURE_
     REQUIRE(err == 0); /* it fails only for an unknown algorithm */
 }
 
-static void sign(const struct secrets *s, enum form form, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES])
-{
-    spinlock_take(lock_of(s));
-    hmac(s->ring.keys[0][form], text, ret_signature);
-    spinlock_give(lock_of(s));
-}
-
 void secrets_sign(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES])
 {
-    sign(s, FORM_TRIMMED, text, ret_signature);
-}
-
-void secrets_sign_verbatim(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES])
-{
-    sign(s, FORM_VERBATIM, text, ret_signature);
-}
-
-bool secrets_have_verbatim(const struct secrets *s)
-{
     spinlock_take(lock_of(s));
-    const bool differs = s->ring.keys[0][FORM_TRIMMED].len != s->ring.keys[0][FORM_VERBATIM].len;
+    hmac(s->ring.keys[0][FORM_TRIMMED], text, ret_signature);
     spinlock_give(lock_of(s));
-    return differs;
 }
 
 static const struct bytes *find_signer(const struct keyring *ring, struct bytes text,

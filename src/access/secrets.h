@@ -5,8 +5,8 @@
  * A line that starts with # is a comment, unless it is the file's only line and a single word. Elsewhere, a secret that
  * starts with # is written \#.
  *
- * Release 0.2.0 uses each line verbatim, including a byte order mark and blanks. To allow rolling upgrades, that form
- * of a secret is accepted too, and a node can sign with it. Comments are never accepted. */
+ * A secret's verbatim line, including a byte order mark and blanks, is accepted too: release 0.6.0 signs with it when
+ * it redials after a connection was closed during authentication. Comments are never accepted. */
 #ifndef QUIPU_ACCESS_SECRETS_H
 #define QUIPU_ACCESS_SECRETS_H
 
@@ -33,9 +33,6 @@ void secrets_replace(struct secrets *s, struct secrets *replacement);
 uint32_t secrets_generation(const struct secrets *s);
 
 void secrets_sign(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES]);
-/* Whether the first secret differs from its verbatim form. */
-bool secrets_have_verbatim(const struct secrets *s);
-void secrets_sign_verbatim(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES]);
 
 bool secrets_have_signed(const struct secrets *s, struct bytes text, const uint8_t signature[SIGNATURE_BYTES]);
 /* Like secrets_have_signed; on success it also signs reply with the secret that matched. */

@@ -131,7 +131,6 @@ void tcp_link_begin_auth(struct tcp_link *k)
     memcpy(random, halves, sizeof random);
     k->state = LINK_AUTHENTICATING;
     peer_auth_begin(&k->auth, l->options.secrets, k->address[0] == '\0', random, &message);
-    k->auth.signs_verbatim = k->signs_verbatim;
     if (k->tls) peer_auth_bind(&k->auth, binding);
     uv_update_time(l->options.loop);
     REQUIRE(uv_timer_start(&k->timer, on_auth_timeout, LINK_CONNECT_MS, 0) == 0);
@@ -159,16 +158,6 @@ struct bytes tcp_link_receive_auth(struct tcp_link *k, struct bytes input)
     }
     if (err == ERR_OK && k->state == LINK_AUTHENTICATING) finish_connecting(k);
     return input;
-}
-
-bool tcp_link_retry_auth(struct tcp_link *k)
-{
-    if (k->state != LINK_AUTHENTICATING || !k->auth.dials || k->signs_verbatim) return false;
-    if (!secrets_have_verbatim(k->auth.secrets)) return false;
-    k->signs_verbatim = true;
-    k->addresses_tried--; /* the same address again */
-    drop_attempt(k, UV_ECONNRESET);
-    return true;
 }
 
 static void on_connected(uv_connect_t *connect, int status)

@@ -66,8 +66,7 @@ struct tcp_link {
 
     struct tls *tls; /* NULL: plaintext */
     struct peer_auth auth;
-    bool signs_verbatim; /* this is the second attempt, see tcp_link_retry_auth */
-    char address[64];    /* the remote address; empty: an outgoing link */
+    char address[64]; /* the remote address; empty: an outgoing link */
     struct tcp_queue queue;
     struct buffer ciphertext; /* the write in flight */
     uv_write_t write;
@@ -105,9 +104,6 @@ void tcp_link_begin_auth(struct tcp_link *k);                               /* w
 struct bytes tcp_link_receive_auth(struct tcp_link *k, struct bytes input); /* returns the unconsumed input */
 /* Tells the dialer that only one side has a secret; a closed socket alone would look like an outage. */
 void tcp_link_send_refusal(struct tcp_link *k);
-/* The peer closed the socket. If it may have rejected the trimmed secret, dials again to offer the verbatim form
- * (access/secrets.h) and returns true. */
-bool tcp_link_retry_auth(struct tcp_link *k);
 /* links_io.c */
 void tcp_link_read_start(struct tcp_link *k);
 void tcp_link_receive(struct tcp_link *k, struct bytes input); /* plaintext */

@@ -9,8 +9,8 @@ import pytest
 
 from certificates import Authority
 from cluster import QUIPU, Cluster, free_port, wait_counts, wait_mesh
+from releases import previous_release
 from test_cli import fails
-from test_versions import release
 from waiting import always, eventually
 
 OLD, NEW, OTHER = "the old secret of this cluster", "the next secret of this cluster", "somebody else's secret"
@@ -217,7 +217,7 @@ def test_a_shared_comment_is_not_a_shared_secret(cluster, secret):
 @pytest.mark.parametrize("lines, over_tls", [
     ([BOM + OLD], False), ([OLD + " "], False), ([COMMENT, OLD], False), (["#0123456789abcdef"], False),
     ([BOM + COMMENT + "\r", OLD + " \r"], True)], ids=["bom", "blank", "comment", "hash", "all"])
-def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines, over_tls):
+def test_odd_secret_files_upgrade_node_by_node(cluster, secret, tmp_path, lines, over_tls):
     flags = [*Cluster.QUICK, *secret("secret", *lines)]
     if over_tls:
         pair = Authority(tmp_path).vouch("node")
@@ -225,7 +225,7 @@ def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines,
     nodes = []
     for _ in range(3):
         nodes.append(cluster.new(*flags, peers=nodes[:1]))
-        nodes[-1].program = release("0.5.0")
+        nodes[-1].program = previous_release()
         nodes[-1].start()
     wait_mesh(nodes)
     for upgraded, node in enumerate(nodes, 1):
@@ -235,3 +235,15 @@ def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines,
         wait_mesh(nodes)
         node.increment(1)
         wait_counts(nodes, upgraded)
+
+
+def test_files_that_differ_in_blanks_and_comments_hold_the_same_secret(cluster, secret):
+    """Each node can only dial the one before it at first, so both releases dial and accept."""
+    nodes = []
+    for program, lines in ((QUIPU, [OLD + " "]), (previous_release(), [BOM + OLD]), (QUIPU, [COMMENT, "\t" + OLD]),
+                           (QUIPU, [OLD])):
+        nodes.append(cluster.new(*Cluster.QUICK, *secret(f"secret{len(nodes)}", *lines), peers=nodes[-1:]))
+        nodes[-1].program = program
+        nodes[-1].start()
+    wait_mesh(nodes)
+    assert not any(node.log_lines("peer secret mismatch") for node in nodes)
