@@ -89,6 +89,7 @@ static void check_sent(const struct world *w, const struct shared *bytes)
     size_t len;
     REQUIRE(frame_read(bytes_of(bytes->ptr, bytes->len), &frame, &len) == ERR_OK);
     REQUIRE(len == bytes->len);
+    if (frame.kind == FRAME_PART) REQUIRE(frame_part_read(frame.body, &(uint64_t){ 0 }, &frame) == ERR_OK);
     if (frame.kind != FRAME_BLOCK) return;
     REQUIRE(block_check(frame.body) == ERR_OK);
     REQUIRE(block_open(&r, frame.body) == ERR_OK);

@@ -194,6 +194,7 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     struct hello hello;
     size_t len;
     REQUIRE(frame_read(bytes_of(bytes->ptr, bytes->len), &frame, &len) == ERR_OK && len == bytes->len);
+    if (frame.kind == FRAME_PART) REQUIRE(frame_part_read(frame.body, &(uint64_t){ 0 }, &frame) == ERR_OK);
     p->wire = w;
     switch (frame.kind) {
     case FRAME_HELLO:
@@ -225,8 +226,8 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     case FRAME_VOTE:
     case FRAME_UNSYNCED:
     case FRAME_SCRIPTS:
-    case FRAME_LZ4:  /* stubs do not offer compression */
-    case FRAME_PART: /* nor this */
+    case FRAME_LZ4: /* stubs do not offer compression */
+    case FRAME_PART:
     case FRAME_REFUSE:
     case FRAME_PONG:
     case FRAME_MEMBERS:

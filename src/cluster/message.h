@@ -73,12 +73,12 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_LEAVING 2u      /* it is leaving the cluster, so no data may be handed to it */
 #define OPTION_DISKLESS 8u     /* its `durable` entries are only in memory */
 #define OPTION_SCRIPTS 64u     /* it takes FRAME_SCRIPTS */
-#define OPTIONS_REQUIRED 768u  /* every release since 0.5.0 sends both of these bits */
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 #define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
 #define OPTION_UNSYNCED 4096u  /* it takes FRAME_UNSYNCED, and the entries that this announces */
-#define OPTION_PARTS 8192u     /* it takes FRAME_PART */
 #define OPTION_PAXOS 16384u    /* it takes all types of FRAME_VOTE */
+/* Every release since 0.6.0 sends these bits in every state. Earlier ones lack 8192. */
+#define OPTIONS_REQUIRED (256u | 512u | 8192u)
 void options_put(struct buffer *out, uint64_t options);
 /* If so, `from` holds the options. */
 bool range_request_is_options(const struct range_request *request);

@@ -348,7 +348,7 @@ void outage_send(struct node *n, struct peer_link *l)
         if (m->absence.state < ABSENCE_OVERDUE) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, 3); /* unused, but release 0.5.0 expects the byte */
+        buffer_u8(&body, 3); /* unused, but release 0.6.0 expects the byte */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage->version;

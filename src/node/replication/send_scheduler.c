@@ -134,7 +134,7 @@ static struct shared *delta_frame(struct node *n, uint32_t replica, uint64_t *cu
 static void send_delta(struct node *n, struct peer_link *l, uint32_t replica, uint64_t to, struct shared *frame)
 {
     const uint64_t boundary = n->syncs[replica].backlog.top;
-    if (frame && to < boundary && l->options & OPTION_PARTS) {
+    if (frame && to < boundary) {
         struct shared *part = frame_part_new(frame, boundary);
         shared_drop(frame);
         frame = part;

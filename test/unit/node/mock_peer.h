@@ -137,9 +137,10 @@ static inline enum err mock_connect_peer(struct mock_env *w, const char *name, u
     return err == ERR_OK ? mock_send(w, *ret_link, FRAME_DIGEST, bytes_of("\1", 1)) : err;
 }
 
-/* Turns a compressed block into a plain one, which is valid until the next call for the link. */
+/* Turns a part or a compressed block into a plain block, which is valid until the next call for the link. */
 static inline void mock_expand(struct mock_link *l, struct frame *frame)
 {
+    if (frame->kind == FRAME_PART) REQUIRE(frame_part_read(frame->body, &(uint64_t){ 0 }, frame) == ERR_OK);
     if (frame->kind != FRAME_LZ4) return;
     buffer_clear(&l->expanded);
     if (frame_expand(frame->body, &l->expanded) == ERR_OK)

@@ -150,23 +150,55 @@ static void test_refused_peer_gets_the_reason(void **state)
     expect_refusal(&hello, "it requires features that this version lacks; upgrade this node", false);
     hello = peer_hello("bad:1", 3);
     hello.reads_scoped = false;
-    expect_refusal(&hello, "releases before 0.5.0 cannot join this cluster; upgrade the older node", false);
+    expect_refusal(&hello, "releases before 0.6.0 cannot join this cluster; upgrade the older node", false);
     hello = peer_hello(NODE_UNDER_TEST, 3);
     expect_refusal(&hello, "another process uses the same node ID; give each node its own --node-id", true);
 }
 
-static void test_a_peer_of_release_0_4_is_refused(void **state)
+/* Opens a link as a release does: its options come before its digest. */
+static struct mock_link *connect_with_options(struct peer_fixture *s, uint64_t options)
+{
+    const struct hello hello = peer_hello("bad:1", 3);
+    struct mock_link *l;
+    struct buffer body = { 0 };
+    assert_ok(mock_accept(&s->w, &l));
+    assert_ok(mock_send_hello(&s->w, l, &hello));
+    options_put(&body, options);
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
+    assert_ok(mock_send(&s->w, l, FRAME_DIGEST, bytes_of("\1", 1)));
+    return l;
+}
+
+static void test_peers_before_release_0_6_are_refused(void **state)
+{
+    (void)state;
+    const uint64_t options[] = {
+        OPTION_GC | 4 | 16 | 128 | 256,                         /* 0.4.0 */
+        OPTION_GC | OPTION_SCRIPTS | 256 | 512 | OPTION_STRICT, /* 0.5.0 */
+    };
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        struct peer_fixture *s = peer_fixture_new();
+        struct frame frame;
+        check_serves(s); /* so that there is an entry to send */
+        struct mock_link *l = connect_with_options(s, options[i]);
+        assert_true(is_closed(l));
+        assert_false(mock_receive(l, FRAME_DIGEST, &frame));
+        l->read = 0;
+        assert_false(mock_receive(l, FRAME_BLOCK, &frame));
+        assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].node, "bad:1");
+        assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].detail, FORMAT_REFUSAL);
+        check_serves(s);
+        peer_fixture_free(s);
+    }
+}
+
+/* It sends the fewest options while it leaves with --reclaim off. */
+static void test_a_peer_of_release_0_6_is_accepted(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
-    struct mock_link *l = connect_bad_peer(s);
-    struct buffer body = { 0 };
-    options_put(&body, OPTION_GC | 4 | 16 | 128 | 256);
-    assert_ok(mock_send_buffer(&s->w, l, FRAME_RANGE_REQUEST, &body));
-    assert_true(is_closed(l));
-    assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].node, "bad:1");
-    assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].detail, FORMAT_REFUSAL);
-    check_serves(s);
+    assert_false(is_closed(connect_with_options(s, OPTION_LEAVING | 256 | 512 | 8192)));
+    assert_int_equal(s->w.notices[NOTICE_LINK_REFUSED], 0);
     peer_fixture_free(s);
 }
 
@@ -444,7 +476,8 @@ int main(void)
         cmocka_unit_test(test_flipped_bit_closes_only_its_link),
         cmocka_unit_test(test_a_second_hello_ends_the_link),
         cmocka_unit_test(test_refused_peer_gets_the_reason),
-        cmocka_unit_test(test_a_peer_of_release_0_4_is_refused),
+        cmocka_unit_test(test_peers_before_release_0_6_are_refused),
+        cmocka_unit_test(test_a_peer_of_release_0_6_is_accepted),
         cmocka_unit_test(test_longer_hello_of_a_later_version_is_refused_cleanly),
         cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
         cmocka_unit_test(test_invalid_digest_closes_the_link),

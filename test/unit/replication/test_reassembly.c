@@ -103,17 +103,12 @@ static void test_a_malformed_part_closes_the_link(void **state)
     }
 }
 
-static void test_only_a_peer_with_the_option_gets_parts(void **state)
+static void test_a_large_commit_is_sent_in_parts(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     struct keyspace *k = node_keyspace(s->w.node);
-    struct mock_link *newer;
-    struct buffer options = { 0 };
     struct frame frame;
-    assert_ok(mock_connect_peer(&s->w, "newer:1", 3, &newer));
-    options_put(&options, OPTIONS_REQUIRED | OPTION_PARTS);
-    assert_ok(mock_send_buffer(&s->w, newer, FRAME_RANGE_REQUEST, &options));
     for (uint32_t i = 0; i < LINK_WINDOW_BYTES / 16; i++) { /* too large to be sent as one frame */
         char text[32];
         const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "views:%08u", i));
@@ -121,8 +116,7 @@ static void test_only_a_peer_with_the_option_gets_parts(void **state)
     }
     assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_DIRTY }));
     assert_ok(mock_run_ms(&s->w, BURST_INTERVAL_MS));
-    assert_true(mock_receive(newer, FRAME_PART, &frame));
-    assert_false(mock_receive(s->good, FRAME_PART, &frame));
+    assert_true(mock_receive(s->good, FRAME_PART, &frame));
     peer_fixture_free(s);
 }
 
@@ -134,7 +128,7 @@ int main(void)
         cmocka_unit_test(test_a_node_that_is_far_behind_merges_each_part_until_the_boundary),
         cmocka_unit_test(test_a_slow_transfer_makes_progress_but_one_pause_is_waited_out),
         cmocka_unit_test(test_a_malformed_part_closes_the_link),
-        cmocka_unit_test(test_only_a_peer_with_the_option_gets_parts),
+        cmocka_unit_test(test_a_large_commit_is_sent_in_parts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
