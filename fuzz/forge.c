@@ -445,10 +445,8 @@ static void forge_resync(struct random *r, struct buffer *out)
 
 static void forge_beat(struct random *r, struct buffer *out)
 {
-    if (one_in(r, 2))
-        buffer_u64(out, random_below(r, 6000000)); /* as 0.1.0 does */
-    else
-        beat_write(out, &(struct beat){ random_below(r, 6000000), random_below(r, 6000) });
+    const uint64_t wall_s = one_in(r, 2) ? CLOCK_US / 1000000 : random_below(r, 6000);
+    beat_write(out, &(struct beat){ random_below(r, 6000000), wall_s });
 }
 
 static void forge_scripts(struct random *r, struct buffer *out)

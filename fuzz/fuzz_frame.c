@@ -136,7 +136,7 @@ static void offer_relay(struct mock_env *w, struct mock_link *l)
 
 static void check_served(struct mock_env *w, struct mock_link *l)
 {
-    REQUIRE(mock_send(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
+    REQUIRE(mock_ping(w, l) == ERR_OK);
     REQUIRE(mock_run_ms(w, 20) == ERR_OK);
     struct frame frame;
     bool served = false;
@@ -174,7 +174,7 @@ static void feed_stream(struct mock_env *w, const struct mock_link *l, enum feed
 static void pass_time(struct mock_env *w, struct mock_link *good)
 {
     for (uint32_t i = 0; i < 15; i++) {
-        REQUIRE(mock_send(w, good, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
+        REQUIRE(mock_ping(w, good) == ERR_OK);
         REQUIRE(mock_run_ms(w, 100) == ERR_OK);
     }
 }

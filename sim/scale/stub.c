@@ -305,7 +305,7 @@ void stub_peer_tick(struct mesh *m, uint32_t node)
     }
     if (m->now_ms >= p->ping_ms) {
         struct buffer token = { 0 };
-        buffer_u64(&token, m->now_ms * 1000);
+        beat_write(&token, &(struct beat){ m->now_ms * 1000, 1700000000u + m->now_ms / 1000 });
         send_frame(m, p, FRAME_PING, &token);
         p->ping_ms = m->now_ms + HEARTBEAT_MS;
     }

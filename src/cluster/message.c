@@ -35,7 +35,7 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
     return ERR_OK;
 }
 
-#define BEAT_HAS_WALL (UINT64_C(1) << 63) /* a monotonic time in microseconds never sets it */
+#define BEAT_HAS_WALL (UINT64_C(1) << 63) /* always set */
 #define BEAT_US_BITS 30u
 #define BEAT_US_MASK ((UINT64_C(1) << BEAT_US_BITS) - 1)
 
@@ -49,8 +49,7 @@ enum err beat_read(struct bytes body, struct beat *ret_beat)
 {
     struct reader r = reader_of(body);
     uint64_t token = reader_u64(&r);
-    if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
-    if (!(token & BEAT_HAS_WALL)) return ERR_STALE;
+    if (reader_end(&r) != ERR_OK || !(token & BEAT_HAS_WALL)) return ERR_CORRUPT;
     *ret_beat = (struct beat){ token & BEAT_US_MASK, (token & ~BEAT_HAS_WALL) >> BEAT_US_BITS };
     return ERR_OK;
 }

@@ -36,9 +36,7 @@ struct beat {
     uint64_t now_us; /* monotonic; read from a token: its low 30 bits */
     uint64_t wall_s; /* since 1970 */
 };
-#define BEAT_BYTES 8u
 void beat_write(struct buffer *out, const struct beat *beat);
-/* ERR_STALE: a token without a wall clock. ERR_CORRUPT. */
 MUST_USE enum err beat_read(struct bytes body, struct beat *ret_beat);
 /* The age of the token by its sender's clock; it wraps after 17 minutes. */
 uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);

@@ -15,14 +15,12 @@ void heartbeat_send(struct node *n, struct peer_link *l)
 void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
 {
     struct beat beat;
-    if (token.len != BEAT_BYTES) {
+    if (beat_read(token, &beat) != ERR_OK) {
         link_broken(n, l, "malformed heartbeat");
         return;
     }
-    if (beat_read(token, &beat) == ERR_OK) {
-        skew_peer_time(n, l, beat.wall_s * 1000);
-        drift_peer_time(n, l, beat.wall_s * 1000);
-    }
+    skew_peer_time(n, l, beat.wall_s * 1000);
+    drift_peer_time(n, l, beat.wall_s * 1000);
     sync_confirm_requested(n, l);
     if (node_may_answer(l)) node_send(n, l, frame_new(FRAME_PONG, token));
 }

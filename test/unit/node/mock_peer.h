@@ -110,6 +110,14 @@ static inline enum err mock_send_buffer(struct mock_env *w, const struct mock_li
     return err;
 }
 
+/* Sends a heartbeat from a clock that agrees with the node's. */
+static inline enum err mock_ping(struct mock_env *w, const struct mock_link *l)
+{
+    struct buffer token = { 0 };
+    beat_write(&token, &(struct beat){ w->now_ms * 1000, 1700000000u + w->now_ms / 1000 });
+    return mock_send_buffer(w, l, FRAME_PING, &token);
+}
+
 static inline struct hello peer_hello(const char *name, uint8_t number)
 {
     return (struct hello){ .version = PROTOCOL_VERSION,

@@ -87,7 +87,7 @@ static inline void check_serves(struct peer_fixture *s)
         arrived |= reader.header.to == seq;
     }
     assert_true(arrived);
-    assert_ok(mock_send(w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+    assert_ok(mock_ping(w, s->good));
 }
 
 static inline bool is_closed(const struct mock_link *l)

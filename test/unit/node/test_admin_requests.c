@@ -45,7 +45,7 @@ static void pass_ms(struct peer_fixture *s, uint64_t ms)
     for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
         uint64_t left = end - s->w.now_ms;
         assert_ok(mock_run_ms(&s->w, left < 500 ? left : 500));
-        assert_ok(mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, s->good));
     }
 }
 
@@ -381,7 +381,7 @@ static void test_sender_of_partly_stale_gossip_gets_the_update(void **state)
     send_member_status(s, l, "x:1", 0, false);
     for (int i = 0; i < 20; i++) {
         pass_ms(s, 500);
-        assert_ok(mock_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, l));
     }
     send_member_status(s, l, "y:1", 0, false); /* gossiped at once, so the next change has to wait */
     (void)count_lists(s->good);

@@ -102,19 +102,11 @@ static void test_delayed_heartbeats_do_not_indicate_skew(void **state)
     peer_fixture_free(s);
 }
 
-/* Version 0.1.0 sends its monotonic clock, and echoes any token. */
-static void test_peers_of_version_0_1_0_send_no_wall_clock(void **state)
+static void test_an_echoed_token_gives_the_round_trip_time(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     struct frame frame;
-    for (uint32_t i = 0; i < 10; i++) {
-        struct buffer token = { 0 };
-        buffer_u64(&token, s->w.now_ms * 1000);
-        assert_ok(mock_send_buffer(&s->w, s->good, FRAME_PING, &token));
-        assert_ok(mock_run_ms(&s->w, 500));
-    }
-    assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
     while (mock_receive(s->good, FRAME_PING, &frame)) continue;
     while (!mock_receive(s->good, FRAME_PING, &frame)) assert_ok(mock_run_ms(&s->w, 1));
     s->w.now_ms += 3;
@@ -218,7 +210,7 @@ int main(void)
         cmocka_unit_test(test_two_seconds_cause_a_warning_and_one_does_not),
         cmocka_unit_test(test_a_slow_link_is_not_taken_for_skew),
         cmocka_unit_test(test_round_trips_under_load_do_not_make_a_peer_distant),
-        cmocka_unit_test(test_peers_of_version_0_1_0_send_no_wall_clock),
+        cmocka_unit_test(test_an_echoed_token_gives_the_round_trip_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -48,6 +48,7 @@ static void test_malformed_body_closes_only_its_link(void **state)
         { FRAME_REFUSE, bytes_of_text("no") },
         { FRAME_PING, bytes_of(NULL, 0) },
         { FRAME_PING, bytes_of(zeroes, 7) },
+        { FRAME_PING, bytes_of(zeroes, 8) }, /* no wall clock */
         { FRAME_PING, bytes_of(zeroes, 9) },
         { FRAME_PONG, bytes_of(zeroes, 7) },
         { FRAME_PONG, bytes_of(later, 8) },
@@ -357,8 +358,8 @@ static uint32_t count_full_requests(struct peer_fixture *s, struct mock_link *l,
     struct frame frame;
     uint32_t asked = 0;
     for (uint32_t i = 0; i < seconds; i++) {
-        assert_ok(mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
-        assert_ok(mock_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, s->good));
+        assert_ok(mock_ping(&s->w, l));
         assert_ok(mock_run_ms(&s->w, 1000));
     }
     while (mock_receive(l, FRAME_RANGE_REQUEST, &frame)) {

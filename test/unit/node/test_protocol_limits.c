@@ -22,7 +22,7 @@ static void test_member_count_is_capped(void **state)
             member_put(&body, &(struct member_item){ .node = bytes_of(name, (size_t)len) });
         }
         assert_ok(mock_send_buffer(&s->w, l, FRAME_MEMBERS, &body));
-        assert_ok(mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, s->good));
     }
     const struct membership *m = &s->w.node->members;
     assert_int_equal(m->members_count, MEMBERS_MAX);
@@ -100,7 +100,7 @@ static void test_silent_handshakes_are_capped_and_time_out(void **state)
     assert_int_equal(open, HANDSHAKES_MAX);
     check_serves(s);
     for (int i = 0; i < 7; i++) {
-        assert_ok(mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, s->good));
         assert_ok(mock_run_ms(&s->w, 500));
     }
     assert_int_equal(s->w.node->links_count, 1);
@@ -142,16 +142,16 @@ static void test_replies_to_a_peer_that_does_not_read_are_bounded(void **state)
     struct mock_link *l = connect_bad_peer(s);
     l->stalled = true;
     for (int i = 0; i < 40000; i++) {
-        assert_ok(mock_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, l));
         assert_ok(mock_send(&s->w, l, FRAME_ASK, bytes_of_text("somebody:1")));
     }
     assert_false(is_closed(l));
     assert_true(l->unread <= LINK_ANSWERS_BYTES_MAX + 1000);
     check_serves(s);
     l->stalled = false; /* replies resume once it reads */
-    assert_ok(mock_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+    assert_ok(mock_ping(&s->w, l));
     size_t before = l->len;
-    assert_ok(mock_send(&s->w, l, FRAME_PING, bytes_of("12345678", 8)));
+    assert_ok(mock_ping(&s->w, l));
     assert_true(l->len > before);
     peer_fixture_free(s);
 }

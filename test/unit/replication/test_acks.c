@@ -165,7 +165,7 @@ static void test_ping_triggers_a_digest_once_the_entries_are_durable(void **stat
     while (mock_receive(s->good, FRAME_DIGEST, &frame)) continue;
     assert_ok(send_block(s, s->good, 2, 1, 2));
     assert_false(mock_receive(s->good, FRAME_DIGEST, &frame)); /* digests are rate-limited */
-    assert_ok(mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+    assert_ok(mock_ping(&s->w, s->good));
     assert_true(mock_receive(s->good, FRAME_DIGEST, &frame));
     assert_ok(send_block(s, s->good, 2, 2, 3));
     assert_false(mock_receive(s->good, FRAME_DIGEST, &frame)); /* this block arrived after the ping */

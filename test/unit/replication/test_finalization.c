@@ -7,8 +7,8 @@
 static void run_ms(struct peer_fixture *s, struct mock_link *other, uint64_t ms)
 {
     for (uint64_t past = 0; past < ms; past += 500) {
-        assert_ok(mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
-        if (other) assert_ok(mock_send(&s->w, other, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(mock_ping(&s->w, s->good));
+        if (other) assert_ok(mock_ping(&s->w, other));
         assert_ok(mock_run_ms(&s->w, 500));
     }
 }

@@ -108,8 +108,8 @@ static enum err run_seconds(struct peer_fixture *s, struct mock_link *other, uin
 {
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < seconds && err == ERR_OK; i++) {
-        err = mock_send(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8));
-        if (err == ERR_OK && other) err = mock_send(&s->w, other, FRAME_PING, bytes_of("12345678", 8));
+        err = mock_ping(&s->w, s->good);
+        if (err == ERR_OK && other) err = mock_ping(&s->w, other);
         if (err == ERR_OK) err = mock_run_ms(&s->w, 1000);
     }
     return err;
