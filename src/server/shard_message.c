@@ -25,19 +25,18 @@ void shard_message_write(struct buffer *out, const char *cluster, const struct s
     if (!out->failed) buffer_patch_u32(out, start, (uint32_t)(out->len - start - LENGTH_BYTES));
 }
 
-static bool read_nodes(struct reader *r, struct shard_report *report)
+static enum err read_nodes(struct reader *r, struct shard_report *report)
 {
     for (uint32_t i = 0; i < report->count; i++) {
         struct endpoint endpoint;
         report->nodes[i].is_ready = reader_u8(r) != 0;
         const struct bytes id = reader_string(r, ADDRESS_BYTES_MAX - 1);
-        if (r->failed || endpoint_parse(id, &endpoint) != ERR_OK) return false;
+        if (r->failed || endpoint_parse(id, &endpoint) != ERR_OK) return ERR_CORRUPT;
         memcpy(report->nodes[i].id, id.ptr, id.len);
     }
-    const bool has_offsets = reader_left(r) / sizeof(uint64_t) >= report->count;
-    for (uint32_t i = 0; i < report->count; i++)
-        report->nodes[i].offset = has_offsets ? reader_u64(r) : report->nodes[i].is_ready;
-    return true;
+    if (reader_left(r) == 0) return ERR_STALE;
+    for (uint32_t i = 0; i < report->count; i++) report->nodes[i].offset = reader_u64(r);
+    return r->failed ? ERR_CORRUPT : ERR_OK;
 }
 
 enum err shard_message_read(struct bytes input, struct shard_message *ret_message)
@@ -57,9 +56,10 @@ enum err shard_message_read(struct bytes input, struct shard_message *ret_messag
     if (!report) return ERR_NOMEM;
     report->state = (enum primary_state)state;
     report->primary = primary;
-    if (!read_nodes(&r, report)) {
+    const enum err err = read_nodes(&r, report);
+    if (err != ERR_OK) {
         shard_report_drop(report);
-        return ERR_CORRUPT;
+        return err;
     }
     *ret_message = (struct shard_message){ cluster, report, LENGTH_BYTES + len };
     return ERR_OK;

@@ -4,7 +4,7 @@
  *   body length u32 | cluster name, string | first slot u16 | last slot u16 | state u8 | primary u16 | count u16 |
  *   count times: ready u8, node ID string | count times: offset u64
  *
- * Release 0.5.0 sends no offsets. Later versions may add bytes at the end of the body. */
+ * Later versions may add bytes at the end of the body. */
 #ifndef QUIPU_SERVER_SHARD_MESSAGE_H
 #define QUIPU_SERVER_SHARD_MESSAGE_H
 
@@ -17,7 +17,8 @@ struct shard_message {
 };
 
 void shard_message_write(struct buffer *out, const char *cluster, const struct shard_report *report);
-/* Reads the message at the front of the input. ERR_PARTIAL: more bytes are needed. ERR_CORRUPT, ERR_NOMEM. */
+/* Reads the message at the front of the input. ERR_PARTIAL: more bytes are needed. ERR_STALE: it has no offsets, so it
+ * comes from release 0.5.0. ERR_CORRUPT, ERR_NOMEM. */
 MUST_USE enum err shard_message_read(struct bytes input, struct shard_message *ret_message);
 
 #endif

@@ -9,5 +9,6 @@ unit_tests = {
   'server_threads': { 'link': server, 'threaded': true },
   'big_reader_lock': { 'link': server, 'threaded': true },
   'wait_ledger': { 'link': server, 'threaded': false },
+  'shard_message': { 'link': server, 'threaded': false },
   'standby': { 'link': server, 'threaded': true },
 }
