@@ -47,8 +47,6 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "src/keyspace/receipts/receipts.c", "if (receipt_chunk_of(r, later)->log) note_suspect(r, later);", ""),
     ("meter_witness_loses_date", "a witness restores an event under its dated id", "src/keyspace/receipts/witnesses.c",
      "witness->is_dated ? DATED_WITNESS_MARK : WITNESS_MARK", "WITNESS_MARK"),
-    ("meter_ignores_exact_hashes", "the hashes of release 0.5.0 are looked up", "src/keyspace/meter/record.c",
-     "(exact != hash && ", "(exact == hash && "),
     ("meter_corrects_resent_event", "a deleted event makes no duplicate", DUPLICATES,
      "e->has_trailer ? receipt_counts_in_meter(e->key, ref) : is_in_force(e, ref)", "is_in_force(e, ref)"),
     ("meter_stores_deleted_ids", "only the ids of events that count are stored", RECENT_IDS,

@@ -45,17 +45,9 @@ bool billing_has_little_memory(const struct sim *s)
     return s->options.seed % 3 == 0;
 }
 
-bool billing_has_upgrade(const struct sim *s)
-{
-    return s->options.seed / 16 % 4 == 3;
-}
-
 void billing_start(struct sim *s, uint32_t node)
 {
-    /* In some runs, the first node reports the previous release until it restarts. */
-    const bool is_old = billing_has_upgrade(s) && node == 0 && sim_machine(s, node)->incarnation <= 1;
     struct member_usage usage = { .version = "0.6.0" };
-    if (is_old) usage.version[2] = '5';
     memcpy(&usage.settings[SHARED_METER_MINUTES], billing_retention(s, node).ms, sizeof(struct meter_times));
     usage.settings[SHARED_METER_IDS] = billing_id_retention_ms(s, node);
     ids_start(s, node);

@@ -23,9 +23,8 @@ struct billed_event {
     uint32_t billed_day;                         /* ... and where that had the event */
     uint32_t node, incarnation;                  /* of the latest accepted attempt */
     uint64_t commit;
-    uint64_t at_ms;        /* the time of a remembered event, once it has been sent */
-    bool needs_exact_time; /* a node has written it as release 0.5.0 does */
-    bool is_torn;          /* no client sends it again */
+    uint64_t at_ms; /* the time of a remembered event, once it has been sent */
+    bool is_torn;   /* no client sends it again */
 };
 
 /* Which events keep their time, and are sent again however late. The others are only retried within the window. */
@@ -49,8 +48,6 @@ struct meter_times billing_retention(const struct sim *s, uint32_t node);
 uint64_t billing_id_retention_ms(const struct sim *s, uint32_t node);
 /* Whether an outage fills the memory for ids in this run. */
 bool billing_has_little_memory(const struct sim *s);
-/* Whether the run begins with a member that reports release 0.5.0. */
-bool billing_has_upgrade(const struct sim *s);
 /* Starts the node if it is down, and applies its settings. */
 void billing_start(struct sim *s, uint32_t node);
 

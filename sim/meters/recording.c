@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/meters/recording.h"
 
-#include "keyspace/receipts/effect.h"
 #include "node/context.h"
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/world/world.h"
@@ -51,22 +50,18 @@ static bool is_joining(struct billing *b, uint32_t node)
 }
 
 /* A remembered event is sent live, from a file, or both, with any time in its minute. Those that are only in files
- * share one id, and have a minute each. Release 0.5.0 could mistake them for retries, so they wait for an upgrade. */
-static bool draw_attempt(struct billing *b, const struct keyspace *k, uint32_t number, struct meter_event *ret_event)
+ * share one id, and have a minute each. */
+static struct meter_event draw_attempt(struct billing *b, uint32_t number)
 {
     struct billed_event *e = &b->events[number];
-    const bool remembered = is_remembered(b, number), is_old = keyspace_has_old_member(k);
-    const bool shares_id = remembered && number / 2 % 3 == 2 && !billing_has_upgrade(b->sim);
-    if (shares_id && is_old) return false;
+    const bool remembered = is_remembered(b, number), shares_id = remembered && number / 2 % 3 == 2;
     if (e->at_ms == 0 || !remembered) e->at_ms = recording_draw_time(b);
     if (shares_id) e->at_ms = floor_round_down(RESOLUTION_HOUR, e->at_ms) + number % METER_EVENTS * MINUTE_MS;
-    if (!remembered || !e->needs_exact_time) e->at_ms = e->at_ms - e->at_ms % MINUTE_MS + draw(b, MINUTE_MS);
-    e->needs_exact_time |= is_old;
+    e->at_ms = e->at_ms - e->at_ms % MINUTE_MS + draw(b, MINUTE_MS);
     const bool is_dated = shares_id || (remembered && number / 2 % 3 == 1 && draw(b, 2) == 0);
-    *ret_event = (struct meter_event){
+    return (struct meter_event){
         billing_amount(number), e->at_ms, true, remembered, { .low = shares_id ? 0 : number + 1 }, is_dated
     };
-    return true;
 }
 
 static bool send_event(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number,
@@ -74,8 +69,8 @@ static bool send_event(struct billing *b, uint32_t node, const struct key_ref *k
 {
     struct keyspace *k = ids_keyspace(b->sim, node);
     const struct meter_times retention = billing_retention(b->sim, node);
-    struct meter_event event;
-    if ((is_remembered(b, number) && is_joining(b, node)) || !draw_attempt(b, k, number, &event)) return false;
+    if (is_remembered(b, number) && is_joining(b, node)) return false;
+    const struct meter_event event = draw_attempt(b, number);
     struct recorded recorded;
     const enum err err = keyspace_meter_record(k, key, &retention, &event, &recorded);
     if (err == ERR_FENCED || (err == ERR_IDS_FULL && billing_has_little_memory(b->sim))) return false;

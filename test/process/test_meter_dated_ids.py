@@ -5,10 +5,11 @@ import subprocess
 import pytest
 import redis
 
-from cluster import Cluster, clean_environment, wait_digests
+from cluster import QUIPU, Cluster, clean_environment, wait_digests
+from releases import previous_release, release
 from support.meter_events import DAY, TODAY, pass_window, total
 from test_record_file import load
-from test_versions import release, start_earlier, upgrade
+from test_versions import run_on, start_earlier, upgrade
 from waiting import eventually
 
 AT = TODAY - 3 * DAY + 34_200_123
@@ -23,12 +24,40 @@ def rows(*events):
     return "name,amount,id,time\n" + "".join(f"m,1,{event},{at}\n" for event, at in events)
 
 
-def wait_versions(nodes):
-    """Until each has the others' reports."""
-    def knows_all(node):
-        text = node.http.get("/v1/cluster").body
-        return text.count(b'"version":"') >= len(nodes) and b'"version":"0.5.' not in text
-    eventually(lambda: all(map(knows_all, nodes)), 10)
+def load_with(program, node, text):
+    """Returns the number of new events."""
+    words = [program, "record", "--file", "-", "--node", node.id]
+    return int(subprocess.run(words, input=text, text=True, capture_output=True, env=clean_environment(), check=True,
+                              timeout=30).stdout.split(" ")[0])
+
+
+def record_everywhere(nodes, old_program, step):
+    """Records four events on each node: live, and from files with either program. Returns them for `rows`."""
+    events = []
+    for number, node in enumerate(nodes):
+        name = f"{step}-{number}"
+        old, new = [(f"old{name}", AT), ("", AT + 10 * step + number)], (f"new{name}", AT)
+        assert record(node, AT, f"live{name}") == 1
+        assert load_with(old_program, node, rows(*old)) == 2 and load(node, rows(new))[0] == (1, 0, 0)
+        events += [(f"live{name}", AT), *old, new]
+    return events
+
+
+def check_recognized(nodes, old_program, events):
+    """Within the id window, and after it."""
+    for wait in wait_digests, pass_window:
+        wait(nodes)
+        assert [load(node, rows(*events))[0][0] for node in nodes] == [0] * len(nodes)
+        assert load_with(old_program, nodes[-1], rows(*events)) == 0
+
+
+def upgrade_all_at_once(nodes):
+    wait_digests(nodes)
+    for node in nodes:
+        node.stop()
+    run_on([QUIPU] * len(nodes), nodes)
+    for node in nodes:
+        node.wait_ready()
 
 
 def test_the_result_is_the_same_within_and_after_the_window(cluster):
@@ -52,7 +81,6 @@ def test_the_result_is_the_same_within_and_after_the_window(cluster):
 
 def test_a_file_and_a_live_event_on_two_sides_count_once(cluster):
     a, b, c = nodes = cluster.start(3, *Cluster.QUICK)
-    wait_versions(nodes)
     b.stop()
     c.stop()
     assert [record(a, AT, "live"), record(a, AT, "line", "DATEDID")] == [1, 1]
@@ -65,43 +93,35 @@ def test_a_file_and_a_live_event_on_two_sides_count_once(cluster):
     assert [total(node) for node in nodes] == [3] * 3
 
 
-def test_events_of_release_0_5_are_recognized_during_and_after_an_upgrade(cluster):
-    old_program = release("0.5.0")
-
-    def load_with_old_program(node, text):
-        words = [old_program, "record", "--file", "-", "--node", node.id]
-        return subprocess.run(words, input=text, text=True, capture_output=True, env=clean_environment(), check=True,
-                              timeout=30).stdout.split(" ")[0]
-
+def test_events_are_recognized_during_and_after_a_rolling_upgrade(cluster):
+    old_program = previous_release()
     nodes = start_earlier(cluster, old_program, 3, *SHORT_WINDOW)
-    files = []
+    events = []
     for step, node in enumerate([*nodes, None]):
-        for number, target in enumerate(nodes):
-            name = f"{step}-{number}"
-            assert record(target, AT, f"live{name}") == 1
-            old, new = rows((f"old{name}", AT), ("", AT + 10 * step + number)), rows((f"new{name}", AT))
-            assert load_with_old_program(target, old) == "2" and load(target, new)[0] == (1, 0, 0)
-            files += [rows((f"live{name}", AT)), old, new]
-        everything = files[0] + "".join(text.partition("\n")[2] for text in files[1:])
-        for wait in wait_digests, pass_window:
-            wait(nodes)
-            assert [load(target, everything)[0][0] for target in nodes] == [0] * 3
-            assert load_with_old_program(nodes[-1], everything) == "0"
+        events += record_everywhere(nodes, old_program, step)
+        check_recognized(nodes, old_program, events)
         if node:
             upgrade(node)
-        if node is nodes[-1]:
-            wait_versions(nodes)
     assert load(nodes[0], rows(("live3-1", AT - 123), ("new3-2", AT - 123)))[0] == (0, 2, 0)
     assert [total(node) for node in nodes] == [48] * 3
 
 
-def test_a_reused_id_is_not_subtracted_by_release_0_5(cluster):
+def test_events_of_release_0_5_are_recognized_after_an_upgrade(cluster):
+    old_program = release("0.5.0")
+    nodes = start_earlier(cluster, old_program, 3, *SHORT_WINDOW)
+    events = record_everywhere(nodes, old_program, 0)
+    pass_window(nodes)
+    events += record_everywhere(nodes, old_program, 1)
+    upgrade_all_at_once(nodes)
+    check_recognized(nodes, old_program, events)
+    assert [total(node) for node in nodes] == [24] * 3
+
+
+def test_a_reused_id_that_release_0_5_skipped_counts_after_the_upgrade(cluster):
     nodes = start_earlier(cluster, release("0.5.0"), 2)
-    old, new = sorted(nodes, key=lambda node: node.id)  # the first one corrects
-    upgrade(new)
-    assert record(old, AT, "line") == 1
-    wait_digests(nodes)
+    assert record(nodes[0], AT, "line") == 1
     text = rows(("line", AT), ("line", AT + DAY))
-    counts, errors = load(old, text)
+    counts, errors = load(nodes[0], text)
     assert counts == (0, 2, 0) and "after the upgrade" in errors
-    assert load(new, text)[0] == (1, 1, 0) and [total(node) for node in nodes] == [2, 2]
+    upgrade_all_at_once(nodes)
+    assert load(nodes[1], text)[0] == (1, 1, 0) and [total(node) for node in nodes] == [2, 2]

@@ -233,25 +233,13 @@ enum err receipt_force(struct keyspace *k, struct counter_name name, struct requ
     return err;
 }
 
-/* Release 0.5.0 would not find a twin. But it would subtract an event whose id it has in another minute. */
-static bool needs_twin(const struct open_key *o, const struct event_attempt *event)
-{
-    const struct receipts *r = o->k->receipts;
-    if (!event->is_dated || !keyspace_has_old_member(o->k)) return event->is_dated;
-    uint32_t ref = receipts_first(r, meter_receipt_scope(o), event->id);
-    while (ref > 0 && receipt_minute(r, ref) == minute_of(event)) ref = receipts_next(r, ref);
-    return ref > 0;
-}
-
 static enum err add_event_receipt(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
                                   uint32_t *ret_ref)
 {
-    const bool is_twin = needs_twin(o, event);
-    const uint64_t hashed_ms = keyspace_has_old_member(o->k) ? event->at_ms : minute_of(event) * MINUTE_MS;
-    enum err err =
-        add_receipt(o->k, name, is_twin ? twin_id(event->id, minute_of(event)) : event->id, event->amount, ret_ref);
+    const struct request_id id = event->is_dated ? twin_id(event->id, minute_of(event)) : event->id;
+    enum err err = add_receipt(o->k, name, id, event->amount, ret_ref);
     if (err != ERR_OK) return err;
-    err = receipt_set_event(o->k->receipts, *ret_ref, hashed_ms, is_twin);
+    err = receipt_set_event(o->k->receipts, *ret_ref, minute_of(event) * MINUTE_MS, event->is_dated);
     if (err != ERR_OK) receipts_cancel_pending(o->k->receipts, *ret_ref);
     return err;
 }
@@ -275,7 +263,7 @@ enum err receipt_reserve_witness(const struct open_key *o, struct counter_name n
     const struct event_copies copies = event_copies_find(o, event);
     const struct witness witness = { event->id, event->amount, event->at_ms,
                                      .has_other_time = !event->is_stored && !copies.has_same_time,
-                                     .is_dated = needs_twin(o, event) };
+                                     .is_dated = event->is_dated };
     enum err err = copies.is_pending ? ERR_EXISTS : admit_receipt(o->k, name);
     if (err == ERR_OK) err = witness_add_pending(r, name, &witness, ret_refs);
     spinlock_give(&r->lock);

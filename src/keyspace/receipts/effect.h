@@ -57,11 +57,6 @@ static inline struct copy_walk copy_walk_of_event(uint32_t scope, struct request
 }
 struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event);
 
-static inline bool keyspace_has_old_member(const struct keyspace *k)
-{
-    return atomic_load_explicit(&k->receipts->has_old_member, memory_order_relaxed);
-}
-
 /* --- These take it. --- */
 
 /* Call before an increment of a counter or a member, which cannot be undone, and receipt_conclude after it. Fails as

@@ -121,7 +121,6 @@ struct receipts {
     atomic_uint pending;
     atomic_uint pending_coarse;     /* of those, in hours or days; usually 0, which saves a commit looking for them */
     _Atomic(uint64_t) lease_end_ms; /* from then on, the replay of a remembered event needs a witness */
-    atomic_bool has_old_member;     /* rule (4) of trailers.h */
     uint32_t window_ms;
     uint64_t secret;
     uint64_t horizon_ms;

@@ -8,8 +8,8 @@
  *  (2) It is not indexed by id. Instead, each meter lists its trailers in the order of their arrival.
  *  (3) An event with a dated id has its receipt under the twin_id, which differs in each minute. The copies of an event
  *      are the receipts with its receipt's id, and those with the twin of that id and the same minute.
- *  (4) The hash covers the start of the event's minute. Release 0.5.0 hashes the exact time and knows no twins. Its
- *      hashes are still looked up, and while a member may run it, events are written as it expects.
+ *  (4) The hash covers the start of the event's minute. Hashes of the exact time are looked up too: release 0.5.0
+ *      wrote those, and so does 0.6.0 until it knows its peers' versions.
  *
  * Everything here needs the store's lock. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_TRAILERS_H

@@ -116,26 +116,11 @@ static void start_round(struct node *n)
     }
 }
 
-/* After a restart, a node that has no report yet assumes that it is the first one upgraded. */
-static void note_old_members(struct node *n)
-{
-    bool is_old = false, has_report = false;
-    FOR_EACH_MEMBER (n, m) {
-        if (!member_is_active(m)) continue;
-        is_old |= bytes_starts_with(bytes_of(m->status.usage.version, MEMBER_VERSION_BYTES), "0.5.");
-        has_report |= m->status.usage.version[0] != '\0';
-    }
-    is_old |= !has_report && !membership_is_alone(&n->members);
-    if (atomic_load_explicit(&n->receipts->has_old_member, memory_order_relaxed) != is_old)
-        atomic_store_explicit(&n->receipts->has_old_member, is_old, memory_order_relaxed);
-}
-
 void corrector_step(struct node *n)
 {
     struct corrector *c = n->corrector;
     struct receipts *r = n->receipts;
     id_lease_step(n, &c->lease);
-    note_old_members(n);
     if (r->logs_count == 0) return;
     receipt_sync_locate(n);
     if (n->now_ms >= c->round_at_ms) start_round(n);

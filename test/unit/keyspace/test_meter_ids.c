@@ -8,6 +8,7 @@
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter/sweep.h"
 #include "keyspace/receipts/duplicates.h"
+#include "keyspace/receipts/trailers.h"
 
 #define TODAY_MS (20000 * DAY_MS)
 #define NOW_MS (TODAY_MS + 12 * HOUR_MS)
@@ -260,6 +261,25 @@ static void test_memory_limit_refuses_new_events_but_not_their_handover(void **s
     fixture_release(&f);
 }
 
+/* Data of earlier releases has such hashes. */
+static void hash_of_the_exact_time_is_recognized(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(begin(&f));
+    const struct key_ref key = key_of(&f, "m");
+    const uint64_t id = 1, at_ms = TODAY_MS + 123;
+    const struct id_import import = { .period = bucket_at(RESOLUTION_DAY, at_ms),
+                                      .count = 1,
+                                      .hashes = { event_hash_of(request_id_of(bytes_of(&id, sizeof id)), at_ms) } };
+    uint64_t added, commit;
+    assert_ok(keyspace_meter_add_ids(f.keyspace, &key, &retention, &import, &added, &commit));
+    assert_int_equal(added, 1);
+    assert_err(record(&f, "m", id, at_ms), ERR_EXISTS);
+    assert_ok(record(&f, "m", id + 1, at_ms));
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -270,6 +290,7 @@ int main(void)
         cmocka_unit_test(retention_runs_from_the_recording),
         cmocka_unit_test(witness_keeps_the_ids_of_its_meter),
         cmocka_unit_test(test_memory_limit_refuses_new_events_but_not_their_handover),
+        cmocka_unit_test(hash_of_the_exact_time_is_recognized),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
