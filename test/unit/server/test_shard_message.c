@@ -2,7 +2,7 @@
 /* The reports that shards exchange. */
 #include "server/shard_message.h"
 
-#include "test/unit/unit.h"
+#include "test/unit/testing.h"
 
 #define OFFSETS_BYTES 16u
 
