@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures of the process tests, and the nodes' logs beside a failure."""
+import os
+import random
 import shutil
 import signal
 import subprocess
@@ -48,6 +50,12 @@ def remove_shared_files(request, tmp_path_factory):
     yield
     if request.session.testsfailed == 0:
         shutil.rmtree(tmp_path_factory.getbasetemp(), ignore_errors=True)
+
+
+@pytest.fixture(autouse=True)
+def fixed_seed(request):
+    """The `random` module gives a test the same numbers in every run. QUIPU_TEST_SEED selects other ones."""
+    random.seed(f"{request.node.name} {os.environ.get('QUIPU_TEST_SEED', '')}")
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ import io
 import json
 import os
 import pty
+import random
 import re
 import resource
 import shutil
@@ -464,7 +465,7 @@ SEGMENT = "journal-" + "0" * 15 + "1"
 HOSTILE = {
     "empty": (b"", "truncated"),
     "nothing in it": (packed(), "the archive is empty"),
-    "garbage": (os.urandom(5000), "not a backup"),
+    "garbage": (random.Random(1).randbytes(5000), "not a backup"),
     "a path": (packed(("../" + SEGMENT, b"x")), "unexpected file"),
     "an absolute path": (packed(("/tmp/" + SEGMENT, b"x")), "unexpected file"),
     "a long path": (packed(("d/" * 60 + SEGMENT, b"x")), "unexpected file"),
@@ -475,7 +476,7 @@ HOSTILE = {
     "a name twice": (packed((SEGMENT, b"x"), (SEGMENT, b"y")), "duplicate file"),
     "no end": (packed((SEGMENT, b"x" * 512), end=False), "truncated"),
     "no journal": (packed((SEGMENT, b"")), "no journal"),
-    "compressed": (gzip.compress(packed((SEGMENT, os.urandom(2048)))), "gunzip -c"),
+    "compressed": (gzip.compress(packed((SEGMENT, random.Random(1).randbytes(2048)))), "gunzip -c"),
     "compressed to less than a header": (gzip.compress(packed((SEGMENT, b"x"))), "gunzip -c"),
     "a Redis dump": (b"REDIS0010\xfa", "quipu import redis://"),
     "an export": (b'{"name":"a","value":1,"db":0}\n', "quipu import"),

@@ -5,6 +5,7 @@ import fcntl
 import json
 import os
 import pty
+import random
 import re
 import select
 import signal
@@ -478,7 +479,7 @@ HOSTILE = {
     "nothing": lambda: [b""],
     "silence": silence,
     "drip": drip,
-    "garbage": lambda: [os.urandom(5000)],
+    "garbage": lambda: [random.Random(1).randbytes(5000)],
     "not http": lambda: [b"-ERR unknown command\r\n"],
     "endless head": endless(b"X-A: b\r\n" * 1000, b"HTTP/1.1 200 OK\r\n"),
     "endless line": endless(b"x" * 65536, b"HTTP/1.1 200 "),

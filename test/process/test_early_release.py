@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The region lock moves on before the sync: a slow disk delays only its own clients, and a power loss undoes nothing
 that a client has seen."""
-import os
+import random
 import select
 from contextlib import ExitStack
 
@@ -46,7 +46,7 @@ def test_only_the_clients_of_a_slow_disk_wait_and_no_reply_repeats(cluster):
 
 
 def write_keys(client, prefix, count):
-    client.mset({f"{prefix}:{key}:" + os.urandom(400).hex(): 1 for key in range(count)})
+    client.mset({f"{prefix}:{key}:" + random.randbytes(400).hex(): 1 for key in range(count)})
 
 
 def fill_journal(writer, slow, fault):

@@ -34,6 +34,13 @@ def test_only_a_failed_test_leaves_files(tmp_path, passes, left):
     assert (tmp_path / "files").exists() != passes
 
 
+def test_random_numbers_repeat_unless_another_seed_is_given(tmp_path):
+    source = "import random\ndef test_draw(): assert False, f'drew {random.random()}'"
+    first, again, other = (re.search(r"drew (\d\S+)", run_tests(tmp_path, source, **variables))[1]
+                           for variables in ({}, {}, {"QUIPU_TEST_SEED": "2"}))
+    assert first == again != other
+
+
 def test_the_index_lists_each_test_file_once():
     rows = re.findall(r"^\|.*", (FOLDER / "README.md").read_text(), re.MULTILINE)
     listed = [f"test_{name}.py" for row in rows for name in re.findall(r"`(\w+)`", row)]

@@ -66,7 +66,7 @@ def test_half_requests_count_nothing(node, canary):
 
 
 def test_tls_is_turned_away(node, canary):
-    hello = bytes.fromhex("16030100c8010000c40303") + os.urandom(193)
+    hello = bytes.fromhex("16030100c8010000c40303") + random.Random(1).randbytes(193)
     began = time.monotonic()
     assert send(node, hello, then_close=False) in (b"", b"\x15\x03\x01\x00\x02\x02\x28")
     assert time.monotonic() - began < 1

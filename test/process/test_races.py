@@ -52,7 +52,7 @@ def do_the_rest(node, client, dice):
 
 
 def keep_doing(work, node, is_over):
-    counted, dice, client = Counter(), random.Random(), node.redis(socket_timeout=60)
+    counted, dice, client = Counter(), random.Random(random.getrandbits(64)), node.redis(socket_timeout=60)
     while not is_over.is_set():
         counted.update(work(node, client, dice))
     return counted

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """TLS on the one port: what holds without it holds with it, and who may come in."""
 import os
+import random
 import re
 import select
 import shutil
@@ -178,10 +179,11 @@ def test_garbage_in_and_after_the_handshake(node, authority, canary):
     hello = client_hello(authority)
     for cut in range(1, len(hello), 7):
         send(node, hello[:cut])
-        send(node, hello[:cut] + os.urandom(100))
-    send(node, hello + os.urandom(70000))
+        send(node, hello[:cut] + random.randbytes(100))
+    send(node, hello + random.randbytes(70000))
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
-        for garbage in (os.urandom(3000), b"\x17\x03\x03\x00\x20" + os.urandom(32), b"INCR smuggled\r\n", b"\x16" * 50):
+        for garbage in (random.randbytes(3000), b"\x17\x03\x03\x00\x20" + random.randbytes(32),
+                        b"INCR smuggled\r\n", b"\x16" * 50):
             context = Visitor(authority).context
             context.minimum_version = context.maximum_version = version
             stream = context.wrap_socket(node.connect(), server_hostname="localhost")

@@ -6,7 +6,7 @@ Requests go to the servers in turn, without waiting for replication.
 """
 import itertools
 import json
-import os
+import random
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
@@ -155,7 +155,8 @@ def test_bucket4j_swaps_serialized_state(addresses):
         while True:
             state = client.get("bucket") or b""
             taken = int.from_bytes(state[:8], "big")
-            if taken == LIMIT or client.eval(swap, 1, "bucket", state, (taken + 1).to_bytes(8, "big") + os.urandom(90)):
+            new_state = (taken + 1).to_bytes(8, "big") + random.randbytes(90)
+            if taken == LIMIT or client.eval(swap, 1, "bucket", state, new_state):
                 return taken < LIMIT
 
     assert admitted_at_once(addresses, hit) == LIMIT
@@ -193,7 +194,7 @@ def test_redisson_packs_its_permits(addresses, turns):
         return 1"""
 
     def acquire(client, permits, now_ms):
-        return client.eval(script, 3, "r", "{r}:value", "{r}:permits", permits, now_ms, os.urandom(16))
+        return client.eval(script, 3, "r", "{r}:value", "{r}:permits", permits, now_ms, random.randbytes(16))
 
     assert next(turns).hsetnx("r", "rate", LIMIT) and next(turns).hsetnx("r", "interval", 1000)
     assert admitted_at_once(addresses, lambda client: acquire(client, 2, 5000)) == LIMIT // 2

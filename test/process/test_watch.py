@@ -77,7 +77,7 @@ def test_watcher_goes_on_where_it_was(cluster):
 
 
 def write_at_random(node, ends: threading.Event) -> None:
-    client, chance = node.redis(), random.Random(node.port)
+    client, chance = node.redis(), random.Random(random.getrandbits(64))
     while not ends.is_set():
         names = [f"c:{chance.randrange(300)}" for _ in range(20)]
         client.mset(dict.fromkeys(names[:3], chance.randrange(1000)))
