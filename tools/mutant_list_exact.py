@@ -101,7 +101,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("clone_drains_original", "a clone leaves a replica to the member that writes under it", ROTATION,
      "id128_equal(&m->replica, id)) return true;", "id128_equal(&m->replica, id)) return false;"),
 )) + tuple(Mutant(*fields, scenario="SIM-41l") for fields in (
-    ("older_release_gets_unsynced", "a peer without the option gets no unsynced entries", UNSYNCED,
+    ("leaving_peer_gets_unsynced", "a peer without the option gets no unsynced entries", UNSYNCED,
      "keyspace_unsynced_commit(n->keyspace) == 0;", "keyspace_unsynced_commit(n->keyspace) < UINT64_MAX;"),
 )) + tuple(Mutant(*fields, scenario="SIM-41m") for fields in (
     ("release_before_marker", "the boot marker is on disk before an entry is sent unsynced", MARKER,

@@ -714,12 +714,12 @@ static void expect_only_synced_entries(struct sim *s, uint32_t node)
         const struct id128 id = replica_of(s, owner);
         const uint64_t durable = replicas_version(sim_node(s, owner)->replicas, sim_node(s, owner)->own)->durable;
         scenario_expect(s, replicas_version(held, replicas_find(held, &id))->known <= durable,
-                        "an older release gets only synced entries");
+                        "a leaving peer gets only synced entries");
     }
 }
 
-/* The others find, from one moment to the next, that node 2 lacks the option, as if it had just connected. */
-void scenario_exact_with_older_release(uint64_t seed, struct tally *tally)
+/* The others find, from one moment to the next, that node 2 lacks the option, as if it had begun to leave. */
+void scenario_exact_with_leaving_peer(uint64_t seed, struct tally *tally)
 {
     struct exact e;
     begin(&e,

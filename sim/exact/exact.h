@@ -25,7 +25,7 @@ void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally);
 void scenario_exact_replica_ids(uint64_t seed, struct tally *tally);
 void scenario_exact_before_the_marker(uint64_t seed, struct tally *tally);
 void scenario_exact_with_forwarded_entries(uint64_t seed, struct tally *tally);
-void scenario_exact_with_older_release(uint64_t seed, struct tally *tally);
+void scenario_exact_with_leaving_peer(uint64_t seed, struct tally *tally);
 /* Counts the turns, syncs and reservations of busy nodes, and then of nodes with few clients or none. */
 void scenario_exact_costs(uint64_t seed, struct tally *tally);
 /* Clients wait for a peer that is far away, or for one that is near. */

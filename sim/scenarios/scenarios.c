@@ -120,7 +120,7 @@ static const struct scenario scenarios[] = {
     { "SIM-41i", "a slow disk delays only its own node's clients", scenario_exact_with_slow_disk },
     { "SIM-41j", "all nodes lose power while their syncs overlap", scenario_exact_with_blackouts },
     { "SIM-41k", "only a power loss costs a replica ID", scenario_exact_replica_ids },
-    { "SIM-41l", "an older release never holds unsynced entries", scenario_exact_with_older_release },
+    { "SIM-41l", "a leaving peer gets no unsynced entries", scenario_exact_with_leaving_peer },
     { "SIM-41m", "no entry is sent unsynced before the boot marker is synced", scenario_exact_before_the_marker },
     { "SIM-41n", "replies also wait for unsynced entries that were forwarded", scenario_exact_with_forwarded_entries },
     { "SIM-41o", "no peer waits for the segments and snapshots of a slow disk", scenario_exact_with_slow_snapshots },
