@@ -3,7 +3,7 @@ name: CI
 
 on:
   push:
-    branches: ["**"]  # release.yml handles tags
+    branches: [main]
   pull_request:
 
 permissions:
