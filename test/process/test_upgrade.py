@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A sharded cluster of release 0.5.0 upgrades node by node while clients count at every level and spend budgets.
+"""A sharded cluster of the previous release upgrades node by node while clients count at every level and use budgets.
 
 test_versions.py has the same upgrade without shards, for every data type."""
 import contextlib
@@ -12,9 +12,9 @@ from decimal import Decimal
 
 import redis
 
-from cluster import QUIPU, wait_digests
+from cluster import wait_digests
 from holds import connect, keys_of, released_source
-from releases import release
+from releases import previous_release
 from sharding import all_nodes, new_shards, run_shards, wait_routes
 from test_versions import DAY_MS, upgrade
 from waiting import SLOW, eventually
@@ -34,9 +34,6 @@ class Balancer:
         self.clients = {(node, level): connect(node, level, socket_timeout=30)
                         for node in shard.nodes for level in LEVELS}
 
-    def upgraded(self):
-        return [node for node in self.serving if node.program == QUIPU]
-
     def send(self, level, *command, nodes=None):
         """Resends a command only if its node is restarting, or if `strict` reports that it has no majority yet."""
         deadline = time.monotonic() + 20 * SLOW
@@ -47,7 +44,7 @@ class Balancer:
             except redis.RedisError as error:
                 lacks_majority = level == "strict" and str(error).startswith(("NOREPLICAS", "UNCONFIRMED"))
                 is_closing = isinstance(error, redis.ConnectionError) or "Server is shutting down" in str(error)
-                is_restarting = is_closing and node not in self.serving
+                is_restarting = (is_closing or str(error).startswith("MOVED")) and node not in self.serving
                 if not (lacks_majority or is_restarting) or time.monotonic() > deadline:
                     raise
 
@@ -90,7 +87,7 @@ class Counter:
 
 
 class Spender:
-    """Uses the script of release 0.5.0. Once a node has the built-in commands, every other request uses those."""
+    """Alternates between an application's copy of the script of release 0.5.0 and the built-in commands."""
 
     def __init__(self, balancer):
         self.balancer, self.name, self.source = balancer, f"{balancer.tag}:budget", released_source()
@@ -103,12 +100,11 @@ class Spender:
         return self.balancer.send("strict", "EVAL", self.source, len(keys), *keys, *map(str, arguments))
 
     def built_in(self, step, *arguments, nodes=None):
-        return self.balancer.send("strict", "QUIPU.BUDGET", step, self.name, *map(str, arguments),
-                                  nodes=nodes or self.balancer.upgraded())
+        return self.balancer.send("strict", "QUIPU.BUDGET", step, self.name, *map(str, arguments), nodes=nodes)
 
     def request(self):
         number = next(self.numbers)
-        if number % 2 and self.balancer.upgraded():
+        if number % 2:
             replies = self.built_in("RESERVE", number, 1, TTL_S * 1000), self.built_in("SETTLE", number, COST)
         else:
             replies = self.script(number, "reserve", 1, TTL_S * 1000, 0), self.script(number, "settle", COST)
@@ -155,7 +151,7 @@ def load(workloads):
 def test_sharded_cluster_upgrades_under_load_at_every_level(cluster):
     shards = new_shards(cluster, 2, 3, *TIMEOUTS)
     for node in all_nodes(shards):
-        node.program = release("0.5.0")
+        node.program = previous_release()
     run_shards(shards)
     balancers = [Balancer(shard) for shard in shards]
     counters = [Counter(balancer, level) for balancer in balancers for level in LEVELS]
@@ -172,8 +168,6 @@ def test_sharded_cluster_upgrades_under_load_at_every_level(cluster):
                     counter.check_remembered(node, counter.done[:3])
             balancer.serving = list(balancer.shard.nodes)
             progress()
-        eventually(lambda: all(node.log_lines("now serializable") for node in all_nodes(shards)), 20)
-        progress()
 
     for workload in workloads:
         for node in workload.balancer.shard.nodes:
