@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from cluster import QUIPU
-from releases import release
+from support.recordings import recorded_literal
 from test_cli import fails, out
 
 PASSWORD, BOM = b"correct horse", b"\xef\xbb\xbf"
@@ -13,10 +13,12 @@ FILES = [BOM + PASSWORD + b"\r\n", PASSWORD + b" \n", BOM + PASSWORD + b"\t", b"
          PASSWORD + b"\nnotes\n"]
 
 
-def start_with_passwords(cluster, program, texts):
-    """User number n has the hash that the program makes of the nth text."""
-    hashes = [subprocess.run([program, "hash-password"], input=text, capture_output=True, check=True).stdout.decode()
-              for text in texts]
+def hash_of(text):
+    return subprocess.run([QUIPU, "hash-password"], input=text, capture_output=True, check=True).stdout.decode()
+
+
+def start_with_hashes(cluster, hashes):
+    """User number n has the nth hash."""
     users = cluster.folder / "users"
     users.write_text("".join(f"{number} writer * {hashed}" for number, hashed in enumerate(hashes)))
     return cluster.new("--users-file", users).start()
@@ -29,7 +31,7 @@ def increment_as(cluster, user, text):
 
 
 def test_bom_blanks_and_comments_are_ignored(cluster):
-    node = start_with_passwords(cluster, QUIPU, [BOM + b"# for the app\r\n" + PASSWORD + b"\r\n"])
+    node = start_with_hashes(cluster, [hash_of(BOM + b"# for the app\r\n" + PASSWORD + b"\r\n")])
     for count, text in enumerate([PASSWORD, *FILES], 1):
         assert out(*increment_as(cluster, 0, text), node=node) == f"{count}\n"
     assert "401" in fails(1, *increment_as(cluster, 0, BOM + b"# for the app\nwrong"), node=node)
@@ -37,7 +39,7 @@ def test_bom_blanks_and_comments_are_ignored(cluster):
 
 
 def test_an_empty_file_is_reported_if_the_node_requires_a_login(cluster):
-    node = start_with_passwords(cluster, QUIPU, [PASSWORD])
+    node = start_with_hashes(cluster, [hash_of(PASSWORD)])
     for text in (b"", b"\n\n", BOM + b"\r\n"):
         assert "password: the file is empty" in fails(1, *increment_as(cluster, 0, text), node=node)
     assert out(*increment_as(cluster, 0, b""), node=cluster.new().start()) == "1\n"
@@ -46,7 +48,7 @@ def test_an_empty_file_is_reported_if_the_node_requires_a_login(cluster):
 @pytest.mark.parametrize("version", ["0.2.0", None])
 def test_a_file_matches_the_hash_that_was_made_of_it(cluster, version):
     texts = [*FILES, b"#word\nnotes\n", b"# two words\n", b"   \n"]
-    program = release(version) if version else QUIPU
-    node = start_with_passwords(cluster, program, texts)
+    hashes = recorded_literal(version, "password_hashes.txt") if version else {text: hash_of(text) for text in texts}
+    node = start_with_hashes(cluster, [hashes[text] for text in texts])
     for user, text in enumerate(texts):
         assert out(*increment_as(cluster, user, text), node=node) == f"{user + 1}\n"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The compatibility policy of docs/VERSIONS.md. Each release is built from its commit. The previous one upgrades
-node by node; older ones are refused, but their data directories open."""
-import re
+"""The compatibility policy of docs/VERSIONS.md: a cluster of the previous release upgrades node by node.
+
+test_formats.py opens the data of all releases, and test_old_releases.py runs the older ones."""
 import subprocess
 import threading
 import time
@@ -13,10 +13,10 @@ import pytest
 
 from books import count_each
 from cluster import QUIPU, Cluster, Node, wait_counts, wait_digests, wait_mesh
-from power import read_directory
-from releases import listed_versions, previous_release, release
+from releases import previous_release
 from support.levels import STRICT, TOLERANT, wait_strict
-from test_meter_ids import pass_window, send, total
+from support.meter_events import pass_window, send, total
+from support.recordings import open_recording
 from test_strict import Counting
 from waiting import SLOW, eventually
 
@@ -168,23 +168,49 @@ def test_concurrent_exact_clients_of_a_mixed_cluster_get_each_value_once(cluster
         assert sorted(sum(pool.map(count, nodes * 3), [])) == list(range(1, 451))
 
 
-def test_strict_serves_in_a_mixed_cluster_and_is_serializable_after_the_last_upgrade(cluster, earlier):
+def test_strict_serves_without_errors_during_an_upgrade_and_a_downgrade(cluster, earlier):
+    """The downgrade is possible because the previous release has the current format version."""
     nodes = start_earlier(cluster, earlier, 3, *STRICT, *TOLERANT)
-    for node in nodes:
-        assert not any(other.log_lines("now serializable") for other in nodes)
+    for node, program in [*((node, QUIPU) for node in nodes), (nodes[0], earlier)]:
         with Counting(wait_strict(nodes)):
             pass
-        others = [other for other in nodes if other is not node]
-        with Counting(others, unconfirmed_max=len(others) if node is nodes[-1] else 0) as counting:
-            upgrade(node)
+        with Counting([other for other in nodes if other is not node]) as counting:
+            node.stop()
+            node.program = program
+            node.start().wait_ready()
             wait_strict([node])
             counting.progress()
-    eventually(lambda: all(node.log_lines("now serializable") for node in nodes))
     with Counting(nodes):
         pass
-    nodes[0].stop()
-    nodes[0].program = earlier
-    assert nodes[0].start(wait=False).wait_end(10) == 1 and "newer" in nodes[0].log_lines()[-1].text
+
+
+def test_a_strict_region_that_was_killed_continues_after_an_upgrade(cluster, earlier):
+    """Unlike the recorded directories of test_formats.py, these are opened without a change of the boot ID."""
+    nodes = wait_strict(start_earlier(cluster, earlier, 3, *STRICT, *TOLERANT))
+    assert [node.redis().incr("counter") for node in nodes] == [1, 2, 3]
+    for node in nodes:
+        node.kill()
+    run_on([QUIPU] * 3, nodes)
+    assert [node.redis().incr("counter") for node in wait_strict(nodes)] == [4, 5, 6]
+
+
+def test_strict_serves_in_a_mixed_cluster_and_is_serializable_after_the_last_upgrade(cluster, earlier):
+    """A region keeps the voting of 0.5.0 for as long as a member of that release is down."""
+    with open_recording(cluster, "0.5.0", "strict_region", "then", *Cluster.QUICK, *STRICT, *TOLERANT) as recording:
+        *running, last = nodes = recording.nodes
+        run_on([earlier] * 2, running)
+        for node in running:
+            with Counting(wait_strict(running)):
+                pass
+            upgrade(node)
+        with Counting(wait_strict(running), unconfirmed_max=len(running)) as counting:
+            assert not any(node.log_lines("now serializable") for node in nodes)
+            last.start().wait_ready()
+            eventually(lambda: all(node.log_lines("now serializable") for node in nodes))
+            wait_strict([last])
+            counting.progress()
+        with Counting(nodes):
+            pass
 
 
 def test_a_mixed_cluster_corrects_duplicates_and_collects_garbage(cluster, earlier):
@@ -205,44 +231,6 @@ def test_a_mixed_cluster_corrects_duplicates_and_collects_garbage(cluster, earli
     eventually(lambda: new.redis().dbsize() == 1 and [node.metric("quipu_tombstones") for node in nodes] == [0, 0], 60)
     assert command(new, "leave").returncode == 0 and new.wait_end() == 0
     assert not any(node.log_lines("broken") for node in nodes)
-
-
-def test_directories_from_an_unfinished_upgrade_to_format_4_open_whole(cluster):
-    """Release 0.4.0 sent nothing to 0.3.0 nodes, and kept as a value the counts that expired only there."""
-    nodes = upgraded, old = start_earlier(cluster, release("0.3.0"), 2)
-    ttl_ms, answered = int(2000 * SLOW), Counter()
-
-    def hit(node: Node, ttl: int) -> bool:
-        batch = node.redis().pipeline(transaction=False)
-        batch.incr("counter").pexpire("counter", ttl).hincrby("hash", "shared").hincrby("hash", node.id)
-        batch.pexpire("hash", ttl).execute()
-        answered.update(["shared", node.id])
-        return True
-
-    def is_shown_by(node: Node) -> bool:
-        client = node.redis()
-        assert client.get("counter") == b"%d" % answered["shared"]
-        assert {field.decode(): int(value) for field, value in client.hgetall("hash").items()} == answered
-        return True
-
-    for node in nodes:
-        hit(node, 600_000)
-    eventually(lambda: all(is_shown_by(node) for node in nodes))
-    upgraded.stop()
-    upgraded.program = release("0.4.0")
-    upgraded.start()
-    wait_one_primary(nodes)
-    hit(old, ttl_ms)
-    expired = time.time() + 1.1 * ttl_ms / 1000
-    eventually(lambda: hit(upgraded, ttl_ms) and time.time() > expired, 30)
-    for node in (old, upgraded):
-        hit(node, 600_000)
-    eventually(lambda: is_shown_by(upgraded))
-    for node in nodes:
-        node.stop()
-    run_on([QUIPU, QUIPU], nodes)
-    eventually(lambda: all(is_shown_by(node) for node in nodes), 10)
-    wait_digests(nodes)
 
 
 def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):
@@ -275,33 +263,6 @@ def test_a_forgotten_node_resyncs_with_the_previous_release(cluster, earlier):
     assert [node.count("live") for node in nodes] == [1, 1] and stays.redis().dbsize() == 1
 
 
-def assert_earlier_refuses(node: Node, earlier: Path) -> None:
-    """Its directory is of a newer format: one line, nothing changed."""
-    node.kill()
-    before = read_directory(node.data)
-    node.program = earlier
-    node.start(wait=False)
-    assert node.wait_end(10) == 1 and "newer" in node.log_lines()[-1].text, node.log_tail(3)
-    assert read_directory(node.data) == before
-    node.program = QUIPU
-    node.start()
-
-
-def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster):
-    node = cluster.new(*Cluster.QUICK)
-    for program in [release("0.2.0")] * 10 + [QUIPU] * 2:
-        node.program = program
-        node.start().increment(1)
-        node.kill()
-    node.start()
-    assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) == 2
-    peer = cluster.new(*Cluster.QUICK, peers=[node])
-    peer.start().increment(100)
-    wait_counts([node, peer], 112)
-    assert node.redis().execute_command("QUIPU.DRAIN", "default")[3] == 12
-    wait_counts([node, peer], 100)
-
-
 def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
     old = cluster.new()
     first = cluster.new(peers=[old])
@@ -330,22 +291,6 @@ def test_names_hashes_and_databases_arrive_from_the_previous_release(cluster, ea
     eventually(lambda: new.redis().mget(names) == [b"2"] * len(names) and new.redis(db=1).get("a") == b"1")
     assert new.redis().hgetall("h") == {b"f": b"1"}
     assert sorted(new.redis().keys()) == sorted([*names, b"h"])
-
-
-@pytest.mark.parametrize("version", [version for version, _ in listed_versions()[:-1]])
-def test_older_releases_are_refused_but_their_directories_open(cluster, version):
-    new = cluster.new(*Cluster.QUICK).start()
-    old = cluster.new(*Cluster.QUICK, peers=[new])
-    old.program = release(version)
-    old.start().increment(7)
-    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.5.0 cannot join"), 10)
-    assert new.redis().dbsize() == 0
-    old.kill()
-    old.program = QUIPU
-    old.start()
-    wait_counts([old, new], 7)
-    if version != "0.4.0":  # it reads the current format
-        assert_earlier_refuses(old, release(version))
 
 
 def test_ids_of_meters_are_remembered_across_releases(cluster, earlier):

@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The parts of the compatibility policy in docs/VERSIONS.md that need a running program of an older release: a cluster
+refuses it as a peer, and it refuses newer data. Only the full suite builds these programs."""
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from cluster import QUIPU, Cluster, Node, clean_environment, wait_counts
+from power import read_directory
+from releases import listed_versions, release
+from support.levels import STRICT, TOLERANT, wait_strict
+from support.recordings import format_of, open_recording
+from waiting import eventually
+
+
+def assert_earlier_refuses(node: Node, earlier: Path) -> None:
+    """Its directory is of a newer format: one line, nothing changed."""
+    node.kill()
+    before = read_directory(node.data)
+    node.program = earlier
+    node.start(wait=False)
+    assert node.wait_end(10) == 1 and "newer" in node.log_lines()[-1].text, node.log_tail(3)
+    assert read_directory(node.data) == before
+    node.program = QUIPU
+    node.start()
+
+
+@pytest.mark.parametrize("version", [version for version, _ in listed_versions()[:-1]])
+def test_older_releases_are_refused_but_their_directories_open(cluster, version):
+    new = cluster.new(*Cluster.QUICK).start()
+    old = cluster.new(*Cluster.QUICK, peers=[new])
+    old.program = release(version)
+    old.start().increment(7)
+    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.6.0 cannot join"), 10)
+    assert new.redis().dbsize() == 0
+    old.kill()
+    old.program = QUIPU
+    old.start()
+    wait_counts([old, new], 7)
+    if format_of(version) < 4:  # a node that has not used `strict` is in format 4
+        assert_earlier_refuses(old, release(version))
+
+
+def test_format_3_refuses_a_backup_of_an_upgraded_node(cluster, tmp_path):
+    node, restored, backup = cluster.new(), cluster.new(), tmp_path / "backup.tar"
+    node.program = restored.program = release("0.3.0")
+    node.start().increment()
+    assert node.redis().save()
+    node.stop()
+    node.program = QUIPU
+    node.start().increment()
+    assert node.log_lines("moved to format version 4")
+    subprocess.run([QUIPU, "backup", backup, "--node", node.id], check=True, env=clean_environment())
+    subprocess.run([QUIPU, "restore", backup, restored.data], check=True)
+    restored.start(wait=False)
+    assert restored.wait_end(10) == 1 and "newer" in restored.log_lines()[-1].text
+
+
+def test_format_4_refuses_a_directory_that_has_used_strict(cluster):
+    nodes = wait_strict(cluster.start(3, *Cluster.QUICK, *STRICT, *TOLERANT))
+    assert [node.redis().incr("counter") for node in nodes] == [1, 2, 3]
+    assert_earlier_refuses(nodes[0], release("0.5.0"))
+
+
+def test_format_4_refuses_the_recorded_directory_of_format_5(cluster):
+    program = release("0.5.0")
+    with open_recording(cluster, "format-5", "strict_region", "now") as recording:
+        node = recording.nodes[0]
+        node.program = program
+        assert node.start(wait=False).wait_end(10) == 1 and "newer" in node.log_lines()[-1].text
