@@ -28,7 +28,7 @@ from support.public_names import KNOWN, help_text, parse_result, paths_of, publi
 from support.recordings import LIBCLOCK, RECORDINGS, START_S, Clock, format_of, has_backups, has_strict, nodes_at
 from support.stored_values import COUNTERS, HASHES, SHORT_MS, read, write
 from test_versions import run_on, wait_one_primary
-from waiting import eventually
+from waiting import eventually, pass_time
 
 # These tie a directory to a machine: without `origin` it does not look like a copy, and without `boot` it always looks
 # as it would after a reboot.
@@ -258,7 +258,9 @@ def record_names(name, folder):
     # 0.1.0 serves no OpenAPI document, so the paths come from the release's route table.
     paths = re.findall(r'\{ "(/[^"]*)",', git("show", f"{listed_commits()[name]}:src/http/router.c").decode())
     with temporary_cluster() as cluster:
-        names = public_names(start_with_peer(cluster, program), paths)
+        node = start_with_peer(cluster, program)
+        pass_time(3)  # some metrics appear only after their first measurement
+        names = public_names(node, paths)
     assert set(KNOWN.items()) <= names and set(paths_of(names)) == set(paths)
     write_pairs(folder / "names.txt", names)
     overview = help_text(program)

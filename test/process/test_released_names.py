@@ -10,6 +10,7 @@ from cluster import QUIPU
 from releases import listed_versions
 from support.public_names import KNOWN, help_text, parse_result, paths_of, public_names, start_with_peer
 from support.recordings import recorded_file
+from waiting import eventually
 
 
 def recorded_pairs(version, file):
@@ -32,7 +33,12 @@ def unlisted_names(version, missing):
 def test_every_name_of_a_release_still_exists(cluster, version):
     released = set(recorded_pairs(version, "names.txt"))
     assert set(KNOWN.items()) <= released
-    missing = released - public_names(start_with_peer(cluster, QUIPU), paths_of(released))
     if os.stat("/proc/self/fd").st_size == 0:  # no release has this metric before Linux 6.2
-        missing.discard(("metric", "process_open_fds gauge"))
-    assert sorted(missing - set(unlisted_names(version, missing))) == []
+        released.discard(("metric", "process_open_fds gauge"))
+    node = start_with_peer(cluster, QUIPU)
+
+    def has_all():
+        missing = released - public_names(node, paths_of(released))
+        assert sorted(missing - set(unlisted_names(version, missing))) == []
+        return True
+    eventually(has_all, 10, "all names exist")  # some metrics appear only after their first measurement
