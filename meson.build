@@ -41,4 +41,5 @@ if cmocka.found()
   subdir('test/sim')
   subdir('test/unit')
   subdir('fuzz')
+  alias_target('sanitized-tests', sanitized_programs)
 endif

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # A fuzz target is fuzz_<name>.c, a folder corpus/<name>, perhaps dict/<name>.dict, and one line in this table: its
-# library. `./dev test` replays the corpus, with `--all` under the sanitizers; `./dev fuzz <name>` looks for more.
+# library. `./dev test` replays the corpus, and CI does under the sanitizers; `./dev fuzz <name>` looks for more.
 
 fuzz_targets = {
   'activity': command,
@@ -40,14 +40,18 @@ fuzz_harness = static_library('fuzz_harness', 'forge.c', 'harness.c', 'replica_l
   dependencies: xxhash,
   link_with: node)
 
+fuzz_replay = get_option('fuzzer') ? [] : static_library('fuzz_replay', 'replay.c')
+
 foreach name, library : fuzz_targets
-  fuzz_program = executable('fuzz_' + name, 'fuzz_' + name + '.c', get_option('fuzzer') ? [] : ['replay.c'],
+  fuzz_program = executable('fuzz_' + name, 'fuzz_' + name + '.c',
     name == 'operations' ? ['operations_model.c'] : [],
     include_directories: root,
     dependencies: { 'json': jansson, 'lua_struct': lua, 'redis_http': jansson }.get(name, []),
-    link_with: [fuzz_harness, library],
+    link_with: [fuzz_replay, fuzz_harness, library],
     link_args: get_option('fuzzer') ? ['-fsanitize=fuzzer'] : [])
   if not get_option('fuzzer')
-    test('fuzz_' + name, fuzz_program, args: meson.current_source_dir() / 'corpus' / name, suite: 'unit')
+    test('fuzz_' + name, fuzz_program, args: meson.current_source_dir() / 'corpus' / name,
+      suite: ['unit', 'sanitized'])
+    sanitized_programs += fuzz_program
   endif
 endforeach

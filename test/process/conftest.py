@@ -20,7 +20,8 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 # These start first, so that no suite ends with one long file running alone.
 LONG_FILES = {f"test_{name}" for name in """
-    backup bad_links cli connections failing_calls failures model recipes tidy users versions watch web""".split()}
+    backup bad_links chaos cli_shards expiry_faults failing_calls hostile members pitfalls recipes stateful_set
+    versions web""".split()}
 FAILED = pytest.StashKey[bool]()
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rules of the process tests themselves: missing dependencies, which files stay, and the index."""
+"""The rules of the process tests: missing dependencies, which files stay, seeds, what CI runs, and the index."""
 import os
 import re
 import subprocess
@@ -39,6 +39,19 @@ def test_random_numbers_repeat_unless_another_seed_is_given(tmp_path):
     first, again, other = (re.search(r"drew (\d\S+)", run_tests(tmp_path, source, **variables))[1]
                            for variables in ({}, {}, {"QUIPU_TEST_SEED": "2"}))
     assert first == again != other
+
+
+def test_ci_runs_every_test_of_a_guarantee_once():
+    """CI runs all scenarios, and the unit tests outside the slow modules."""
+    selected = subprocess.check_output([sys.executable, ROOT / "tools/ci_tests.py"], text=True).split()
+    slow = re.findall(r"\w+", re.search(r"slow_tests = (.*)", (ROOT / "test/unit/meson.build").read_text())[1])
+    modules = [path for path in ROOT.glob("test/unit/*/*.[ch]") if path.stem.removeprefix("test_") not in slow]
+    whole = [ROOT / path for path in selected if "::" not in path]
+    single = [path.split("::") for path in selected if "::" in path]
+    run = {name for path in modules + whole for name in re.findall(r"(?:def|void) (test_\w+)\(", path.read_text())}
+    named = set(re.findall(r"`(test_\w+)`", (ROOT / "docs/internals/GUARANTEE_TESTS.md").read_text()))
+    assert len(named) > 100 and named - run - {name for _, name in single} == set()
+    assert [path for path, _ in single if ROOT / path in whole] == []
 
 
 def test_the_index_lists_each_test_file_once():

@@ -2,13 +2,19 @@
 # A unit test is <folder>/test_<name>.c and one line in that folder's meson.build. Names are unique across folders.
 #   link      what it needs: node is the whole core, sim the core with the simulator, then any library of src/
 #   needs     optional: external libraries whose headers it includes
-#   threaded  it starts threads, so `./dev test --slow` runs it under ThreadSanitizer as well
+#   threaded  it starts threads, so `./dev test --all` runs it under ThreadSanitizer as well
 
 threads = dependency('threads')
 threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 
-# Each takes over ten seconds even without sanitizers, so only `./dev test --all` runs them.
+# Each takes over ten seconds even without sanitizers, so the quick suite leaves them out.
 slow_tests = ['block', 'node', 'server_threads']
+
+# The parsers and the journal, as folders or single tests. CI runs these and the fuzz corpora under the sanitizers.
+sanitized_folders = ['journal', 'disk', 'access', 'resp', 'http', 'os', 'config', 'net', 'cli']
+sanitized_tests = ['block_corruption', 'contents', 'decimal', 'entry', 'frame', 'protocol', 'records', 'shard_message',
+  'snapshot_blocks']
+sanitized_programs = []
 
 foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim', 'access',
     'command', 'resp', 'http', 'os', 'config', 'net', 'disk', 'server', 'cli']
@@ -18,12 +24,15 @@ foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'rep
       include_directories: root,
       dependencies: [cmocka, threads, llhttp.partial_dependency(compile_args: true), how.get('needs', [])],
       link_with: how['link'])
+    is_sanitized = folder in sanitized_folders or name in sanitized_tests
     test(name, test_program,
-      suite: ['unit'] + (name in slow_tests ? ['slow'] : []) + (how['threaded'] ? ['threaded'] : []),
+      suite: (['unit'] + (name in slow_tests ? ['slow'] : []) + (how['threaded'] ? ['threaded'] : []) +
+        (is_sanitized ? ['sanitized'] : [])),
       protocol: 'tap',
       env: ['CMOCKA_MESSAGE_OUTPUT=TAP'],
       timeout: 300)
     threaded_programs += how['threaded'] ? [test_program] : []
+    sanitized_programs += is_sanitized ? [test_program] : []
   endforeach
 endforeach
 
