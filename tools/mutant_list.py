@@ -3,7 +3,7 @@
 an engineer makes on a busy day and a reviewer overlooks: none changes more than a few lines of one file.
 
 `old` is there exactly once in the file; when the code around it moves, lint says so, and whoever moved it brings the
-entry up to date. `quick` are those that CI runs. `always` are faults that each run has
+entry up to date. `quick` are those that `./dev test --all` runs. `always` are faults that each run has
 then, and `nodes` how many there are, since few runs draw that. Seeds with many counters take most of the time, and are
 passed over unless the mistake is one that only `large` runs show."""
 from typing import NamedTuple

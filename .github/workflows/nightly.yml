@@ -22,6 +22,7 @@ jobs:
         command:
           - ./dev soak --minutes 20
           - ./dev soak --minutes 20 --scenario all
+          - QUIPU_TEST_SEED=${{ github.run_id }} ./dev test --ci
     uses: ./.github/workflows/debian.yml
     with:
       command: ${{ matrix.command }}

@@ -2,7 +2,7 @@
 """What a test needs besides pytest and Redis: programs, Python modules and other builds.
 
 A test declares each with one of these functions. `packages_for` in ./dev maps the names to Debian packages. The full
-suite installs them all first, and `./dev test NAME` installs each when a test asks for it.
+suite installs them all first, and `./dev test NAME` and `--ci` install each when a test asks for it.
 """
 import contextlib
 import fcntl

@@ -171,7 +171,8 @@ def test_publishing_needs_lint_and_the_full_suite_but_no_new_seeds():
 @pytest.mark.parametrize("name, triggers, commands", [
     ("ci.yml", {"push", "pull_request"}, {".ci/run"}),
     ("nightly.yml", {"schedule", "workflow_dispatch"},
-     {"./dev test --all", "./dev soak --minutes 20", "./dev soak --minutes 20 --scenario all"})])
+     {"./dev test --all", "./dev soak --minutes 20", "./dev soak --minutes 20 --scenario all",
+      "QUIPU_TEST_SEED=${{ github.run_id }} ./dev test --ci"})])
 def test_each_tier_has_its_triggers(name, triggers, commands):
     assert set(workflow(name)["on"]) == triggers and suites(workflow(name)["jobs"].values()) == commands
 

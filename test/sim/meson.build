@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The simulator runs of `./dev test`. The full suite runs every scenario, whether or not it is listed here.
+# The simulator runs of `./dev test`. CI and the full suite run every scenario, whether or not it is listed here.
 
 quick_scenarios = [
   'SIM-2h', 'SIM-3', 'SIM-13', 'SIM-15', 'SIM-16', 'SIM-18', # replication, partitions and disks

@@ -11,9 +11,9 @@ threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 slow_tests = ['block', 'node', 'server_threads']
 
 # The parsers and the journal, as folders or single tests. CI runs these and the fuzz corpora under the sanitizers.
-sanitized_folders = ['journal', 'disk', 'access', 'resp', 'http', 'os', 'config', 'net', 'cli']
-sanitized_tests = ['block_corruption', 'contents', 'decimal', 'entry', 'frame', 'protocol', 'records', 'shard_message',
-  'snapshot_blocks']
+sanitized_folders = ['journal', 'disk', 'access', 'http', 'os', 'config', 'net', 'cli']
+sanitized_tests = ['block_corruption', 'contents', 'decimal', 'entry', 'fast_paths', 'frame', 'protocol', 'records',
+  'resp', 'resp_counters', 'script', 'script_vm', 'shard_message', 'snapshot_blocks']
 sanitized_programs = []
 
 foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim', 'access',
