@@ -252,7 +252,9 @@ static void test_workers_add_while_the_node_thread_commits(void **state)
     fixture_release(&w.f);
 }
 
-/* Another thread advances the clock by a millisecond per iteration. */
+/* Another thread advances the clock by a millisecond per iteration. Both threads yield now and then, because a window
+ * would otherwise take two time slices when they share a core. */
+#define YIELD_EVERY 256
 struct ticking {
     struct keyspace *k;
     atomic_bool has_ended;
@@ -261,7 +263,10 @@ struct ticking {
 static void *clock_run(void *context)
 {
     struct ticking *t = context;
-    for (uint64_t ms = 1000; !atomic_load(&t->has_ended); ms++) keyspace_set_clock(t->k, ms * 1000);
+    for (uint64_t ms = 1000; !atomic_load(&t->has_ended); ms++) {
+        keyspace_set_clock(t->k, ms * 1000);
+        if (ms % YIELD_EVERY == 0) sched_yield();
+    }
     return NULL;
 }
 
@@ -288,6 +293,7 @@ static void test_a_change_reads_the_clock_once(void **state)
         assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &hit, &changed));
         windows += !changed.before.exists;
         wrong += !changed.after.exists || changed.after.value != changed.before.value + 1;
+        if (changed.after.value % YIELD_EVERY == 0) sched_yield();
     }
     atomic_store(&ticking.has_ended, true);
     assert_int_equal(pthread_join(thread, NULL), 0);
