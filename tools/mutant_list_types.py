@@ -95,8 +95,8 @@ TYPE_MUTANTS = (
         "hset_forgets_the_position",
         "HSET keeps a field's place",
         "src/keyspace/store/position.c",
-        "if (kind == FIELD_IS_ASSIGNED) return live.position;",
-        "if (kind == FIELD_IS_ASSIGNED) return 0;",
+        "    return live.position;",
+        "    return kind == FIELD_IS_ASSIGNED ? 0 : live.position;",
         scenario="SIM-82b"),
     Mutant(
         "score_index_misses_expiry",

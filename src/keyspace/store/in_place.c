@@ -4,6 +4,7 @@
 #include "base/force.h"
 #include "keyspace/store/collection.h"
 #include "keyspace/store/placement.h"
+#include "keyspace/store/position.h"
 
 enum err stripe_reserve_entry(struct stripe *s, uint32_t number, const struct entry_place *place, uint32_t len)
 {
@@ -95,13 +96,14 @@ enum err stripe_create_own(const struct keyspace *k, struct stripe *s, uint64_t 
     return ERR_OK;
 }
 
-enum err stripe_prepare_increment(struct stripe *s, uint32_t number)
+enum err stripe_prepare_increment(struct stripe *s, uint32_t number, struct reader_view by)
 {
     struct cell *c = stripe_cell(s, number);
     struct extras room;
     struct entry_room found;
     struct entry_place place;
-    const struct replica_entry own = own_entry_new(s, c->generation, &room);
+    struct replica_entry own = own_entry_new(s, c->generation, &room);
+    if (cell_is_field(c)) own.entry.position = position_of_field(s, c, by);
     enum err err = cell_generation(c).kind == HOLDS_ONE ? ERR_OK : ERR_TOO_LONG;
     if (err == ERR_OK && cell_is_inline(c)) {
         err = inline_add_entry(s, number, &own);
@@ -109,8 +111,8 @@ enum err stripe_prepare_increment(struct stripe *s, uint32_t number)
         const struct entry entry = serialized_find(cell_serialized(s, c), own.replica, &found, &place);
         if (entry.seq == 0)
             err = stripe_put_entry(s, number, &place, &own);
-        else if (entry.generation != c->generation) /* the increment may have to leave its generation */
-            err = ERR_TOO_LONG;
+        else if (entry.generation != c->generation || entry.position != own.entry.position)
+            err = ERR_TOO_LONG; /* the increment may have to change these */
     }
     if (err == ERR_OK) c->is_steady = true;
     return err;
@@ -133,6 +135,12 @@ static bool keeps_generations(const struct cell *c, const struct entry *old, con
     return plain_generation(entry->generation) == plain_generation(c->generation);
 }
 
+/* Whether the collection's position_max has to rise. */
+static bool has_new_position(const struct stripe *s, const struct cell *c, const struct entry *entry)
+{
+    return entry->position > 0 && (!cell_is_field(c) || entry->position > collection_of(s, c)->position_max);
+}
+
 static enum err inline_merge(struct stripe *s, uint32_t number, const struct replica_entry *writer,
                              uint64_t *ret_old_seq)
 {
@@ -143,7 +151,7 @@ static enum err inline_merge(struct stripe *s, uint32_t number, const struct rep
     if (c->pending || !net_is_narrow(value) || (is_same && (entry->extras || entry->seq <= c->seq)))
         return ERR_TOO_LONG;
     if (!keeps_generations(c, &(struct entry){ .seq = is_same, .generation = c->generation }, entry) ||
-        entry->position != (is_same ? cell_position(c) : 0))
+        entry->position != cell_position(c))
         return ERR_TOO_LONG;
     const enum err err = is_same ? ERR_OK : inline_add_entry(s, number, writer);
     if (err != ERR_OK) return err;
@@ -163,7 +171,7 @@ static enum err sum_merge(struct stripe *s, uint32_t number, const struct replic
     struct pending_record *record = c->pending ? stripe_pending_record(s, c->pending) : NULL;
     if (writer->entry.seq <= old.seq || extras_have_assignment(old.extras) || !value_is_small(c->net + added))
         return ERR_TOO_LONG;
-    if (!keeps_generations(c, &old, &writer->entry) || writer->entry.position != old.position) return ERR_TOO_LONG;
+    if (!keeps_generations(c, &old, &writer->entry) || has_new_position(s, c, &writer->entry)) return ERR_TOO_LONG;
     if (old.extras && !writer->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
     if (record && (writer->replica == stripe_own(s) || !value_is_small(record->net_stored + added)))
         return ERR_TOO_LONG;

@@ -114,7 +114,7 @@ static inline enum err stripe_add(struct keyspace *k, struct stripe *s, uint32_t
         return ERR_RANGE;
     }
     enum err err = c->pending ? ERR_OK : stripe_reserve_pending(s);
-    if (err == ERR_OK && !cell_is_steady(c, own)) err = stripe_prepare_increment(s, number);
+    if (err == ERR_OK && !cell_is_steady(c, own)) err = stripe_prepare_increment(s, number, by);
     if (err == ERR_TOO_LONG) return stripe_add_expanded(k, s, number, delta, by, is_admitted, ret_reading);
     if (err != ERR_OK) return err;
     stripe_set_net(k, s, number, c, net, ret_reading);

@@ -56,6 +56,6 @@ uint32_t position_after_write(const struct stripe *s, const struct cell *field, 
 {
     const struct live_entries live = live_entries(s, view, l);
     if (!live.has_any) return position_of_new_field(collection_of(s, field));
-    if (kind == FIELD_IS_ASSIGNED) return live.position;
-    return live.has_last ? view.entries[view.count - 1].entry.position : 0;
+    if (kind == FIELD_IS_INCREMENTED && live.has_last) return view.entries[view.count - 1].entry.position;
+    return live.position;
 }

@@ -4,7 +4,8 @@
  *  (1) A field's position is the highest among its entries that hold something live, so all nodes agree on it.
  *  (2) A new field goes after all that its node knows. The first of a hash has position 0, which is not stored, and so
  *      has one that is added to a hash of ORDERED_FIELDS_MAX or more.
- *  (3) An assignment hides the other entries, so it repeats the position. An increment need not. */
+ *  (3) An assignment repeats the position, since it hides the other entries. So does a replica's first increment,
+ *      since a peer may receive it before the entry that created the field. */
 #ifndef QUIPU_KEYSPACE_STORE_POSITION_H
 #define QUIPU_KEYSPACE_STORE_POSITION_H
 

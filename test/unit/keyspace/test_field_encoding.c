@@ -94,6 +94,35 @@ static void test_incremented_fields_stay_in_their_cells(void **state)
     cluster_release(&c);
 }
 
+/* The third node learns of a field from the second node's increment, and lacks the write that created it. */
+static void test_a_new_field_follows_one_that_is_known_only_from_an_increment(void **state)
+{
+    (void)state;
+    static struct cluster c;
+    force_decide_by(decide);
+    for (uint32_t path = 0; path < 2; path++) {
+        takes_general_path = path == 1;
+        cluster_start_all(&c, 3);
+        (void)add(&c.nodes[0], fields[0]);
+        cluster_sync(&c);
+        (void)add(&c.nodes[0], fields[1]);
+        cluster_sync_pair(&c, &c.nodes[0], &c.nodes[1]);
+        (void)add(&c.nodes[1], fields[1]);
+        cluster_commit(&c, &c.nodes[1]);
+        cluster_receive(&c.nodes[2], &c.nodes[1], UINT32_MAX);
+        assert_int_equal(state_of(&c.nodes[2]).values[1], 3);
+        (void)add(&c.nodes[2], fields[2]);
+        cluster_sync(&c);
+        for (uint32_t node = 0; node < c.count; node++) {
+            const struct state found = state_of(&c.nodes[node]);
+            for (uint32_t i = 0; i < 3; i++) assert_int_equal(found.positions[i], i);
+        }
+        cluster_release(&c);
+    }
+    takes_general_path = false;
+    force_decide_by(NULL);
+}
+
 struct step {
     uint32_t number, node, other, dice, field;
 };
@@ -203,6 +232,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_incremented_fields_stay_in_their_cells),
+        cmocka_unit_test(test_a_new_field_follows_one_that_is_known_only_from_an_increment),
         cmocka_unit_test(test_fast_paths_equal_the_general_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
