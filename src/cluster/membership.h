@@ -74,6 +74,7 @@ struct member {
     uint64_t lag_mark, lag_mark_ms; /* own entries above that seq are younger than that time */
     bool checked;                   /* its history of this node's replica matched the local one */
     uint64_t voted;                 /* its finalization vote on this node's replica */
+    uint64_t old_incarnation_id;    /* of its process that was refused as too old a release; 0: none */
 
     /* Written by readiness.c. */
     uint32_t differing_settings;    /* as last logged */

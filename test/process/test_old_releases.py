@@ -11,7 +11,7 @@ from power import read_directory
 from releases import listed_versions, release
 from support.levels import STRICT, TOLERANT, wait_strict
 from support.recordings import format_of, open_recording
-from waiting import eventually
+from waiting import always, eventually
 
 
 def assert_earlier_refuses(node: Node, earlier: Path) -> None:
@@ -40,6 +40,22 @@ def test_older_releases_are_refused_but_their_directories_open(cluster, version)
     wait_counts([old, new], 7)
     if format_of(version) < 4:  # a node that has not used `strict` is in format 4
         assert_earlier_refuses(old, release(version))
+
+
+def test_a_refused_member_stays_down_and_learns_the_reason(cluster):
+    new = cluster.new(*Cluster.QUICK).start()
+    old = cluster.new(*Cluster.QUICK, peers=[new])
+    old.program = release("0.5.0")
+    old.start()
+
+    def is_down():
+        return new.members().get(old.id, {}).get("state") == "down"
+
+    eventually(is_down, 10)
+    always(is_down, 3)
+    assert len(new.log_lines(f"{old.id} is up")) == 1
+    eventually(lambda: old.log_lines("refused: releases before 0.6.0 cannot join"), 10)
+    assert subprocess.run([QUIPU, "status", "--check", "--node", new.id], capture_output=True).returncode == 1
 
 
 def test_format_3_refuses_a_backup_of_an_upgraded_node(cluster, tmp_path):

@@ -83,6 +83,15 @@ static const char objection_self[] = "the address is this node's own";
 static const char objection_name[] = "another process uses the same node ID; give each node its own --node-id";
 static const char objection_copy[] = "another process runs on a copy of the same data directory";
 
+/* Some releases show their age only in their options, after the handshake has made the member alive. Later links of
+ * such a process must not do that again. */
+static bool is_old_release(const struct node *n, const struct hello *hello)
+{
+    const uint32_t member = membership_find(&n->members, hello->node);
+    const uint64_t known = member == MEMBER_NONE ? 0 : n->members.members[member].old_incarnation_id;
+    return !hello->reads_scoped || (known != 0 && known == hello->incarnation_id);
+}
+
 /* Why the link is refused, for the peer and the log. NULL: it is not. */
 static const char *hello_objection(const struct node *n, const struct hello *hello)
 {
@@ -94,7 +103,7 @@ static const char *hello_objection(const struct node *n, const struct hello *hel
     if (hello->version != PROTOCOL_VERSION) return "incompatible peer protocol version";
     if (hello->features & ~(uint64_t)FEATURES_FORMAT_3)
         return "it requires features that this version lacks; upgrade this node";
-    if (!hello->reads_scoped) return FORMAT_REFUSAL;
+    if (is_old_release(n, hello)) return FORMAT_REFUSAL;
     if (hello->incarnation_id == n->incarnation_id && same_name) return objection_self;
     if (same_name) return objection_name;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return objection_copy;

@@ -193,6 +193,25 @@ static void test_peers_before_release_0_6_are_refused(void **state)
     }
 }
 
+static void test_an_old_release_is_refused_in_the_handshake_until_it_restarts(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    struct hello hello = peer_hello("bad:1", 3);
+    struct frame frame;
+    assert_true(is_closed(connect_with_options(s, 256 | 512)));
+    const uint64_t times_up = s->w.notices[NOTICE_PEER_UP];
+    for (uint32_t restarts = 0; restarts < 2; restarts++, hello.incarnation_id++) {
+        struct mock_link *l;
+        assert_ok(mock_accept(&s->w, &l));
+        assert_ok(mock_send_hello(&s->w, l, &hello));
+        assert_int_equal(is_closed(l), restarts == 0);
+        assert_true(mock_receive(l, restarts == 0 ? FRAME_REFUSE : FRAME_HELLO, &frame));
+        if (restarts == 0) assert_int_equal(s->w.notices[NOTICE_PEER_UP], times_up);
+    }
+    peer_fixture_free(s);
+}
+
 /* It sends the fewest options while it leaves with --reclaim off. */
 static void test_a_peer_of_release_0_6_is_accepted(void **state)
 {
@@ -478,6 +497,7 @@ int main(void)
         cmocka_unit_test(test_a_second_hello_ends_the_link),
         cmocka_unit_test(test_refused_peer_gets_the_reason),
         cmocka_unit_test(test_peers_before_release_0_6_are_refused),
+        cmocka_unit_test(test_an_old_release_is_refused_in_the_handshake_until_it_restarts),
         cmocka_unit_test(test_a_peer_of_release_0_6_is_accepted),
         cmocka_unit_test(test_longer_hello_of_a_later_version_is_refused_cleanly),
         cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
