@@ -29,11 +29,7 @@ class BuildError(Exception):
     pass
 
 
-class NoClone(Exception):
-    pass
-
-
-class ShallowClone(Exception):
+class NoHistory(Exception):
     pass
 
 
@@ -60,11 +56,11 @@ def git(*words: str) -> Optional[bytes]:
 def archive_of(commit: str) -> bytes:
     """Unlike a worktree, an archive leaves nothing behind in .git. A shallow clone fetches the commit first."""
     if not shutil.which("git") or git("rev-parse", "--git-dir") is None:
-        raise NoClone("git is not installed, or this folder is not a git clone")
+        raise NoHistory("git is not installed, or this folder is not a git clone")
     archive = git("archive", commit)
     if archive is None and git("rev-parse", "--is-shallow-repository") == b"true\n":
         if git("fetch", "--quiet", "--depth=1", "origin", commit) is None:
-            raise ShallowClone(f"cannot fetch commit {commit} into this shallow clone; run git fetch --unshallow")
+            raise NoHistory(f"cannot fetch commit {commit} into this shallow clone; run git fetch --unshallow")
         archive = git("archive", commit)
     if archive is None:
         raise BuildError(f"docs/{VERSIONS.name} names commit {commit}, which is not in this clone")
@@ -116,10 +112,8 @@ def release(name: str) -> Path:
     install("git")
     try:
         return build(name)
-    except NoClone as error:
+    except NoHistory as error:
         missing(str(error))
-    except ShallowClone as error:
-        pytest.skip(str(error))
 
 
 def previous_release() -> Path:
@@ -136,7 +130,7 @@ def main(words: list[str]) -> int:
         for word in words:
             for name in choices[word]:
                 print(build(name), flush=True)
-    except (BuildError, NoClone, ShallowClone) as error:
+    except (BuildError, NoHistory) as error:
         print(f"releases.py: {error}", file=sys.stderr)
         return 1 if isinstance(error, BuildError) else 3
     return 0
