@@ -105,9 +105,7 @@ def build(name: str) -> Path:
 
 def release(name: str) -> Path:
     """`build` for tests: a missing git history counts as a missing dependency."""
-    import pytest  # not at the top, because the script must run without it
-
-    from programs import install, missing
+    from programs import install, missing  # not at the top, because the script must run without pytest
 
     install("git")
     try:
