@@ -1,20 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "sim/strict/strict.h"
+#include "sim/strict/availability.h"
 
 #include "node/context.h"
 #include "node/peers/initial_sync.h"
 #include "node/replication/divergence.h"
-#include "sim/strict/strict_clients.h"
-#include "sim/world/bad_link.h"
+#include "sim/strict/strict.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
 
-#define WAIT_MS_MAX 1000u
-#define RECONNECT_MS 6000u /* a dial that hangs, and a backoff */
-#define CATCH_UP_MS_MAX 5000u
-#define ENROL_MS_MAX 250u
+#define PROMOTION_MS_MAX 250u
 
 enum single_fault {
     SINGLE_BREAK,
@@ -32,20 +28,6 @@ enum single_fault {
     SINGLE_COUNT
 };
 
-struct node_fault {
-    uint64_t excused_until_ms; /* requests that are sent until then may fail */
-    uint64_t isolated_ms;      /* since when it has had no majority; 0: it has one */
-    bool may_be_slow;          /* while it is excused */
-};
-
-struct availability {
-    struct strict_clients clients; /* first, for `observe` */
-    struct sim *sim;
-    struct node_fault nodes[STRICT_NODES_MAX];
-    struct bad_link bad_link;
-    uint32_t local_one_in; /* odds per millisecond of a write of the level `local`; 0: none */
-};
-
 static void observe(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
 {
     const struct node_fault *fault = &((struct availability *)c)->nodes[node];
@@ -61,7 +43,7 @@ static void observe(struct strict_clients *c, uint32_t node, uint64_t sent_ms, c
         oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a command runs long after the majority was lost");
 }
 
-static void serve(struct availability *a, uint32_t ms)
+void availability_serve(struct availability *a, uint32_t ms)
 {
     struct sim *s = a->sim;
     for (uint32_t i = 0; i < ms; i++) {
@@ -80,15 +62,15 @@ static void serve(struct availability *a, uint32_t ms)
     }
 }
 
-static void finish(struct availability *a)
+void availability_finish(struct availability *a)
 {
-    a->clients.idle_nodes = 0;
+    a->clients.idle_nodes = a->foreign_nodes;
     strict_clients_conclude(&a->clients);
     strict_clients_release(&a->clients);
     sim_free(a->sim);
 }
 
-static void excuse(struct availability *a, uint32_t node, uint32_t ms, bool may_be_slow)
+void availability_excuse(struct availability *a, uint32_t node, uint32_t ms, bool may_be_slow)
 {
     a->nodes[node] = (struct node_fault){ .excused_until_ms = a->sim->now_ms + ms, .may_be_slow = may_be_slow };
 }
@@ -101,33 +83,33 @@ static void partition(struct availability *a, uint32_t first, uint32_t count, bo
     for (uint32_t i = 0; i < (is_split ? nodes : count); i++) {
         const uint32_t node = (first + i) % nodes;
         for (uint32_t k = i < count ? count : i + 1; k < nodes; k++) sim_partition(s, node, (first + k) % nodes);
-        excuse(a, node, length_ms + RECONNECT_MS, false);
+        availability_excuse(a, node, length_ms + RECONNECT_MS, false);
         a->nodes[node].isolated_ms = s->now_ms;
     }
-    serve(a, length_ms);
+    availability_serve(a, length_ms);
     sim_heal_all(s);
     for (uint32_t node = 0; node < nodes; node++) a->nodes[node].isolated_ms = 0;
-    serve(a, RECONNECT_MS);
+    availability_serve(a, RECONNECT_MS);
 }
 
 static void suspend(struct availability *a, uint32_t node, bool is_disk, uint32_t length_ms)
 {
-    excuse(a, node, length_ms + RECONNECT_MS, true);
+    availability_excuse(a, node, length_ms + RECONNECT_MS, true);
     is_disk ? sim_hold_disk(a->sim, node, true) : sim_pause(a->sim, node);
-    serve(a, length_ms);
+    availability_serve(a, length_ms);
     is_disk ? sim_hold_disk(a->sim, node, false) : sim_resume(a->sim, node);
-    serve(a, length_ms < SIM_PEER_TIMEOUT_MS ? WAIT_MS_MAX : RECONNECT_MS);
-    excuse(a, node, 0, true);
+    availability_serve(a, length_ms < SIM_PEER_TIMEOUT_MS ? WAIT_MS_MAX : RECONNECT_MS);
+    availability_excuse(a, node, 0, true);
 }
 
 static void crash(struct availability *a, uint32_t node, enum single_fault fault, uint32_t length_ms)
 {
     (fault == SINGLE_POWER ? sim_power_cut : sim_kill)(a->sim, node);
     if (fault == SINGLE_LOST_DISK) sim_lose_disk(a->sim, node);
-    serve(a, length_ms);
+    availability_serve(a, length_ms);
     sim_start(a->sim, node);
-    if (fault == SINGLE_LOST_DISK) excuse(a, node, WAIT_MS_MAX, true);
-    serve(a, 2 * WAIT_MS_MAX);
+    if (fault == SINGLE_LOST_DISK) availability_excuse(a, node, WAIT_MS_MAX, true);
+    availability_serve(a, 2 * WAIT_MS_MAX);
 }
 
 /* As an orchestrator does it: the next node stops as soon as the last is ready. */
@@ -136,28 +118,28 @@ static void restart_all(struct availability *a)
     struct sim *s = a->sim;
     for (uint32_t node = 0; node < s->options.nodes; node++) {
         sim_stop(s, node);
-        while (sim_is_up(s, node)) serve(a, 1);
-        serve(a, sim_random(s, 500));
+        while (sim_is_up(s, node)) availability_serve(a, 1);
+        availability_serve(a, sim_random(s, 500));
         sim_start(s, node);
-        while (!sim_node(s, node)->ready) serve(a, 1);
-        serve(a, 100);
+        while (!sim_node(s, node)->ready) availability_serve(a, 1);
+        availability_serve(a, 100);
     }
 }
 
-/* The new node refuses its clients until it has caught up and enrolled. The entries of a retired replica ID reach it
+/* The new node refuses its clients until it has caught up and is a voter. The entries of a retired replica ID reach it
  * only by anti-entropy, so that can take several rounds. */
 static void join(struct availability *a)
 {
     struct sim *s = a->sim;
     const uint32_t added = sim_add_node(s);
-    excuse(a, added, CATCH_UP_MS_MAX, true);
+    availability_excuse(a, added, CATCH_UP_MS_MAX, true);
     sim_start(s, added);
     while (!sim_node(s, added)->ready || initial_sync_blocks(sim_node(s, added))) {
         if (s->now_ms > a->nodes[added].excused_until_ms)
             oracle_fail(s, added, "STRICT_AVAILABLE", "a new node is not ready after %u ms", CATCH_UP_MS_MAX);
-        serve(a, 1);
+        availability_serve(a, 1);
     }
-    excuse(a, added, ENROL_MS_MAX, true);
+    availability_excuse(a, added, PROMOTION_MS_MAX, true);
 }
 
 static void inject_one(struct availability *a)
@@ -171,14 +153,14 @@ static void inject_one(struct availability *a)
     if (fault == SINGLE_BREAK) {
         sim_break_links(s, node, (node + 1 + sim_random(s, nodes - 2)) % nodes);
     } else if (fault == SINGLE_ROTATE) {
-        excuse(a, node, WAIT_MS_MAX, false);
+        availability_excuse(a, node, WAIT_MS_MAX, false);
         divergence_rotate(sim_node(s, node));
     } else if (fault == SINGLE_BAD_LINK) {
         a->bad_link = bad_link_draw(s);
         bad_link_begin(s, &a->bad_link);
-        serve(a, length_ms);
+        availability_serve(a, length_ms);
         bad_link_end(s, &a->bad_link);
-        serve(a, RECONNECT_MS);
+        availability_serve(a, RECONNECT_MS);
     } else if (fault == SINGLE_ISOLATE || fault == SINGLE_NO_MAJORITY) {
         partition(a, node, fault == SINGLE_ISOLATE ? 1 : nodes / 2, fault == SINGLE_NO_MAJORITY, length_ms);
     } else if (fault == SINGLE_PAUSE || fault == SINGLE_STUCK_DISK) {
@@ -190,7 +172,17 @@ static void inject_one(struct availability *a)
     } else {
         crash(a, node, fault, length_ms);
     }
-    serve(a, WAIT_MS_MAX);
+    availability_serve(a, WAIT_MS_MAX);
+}
+
+void availability_begin(struct availability *a, struct sim *s, struct random *random)
+{
+    *a = (struct availability){ .sim = s, .local_one_in = 3 * (uint32_t)random_below(random, 2) };
+    a->clients = (struct strict_clients){
+        .sim = s, .think_ms_max = 8u << 2 * random_below(random, 4), .script_ms_max = 30, .observe = observe
+    };
+    sim_start_all(s);
+    sim_run_ms(s, 3000);
 }
 
 static void start(struct availability *a, uint64_t seed, struct tally *tally)
@@ -204,15 +196,10 @@ static void start(struct availability *a, uint64_t seed, struct tally *tally)
     options.async = random_below(&random, 2) == 0;
     options.latency_ms_max = 1 + (uint32_t)random_below(&random, 4);
     options.sync_ms_max = 1 + (uint32_t)random_below(&random, 8);
-    *a = (struct availability){ .sim = sim_new(&options) };
-    a->sim->tally = tally;
-    a->local_one_in = 3 * (uint32_t)random_below(&random, 2);
-    a->clients = (struct strict_clients){
-        .sim = a->sim, .think_ms_max = 8u << 2 * random_below(&random, 4), .script_ms_max = 30, .observe = observe
-    };
-    sim_start_all(a->sim);
-    sim_run_ms(a->sim, 3000);
-    serve(a, 200);
+    struct sim *s = sim_new(&options);
+    s->tally = tally;
+    availability_begin(a, s, &random);
+    availability_serve(a, 200);
 }
 
 void scenario_strict_availability(uint64_t seed, struct tally *tally)
@@ -220,7 +207,7 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally)
     struct availability a;
     start(&a, seed, tally);
     for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
-    finish(&a);
+    availability_finish(&a);
 }
 
 /* Few joins meet a turn at the critical moment, so these runs are short and have no other fault. */
@@ -229,8 +216,8 @@ void scenario_strict_during_join(uint64_t seed, struct tally *tally)
     struct availability a;
     start(&a, seed, tally);
     join(&a);
-    serve(&a, 2 * ENROL_MS_MAX);
-    finish(&a);
+    availability_serve(&a, 2 * PROMOTION_MS_MAX);
+    availability_finish(&a);
 }
 
 enum race {
@@ -246,34 +233,34 @@ static void race(struct availability *a, uint32_t node, enum race kind)
     struct sim *s = a->sim;
     const uint32_t other = (node + 1) % 3;
     const struct strict_client *client = &a->clients.clients[2 * node];
-    while (client->stage != CLIENT_RUNNING) serve(a, 1);
+    while (client->stage != CLIENT_RUNNING) availability_serve(a, 1);
     if (kind == RACE_WAKES_AT_TAKEOVER) {
         suspend(a, node, false, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 70));
     } else if (kind == RACE_WAKES_IN_SCRIPT) { /* of the node that has taken over, which sends no request meanwhile */
         struct strict_client *successor = &a->clients.clients[2 * ((node + 2) % 3)];
-        excuse(a, node, RECONNECT_MS, true);
+        availability_excuse(a, node, RECONNECT_MS, true);
         sim_pause(s, node);
-        while (successor->stage != CLIENT_RUNNING) serve(a, 1);
+        while (successor->stage != CLIENT_RUNNING) availability_serve(a, 1);
         successor->due_ms = s->now_ms + BARRIER_TIMEOUT_MS_DEFAULT;
         sim_resume(s, node);
-        serve(a, WAIT_MS_MAX);
+        availability_serve(a, WAIT_MS_MAX);
     } else if (kind == RACE_STALLS_WHILE_SENDING) {
-        excuse(a, node, RECONNECT_MS, true);
+        availability_excuse(a, node, RECONNECT_MS, true);
         sim_partition_one_way(s, node, other);
-        serve(a, 10);
+        availability_serve(a, 10);
         sim_pause(s, node);
-        serve(a, 1500);
+        availability_serve(a, 1500);
         sim_heal_all(s);
         suspend(a, node, false, 1);
     } else {
-        excuse(a, node, RECONNECT_MS, false);
+        availability_excuse(a, node, RECONNECT_MS, false);
         sim_isolate(s, node);
-        serve(a, 1500);
+        availability_serve(a, 1500);
         sim_heal(s, node, other);
         sim_heal(s, other, node);
-        serve(a, WAIT_MS_MAX);
+        availability_serve(a, WAIT_MS_MAX);
         sim_heal_all(s);
-        serve(a, WAIT_MS_MAX);
+        availability_serve(a, WAIT_MS_MAX);
     }
 }
 
@@ -294,7 +281,7 @@ void scenario_strict_races(uint64_t seed, struct tally *tally)
     if (kind != RACE_WAKES_AT_TAKEOVER) a.clients.idle_nodes = 1u << (node + 1) % 3; /* it only votes */
     sim_start_all(a.sim);
     sim_run_ms(a.sim, 3000);
-    serve(&a, 100);
+    availability_serve(&a, 100);
     race(&a, node, kind);
-    finish(&a);
+    availability_finish(&a);
 }

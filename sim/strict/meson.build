@@ -4,6 +4,7 @@ sim_sources += files(
   'availability.c',
   'failed_turns.c',
   'increments.c',
+  'membership.c',
   'proposals.c',
   'safety.c',
   'scripted.c',

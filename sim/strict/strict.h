@@ -19,6 +19,10 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally);
 void scenario_strict_races(uint64_t seed, struct tally *tally);
 /* The same checks while a node joins. */
 void scenario_strict_during_join(uint64_t seed, struct tally *tally);
+/* The same checks while machines join, leave and are replaced, with one node down, regions and --forget-after-ms. */
+void scenario_strict_with_changing_machines(uint64_t seed, struct tally *tally);
+/* Each of those changes in the smallest cluster in which it matters. */
+void scenario_strict_membership_cases(uint64_t seed, struct tally *tally);
 /* One of the two nodes that have the latest writes is down, and the other loses power or its disk. */
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally);
 /* Nodes that disagree on the members, or have not enrolled since a removal, acknowledge nothing. */
@@ -45,7 +49,7 @@ void scenario_strict_admission(uint64_t seed, struct tally *tally);
 /* A failed turn leaves no id, TTL or notification behind, and loses no repair that a merge has asked for. */
 void scenario_strict_undo(uint64_t seed, struct tally *tally);
 
-/* Whether the first three follow the seed's ordinary run. */
+/* Whether the random ones follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)
 {
     return seed % 16 == 5;

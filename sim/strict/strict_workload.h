@@ -8,7 +8,7 @@
 #include "sim/sim.h"
 #include "sim/strict/transactions.h"
 
-#define STRICT_NODES_MAX 10u
+#define STRICT_NODES_MAX 20u
 #define OPEN_HISTORIES 3u
 #define REQUEST_OPS_MAX 16u
 

@@ -36,6 +36,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
     }
     struct node_options options = { .name = m->name,
                                     .cluster = "sim",
+                                    .region = m->region,
                                     .seeds = seeds,
                                     .seeds_count = s->options.no_seeds ? 0 : count,
                                     .heartbeat_ms = s->options.heartbeat_ms,
