@@ -518,6 +518,7 @@ static void run_phases(struct run *r)
     partition_a_pair(r);
     stay_busy(r);
     run_converge(r, "some nodes are healed");
+    if (r->hooks.healed && !s->is_bridged) r->hooks.healed(r);
     if (run_draw(r, 4) == 0) sim_run_ms(s, run_draw(r, APART_MS_MAX));
     for (uint32_t i = 0; i < s->options.nodes; i++) sim_machine(s, i)->is_excluded = sim_machine(s, i)->is_removed;
     s->is_bridged = false;

@@ -49,7 +49,8 @@ struct run_options {
 struct run_hooks {
     bool (*permits)(struct run *r, enum fault fault);
     uint32_t (*tick)(struct run *r); /* returns the time until the next call */
-    void (*healed)(struct run *r);   /* all nodes have converged, and have to be so again afterwards */
+    void (*healed)(
+        struct run *r); /* the nodes that are not excluded have converged, and have to be so again afterwards */
 };
 
 struct run {
@@ -70,7 +71,7 @@ struct run {
     bool faults_stopped;                   /* no more faults */
     uint32_t hot_percent;                  /* of operations go to the first few counters */
     bool corrupts_once;                    /* at most one corruption, so the possible loss is known exactly */
-    bool has_one_loss_at_a_time;           /* nodes leave one by one, and know when their disk is a copy */
+    bool follows_manual;                   /* no forget overrides a vote, and nodes know when their disk is a copy */
     struct run_hooks hooks;
 };
 

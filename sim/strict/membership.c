@@ -128,6 +128,7 @@ static void replace(struct availability *a, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         const uint32_t old = running(a, 0);
         join(a, 1);
+        availability_excuse(a, old, ADMIN_MS_MAX, true);
         sim_stop(a->sim, old);
         await_exit(a, old);
     }

@@ -2,7 +2,6 @@
 #include "sim/strict/strict.h"
 
 #include "node/context.h"
-#include "node/staging.h"
 #include "node/strict/electorate.h"
 #include "sim/run.h"
 #include "sim/strict/strict_clients.h"
@@ -34,8 +33,9 @@ struct aim {
 struct safety {
     struct strict_clients clients; /* first, for `has_written` */
     struct aim aim;
-    uint64_t enrolled[STRICT_NODES_MAX]; /* the electorate on each node's disk; 0: none */
-    uint32_t disk_faults;                /* when that was last read */
+    uint32_t west_nodes;               /* a bit for each node of the other region, which has no strict clients */
+    uint64_t seated[STRICT_NODES_MAX]; /* the configuration in which each node's disk is an intact voter; 0: none */
+    uint32_t disk_faults;              /* when that was last read */
     bool is_founded, is_checking_recovery;
 };
 
@@ -44,51 +44,60 @@ static bool takes_part(const struct machine *m)
     return !m->is_removed && !m->has_left;
 }
 
+static bool is_east(const struct safety *safety, uint32_t node)
+{
+    return !(safety->west_nodes >> node & 1);
+}
+
+static bool is_intact_voter(const struct node *n, const struct configuration *c)
+{
+    const uint32_t seat = configuration_find(c, electorate_own_seat(n).name_hash);
+    return seat != SEAT_NONE && c->seats[seat].token == electorate_own_seat(n).token;
+}
+
 static uint32_t disk_faults_of(const struct sim *s)
 {
     return s->disks_lost + s->disks_old + s->disks_copied;
 }
 
-static void note_enrolments(struct safety *safety)
+static void note_seats(struct safety *safety)
 {
     const struct sim *s = safety->clients.sim;
-    if (safety->disk_faults != disk_faults_of(s)) memset(safety->enrolled, 0, sizeof safety->enrolled);
+    if (safety->disk_faults != disk_faults_of(s)) memset(safety->seated, 0, sizeof safety->seated);
     safety->disk_faults = disk_faults_of(s);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct node *n = sim_is_up(s, i) ? sim_machine(s, i)->node : NULL;
         if (!n) continue;
-        const bool is_durable = n->commits.synced == n->commits.appended && !staging_is_requested(n, RECORD_MEMBERS);
-        if (!electorate_is_enrolled(n) || n->leave != LEAVE_NONE || safety->enrolled[i] != electorate_id(n))
-            safety->enrolled[i] = 0;
-        if (electorate_is_enrolled(n) && n->leave == LEAVE_NONE && is_durable) safety->enrolled[i] = electorate_id(n);
+        const struct configuration *c = electorate_configuration(n, 0);
+        const bool is_changing = !electorate_is_durable(n) || acceptor_state(n)->next.number > 0;
+        safety->seated[i] = c->count > 1 && is_intact_voter(n, c) && !is_changing ? configuration_id(c) : 0;
     }
 }
 
-/* Whether all nodes have caught up with the last change. Corruption takes effect only at some later restart. */
+/* Whether the clients' region has recovered from the last loss of a disk, and has several voters. Corruption takes
+ * effect only at some later restart. */
 static bool is_settled(struct safety *safety)
 {
     const struct sim *s = safety->clients.sim;
-    uint64_t electorate = 0;
-    note_enrolments(safety);
+    uint64_t configuration = 0;
+    note_seats(safety);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (!takes_part(sim_machine(s, i))) continue;
-        if (electorate == 0) electorate = safety->enrolled[i];
-        if (safety->enrolled[i] == 0 || safety->enrolled[i] != electorate) return false;
+        if (sim_machine(s, i)->is_removed || !is_east(safety, i)) continue;
+        if (configuration == 0) configuration = safety->seated[i];
+        if (safety->seated[i] == 0 || safety->seated[i] != configuration) return false;
     }
     return s->corruptions == 0;
 }
 
+/* Disks are lost one at a time. A leave could make a corrupt disk that of the only voter. */
 static bool permits(struct run *r, enum fault fault)
 {
     struct safety *safety = r->options.extension;
-    const bool removes = fault == FAULT_FORGET || fault == FAULT_LEAVE;
     const bool loses_data = fault == FAULT_DISK_LOST || fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED ||
                             fault == FAULT_BIT_FLIP || fault == FAULT_SECTOR_ZERO || fault == FAULT_MISDIRECT;
     if (!safety->is_founded) return fault == FAULT_START || fault == FAULT_HEAL;
-    for (uint32_t i = 0; removes && i < r->sim->options.nodes; i++) {
-        if (sim_is_up(r->sim, i) && electorate_size(sim_node(r->sim, i)) <= 2) return false;
-    }
-    return !(removes || loses_data) || is_settled(safety);
+    if (fault == FAULT_LEAVE) return r->sim->corruptions == 0;
+    return !loses_data || is_settled(safety);
 }
 
 /* --- Aimed faults --- */
@@ -167,7 +176,7 @@ static void set_id_window(struct sim *s, const struct strict_workload *w)
 static uint32_t tick(struct run *r)
 {
     struct safety *safety = r->options.extension;
-    note_enrolments(safety);
+    note_seats(safety);
     safety->is_founded = safety->is_founded || is_settled(safety);
     safety->clients.is_resting = !safety->is_founded || (r->quiet && !safety->is_checking_recovery);
     strict_clients_step(&safety->clients);
@@ -176,12 +185,37 @@ static uint32_t tick(struct run *r)
     return safety->clients.is_resting ? 200 : 1 + sim_random(r->sim, 4);
 }
 
-static bool has_all_members(struct sim *s, uint32_t node)
+static bool is_healed(const struct safety *safety, uint32_t node)
 {
-    FOR_EACH_MEMBER (sim_node(s, node), m) {
-        if (member_is_active(m) && m->link == 0) return false;
+    const struct sim *s = safety->clients.sim;
+    return is_east(safety, node) && sim_is_up(s, node) && !sim_machine(s, node)->is_excluded;
+}
+
+/* A majority of the voters with their disks, or all of them. */
+static bool has_quorum(const struct safety *safety, const struct configuration *c)
+{
+    uint32_t intact = 0, present = 0;
+    for (uint32_t i = 0; i < safety->clients.sim->options.nodes; i++) {
+        const struct node *n = is_healed(safety, i) ? sim_node(safety->clients.sim, i) : NULL;
+        intact += n && is_intact_voter(n, c);
+        present += n && configuration_find(c, electorate_own_seat(n).name_hash) != SEAT_NONE;
     }
-    return true;
+    return 2 * intact > c->count || present == c->count;
+}
+
+/* The healed nodes, if they include a quorum of the voters, and of any that are about to succeed them. */
+static uint32_t find_serving(const struct safety *safety)
+{
+    struct sim *s = safety->clients.sim;
+    uint32_t serving = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (!is_healed(safety, i)) continue;
+        const struct configuration *c = electorate_configuration(sim_node(s, i), 0);
+        if (c->number == 0 || !has_quorum(safety, c) || !has_quorum(safety, &acceptor_state(sim_node(s, i))->next))
+            return 0;
+        serving |= 1u << i;
+    }
+    return s->is_unresolvable ? 0 : serving;
 }
 
 static void check_recovery(struct run *r)
@@ -189,20 +223,19 @@ static void check_recovery(struct run *r)
     struct safety *safety = r->options.extension;
     struct sim *s = r->sim;
     const uint64_t began_ms = s->now_ms;
+    const uint32_t serving = find_serving(safety);
+    safety->clients.idle_nodes = ~serving;
     safety->is_checking_recovery = true;
     (void)tick(r);
-    uint32_t serving = 0;
-    for (uint32_t i = 0; i < s->options.nodes && !s->is_unresolvable; i++)
-        serving |= (uint32_t)(sim_is_up(s, i) && has_all_members(s, i)) << i;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (!(serving >> i & 1)) continue;
         while (safety->clients.acknowledged_ms[i] <= began_ms && s->now_ms < began_ms + RECOVERY_MS) sim_run_ms(s, 50);
         if (safety->clients.acknowledged_ms[i] <= began_ms)
-            oracle_fail(s, i, "STRICT_AVAILABLE", "all members are connected, but no command is acknowledged");
+            oracle_fail(s, i, "STRICT_AVAILABLE",
+                        "a majority of the voters is connected, but no command is acknowledged");
     }
-    safety->clients.idle_nodes = ~serving;
     strict_clients_conclude(&safety->clients);
-    safety->clients.idle_nodes = 0;
+    safety->clients.idle_nodes = safety->west_nodes;
     safety->is_checking_recovery = false;
     (void)tick(r);
     run_converge(r, "after the strict commands");
@@ -232,7 +265,10 @@ static void shape_all_faults(struct run *r)
     o->sync_ms_max = (uint32_t)lesser(o->sync_ms_max, DELAY_MS_MAX);
     o->link_bytes_per_ms *= 20;
     r->counters = (uint32_t)lesser(r->counters, 20);
-    r->has_one_loss_at_a_time = true;
+    r->follows_manual = true;
+    if (!r->corrupts && run_draw(r, 2) == 0) o->forget_after_ms = 1 + run_draw(r, 3000);
+    safety->clients.idle_nodes = safety->west_nodes;
+    for (uint32_t i = 0; i < o->nodes; i++) sim_machine(r->sim, i)->region = is_east(safety, i) ? NULL : "west";
     r->hooks = (struct run_hooks){ permits, tick, check_recovery };
     commands_allow(r, 0);
     commands_enable_gc(r);
@@ -240,10 +276,19 @@ static void shape_all_faults(struct run *r)
 
 static void shape_churn(struct run *r)
 {
-    static const enum fault often[] = { FAULT_PARTITION_HALVES, FAULT_PARTITION_NODE, FAULT_PARTITION_LINK,
-                                        FAULT_PARTITION_BRIDGE, FAULT_KILL,           FAULT_POWER,
-                                        FAULT_DISK_LOST,        FAULT_DISK_OLD,       FAULT_ADD,
-                                        FAULT_FORGET,           FAULT_LEAVE };
+    static const enum fault often[] = { FAULT_PARTITION_HALVES,
+                                        FAULT_PARTITION_NODE,
+                                        FAULT_PARTITION_LINK,
+                                        FAULT_PARTITION_BRIDGE,
+                                        FAULT_KILL,
+                                        FAULT_POWER,
+                                        FAULT_DISK_LOST,
+                                        FAULT_DISK_OLD,
+                                        FAULT_ADD,
+                                        FAULT_FORGET,
+                                        FAULT_LEAVE,
+                                        FAULT_STOP,
+                                        FAULT_REMOVE };
     memset(r->every_ms, 0, sizeof r->every_ms);
     memset(r->one_in, 0, sizeof r->one_in);
     for (uint32_t i = 0; i < sizeof often / sizeof *often; i++) {
@@ -253,6 +298,7 @@ static void shape_churn(struct run *r)
     r->every_ms[FAULT_HEAL] = 2000;
     r->corrupts = false;
     r->disks_lost_max = 5;
+    r->nodes_max += 2;
     r->sim->options.backoff_ms_max = 1000;
     r->one_in[FORCE_FRAME_SMALL] = run_draw(r, 2) * 2;
     shape_all_faults(r);
@@ -261,9 +307,11 @@ static void shape_churn(struct run *r)
 static void run_with(uint64_t seed, struct tally *tally, void (*shape)(struct run *r))
 {
     static const uint32_t nodes[] = { 3, 3, 3, 4, 5, 2, 3 };
-    struct safety safety = { 0 };
+    static const uint32_t west_nodes[] = { 0, 0, 0, 3, 4 };
+    const uint32_t east = nodes[seed % 7], all = east + west_nodes[seed / 16 % 5];
+    struct safety safety = { .west_nodes = (1u << all) - (1u << east) };
     run_seed(&(struct run_options){
-        .seed = seed, .nodes = nodes[seed % 7], .length_s = 20, .tally = tally, .shape = shape, .extension = &safety });
+        .seed = seed, .nodes = all, .length_s = 20, .tally = tally, .shape = shape, .extension = &safety });
     strict_clients_release(&safety.clients);
 }
 

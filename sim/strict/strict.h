@@ -7,8 +7,9 @@
 #include "sim/report.h"
 
 /* An ordinary random run (run.h) with all its faults, except where the promise ends: disks are lost, restored or
- * corrupted, and members removed, only one at a time. Further faults strike between a turn's commands and its votes.
- * After healing, every node has to serve again. */
+ * corrupted only one at a time, and no operator overrides a vote. Some runs have a second region and
+ * --forget-after-ms. Further faults strike between a turn's commands and its votes. Whenever the healed nodes include a
+ * majority of the voters, they all have to serve. */
 void scenario_strict_safety(uint64_t seed, struct tally *tally);
 /* The same with only partitions, crashes, lost disks and changes of members, in quick succession. */
 void scenario_strict_in_churn(uint64_t seed, struct tally *tally);

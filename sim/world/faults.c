@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/world/faults.h"
 
+#include "cluster/member_status.h"
 #include "journal/segment.h"
+#include "node/strict/reconfiguration.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
@@ -230,6 +232,13 @@ static void stop(struct run *r, uint32_t node)
     }
 }
 
+/* A paused node would decide later, by what it reaches then. */
+static bool would_override_vote(struct run *r, uint32_t node, uint32_t dead)
+{
+    const struct machine *m = machine_of(r, node);
+    return m->paused || reconfiguration_needs_override(m->node, member_name_hash(machine_of(r, dead)->name));
+}
+
 static bool inject_lifecycle(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
@@ -245,13 +254,13 @@ static bool inject_lifecycle(struct run *r, enum fault fault)
     if (node == UINT32_MAX) return false;
     if (fault == FAULT_FORGET) {
         const uint32_t dead = next_down(r, run_draw(r, nodes_of(r)));
-        if (dead == UINT32_MAX) return false;
+        if (dead == UINT32_MAX || (r->follows_manual && would_override_vote(r, node, dead))) return false;
         sim_forget(s, node, machine_of(r, dead)->name);
     }
     if (fault == FAULT_LEAVE) {
         const uint32_t other = run_draw(r, nodes_of(r)); /* sometimes two at once */
         sim_leave(s, node);
-        if (other != node && machine_of(r, other)->up && !r->has_one_loss_at_a_time) sim_leave(s, other);
+        if (other != node && machine_of(r, other)->up) sim_leave(s, other);
     }
     if (fault == FAULT_KILL) sim_kill(s, node);
     if (fault == FAULT_POWER) sim_power_cut(s, node);
@@ -315,7 +324,7 @@ static bool corrupt(struct run *r, enum fault fault, uint32_t node)
 /* The files are restored either by hand or with `quipu restore`. */
 static void maybe_mark_restored(struct run *r, uint32_t node)
 {
-    if (run_draw(r, 3) == 0 || r->has_one_loss_at_a_time) sim_mark_restored(r->sim, node);
+    if (run_draw(r, 3) == 0 || r->follows_manual) sim_mark_restored(r->sim, node);
 }
 
 /* Clones a disk or rolls it back. The first rollback of a node only takes the backup. */

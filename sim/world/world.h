@@ -46,7 +46,7 @@ struct machine {
     uint32_t incarnation; /* rises with each start and each exit */
     uint32_t removed_in;  /* its incarnation when it was first removed; 0: never removed */
     char name[24];
-    const char *region; /* from its next start on; NULL: none */
+    const char *region;        /* from its next start on; NULL: none */
     struct disk *disk, *image; /* image: a backup of the disk, for rollbacks */
     struct restored restored, image_restored;
     uint32_t boots;                 /* power cuts, disk errors and replacements of the disk's contents */

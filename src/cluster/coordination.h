@@ -16,7 +16,6 @@ struct coordination {
     uint64_t awaited_ms; /* when its timeout last started; 0: it is not running */
     uint64_t needed_ms;  /* since when its permission has been due, across restarts of the timeout; 0: it is not */
     bool is_silent;
-    bool was_learner;    /* at the last step of the lock (node/strict/electorate.h) */
     bool is_skipped;     /* the lock does not need its permission now */
     bool is_skip_logged; /* that was logged, and it has given no permission since */
 };

@@ -74,7 +74,8 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 #define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
 #define OPTION_UNSYNCED 4096u  /* it takes FRAME_UNSYNCED, and the entries that this announces */
-#define OPTION_PAXOS 16384u    /* it takes all types of FRAME_VOTE */
+#define OPTION_PAXOS 16384u    /* it takes types 5 to 9 of FRAME_VOTE */
+#define OPTION_VOTERS 32768u   /* it takes announcements and stops */
 /* Every release since 0.6.0 sends these bits in every state. Earlier ones lack 8192. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u)
 void options_put(struct buffer *out, uint64_t options);

@@ -192,17 +192,9 @@ bool command_may_resume(struct command_context *c)
 
 const char *command_refusal_text(const struct command_context *c, enum request_verdict verdict)
 {
-    static const char *const no_replicas[] = {
-        [STRICT_NO_MAJORITY] = "NOREPLICAS no majority of the region's members answers; the command has not run",
-        [STRICT_NOT_ENROLLED] = "NOREPLICAS this node has yet to catch up with enough members, or in a new cluster "
-                                "with all of --peers; the command has not run",
-        [STRICT_BEHIND] =
-            "NOREPLICAS this node is still catching up, or its disk is full or stuck; the command has not run",
-        [STRICT_UNSUPPORTED] = "NOREPLICAS strict needs --reclaim on, on all members of the region; the command has "
-                               "not run",
-        [STRICT_UNSTABLE] = "NOREPLICAS this node keeps losing its majority during commands, and pauses for up to a "
-                            "minute; the command has not run",
-    };
+#define X(name, text) [STRICT_##name] = "NOREPLICAS " text "; the command has not run",
+    static const char *const no_replicas[] = { STRICT_REFUSAL_LIST(X) };
+#undef X
     if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
     if (verdict == ADMIT_LOADING) return "this node is still receiving the cluster's data; retry, or use another node";
     if (verdict == ADMIT_SHARD_DOWN)

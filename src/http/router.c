@@ -115,6 +115,8 @@ static const struct route routes[] = {
     { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, .any_host = true, .read_right = RIGHT_OPEN },
     { "/readyz/synced", STYLE_PROBLEM, .get = synced_get, .probe = synced_get, .any_host = true,
       .read_right = RIGHT_OPEN },
+    { "/readyz/strict", STYLE_PROBLEM, .get = strict_get, .probe = strict_get, .any_host = true,
+      .read_right = RIGHT_OPEN },
     { "/readyz/primary", STYLE_PROBLEM, .get = primary_get, .probe = primary_get, .any_host = true,
       .read_right = RIGHT_OPEN },
     { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .read_right = RIGHT_READ },

@@ -26,6 +26,7 @@ enum record_kind {
     RECORD_DISCARDS = 11,    /* entries that were removed without a tombstone */
     RECORD_RECEIPTS = 12,    /* a batch of receipts */
     RECORD_ACCEPTOR = 13,    /* the promise and the accepted proposal of the level `strict` */
+    RECORD_VOTERS = 14,      /* the same with the configurations of voters. It is requested as RECORD_ACCEPTOR */
 };
 enum action_kind {
     ACTION_APPEND,      /* write these records to the journal as append `number`; flush.h says when it is synced */

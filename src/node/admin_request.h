@@ -26,6 +26,9 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(REACHABLE, "this member is still reachable; stop it first, or use leave on it")                                  \
     X(UNSAFE,                                                                                                          \
       "no reachable peer has all of this node's data on disk; the node remains a member and accepts writes again")     \
+    X(LAST_MAJORITY,                                                                                                   \
+      "the remaining voters would have no majority, so strict commands and budgets would stop; start or "              \
+      "forget the members that are down first, or wait until a new node has caught up")                                \
     X(NOT_YET, "the range has not ended on every member")                                                              \
     X(SKEWED, "this node's clock differs from its peers', so the range may not have ended")                            \
     X(UNREACHABLE, "a member is unreachable; restore it, or remove it with quipu forget")                              \

@@ -30,7 +30,8 @@
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(acks) X(barrier) X(catch_up) X(lock) X(pauses) X(sharing) /* waiting clients */ \
-    X(electorate) X(acceptor) X(voter) X(proposer) X(turns) /* the level strict */ \
+    X(acceptor) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
+    X(electorate) X(founding) X(announcer) X(reconfiguration) /* ... and its voters */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
 

@@ -15,6 +15,7 @@
 #include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
 
 struct recovery {
     bool has_identity, has_older_format;    /* of the last identity record */
@@ -64,14 +65,14 @@ static enum err recover_members(struct node *n, struct bytes record)
     enum err err;
     struct reader items = reader_of(record);
     outage_discard(n);
-    electorate_discard(n);
+    founding_discard(n);
     region_discard(n);
     boot_marker_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
-        if (electorate_recover(n, &item) || boot_marker_recover(n, &item)) continue;
+        if (founding_recover(n, &item) || boot_marker_recover(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;
@@ -221,6 +222,13 @@ static enum err recover_size_hint(struct node *n, struct bytes record)
     return reader_end(&r);
 }
 
+static enum err recover_acceptor(struct node *n, uint8_t kind, struct bytes record)
+{
+    struct reader r = reader_of(record);
+    const enum err err = kind == RECORD_VOTERS ? electorate_recover(n, &r) : ERR_OK;
+    return err == ERR_OK ? acceptor_recover(n, &r, kind == RECORD_VOTERS ? FORMAT_6 : FORMAT_5) : err;
+}
+
 enum err node_recover(void *node, uint8_t kind, struct bytes record)
 {
     struct node *n = node;
@@ -250,7 +258,8 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
     case RECORD_RECEIPTS:
         return receipt_sync_recover(n, record);
     case RECORD_ACCEPTOR:
-        return acceptor_recover(n, record);
+    case RECORD_VOTERS:
+        return recover_acceptor(n, kind, record);
     case RECORD_DISCARDS:
         return discards_remove(n, record);
     case RECORD_REASSIGNMENT:
@@ -311,12 +320,13 @@ enum err identity_finish_recovery(struct node *n)
 {
     const bool may_be_outdated = rotation_is_copy(n) || salvage_is_corrupt(n);
     if (may_be_outdated || n->config.grace_ms == 0) outage_discard(n);
-    if (may_be_outdated) electorate_discard(n);
+    const bool has_lost_votes = electorate_finish_recovery(n, may_be_outdated);
+    if (has_lost_votes) founding_discard(n);
     enum err err = salvage_is_corrupt(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_corrupt(n));
     if (err == ERR_OK) err = rotation_start(n);
-    if (may_be_outdated) acceptor_discard(n);
+    if (has_lost_votes) acceptor_clear_value(n);
     if (err == ERR_OK) err = mark_recovered_durable(n);
     return err;
 }

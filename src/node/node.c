@@ -28,7 +28,11 @@
 #include "node/replication/merge_queue.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
+#include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
+#include "node/strict/reconfiguration.h"
+#include "node/strict/strict_status.h"
 #include "node/strict/turns.h"
 #include "node/strict/voter.h"
 
@@ -343,7 +347,10 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     enum commit_demand demand = keyspace_is_proposing(n->keyspace) ? COMMIT_IF_NEEDED : maintain(n);
     reconcile_step(n);
     initial_sync_step(n, timed);
+    founding_step(n, timed);
     electorate_step(n, timed);
+    announcer_step(n, timed);
+    reconfiguration_step(n, timed);
     voter_step(n);
     demand = turns_seal(n, demand);
     begin_append(n, demand);
@@ -361,6 +368,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (commit_is_hurried(n)) begin_append(n, demand);
     if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (10) */
     if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
+    strict_status_step(n, timed);
     pump_links(n, event);
     tunnels_flush(n);
     admin_finish_stop(n);

@@ -42,7 +42,9 @@
     X(PROBATION, WARN)       /* it keeps restarting; number: how long it gets no entries, in ms */                     \
     X(AWAITED, INFO)         /* garbage collection includes it again */                                                \
     X(ROTATED, INFO)         /* a running node takes a new replica id; detail: which */                                \
-    X(STRICT_UPGRADED, INFO) /* all members of the region run Paxos for the level `strict` */                          \
+    X(STRICT_OUTDATED, WARN) /* the region still voted as release 0.5.0 did */                                         \
+    X(VOTERS_CHANGED, INFO)  /* number: how many the region has now */                                                 \
+    X(VOTE_OVERRIDDEN, WARN) /* an operator has forced this voter out */                                               \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
     X(CLOCK_OFF, ERROR)      /* TTLs are refused; number: seconds; detail: "behind" or "ahead of" */                   \

@@ -6,6 +6,7 @@
 #include "node/peers/format.h"
 #include "node/peers/region.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
 
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
 {
@@ -41,8 +42,10 @@ struct record records_horizons(struct node *n)
 struct record records_acceptor(struct node *n)
 {
     struct buffer out = { 0 };
+    const bool has_voters = acceptor_format(n) == FORMAT_6;
+    if (has_voters) electorate_write(n, &out);
     acceptor_write(n, &out);
-    return record_from(n, RECORD_ACCEPTOR, &out);
+    return record_from(n, has_voters ? RECORD_VOTERS : RECORD_ACCEPTOR, &out);
 }
 
 struct record records_discards(struct node *n, struct bytes list)
@@ -54,7 +57,7 @@ struct record records_discards(struct node *n, struct bytes list)
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, acceptor_is_journaled(n) ? FORMAT_5 : FORMAT_BASE);
+    buffer_u8(out, (uint8_t)acceptor_format(n));
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }
@@ -79,7 +82,7 @@ static void write_members(const struct node *n, struct buffer *out)
     /* An item under the node's own name records its epoch. */
     const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
     if (n->epoch > 0) member_put(out, &self);
-    electorate_write(n, out);
+    founding_write(n, out);
     boot_marker_write(n, out);
 }
 
@@ -153,6 +156,6 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
         records[(*count)++] = record_from(n, RECORD_VECTOR, &out);
         write_histories(n, &out);
         records[(*count)++] = record_from(n, RECORD_HISTORIES, &out);
-        if (acceptor_is_journaled(n)) records[(*count)++] = records_acceptor(n);
+        if (acceptor_format(n) > FORMAT_BASE) records[(*count)++] = records_acceptor(n);
     }
 }

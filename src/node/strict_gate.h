@@ -13,14 +13,27 @@
 #include "node/turn_queue.h"
 
 /* Why no command may run in a turn. */
-enum strict_refusal {
-    STRICT_ADMITTED,
-    STRICT_NO_MAJORITY,
-    STRICT_NOT_ENROLLED,
-    STRICT_BEHIND,
-    STRICT_UNSUPPORTED,
-    STRICT_UNSTABLE, /* too many of the node's turns have failed */
-};
+#define STRICT_REFUSAL_LIST(X)                                                                                         \
+    X(NO_MAJORITY, "no majority of the region's voters answers")                                                       \
+    X(NOT_FOUNDED, "the region has no voters yet: start or forget each member that is down, and start or remove each " \
+                   "address in --peers")                                                                               \
+    X(NOT_VOTER, "this node has yet to catch up and become a voter")                                                   \
+    X(BEHIND, "this node is still catching up, or its disk is full or stuck")                                          \
+    X(UNSUPPORTED, "strict needs --reclaim on, on all members of the region")                                          \
+    X(UNSTABLE, "this node keeps losing its majority during commands, and pauses for up to a minute")
+
+#define X(name, text) STRICT_##name,
+enum strict_refusal { STRICT_ADMITTED, STRICT_REFUSAL_LIST(X) };
+#undef X
+
+/* One line, without a full stop. Empty for STRICT_ADMITTED. */
+static inline const char *strict_refusal_text(enum strict_refusal refusal)
+{
+#define X(name, text) [STRICT_##name] = text,
+    static const char *const texts[] = { [STRICT_ADMITTED] = "", STRICT_REFUSAL_LIST(X) };
+#undef X
+    return texts[refusal];
+}
 
 struct strict_gate {
     struct turn_queue turns;

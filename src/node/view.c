@@ -6,6 +6,7 @@
 #include "node/peers/skew.h"
 #include "node/rotation.h"
 #include "node/routing.h"
+#include "node/strict/strict_status.h"
 
 #include <stdlib.h>
 
@@ -185,6 +186,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     v->members_count = n->members.members_count + 1;
     qsort(v->members, v->members_count, sizeof *v->members, by_name);
     routing_prepare(v);
+    strict_status_show(n, v);
     show_replicas(n, v);
     *ret_view = v;
     return ERR_OK;

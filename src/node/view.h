@@ -9,6 +9,7 @@
 #include "cluster/member_state.h"
 #include "cluster/member_status.h"
 #include "node/bottleneck.h"
+#include "node/strict_gate.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -22,6 +23,8 @@ struct view_member {
     bool is_candidate;           /* clients are routed to it: see node/routing.h */
     bool is_excused;             /* garbage collection does not wait for it */
     bool is_replaced;            /* it does not count toward the majority: see cluster/quorum.h */
+    bool is_voter;               /* for the level `strict`, in its region. A member that has left may still be one */
+    bool lacks_quorum;           /* ... and this node reaches no quorum there, so forgetting it overrides the vote */
     bool has_report;             /* it is reachable and `status` is current */
     bool is_stopped;             /* it said goodbye or its port is closed, so it is not behind a partition */
     uint32_t differing_settings; /* from this node's: a bit for each enum shared_setting */
@@ -72,6 +75,15 @@ enum sync_state {
 };
 const char *sync_state_text(enum sync_state state);
 
+/* The level `strict` in this node's region. */
+struct view_strict {
+    enum strict_refusal refusal; /* why a command would be refused */
+    bool is_chosen;              /* the region has chosen its voters. Until then the counts are of its members */
+    bool is_used;                /* the region has had a strict command */
+    uint32_t voters, reachable;
+    uint32_t spare; /* how many more voters may fail */
+};
+
 struct view {
     atomic_uint holders;
     char node[ADDRESS_BYTES_MAX], cluster[256];
@@ -82,6 +94,7 @@ struct view {
     uint64_t forget_after_ms;           /* the setting */
     enum sync_state sync_state;
     uint32_t sync_percent;
+    struct view_strict strict;
     int64_t clock_ahead_ms;      /* relative to most peers; 0 if they disagree */
     bool clock_is_off;           /* by so much that TTLs are refused */
     int64_t clock_skew_ms;       /* as clock_ahead_ms, but 0 unless it is confirmed to be about 2 s or more */

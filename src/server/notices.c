@@ -45,7 +45,13 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_PROBATION] = "member %n keeps restarting: it gets this node's writes once it has stayed up for %u ms",
     [NOTICE_STALLED] = "member %n does not store this node's writes, and gets none until it recovers; check its disk",
     [NOTICE_AWAITED] = "member %n is no longer excused",
-    [NOTICE_STRICT_UPGRADED] = "all members of the region are upgraded; strict commands are now serializable",
+    [NOTICE_STRICT_OUTDATED] =
+        ("this region still voted as release 0.5.0 did; strict commands need all its members once, "
+         "so start or forget any that are down"),
+    [NOTICE_VOTERS_CHANGED] = "the region has chosen new voters for strict commands, %u in all",
+    [NOTICE_VOTE_OVERRIDDEN] =
+        ("forgetting the voter %n overrides the vote: strict writes that only forgotten voters hold "
+         "are lost, and if they still run, they can grant the same credit again"),
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",

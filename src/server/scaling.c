@@ -39,8 +39,11 @@ static void request_leave(struct scaling *s)
 /* On the node thread. A remaining peer may be restarting, and Kubernetes limits the wait with SIGKILL. */
 static void on_leave_done(struct node_request *request, const struct action *result)
 {
-    if (result->as.admin_reply.result == ADMIN_RESULT_UNSAFE)
-        request_leave((struct scaling *)(void *)((char *)request - offsetof(struct scaling, leave)));
+    struct scaling *s = (struct scaling *)(void *)((char *)request - offsetof(struct scaling, leave));
+    if (result->as.admin_reply.result == ADMIN_RESULT_UNSAFE) request_leave(s);
+    if (result->as.admin_reply.result != ADMIN_RESULT_LAST_MAJORITY) return;
+    log_line(LOG_WARN, "cannot leave the cluster yet: %s", admin_result_text(ADMIN_RESULT_LAST_MAJORITY));
+    atomic_store(&s->is_leave_due, true); /* that refusal can be immediate */
 }
 
 /* On the node thread. After a refusal, a later tick tries again if the member is still down. */
@@ -135,6 +138,7 @@ void scaling_start(struct scaling *s, uv_loop_t *loop, struct node_thread *node_
 
 void scaling_tick(struct scaling *s)
 {
+    if (atomic_exchange(&s->is_leave_due, false)) request_leave(s);
     if (s->phase != SCALING_RUNNING || s->is_reading) return;
     const struct view *view = node_thread_view(s->node_thread);
     bool is_needed = view->awaits_first_peer;

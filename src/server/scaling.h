@@ -2,7 +2,8 @@
 /* scaling: keeps the member list equal to the pods of a Kubernetes StatefulSet. A pod gets the same SIGTERM for a
  * restart as for its removal, so the node reads the number of replicas. Pods with that ordinal or more are removed.
  *
- *  (1) On SIGTERM, a removed node leaves the cluster. It retries until a remaining peer has all its data on disk.
+ *  (1) On SIGTERM, a removed node leaves the cluster. It retries until a remaining peer has all its data on disk,
+ *      and the remaining voters have a majority.
  *  (2) A remaining node forgets a removed member that is down: one that had crashed, or could not leave in time.
  *  (3) If the number is 0 or cannot be read, no pod counts as removed.
  *  (4) The node is told the number, since a pod may found a cluster alone only if it is 1 (node/pod.h).
@@ -48,6 +49,7 @@ struct scaling {
     enum scaling_phase phase;
     struct node_request leave, forget;
     bool is_reading, has_failed;
+    atomic_bool is_leave_due; /* again, at the next tick */
     /* The pool's, while is_reading. */
     uv_work_t work;
     enum err result;

@@ -55,6 +55,8 @@ static void write_member(struct buffer *out, const struct view *view, const stru
     }
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
     if (member->is_replaced) buffer_text(out, ",\"replaced\":true");
+    if (member->is_voter) buffer_text(out, ",\"voter\":true");
+    if (member->lacks_quorum) buffer_text(out, ",\"forget_overrides_vote\":true");
     write_differing_settings(out, member->differing_settings);
     write_status(out, &member->status, member == view->primary);
     buffer_printf(out, ",\"lag_entries\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}", member->lag_entries, member->lag_ms);
@@ -112,6 +114,20 @@ static void write_figures(struct buffer *out, const struct service *service, con
                   sync_state_text(view->sync_state), view->sync_percent);
 }
 
+static void write_strict(struct buffer *out, const struct view_strict *strict)
+{
+    buffer_printf(out, ",\"strict\":{\"available\":%s,\"voters_chosen\":%s,\"used\":%s",
+                  strict->refusal == STRICT_ADMITTED ? "true" : "false", strict->is_chosen ? "true" : "false",
+                  strict->is_used ? "true" : "false");
+    buffer_printf(out, ",\"voters\":%" PRIu32 ",\"reachable\":%" PRIu32 ",\"failures_tolerated\":%" PRIu32,
+                  strict->voters, strict->reachable, strict->spare);
+    if (strict->refusal != STRICT_ADMITTED) {
+        buffer_text(out, ",\"reason\":");
+        json_write_text(out, bytes_of_text(strict_refusal_text(strict->refusal)));
+    }
+    buffer_u8(out, '}');
+}
+
 void cluster_get(struct exchange *x)
 {
     struct buffer *body = &x->answer->body;
@@ -133,6 +149,7 @@ void cluster_get(struct exchange *x)
     write_figures(body, x->service, view);
     buffer_printf(body, ",\"clock_skew_ms\":%" PRId64, view->clock_skew_ms);
     write_waits(body, view);
+    write_strict(body, &view->strict);
     buffer_u8(body, '}');
     view_drop(view);
 }
@@ -259,4 +276,17 @@ void synced_get(struct exchange *x)
 void primary_get(struct exchange *x)
 {
     ready_to_route(x, true);
+}
+
+void strict_get(struct exchange *x)
+{
+    ready_get(x);
+    if (x->answer->status != 200) return;
+    const struct view *view = x->service->ops->view(x->service->server);
+    const enum strict_refusal refusal = view->strict.refusal;
+    view_drop(view);
+    if (refusal == STRICT_ADMITTED) return;
+    x->answer->status = 503;
+    buffer_clear(&x->answer->body);
+    buffer_printf(&x->answer->body, "not ready for strict: %s\n", strict_refusal_text(refusal));
 }

@@ -14,8 +14,11 @@
 #include "node/peers/heartbeat.h"
 #include "node/peers/query.h"
 #include "node/peers/roster.h"
+#include "node/strict/electorate.h"
+#include "node/strict/reconfiguration.h"
 
 #define STOP_WITHIN_MS 1000u
+#define VOTE_WITHIN_MS 1000u /* for a stop, and for a leave in a region without strict clients */
 
 /* A request that waits for its reply. */
 struct admin_request {
@@ -28,6 +31,7 @@ struct admin_requests {
     struct admin_request *items;
     uint32_t count, cap;
     uint64_t leave_by_ms, leave_us; /* its deadline, and when it was announced to the peers */
+    uint64_t retire_by_ms;          /* the stop waits for the vote until then; 0: it does not */
     uint64_t stop_by_ms;
 };
 
@@ -40,15 +44,26 @@ const char *admin_result_text(enum admin_result result)
     return texts[result];
 }
 
-void admin_begin_stop(struct node *n)
+static void begin_stop(struct node *n)
 {
     if (n->stopping) return;
     if (n->leave == LEAVE_WANTED) n->leave = LEAVE_NONE;
     n->stopping = true;
+    n->admin_requests->retire_by_ms = 0;
     boot_marker_remove(n);
     n->admin_requests->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
     commit_update_write_refusal(n);
     n->view_version++;
+}
+
+/* A stopping node takes no more entries, and so cannot vote. */
+void admin_begin_stop(struct node *n)
+{
+    if (n->stopping || n->admin_requests->retire_by_ms > 0) return;
+    if (reconfiguration_prepare_stop(n))
+        n->admin_requests->retire_by_ms = n->now_ms + VOTE_WITHIN_MS;
+    else
+        begin_stop(n);
 }
 
 static void add_pending(struct node *n, const struct admin_request *request)
@@ -120,8 +135,15 @@ static void forget(struct node *n, struct admin_request *request, struct bytes n
         node_admin_reply(n, request->ticket, objection);
         return;
     }
-    roster_forget(n, membership_find(&n->members, name), "a local command");
-    request->append = n->commits.appended + staging_is_requested(n, RECORD_MEMBERS);
+    const uint32_t member = membership_find(&n->members, name);
+    const struct member *m = &n->members.members[member];
+    if (reconfiguration_needs_override(n, m->name_hash)) {
+        electorate_force_out(n, m->name_hash);
+        if (electorate_is_used(n) || m->coordination.is_foreign) node_notice(n, NOTICE_VOTE_OVERRIDDEN, m->name, 0, "");
+    }
+    roster_forget(n, member, "a local command");
+    const bool is_staged = staging_is_requested(n, RECORD_MEMBERS) || staging_is_requested(n, RECORD_ACCEPTOR);
+    request->append = n->commits.appended + is_staged;
     add_pending(n, request);
 }
 
@@ -205,17 +227,30 @@ static void leave_begin(struct node *n)
     node_notice(n, NOTICE_LEAVING, n->name, 0, "");
 }
 
+/* The voters have to replace this node first. A region without strict clients can do so later. */
+static bool awaits_vote(const struct node *n)
+{
+    const bool has_waited = n->now_ms + LEAVE_WITHIN_MS >= n->admin_requests->leave_by_ms + VOTE_WITHIN_MS;
+    return reconfiguration_is_awaited(n) && (electorate_is_used(n) || !has_waited);
+}
+
+static bool ends_majority(const struct node *n)
+{
+    return electorate_is_used(n) && reconfiguration_needs_node(n);
+}
+
 static void leave_step(struct node *n)
 {
-    if (leave_is_safe(n)) {
+    if (leave_is_safe(n) && !awaits_vote(n)) {
         n->leave = LEAVE_AGREED;
-        admin_begin_stop(n);
+        begin_stop(n);
     } else if (n->now_ms >= n->admin_requests->leave_by_ms) {
+        const enum admin_result result = leave_is_safe(n) ? ADMIN_RESULT_LAST_MAJORITY : ADMIN_RESULT_UNSAFE;
         n->leave = LEAVE_NONE;
         commit_update_write_refusal(n);
         leave_announce(n);
-        node_notice(n, NOTICE_LEAVE_FAILED, n->name, 0, admin_result_text(ADMIN_RESULT_UNSAFE));
-        answer_all(n, ADMIN_LEAVE, UINT64_MAX, ADMIN_RESULT_UNSAFE);
+        node_notice(n, NOTICE_LEAVE_FAILED, n->name, 0, admin_result_text(result));
+        answer_all(n, ADMIN_LEAVE, UINT64_MAX, result);
     }
 }
 
@@ -234,6 +269,8 @@ void admin_requests_take(struct node *n, const struct event *event)
         confirmation_take(n, event);
     } else if (request.kind != ADMIN_LEAVE) {
         sharing_request(n, event);
+    } else if (n->leave == LEAVE_NONE && ends_majority(n)) {
+        node_admin_reply(n, request.ticket, ADMIN_RESULT_LAST_MAJORITY);
     } else {
         leave_begin(n);
         add_pending(n, &request);
@@ -242,7 +279,7 @@ void admin_requests_take(struct node *n, const struct event *event)
 
 bool admin_requests_are_pending(const struct node *n)
 {
-    return n->admin_requests->count > 0;
+    return n->admin_requests->count > 0 || n->admin_requests->retire_by_ms > 0;
 }
 
 void admin_requests_step(struct node *n)
@@ -250,6 +287,8 @@ void admin_requests_step(struct node *n)
     if (!admin_requests_are_pending(n)) return;
     answer_all(n, ADMIN_FORGET, n->commits.synced, ADMIN_RESULT_DONE);
     if (n->leave == LEAVE_WANTED) leave_step(n);
+    const uint64_t retire_by_ms = n->admin_requests->retire_by_ms;
+    if (retire_by_ms > 0 && (n->now_ms >= retire_by_ms || !reconfiguration_is_awaited(n))) begin_stop(n);
 }
 
 /* --- stop --- */

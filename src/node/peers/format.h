@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* format: the format versions of a data directory (docs/VERSIONS.md).
  *
- * A node reads all versions and writes FORMAT_BASE, or FORMAT_5 once it needs that. An identity record that says so
+ * A node reads all versions and writes FORMAT_BASE, or a later one once it needs that. An identity record that says so
  * comes first, and therefore older releases refuse the directory before they meet a record that they cannot read. */
 #ifndef QUIPU_NODE_PEERS_FORMAT_H
 #define QUIPU_NODE_PEERS_FORMAT_H
@@ -14,8 +14,9 @@ enum format_version {
     FORMAT_3 = 3, /* receipts and discards */
     FORMAT_4 = 4, /* generations (crdt/generation.h) */
     FORMAT_5 = 5, /* RECORD_ACCEPTOR (strict/acceptor.h) */
+    FORMAT_6 = 6, /* RECORD_VOTERS (strict/electorate.h) */
     FORMAT_BASE = FORMAT_4,
-    FORMAT_LATEST = FORMAT_5,
+    FORMAT_LATEST = FORMAT_6,
 };
 
 #endif

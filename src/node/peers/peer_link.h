@@ -84,7 +84,7 @@ struct peer_link {
     /* Written by barrier.c, lock.c. */
     struct barrier_link barrier;
 
-    /* Written by frontier.c, vote_link.c, voter.c. */
+    /* Written by announcer.c, frontier.c, vote_link.c, voter.c. */
     struct vote_link votes;
 
     /* Written by any part. */

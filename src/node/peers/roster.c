@@ -7,6 +7,7 @@
 #include "node/gc/gc.h"
 #include "node/peers/heartbeat.h"
 #include "node/replication/lock.h"
+#include "node/strict/electorate.h"
 
 /* The versions of the member table that the last step acted on. */
 struct roster {
@@ -58,7 +59,8 @@ void roster_set_replica(struct node *n, const struct peer_link *l, const struct 
         apply_change(n, l->member, MEMBERSHIP_UNCHANGED, 0, l->remote);
 }
 
-static enum err roster_merge(struct node *n, const struct peer_link *l, const struct member_item *item)
+/* source: the link whose peer knows the item, or 0. */
+static enum err roster_merge(struct node *n, const struct peer_link *l, const struct member_item *item, link_id source)
 {
     enum membership_change change;
     uint32_t index;
@@ -71,7 +73,7 @@ static enum err roster_merge(struct node *n, const struct peer_link *l, const st
     if (n->members.gossip_seq == before) return ERR_OK;
     const struct member *m = &n->members.members[index];
     bool agrees = m->epoch == reported.epoch && member_is_active(m) == !reported.left;
-    apply_change(n, index, change, agrees ? l->id : 0, link_name(n, l));
+    apply_change(n, index, change, agrees ? source : 0, link_name(n, l));
     return ERR_OK;
 }
 
@@ -124,6 +126,19 @@ bool roster_send_changes(struct node *n, bool timed)
     return true;
 }
 
+/* The other side of a partition may have forgotten a member that has been connected to this node all along. That member
+ * rejoins at once, as it would at its next handshake, so that its link stays. */
+static bool refute_removal(struct node *n, struct member_item *item)
+{
+    const uint32_t index =
+        item->left && item->epoch < UINT32_MAX ? membership_find(&n->members, item->node) : MEMBER_NONE;
+    const struct peer_link *l = index != MEMBER_NONE ? region_link(n, &n->members.members[index]) : NULL;
+    if (!l || l->options & OPTION_LEAVING || n->now_ms - l->heard_ms > 2 * n->config.heartbeat_ms) return false;
+    item->left = false;
+    item->epoch++;
+    return true;
+}
+
 void roster_members(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct member_item item;
@@ -143,7 +158,8 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
             }
             continue;
         }
-        err = roster_merge(n, l, &item);
+        const bool is_refuted = refute_removal(n, &item);
+        err = roster_merge(n, l, &item, is_refuted ? 0 : l->id);
         if (err == ERR_NOMEM) {
             n->failed = true;
             return;
@@ -204,7 +220,8 @@ void roster_leave(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     if (item.epoch < m->epoch) item.epoch = m->epoch;
-    node_fail(n, roster_merge(n, l, &item)); /* the member exists, so only ERR_NOMEM is possible */
+    electorate_force_out(n, m->name_hash);          /* if it could not be replaced by a vote */
+    node_fail(n, roster_merge(n, l, &item, l->id)); /* the member exists, so only ERR_NOMEM is possible */
 }
 
 /* Asks up to three random members whether they hear this one. */

@@ -5,7 +5,6 @@
 #include "node/journal_pause.h"
 #include "node/peers/region.h"
 #include "node/replication/early_release.h"
-#include "node/strict/electorate.h"
 
 #define CONGESTED_TIMEOUTS 3u
 
@@ -228,15 +227,6 @@ static void log_skipped(struct node *n)
     }
 }
 
-/* A learner may have become silent because requests were queued behind its backlog. As a silent voter, it would make
- * strict turns fail at once. */
-static void observe_promotion(const struct node *n, struct member *m)
-{
-    const bool is_learner = !electorate_includes(n, m);
-    if (m->coordination.was_learner && !is_learner) restart_timeout(&m->coordination);
-    m->coordination.was_learner = is_learner;
-}
-
 /* Rules (1) and (7). */
 static void collect(struct node *n, struct lock_state *s)
 {
@@ -244,7 +234,6 @@ static void collect(struct node *n, struct lock_state *s)
     s->is_partial = readiness_awaits_first_peer(n);
     FOR_EACH_MEMBER (n, m) {
         if (!region_includes(m)) continue;
-        observe_promotion(n, m);
         const bool is_needed = pursue(n, m, s);
         m->coordination.is_skipped = !is_needed;
         s->is_partial |= !is_needed;

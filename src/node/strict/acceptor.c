@@ -9,7 +9,7 @@
 struct acceptor {
     struct acceptor_state state;
     uint64_t reserved; /* rule (7) */
-    bool is_journaled;
+    enum format_version format;
 };
 
 const struct acceptor_state *acceptor_state(const struct node *n)
@@ -18,10 +18,12 @@ const struct acceptor_state *acceptor_state(const struct node *n)
 }
 
 /* The identity record announces the format version that has this kind of record. */
-static void journal(struct node *n)
+void acceptor_journal(struct node *n, enum format_version format)
 {
-    if (!n->acceptor->is_journaled) staging_request(n, RECORD_IDENTITY);
-    n->acceptor->is_journaled = true;
+    if (format > n->acceptor->format) {
+        n->acceptor->format = format;
+        staging_request(n, RECORD_IDENTITY);
+    }
     staging_request(n, RECORD_ACCEPTOR);
 }
 
@@ -33,17 +35,8 @@ static bool is_later_ballot(uint64_t number, uint64_t other)
 static void raise_promise(struct node *n, uint64_t number)
 {
     struct acceptor_state *state = &n->acceptor->state;
-    if (is_later_ballot(number, state->promised)) journal(n);
+    if (is_later_ballot(number, state->promised)) acceptor_journal(n, FORMAT_5);
     if (number > state->promised) state->promised = number;
-}
-
-static void take_value(struct node *n, uint64_t number, const struct writes *writes)
-{
-    struct acceptor_state *state = &n->acceptor->state;
-    if (writes->bytes || is_later_ballot(number, state->accepted)) journal(n);
-    state->accepted = number;
-    writes_set(&state->writes, writes);
-    raise_promise(n, number);
 }
 
 void acceptor_promise(struct node *n, uint64_t number)
@@ -52,26 +45,43 @@ void acceptor_promise(struct node *n, uint64_t number)
     raise_promise(n, number);
 }
 
-void acceptor_accept(struct node *n, uint64_t number, const struct frontier *floor, const struct writes *writes)
+void acceptor_accept(struct node *n, uint64_t number, const struct frontier *floor, const struct writes *writes,
+                     const struct configuration *next)
 {
     struct acceptor *a = n->acceptor;
-    REQUIRE(number >= a->state.promised);                                     /* rule (2) */
+    struct acceptor_state *state = &a->state;
+    REQUIRE(number >= state->promised);                                       /* rule (2) */
     REQUIRE(a->reserved == 0 || !writes->bytes || writes->replica == n->own); /* rule (7) */
+    REQUIRE(next->number == 0 || !writes->bytes);
     acceptor_step(n);
-    frontier_raise(n, &a->state.floor, floor);
-    take_value(n, number, writes);
+    frontier_raise(n, &state->floor, floor);
+    if (writes->bytes || is_later_ballot(number, state->accepted)) acceptor_journal(n, FORMAT_5);
+    if (next->number > 0) acceptor_journal(n, FORMAT_6);
+    const uint32_t forced_out = configuration_id(next) == configuration_id(&state->next) ? state->next.forced_out : 0;
+    state->accepted = number;
+    writes_set(&state->writes, writes);
+    state->next = *next;
+    state->next.forced_out |= forced_out;
+    raise_promise(n, number);
 }
 
-bool acceptor_adopt(struct node *n, const struct acceptor_state *other)
+void acceptor_clear_value(struct node *n)
 {
     struct acceptor *a = n->acceptor;
-    const bool is_later = other->accepted > a->state.accepted;
-    if (a->reserved > 0 && (is_later || a->state.accepted < a->reserved)) return false;
-    if (!frontier_is_held(n, &other->floor) || (n->journal_full && other->writes.bytes)) return false;
-    frontier_raise(n, &a->state.floor, &other->floor);
-    raise_promise(n, other->promised);
-    if (is_later) take_value(n, other->accepted, &other->writes);
-    return true;
+    REQUIRE(a->reserved == 0); /* rule (7) */
+    a->state.accepted = 0;
+    a->state.next = (struct configuration){ 0 };
+    writes_set(&a->state.writes, NULL);
+    if (a->format > FORMAT_BASE) acceptor_journal(n, a->format);
+}
+
+void acceptor_force_out(struct node *n, uint64_t name_hash)
+{
+    struct configuration *next = &n->acceptor->state.next;
+    const uint32_t seat = configuration_find(next, name_hash);
+    if (seat == SEAT_NONE) return;
+    next->forced_out |= 1u << seat;
+    acceptor_journal(n, FORMAT_6);
 }
 
 uint64_t acceptor_persist(struct node *n)
@@ -117,14 +127,15 @@ void acceptor_reset_floor(struct node *n)
     frontier_capture(n, &n->acceptor->state.floor);
 }
 
-bool acceptor_is_journaled(const struct node *n)
+enum format_version acceptor_format(const struct node *n)
 {
-    return n->acceptor->is_journaled;
+    return n->acceptor->format;
 }
 
 void acceptor_write(const struct node *n, struct buffer *out)
 {
     const struct acceptor_state *state = &n->acceptor->state;
+    if (n->acceptor->format == FORMAT_6) configuration_write(&state->next, out);
     buffer_u64(out, state->promised);
     buffer_u64(out, state->accepted);
     buffer_bytes(out, writes_view(&state->writes));
@@ -132,15 +143,16 @@ void acceptor_write(const struct node *n, struct buffer *out)
 
 /* The last record applies. A snapshot's may be newer than those of the next segment, but only by what no peer has been
  * told. */
-enum err acceptor_recover(struct node *n, struct bytes record)
+enum err acceptor_recover(struct node *n, struct reader *r, enum format_version format)
 {
     struct acceptor_state *state = &n->acceptor->state;
-    struct reader r = reader_of(record);
-    state->promised = reader_u64(&r);
-    state->accepted = reader_u64(&r);
-    n->acceptor->is_journaled = true;
-    if (r.failed || state->accepted > state->promised || state->promised > NUMBER_MAX) return ERR_CORRUPT;
-    if (writes_read(n, reader_bytes(&r, reader_left(&r)), &state->writes)) return ERR_OK;
+    state->next = (struct configuration){ 0 };
+    if (format == FORMAT_6 && !configuration_read(r, &state->next)) return ERR_CORRUPT;
+    state->promised = reader_u64(r);
+    state->accepted = reader_u64(r);
+    if (format > n->acceptor->format) n->acceptor->format = format;
+    if (r->failed || state->accepted > state->promised || state->promised > NUMBER_MAX) return ERR_CORRUPT;
+    if (writes_read(n, reader_bytes(r, reader_left(r)), &state->writes)) return ERR_OK;
     return n->failed ? ERR_NOMEM : ERR_CORRUPT;
 }
 
@@ -150,11 +162,10 @@ bool acceptor_has_own_writes(const struct node *n)
     return w->bytes && w->replica == n->own && w->header.to > replicas_version(n->replicas, n->own)->known;
 }
 
-void acceptor_discard(struct node *n)
+static void init(struct node *n, const struct node_options *options)
 {
-    n->acceptor->state.accepted = 0;
-    writes_set(&n->acceptor->state.writes, NULL);
-    if (n->acceptor->is_journaled) journal(n);
+    (void)options;
+    n->acceptor->format = FORMAT_BASE;
 }
 
 static void release(struct node *n)
@@ -167,10 +178,13 @@ static const char *check(const struct node *n)
     const struct acceptor *a = n->acceptor;
     if (a->state.accepted > a->state.promised) return "acceptor.h (2): what it has accepted, it has promised";
     if (!frontier_is_reached(n, &a->state.floor)) return "acceptor.h (3), (5): the node holds the floor";
-    if (a->state.writes.bytes && !a->is_journaled) return "acceptor.h (4): accepted writes are journaled";
-    if (a->state.promised >= TURNS_PER_BALLOT && !a->is_journaled) return "acceptor.h (4), (6): a ballot is journaled";
+    if (a->state.writes.bytes && a->format < FORMAT_5) return "acceptor.h (4): accepted writes are journaled";
+    if (a->state.promised >= TURNS_PER_BALLOT && a->format < FORMAT_5) return "acceptor.h (4): a ballot is journaled";
+    if (a->state.next.number > 0 && a->format < FORMAT_6) return "acceptor.h (4): a stop is journaled";
     if (n->commits.proposed > 0 && a->reserved == 0) return "acceptor.h (7): it is reserved while writes are proposed";
     return NULL;
 }
 
-const struct node_part acceptor_part = { .size = sizeof(struct acceptor), .release = release, .check = check };
+const struct node_part acceptor_part = {
+    .size = sizeof(struct acceptor), .init = init, .release = release, .check = check
+};

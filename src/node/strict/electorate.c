@@ -2,281 +2,243 @@
 #include "node/strict/electorate.h"
 
 #include "node/context.h"
-#include "node/peers/initial_sync.h"
-#include "node/peers/region.h"
-#include "node/staging.h"
-
-/* A node enrols before any client asks, so that the first strict command may come during a failure. In a larger region
- * that would cost too many messages per join. */
-#define EAGER_MEMBERS_MAX 16u
-#define ENROLLED_TAG "enrolled"
-#define LEARNER_TAG "learning"
-#define TAG_BYTES 8u
-
-struct seat {
-    uint64_t hash; /* of the member and its epoch; 0: it is not in the region */
-    bool is_learner;
-};
+#include "node/strict/founding.h"
 
 struct electorate {
-    uint64_t id, enrolled_id; /* 0: it has never enrolled */
-    uint64_t full_id;         /* with the learners */
-    uint32_t size, learners;
-    bool runs_paxos;
-    struct seat *seats; /* by member index */
-    uint32_t seats_count, seats_cap;
-    uint64_t view_version; /* for which the above were computed */
-    uint32_t epoch;        /* likewise */
+    struct seat own;
+    struct configuration current, latest; /* they differ only under rule (3) */
+    struct configuration *foreign;        /* rule (5) */
+    uint32_t foreign_count, foreign_cap;
+    uint64_t current_id, latest_id, installed_append;
+    uint64_t version, view_version; /* the second is that for which is_founding was computed */
+    bool is_founding, is_used;
+    bool has_moved; /* the recovered record is of another name or region */
 };
 
-static uint64_t member_hash(uint64_t name_hash, uint32_t epoch)
+static void note_change(struct node *n, enum format_version format)
 {
-    return replicas_fingerprint_of(name_hash + epoch);
+    n->electorate->version++;
+    n->view_version++;
+    acceptor_journal(n, format);
 }
 
-static bool has_seat_for_each_member(struct node *n)
+static bool is_member(const struct node *n, uint64_t name_hash)
 {
-    struct electorate *e = n->electorate;
-    while (e->seats_count < n->members.members_count) {
-        struct seat *seats = node_grow(n, e->seats, e->seats_count, &e->seats_cap, sizeof *seats);
-        if (!seats) return false;
-        e->seats = seats;
-        e->seats[e->seats_count++] = (struct seat){ 0 };
+    FOR_EACH_MEMBER (n, m) {
+        if (m->name_hash == name_hash) return member_is_active(m);
     }
-    return true;
+    return true; /* gossip has yet to name it, or it is this node */
 }
 
-/* See vote_is_paxos. */
-static uint64_t id_of(const struct electorate *e, uint64_t sum)
+uint32_t electorate_gone(const struct node *n, const struct configuration *c)
 {
-    return e->runs_paxos ? (sum | 3) - 1 : sum | 1;
-}
-
-static void count_seats(struct node *n)
-{
-    struct electorate *e = n->electorate;
-    e->id = e->full_id = member_hash(member_name_hash(n->name), n->epoch);
-    e->size = 1;
-    e->learners = 0;
-    for (uint32_t i = 0; i < e->seats_count; i++) {
-        const struct seat *seat = &e->seats[i];
-        REQUIRE(seat->hash != 0 || !seat->is_learner);
-        e->full_id += seat->hash;
-        e->learners += seat->is_learner;
-        if (seat->hash == 0 || seat->is_learner) continue;
-        e->id += seat->hash;
-        e->size++;
+    uint32_t gone = 0;
+    for (uint32_t i = 0; c->forced_out >> i != 0; i++) {
+        if (c->forced_out >> i & 1 && !is_member(n, c->seats[i].name_hash)) gone |= 1u << i;
     }
-    e->id = id_of(e, e->id);
-    e->full_id = id_of(e, e->full_id);
-}
-
-static void assign_seats(struct node *n, bool admits_learners)
-{
-    struct electorate *e = n->electorate;
-    if (!has_seat_for_each_member(n)) return;
-    for (uint32_t i = 0; i < e->seats_count; i++) {
-        const struct member *m = &n->members.members[i];
-        const uint64_t hash = region_includes(m) ? member_hash(m->name_hash, m->epoch) : 0;
-        if (hash != e->seats[i].hash) e->seats[i] = (struct seat){ hash, .is_learner = hash != 0 && admits_learners };
-    }
-    count_seats(n);
-}
-
-static bool is_learner(const struct electorate *e, uint32_t member)
-{
-    return member < e->seats_count && e->seats[member].is_learner;
-}
-
-/* Rule (5). A learner that does not support votes will never ask. */
-static bool is_promotion_due(const struct node *n)
-{
-    const struct electorate *e = n->electorate;
-    const uint32_t full_size = e->size + e->learners;
-    uint32_t voters = 1, learners = 0, asking = 0;
     FOR_EACH_PEER (n, l) {
-        if (is_learner(e, l->member)) {
-            learners++;
-            asking += l->votes.received_ms > 0 || (l->digest.received_full && !(l->options & OPTION_STRICT));
-        } else if (electorate_includes(n, &n->members.members[l->member])) {
-            if (l->votes.request.id.electorate == e->full_id) return true;
-            voters++;
-        }
+        if (l->votes.report.token == 0 || l->votes.report.region == c->region) continue;
+        const uint32_t seat = configuration_find(c, n->members.members[l->member].name_hash);
+        if (seat != SEAT_NONE) gone |= 1u << seat;
     }
-    const bool can_enrol = 2 * voters >= full_size || voters + learners == full_size;
-    return full_size > EAGER_MEMBERS_MAX || (learners > 0 && asking == learners && can_enrol);
+    return gone;
 }
 
-static void clear_learners(struct electorate *e)
+static void review_voters(struct node *n)
 {
-    for (uint32_t i = 0; i < e->seats_count; i++) e->seats[i].is_learner = false;
+    struct electorate *e = n->electorate;
+    const bool is_founding = electorate_gone(n, &e->current) == (1u << e->current.count) - 1;
+    n->view_version += is_founding != e->is_founding;
+    e->is_founding = is_founding;
+    e->view_version = view_version_of(n);
 }
 
-static bool has_caught_up(const struct node *n, const struct peer_link *l)
+/* Rule (3). */
+static void install(struct node *n)
 {
-    const enum sync_state state = initial_sync_state(n);
-    return n->ready && l->digest.received_full && state != SYNC_CONNECTING && state != SYNC_LOADING;
-}
-
-static bool has_unreached_peer(const struct node *n)
-{
-    for (uint32_t i = 0; i < n->members.contacts_count; i++) {
-        if (membership_is_unreached(&n->members, &n->members.contacts[i])) return true;
-    }
-    return false;
-}
-
-/* Rule (6). */
-static bool may_run_paxos(const struct node *n)
-{
-    const uint32_t others = n->electorate->size + n->electorate->learners - 1;
-    uint32_t able = 0;
-    FOR_EACH_PEER (n, l) {
-        if (!region_includes(&n->members.members[l->member])) continue;
-        if (vote_is_paxos(l->votes.request.id.electorate)) return true;
-        able += l->options & OPTION_PAXOS && has_caught_up(n, l);
-    }
-    return able > 0 && able == others && !has_unreached_peer(n);
+    struct electorate *e = n->electorate;
+    if (acceptor_is_reserved(n) || !configuration_merge(&e->current, &e->latest)) return;
+    note_change(n, FORMAT_6);
+    review_voters(n);
+    if (e->current_id == e->latest_id) return;
+    e->current_id = e->latest_id;
+    acceptor_clear_value(n);
+    founding_discard(n);
+    e->installed_append = acceptor_persist(n);
+    node_notice(n, NOTICE_VOTERS_CHANGED, n->name, e->current.count, "");
 }
 
 void electorate_step(struct node *n, bool timed)
 {
     struct electorate *e = n->electorate;
-    const uint64_t version = view_version_of(n) + n->members.gossip_seq;
-    const bool is_running = e->size > 0, has_rejoined = is_running && e->epoch != n->epoch;
-    if (timed || !is_running || e->view_version != version || has_rejoined)
-        assign_seats(n, is_running && electorate_was_ever_enrolled(n) && electorate_is_enrolled(n));
-    e->view_version = version;
-    e->epoch = n->epoch;
-    if (!e->runs_paxos && n->config.gc_enabled && may_run_paxos(n)) {
-        if (e->enrolled_id != 0) node_notice(n, NOTICE_STRICT_UPGRADED, n->name, 0, "");
-        e->runs_paxos = true;
-        count_seats(n);
-    }
-    if (e->learners == 0 || !(has_rejoined || is_promotion_due(n))) return;
-    clear_learners(e);
-    count_seats(n);
-    staging_request(n, RECORD_MEMBERS);
-}
-
-/* So a peer that has missed a promotion learns of it, and separate clusters that were joined count each other. */
-static void announce(struct node *n)
-{
-    const struct vote_request query = { .kind = VOTE_REQUEST, .id = { n->electorate->id, NUMBER_QUERY } };
-    FOR_EACH_PEER (n, l) {
-        if (l->votes.asked.electorate == query.id.electorate || !has_caught_up(n, l)) continue;
-        if (region_includes(&n->members.members[l->member])) vote_link_ask(n, l, &query);
-    }
-}
-
-void electorate_enrol(struct node *n, bool is_urgent)
-{
-    struct electorate *e = n->electorate;
-    if (e->size <= EAGER_MEMBERS_MAX) announce(n);
-    if (e->enrolled_id == e->id || e->size == 1 || (e->size > EAGER_MEMBERS_MAX && !is_urgent)) return;
-    const struct vote_request query = { .kind = VOTE_REQUEST, .id = { e->id, NUMBER_QUERY } };
-    uint32_t sources = 0, enrolled_sources = 0;
-    FOR_EACH_PEER (n, l) {
-        if (!electorate_includes(n, &n->members.members[l->member])) continue;
-        const bool is_counted = l->votes.request.id.electorate == e->id; /* so it is no learner, and is needed soon */
-        if (is_counted || has_caught_up(n, l)) vote_link_ask(n, l, &query);
-        const enum vote_message reply = vote_link_reply_to(&l->votes, query.id);
-        if (reply < VOTE_REFUSE || !acceptor_adopt(n, &l->votes.peer)) continue;
-        REQUIRE(acceptor_state(n)->accepted >= l->votes.peer.accepted); /* rule (3) */
-        sources++;
-        enrolled_sources += reply == VOTE_REFUSE;
-    }
-    const bool has_all = sources == e->size - 1 && !has_unreached_peer(n);
-    if (!has_all && 2 * enrolled_sources < e->size) return;
-    e->enrolled_id = e->id;
-    checkpoint_save(n);
-    staging_request(n, RECORD_MEMBERS);
+    if (electorate_is_superseded(n) || e->latest.forced_out != e->current.forced_out) install(n);
+    if (timed || e->view_version != view_version_of(n)) review_voters(n);
 }
 
 uint64_t electorate_id(const struct node *n)
 {
-    return n->electorate->id;
+    const struct electorate *e = n->electorate;
+    return e->is_founding ? founding_id(n) ^ e->current_id : e->current_id;
 }
 
-uint32_t electorate_size(const struct node *n)
+const struct configuration *electorate_voters(const struct node *n)
 {
-    return n->electorate->size;
+    return n->electorate->is_founding ? NULL : &n->electorate->current;
 }
 
-bool electorate_is_majority(const struct node *n, uint32_t count)
-{
-    return 2 * count > n->electorate->size;
-}
-
-bool electorate_includes(const struct node *n, const struct member *m)
-{
-    return region_includes(m) && !is_learner(n->electorate, (uint32_t)(m - n->members.members));
-}
-
-bool electorate_is_enrolled(const struct node *n)
+const struct configuration *electorate_configuration(const struct node *n, uint32_t index)
 {
     const struct electorate *e = n->electorate;
-    return e->size == 1 ? !initial_sync_awaits_first_member(n) : e->enrolled_id == e->id;
+    return index == 0 ? &e->current : index <= e->foreign_count ? &e->foreign[index - 1] : NULL;
 }
 
-bool electorate_was_ever_enrolled(const struct node *n)
+struct seat electorate_own_seat(const struct node *n)
 {
-    return n->electorate->enrolled_id != 0;
+    return n->electorate->own;
+}
+
+/* NULL: there is no room. */
+static struct configuration *find_foreign(struct node *n, uint64_t region)
+{
+    struct electorate *e = n->electorate;
+    for (uint32_t i = 0; i < e->foreign_count; i++) {
+        if (e->foreign[i].region == region) return &e->foreign[i];
+    }
+    if (e->foreign_count + 1 >= REGIONS_MAX) return NULL;
+    struct configuration *foreign = node_grow(n, e->foreign, e->foreign_count, &e->foreign_cap, sizeof *foreign);
+    if (!foreign) return NULL;
+    e->foreign = foreign;
+    foreign[e->foreign_count] = (struct configuration){ .region = region };
+    return &foreign[e->foreign_count++];
+}
+
+void electorate_learn(struct node *n, const struct configuration *c)
+{
+    struct electorate *e = n->electorate;
+    if (c->number == 0) return;
+    if (c->region != e->current.region) {
+        struct configuration *known = find_foreign(n, c->region);
+        if (known && configuration_merge(known, c)) note_change(n, FORMAT_6);
+    } else if (configuration_merge(&e->latest, c)) {
+        e->latest_id = configuration_id(&e->latest);
+        install(n);
+    }
+}
+
+bool electorate_is_superseded(const struct node *n)
+{
+    return n->electorate->latest_id != n->electorate->current_id;
+}
+
+void electorate_force_out(struct node *n, uint64_t name_hash)
+{
+    const struct configuration *known;
+    for (uint32_t i = 0; (known = electorate_configuration(n, i)) != NULL; i++) {
+        struct configuration marked = *known;
+        const uint32_t seat = configuration_find(known, name_hash);
+        if (seat == SEAT_NONE) continue;
+        marked.forced_out |= 1u << seat;
+        electorate_learn(n, &marked);
+    }
+    acceptor_force_out(n, name_hash);
+}
+
+bool electorate_is_used(const struct node *n)
+{
+    return n->electorate->is_used;
+}
+
+void electorate_note_use(struct node *n)
+{
+    struct electorate *e = n->electorate;
+    if (e->is_used) return;
+    e->is_used = true;
+    note_change(n, FORMAT_5);
+}
+
+uint64_t electorate_version(const struct node *n)
+{
+    return n->electorate->version;
+}
+
+bool electorate_is_durable(const struct node *n)
+{
+    return n->commits.synced >= n->electorate->installed_append;
 }
 
 /* --- The journal --- */
 
-/* Older releases read only the epoch of an unknown item under the node's own name, and do not write it again. */
-static void put_marker(const struct node *n, const char *tag, uint64_t value, struct buffer *out)
-{
-    struct member_item item = { .node = bytes_of_text(n->name), .epoch = n->epoch };
-    memcpy(item.replica.bytes, tag, TAG_BYTES);
-    little_endian_store(item.replica.bytes + TAG_BYTES, value, sizeof value);
-    member_put(out, &item);
-}
-
 void electorate_write(const struct node *n, struct buffer *out)
 {
     const struct electorate *e = n->electorate;
-    if (electorate_was_ever_enrolled(n)) put_marker(n, ENROLLED_TAG, e->enrolled_id, out);
-    for (uint32_t i = 0; i < e->seats_count; i++) {
-        if (e->seats[i].is_learner) put_marker(n, LEARNER_TAG, e->seats[i].hash, out);
+    buffer_u64(out, e->own.name_hash);
+    buffer_u64(out, e->own.token);
+    buffer_u8(out, e->is_used);
+    configuration_write(&e->current, out);
+    buffer_u8(out, (uint8_t)e->foreign_count);
+    for (uint32_t i = 0; i < e->foreign_count; i++) configuration_write(&e->foreign[i], out);
+}
+
+enum err electorate_recover(struct node *n, struct reader *r)
+{
+    struct electorate *e = n->electorate;
+    const uint64_t name_hash = reader_u64(r);
+    e->own.token = reader_u64(r);
+    e->is_used = reader_u8(r) != 0;
+    if (!configuration_read(r, &e->current) || e->own.token == 0) return ERR_CORRUPT;
+    e->has_moved = name_hash != e->own.name_hash || e->current.region != member_name_hash(n->status.region);
+    e->foreign_count = 0;
+    for (uint32_t left = reader_u8(r); left > 0; left--) {
+        struct configuration c;
+        if (!configuration_read(r, &c) || c.region == e->current.region) return ERR_CORRUPT;
+        struct configuration *known = find_foreign(n, c.region);
+        if (!known) return n->failed ? ERR_NOMEM : ERR_CORRUPT;
+        *known = c;
     }
+    return ERR_OK;
 }
 
-/* The members precede the markers in the record. */
-static void recover_learner(struct node *n, uint64_t hash)
+bool electorate_finish_recovery(struct node *n, bool may_be_outdated)
 {
-    if (hash == 0 || !has_seat_for_each_member(n)) return;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        if (member_hash(m->name_hash, m->epoch) == hash) n->electorate->seats[i] = (struct seat){ hash, true };
+    struct electorate *e = n->electorate;
+    const bool discards = may_be_outdated || e->has_moved;
+    if (discards) {
+        e->own.token = n->incarnation_id;
+        e->current = (struct configuration){ .region = member_name_hash(n->status.region) };
+        e->foreign_count = 0;
     }
+    e->is_used |= acceptor_format(n) == FORMAT_5; /* release 0.6.0 wrote that format only for clients */
+    e->latest = e->current;
+    e->current_id = e->latest_id = configuration_id(&e->current);
+    review_voters(n);
+    return discards;
 }
 
-bool electorate_recover(struct node *n, const struct member_item *item)
+static void init(struct node *n, const struct node_options *options)
 {
-    const bool is_enrolment = memcmp(item->replica.bytes, ENROLLED_TAG, TAG_BYTES) == 0;
-    if (!is_enrolment && memcmp(item->replica.bytes, LEARNER_TAG, TAG_BYTES) != 0) return false;
-    if (!bytes_equal(item->node, bytes_of_text(n->name))) return true;
-    struct reader r = reader_of(bytes_of(item->replica.bytes + TAG_BYTES, sizeof(uint64_t)));
-    if (is_enrolment)
-        n->electorate->enrolled_id = reader_u64(&r);
-    else
-        recover_learner(n, reader_u64(&r));
-    n->electorate->runs_paxos |= vote_is_paxos(n->electorate->enrolled_id);
-    return true;
-}
-
-void electorate_discard(struct node *n)
-{
-    n->electorate->enrolled_id = 0;
-    clear_learners(n->electorate);
+    n->electorate->own = (struct seat){ member_name_hash(options->name), options->incarnation_id };
+    n->electorate->current.region = member_name_hash(options->region ? options->region : "");
 }
 
 static void release(struct node *n)
 {
-    mem_free(n->electorate->seats);
+    mem_free(n->electorate->foreign);
 }
 
-const struct node_part electorate_part = { .size = sizeof(struct electorate), .release = release };
+static const char *check(const struct node *n)
+{
+    const struct electorate *e = n->electorate;
+    const struct configuration *next = &acceptor_state(n)->next;
+    if (e->current.number > e->latest.number) return "electorate.h (1): the latest configuration applies";
+    if (e->current_id != configuration_id(&e->current)) return "electorate.h (2): the ID is that of the voters";
+    if (next->number != 0 && next->number <= e->current.number)
+        return "electorate.h (3): no accepted stop is left from an earlier configuration";
+    if ((e->current.number > 0 || e->foreign_count > 0) && acceptor_format(n) != FORMAT_6)
+        return "electorate.h (4), (5): configurations are journaled";
+    if (e->current.number == 0 && !e->is_founding) return "electorate.h (6): members vote until there are voters";
+    return NULL;
+}
+
+const struct node_part electorate_part = {
+    .size = sizeof(struct electorate), .init = init, .release = release, .check = check
+};

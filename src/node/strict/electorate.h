@@ -1,40 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* electorate: the members of this node's region, and whether this node may vote among them. Private to src/node.
+/* electorate: the configurations that this node knows, and so the voters of its region. Private to src/node.
  *
- *  (1) Nodes exchange votes only while they agree on the members and their epochs.
- *  (2) A node votes, and runs turns, only for an electorate in which it has enrolled. The journal records that. An
- *      empty, restored, copied or corrupt data directory has no enrolment.
- *  (3) To enrol, it adopts the state (acceptor.h) of other members: of half of the electorate, counting only those that
- *      have enrolled before. Every majority includes one of them. In a new cluster there are none, so the states of
- *      all members also suffice, once every configured peer has answered.
- *  (4) A node that expects peers and has never met one has no electorate.
- *  (5) For a node that is enrolled, a member that joins is a learner, and not part of the electorate. A new node asks
- *      for floors only once it has caught up. The learners are promoted when all that are connected have asked and
- *      can enrol, or when a voter counts them. The journal records that before the node reveals its floor.
- *  (6) A node runs Paxos once all members of its region are connected and support it, or one of them runs it. That
- *      changes the electorate's ID, and is never undone. Until then the node votes as release 0.5.0 does. */
+ * The protocol is Stoppable Paxos (Lamport, Malkhi and Zhou). Each configuration has its own register, whose last value
+ * is a stop that names the next configuration (proposer.h). reconfiguration.h suggests those values.
+ *
+ *  (1) A configuration comes only from a chosen stop, or from a peer that has it. The latest one applies.
+ *  (2) Nodes exchange votes only within one electorate, which the ID identifies.
+ *  (3) A new configuration starts with no accepted value. So it is not installed during the node's own turn.
+ *  (4) The journal has the configuration and the token in one record with the acceptor's state. A data directory that
+ *      is empty, restored, copied or corrupt, or is used under another name or region, gets a new token.
+ *  (5) The node also keeps and passes on the configurations of the other regions, so that a new node there cannot
+ *      found a second one during a partition.
+ *  (6) A voter is gone if an operator has forced it out and it is no member, or if it now runs in another region.
+ *      Without a configuration, or if all its voters are gone, the region's members vote (founding.h). */
 #ifndef QUIPU_NODE_STRICT_ELECTORATE_H
 #define QUIPU_NODE_STRICT_ELECTORATE_H
 
-#include "cluster/membership.h"
-#include "cluster/message.h"
-#include "node/strict/frontier.h"
+#include "node/part.h"
+#include "node/strict/configuration.h"
 
-/* Notices a change of members. Call in each step, before the functions below. */
+#define REGIONS_MAX 255u
+
+/* Call in each step after founding_step, and before the functions below. */
 void electorate_step(struct node *n, bool timed);
-/* Rule (3). is_urgent: a client or a peer waits. */
-void electorate_enrol(struct node *n, bool is_urgent);
 
-uint64_t electorate_id(const struct node *n);   /* a hash, never 0 */
-uint32_t electorate_size(const struct node *n); /* including this node */
-bool electorate_is_majority(const struct node *n, uint32_t count);
-bool electorate_includes(const struct node *n, const struct member *m);
-bool electorate_is_enrolled(const struct node *n);
-bool electorate_was_ever_enrolled(const struct node *n);
+uint64_t electorate_id(const struct node *n); /* never 0 */
+/* NULL under rule (6). */
+const struct configuration *electorate_voters(const struct node *n);
+/* The known configurations, then NULL. The first is that of the node's region, even if there is none. */
+const struct configuration *electorate_configuration(const struct node *n, uint32_t index);
+/* A bit for each of its voters that is gone. */
+uint32_t electorate_gone(const struct node *n, const struct configuration *c);
+/* This node's seat, if it were a voter. */
+struct seat electorate_own_seat(const struct node *n);
 
-/* The enrolment and each learner are items of the members record. */
+/* Rule (1), for any region. */
+void electorate_learn(struct node *n, const struct configuration *c);
+/* Whether a later configuration waits under rule (3). */
+bool electorate_is_superseded(const struct node *n);
+/* Rule (6), in each configuration in which the node has a seat. */
+void electorate_force_out(struct node *n, uint64_t name_hash);
+
+/* Whether a client has ever sent the region a strict command. */
+bool electorate_is_used(const struct node *n);
+void electorate_note_use(struct node *n);
+/* Rises with each change of a configuration, and at the first use. */
+uint64_t electorate_version(const struct node *n);
+/* Whether the region's configuration is on this node's disk. */
+bool electorate_is_durable(const struct node *n);
+
+/* The start of RECORD_VOTERS. */
 void electorate_write(const struct node *n, struct buffer *out);
-bool electorate_recover(struct node *n, const struct member_item *item); /* false: it is another item */
-void electorate_discard(struct node *n);
+MUST_USE enum err electorate_recover(struct node *n, struct reader *r);
+/* Rule (4), after recovery. Returns whether it has discarded what was recovered. */
+bool electorate_finish_recovery(struct node *n, bool may_be_outdated);
 
 #endif

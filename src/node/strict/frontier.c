@@ -70,15 +70,6 @@ static bool is_foreign(const struct node *n, uint32_t replica)
     return false;
 }
 
-bool frontier_includes(const struct node *n, const struct frontier *f, const struct frontier *other, uint32_t except)
-{
-    for (uint32_t i = 1; i < other->count; i++) {
-        const struct position p = i < f->count ? f->positions[i] : (struct position){ 0 };
-        if (i != except && !reaches(p, other->positions[i]) && !is_foreign(n, i)) return false;
-    }
-    return true;
-}
-
 static bool is_held(const struct node *n, uint32_t replica, struct position p)
 {
     const uint64_t writer = incarnations_writer_at(replicas_history(n->replicas, replica), p.known);

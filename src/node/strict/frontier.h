@@ -33,8 +33,6 @@ void frontier_extend_to(struct node *n, struct frontier *f, uint32_t replica, ui
 
 /* Whether this node's versions are at least those of f. */
 bool frontier_is_reached(const struct node *n, const struct frontier *f);
-/* Whether f includes `other` in all replicas but one, which may be REPLICA_NONE. */
-bool frontier_includes(const struct node *n, const struct frontier *f, const struct frontier *other, uint32_t except);
 /* Whether this node has merged all of it, with the same histories. */
 bool frontier_is_held(const struct node *n, const struct frontier *f);
 /* Asks the peer for what is missing and will not come from its owner. The node has lacked it since since_ms. */

@@ -3,9 +3,14 @@
 
 #include "node/commit.h"
 #include "node/context.h"
+#include "node/peers/region.h"
 #include "node/replication/early_release.h"
 #include "node/replication/gossip.h"
+#include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
+#include "node/strict/reconfiguration.h"
+#include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
 
 #define TRANSFER_BYTES_PER_MS 4096u
@@ -23,18 +28,17 @@ enum phase {
 struct proposer {
     enum phase phase;
     bool is_probe, has_own_vote;
-    enum vote_message value_kind; /* VOTE_PROPOSE or VOTE_REQUEST */
     struct vote_request request;
     uint64_t writes_append; /* rule (6) */
     uint64_t vote_append;   /* to be synced for the own vote; 0: not known yet */
     size_t transfer_bytes;
     struct vote_id chosen; /* rule (3); zero if the node has no such number */
-    uint64_t failed;       /* the number of the latest round that was not chosen */
 };
 
-static bool runs_paxos(const struct node *n)
+/* Members that are no voters accept proposals too. That does not count, but lets them take turns. */
+static bool takes_part(const struct node *n, const struct peer_link *l)
 {
-    return vote_is_paxos(electorate_id(n));
+    return l->options & OPTION_STRICT && region_includes(&n->members.members[l->member]);
 }
 
 /* --- Rule (3) --- */
@@ -42,23 +46,24 @@ static bool runs_paxos(const struct node *n)
 void proposer_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct vote_id id;
-    if (voter_receive(n, l, body, &id) == VOTE_HANDOVER && n->proposer->phase == PHASE_IDLE) n->proposer->chosen = id;
+    if (body.len > 0 && body.ptr[0] == VOTE_ANNOUNCE)
+        announcer_receive(n, l, body);
+    else if (voter_receive(n, l, body, &id) == VOTE_HANDOVER && n->proposer->phase == PHASE_IDLE)
+        n->proposer->chosen = id;
 }
 
 static bool has_next_number(const struct node *n)
 {
     const struct vote_id chosen = n->proposer->chosen;
-    return runs_paxos(n) && chosen.electorate == electorate_id(n) && chosen.number == voter_highest(n) &&
+    return chosen.electorate == electorate_id(n) && chosen.number == voter_highest(n) &&
            (chosen.number + 1) % TURNS_PER_BALLOT != 0;
 }
 
-/* Without Paxos, any node may use the next number. */
 bool proposer_is_current(const struct node *n)
 {
     const struct acceptor_state *state = acceptor_state(n);
     if (state->accepted == 0 || state->accepted != voter_highest(n) || state->writes.bytes) return false;
-    if (!electorate_is_enrolled(n) || voter_may_have_missed_turn(n)) return false;
-    return runs_paxos(n) ? has_next_number(n) : state->accepted != n->proposer->failed;
+    return state->next.number == 0 && !voter_may_have_missed_turn(n) && has_next_number(n);
 }
 
 void proposer_hand_over(struct node *n)
@@ -68,8 +73,7 @@ void proposer_hand_over(struct node *n)
     REQUIRE(p->phase == PHASE_IDLE);
     if (n->now_ms - voter_voted_ms(n) > (uint64_t)HANDOVER_TIMEOUTS * n->config.barrier_timeout_ms) return;
     struct peer_link *next = barrier_next_holder(n);
-    if (!next || !vote_link_takes_part(next, p->chosen.electorate)) return;
-    if (!electorate_includes(n, &n->members.members[next->member])) return;
+    if (!next || !takes_part(n, next)) return;
     vote_link_hand_over(n, next, p->chosen);
     p->chosen = (struct vote_id){ 0 };
 }
@@ -86,45 +90,52 @@ static void begin_phase(struct node *n, enum phase phase)
 {
     struct proposer *p = n->proposer;
     p->phase = phase;
-    p->request.kind = phase == PHASE_PREPARE ? VOTE_PREPARE : p->value_kind;
+    p->request.kind = phase == PHASE_PREPARE ? VOTE_PREPARE : VOTE_PROPOSE;
     p->has_own_vote = voter_vote_own(n, &p->request);
     p->vote_append = 0;
 }
 
-static void prepare(struct node *n)
-{
-    take_number(n, (voter_highest(n) / TURNS_PER_BALLOT + 1) * TURNS_PER_BALLOT);
-    begin_phase(n, PHASE_PREPARE);
-}
-
-static void open_round(struct node *n, bool is_probe, bool is_proposal)
+static void open_round(struct node *n, bool is_probe)
 {
     struct proposer *p = n->proposer;
     REQUIRE(p->phase == PHASE_IDLE);
     p->phase = PHASE_OPEN;
     p->is_probe = is_probe;
-    p->value_kind = is_proposal ? VOTE_PROPOSE : VOTE_REQUEST;
     p->writes_append = p->transfer_bytes = 0;
-    if (!is_proposal) frontier_capture(n, &p->request.before);
+}
+
+/* Rules (2) and (5). */
+static void propose_found(struct node *n, const struct acceptor_state *latest, uint64_t number)
+{
+    struct vote_request *request = &n->proposer->request;
+    const struct writes *found = &latest->writes;
+    const bool is_open = found->bytes && !writes_are_held(n, found) && !writes_are_obsolete(n, found);
+    frontier_capture(n, &request->floor);
+    writes_set(&request->writes, is_open ? found : NULL);
+    request->next = latest->next;
+    if (!is_open && request->next.number == 0) (void)reconfiguration_suggest(n, &request->next);
+    take_number(n, number);
+    begin_phase(n, PHASE_PROPOSE);
+    if (n->proposer->has_own_vote) request->next = acceptor_state(n)->next; /* with this node's forced_out */
 }
 
 void proposer_probe(struct node *n)
 {
-    const bool needs_ballot = runs_paxos(n) && !proposer_is_current(n);
-    open_round(n, true, runs_paxos(n));
-    if (needs_ballot) {
-        prepare(n);
+    const bool is_current = proposer_is_current(n);
+    open_round(n, true);
+    if (is_current) {
+        propose_found(n, acceptor_state(n), voter_highest(n) + 1);
         return;
     }
-    take_number(n, voter_highest(n) + 1);
-    proposer_propose(n, NULL);
+    take_number(n, (voter_highest(n) / TURNS_PER_BALLOT + 1) * TURNS_PER_BALLOT);
+    begin_phase(n, PHASE_PREPARE);
 }
 
-void proposer_open(struct node *n, bool is_proposal)
+void proposer_open(struct node *n)
 {
-    REQUIRE(proposer_is_current(n)); /* rules (3) and (4) */
-    REQUIRE(runs_paxos(n) || !is_proposal);
-    open_round(n, false, is_proposal);
+    REQUIRE(proposer_is_current(n));              /* rules (3) and (4) */
+    REQUIRE(acceptor_state(n)->next.number == 0); /* rule (5) */
+    open_round(n, false);
     take_number(n, voter_highest(n) + 1);
     acceptor_reserve(n, n->proposer->request.id.number);
 }
@@ -143,60 +154,64 @@ void proposer_propose(struct node *n, const struct writes *writes)
 
 /* --- Counting --- */
 
-struct tally {
-    uint32_t votes, refusals;
-    bool may_retry;                      /* a peer has refused, and this node holds its floor */
-    bool is_tied;                        /* a peer has refused phase 1, and its promise is that very ballot */
-    const struct acceptor_state *latest; /* of those that have promised, the one with the highest accepted number */
-};
+static enum vote_message reply_of(const struct node *n, const struct peer_link *l)
+{
+    return vote_link_reply_to(&l->votes, n->proposer->request.id);
+}
 
 /* A promise may be answered late, with a value of a later ballot. */
-static bool is_vote(const struct node *n, const struct peer_link *l, enum vote_message reply)
+static bool has_voted(const struct node *n, const struct peer_link *l)
 {
     const struct proposer *p = n->proposer;
-    if (p->phase == PHASE_PROPOSE) return reply == VOTE_ACCEPT;
-    return reply == VOTE_PROMISE && l->votes.peer.accepted < p->request.id.number &&
+    if (p->phase == PHASE_PROPOSE) return reply_of(n, l) == VOTE_ACCEPT;
+    return reply_of(n, l) == VOTE_PROMISE && l->votes.peer.accepted < p->request.id.number &&
            frontier_is_held(n, &l->votes.peer.floor);
 }
 
-/* Votes count only while their link lasts: an unreachable peer's disk may be gone. */
-static struct tally collect_votes(struct node *n)
+static bool has_refused(const struct node *n, const struct peer_link *l)
+{
+    return reply_of(n, l) == VOTE_REFUSE;
+}
+
+/* Rules (1) and (5). Votes count only while their link lasts, since that tells the peer's token. */
+static bool collect_votes(struct node *n)
 {
     struct proposer *p = n->proposer;
     if (p->vote_append == 0) p->vote_append = acceptor_persist(n);
     if (p->vote_append > n->commits.appended) commit_hurry(n, true);
-    struct tally tally = { .votes = n->commits.synced >= p->vote_append, .latest = acceptor_state(n) };
     if (n->commits.published < p->writes_append) (void)early_release_publish(n); /* or its sync does that */
-    if (n->commits.published < p->writes_append) return tally;
+    if (n->commits.published < p->writes_append) return false;
     FOR_EACH_PEER (n, l) {
-        if (!electorate_includes(n, &n->members.members[l->member])) continue;
-        vote_link_ask(n, l, &p->request);
-        const enum vote_message reply = vote_link_reply_to(&l->votes, p->request.id);
-        const bool has_voted = is_vote(n, l, reply);
-        tally.votes += has_voted;
-        tally.refusals += reply == VOTE_REFUSE;
-        tally.may_retry |= reply == VOTE_REFUSE && l->votes.lacking_ms == 0;
-        tally.is_tied |= reply == VOTE_REFUSE && l->votes.peer.promised == p->request.id.number;
-        if (has_voted && reply == VOTE_PROMISE && l->votes.peer.accepted > tally.latest->accepted)
-            tally.latest = &l->votes.peer;
+        if (takes_part(n, l)) vote_link_ask(n, l, &p->request);
     }
-    return tally;
+    const bool is_synced = n->commits.synced >= p->vote_append;
+    if (!vote_quorum_is_met(vote_quorum_count(n, electorate_voters(n), is_synced, has_voted))) return false;
+    const struct configuration *next = &p->request.next;
+    return next->number == 0 || vote_quorum_is_met(vote_quorum_count(n, next, is_synced, has_voted));
 }
 
-/* Rules (2) and (5). False: the turn has been overtaken. */
-static bool end_phase_1(struct node *n, const struct acceptor_state *latest)
+/* A probe is repeated as soon as the node holds the floor of a peer that has refused it. A turn cannot be repeated. */
+static bool has_failed(const struct node *n)
 {
-    struct proposer *p = n->proposer;
-    if (!p->is_probe && latest != acceptor_state(n)) return false;
-    if (p->is_probe) {
-        const struct writes *found = &latest->writes;
-        const bool is_open = found->bytes && !writes_are_held(n, found) && !writes_are_obsolete(n, found);
-        frontier_capture(n, &p->request.floor);
-        writes_set(&p->request.writes, is_open ? found : NULL);
+    if (electorate_is_superseded(n)) return true;
+    if (!n->proposer->is_probe) {
+        const struct vote_count refusals = vote_quorum_count(n, electorate_voters(n), false, has_refused);
+        return 2 * (refusals.intact + refusals.no_history) >= refusals.voters;
     }
-    take_number(n, p->request.id.number + 1);
-    begin_phase(n, PHASE_PROPOSE);
-    return true;
+    FOR_EACH_PEER (n, l) {
+        if (has_refused(n, l) && l->votes.lacking_ms == 0) return true;
+    }
+    return false;
+}
+
+/* Of this node and those that have promised, the one with the highest accepted number. */
+static const struct acceptor_state *find_latest(const struct node *n)
+{
+    const struct acceptor_state *latest = acceptor_state(n);
+    FOR_EACH_PEER (n, l) {
+        if (has_voted(n, l) && l->votes.peer.accepted > latest->accepted) latest = &l->votes.peer;
+    }
+    return latest;
 }
 
 /* Rule (4): a probe merges the writes that it has completed. */
@@ -231,41 +246,45 @@ enum proposal_outcome proposer_step(struct node *n)
     REQUIRE(p->phase > PHASE_OPEN);
     note_transfers(n);
     while (p->phase < PHASE_CHOSEN) {
-        if (!p->has_own_vote) return PROPOSAL_REFUSED;
-        if (p->is_probe && p->request.id.electorate != electorate_id(n)) return PROPOSAL_REFUSED;
-        if (!electorate_is_enrolled(n)) return PROPOSAL_PENDING;
-        if (p->request.id.electorate != electorate_id(n) && runs_paxos(n)) prepare(n);
-        p->request.id.electorate = electorate_id(n);
-        const struct tally tally = collect_votes(n);
-        if (!electorate_is_majority(n, tally.votes)) {
-            if (p->is_probe) return tally.may_retry ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
-            if (p->phase == PHASE_PREPARE && tally.is_tied) {
-                prepare(n); /* rule (5): the peer may have adopted this node's own promise when it enrolled */
-                continue;
-            }
-            return electorate_is_majority(n, electorate_size(n) - tally.refusals) ? PROPOSAL_PENDING : PROPOSAL_REFUSED;
-        }
+        if (!p->has_own_vote || p->request.id.electorate != electorate_id(n)) return PROPOSAL_REFUSED;
+        if (!collect_votes(n)) return has_failed(n) ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
         if (p->phase == PHASE_PROPOSE)
             p->phase = PHASE_CHOSEN;
-        else if (!end_phase_1(n, tally.latest))
-            return PROPOSAL_REFUSED;
+        else
+            propose_found(n, find_latest(n), p->request.id.number + 1);
     }
     return learn(n);
+}
+
+/* The peers hear of new voters before the region lock moves on, so that its next holder does not use the old ones. */
+static void take_chosen(struct node *n)
+{
+    const struct vote_request *request = &n->proposer->request;
+    const bool enrols = request->id.electorate == founding_id(n) && founding_enrolled_id(n) != founding_id(n) &&
+                        !electorate_voters(n) && founding_has_old_peer(n);
+    n->proposer->chosen = request->id;
+    if (request->next.number > 0)
+        electorate_learn(n, &request->next);
+    else if (enrols)
+        founding_enrol(n);
+    else
+        return;
+    commit_hurry(n, true);
+    announcer_step(n, false);
+    reconfiguration_step(n, true);
 }
 
 void proposer_close(struct node *n)
 {
     struct proposer *p = n->proposer;
     REQUIRE(p->phase != PHASE_IDLE);
-    if (p->phase >= PHASE_CHOSEN)
-        p->chosen = p->request.id;
-    else
-        p->failed = p->request.id.number;
+    acceptor_reserve(n, 0);
+    acceptor_step(n);
+    if (p->phase >= PHASE_CHOSEN) take_chosen(n);
     p->phase = PHASE_IDLE;
     p->transfer_bytes = 0;
     writes_set(&p->request.writes, NULL);
-    acceptor_reserve(n, 0);
-    acceptor_step(n);
+    p->request.next = (struct configuration){ 0 };
 }
 
 uint64_t proposer_transfer_ms(const struct node *n)

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* proposer: this node's Paxos proposer (acceptor.h). It runs one round at a time, for turns.h. Private to src/node.
  *
- *  (1) A value is chosen once a majority of the electorate has accepted it under one number.
- *  (2) Phase 1 needs the promises of a majority, and the node must hold their floors. Phase 2 then proposes the writes
- *      with the highest number among them, or none. That is a probe. It decides every earlier proposal for good.
- *  (3) Whoever has had a number chosen may use the next one without phase 1, or hand it over to one peer. It does so
- *      once, and only in the same electorate.
+ *  (1) A value is chosen once a quorum of the voters (vote_quorum.h) has accepted it under one number.
+ *  (2) Phase 1 needs the promises of a quorum, and the node must hold their floors. Phase 2 then proposes the value
+ *      with the highest number among them. That is a probe. It decides every earlier proposal for good.
+ *  (3) A node that has had a number chosen may use the next one without phase 1, or hand it over to one peer. It
+ *      does so once, and only in the same electorate.
  *  (4) Commands run under that number only when the node holds the chosen value: its floor and its writes.
- *  (5) If the electorate changes during a turn, the turn is proposed again after a new phase 1, unless that finds a
- *      later value. A voter that enrols meanwhile may adopt the promise for that ballot, and then has to refuse it. So
- *      the turn takes a higher ballot if a voter has promised the same one, but not if it has promised a higher one.
+ *  (5) A probe that finds no open value proposes a stop, if one is suggested (reconfiguration.h). Nothing follows a
+ *      stop in its configuration. The next one begins once a quorum of its voters has accepted the stop too, so that
+ *      each of its quorums holds the floor.
  *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason. */
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
@@ -30,8 +30,8 @@ void proposer_hand_over(struct node *n);
 
 /* A round begins with one of these two, and ends with proposer_close. */
 void proposer_probe(struct node *n);
-/* Before a turn's commands run. is_proposal: its writes stay unpublished. Otherwise rule (3) of voter.h applies. */
-void proposer_open(struct node *n, bool is_proposal);
+/* Before a turn's commands run. */
+void proposer_open(struct node *n);
 /* After the commands. Any writes are in the append that has just begun. */
 void proposer_propose(struct node *n, const struct writes *writes);
 enum proposal_outcome proposer_step(struct node *n);

@@ -3,16 +3,21 @@
 
 #include "keyspace/proposal.h"
 #include "node/context.h"
+#include "node/peers/initial_sync.h"
 #include "node/peers/region.h"
+#include "node/replication/catch_up.h"
 #include "node/replication/divergence.h"
 #include "node/replication/early_release.h"
 #include "node/replication/lock.h"
+#include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
 #include "node/strict/proposer.h"
+#include "node/strict/reconfiguration.h"
+#include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
-#include "node/strict_gate.h"
 
-#define ADMISSION_TIMEOUTS 2u /* for enrolment and probes; the lock has taken up to one more */
+#define ADMISSION_TIMEOUTS 2u /* to become a voter, and for probes; the lock has taken up to one more */
 #define VOTE_TIMEOUTS 3u
 #define PROBE_AGAIN_TIMEOUTS 2u /* rule (6) */
 /* Rule (3): after this many new replica IDs in a row, the node takes one per period. */
@@ -21,6 +26,7 @@
 
 enum turn_stage {
     TURN_IDLE,
+    TURN_PROBING_UNLOCKED, /* rule (6) */
     TURN_LOCKING,
     TURN_PROBING,  /* from here on it holds the region lock */
     TURN_DRAINING, /* the gate is closed; other levels' commands and commits have yet to end */
@@ -92,19 +98,42 @@ static void begin_turn(struct turns *t, enum strict_refusal refusal)
     (void)turn_begin(&g->turns);
 }
 
-/* What is known to stand in the way of a majority. */
+static bool has_peer_without_votes(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (l->options != 0 && !(l->options & OPTION_STRICT) && region_includes(&n->members.members[l->member]))
+            return true;
+    }
+    return false;
+}
+
+/* What is known to stand in the way of a quorum. A node serves only once it is a voter, unless there is no room for it.
+ * So an operator who sees it serve may stop the next node. */
 static enum strict_refusal find_obstacle(const struct node *n)
 {
-    uint32_t connected = 1, able = 1;
-    FOR_EACH_PEER (n, l) {
-        const struct member *m = &n->members.members[l->member];
-        if (!electorate_includes(n, m) || m->coordination.is_silent) continue;
-        connected++;
-        able += vote_link_takes_part(l, electorate_id(n));
+    const struct configuration *c = electorate_voters(n);
+    const enum standing own = vote_quorum_own_standing(n, c);
+    if (!n->config.gc_enabled && founding_size(n) > 1) return STRICT_UNSUPPORTED;
+    if (!vote_quorum_is_met(vote_quorum_reachable(n, c))) {
+        if (has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
+        return c || own == STANDING_INTACT ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
     }
-    if (!electorate_is_majority(n, connected)) return STRICT_NO_MAJORITY;
-    if (electorate_is_enrolled(n)) return electorate_is_majority(n, able) ? STRICT_ADMITTED : STRICT_UNSUPPORTED;
-    return able < connected ? STRICT_UNSUPPORTED : STRICT_NOT_ENROLLED;
+    const bool is_surplus = c && c->count == VOTERS_MAX && announcer_own_report(n)->flags & REPORT_FIT;
+    return !c || own == STANDING_INTACT || is_surplus ? STRICT_ADMITTED : STRICT_NOT_VOTER;
+}
+
+static bool is_unstable(const struct node *n)
+{
+    return n->turns->ids_repaid_ms > n->now_ms + timeouts_ms(n, (NEW_IDS_BURST - 1) * NEW_ID_PERIOD_TIMEOUTS);
+}
+
+enum strict_refusal turns_expected_refusal(const struct node *n)
+{
+    const enum strict_refusal obstacle = find_obstacle(n);
+    if (obstacle != STRICT_ADMITTED) return obstacle;
+    if (is_unstable(n)) return STRICT_UNSTABLE;
+    const bool is_behind = catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) || n->journal_full;
+    return is_behind || lock_is_bypassed(n) ? STRICT_BEHIND : STRICT_ADMITTED;
 }
 
 /* It also dials the missing members, since after a long partition the backoff would delay the recovery. */
@@ -122,28 +151,52 @@ static bool has_waiters(const struct node *n)
     return atomic_load(&n->turns->gate.turns.waiters) > 0;
 }
 
-/* Rule (6). */
-static bool has_undecided_writes(const struct node *n)
+static bool has_accepted_value(const struct node *n)
 {
-    if (!acceptor_state(n)->writes.bytes || n->stopping) return false;
+    return acceptor_state(n)->writes.bytes || acceptor_state(n)->next.number > 0;
+}
+
+/* Rule (6). */
+static bool needs_probe(const struct node *n)
+{
+    if (n->stopping) return false;
+    if (n->now_ms >= reconfiguration_due_ms(n)) return true;
+    if (!has_accepted_value(n)) return false;
     return acceptor_has_orphan(n) || n->now_ms - voter_voted_ms(n) >= timeouts_ms(n, VOTE_TIMEOUTS);
+}
+
+/* A voter without its history may be the only one left to give itself a new seat. */
+static bool may_probe(const struct node *n)
+{
+    const enum strict_refusal obstacle = find_obstacle(n);
+    return obstacle == STRICT_ADMITTED || (obstacle == STRICT_NOT_VOTER && announcer_own_report(n)->flags & REPORT_FIT);
 }
 
 static bool request_lock(struct node *n)
 {
     struct turns *t = n->turns;
-    const bool must_probe = n->now_ms >= t->probe_at_ms && has_undecided_writes(n);
-    const bool is_wanted = has_waiters(n) || (must_probe && find_obstacle(n) == STRICT_ADMITTED);
-    voter_set_urgent(n, is_wanted || must_probe);
+    const bool wants_probe = n->now_ms >= t->probe_at_ms && needs_probe(n), must_probe = wants_probe && may_probe(n);
+    const bool is_wanted = has_waiters(n) || must_probe;
+    voter_set_urgent(n, is_wanted || wants_probe);
     if (!is_wanted) t->deadline_ms = 0;
     if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
-    if (!must_probe && t->ids_repaid_ms > n->now_ms + timeouts_ms(n, (NEW_IDS_BURST - 1) * NEW_ID_PERIOD_TIMEOUTS)) {
+    if (has_waiters(n) && !electorate_is_used(n)) {
+        electorate_note_use(n);
+        announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */
+    }
+    if (!must_probe && is_unstable(n)) {
         begin_turn(t, STRICT_UNSTABLE);
         return false;
     }
-    if (!electorate_is_enrolled(n) || t->is_reassigning) {
+    const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
+    if ((obstacle != STRICT_ADMITTED && obstacle != STRICT_NO_MAJORITY) || t->is_reassigning) {
         if (is_overdue(n, ADMISSION_TIMEOUTS)) refuse_waiters(n);
         return false;
+    }
+    if (!electorate_is_used(n)) {
+        proposer_probe(n);
+        t->stage = TURN_PROBING_UNLOCKED;
+        return true;
     }
     t->lock_turn = turn_request(&node_admission(n).lock->turns);
     t->stage = TURN_LOCKING;
@@ -170,7 +223,7 @@ static bool give_up(struct node *n, enum strict_refusal refusal)
 
 static void run_commands(struct node *n, bool is_proposal)
 {
-    proposer_open(n, is_proposal);
+    proposer_open(n);
     if (is_proposal) commit_begin_proposal(n);
     n->turns->stage = TURN_RUNNING;
     begin_turn(n->turns, STRICT_ADMITTED);
@@ -209,7 +262,7 @@ static bool admit(struct node *n)
 {
     struct turns *t = n->turns;
     if (!has_waiters(n)) return leave_lock(n);
-    if (!vote_is_paxos(electorate_id(n)) || electorate_size(n) == 1) {
+    if (founding_size(n) == 1 && vote_quorum_reachable(n, electorate_voters(n)).voters == 1) {
         run_commands(n, false);
         return false;
     }
@@ -219,6 +272,18 @@ static bool admit(struct node *n)
     return drain(n);
 }
 
+static bool end_unlocked_probe(struct node *n)
+{
+    struct turns *t = n->turns;
+    const enum proposal_outcome outcome = proposer_step(n);
+    if (outcome == PROPOSAL_PENDING && !is_overdue(n, ADMISSION_TIMEOUTS)) return false;
+    proposer_close(n);
+    if (outcome != PROPOSAL_CHOSEN) t->probe_at_ms = n->now_ms + timeouts_ms(n, PROBE_AGAIN_TIMEOUTS);
+    t->deadline_ms = 0;
+    t->stage = TURN_IDLE;
+    return true;
+}
+
 /* A probe is repeated only under a new lock: the node may have stalled, and lost the old one. */
 static bool end_probe(struct node *n)
 {
@@ -226,7 +291,7 @@ static bool end_probe(struct node *n)
     const bool is_late = is_overdue(n, ADMISSION_TIMEOUTS);
     if (outcome == PROPOSAL_PENDING && !is_late) return false;
     proposer_close(n);
-    if (outcome == PROPOSAL_CHOSEN && proposer_is_current(n)) return admit(n);
+    if (outcome == PROPOSAL_CHOSEN && proposer_is_current(n) && find_obstacle(n) == STRICT_ADMITTED) return admit(n);
     return is_late ? give_up(n, STRICT_NO_MAJORITY) : leave_lock(n);
 }
 
@@ -236,10 +301,12 @@ static bool take_lock(struct node *n)
     struct turns *t = n->turns;
     const struct region_lock *lock = node_admission(n).lock;
     if (!turn_has_begun(&lock->turns, t->lock_turn)) return false;
-    if (!electorate_is_enrolled(n) || !(has_waiters(n) || has_undecided_writes(n))) return leave_lock(n);
+    const bool must_probe = n->now_ms >= t->probe_at_ms && needs_probe(n) && may_probe(n);
+    const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
+    if (!has_waiters(n) && !must_probe) return leave_lock(n);
     if (lock_is_bypassed(n)) return give_up(n, STRICT_BEHIND); /* it would displace the node that has the lock */
-    if (find_obstacle(n) != STRICT_ADMITTED) return give_up(n, STRICT_NO_MAJORITY);
-    if (!atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);
+    if (obstacle != STRICT_ADMITTED) return obstacle == STRICT_NO_MAJORITY ? give_up(n, obstacle) : leave_lock(n);
+    if (!must_probe && !atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);
     proposer_probe(n);
     t->stage = TURN_PROBING;
     return end_probe(n);
@@ -365,6 +432,7 @@ bool turns_step(struct node *n)
 {
     struct turns *t = n->turns;
     if (!atomic_load(&t->gate.is_closed)) admit_others(n); /* they may have found it closed just before it opened */
+    if (t->stage == TURN_PROBING_UNLOCKED) return end_unlocked_probe(n);
     if (t->stage <= TURN_LOCKING) proposer_hand_over(n);
     if (t->stage == TURN_IDLE) return request_lock(n);
     if (t->stage == TURN_ABANDONING) return false;
@@ -379,14 +447,14 @@ bool turns_step(struct node *n)
 bool turns_is_timed(const struct node *n)
 {
     if (n->turns->stage != TURN_IDLE || has_waiters(n)) return true;
-    return acceptor_state(n)->writes.bytes && find_obstacle(n) == STRICT_ADMITTED;
+    return (has_accepted_value(n) || reconfiguration_due_ms(n) != UINT64_MAX) && may_probe(n);
 }
 
 enum wait_cause turns_wait_cause(const struct node *n)
 {
     const enum turn_stage stage = n->turns->stage;
-    if (stage == TURN_IDLE && !has_waiters(n)) return WAIT_CAUSES;
-    if (stage == TURN_IDLE) return electorate_is_enrolled(n) ? CAUSE_LOCK : CAUSE_CATCH_UP;
+    if (stage < TURN_LOCKING && !has_waiters(n)) return WAIT_CAUSES;
+    if (stage < TURN_LOCKING) return find_obstacle(n) == STRICT_ADMITTED ? CAUSE_LOCK : CAUSE_CATCH_UP;
     if (stage == TURN_LOCKING || stage == TURN_RUNNING) return CAUSE_LOCK;
     if (stage == TURN_PROBING || stage == TURN_VOTING) return CAUSE_VOTES;
     return stage == TURN_DRAINING && atomic_load(&n->turns->gate.others.holders) > 0 ? CAUSE_SCRIPT : CAUSE_DISK;

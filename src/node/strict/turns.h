@@ -12,15 +12,18 @@
  *  (4) The node holds the region lock from the start of a turn to its end, so that turns rarely compete.
  *  (5) If the lock lacks a member, or the node may have missed a turn, a probe goes first. So a node that would lose
  *      the vote refuses its clients before their commands run.
- *  (6) A node that has accepted writes, and does not learn their outcome, probes even without clients.
- *  (7) The wait for enrolment, for a probe and for the votes is bounded, so that clients get an error within a second.
+ *  (6) A node probes even without clients if it has accepted a value and does not learn the outcome, or to change the
+ *      voters. In a region that has never had a strict client, it does so without the lock.
+ *  (7) The wait to become a voter, for a probe and for the votes is bounded, so that clients get an error within a
+ *      second.
  *
- * A node that is alone, or votes with release 0.5.0, publishes its writes at once; rules (1) to (3) do not apply. */
+ * A node that is alone in its region publishes its writes at once; rules (1) to (3) do not apply. */
 #ifndef QUIPU_NODE_STRICT_TURNS_H
 #define QUIPU_NODE_STRICT_TURNS_H
 
 #include "node/bottleneck.h"
 #include "node/commit.h"
+#include "node/strict_gate.h"
 
 /* Ends a turn that is publishing or abandoning its writes. Call before the work that rule (2) holds back. */
 void turns_conclude(struct node *n);
@@ -30,6 +33,8 @@ enum commit_demand turns_seal(struct node *n, enum commit_demand demand);
 bool turns_step(struct node *n);
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool turns_is_timed(const struct node *n);
+/* Why a command would be refused now, as far as the node can tell without a round. */
+enum strict_refusal turns_expected_refusal(const struct node *n);
 /* What the current turn is waiting for, or WAIT_CAUSES if there is no turn and no client wants one. */
 enum wait_cause turns_wait_cause(const struct node *n);
 

@@ -7,10 +7,11 @@
 #define NUMBER_MAX (UINT64_MAX / 2) /* so that numbers cannot overflow */
 #define PART_BYTES (32u << 10)
 #define PART_BYTES_TINY 64u /* when forced */
+#define KIND_HAS_STOP 0x80u /* the next configuration follows the header */
 
-bool vote_link_takes_part(const struct peer_link *l, uint64_t electorate)
+bool vote_link_is_old(const struct peer_link *l)
 {
-    return l->options & OPTION_STRICT && (l->options & OPTION_PAXOS || !vote_is_paxos(electorate));
+    return (l->options & (OPTION_STRICT | OPTION_VOTERS)) == OPTION_STRICT;
 }
 
 static bool has_state(enum vote_message kind)
@@ -20,18 +21,22 @@ static bool has_state(enum vote_message kind)
 
 static bool is_request(enum vote_message kind)
 {
-    return kind == VOTE_REQUEST || kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
+    return kind == VOTE_QUERY || kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
 }
 
 /* --- Sending --- */
 
-static struct buffer begin_message(enum vote_message kind, struct vote_id id, uint64_t other_number)
+/* `next` may be NULL. */
+static struct buffer begin_message(enum vote_message kind, struct vote_id id, uint64_t other_number,
+                                   const struct configuration *next)
 {
+    const bool has_stop = next && next->number > 0;
     struct buffer body = { 0 };
-    buffer_u8(&body, (uint8_t)kind);
+    buffer_u8(&body, (uint8_t)(kind | (has_stop ? KIND_HAS_STOP : 0)));
     buffer_u64(&body, id.electorate);
     buffer_u64(&body, id.number);
     buffer_u64(&body, other_number);
+    if (has_stop) configuration_write(next, &body);
     return body;
 }
 
@@ -77,15 +82,16 @@ void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_reques
 {
     struct vote_link *link = &l->votes;
     const bool is_asked = link->asked.electorate == request->id.electorate && link->asked.number == request->id.number;
-    if (is_asked || !vote_link_takes_part(l, request->id.electorate) || !node_may_answer(l)) return;
+    const bool is_proposal = request->kind == VOTE_PROPOSE;
+    if (is_asked || !node_may_answer(l)) return;
+    if (is_proposal && request->next.number > 0 && vote_link_is_old(l)) return;
     link->asked = request->id;
     link->reply = VOTE_NONE;
     writes_set(&link->peer.writes, NULL);
-    struct buffer head = begin_message(request->kind, request->id, request->follows);
-    if (request->kind == VOTE_REQUEST) frontier_write(n, &request->before, &head);
-    if (request->kind != VOTE_PREPARE) frontier_write(n, &request->floor, &head);
-    send_message(n, l, &link->transfers[TRANSFER_REQUEST], &head,
-                 request->kind == VOTE_PROPOSE ? &request->writes : NULL);
+    struct buffer head =
+        begin_message(request->kind, request->id, request->follows, is_proposal ? &request->next : NULL);
+    if (is_proposal) frontier_write(n, &request->floor, &head);
+    send_message(n, l, &link->transfers[TRANSFER_REQUEST], &head, is_proposal ? &request->writes : NULL);
     if (n->own >= request->floor.count) return;
     link->awaited_seq = request->floor.positions[n->own].known;
     n->wake.pump_ms = 0;
@@ -95,17 +101,17 @@ void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message repl
 {
     const struct acceptor_state *state = acceptor_state(n);
     const struct vote_id id = l->votes.request.id;
-    const bool has_value = has_state(reply) && vote_is_paxos(id.electorate);
-    const bool has_writes = has_value && (reply == VOTE_PROMISE || id.number == NUMBER_QUERY);
-    struct buffer head = begin_message(reply, id, state->promised);
+    const bool has_value = reply == VOTE_PROMISE || id.number == NUMBER_QUERY;
+    REQUIRE(state->next.number == 0 || !vote_link_is_old(l));
+    struct buffer head = begin_message(reply, id, state->promised, has_value ? &state->next : NULL);
     if (has_state(reply)) frontier_write(n, &state->floor, &head);
-    if (has_value) buffer_u64(&head, state->accepted);
-    send_message(n, l, &l->votes.transfers[TRANSFER_REPLY], &head, has_writes ? &state->writes : NULL);
+    if (has_state(reply)) buffer_u64(&head, state->accepted);
+    send_message(n, l, &l->votes.transfers[TRANSFER_REPLY], &head, has_value ? &state->writes : NULL);
 }
 
 void vote_link_hand_over(struct node *n, struct peer_link *l, struct vote_id chosen)
 {
-    struct buffer body = begin_message(VOTE_HANDOVER, chosen, chosen.number);
+    struct buffer body = begin_message(VOTE_HANDOVER, chosen, chosen.number, NULL);
     node_send_body(n, l, FRAME_VOTE, &body);
 }
 
@@ -131,59 +137,81 @@ static bool read_writes(struct node *n, struct vote_link *link, struct reader *r
     return is_valid;
 }
 
-static bool read_request(struct node *n, struct vote_link *link, struct reader *r, struct vote_request header)
+/* The three numbers of a message, and any stop. */
+struct vote_header {
+    enum vote_message kind;
+    struct vote_id id;
+    uint64_t other_number;
+    struct configuration next;
+};
+
+static bool read_request(struct node *n, struct vote_link *link, struct reader *r, const struct vote_header *header)
 {
     struct vote_request *request = &link->request;
-    if (header.kind != VOTE_REQUEST && (!vote_is_paxos(header.id.electorate) || header.id.number < TURNS_PER_BALLOT))
+    if (header->id.electorate == 0) return false;
+    if (header->kind == VOTE_QUERY ? header->id.number != NUMBER_QUERY : header->id.number < TURNS_PER_BALLOT)
         return false;
-    request->kind = header.kind;
-    request->id = header.id;
-    request->follows = header.follows;
+    request->kind = header->kind;
+    request->id = header->id;
+    request->follows = header->other_number;
+    request->next = header->next;
     writes_set(&request->writes, NULL);
     link->received_ms = n->now_ms;
     link->verdict = VOTE_NONE;
     link->was_told_unenrolled = false;
-    if (header.kind == VOTE_PREPARE) return true;
-    if (header.kind == VOTE_REQUEST && !frontier_read(n, r, &request->before)) return false;
+    if (header->kind == VOTE_QUERY) (void)reader_bytes(r, reader_left(r)); /* two empty vectors */
+    if (header->kind != VOTE_PROPOSE) return true;
     return frontier_read(n, r, &request->floor) &&
-           (header.kind == VOTE_REQUEST || read_writes(n, link, r, &request->writes));
+           (header->next.number > 0 || read_writes(n, link, r, &request->writes));
 }
 
-static bool read_state(struct node *n, struct vote_link *link, struct reader *r, struct vote_id id, uint64_t promised)
+static bool read_state(struct node *n, struct vote_link *link, struct reader *r, const struct vote_header *header)
 {
     struct acceptor_state *peer = &link->peer;
     if (link->lacking_ms == 0) link->lacking_ms = n->now_ms;
     if (!frontier_read(n, r, &peer->floor)) return false;
-    peer->promised = promised;
-    peer->accepted = vote_is_paxos(id.electorate) ? reader_u64(r) : 0;
-    return peer->accepted <= promised && read_writes(n, link, r, &peer->writes);
+    peer->promised = header->other_number;
+    peer->accepted = reader_u64(r);
+    peer->next = header->next;
+    return peer->accepted <= peer->promised && read_writes(n, link, r, &peer->writes);
+}
+
+static bool read_header(struct reader *r, uint8_t first, struct vote_header *header)
+{
+    *header = (struct vote_header){ .kind = first & ~KIND_HAS_STOP };
+    header->id.electorate = reader_u64(r);
+    header->id.number = reader_u64(r);
+    header->other_number = reader_u64(r);
+    if (header->kind < VOTE_QUERY || header->kind >= VOTE_PART) return false;
+    if (first & KIND_HAS_STOP && !configuration_read(r, &header->next)) return false;
+    return !r->failed && (header->id.number | header->other_number) <= NUMBER_MAX;
 }
 
 enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, struct vote_id *ret_id)
 {
     struct vote_link *link = &l->votes;
-    struct vote_id id;
+    struct vote_header header;
     struct reader r = reader_of(body);
-    const enum vote_message kind = reader_u8(&r);
-    if (kind == VOTE_PART) {
+    const uint8_t first = reader_u8(&r);
+    if (first == VOTE_PART) {
         link->part_ms = n->now_ms;
         if (!read_part(n, link, &r)) link_broken(n, l, "malformed vote message");
         return VOTE_NONE;
     }
-    id.electorate = reader_u64(&r);
-    id.number = reader_u64(&r);
-    const uint64_t other_number = reader_u64(&r);
-    bool is_valid = kind >= VOTE_REQUEST && kind < VOTE_PART && (id.number | other_number) <= NUMBER_MAX;
+    bool is_valid = read_header(&r, first, &header);
+    const enum vote_message kind = header.kind;
+    const struct vote_id id = header.id;
+    if (is_valid && id.electorate % 2 == 1) return VOTE_NONE; /* a peer on 0.6.0 still votes as release 0.5.0 did */
     if (is_valid && is_request(kind))
-        is_valid = read_request(n, link, &r, (struct vote_request){ .kind = kind, .id = id, .follows = other_number });
+        is_valid = read_request(n, link, &r, &header);
     else if (is_valid && has_state(kind))
-        is_valid = read_state(n, link, &r, id, other_number);
+        is_valid = read_state(n, link, &r, &header);
     if (!is_valid || reader_end(&r) != ERR_OK) {
         link_broken(n, l, "malformed vote message");
         return VOTE_NONE;
     }
     const bool is_reply = kind == VOTE_ACCEPT || has_state(kind);
     if (is_reply && id.electorate == link->asked.electorate && id.number == link->asked.number) link->reply = kind;
-    *ret_id = (struct vote_id){ id.electorate, is_reply ? other_number : id.number };
+    *ret_id = (struct vote_id){ id.electorate, is_reply ? header.other_number : id.number };
     return kind;
 }

@@ -12,15 +12,29 @@
 
 enum vote_message {
     VOTE_NONE,       /* not sent */
-    VOTE_REQUEST,    /* a query, or a turn whose writes are published already (voter.h) */
+    VOTE_QUERY,      /* from release 0.6.0, which enrols with the answer (founding.h) */
     VOTE_ACCEPT,     /* phase 2b */
     VOTE_REFUSE,     /* with the acceptor's state; also the reply to a query */
-    VOTE_UNENROLLED, /* the same, from a node that has never enrolled. VOTE_REFUSE follows once it has */
+    VOTE_UNENROLLED, /* the reply to a query from a node that has never enrolled. VOTE_REFUSE follows once it has */
     VOTE_PROMISE,    /* phase 1b, with the acceptor's state */
     VOTE_PREPARE,    /* phase 1a */
     VOTE_PROPOSE,    /* phase 2a */
     VOTE_HANDOVER,   /* the number was chosen, and the receiver may use the next (proposer.h) */
     VOTE_PART,       /* the start of the writes of a later message */
+    VOTE_ANNOUNCE,   /* announcer.h */
+};
+
+#define REPORT_FIT 1u      /* announcer.h (2) */
+#define REPORT_RETIRING 2u /* announcer.h (3) */
+#define REPORT_FOUNDING 4u /* it takes part in the founding electorate (founding.h) */
+#define REPORT_DURABLE 8u  /* its configuration is on its disk */
+#define REPORT_USED 16u    /* electorate_is_used */
+
+/* What a node announces about itself. */
+struct voter_report {
+    uint64_t token; /* 0: nothing was announced */
+    uint64_t region, configuration_id, enrolled_id;
+    uint32_t flags;
 };
 
 /* Identifies a request and its reply. */
@@ -29,24 +43,17 @@ struct vote_id {
     uint64_t number;
 };
 
-/* Whether that electorate runs Paxos. The others include a member on release 0.5.0, and use only VOTE_REQUEST. */
-static inline bool vote_is_paxos(uint64_t electorate)
-{
-    return electorate != 0 && electorate % 2 == 0;
-}
-
 struct vote_request {
     enum vote_message kind;
     struct vote_id id;
-    uint64_t follows;       /* the highest number for which its sender had had a request */
-    struct frontier before; /* of VOTE_REQUEST: the turn saw at least this */
+    uint64_t follows; /* the highest number for which its sender had had a request */
     struct frontier floor;
     struct writes writes;
+    struct configuration next; /* if it proposes a stop */
 };
 
 static inline void vote_request_release(struct vote_request *request)
 {
-    frontier_release(&request->before);
     frontier_release(&request->floor);
     writes_set(&request->writes, NULL);
 }
@@ -61,6 +68,9 @@ struct vote_transfer {
 enum { TRANSFER_REQUEST, TRANSFER_REPLY, TRANSFERS };
 
 struct vote_link {
+    struct voter_report report; /* the peer's */
+    uint64_t announced_version; /* of this node's last announcement */
+
     /* The peer's request. */
     struct vote_request request;
     uint64_t received_ms;
@@ -106,11 +116,11 @@ void vote_link_hand_over(struct node *n, struct peer_link *l, struct vote_id cho
 /* Rule (2). */
 void vote_link_pump(struct node *n, struct peer_link *l);
 /* Stores the message in the link. Returns its kind, and in *ret_id its electorate and the highest number that it
- * reveals. VOTE_NONE: it was a part, or it was malformed and the link is closed. */
+ * reveals. VOTE_NONE: it was a part or is ignored, or it was malformed and the link is closed. */
 enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, struct vote_id *ret_id);
 
-/* Whether the peer can vote in that electorate. */
-bool vote_link_takes_part(const struct peer_link *l, uint64_t electorate);
+/* Whether the peer runs release 0.6.0, which knows no configurations. */
+bool vote_link_is_old(const struct peer_link *l);
 
 /* The peer's reply to that request, or VOTE_NONE. */
 static inline enum vote_message vote_link_reply_to(const struct vote_link *link, struct vote_id id)

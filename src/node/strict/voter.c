@@ -4,6 +4,7 @@
 #include "node/context.h"
 #include "node/replication/gossip.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
 
 #define REQUEST_TIMEOUTS 8u /* by then its sender has given up */
 
@@ -21,8 +22,8 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
     const struct coordination *peer = &n->members.members[l->member].coordination;
     if (kind == VOTE_NONE || peer->is_foreign) return VOTE_NONE;
     const uint64_t number = ret_id->number;
-    const bool asks_for_vote =
-        number != NUMBER_QUERY && (kind == VOTE_REQUEST || kind == VOTE_PREPARE || kind == VOTE_PROPOSE);
+    const bool asks_for_vote = kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
+    if (asks_for_vote && vote_link_is_old(l)) electorate_note_use(n); /* it sends no announcement */
     if (number > v->highest) v->highest = number;
     /* The lock does not wait for a silent peer, so this node could still compete with it. */
     if (asks_for_vote && number > v->heard && !peer->is_silent) v->heard = number;
@@ -33,33 +34,25 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
 
 /* --- Deciding --- */
 
-/* Rule (3). A node has always seen its own writes. A turn that is asked for again may have raised the floor to them. */
-static bool has_seen_floor(const struct node *n, const struct vote_request *request, uint32_t sender)
-{
-    const struct acceptor_state *state = acceptor_state(n);
-    return !state->writes.bytes && frontier_includes(n, &request->before, &state->floor, sender) &&
-           frontier_includes(n, &request->floor, &state->floor, REPLICA_NONE);
-}
-
-static bool is_refused(const struct node *n, const struct vote_request *request, uint64_t incarnation_id,
-                       uint32_t replica)
+static bool is_refused(const struct node *n, const struct vote_request *request)
 {
     const uint64_t number = request->id.number, promised = acceptor_state(n)->promised;
+    const struct configuration *next = &request->next, *current = electorate_configuration(n, 0);
     if (request->kind == VOTE_PREPARE) return number <= promised;
-    if (request->kind == VOTE_PROPOSE) return number < promised;
-    return number < promised + (incarnation_id != n->voter->voted_for) || !has_seen_floor(n, request, replica);
+    if (next->number > 0 && (next->region != current->region || next->number <= current->number)) return true;
+    return number < promised;
 }
 
 static enum vote_message vote(struct node *n, const struct vote_request *request, uint64_t incarnation_id)
 {
-    REQUIRE(request->id.electorate != 0); /* rule (1) */
+    REQUIRE(request->id.electorate == electorate_id(n) || acceptor_is_reserved(n)); /* rule (1) */
     n->voter->voted_for = incarnation_id;
     n->voter->voted_ms = n->now_ms;
     if (request->kind == VOTE_PREPARE) {
         acceptor_promise(n, request->id.number);
         return VOTE_PROMISE;
     }
-    acceptor_accept(n, request->id.number, &request->floor, &request->writes);
+    acceptor_accept(n, request->id.number, &request->floor, &request->writes, &request->next);
     return VOTE_ACCEPT;
 }
 
@@ -89,11 +82,11 @@ static enum vote_message decide(struct node *n, struct peer_link *l)
 {
     const struct vote_request *request = &l->votes.request;
     if (request->id.number == NUMBER_QUERY) {
-        if (electorate_was_ever_enrolled(n)) return VOTE_REFUSE;
+        if (founding_enrolled_id(n) != 0) return VOTE_REFUSE;
         return l->votes.was_told_unenrolled ? VOTE_NONE : VOTE_UNENROLLED;
     }
-    if (!electorate_is_enrolled(n)) return VOTE_NONE;
-    if (is_refused(n, request, l->incarnation_id, link_replica(n, l))) return VOTE_REFUSE;
+    if (vote_link_is_old(l) && founding_enrolled_id(n) != electorate_id(n)) return VOTE_NONE; /* rule (3) */
+    if (is_refused(n, request)) return VOTE_REFUSE;
     if (acceptor_is_reserved(n) || would_displace(n, l)) return VOTE_NONE;
     if (request->writes.bytes && n->journal_full) return VOTE_NONE; /* their receipts would not be journaled */
     if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {
@@ -112,6 +105,7 @@ static bool answer(struct node *n, struct peer_link *l)
     if (!is_query && n->now_ms - link->received_ms >= REQUEST_TIMEOUTS * n->config.barrier_timeout_ms) return false;
     n->voter->is_timed |= !is_query;
     if (link->request.id.electorate != electorate_id(n)) return true;
+    if (vote_link_is_old(l) && acceptor_state(n)->next.number > 0) return true; /* rule (3) */
     if (link->verdict == VOTE_NONE) {
         link->verdict = decide(n, l);
         if (link->verdict == VOTE_NONE) return true;
@@ -138,7 +132,6 @@ void voter_step(struct node *n)
     struct voter *v = n->voter;
     const bool is_urgent = v->is_urgent || v->is_timed;
     acceptor_step(n);
-    electorate_enrol(n, is_urgent);
     if (!v->has_work) return;
     v->has_work = v->is_timed = false;
     FOR_EACH_PEER (n, l) {
@@ -186,7 +179,6 @@ bool voter_may_have_missed_turn(const struct node *n)
 void voter_open(struct node *n, struct vote_request *request, uint64_t number)
 {
     struct voter *v = n->voter;
-    REQUIRE(electorate_is_enrolled(n)); /* rule (1) */
     request->id = (struct vote_id){ electorate_id(n), number };
     request->follows = v->heard;
     if (number > v->highest) v->highest = number;
@@ -195,7 +187,7 @@ void voter_open(struct node *n, struct vote_request *request, uint64_t number)
 
 bool voter_vote_own(struct node *n, const struct vote_request *request)
 {
-    return !is_refused(n, request, n->incarnation_id, n->own) && vote(n, request, n->incarnation_id) != VOTE_NONE;
+    return !is_refused(n, request) && vote(n, request, n->incarnation_id) != VOTE_NONE;
 }
 
 const struct node_part voter_part = { .size = sizeof(struct voter) };

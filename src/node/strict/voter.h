@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* voter: decides the requests for this node's acceptor (acceptor.h), its own and its peers'. Private to src/node.
  *
- *  (1) It votes only in the electorate in which it has enrolled, and answers a peer only once the vote is on disk.
+ *  (1) It votes only in its current electorate, and answers a peer only once the vote is on disk.
  *  (2) A request to take over waits while another node is taking turns that its sender has not heard of. So a node
  *      that returns from a partition does not displace that one.
- *  (3) Release 0.5.0 publishes a turn's writes before the vote, and has no phase 1. Such a turn is accepted only if
- *      it had seen the floor when it began, and if its number is above that of any other node's turn. */
+ *  (3) A peer on release 0.6.0 takes every vote for that of an enrolled node, and knows no stop. It gets votes only
+ *      from such a node (founding.h), and no answer while a stop is accepted. */
 #ifndef QUIPU_NODE_STRICT_VOTER_H
 #define QUIPU_NODE_STRICT_VOTER_H
 
@@ -17,7 +17,7 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
 void voter_step(struct node *n);
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool voter_is_timed(const struct node *n);
-/* The node wants a turn, so it enrols and fetches what it lacks without delay. */
+/* The node wants a turn, so it fetches what it lacks without delay. */
 void voter_set_urgent(struct node *n, bool is_urgent);
 
 /* The highest proposal number that the node knows of. */
@@ -26,7 +26,7 @@ uint64_t voter_highest(const struct node *n);
 uint64_t voter_voted_ms(const struct node *n);
 /* Whether a link is so new that the node may have missed a request on it. */
 bool voter_may_have_missed_turn(const struct node *n);
-/* Gives the node's own request this number, and fills in what rules (2) and (3) need. */
+/* Gives the node's own request this number, and fills in what rule (2) needs. */
 void voter_open(struct node *n, struct vote_request *request, uint64_t number);
 /* Votes on the node's own request. False: it refuses. The vote counts after acceptor_persist. */
 bool voter_vote_own(struct node *n, const struct vote_request *request);

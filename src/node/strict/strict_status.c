@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/strict/strict_status.h"
+
+#include "node/context.h"
+#include "node/strict/announcer.h"
+#include "node/strict/electorate.h"
+#include "node/strict/reconfiguration.h"
+#include "node/strict/turns.h"
+#include "node/strict/vote_quorum.h"
+
+struct strict_status {
+    struct view_strict shown;
+    uint64_t version; /* of the members and announcements for which that was computed */
+};
+
+static struct view_strict evaluate(const struct node *n)
+{
+    const struct configuration *c = electorate_voters(n), *next = &acceptor_state(n)->next;
+    const struct vote_count count = vote_quorum_reachable(n, c);
+    struct view_strict status = { .refusal = turns_expected_refusal(n),
+                                  .is_chosen = c != NULL,
+                                  .is_used = electorate_is_used(n),
+                                  .voters = count.voters,
+                                  .reachable = count.intact + count.no_history,
+                                  .spare = vote_quorum_spare(count) };
+    if (next->number > 0 && !vote_quorum_is_met(vote_quorum_reachable(n, next))) status.refusal = STRICT_NO_MAJORITY;
+    return status;
+}
+
+void strict_status_step(struct node *n, bool timed)
+{
+    struct strict_status *s = n->strict_status;
+    if (!timed && s->version == view_version_of(n) + announcer_version(n)) return;
+    const struct view_strict status = evaluate(n);
+    n->view_version += status.refusal != s->shown.refusal || status.voters != s->shown.voters ||
+                       status.reachable != s->shown.reachable || status.spare != s->shown.spare;
+    s->shown = status;
+    s->version = view_version_of(n) + announcer_version(n);
+}
+
+static bool has_seat(const struct node *n, uint64_t name_hash)
+{
+    const struct configuration *c;
+    for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) {
+        const uint32_t seat = configuration_find(c, name_hash);
+        if (seat != SEAT_NONE && !(electorate_gone(n, c) >> seat & 1)) return true;
+    }
+    return configuration_find(&acceptor_state(n)->next, name_hash) != SEAT_NONE;
+}
+
+void strict_status_show(const struct node *n, struct view *v)
+{
+    v->strict = n->strict_status->shown;
+    for (uint32_t i = 0; i < v->members_count; i++) {
+        struct view_member *m = &v->members[i];
+        const uint64_t name_hash = member_name_hash(m->node);
+        m->is_voter = has_seat(n, name_hash);
+        m->lacks_quorum = m->is_voter && reconfiguration_needs_override(n, name_hash);
+    }
+}
+
+static void init(struct node *n, const struct node_options *options)
+{
+    (void)options;
+    n->strict_status->shown.refusal = STRICT_BEHIND;
+}
+
+const struct node_part strict_status_part = { .size = sizeof(struct strict_status), .init = init };

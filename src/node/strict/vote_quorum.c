@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/strict/vote_quorum.h"
+
+#include "node/context.h"
+#include "node/peers/region.h"
+#include "node/strict/announcer.h"
+#include "node/strict/electorate.h"
+#include "node/strict/founding.h"
+
+static enum standing standing_of(const struct node *n, const struct configuration *c, uint64_t name_hash,
+                                 const struct voter_report *report)
+{
+    if (!c && !(report->flags & REPORT_FOUNDING)) return STANDING_NO_VOTER;
+    if (!c) return report->enrolled_id == electorate_id(n) ? STANDING_INTACT : STANDING_NO_HISTORY;
+    const uint32_t seat = configuration_find(c, name_hash);
+    if (seat == SEAT_NONE || report->token == 0 || report->region != c->region) return STANDING_NO_VOTER;
+    return c->seats[seat].token == report->token ? STANDING_INTACT : STANDING_NO_HISTORY;
+}
+
+enum standing vote_quorum_own_standing(const struct node *n, const struct configuration *c)
+{
+    return standing_of(n, c, electorate_own_seat(n).name_hash, announcer_own_report(n));
+}
+
+/* Release 0.6.0 votes only once it has enrolled, and never after a first configuration. */
+enum standing vote_quorum_standing(const struct node *n, const struct configuration *c, const struct peer_link *l)
+{
+    const struct member *m = &n->members.members[l->member];
+    if (!c && !region_includes(m)) return STANDING_NO_VOTER;
+    if (!c && vote_link_is_old(l)) return electorate_id(n) == founding_id(n) ? STANDING_INTACT : STANDING_NO_VOTER;
+    return standing_of(n, c, m->name_hash, &l->votes.report);
+}
+
+static void add(struct vote_count *count, enum standing standing)
+{
+    count->intact += standing == STANDING_INTACT;
+    count->no_history += standing == STANDING_NO_HISTORY;
+}
+
+struct vote_count vote_quorum_count(const struct node *n, const struct configuration *c, bool counts_self,
+                                    peer_test *test)
+{
+    struct vote_count count = { .voters = c ? c->count : founding_size(n) };
+    if (c) count.gone = (uint32_t)__builtin_popcount(electorate_gone(n, c));
+    if (counts_self) add(&count, vote_quorum_own_standing(n, c));
+    FOR_EACH_PEER (n, l) {
+        if (test(n, l)) add(&count, vote_quorum_standing(n, c, l));
+    }
+    return count;
+}
+
+static bool is_responsive(const struct node *n, const struct peer_link *l)
+{
+    return !n->members.members[l->member].coordination.is_silent;
+}
+
+struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c)
+{
+    return vote_quorum_count(n, c, true, is_responsive);
+}
+
+bool vote_quorum_is_met(struct vote_count count)
+{
+    const uint32_t counted = count.intact + count.no_history;
+    if (2 * count.intact + (count.no_history > 0) > count.voters) return true; /* rules (1) and (2) */
+    return counted > 0 && counted + count.gone == count.voters;                /* rule (3) */
+}
+
+uint32_t vote_quorum_spare(struct vote_count count)
+{
+    const uint32_t needed = (count.voters + 1 + (count.no_history == 0)) / 2;
+    return count.intact > needed ? count.intact - needed : 0;
+}
