@@ -7,20 +7,33 @@ PROPOSER = "src/node/strict/proposer.c"
 VOTER = "src/node/strict/voter.c"
 TURNS = "src/node/strict/turns.c"
 ELECTORATE = "src/node/strict/electorate.c"
+QUORUM = "src/node/strict/vote_quorum.c"
+FOUNDING = "src/node/strict/founding.c"
+ANNOUNCER = "src/node/strict/announcer.c"
+CHANGE = "src/node/strict/reconfiguration.c"
+ADMIN = "src/node/peers/admin_requests.c"
 FRONTIER = "src/node/strict/frontier.c"
 UNDO = "src/keyspace/merge/proposal.c"
 SEAL = "src/keyspace/store/seal.c"
 
 # name, rule, file, old text, new text
 SAFETY = tuple(Mutant(*fields, scenario="SIM-43b") for fields in (
-    ("strict_half_suffices", "a value needs more than half of the votes", ELECTORATE,
-     "return 2 * count > n->electorate->size;", "return 2 * count >= n->electorate->size;"),
+    ("strict_half_suffices", "a value needs more than half of the votes", QUORUM,
+     "(count.no_history > 0) > count.voters)", "(count.no_history > 0) >= count.voters)"),
     ("strict_promises_twice", "an acceptor promises a number once", VOTER,
      "return number <= promised;", "return number < promised;"),
     ("strict_keeps_number", "a chosen number gives the right to one more", PROPOSER,
      "    n->proposer->chosen = (struct vote_id){ 0 };\n", ""),
-    ("strict_enrols_without_value", "a node that enrols adopts the latest value", ACCEPTOR,
-     "    if (is_later) take_value(n, other->accepted, &other->writes);\n", ""),
+    ("strict_keeps_old_value", "a new configuration starts without a value", ELECTORATE,
+     "    acceptor_clear_value(n);\n", ""),
+    ("strict_installs_in_turn", "... and so not during the node's own turn", ELECTORATE,
+     "if (acceptor_is_reserved(n) || !configuration_merge(", "if (!configuration_merge("),
+    ("strict_any_electorate", "nodes exchange votes only within one electorate", VOTER,
+     "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
+    ("strict_ignores_stop", "a probe completes the stop that it finds", PROPOSER,
+     "    request->next = latest->next;\n", ""),
+    ("strict_stop_replaces_writes", "a stop is proposed only if no writes are open", PROPOSER,
+     "if (!is_open && request->next.number == 0) (void)", "if (request->next.number == 0) (void)"),
     ("strict_gate_stays_open", "other levels wait while a turn is undecided", TURNS,
      "    atomic_store(&t->gate.is_closed, true);\n", ""),
     ("strict_collects_in_turn", "background writes wait while a turn is undecided", "src/node/node.c",
@@ -31,21 +44,19 @@ PROPOSALS = tuple(Mutant(*fields, scenario="SIM-43m") for fields in (
     ("strict_votes_before_sync", "a vote counts once it is on disk", VOTER,
      "is_query || link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;", "is_query ? acceptor_persist(n) : 0;"),
     ("strict_writes_not_journaled", "an acceptor journals the writes", ACCEPTOR,
-     "if (writes->bytes || is_later_ballot(number, state->accepted)) journal(n);",
-     "if (is_later_ballot(number, state->accepted)) journal(n);"),
+     "if (writes->bytes || is_later_ballot(number, state->accepted))", "if (is_later_ballot(number, state->accepted))"),
     ("strict_ballot_not_journaled", "... and the first value of a ballot, even without writes", ACCEPTOR,
-     "if (writes->bytes || is_later_ballot(number, state->accepted)) journal(n);", "if (writes->bytes) journal(n);"),
+     "if (writes->bytes || is_later_ballot(number, state->accepted))", "if (writes->bytes)"),
     ("strict_promise_not_journaled", "... and its promise", ACCEPTOR,
-     "    if (is_later_ballot(number, state->promised)) journal(n);\n", ""),
+     "    if (is_later_ballot(number, state->promised)) acceptor_journal(n, FORMAT_5);\n", ""),
     ("strict_snapshot_drops_writes", "a snapshot keeps the accepted writes", "src/node/records.c",
-     "        if (acceptor_is_journaled(n)) records[(*count)++] = records_acceptor(n);\n", ""),
+     "        if (acceptor_format(n) > FORMAT_BASE) records[(*count)++] = records_acceptor(n);\n", ""),
     ("strict_ignores_value", "a probe completes the writes that it finds", PROPOSER,
      "is_open ? found : NULL);", "is_open && n->failed ? found : NULL);"),
     ("strict_completes_own_value", "... those with the highest number", PROPOSER,
-     "l->votes.peer.accepted > tally.latest->accepted)",
-     "l->votes.peer.accepted > tally.latest->accepted && n->failed)"),
+     "l->votes.peer.accepted > latest->accepted)", "l->votes.peer.accepted > latest->accepted && n->failed)"),
     ("strict_sends_before_write", "writes are journaled before they are sent", PROPOSER,
-     "    if (n->commits.published < p->writes_append) return tally;\n", ""),
+     "    if (n->commits.published < p->writes_append) return false;\n", ""),
     ("strict_restarts_under_same_id", "a node that starts with an own proposal takes a new ID", "src/node/rotation.c",
      "|| acceptor_has_own_writes(n))", "|| (acceptor_has_own_writes(n) && n->failed))"),
     ("strict_ends_without_new_id", "... and so does one that gives up its turn", TURNS,
@@ -53,7 +64,7 @@ PROPOSALS = tuple(Mutant(*fields, scenario="SIM-43m") for fields in (
     ("strict_not_reserved", "an acceptor takes no other value during its node's turn", PROPOSER,
      "    acceptor_reserve(n, n->proposer->request.id.number);\n", ""),
     ("strict_never_completes", "undecided writes are completed without clients", TURNS,
-     "if (!acceptor_state(n)->writes.bytes || n->stopping) return false;", "if (!n->failed) return false;"),
+     "if (!has_accepted_value(n)) return false;", "if (!n->failed) return false;"),
     ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
      "#define VOTE_TIMEOUTS 3u", "#define VOTE_TIMEOUTS 5u"),
 ))
@@ -71,25 +82,21 @@ SICK_MEMBERS = tuple(Mutant(*fields, scenario="SIM-43n") for fields in (
     ("strict_never_hands_over", "the next number moves with the lock", PROPOSER,
      "    vote_link_hand_over(n, next, p->chosen);\n", ""),
     ("strict_waits_for_own_sync", "a proposal does not wait for its proposer's sync", PROPOSER,
-     "if (n->commits.published < p->writes_append) return tally;",
-     "if (n->commits.synced < p->writes_append) return tally;"),
+     "if (n->commits.published < p->writes_append) return false;",
+     "if (n->commits.synced < p->writes_append) return false;"),
 ))
 
 LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
     ("strict_restart_clears_floor", "after a restart the floor is all that the node holds", "src/node/node.c",
      "    acceptor_reset_floor(n);\n", ""),
-    ("strict_empty_disk_votes", "a node with an empty disk enrols before it votes", ELECTORATE,
-     ": e->enrolled_id == e->id;", ": e->enrolled_id == e->id || e->enrolled_id == 0;"),
-    ("strict_one_source", "a node enrols with half of the members", ELECTORATE,
-     "2 * enrolled_sources < e->size) return;", "2 * enrolled_sources + 1 < e->size) return;"),
-    ("strict_fresh_node_is_alone", "a node that has not met its configured peers runs no turn", ELECTORATE,
-     "e->size == 1 ? !initial_sync_awaits_first_member(n) :", "e->size == 1 ? true :"),
-    ("strict_backup_stays_enrolled", "a restored directory has no enrolment", "src/node/identity.c",
-     "    if (may_be_outdated) electorate_discard(n);\n", ""),
-    ("strict_empty_sources_count", "only members that have enrolled before count as sources", ELECTORATE,
-     "enrolled_sources += reply == VOTE_REFUSE;", "enrolled_sources++;"),
-    ("strict_forgets_enrolment", "a restarted node is still enrolled", "src/node/records.c",
-     "    electorate_write(n, out);\n", ""),
+    ("strict_empty_disk_votes", "a voter with another token has no history", QUORUM,
+     "c->seats[seat].token == report->token ?", "c->seats[seat].token != 0 ?"),
+    ("strict_lost_voters_add_up", "... and completes only half of the voters", QUORUM,
+     "2 * count.intact + (count.no_history > 0)", "2 * count.intact + 2 * count.no_history"),
+    ("strict_backup_keeps_token", "a restored directory gets a new token", ELECTORATE,
+     "        e->own.token = n->incarnation_id;\n", ""),
+    ("strict_forgets_token", "a restarted node keeps its token", ELECTORATE,
+     "may_be_outdated || e->has_moved;", "may_be_outdated || !n->failed;"),
 ))
 
 TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
@@ -101,8 +108,7 @@ TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
      "    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {",
      "    if (request->kind == VOTE_REQUEST && !frontier_is_held(n, &request->floor)) {"),
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
-     "if (!atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);",
-     "if (lock && proposer_is_current(n)) return admit(n);"),
+     "!atomic_load(&lock->is_partial) && proposer_is_current(n))", "lock && proposer_is_current(n))"),
     ("strict_bypasses_lock", "a node without the lock runs no turn", TURNS,
      "if (lock_is_bypassed(n)) return", "if (lock_is_bypassed(n) && n->failed) return"),
 ))
@@ -111,39 +117,84 @@ RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
     ("strict_returning_node_displaces", "a request waits while another node takes turns unknown to its sender", VOTER,
      "!= VOTE_PROPOSE && is_contested &&", "!= VOTE_PROPOSE && is_contested && n->failed &&"),
     ("strict_accepts_old_ballot", "an acceptor refuses a proposal below its promise", VOTER,
-     "if (request->kind == VOTE_PROPOSE) return number < promised;",
-     "if (request->kind == VOTE_PROPOSE) return false;"),
+     "    return number < promised;", "    return false;"),
     ("strict_awaits_stalled_owner", "a voter fetches a stalled member's writes from the turn's node", FRONTIER,
      "if (owner && awaits_owner(n, owner, since_ms)) continue;",
      "if (owner && (!n->failed || awaits_owner(n, owner, since_ms))) continue;"),
 ))
 
 JOINS = tuple(Mutant(*fields, scenario="SIM-43r") for fields in (
-    ("strict_tie_ends_turn", "a turn takes a higher ballot if a voter has enrolled with its promise", PROPOSER,
-     "PHASE_PREPARE && tally.is_tied)", "PHASE_PREPARE && tally.is_tied && n->failed)"),
+    ("strict_changes_without_lock", "a change of voters takes the region lock", TURNS,
+     "    if (!electorate_is_used(n)) {\n        proposer_probe", "    if (!has_waiters(n)) {\n        proposer_probe"),
 ))
 
-MEMBERS = tuple(Mutant(*fields, scenario="SIM-43f") for fields in (
-    ("strict_any_electorate", "nodes exchange votes only while they agree on the members", VOTER,
-     "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
-    ("strict_enrols_once", "a node enrols again after a change of members", ELECTORATE,
-     "    if (e->enrolled_id == e->id || e->size == 1 ||",
-     "    if (e->enrolled_id != 0) e->enrolled_id = e->id;\n    if (e->enrolled_id == e->id || e->size == 1 ||"),
+MEMBERS = tuple(Mutant(*fields, scenario="SIM-43t") for fields in (
+    ("strict_removal_overrides", "a voter that a timer has removed is not gone", ELECTORATE,
+     "c->forced_out >> i != 0; i++) {\n        if (c->forced_out >> i & 1 &&", "i < c->count; i++) {\n        if ("),
+    ("strict_believes_removal", "gossip does not remove a connected member", "src/node/peers/roster.c",
+     "if (!l || l->options & OPTION_LEAVING ||", "if (!l || !n->failed ||"),
+    ("strict_keeps_absent_voters", "new voters replace those that do not answer", CHANGE,
+     "is_absent ? absent : present", "is_absent && n->failed ? absent : present"),
+    ("strict_stops_without_vote", "a voter whose stop would end the quorum retires first", CHANGE,
+     "if (!c || n->members.forget_after_ms == 0 ||", "if (!c || !n->failed ||"),
+))
+
+MACHINES = tuple(Mutant(*fields, scenario="SIM-43s") for fields in (
+    ("strict_serves_before_promotion", "a node serves only once it is a voter", TURNS,
+     "c && c->count == VOTERS_MAX &&", "c &&"),
+    ("strict_leaves_without_vote", "a node leaves only once it is no voter", CHANGE,
+     "STANDING_NO_VOTER) return has_staying_member(n);", "STANDING_NO_VOTER) return false;"),
 ))
 
 LEARNERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
-    ("strict_joiner_counts", "a member that joins is a learner", ELECTORATE,
-     ".is_learner = hash != 0 && admits_learners };", ".is_learner = hash != 0 && admits_learners && n->failed };"),
-    ("strict_promoted_stays_silent", "the lock waits for a promoted learner", "src/node/replication/lock.c",
-     "was_learner && !is_learner)", "was_learner && !is_learner && n->failed)"),
-    ("strict_joiner_asks_early", "a new node asks for floors once it has caught up", ELECTORATE,
-     "state != SYNC_CONNECTING && state != SYNC_LOADING;", "state != SYNC_CONNECTING;"),
-    ("strict_forgets_learners", "a restarted node still knows the learners", ELECTORATE,
-     "if (e->seats[i].is_learner) put_marker(", "if (e->seats[i].is_learner && n->failed) put_marker("),
-    ("strict_promotes_too_many", "learners are promoted only if they can enrol", ELECTORATE,
-     "2 * voters >= full_size ||", "2 * voters + 1 >= full_size ||"),
-    ("strict_promotion_unannounced", "a voter that has missed a promotion learns of it", ELECTORATE,
-     "    if (e->size <= EAGER_MEMBERS_MAX) announce(n);\n", "    if (n->failed) announce(n);\n"),
+    ("strict_promotes_early", "a member becomes a voter once it has caught up", ANNOUNCER,
+     "a->has_caught_up || has_caught_up(n);", "!n->failed || has_caught_up(n);"),
+))
+
+VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
+    ("strict_founds_without_peers", "the first configuration needs all configured peers", FOUNDING,
+     "return n->founding->has_reached_peers ||", "return !n->failed ||"),
+    ("strict_founds_on_demand", "... and is chosen without clients", CHANGE,
+     "!(n->config.gc_enabled && membership_has_members(&n->members))", "!n->failed"),
+    ("strict_unused_region_locks", "a region without strict clients changes its voters without the lock", TURNS,
+     "    if (!electorate_is_used(n)) {\n        proposer_probe", "    if (n->failed) {\n        proposer_probe"),
+    ("strict_surplus_refuses", "a member beyond the limit of voters serves", TURNS,
+     "own == STANDING_INTACT || is_surplus ?", "own == STANDING_INTACT || (is_surplus && n->failed) ?"),
+    ("strict_old_voters_suffice", "the next voters begin once a quorum of them holds the floor", PROPOSER,
+     "return next->number == 0 || vote_quorum_is_met(", "return !n->failed || vote_quorum_is_met("),
+    ("strict_stop_not_journaled", "an acceptor journals a stop", ACCEPTOR,
+     "    if (next->number > 0) acceptor_journal(n, FORMAT_6);\n", ""),
+    ("strict_keeps_even_voters", "an absent voter is dropped from an even number", CHANGE,
+     "    if (size % 2 == 0 && size > 2) size--;\n", ""),
+    ("strict_suggests_unreachable", "a suggestion needs a quorum of the next voters", CHANGE,
+     "!has_quorum(n, c) || !has_quorum(n, &next)) return false;", "!has_quorum(n, c)) return false;"),
+    ("strict_keeps_removed_voters", "a voter that is no longer a member is dropped", CHANGE,
+     "    if (m && !region_includes(m)) return;\n", ""),
+    ("strict_keeps_old_token", "a voter that has lost its disk gets a new seat", CHANGE,
+     "    if (report && is_fit(n, report)) seat.token = report->token;\n", ""),
+    ("strict_half_never_suffices", "half of the voters and one without history are a quorum", QUORUM,
+     "2 * count.intact + (count.no_history > 0)", "2 * count.intact"),
+    ("strict_leave_ends_majority", "a leave that would end the majority is refused at once", ADMIN,
+     "n->leave == LEAVE_NONE && ends_majority(n)", "n->failed && ends_majority(n)"),
+    ("strict_leaves_before_sync", "a leave waits until the next voters have the configuration on disk", CHANGE,
+     "return report->flags & REPORT_DURABLE && report", "return report"),
+    ("strict_left_voter_stays", "a voter that has left without a vote is gone", "src/node/peers/roster.c",
+     "    electorate_force_out(n, m->name_hash); ", "    "),
+    ("strict_forget_always_overrides", "a forget overrides the vote only without a quorum", ADMIN,
+     "if (reconfiguration_needs_override(n, m->name_hash))", "if (!n->failed)"),
+    ("strict_forget_never_overrides", "... but then it does", ADMIN,
+     "        electorate_force_out(n, m->name_hash);\n", ""),
+    ("strict_override_is_displaced", "... and wins over configurations that the node has missed", CHANGE,
+     "(UINT64_C(1) << 20)", "1"),
+    ("strict_foreign_voters_unknown", "a node passes on the configurations of other regions", ELECTORATE,
+     "if (known && configuration_merge(known, c)) note_change(n, FORMAT_6);",
+     "if (known && n->failed) note_change(n, FORMAT_6);"),
+    ("strict_moved_voter_stays", "a voter that runs in another region is gone", ELECTORATE,
+     "        if (seat != SEAT_NONE) gone |= 1u << seat;\n", "        (void)seat;\n"),
+    ("strict_move_keeps_region", "... and has a new token and configuration there", ELECTORATE,
+     "may_be_outdated || e->has_moved;", "may_be_outdated;"),
+    ("strict_clusters_stay_apart", "of two unrelated configurations, one prevails", "src/node/strict/configuration.c",
+     ": configuration_id(c) > configuration_id(other);", ": false;"),
 ))
 
 PARTIAL_DELTA = tuple(Mutant(*fields, scenario="SIM-43g") for fields in (
@@ -179,4 +230,4 @@ UNDONE_EFFECTS = tuple(Mutant(*fields, scenario="SIM-43q") for fields in (
 ))
 
 STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + JOINS +
-                  MEMBERS + LEARNERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)
+                  MEMBERS + MACHINES + LEARNERS + VOTERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)

@@ -156,6 +156,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43r", "a join causes no error for the strict clients of the other nodes", scenario_strict_during_join },
     { "SIM-43s", "... nor do leaves, replacements and other regions", scenario_strict_with_changing_machines },
     { "SIM-43t", "... in the smallest cluster for each", scenario_strict_membership_cases },
+    { "SIM-43u", "only a vote or an operator changes the voters", scenario_strict_voters },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

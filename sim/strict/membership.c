@@ -166,16 +166,19 @@ static void crash(struct availability *a, uint32_t node)
 
 enum machine_change { MACHINES_JOIN, MACHINES_LEAVE, MACHINES_REPLACE, MACHINES_SPLIT, MACHINES_CRASH, MACHINES_KINDS };
 
-/* Each change leaves more running machines than a majority needs, counting one that has crashed as a voter. */
+/* One machine may crash. Once one has crashed or stopped, at least two stay, since it may still be a voter. */
 static void change_randomly(struct availability *a, bool *has_crashed)
 {
     struct sim *s = a->sim;
     const enum machine_change kind = (enum machine_change)sim_random(s, MACHINES_KINDS - 1);
     const uint32_t east = count_running(a), count = 1 + sim_random(s, 1);
+    bool has_down = false;
+    for (uint32_t i = 0; i < s->options.nodes; i++)
+        has_down |= is_east(a, i) && !sim_is_up(s, i) && !sim_machine(s, i)->has_left;
     sim_trace(s, 0, "change: kind, count", kind, count);
     if (kind == MACHINES_JOIN) {
         join(a, count);
-    } else if (kind == MACHINES_LEAVE && east >= count + 1 + *has_crashed) {
+    } else if (kind == MACHINES_LEAVE && east >= count + 1 + has_down) {
         leave(a, count, sim_random(s, 1) == 0);
     } else if (kind == MACHINES_REPLACE && (east >= 3 || s->options.forget_after_ms > 0)) {
         replace(a, 1 + sim_random(s, ADDED_MAX - 1));

@@ -14,4 +14,5 @@ sim_sources += files(
   'takeovers.c',
   'transactions.c',
   'undo.c',
+  'voters.c',
 )

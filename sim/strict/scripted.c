@@ -1,25 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "sim/strict/strict.h"
+#include "sim/strict/scripted.h"
 
 #include "node/context.h"
 #include "sim/scenarios/scenario_common.h"
-#include "sim/strict/strict_clients.h"
+#include "sim/strict/strict.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#define REPAIR_MS_MAX 15000u
-
 /* What happens to n1, which shares the latest writes only with n0. */
 enum loss { LOSS_NONE, LOSS_UNSYNCED, LOSS_DISK, LOSS_ROLLBACK, LOSS_DISK_AND_JOIN, LOSS_DISK_AND_PEERS, LOSS_KINDS };
 
-/* Starts a cluster that has served its first commands. */
-static struct strict_clients *start(struct sim_options options, struct tally *tally)
+struct strict_clients *scripted_start(struct sim_options options, struct tally *tally)
 {
     options.unchecked = options.has_gc = true;
-    options.seeds = 2;
+    if (options.seeds == 0) options.seeds = 2;
     if (options.backoff_ms_max == 0) options.backoff_ms_max = 1000;
     struct strict_clients *c = calloc(1, sizeof *c); /* its sessions must not move */
     REQUIRE(c);
@@ -32,7 +29,7 @@ static struct strict_clients *start(struct sim_options options, struct tally *ta
     return c;
 }
 
-static void finish(struct strict_clients *c)
+void scripted_finish(struct strict_clients *c)
 {
     strict_clients_conclude(c);
     strict_clients_release(c);
@@ -40,8 +37,7 @@ static void finish(struct strict_clients *c)
     free(c);
 }
 
-/* Whether the node acknowledges a command within that time. */
-static bool serves(struct strict_clients *c, uint32_t node, uint32_t within_ms)
+bool scripted_serves(struct strict_clients *c, uint32_t node, uint32_t within_ms)
 {
     const uint64_t began_ms = c->sim->now_ms;
     while (c->acknowledged_ms[node] <= began_ms && c->sim->now_ms < began_ms + within_ms) strict_clients_serve(c, 2);
@@ -50,17 +46,18 @@ static bool serves(struct strict_clients *c, uint32_t node, uint32_t within_ms)
 
 void scenario_strict_without_faults(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .async = seed % 2 }, tally);
+    struct strict_clients *c =
+        scripted_start((struct sim_options){ .seed = seed, .nodes = 3, .async = seed % 2 }, tally);
     strict_clients_serve(c, 5000);
     scenario_expect(c->sim, c->workload.count >= DATA_TYPES_COUNT, "every type has had a history");
-    finish(c);
+    scripted_finish(c);
 }
 
 /* --- A lost copy --- */
 
 static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
     struct sim *s = c->sim;
     sim_keep_image(s, 1);
     sim_kill(s, 2);
@@ -82,7 +79,7 @@ static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
                     "two of three nodes serve if, and only if, both have kept their disks");
     sim_heal_all(s);
     sim_start(s, 0);
-    finish(c);
+    scripted_finish(c);
 }
 
 void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally)
@@ -95,7 +92,7 @@ void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally)
 /* n3 and n4 are a majority of what is left of five nodes, but only n2 has the latest writes. */
 static void run_removals(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 5 }, tally);
+    struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 5 }, tally);
     struct sim *s = c->sim;
     sim_kill(s, 3);
     sim_kill(s, 4);
@@ -107,35 +104,35 @@ static void run_removals(uint64_t seed, struct tally *tally)
     sim_forget(s, 3, "n0:1");
     strict_clients_serve(c, 200);
     sim_forget(s, 3, "n1:1");
-    const bool has_served = serves(c, 3, 2000);
+    const bool has_served = scripted_serves(c, 3, 2000);
     sim_start(s, 2);
-    scenario_expect(s, serves(c, 3, REPAIR_MS_MAX), "all three remaining members can enrol");
+    scenario_expect(s, scripted_serves(c, 3, REPAIR_MS_MAX), "the three remaining voters have a majority");
     strict_clients_conclude(c);
     scenario_expect(s, !has_served, "two of them cannot");
-    finish(c);
+    scripted_finish(c);
 }
 
-/* Gossip ends most disagreements within moments. This one lasts: only n0 hears that n2 has moved to another region. */
+/* Only n0 hears that n2 has moved to another region. */
 static void run_disagreement(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
     struct sim *s = c->sim;
     c->idle_nodes = 1u << 2;
     sim_kill(s, 2);
     sim_partition(s, 1, 2);
+    sim_machine(s, 2)->region = "far";
     sim_start(s, 2);
-    snprintf(sim_node(s, 2)->status.region, sizeof sim_node(s, 2)->status.region, "far");
     strict_clients_serve(c, 2000);
-    scenario_expect(s, !serves(c, 0, 1000) && !serves(c, 1, 1000),
-                    "nodes that disagree on the members do not vote for each other");
+    scenario_expect(s, scripted_serves(c, 0, 1000) && scripted_serves(c, 1, 1000),
+                    "voters that disagree on the members still vote for each other");
     sim_heal_all(s);
-    scenario_expect(s, serves(c, 0, REPAIR_MS_MAX) && serves(c, 1, 1000), "they do once they agree");
-    finish(c);
+    scripted_finish(c);
 }
 
 static void run_return(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .backoff_ms_max = 30000 }, tally);
+    struct strict_clients *c =
+        scripted_start((struct sim_options){ .seed = seed, .nodes = 3, .backoff_ms_max = 30000 }, tally);
     sim_isolate(c->sim, 2);
     c->is_resting = true;
     strict_clients_serve(c, 1500);
@@ -143,8 +140,8 @@ static void run_return(uint64_t seed, struct tally *tally)
     c->is_resting = false;
     strict_clients_serve(c, 2000);
     sim_heal_all(c->sim);
-    scenario_expect(c->sim, serves(c, 2, 5000), "a node with clients does not wait for its backoff");
-    finish(c);
+    scenario_expect(c->sim, scripted_serves(c, 2, 5000), "a node with clients does not wait for its backoff");
+    scripted_finish(c);
 }
 
 void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
@@ -166,7 +163,8 @@ static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t se
 /* n2 is down, and the data takes seconds to transfer. */
 static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
+    struct strict_clients *c =
+        scripted_start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
     c->is_resting = true;
     strict_clients_serve(c, 100);
     for (uint32_t i = 0; i < 20000; i++) { /* names that do not compress */
@@ -195,20 +193,19 @@ static void run_replacement(uint64_t seed, struct tally *tally)
     sim_start(s, sim_add_node(s));
     strict_clients_serve(c, READY_AFTER_MS + 1000);
     scenario_expect(s, is_loading(s, 3), "the new node is still catching up");
-    scenario_expect(s, serves(c, 3, 60000), "it serves once it has caught up");
+    scenario_expect(s, scripted_serves(c, 3, 60000), "it serves once it has caught up");
     strict_clients_serve(c, SIM_PEER_TIMEOUT_MS);
     sim_forget(s, 0, "n2:1");
     strict_clients_serve(c, 1000);
     sim_kill(s, 0);
     strict_clients_serve(c, 1000);
-    scenario_expect(s, serves(c, 3, 1000), "it votes");
-    finish(c);
+    scenario_expect(s, scripted_serves(c, 3, 1000), "it votes");
+    scripted_finish(c);
 }
 
-/* Two of five could not vouch for the new nodes, so those stay learners until n2 is back. */
 static void run_two_joins(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
     struct sim *s = c->sim;
     sim_kill(s, 2);
     strict_clients_serve(c, 1000);
@@ -217,32 +214,33 @@ static void run_two_joins(uint64_t seed, struct tally *tally)
     sim_start(s, sim_add_node(s));
     strict_clients_serve(c, 2000);
     c->observe = NULL;
+    scenario_expect(s, scripted_serves(c, 3, 1000) && scripted_serves(c, 4, 1000), "both new nodes serve");
     sim_kill(s, 1);
+    strict_clients_serve(c, 1000);
+    scenario_expect(s, scripted_serves(c, 0, 1000), "they vote");
     sim_start(s, 1);
-    scenario_expect(s, serves(c, 1, 3000), "a restart does not promote the learners");
     sim_start(s, 2);
-    scenario_expect(s, serves(c, 3, REPAIR_MS_MAX) && serves(c, 4, 1000), "the third member does");
-    finish(c);
+    scripted_finish(c);
 }
 
 /* n3 is promoted while n2 is cut off, and dies before n2 returns. Only n2 has clients then. */
 static void run_missed_promotion(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
+    struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
     struct sim *s = c->sim;
     const uint32_t added = sim_add_node(s);
     sim_isolate(s, 2);
     strict_clients_serve(c, 2 * SIM_PEER_TIMEOUT_MS);
     sim_start(s, added);
-    scenario_expect(s, serves(c, added, REPAIR_MS_MAX) && serves(c, 0, 1000), "three of four serve");
+    scenario_expect(s, scripted_serves(c, added, REPAIR_MS_MAX) && scripted_serves(c, 0, 1000), "three of four serve");
     c->is_resting = true;
     strict_clients_serve(c, 1000);
     sim_kill(s, added);
     sim_heal_all(s);
     c->is_resting = false;
     c->idle_nodes = 1u << 0 | 1u << 1;
-    scenario_expect(s, serves(c, 2, REPAIR_MS_MAX), "the returning node learns of the promotion");
-    finish(c);
+    scenario_expect(s, scripted_serves(c, 2, REPAIR_MS_MAX), "the returning node learns of the promotion");
+    scripted_finish(c);
 }
 
 void scenario_strict_with_learners(uint64_t seed, struct tally *tally)
@@ -273,8 +271,8 @@ static uint64_t version_of_n0(struct sim *s, uint32_t node)
 /* n2 gets a higher version of n0 than n1 has, without the counter that holds the acknowledged writes. */
 static void run_omitted_write(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c =
-        start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200, .held_bytes_max = 1 }, tally);
+    struct strict_clients *c = scripted_start(
+        (struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 200, .held_bytes_max = 1 }, tally);
     struct sim *s = c->sim;
     sim_kill(s, 2);
     strict_clients_conclude(c);
@@ -283,7 +281,7 @@ static void run_omitted_write(uint64_t seed, struct tally *tally)
     char key[HISTORY_KEY_BYTES];
     history_key_name(strict_workload_keys(&c->workload, history), 0, key);
     strict_clients_send(c, 0, history, 1, (struct strict_op){ .kind = OP_ADD, .amount = 1, .limit = 1 });
-    scenario_expect(s, serves(c, 0, 1000), "n0 and n1 have the write");
+    scenario_expect(s, scripted_serves(c, 0, 1000), "n0 and n1 have the write");
     strict_clients_serve(c, 100);
     sim_isolate(s, 1);
     write_usage(s, 0, 10000);
@@ -298,7 +296,7 @@ static void run_omitted_write(uint64_t seed, struct tally *tally)
     scenario_expect(s, sim_value(s, 2, key) < sim_value(s, 1, key), "the delta has omitted writes");
     sim_heal(s, 1, 2);
     sim_heal(s, 2, 1);
-    finish(c); /* the final reads are refused until anti-entropy has repaired the copy */
+    scripted_finish(c); /* the final reads are refused until anti-entropy has repaired the copy */
 }
 
 /* A documented limit: the survivors may refuse commands until anti-entropy has made their copies equal. */
@@ -307,7 +305,7 @@ static void run_backlog(uint64_t seed, struct tally *tally)
     const struct sim_options options = {
         .seed = seed, .nodes = 3, .link_bytes_per_ms = seed % 2 ? 1000 : 20000, .relays = true
     };
-    struct strict_clients *c = start(options, tally);
+    struct strict_clients *c = scripted_start(options, tally);
     struct sim *s = c->sim;
     for (uint32_t left = 20 + sim_random(s, 20); left > 0; left--) {
         while (!sim_admits_others(s, 0)) strict_clients_serve(c, 2);
@@ -316,8 +314,9 @@ static void run_backlog(uint64_t seed, struct tally *tally)
     }
     (seed / 4 % 2 ? sim_power_cut : sim_kill)(s, 0);
     strict_clients_serve(c, 500);
-    scenario_expect(s, serves(c, 1, REPAIR_MS_MAX) && serves(c, 2, 1000), "the survivors serve again");
-    finish(c);
+    scenario_expect(s, scripted_serves(c, 1, REPAIR_MS_MAX) && scripted_serves(c, 2, 1000),
+                    "the survivors serve again");
+    scripted_finish(c);
 }
 
 void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally)

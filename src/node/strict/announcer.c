@@ -49,7 +49,8 @@ static void review(struct node *n)
     const uint32_t flags = (a->has_caught_up && !n->journal_full && !n->stopping ? REPORT_FIT : 0) |
                            (a->retires || n->leave != LEAVE_NONE ? REPORT_RETIRING : 0) |
                            (!electorate_voters(n) && founding_may_take_part(n) ? REPORT_FOUNDING : 0) |
-                           (electorate_is_durable(n) ? REPORT_DURABLE : 0) | (electorate_is_used(n) ? REPORT_USED : 0);
+                           (n->journal_full ? REPORT_DISK_FULL : 0) | (electorate_is_durable(n) ? REPORT_DURABLE : 0) |
+                           (electorate_is_used(n) ? REPORT_USED : 0);
     a->own_version += flags != a->own.flags || founding_enrolled_id(n) != a->own.enrolled_id;
     a->own.flags = flags;
     a->own.enrolled_id = founding_enrolled_id(n);

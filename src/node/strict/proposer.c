@@ -271,7 +271,6 @@ static void take_chosen(struct node *n)
         return;
     commit_hurry(n, true);
     announcer_step(n, false);
-    reconfiguration_step(n, true);
 }
 
 void proposer_close(struct node *n)
@@ -281,6 +280,7 @@ void proposer_close(struct node *n)
     acceptor_reserve(n, 0);
     acceptor_step(n);
     if (p->phase >= PHASE_CHOSEN) take_chosen(n);
+    if (p->is_probe) reconfiguration_step(n, true); /* the reason for the probe may have ended */
     p->phase = PHASE_IDLE;
     p->transfer_bytes = 0;
     writes_set(&p->request.writes, NULL);

@@ -195,18 +195,15 @@ bool reconfiguration_is_awaited(const struct node *n)
     return has_quorum(n, c) && !vote_quorum_is_met(vote_quorum_count(n, c, false, has_configuration_on_disk));
 }
 
-static bool is_blocked_by(const struct node *n, const struct configuration *c, uint64_t name_hash)
-{
-    return configuration_find(c, name_hash) != SEAT_NONE && !has_quorum(n, c);
-}
-
+/* A node that has moved may still have a seat in its former region, so the own region comes first. */
 bool reconfiguration_needs_override(const struct node *n, uint64_t name_hash)
 {
-    const struct configuration *c;
+    const struct configuration *c = &acceptor_state(n)->next;
+    if (configuration_find(c, name_hash) != SEAT_NONE && !has_quorum(n, c)) return true;
     for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) {
-        if (is_blocked_by(n, c, name_hash)) return true;
+        if (configuration_find(c, name_hash) != SEAT_NONE) return !has_quorum(n, c);
     }
-    return is_blocked_by(n, &acceptor_state(n)->next, name_hash);
+    return false;
 }
 
 static void init(struct node *n, const struct node_options *options)

@@ -287,11 +287,16 @@ static bool end_unlocked_probe(struct node *n)
 /* A probe is repeated only under a new lock: the node may have stalled, and lost the old one. */
 static bool end_probe(struct node *n)
 {
+    const uint64_t electorate = electorate_id(n);
     const enum proposal_outcome outcome = proposer_step(n);
     const bool is_late = is_overdue(n, ADMISSION_TIMEOUTS);
     if (outcome == PROPOSAL_PENDING && !is_late) return false;
     proposer_close(n);
     if (outcome == PROPOSAL_CHOSEN && proposer_is_current(n) && find_obstacle(n) == STRICT_ADMITTED) return admit(n);
+    if (outcome == PROPOSAL_CHOSEN && electorate_id(n) != electorate) {
+        n->turns->deadline_ms = 0; /* the new voters need a probe of their own */
+        return leave_lock(n);
+    }
     return is_late ? give_up(n, STRICT_NO_MAJORITY) : leave_lock(n);
 }
 

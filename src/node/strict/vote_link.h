@@ -29,6 +29,7 @@ enum vote_message {
 #define REPORT_FOUNDING 4u /* it takes part in the founding electorate (founding.h) */
 #define REPORT_DURABLE 8u  /* its configuration is on its disk */
 #define REPORT_USED 16u    /* electorate_is_used */
+#define REPORT_DISK_FULL 32u
 
 /* What a node announces about itself. */
 struct voter_report {

@@ -51,7 +51,7 @@ struct vote_count vote_quorum_count(const struct node *n, const struct configura
 
 static bool is_responsive(const struct node *n, const struct peer_link *l)
 {
-    return !n->members.members[l->member].coordination.is_silent;
+    return !n->members.members[l->member].coordination.is_silent && !(l->votes.report.flags & REPORT_DISK_FULL);
 }
 
 struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c)

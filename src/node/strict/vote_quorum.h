@@ -27,7 +27,7 @@ enum standing vote_quorum_standing(const struct node *n, const struct configurat
 /* Counts the peers that pass the test. */
 struct vote_count vote_quorum_count(const struct node *n, const struct configuration *c, bool counts_self,
                                     peer_test *test);
-/* Counts this node, and the connected peers that the region lock has not found silent. */
+/* Counts this node, and the connected peers that the region lock has not found silent and whose disks have room. */
 struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c);
 
 bool vote_quorum_is_met(struct vote_count count);
