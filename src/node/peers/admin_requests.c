@@ -18,7 +18,7 @@
 #include "node/strict/reconfiguration.h"
 
 #define STOP_WITHIN_MS 1000u
-#define VOTE_WITHIN_MS 1000u /* for a stop, and for a leave in a region without strict clients */
+#define VOTE_TIMEOUTS 4u /* barrier timeouts that a stop waits for the vote, and a leave without strict clients */
 
 /* A request that waits for its reply. */
 struct admin_request {
@@ -56,12 +56,17 @@ static void begin_stop(struct node *n)
     n->view_version++;
 }
 
+static uint64_t vote_within_ms(const struct node *n)
+{
+    return lesser((uint64_t)VOTE_TIMEOUTS * n->config.barrier_timeout_ms, LEAVE_WITHIN_MS / 2);
+}
+
 /* A stopping node takes no more entries, and so cannot vote. */
 void admin_begin_stop(struct node *n)
 {
     if (n->stopping || n->admin_requests->retire_by_ms > 0) return;
     if (reconfiguration_prepare_stop(n))
-        n->admin_requests->retire_by_ms = n->now_ms + VOTE_WITHIN_MS;
+        n->admin_requests->retire_by_ms = n->now_ms + vote_within_ms(n);
     else
         begin_stop(n);
 }
@@ -230,7 +235,7 @@ static void leave_begin(struct node *n)
 /* The voters have to replace this node first. A region without strict clients can do so later. */
 static bool awaits_vote(const struct node *n)
 {
-    const bool has_waited = n->now_ms + LEAVE_WITHIN_MS >= n->admin_requests->leave_by_ms + VOTE_WITHIN_MS;
+    const bool has_waited = n->now_ms + LEAVE_WITHIN_MS >= n->admin_requests->leave_by_ms + vote_within_ms(n);
     return reconfiguration_is_awaited(n) && (electorate_is_used(n) || !has_waited);
 }
 

@@ -13,8 +13,8 @@
 #define OVERRIDE_INCREMENT (UINT64_C(1) << 20)
 
 struct reconfiguration {
-    uint64_t due_ms;  /* rule (5) */
-    uint64_t version; /* of the members and announcements for which that was computed */
+    uint64_t due_ms;              /* rule (5) */
+    uint64_t electorate, version; /* for which that was computed; the second is of the members and announcements */
 };
 
 static bool is_fit(const struct node *n, const struct voter_report *report)
@@ -140,6 +140,8 @@ void reconfiguration_step(struct node *n, bool timed)
     struct reconfiguration *r = n->reconfiguration;
     const uint64_t version = view_version_of(n) + announcer_version(n);
     if (!timed && version == r->version) return;
+    if (r->electorate != electorate_id(n)) r->due_ms = UINT64_MAX;
+    r->electorate = electorate_id(n);
     r->version = version;
     const uint64_t delay = delay_ms(n);
     r->due_ms = delay == UINT64_MAX ? UINT64_MAX : lesser(r->due_ms, n->now_ms + delay);

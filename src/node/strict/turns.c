@@ -278,7 +278,8 @@ static bool end_unlocked_probe(struct node *n)
     const enum proposal_outcome outcome = proposer_step(n);
     if (outcome == PROPOSAL_PENDING && !is_overdue(n, ADMISSION_TIMEOUTS)) return false;
     proposer_close(n);
-    if (outcome != PROPOSAL_CHOSEN) t->probe_at_ms = n->now_ms + timeouts_ms(n, PROBE_AGAIN_TIMEOUTS);
+    if (outcome == PROPOSAL_PENDING) t->probe_at_ms = n->now_ms + timeouts_ms(n, PROBE_AGAIN_TIMEOUTS);
+    if (outcome == PROPOSAL_REFUSED) t->probe_at_ms = n->now_ms + random_below(&n->random, n->config.barrier_period_ms);
     t->deadline_ms = 0;
     t->stage = TURN_IDLE;
     return true;
