@@ -35,7 +35,9 @@ static void reply_resp(struct startup_session *s)
 static void answer_request(const struct request *request, struct answer *answer)
 {
     const bool is_liveness = bytes_equal(request->path, bytes_of_text("/livez"));
-    if (is_liveness || bytes_equal(request->path, bytes_of_text("/readyz"))) {
+    const bool is_readiness = bytes_equal(request->path, bytes_of_text("/readyz")) ||
+                              bytes_equal(request->path, bytes_of_text("/readyz/strict"));
+    if (is_liveness || is_readiness) {
         answer->status = is_liveness ? 200 : 503;
         answer->media = "text/plain; charset=utf-8";
         buffer_text(&answer->body, is_liveness ? "ok\n" : "not ready: loading the data directory\n");

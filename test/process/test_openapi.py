@@ -175,7 +175,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
             ("/v1/counters/b", 404), ("/v1/counters/a/explain", 200), ("/v1/counters/%/explain", 400),
             ("/v1/counters/b/explain", 404), ("/v1/watch", 400), ("/v1/cluster", 200), ("/v1/verify", 200),
             ("/v1/backup", 200), ("/livez", 200), ("/readyz", 200), ("/metrics", 200), ("/openapi.json", 200),
-            ("/readyz/synced", 200), ("/readyz/primary", 200), ("/v1/shards", 200),
+            ("/readyz/synced", 200), ("/readyz/strict", 200), ("/readyz/primary", 200), ("/v1/shards", 200),
             ("/ping", 200), ("/peers", 200), ("/count", 200), ("/count?counter=", 400), ("/", 200)):
         assert http.get(path).status == status, path
     assert http("GET", "/", None, {"If-None-Match": http.get("/").headers["ETag"]}).status == 304
@@ -202,7 +202,7 @@ def ask_while_leaving(node: Node, http: Http, other: Http) -> None:
     with ThreadPoolExecutor(1) as pool:
         leaving = pool.submit(other.post, "/v1/cluster/leave")
         eventually(lambda: node.http.get("/readyz").status == 503, 5)
-        for path in "/readyz", "/readyz/synced", "/readyz/primary":
+        for path in "/readyz", "/readyz/synced", "/readyz/strict", "/readyz/primary":
             assert http.get(path).status == 503
         ask_all(http, 503)
         ask_redis_writes(http, 503)

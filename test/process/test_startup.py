@@ -48,6 +48,8 @@ def test_probes_are_answered_and_clients_rejected(cluster, tmp_path_factory, tls
         assert node.http("HEAD", "/livez?verbose").status == 200
         for method in ("GET", "HEAD", "OPTIONS"):
             assert node.http(method, "/readyz").status == 503
+        answer = node.http.get("/readyz/strict")
+        assert (answer.status, answer.body) == (503, b"not ready: loading the data directory\n")
         answer = node.http.post("/v1/increments", [{"name": "default", "delta": 1}] * 20000)
         assert (answer.status, answer.headers["Retry-After"]) == (503, "1") and "loading" in answer.json["type"]
         assert node.http.post("/increment", {"increment_count": 1}).status == 503

@@ -115,7 +115,7 @@ def test_every_route_has_its_right(node):
         target = path.replace("{name}", "a").replace("{node}", "nobody")
         if path == "/v1/cluster/leave":
             target += "?unknown=1"  # it is known who asks, and the query is refused
-        is_open = path in ("/", "/ping", "/livez", "/readyz", "/readyz/synced", "/readyz/primary")
+        is_open = path in ("/", "/ping", "/livez", "/readyz", "/readyz/synced", "/readyz/strict", "/readyz/primary")
         assert stranger(method, target).status == (200 if is_open else 401), (method, path)
         assert eve(method, target, b"" if method in ("POST", "PUT") else None).status not in (401, 403), (method, path)
 
