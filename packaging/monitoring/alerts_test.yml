@@ -416,3 +416,33 @@ tests:
           - exp_labels: { instance: bad, severity: warning }
             exp_annotations:
               summary: Logins keep failing. The log names the users and addresses.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_strict_ready{instance="bad"}', values: '0x60' }
+      - { series: 'quipu_strict_used{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_strict_failures_tolerated{instance="bad"}', values: '0x60' }
+      - { series: 'quipu_strict_voters_reachable{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_strict_voters{instance="bad"}', values: '3x60' }
+      - { series: 'quipu_strict_ready{instance="good"}', values: '1x60' }
+      - { series: 'quipu_strict_used{instance="good"}', values: '1x60' }
+      - { series: 'quipu_strict_failures_tolerated{instance="good"}', values: '0x60' }
+      - { series: 'quipu_strict_voters_reachable{instance="good"}', values: '2x60' }
+      - { series: 'quipu_strict_voters{instance="good"}', values: '3x60' }
+      - { series: 'quipu_strict_ready{instance="unused"}', values: '0x60' }
+      - { series: 'quipu_strict_used{instance="unused"}', values: '0x60' }
+      - { series: 'quipu_strict_failures_tolerated{instance="unused"}', values: '0x60' }
+      - { series: 'quipu_strict_voters_reachable{instance="unused"}', values: '1x60' }
+      - { series: 'quipu_strict_voters{instance="unused"}', values: '3x60' }
+      - { series: 'quipu_strict_ready{instance="behind"}', values: '0x60' }
+      - { series: 'quipu_strict_used{instance="behind"}', values: '1x60' }
+      - { series: 'quipu_strict_failures_tolerated{instance="behind"}', values: '1x60' }
+      - { series: 'quipu_strict_voters_reachable{instance="behind"}', values: '3x60' }
+      - { series: 'quipu_strict_voters{instance="behind"}', values: '3x60' }
+    alert_rule_test:
+      - alertname: QuipuStrictNoMajority
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: >-
+                Budgets and strict commands are refused. Start the voters that quipu status names, or forget them.

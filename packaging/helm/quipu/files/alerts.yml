@@ -20,6 +20,15 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The node refuses writes, usually because its disk is full. The log gives the cause.
+      - alert: QuipuStrictNoMajority
+        # The last two conditions leave out a node that is only catching up, or whose disk is full.
+        expr: >-
+          quipu_strict_ready == 0 and quipu_strict_used == 1
+          and quipu_strict_failures_tolerated == 0 and quipu_strict_voters_reachable < quipu_strict_voters
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Budgets and strict commands are refused. Start the voters that quipu status names, or forget them.
       - alert: QuipuClockSkewed
         expr: quipu_clock_off == 1
         for: 2m
