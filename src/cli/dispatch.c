@@ -130,15 +130,20 @@ static const struct subcommand subcommands[] = {
     { "leave", "", subcommand_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE,
       "hand over the node's data, leave the cluster and stop",
       "A node that is started again rejoins. If a supervisor would restart it, as in a container, stop it there and"
-      " use forget instead.",
+      " use forget instead. In a region that has used strict, the node refuses to leave if the remaining voters would"
+      " have no majority.",
       "  quipu leave --node 10.0.0.3\n" },
     { "forget", "NODE", subcommand_forget, 1, 1, ON_NODE,
-      "remove a member that is permanently down; its counts are kept", NULL,
+      "remove a member that is permanently down; its counts are kept",
+      "If the member is a voter and its region has no majority, this overrides the vote: acknowledged strict writes "
+      "that only the forgotten voters hold are lost. Keep those voters stopped, or they can grant the same credit "
+      "again. Strict resumes once every voter that does not answer is forgotten.",
       "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n" },
     { "status", "", subcommand_status, 0, 0, ON_NODE | TAKES_CHECK,
       "show the members of the cluster as the node sees them",
-      "It warns of wrong clocks and long waits on any member. KEYS is the number of keys. Piped output has no "
-      "headings, and shows the number of stored values instead: each field, set member and meter bucket counts.",
+      "It warns of wrong clocks, long waits and refused strict commands on any member. VOTER marks the members that "
+      "vote on strict commands. KEYS is the number of keys. Piped output has no headings or voters, and shows the "
+      "number of stored values instead of keys: each field, set member and meter bucket counts.",
       "  quipu status --node 10.0.0.1,10.0.0.2 --token-file root.token\n"
       "  quipu status --config /etc/quipu/quipu.conf --check\n" },
     { "verify", "", subcommand_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",

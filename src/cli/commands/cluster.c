@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The membership subcommands: peers, join, forget, leave. */
 #include "cli/ask.h"
+#include "cli/commands/voters.h"
 #include "cli/dispatch.h"
 #include "cli/fan_out.h"
 #include "config/spelling.h"
@@ -124,6 +125,9 @@ static int forget_member(const struct options *o, struct output *out, void *cont
 {
     bool *is_forgotten = context, is_elsewhere = false;
     if (*is_forgotten) return EXIT_OK;
+    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS);
+    voters_warn_of_forget(out, cluster, o->words[0]);
+    json_decref(cluster);
     struct buffer path = { 0 };
     buffer_text(&path, "/v1/cluster/members/");
     client_escape(&path, bytes_of_text(o->words[0]));
@@ -185,6 +189,9 @@ int subcommand_leave(const struct options *o, struct output *out)
                           .indeterminate_hint =
                               "the node may or may not have left; check quipu status on another node" };
     const int64_t undrained = count_undrained(o);
+    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS);
+    voters_warn_of_leave(out, cluster);
+    json_decref(cluster);
     if (!ask_done(o, out, &q)) return EXIT_FAILED;
     warn_of_undrained(out, undrained);
     return show_removed(o, out, o->node.text);

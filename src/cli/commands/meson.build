@@ -18,5 +18,6 @@ cli_sources += files(
   'top.c',
   'top_changes.c',
   'verify.c',
+  'voters.c',
   'watch.c',
 )

@@ -3,6 +3,7 @@
 #include "cli/commands/status.h"
 
 #include "cli/ask.h"
+#include "cli/commands/voters.h"
 #include "cli/dispatch.h"
 #include "cli/fan_out.h"
 #include "os/clock.h"
@@ -71,13 +72,14 @@ static const char *state_for_terminal(const json_t *member, const char *state)
     return json_is_true(json_object_get(member, "primary")) ? "primary" : state;
 }
 
-static void put_member(struct sheet *sheet, const json_t *member, bool is_self, bool is_terminal)
+static void put_member(struct sheet *sheet, const json_t *member, bool is_self, bool is_terminal, bool shows_voters)
 {
     const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
     if (!state) state = "-";
     if (is_terminal) state = state_for_terminal(member, state);
     sheet_cell(sheet, bytes_of_text(node ? node : "-"), is_self ? COLOUR_STRONG : COLOUR_NONE);
     sheet_cell(sheet, bytes_of_text(state), state_colour(state));
+    if (shows_voters) sheet_cell(sheet, bytes_of_text(voters_include(member) ? "yes" : "no"), COLOUR_NONE);
     if (!is_terminal) put_text(sheet, member, "address");
     if (!is_terminal || ask_text_is(member, "state", "alive")) put_rtt(sheet, member);
     if (!is_terminal || !ask_text_is(member, "state", "alive")) put_last_contact(sheet, member, is_self);
@@ -285,6 +287,9 @@ static int show_status(const struct options *o, struct output *out, const json_t
     static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
                                           "LAG",  "VERSION", "COUNTERS", "MEMORY" };
     static const char *const terminal_titles[] = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "KEYS", "MEMORY" };
+    static const char *const voter_titles[] = {
+        "NODE", "STATE", "VOTER", "CONTACT", "LAG", "VERSION", "KEYS", "MEMORY"
+    };
     const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
     const char *replica = ask_text(cluster, "replica");
     const json_t *members = json_object_get(cluster, "members"), *member = NULL;
@@ -296,20 +301,26 @@ static int show_status(const struct options *o, struct output *out, const json_t
     buffer_text(&out->text, out->table ? "\nreplica " : ", replica ");
     output_shown(out, bytes_of_text(replica));
     buffer_text(&out->text, "\n");
+    bool shows_voters = false;
+    for (size_t i = 0; out->table && i < json_array_size(members); i++)
+        shows_voters |= voters_include(json_array_get(members, i));
     struct sheet sheet;
-    if (out->table)
+    if (shows_voters)
+        sheet_init(&sheet, voter_titles, sizeof voter_titles / sizeof *voter_titles);
+    else if (out->table)
         sheet_init(&sheet, terminal_titles, sizeof terminal_titles / sizeof *terminal_titles);
     else
         sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0; i < json_array_size(members); i++) {
         member = json_array_get(members, i);
         const bool is_self = ask_text_is(member, "node", self);
-        put_member(&sheet, member, is_self, out->table);
+        put_member(&sheet, member, is_self, out->table, shows_voters);
         const char *node = ask_text(member, "node");
         put_figures(&sheet, node ? json_object_get(reports, node) : NULL, out->table);
     }
     sheet_end(&sheet, out);
     if (out->table) show_levels(out, members);
+    if (out->table) voters_show(out, cluster);
     return EXIT_OK;
 }
 
@@ -331,6 +342,7 @@ static int report_status(const struct options *o, struct output *out, void *cont
     }
     bool warned = status == EXIT_OK && status_warn(out, cluster);
     if (status == EXIT_OK) warned |= warn_of_reports(out, ask_text(cluster, "node"), reports);
+    if (status == EXIT_OK) warned |= voters_warn(out, cluster, reports);
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
     json_decref(reports);
     json_decref(cluster);

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/commands/voters.h"
+
+#include "cli/ask.h"
+#include "cluster/link.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define INDENTED_COLUMNS_MAX 78u
+
+struct voters {
+    bool is_chosen, is_used;
+    uint32_t count, reachable, spare;
+    const char *refusal; /* NULL if strict is available */
+};
+
+static struct voters voters_of(const json_t *cluster)
+{
+    const json_t *strict = json_object_get(cluster, "strict");
+    return (struct voters){ .is_chosen = json_is_true(json_object_get(strict, "voters_chosen")),
+                            .is_used = json_is_true(json_object_get(strict, "used")),
+                            .count = (uint32_t)json_integer_value(json_object_get(strict, "voters")),
+                            .reachable = (uint32_t)json_integer_value(json_object_get(strict, "reachable")),
+                            .spare = (uint32_t)json_integer_value(json_object_get(strict, "failures_tolerated")),
+                            .refusal = ask_text(strict, "reason") };
+}
+
+bool voters_include(const json_t *member)
+{
+    return json_is_true(json_object_get(member, "voter"));
+}
+
+static bool is_absent_voter(const json_t *member)
+{
+    return voters_include(member) && !ask_text_is(member, "state", "alive");
+}
+
+/* An unreachable member has no `region`, so this compares the number of absent voters with the region's own. */
+static bool has_absent_voter_elsewhere(const json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    const struct voters v = voters_of(cluster);
+    size_t absent = 0;
+    for (size_t i = 0; i < json_array_size(members); i++) absent += is_absent_voter(json_array_get(members, i));
+    return absent > (v.is_chosen ? v.count - v.reachable : 0);
+}
+
+/* As the node does, takes a host to mean the member on the default port, or else the only member on that host. */
+static const json_t *find_member(const json_t *cluster, const char *name)
+{
+    const json_t *members = json_object_get(cluster, "members"), *found = NULL;
+    size_t count = 0;
+    for (size_t i = 0; name && i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *node = ask_text(member, "node"), *colon = node ? strrchr(node, ':') : NULL;
+        if (!colon) continue;
+        if (strcmp(node, name) == 0) return member;
+        struct bytes host = bytes_of(node, (size_t)(colon - node));
+        if (node[0] == '[' && name[0] != '[' && host.len >= 2) host = bytes_of(node + 1, host.len - 2);
+        if (!bytes_equal(host, bytes_of_text(name))) continue;
+        if (strcmp(colon + 1, LINK_PORT_DEFAULT) == 0) return member;
+        found = member;
+        count++;
+    }
+    return count == 1 ? found : NULL;
+}
+
+/* On lines of its own, wrapped at spaces. */
+static void show_indented(struct output *out, const char *text)
+{
+    while (*text) {
+        size_t len = strnlen(text, INDENTED_COLUMNS_MAX);
+        while (len > 1 && text[len] != '\0' && text[len] != ' ') len--;
+        buffer_text(&out->text, "\n  ");
+        output_shown(out, bytes_of(text, len));
+        text += len + (text[len] == ' ');
+    }
+}
+
+void voters_show(struct output *out, const json_t *cluster)
+{
+    if (!json_object_get(cluster, "strict")) return;
+    const struct voters v = voters_of(cluster);
+    const char *region = ask_text(find_member(cluster, ask_text(cluster, "node")), "region");
+    buffer_text(&out->text, region ? "strict in region " : "strict");
+    if (region) output_shown(out, bytes_of_text(region));
+    if (v.is_chosen) {
+        buffer_printf(&out->text, ": %" PRIu32 " voter%s, %" PRIu32 " reachable, ", v.count, output_plural(v.count),
+                      v.reachable);
+        if (v.refusal)
+            buffer_text(&out->text, v.is_used ? "unavailable" : "unavailable (not used so far)");
+        else if (v.spare == 0)
+            buffer_text(&out->text, "no more may fail");
+        else
+            buffer_printf(&out->text, "%" PRIu32 " more may fail", v.spare);
+    } else if (v.refusal) {
+        buffer_text(&out->text, ": voters not chosen yet");
+        show_indented(out, v.refusal);
+    } else if (v.count == 1) {
+        buffer_text(&out->text, ": available; this node will be the only voter");
+    } else {
+        buffer_text(&out->text, ": voters not chosen yet; all members must be upgraded and connected");
+    }
+    buffer_text(&out->text, "\n");
+}
+
+static void warn_of_absent(const struct output *out, const json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
+        if (!node || !state || !is_absent_voter(member)) continue;
+        if (strcmp(state, "left") == 0)
+            output_error(out, "voter %s has left but still counts; start it, or run quipu forget %s", node, node);
+        else
+            output_error(out, "voter %s does not answer (%s)", node, state);
+    }
+    if (has_absent_voter_elsewhere(cluster)) output_error(out, "these voters include some of another region");
+}
+
+bool voters_warn(const struct output *out, const json_t *cluster, json_t *reports)
+{
+    const struct voters own = voters_of(cluster);
+    const bool is_refused = own.is_used && own.refusal;
+    bool warned = is_refused;
+    if (is_refused) {
+        output_error(out, "strict commands and budgets are refused: %s", own.refusal);
+        warn_of_absent(out, cluster);
+    }
+    for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
+        const struct voters v = voters_of(json_object_iter_value(at));
+        if (!v.is_used || !v.refusal || (is_refused && strcmp(v.refusal, own.refusal) == 0)) continue;
+        output_error(out, "%s refuses strict commands and budgets: %s", json_object_iter_key(at), v.refusal);
+        warned = true;
+    }
+    return warned;
+}
+
+void voters_warn_of_forget(const struct output *out, const json_t *cluster, const char *name)
+{
+    const json_t *member = find_member(cluster, name);
+    const struct voters v = voters_of(cluster);
+    if (!json_is_true(json_object_get(member, "forget_overrides_vote"))) return;
+    if (ask_text_is(member, "state", "alive") || ask_text_is(member, "state", "indirect")) return; /* it is refused */
+    /* The node does not know whether another region uses strict. If its own has a majority, the member is elsewhere. */
+    if (!v.is_used && v.refusal && !has_absent_voter_elsewhere(cluster)) return;
+    output_error(out, "warning: %s is a voter and its region has no majority, so this overrides the vote", name);
+    output_error(out, "acknowledged strict writes that only the forgotten voters hold are lost");
+    output_error(out, "keep the forgotten voters stopped, or they can grant the same credit again");
+    output_error(out, "strict resumes once every voter that does not answer is forgotten");
+}
+
+void voters_warn_of_leave(const struct output *out, const json_t *cluster)
+{
+    const struct voters v = voters_of(cluster);
+    if (v.is_used || !v.is_chosen || v.count < 2) return; /* where strict is used, the node refuses instead */
+    if (!voters_include(find_member(cluster, ask_text(cluster, "node")))) return;
+    /* The region drops one absent voter if that makes their number odd, down to three (reconfiguration.h). */
+    const uint32_t remaining = v.count - 1 - (v.count > 3 && v.count % 2 == 1);
+    if (2 * v.reachable > remaining + 2) return;
+    output_error(out, "warning: the remaining voters will have no majority; before you use strict commands or budgets, "
+                      "start or forget the voters that are down");
+}
