@@ -555,6 +555,18 @@ def test_charts_and_members_show_figures_at_every_width(cluster, browser):
         assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
 
 
+def test_member_list_shows_the_voters_and_a_lost_majority(cluster, browser):
+    node, *others = cluster.start(3, *Cluster.QUICK)
+    browser.open(node)
+    browser.sees("3 voters, 3 reachable, 1 more may fail", "#voters")
+    browser.sees("voter", "#members tr.self")
+    eventually(lambda: node.http.get("/count?consistency=strict").status == 200)
+    for other in others:
+        other.kill()
+    browser.sees("3 voters, 1 reachable, unavailable", "#voters")
+    browser.sees("Strict commands and budgets are refused: no majority", "#verdict")
+
+
 def test_member_list_names_the_relay(cluster, browser):
     node, peer = cluster.start(2)
     relay, report = "quipu-1.quipu.production.svc.cluster.local:8000", node.http.get("/v1/cluster").json

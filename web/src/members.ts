@@ -2,7 +2,7 @@
 /* members: who is there as this node sees it, and the one sentence that says whether somebody has to get up. */
 import { arrange, at, make, setText } from './dom';
 import { bytes, counted, duration } from './numbers';
-import type { Cluster, Member } from './wire';
+import type { Cluster, Member, Strict } from './wire';
 
 const HEARD_NOW_MS = 2000;
 const SHORT_NAME_MAX = 21; // any IPv4 address and port; longer names may wrap
@@ -47,7 +47,7 @@ function resourcesOf(member: Member): string[] {
 
 /** The cells after the name. */
 function cellsOf(member: Member, isSelf: boolean): string[] {
-  const role = member.primary ? ', primary' : '';
+  const role = (member.primary ? ', primary' : '') + (member.voter ? ', voter' : '');
   if (isSelf) return [`this node${role}`, ...resourcesOf(member), '', '', ''];
   const heard = member.last_heard_ms < HEARD_NOW_MS ? 'now' : `${duration(member.last_heard_ms)} ago`;
   const lag = member.lag_entries === 0 ? 'none' : `${counted(member.lag_entries, 'change')}`;
@@ -57,7 +57,18 @@ function cellsOf(member: Member, isSelf: boolean): string[] {
   return [state + role, ...resourcesOf(member), rtt, heard, hasLeft ? '' : lag];
 }
 
+function votersText(strict: Strict): string {
+  const refusal = strict.available ? '' : `unavailable: ${strict.reason}`;
+  if (strict.voters_chosen) {
+    const spare = `${strict.failures_tolerated || 'no'} more may fail`;
+    return `${counted(strict.voters, 'voter')}, ${strict.reachable} reachable, ${refusal || spare}`;
+  }
+  if (strict.available && strict.voters === 1) return 'this node will be the only voter';
+  return refusal || 'voters not chosen yet; all members must be upgraded and connected';
+}
+
 export function showMembers(cluster: Cluster): void {
+  setText(at('voters'), cluster.strict ? `Strict commands in this region: ${votersText(cluster.strict)}.` : '');
   const members = [...cluster.members].sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }));
   for (const member of members) {
     const isSelf = member.node === cluster.node;
@@ -97,6 +108,11 @@ export function verdictOn(cluster: Cluster): { mood: 'good' | 'uneasy' | 'bad'; 
   const joining = those('joining');
   const late = others.filter((member) => member.lag_ms > LAG_MS_MAX);
   const is = (members: Member[]): string => (members.length === 1 ? 'is' : 'are');
+  if (cluster.strict?.used && !cluster.strict.available) {
+    const absent = cluster.members.filter(({ voter, state }) => voter && (state === 'down' || state === 'left'));
+    const names = absent.length > 0 ? ` ${listed(absent)} ${is(absent)} unreachable.` : '';
+    return { mood: 'bad', text: `Strict commands and budgets are refused: ${cluster.strict.reason}.${names}` };
+  }
   if (down.length > 0) {
     const rest = down.length === others.length ? 'This node keeps' : 'The other nodes keep';
     const back = down.length === 1 ? 'It catches' : 'They catch';

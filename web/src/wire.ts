@@ -33,6 +33,17 @@ export interface Member {
   consistency?: 'local' | 'fresh' | 'exact' | 'strict';
   region?: string;
   primary?: boolean;
+  voter?: boolean; // for the level strict, in its own region
+}
+
+export interface Strict {
+  available: boolean;
+  voters_chosen: boolean;
+  used: boolean;
+  voters: number;
+  reachable: number;
+  failures_tolerated: number;
+  reason?: string;
 }
 
 export interface Cluster {
@@ -43,6 +54,7 @@ export interface Cluster {
   clock_skew_ms: number; // 0 unless the node warns of it
   waits: { warning?: string }[];
   members: Member[];
+  strict?: Strict; // absent if a load balancer passes the request to a node of 0.6.0
 }
 
 export interface Shard {
