@@ -2,7 +2,7 @@
 
 image:
   repository: ""  # required: build packaging/containers/Containerfile, and push it to your registry
-  tag: ""         # default: the chart's appVersion
+  tag: ""         # default: the chart's appVersion. Under strict, an image up to 0.6 needs its version as the tag
   pullPolicy: IfNotPresent
   pullSecrets: []  # names of Secrets
 

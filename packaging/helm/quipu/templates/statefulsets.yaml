@@ -5,6 +5,9 @@
 {{- $tls := .Values.tls }}
 {{- $scheme := and $tls.existingSecret $tls.required | empty | ternary "HTTP" "HTTPS" }}
 {{- $isStrict := eq (get (.Values.settings | default dict) "consistency" | include "quipu.choice") "strict" }}
+{{- /* Releases up to 0.6 have no /readyz/strict. A tag that is not a version is taken to be newer. */}}
+{{- $isOldImage := .Values.image.tag | default .Chart.AppVersion | include "quipu.text" | regexMatch `^v?0\.[0-6]\b` }}
+{{- $readiness := $isStrict | ternary ($isOldImage | ternary "/readyz/synced" "/readyz/strict") "/readyz" }}
 {{- $backup := .Values.backup | default dict }}
 {{- range $shard, $set := include "quipu.statefulSets" . | splitList " " }}
 {{- with $ }}
@@ -113,7 +116,7 @@ spec:
           ports: [{name: quipu, containerPort: 8000}]
           livenessProbe: {httpGet: {path: /livez, port: quipu, scheme: {{ $scheme }}}, timeoutSeconds: 5}
           readinessProbe:
-            httpGet: {path: /readyz{{ if $isStrict }}/synced{{ end }}, port: quipu, scheme: {{ $scheme }}}
+            httpGet: {path: {{ $readiness }}, port: quipu, scheme: {{ $scheme }}}
             periodSeconds: 2
           lifecycle:
             preStop: {exec: {command: [sleep, "5"]}}  # until the Service stops sending new connections
