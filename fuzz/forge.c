@@ -378,19 +378,57 @@ void forge_acceptor(struct random *r, struct buffer *out)
     if (!one_in(r, 4)) forge_writes(r, out);
 }
 
+/* Mostly of the node's own region, which has no name. */
+static void forge_configuration(struct random *r, struct buffer *out)
+{
+    struct configuration c = { .region = member_name_hash(one_in(r, 4) ? "far" : "") };
+    c.number = one_in(r, 16) ? CONFIGURATION_NUMBER_MAX : random_below(r, 4);
+    if (c.number > 0 && !one_in(r, 4)) c.seats[c.count++] = (struct seat){ member_name_hash(NODE_UNDER_TEST), 1 };
+    for (uint64_t left = c.number > 0 ? random_below(r, 3) : 0; left > 0; left--) {
+        const char name[] = { (char)('a' + random_below(r, 4)), ':', '1', '\0' };
+        c.seats[c.count++] = (struct seat){ member_name_hash(name), random_below(r, 4) };
+    }
+    c.forced_out = one_in(r, 4) ? (uint32_t)random_below(r, 1u << c.count) : 0;
+    configuration_write(&c, out);
+}
+
+void forge_voters(struct random *r, struct buffer *out)
+{
+    const uint8_t foreign = (uint8_t)random_below(r, 2);
+    buffer_u64(out, member_name_hash(one_in(r, 8) ? "other:1" : NODE_UNDER_TEST));
+    buffer_u64(out, random_below(r, 3));
+    buffer_u8(out, one_in(r, 2));
+    forge_configuration(r, out);
+    buffer_u8(out, foreign);
+    for (uint32_t i = 0; i <= foreign; i++) forge_configuration(r, out); /* the last is the accepted stop */
+    forge_acceptor(r, out);
+}
+
+static void forge_announcement(struct random *r, struct buffer *out)
+{
+    buffer_u8(out, VOTE_ANNOUNCE);
+    buffer_u32(out, (uint32_t)random_below(r, 2 * REPORT_DISK_FULL));
+    buffer_u64(out, random_below(r, 4));
+    buffer_u64(out, forge_seq(r));
+    for (uint64_t left = 1 + random_below(r, 2); left > 0; left--) forge_configuration(r, out);
+}
+
 static void forge_vote(struct random *r, struct buffer *out)
 {
+    if (one_in(r, 3)) {
+        forge_announcement(r, out);
+        return;
+    }
     const enum vote_message kind = (enum vote_message)(1 + random_below(r, VOTE_PART));
-    const uint64_t electorate = forge_seq(r);
-    const bool has_state = kind >= VOTE_REFUSE && kind <= VOTE_PROMISE;
-    buffer_u8(out, (uint8_t)kind);
+    const bool has_state = kind >= VOTE_REFUSE && kind <= VOTE_PROMISE, has_stop = kind != VOTE_PART && one_in(r, 4);
+    buffer_u8(out, (uint8_t)(kind | (has_stop ? VOTE_HAS_STOP : 0)));
     if (kind != VOTE_PART) {
-        buffer_u64(out, electorate);
+        buffer_u64(out, forge_seq(r));
         for (uint32_t i = 0; i < 2; i++) buffer_u64(out, forge_proposal_number(r));
     }
-    if (kind == VOTE_REQUEST) forge_frontier(r, out);
-    if (kind == VOTE_REQUEST || kind == VOTE_PROPOSE || has_state) forge_frontier(r, out);
-    if (has_state && vote_is_paxos(electorate)) buffer_u64(out, forge_proposal_number(r));
+    if (has_stop) forge_configuration(r, out);
+    if (kind == VOTE_PROPOSE || has_state) forge_frontier(r, out);
+    if (has_state) buffer_u64(out, forge_proposal_number(r));
     if (kind != VOTE_PART && (!(has_state || kind == VOTE_PROPOSE) || one_in(r, 2))) return;
     buffer_u32(out, one_in(r, 8) ? (uint32_t)random_below(r, 200) : 0);
     forge_writes(r, out);

@@ -26,6 +26,7 @@ void forge_block(struct random *r, bool is_snapshot, struct buffer *out);
 void forge_history(struct random *r, uint8_t kind, struct buffer *out);
 /* The journal record of the strict acceptor. */
 void forge_acceptor(struct random *r, struct buffer *out);
+void forge_voters(struct random *r, struct buffer *out);
 /* The body of a frame of this kind. */
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out);
 

@@ -403,12 +403,15 @@ static void vary_record(struct random *random, uint8_t kind, struct bytes record
     if (dice == 1) kind = (uint8_t)random_u64(random);
     if (dice == 2 || dice == 3) mutate_buffer(&content);
     if (dice == 7) {
-        static const uint8_t kinds[] = { RECORD_HISTORIES, RECORD_VOTES, RECORD_REASSIGNMENT, RECORD_ACCEPTOR };
+        static const uint8_t kinds[] = { RECORD_HISTORIES, RECORD_VOTES, RECORD_REASSIGNMENT, RECORD_ACCEPTOR,
+                                         RECORD_VOTERS };
         REQUIRE(segment_append(blocks, kind, buffer_view(&content)) == ERR_OK);
-        kind = kinds[random_below(random, 4)];
+        kind = kinds[random_below(random, sizeof kinds)];
         buffer_clear(&content);
         if (kind == RECORD_ACCEPTOR)
             forge_acceptor(random, &content);
+        else if (kind == RECORD_VOTERS)
+            forge_voters(random, &content);
         else
             forge_history(random, kind, &content);
     }

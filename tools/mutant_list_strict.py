@@ -146,7 +146,7 @@ MACHINES = tuple(Mutant(*fields, scenario="SIM-43s") for fields in (
      "STANDING_NO_VOTER) return has_staying_member(n);", "STANDING_NO_VOTER) return false;"),
 ))
 
-LEARNERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
+NEW_VOTERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
     ("strict_promotes_early", "a member becomes a voter once it has caught up", ANNOUNCER,
      "a->has_caught_up || has_caught_up(n);", "!n->failed || has_caught_up(n);"),
 ))
@@ -230,4 +230,4 @@ UNDONE_EFFECTS = tuple(Mutant(*fields, scenario="SIM-43q") for fields in (
 ))
 
 STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + JOINS +
-                  MEMBERS + MACHINES + LEARNERS + VOTERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)
+                  MEMBERS + MACHINES + NEW_VOTERS + VOTERS + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)

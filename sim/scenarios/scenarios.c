@@ -143,7 +143,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43e", "a node that fails in its strict turn causes no error on the others", scenario_strict_races },
     { "SIM-43f", "strict commands follow changes and returns of members", scenario_strict_with_changed_members },
     { "SIM-43g", "... and for the writes that an interrupted delta omits", scenario_strict_with_partial_delta },
-    { "SIM-43h", "a joining member counts toward the majority once it has caught up", scenario_strict_with_learners },
+    { "SIM-43h", "a joining member becomes a voter once it has caught up", scenario_strict_with_new_voters },
     { "SIM-43i", "strict commands on every type follow the sequential model", scenario_strict_without_faults },
     { "SIM-43j", "a budget is granted once, although a node fails in its strict turn", scenario_strict_budget },
     { "SIM-43k", "... a lock keeps its owner", scenario_strict_lock },

@@ -151,7 +151,7 @@ void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally)
     run_return(seed, tally);
 }
 
-/* --- Learners --- */
+/* --- New voters --- */
 
 static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
 {
@@ -243,7 +243,7 @@ static void run_missed_promotion(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
-void scenario_strict_with_learners(uint64_t seed, struct tally *tally)
+void scenario_strict_with_new_voters(uint64_t seed, struct tally *tally)
 {
     run_replacement(seed, tally);
     run_two_joins(seed, tally);

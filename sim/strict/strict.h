@@ -29,7 +29,7 @@ void scenario_strict_with_lost_copy(uint64_t seed, struct tally *tally);
 /* Removals give a minority no majority, and a disagreement on the members stops no majority. */
 void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally);
 /* One of three members is down, and the others serve without an error while new nodes catch up. */
-void scenario_strict_with_learners(uint64_t seed, struct tally *tally);
+void scenario_strict_with_new_voters(uint64_t seed, struct tally *tally);
 /* The rules by which the voters are founded, changed, overridden and merged. */
 void scenario_strict_voters(uint64_t seed, struct tally *tally);
 /* A node dies in the middle of a delta, so the survivors' versions cover entries that they lack. */

@@ -225,8 +225,12 @@ static enum err recover_size_hint(struct node *n, struct bytes record)
 static enum err recover_acceptor(struct node *n, uint8_t kind, struct bytes record)
 {
     struct reader r = reader_of(record);
-    const enum err err = kind == RECORD_VOTERS ? electorate_recover(n, &r) : ERR_OK;
-    return err == ERR_OK ? acceptor_recover(n, &r, kind == RECORD_VOTERS ? FORMAT_6 : FORMAT_5) : err;
+    enum err err = kind == RECORD_VOTERS ? electorate_recover(n, &r) : ERR_OK;
+    if (err == ERR_OK) err = acceptor_recover(n, &r, kind == RECORD_VOTERS ? FORMAT_6 : FORMAT_5);
+    const struct acceptor_state *state = acceptor_state(n);
+    if (err != ERR_OK || state->next.number == 0) return err;
+    return !state->writes.bytes && configuration_may_follow(&state->next, electorate_configuration(n, 0)) ? ERR_OK
+                                                                                                          : ERR_CORRUPT;
 }
 
 enum err node_recover(void *node, uint8_t kind, struct bytes record)

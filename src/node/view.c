@@ -83,6 +83,7 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     shown->state = m->state;
     shown->heard = m->state == MEMBER_ALIVE;
     shown->is_excused = m->absence.is_shown;
+    shown->is_foreign = m->coordination.is_foreign;
     shown->replica = m->replica;
     shown->ever_heard = m->ever_heard;
     const uint64_t heard_ms = m->heard_ms > 0 ? m->heard_ms : n->started_ms;

@@ -24,7 +24,8 @@ struct view_member {
     bool is_excused;             /* garbage collection does not wait for it */
     bool is_replaced;            /* it does not count toward the majority: see cluster/quorum.h */
     bool is_voter;               /* for the level `strict`, in its region. A member that has left may still be one */
-    bool lacks_quorum;           /* ... and this node reaches no quorum there, so forgetting it overrides the vote */
+    bool is_foreign;             /* it is known to be of another region */
+    bool lacks_quorum;           /* it is a voter, and forgetting it would override the vote */
     bool has_report;             /* it is reachable and `status` is current */
     bool is_stopped;             /* it said goodbye or its port is closed, so it is not behind a partition */
     uint32_t differing_settings; /* from this node's: a bit for each enum shared_setting */
@@ -80,6 +81,7 @@ struct view_strict {
     enum strict_refusal refusal; /* why a command would be refused */
     bool is_chosen;              /* the region has chosen its voters. Until then the counts are of its members */
     bool is_used;                /* the region has had a strict command */
+    bool needs_node;             /* without this node, the remaining voters would have no majority */
     uint32_t voters, reachable;
     uint32_t spare; /* how many more voters may fail */
 };

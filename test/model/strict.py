@@ -240,7 +240,8 @@ class World:
         if chosen > 0 and (has_learned or self.mutation == "runs_before_learning"):
             self.run(name, chosen + 1)
         else:
-            self.send(name, Round(self.electorate(node), (max(node.highest, own.promised) // BALLOT + 1) * BALLOT, None))
+            ballot = max(node.highest, own.promised) // BALLOT + 1
+            self.send(name, Round(self.electorate(node), ballot * BALLOT, None))
 
     def end_phase_1(self, name: int, r: Round) -> None:
         node, promises = self.nodes[name], [state for _, state in r.replies.values()]
@@ -329,7 +330,9 @@ class World:
         """The condition of the promise: one voter's disk at a time, and not the only one."""
         current = self.nodes[name].configuration
         names = [voter for voter, _ in current.voters]
-        if len(names) < 2 or not set(names) <= set(self.nodes) or current != self.configuration_of(current.number, names):
+        if len(names) < 2 or not set(names) <= set(self.nodes):
+            return False
+        if current != self.configuration_of(current.number, names):
             return False
         is_stopping = any(r.electorate == current and r.value and r.value.stop for r in self.sent)
         return not is_stopping and all(node.journaled[0] == current for node in self.nodes.values())
@@ -463,10 +466,46 @@ class Script(World):
         self.turn(0, 0, 1)
         self.turn(2, 1, 2)
 
+    def change(self, name: int, names: tuple[int, ...], *voters: int) -> None:
+        """The node must have the next number."""
+        self.suggestion = self.configuration_of(self.nodes[name].configuration.number + 1, names)
+        self.begin(name, name)
+        self.suggestion = None
+        self.phase(name, *voters)
+
+    def next_voter_lacks_a_write(self) -> None:
+        self.turn(0, 0, 1)
+        self.change(0, (2,), 0, 1)
+        self.gossip(2, 0)
+        self.turn(2, 2)
+
+    def old_voters_miss_the_stop(self) -> None:
+        self.probe(0, 0, 1)
+        self.change(0, (0,), 0)
+        self.turn(0, 0)
+        self.turn(2, 1, 2)
+
+    def stale_node_asks_for_votes(self) -> None:
+        self.probe(0, 0, 1)
+        self.change(0, (0,), 0, 1)
+        self.gossip(1, 0)
+        self.turn(0, 0)
+        self.turn(2, 1, 2)
+
+    def third_founder_is_removed(self) -> None:
+        for node in self.nodes.values():
+            node.configuration = Configuration()
+        self.nodes[2].members = frozenset({2})
+        for _ in range(2):  # the first probe may choose a configuration
+            self.turn(0, 0, 1)
+            self.install(self.nodes[1], self.nodes[0].configuration)
+            self.turn(2, 2)
+
 
 def are_scripts_right(mutation: str) -> bool:
     for history in (Script.read_bars_a_failed_write, Script.write_outlives_a_disk,
-                    Script.stop_is_repeated_with_a_higher_ballot):
+                    Script.stop_is_repeated_with_a_higher_ballot, Script.next_voter_lacks_a_write,
+                    Script.old_voters_miss_the_stop, Script.stale_node_asks_for_votes, Script.third_founder_is_removed):
         script = Script(mutation, 3)
         history(script)
         if not script.is_serializable():

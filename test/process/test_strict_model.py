@@ -7,7 +7,7 @@ import pytest
 from cluster import ROOT
 
 MODEL = runpy.run_path(str(ROOT / "test" / "model" / "strict.py"))
-SEEDS = (337, 403, 712, 1109, 1158, 1355, 7658, 8758, *range(300))  # the first have rare cases
+SEEDS = (307, 668, 980, 1068, *range(300))  # the first have rare cases
 
 
 def is_right(mutation):

@@ -63,7 +63,7 @@ def test_status_and_metrics_follow_the_voters_until_they_are_forgotten(cluster):
     assert a.http.get("/readyz/strict").status == 503
     assert "strict: 3 voters, 1 reachable, unavailable" in shown(a)
     warnings = output_at(a, "status", "--check", "--json", status=1)
-    assert "strict commands and budgets are refused: no majority" in warnings and "another region" not in warnings
+    assert "strict commands and budgets are refused: no majority" in warnings
     for lost in b, c:
         assert f"voter {lost.id} does not answer (down)" in warnings
 

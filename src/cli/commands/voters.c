@@ -31,19 +31,9 @@ bool voters_include(const json_t *member)
     return json_is_true(json_object_get(member, "voter"));
 }
 
-static bool is_absent_voter(const json_t *member)
+static bool is_foreign(const json_t *member)
 {
-    return voters_include(member) && !ask_text_is(member, "state", "alive");
-}
-
-/* An unreachable member has no `region`, so this compares the number of absent voters with the region's own. */
-static bool has_absent_voter_elsewhere(const json_t *cluster)
-{
-    const json_t *members = json_object_get(cluster, "members");
-    const struct voters v = voters_of(cluster);
-    size_t absent = 0;
-    for (size_t i = 0; i < json_array_size(members); i++) absent += is_absent_voter(json_array_get(members, i));
-    return absent > (v.is_chosen ? v.count - v.reachable : 0);
+    return json_is_true(json_object_get(member, "other_region"));
 }
 
 /* As the node does, takes a host to mean the member on the default port, or else the only member on that host. */
@@ -111,13 +101,12 @@ static void warn_of_absent(const struct output *out, const json_t *cluster)
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
         const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
-        if (!node || !state || !is_absent_voter(member)) continue;
+        if (!node || !state || !voters_include(member) || is_foreign(member) || strcmp(state, "alive") == 0) continue;
         if (strcmp(state, "left") == 0)
             output_error(out, "voter %s has left but still counts; start it, or run quipu forget %s", node, node);
         else
             output_error(out, "voter %s does not answer (%s)", node, state);
     }
-    if (has_absent_voter_elsewhere(cluster)) output_error(out, "these voters include some of another region");
 }
 
 bool voters_warn(const struct output *out, const json_t *cluster, json_t *reports)
@@ -141,11 +130,9 @@ bool voters_warn(const struct output *out, const json_t *cluster, json_t *report
 void voters_warn_of_forget(const struct output *out, const json_t *cluster, const char *name)
 {
     const json_t *member = find_member(cluster, name);
-    const struct voters v = voters_of(cluster);
     if (!json_is_true(json_object_get(member, "forget_overrides_vote"))) return;
     if (ask_text_is(member, "state", "alive") || ask_text_is(member, "state", "indirect")) return; /* it is refused */
-    /* The node does not know whether another region uses strict. If its own has a majority, the member is elsewhere. */
-    if (!v.is_used && v.refusal && !has_absent_voter_elsewhere(cluster)) return;
+    if (!voters_of(cluster).is_used && !is_foreign(member)) return; /* another region may use strict */
     output_error(out, "warning: %s is a voter and its region has no majority, so this overrides the vote", name);
     output_error(out, "acknowledged strict writes that only the forgotten voters hold are lost");
     output_error(out, "keep the forgotten voters stopped, or they can grant the same credit again");
@@ -154,12 +141,8 @@ void voters_warn_of_forget(const struct output *out, const json_t *cluster, cons
 
 void voters_warn_of_leave(const struct output *out, const json_t *cluster)
 {
-    const struct voters v = voters_of(cluster);
-    if (v.is_used || !v.is_chosen || v.count < 2) return; /* where strict is used, the node refuses instead */
-    if (!voters_include(find_member(cluster, ask_text(cluster, "node")))) return;
-    /* The region drops one absent voter if that makes their number odd, down to three (reconfiguration.h). */
-    const uint32_t remaining = v.count - 1 - (v.count > 3 && v.count % 2 == 1);
-    if (2 * v.reachable > remaining + 2) return;
+    if (voters_of(cluster).is_used) return; /* the node refuses instead */
+    if (!json_is_true(json_object_get(json_object_get(cluster, "strict"), "leave_ends_majority"))) return;
     output_error(out, "warning: the remaining voters will have no majority; before you use strict commands or budgets, "
                       "start or forget the voters that are down");
 }

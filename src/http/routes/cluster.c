@@ -55,6 +55,7 @@ static void write_member(struct buffer *out, const struct view *view, const stru
     }
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
     if (member->is_replaced) buffer_text(out, ",\"replaced\":true");
+    if (member->is_foreign) buffer_text(out, ",\"other_region\":true");
     if (member->is_voter) buffer_text(out, ",\"voter\":true");
     if (member->lacks_quorum) buffer_text(out, ",\"forget_overrides_vote\":true");
     write_differing_settings(out, member->differing_settings);
@@ -121,6 +122,7 @@ static void write_strict(struct buffer *out, const struct view_strict *strict)
                   strict->is_used ? "true" : "false");
     buffer_printf(out, ",\"voters\":%" PRIu32 ",\"reachable\":%" PRIu32 ",\"failures_tolerated\":%" PRIu32,
                   strict->voters, strict->reachable, strict->spare);
+    if (strict->needs_node) buffer_text(out, ",\"leave_ends_majority\":true");
     if (strict->refusal != STRICT_ADMITTED) {
         buffer_text(out, ",\"reason\":");
         json_write_text(out, bytes_of_text(strict_refusal_text(strict->refusal)));

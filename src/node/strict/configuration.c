@@ -3,8 +3,6 @@
 
 #include "crdt/replicas.h"
 
-#define NUMBER_MAX (UINT64_MAX / 2) /* so that numbers cannot overflow */
-
 uint64_t configuration_id(const struct configuration *c)
 {
     if (c->number == 0) return 0;
@@ -69,7 +67,7 @@ bool configuration_read(struct reader *r, struct configuration *ret)
     c.forced_out = reader_u32(r);
     const uint32_t count = reader_u8(r);
     if (count > VOTERS_MAX || c.forced_out >> count != 0) return false;
-    if (c.number > NUMBER_MAX || (c.number == 0) != (count == 0)) return false;
+    if (c.number > CONFIGURATION_NUMBER_MAX || (c.number == 0) != (count == 0)) return false;
     while (c.count < count) {
         struct seat seat;
         seat.name_hash = reader_u64(r);

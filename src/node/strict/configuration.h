@@ -7,6 +7,7 @@
 
 #define VOTERS_MAX 15u
 #define SEAT_NONE UINT32_MAX
+#define CONFIGURATION_NUMBER_MAX (UINT64_MAX / 2) /* so that numbers cannot overflow */
 
 /* A voter is a node together with its data directory, so a node that has lost its disk is not the voter that it was. */
 struct seat {
@@ -27,6 +28,11 @@ uint64_t configuration_id(const struct configuration *c);
 /* The index of that node's seat, or SEAT_NONE. */
 uint32_t configuration_find(const struct configuration *c, uint64_t name_hash);
 void configuration_add(struct configuration *c, struct seat seat);
+/* Whether a stop in `current` may name it. */
+static inline bool configuration_may_follow(const struct configuration *c, const struct configuration *current)
+{
+    return c->region == current->region && c->number > current->number && c->number <= CONFIGURATION_NUMBER_MAX;
+}
 /* Keeps the later of the two, which may be unrelated, or unites their forced_out. Returns whether *c has changed. */
 bool configuration_merge(struct configuration *c, const struct configuration *other);
 

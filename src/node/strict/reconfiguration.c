@@ -106,6 +106,7 @@ bool reconfiguration_suggest(const struct node *n, struct configuration *ret_nex
     const struct configuration *c = electorate_voters(n);
     if (!c && !may_found(n)) return false;
     const struct configuration next = choose_voters(n, announcer_own_report(n));
+    if (!configuration_may_follow(&next, electorate_configuration(n, 0))) return false;
     if (c && c->forced_out == 0 && has_same_voters(c, &next)) return false;
     if (!has_quorum(n, c) || !has_quorum(n, &next)) return false; /* rule (4) */
     *ret_next = next;

@@ -51,6 +51,7 @@ static bool has_seat(const struct node *n, uint64_t name_hash)
 void strict_status_show(const struct node *n, struct view *v)
 {
     v->strict = n->strict_status->shown;
+    v->strict.needs_node = reconfiguration_needs_node(n);
     for (uint32_t i = 0; i < v->members_count; i++) {
         struct view_member *m = &v->members[i];
         const uint64_t name_hash = member_name_hash(m->node);

@@ -7,7 +7,6 @@
 #define NUMBER_MAX (UINT64_MAX / 2) /* so that numbers cannot overflow */
 #define PART_BYTES (32u << 10)
 #define PART_BYTES_TINY 64u /* when forced */
-#define KIND_HAS_STOP 0x80u /* the next configuration follows the header */
 
 bool vote_link_is_old(const struct peer_link *l)
 {
@@ -32,7 +31,7 @@ static struct buffer begin_message(enum vote_message kind, struct vote_id id, ui
 {
     const bool has_stop = next && next->number > 0;
     struct buffer body = { 0 };
-    buffer_u8(&body, (uint8_t)(kind | (has_stop ? KIND_HAS_STOP : 0)));
+    buffer_u8(&body, (uint8_t)(kind | (has_stop ? VOTE_HAS_STOP : 0)));
     buffer_u64(&body, id.electorate);
     buffer_u64(&body, id.number);
     buffer_u64(&body, other_number);
@@ -173,17 +172,18 @@ static bool read_state(struct node *n, struct vote_link *link, struct reader *r,
     peer->promised = header->other_number;
     peer->accepted = reader_u64(r);
     peer->next = header->next;
-    return peer->accepted <= peer->promised && read_writes(n, link, r, &peer->writes);
+    return peer->accepted <= peer->promised && read_writes(n, link, r, &peer->writes) &&
+           (peer->next.number == 0 || !peer->writes.bytes);
 }
 
 static bool read_header(struct reader *r, uint8_t first, struct vote_header *header)
 {
-    *header = (struct vote_header){ .kind = first & ~KIND_HAS_STOP };
+    *header = (struct vote_header){ .kind = first & ~VOTE_HAS_STOP };
     header->id.electorate = reader_u64(r);
     header->id.number = reader_u64(r);
     header->other_number = reader_u64(r);
     if (header->kind < VOTE_QUERY || header->kind >= VOTE_PART) return false;
-    if (first & KIND_HAS_STOP && !configuration_read(r, &header->next)) return false;
+    if (first & VOTE_HAS_STOP && !configuration_read(r, &header->next)) return false;
     return !r->failed && (header->id.number | header->other_number) <= NUMBER_MAX;
 }
 

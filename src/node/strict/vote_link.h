@@ -24,6 +24,8 @@ enum vote_message {
     VOTE_ANNOUNCE,   /* announcer.h */
 };
 
+#define VOTE_HAS_STOP 0x80u /* added to the kind: the next configuration follows the three numbers */
+
 #define REPORT_FIT 1u      /* announcer.h (2) */
 #define REPORT_RETIRING 2u /* announcer.h (3) */
 #define REPORT_FOUNDING 4u /* it takes part in the founding electorate (founding.h) */

@@ -37,9 +37,9 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
 static bool is_refused(const struct node *n, const struct vote_request *request)
 {
     const uint64_t number = request->id.number, promised = acceptor_state(n)->promised;
-    const struct configuration *next = &request->next, *current = electorate_configuration(n, 0);
     if (request->kind == VOTE_PREPARE) return number <= promised;
-    if (next->number > 0 && (next->region != current->region || next->number <= current->number)) return true;
+    if (request->next.number > 0 && !configuration_may_follow(&request->next, electorate_configuration(n, 0)))
+        return true;
     return number < promised;
 }
 

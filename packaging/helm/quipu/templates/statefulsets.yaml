@@ -6,7 +6,7 @@
 {{- $scheme := and $tls.existingSecret $tls.required | empty | ternary "HTTP" "HTTPS" }}
 {{- $isStrict := eq (get (.Values.settings | default dict) "consistency" | include "quipu.choice") "strict" }}
 {{- /* Releases up to 0.6 have no /readyz/strict. A tag that is not a version is taken to be newer. */}}
-{{- $isOldImage := .Values.image.tag | default .Chart.AppVersion | include "quipu.text" | regexMatch `^v?0\.[0-6]\b` }}
+{{- $isOldImage := .Values.image.tag | default "" | include "quipu.text" | regexMatch `^v?0\.[0-6]\b` }}
 {{- $readiness := $isStrict | ternary ($isOldImage | ternary "/readyz/synced" "/readyz/strict") "/readyz" }}
 {{- $backup := .Values.backup | default dict }}
 {{- range $shard, $set := include "quipu.statefulSets" . | splitList " " }}
