@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The level `strict` on real nodes: it keeps every acknowledged write through failures, or says that it cannot."""
 import shutil
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import wait_mesh
 from raw_resp import encode
 from sharding import start_shards
+from support.counting import Counting
 from support.hosts import cut, start_hosts  # noqa: F401 (fixture)
 from support.levels import (PATIENT, REFUSED, STRICT, TOKEN_BUCKET, TOLERANT, UNCONFIRMED, ask, connect, on_all,
                             wait_strict)
@@ -21,43 +20,6 @@ def start(cluster, count, *flags):
     nodes = cluster.start(count, *STRICT, *flags)
     nodes[0].flags += ["--peers", nodes[-1].id]  # or with an empty disk it would be a cluster of its own
     return wait_strict(nodes)
-
-
-class Counting:
-    """A client on each of the nodes increments one key. None may get an error, or a value that another has had."""
-
-    def __init__(self, nodes, unconfirmed_max=0):
-        self.unconfirmed, self.unconfirmed_max = [], unconfirmed_max
-        self.stop, self.values = threading.Event(), [[] for _ in nodes]
-        self.pool = ThreadPoolExecutor(len(nodes))
-        self.runs = [self.pool.submit(self.run, connect(node), values) for node, values in zip(nodes, self.values)]
-
-    def run(self, client, values):
-        while not self.stop.wait(0.002):
-            reply = client.ask("INCR", "busy")
-            if reply.startswith(UNCONFIRMED) and len(self.unconfirmed) < self.unconfirmed_max:
-                self.unconfirmed.append(reply)
-                continue
-            assert reply.startswith(b":"), reply
-            values.append(int(reply[1:]))
-
-    def progress(self):
-        before = [len(values) for values in self.values]
-        eventually(lambda: any(run.done() for run in self.runs) or
-                   all(len(values) >= count + 10 for values, count in zip(self.values, before)), 20, "clients go on")
-
-    def __enter__(self):
-        self.progress()
-        return self
-
-    def __exit__(self, *_):
-        self.progress()
-        self.stop.set()
-        self.pool.shutdown()
-        for run in self.runs:
-            run.result()
-        values = sorted(value for values in self.values for value in values)
-        assert len(set(values)) == len(values) > values[-1] - values[0] - len(self.unconfirmed)
 
 
 @pytest.mark.parametrize("count, mode", [(3, ()), (3, ("--durability", "async")), (2, ("--data-dir", "none")), (1, ())])

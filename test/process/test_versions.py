@@ -14,10 +14,10 @@ import pytest
 from books import count_each
 from cluster import QUIPU, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from releases import previous_release
+from support.counting import Counting
 from support.levels import STRICT, TOLERANT, wait_strict
 from support.meter_events import pass_window, send, total
 from support.recordings import open_recording
-from test_strict import Counting
 from waiting import SLOW, eventually
 
 DAY_MS = 86_400_000
