@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes in network namespaces of their own, and faults on the links between them."""
 import contextlib
+import itertools
 import sys
 
 import pytest
@@ -13,13 +14,19 @@ sys.path.append(str(ROOT / "bench"))
 from netns import Endpoint, delayed, inside  # noqa: E402
 
 
+def new_host(cluster, network, number, *flags):
+    """A node that is not started yet. Only a test that uses `start_hosts` can reach it."""
+    node = new_node(cluster, network, number, "--workers", 2, *flags)
+    node.http.end()
+    node.http = node.new_http()
+    return node
+
+
 @pytest.fixture
 def start_hosts(cluster, network):
     def start_all(count, *flags, flags_of=lambda node: ()):
-        nodes = [new_node(cluster, network, number, "--workers", 2, *flags) for number in range(1, count + 1)]
+        nodes = [new_host(cluster, network, number, *flags) for number in range(1, count + 1)]
         for node in nodes:
-            node.http.end()
-            node.http = node.new_http()
             node.flags += ["--peers", ",".join(peer.id for peer in nodes), *flags_of(node)]
             node.start(wait=False)
         for node in nodes:
@@ -48,13 +55,16 @@ def cut(a, c):
 
 
 @contextlib.contextmanager
-def isolated(node, nodes):
-    """The node reaches no peer, but clients still reach it."""
+def partitioned(side, other_side):
+    """No node reaches the other side, but clients still reach all of them."""
     with contextlib.ExitStack() as cuts:
-        for peer in nodes:
-            if peer is not node:
-                cuts.enter_context(cut(node, peer))
+        for node, peer in itertools.product(side, other_side):
+            cuts.enter_context(cut(node, peer))
         yield
+
+
+def isolated(node, nodes):
+    return partitioned([node], [peer for peer in nodes if peer is not node])
 
 
 def slow(a, c):
