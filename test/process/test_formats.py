@@ -50,7 +50,7 @@ def test_directory_and_backup_open_whole(cluster, name, when):
 
 @pytest.mark.parametrize("name", list(filter(has_strict, listed_commits())))
 def test_directories_and_backups_with_strict_votes_open_whole(cluster, name, when):
-    """Only a region that has used `strict` is in format 5."""
+    """Only a region that has used `strict` is in format 5. From format 6, the directories also name the voters."""
     with open_recording(cluster, name, "strict_region", when, *Cluster.QUICK, *STRICT, *TOLERANT) as recording:
         nodes = recording.nodes
         run_on([QUIPU] * 3, nodes)

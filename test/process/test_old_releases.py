@@ -2,28 +2,15 @@
 """The parts of the compatibility policy in docs/VERSIONS.md that need a running program of an older release: a cluster
 refuses it as a peer, and it refuses newer data. Only the full suite builds these programs."""
 import subprocess
-from pathlib import Path
 
 import pytest
 
-from cluster import QUIPU, Cluster, Node, clean_environment, wait_counts
-from power import read_directory
+from cluster import QUIPU, Cluster, clean_environment, wait_counts
 from releases import listed_versions, release
 from support.levels import STRICT, TOLERANT, wait_strict
 from support.recordings import format_of, open_recording
+from test_versions import assert_earlier_refuses
 from waiting import always, eventually
-
-
-def assert_earlier_refuses(node: Node, earlier: Path) -> None:
-    """Its directory is of a newer format: one line, nothing changed."""
-    node.kill()
-    before = read_directory(node.data)
-    node.program = earlier
-    node.start(wait=False)
-    assert node.wait_end(10) == 1 and "newer" in node.log_lines()[-1].text, node.log_tail(3)
-    assert read_directory(node.data) == before
-    node.program = QUIPU
-    node.start()
 
 
 @pytest.mark.parametrize("version", [version for version, _ in listed_versions()[:-1]])
