@@ -15,8 +15,11 @@ import pytest
 
 from cluster import QUIPU, ROOT, clean_environment, wait_counts
 from programs import needs, needs_module
+from support.voters import available, wait_probes, wait_state, wait_voters
+from waiting import eventually
 
-GUIDES = sorted((ROOT / "docs" / "guides").glob("*.md")) + [ROOT / "README.md"]
+TWO_REGIONS = ROOT / "docs" / "guides" / "two-regions.md"  # starts its own nodes
+GUIDES = sorted(set(TWO_REGIONS.parent.glob("*.md")) - {TWO_REGIONS}) + [ROOT / "README.md"]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
@@ -37,6 +40,16 @@ def as_doctest(block):
     return f"\n{body}"
 
 
+def run_examples(guide, text, run_command):
+    """Returns how many there are."""
+    examples = doctest.DocTestParser().get_doctest(BLOCK.sub(as_doctest, text), {"shell": run_command}, guide.stem,
+                                                   str(guide), 0)
+    report = []
+    result = doctest.DocTestRunner(verbose=False, optionflags=doctest.ELLIPSIS).run(examples, out=report.append)
+    assert result.failed == 0, "".join(report)
+    return result.attempted
+
+
 @pytest.mark.parametrize("guide", GUIDES, ids=lambda path: path.stem)
 def test_examples_print_what_the_guide_shows(cluster, redis_port, guide):
     needs("curl")
@@ -52,12 +65,42 @@ def test_examples_print_what_the_guide_shows(cluster, redis_port, guide):
     text = text.replace("/usr/share/quipu", str(ROOT / "packaging"))
     text = text.replace("localhost:6379", f"localhost:{redis_port}")
     text = text.replace("2026-11", f"{datetime.now(timezone.utc).replace(day=1) - timedelta(days=1):%Y-%m}")
-    names = {"shell": lambda command: shell(command, nodes[0])}
-    examples = doctest.DocTestParser().get_doctest(BLOCK.sub(as_doctest, text), names, guide.stem,
-                                                   str(guide), 0)
-    report = []
-    result = doctest.DocTestRunner(verbose=False, optionflags=doctest.ELLIPSIS).run(examples, out=report.append)
-    assert result.attempted > 0 and result.failed == 0, "".join(report)
+    assert run_examples(guide, text, lambda command: shell(command, nodes[0])) > 0
+
+
+@pytest.mark.parametrize("returns", [True, False], ids=["returns", "rebuilt"])
+def test_two_regions_survive_the_loss_of_one(cluster, returns):
+    needs("curl")
+    nodes = [cluster.new() for _ in range(9)]
+    east, west = nodes[:3], nodes[3:6]
+    text = re.sub(r"\b800(\d)\b", lambda port: str(nodes[int(port[1])].port), TWO_REGIONS.read_text())
+    sections = dict(section.split("\n", 1) for section in text.split("\n## ")[1:])
+
+    def run(command):
+        if serve := re.search(r"quipu serve (--node-id (\S+) .*) &$", command):
+            next(node for node in nodes if node.id == serve[2]).start(*serve[1].split())
+            print()  # as `shell` does for a command without output
+        else:
+            shell(command, west[0])
+
+    def follow(title):
+        assert run_examples(TWO_REGIONS, sections[title], run) > 0
+
+    follow("Start the nodes")
+    follow("Give each budget a home")
+    wait_voters(east)
+    wait_voters(west)
+    eventually(lambda: available(west[0]) == 100)
+    for node in east:
+        node.kill()
+    wait_state(west, east, "down")
+    assert west[0].http.get("/readyz/synced").status == 503
+    follow("When a region is lost")
+    if returns:
+        wait_probes([node.start() for node in east])
+        eventually(lambda: available(east[0]) == 70, 15)
+    else:
+        follow("If the region is gone for good")
 
 
 def test_usage_from_a_lost_disk_is_collected_with_getdel(cluster):
