@@ -262,6 +262,15 @@ def test_a_region_upgrades_while_a_member_is_down(cluster, earlier, count):
     check_budget(running)
 
 
+@pytest.mark.parametrize("upgraded_count", [1, 2])
+def test_a_node_joins_a_partly_upgraded_region_without_errors(cluster, earlier, upgraded_count):
+    nodes = wait_strict(start_earlier(cluster, earlier, 3, *STRICT, *TOLERANT))
+    for node in nodes[:upgraded_count]:
+        restart_under_load(node, QUIPU, nodes)
+    with Counting(nodes):
+        check_serving([cluster.new(*FLAGS, peers=nodes).start()])
+
+
 def test_a_region_upgrades_by_replacing_its_nodes(cluster, earlier):
     nodes = wait_strict(start_earlier(cluster, earlier, 3, *STRICT, *TOLERANT))
     fund(nodes[0])
