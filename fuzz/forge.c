@@ -409,7 +409,6 @@ static void forge_announcement(struct random *r, struct buffer *out)
     buffer_u8(out, VOTE_ANNOUNCE);
     buffer_u32(out, (uint32_t)random_below(r, 2 * REPORT_DISK_FULL));
     buffer_u64(out, random_below(r, 4));
-    buffer_u64(out, forge_seq(r));
     for (uint64_t left = 1 + random_below(r, 2); left > 0; left--) forge_configuration(r, out);
 }
 

@@ -226,6 +226,7 @@ static void check_recovery(struct run *r)
     const uint32_t serving = find_serving(safety);
     safety->clients.idle_nodes = ~serving;
     safety->is_checking_recovery = true;
+    safety->is_founded |= serving != 0;
     (void)tick(r);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (!(serving >> i & 1)) continue;

@@ -55,6 +55,17 @@ void scenario_strict_without_faults(uint64_t seed, struct tally *tally)
 
 /* --- A lost copy --- */
 
+/* The region lock usually brings the same entries, so the clients would rarely notice a lower floor. */
+static bool has_whole_floor(const struct node *n)
+{
+    const struct frontier *floor = &acceptor_state(n)->floor;
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const uint64_t known = i < floor->count ? floor->positions[i].known : 0;
+        if (known < replicas_version(n->replicas, i)->known) return false;
+    }
+    return true;
+}
+
 static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
 {
     struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 3 }, tally);
@@ -72,6 +83,7 @@ static void run_loss(uint64_t seed, struct tally *tally, enum loss loss)
     if (loss == LOSS_DISK_AND_PEERS) sim_isolate(s, 1);
     const uint64_t failed_ms = s->now_ms;
     sim_start(s, 1);
+    scenario_expect(s, has_whole_floor(sim_node(s, 1)), "a restarted node vouches for all that it holds");
     sim_start(s, 2);
     if (loss == LOSS_DISK_AND_JOIN) sim_start(s, sim_add_node(s));
     strict_clients_serve(c, 3000);
@@ -160,11 +172,11 @@ static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t se
     scenario_expect(c->sim, c->sim->now_ms - sent_ms < 1000, "their clients wait under a second");
 }
 
-/* n2 is down, and the data takes seconds to transfer. */
-static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *tally)
+/* Any n2 is down, and the data takes seconds to transfer. */
+static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *tally, uint32_t nodes)
 {
-    struct strict_clients *c =
-        scripted_start((struct sim_options){ .seed = seed, .nodes = 3, .link_bytes_per_ms = 50 }, tally);
+    struct strict_clients *c = scripted_start(
+        (struct sim_options){ .seed = seed, .nodes = nodes, .seeds = 1, .link_bytes_per_ms = 50 }, tally);
     c->is_resting = true;
     strict_clients_serve(c, 100);
     for (uint32_t i = 0; i < 20000; i++) { /* names that do not compress */
@@ -174,7 +186,7 @@ static struct strict_clients *start_with_backlog(uint64_t seed, struct tally *ta
         REQUIRE(sim_add(c->sim, 0, name, 1) == ERR_OK);
     }
     sim_run_ms(c->sim, 3 * READY_AFTER_MS);
-    sim_kill(c->sim, 2);
+    if (nodes > 2) sim_kill(c->sim, 2);
     c->is_resting = false;
     strict_clients_serve(c, 1000);
     return c;
@@ -187,7 +199,7 @@ static bool is_loading(struct sim *s, uint32_t node)
 
 static void run_replacement(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = start_with_backlog(seed, tally);
+    struct strict_clients *c = start_with_backlog(seed, tally, 3);
     struct sim *s = c->sim;
     c->observe = expect_no_error;
     sim_start(s, sim_add_node(s));
@@ -200,6 +212,18 @@ static void run_replacement(uint64_t seed, struct tally *tally)
     sim_kill(s, 0);
     strict_clients_serve(c, 1000);
     scenario_expect(s, scripted_serves(c, 3, 1000), "it votes");
+    scripted_finish(c);
+}
+
+static void run_second_node(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start_with_backlog(seed, tally, 1);
+    struct sim *s = c->sim;
+    c->observe = expect_no_error;
+    c->idle_nodes = 1u << 1;
+    sim_start(s, sim_add_node(s));
+    strict_clients_serve(c, 3000);
+    scenario_expect(s, is_loading(s, 1) && scripted_serves(c, 0, 1000), "n0 serves while its first peer catches up");
     scripted_finish(c);
 }
 
@@ -246,6 +270,7 @@ static void run_missed_promotion(uint64_t seed, struct tally *tally)
 void scenario_strict_with_new_voters(uint64_t seed, struct tally *tally)
 {
     run_replacement(seed, tally);
+    run_second_node(seed, tally);
     run_two_joins(seed, tally);
     run_missed_promotion(seed, tally);
 }

@@ -2,6 +2,7 @@
 /* Changes of the voters that random runs rarely reach, or that they exclude because an operator is involved. */
 #include "node/context.h"
 #include "node/strict/electorate.h"
+#include "node/strict/founding.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/scripted.h"
 #include "sim/strict/strict.h"
@@ -141,6 +142,60 @@ static void run_large_region(uint64_t seed, struct tally *tally)
         scenario_expect(s, status_of(s, i).refusal == STRICT_ADMITTED, "every member admits commands");
     }
     strict_clients_serve(c, 1000);
+    scripted_finish(c);
+}
+
+/* --- An upgrade that waits for members that are down --- */
+
+static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
+{
+    (void)sent_ms;
+    scenario_expect(c->sim, node > 2 || !reply || *reply == REPLY_ACKNOWLEDGED, "n0 to n2 give no error");
+}
+
+/* Five members have the enrolment that release 0.6.0 left them, and two of them are down. */
+static struct strict_clients *start_upgraded(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 5, .seeds = 2 }, tally);
+    struct sim *s = c->sim;
+    sim_start_all(s);
+    sim_hold_disk(s, 4, true); /* so that no voters are chosen */
+    sim_run_ms(s, 1000);
+    for (uint32_t i = 0; i < 3; i++) {
+        struct member_item item = { .node = bytes_of_text(sim_machine(s, i)->name), .replica = { "enrolled" } };
+        little_endian_store(item.replica.bytes + sizeof(uint64_t), founding_id(sim_node(s, i)), sizeof(uint64_t));
+        REQUIRE(founding_size(sim_node(s, i)) == 5 && founding_recover(sim_node(s, i), &item));
+    }
+    sim_kill(s, 3);
+    sim_kill(s, 4);
+    sim_run_ms(s, DOWN_MS);
+    return c;
+}
+
+static void run_upgrade(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start_upgraded(seed, tally);
+    c->think_ms_max = 2;
+    c->observe = expect_no_error;
+    strict_clients_serve(c, 100 + sim_random(c->sim, 50));
+    forget(c, 0, 4);
+    scenario_expect(c->sim, !status_of(c->sim, 0).is_chosen, "the first configuration waits for all members");
+    forget(c, 1, 3);
+    scenario_expect(c->sim, status_of(c->sim, 0).is_chosen, "it is chosen once the others are forgotten");
+    scripted_finish(c);
+}
+
+static void run_enrolment(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start_upgraded(seed, tally);
+    expect_service(c, 0, true, "three of five enrolled members serve");
+    sim_kill(c->sim, 2);
+    sim_run_ms(c->sim, 10);
+    forget(c, 0, 4);
+    expect_service(c, 0, false, "two of four cannot enrol");
+    scenario_expect(c->sim, founding_must_enrol(sim_node(c->sim, 0)), "each has only one source");
+    sim_start(c->sim, 2);
+    expect_service(c, 0, true, "three can");
     scripted_finish(c);
 }
 
@@ -317,6 +372,45 @@ static void run_interrupted_change(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
+/* n0 becomes the only voter, and is cut off before the others hear of that. They no longer want to leave. */
+static void run_unannounced_change(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start(seed, tally, 3);
+    struct sim *s = c->sim;
+    c->is_resting = true;
+    strict_clients_serve(c, 100);
+    sim_leave(s, 1);
+    sim_leave(s, 2);
+    while (status_of(s, 0).voters > 1) {
+        scenario_expect(s, s->now_ms < REPAIR_MS_MAX, "the voters are changed");
+        sim_run_ms(s, 1);
+    }
+    sim_isolate(s, 0);
+    for (uint32_t i = 1; i < 3; i++) sim_kill(s, i);
+    sim_start_all(s);
+    c->is_resting = false;
+    expect_service(c, 1, false, "nothing follows a stop that was chosen");
+    expect_service(c, 0, true, "the next voter serves");
+    sim_heal_all(s);
+    scripted_finish(c);
+}
+
+/* An autoscaler stops an old node as soon as the health check of the new one succeeds. */
+static void run_hasty_replacement(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start(seed, tally, 3);
+    struct sim *s = c->sim;
+    sim_kill(s, 2);
+    sim_start(s, sim_add_node(s));
+    while (status_of(s, 3).refusal != STRICT_ADMITTED) {
+        scenario_expect(s, s->now_ms < REPAIR_MS_MAX, "the new node gets ready");
+        strict_clients_serve(c, 2);
+    }
+    sim_kill(s, 0);
+    expect_service(c, 3, true, "a node that reports ready is a voter");
+    scripted_finish(c);
+}
+
 /* The only voter adds a node whose disk is stuck, and which so cannot hold the floor. */
 static void run_slow_successor(uint64_t seed, struct tally *tally)
 {
@@ -343,6 +437,8 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_unused,
         run_merge,
         run_large_region,
+        run_upgrade,
+        run_enrolment,
         run_refused_leave,
         run_lost_disks,
         run_half_with_lost_disk,
@@ -352,6 +448,8 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_lost_region,
         run_moves,
         run_interrupted_change,
+        run_unannounced_change,
+        run_hasty_replacement,
         run_slow_successor,
     };
     for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) runs[i](seed, tally);

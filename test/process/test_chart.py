@@ -141,7 +141,8 @@ def test_generated_secrets_are_not_in_the_manifest_of_a_revision():
 @pytest.mark.parametrize("level, tag, path", [
     ("exact", "0.7.0", "/readyz"), ("strict", "0.7.0", "/readyz/strict"), ("Strict", "latest", "/readyz/strict"),
     ("strict", "0.10.0", "/readyz/strict"), ("strict", "20261231", "/readyz/strict"),
-    ("strict", "", "/readyz/strict"), ("strict", "0.6.0", "/readyz/synced"), ("strict", "v0.5.0-arm64", "/readyz/synced")])
+    ("strict", "", "/readyz/strict"),
+    ("strict", "0.6.0", "/readyz/synced"), ("strict", "v0.5.0-arm64", "/readyz/synced")])
 def test_the_readiness_probe_suits_the_consistency_level_and_the_image(level, tag, path):
     container, = pod_of(render(f"settings.consistency={level},image.tag={tag}"))["containers"]
     assert container["readinessProbe"]["httpGet"]["path"] == path

@@ -234,23 +234,31 @@ void live_get(struct exchange *x)
     buffer_text(&x->answer->body, "ok\n"); /* liveness only needs a responsive event loop */
 }
 
+/* NULL: the node is ready. is_ready is view->ready, or more lenient. */
+static const char *unready_reason(const struct service *service, const struct view *view, bool is_ready)
+{
+    const char *forced = service->shard_table ? atomic_load(&service->shard_table->unready) : NULL;
+    if (view->stopping) return "not ready: shutting down";
+    if (status_writes_refused(service) != ERR_OK) return "not ready: writes are refused";
+    if (view->is_refused) return "not ready: its peers refuse this node; see the log";
+    if (!view->ready && forced) return forced;
+    if (is_ready) return NULL;
+    if (view->sync_state == SYNC_LOADING) return "not ready: initial sync in progress";
+    if (view->awaits_first_peer) return "not ready: no peer reached yet; check --peers and the log";
+    return "not ready: recovering, or no peer reached yet";
+}
+
+static void answer_health(struct exchange *x, const char *prefix, const char *reason)
+{
+    x->answer->status = reason ? 503 : 200;
+    x->answer->media = "text/plain; charset=utf-8";
+    buffer_printf(&x->answer->body, "%s%s\n", prefix, reason ? reason : "ok");
+}
+
 void ready_get(struct exchange *x)
 {
     const struct view *view = x->service->ops->view(x->service->server);
-    enum err refused = status_writes_refused(x->service);
-    const char *reason = "ok";
-    if (!view->ready) reason = "not ready: recovering, or no peer reached yet";
-    if (!view->ready && view->awaits_first_peer) reason = "not ready: no peer reached yet; check --peers and the log";
-    if (!view->ready && view->sync_state == SYNC_LOADING) reason = "not ready: initial sync in progress";
-    const char *forced = x->service->shard_table ? atomic_load(&x->service->shard_table->unready) : NULL;
-    if (!view->ready && forced) reason = forced;
-    if (view->is_refused) reason = "not ready: its peers refuse this node; see the log";
-    if (refused != ERR_OK) reason = "not ready: writes are refused";
-    if (view->stopping) reason = "not ready: shutting down";
-    x->answer->status = view->ready && !view->stopping && refused == ERR_OK ? 200 : 503;
-    x->answer->media = "text/plain; charset=utf-8";
-    buffer_text(&x->answer->body, reason);
-    buffer_u8(&x->answer->body, '\n');
+    answer_health(x, "", unready_reason(x->service, view, view->ready));
     view_drop(view);
 }
 
@@ -280,15 +288,16 @@ void primary_get(struct exchange *x)
     ready_to_route(x, true);
 }
 
+/* The only voter has every strict write, so it need not have met a peer. */
 void strict_get(struct exchange *x)
 {
-    ready_get(x);
-    if (x->answer->status != 200) return;
     const struct view *view = x->service->ops->view(x->service->server);
-    const enum strict_refusal refusal = view->strict.refusal;
+    const struct view_strict *strict = &view->strict;
+    const bool is_only_voter = strict->is_chosen && strict->voters == 1 && view->self->is_voter;
+    const char *reason = unready_reason(x->service, view, view->ready || is_only_voter);
+    if (reason || strict->refusal == STRICT_ADMITTED)
+        answer_health(x, "", reason);
+    else
+        answer_health(x, "not ready for strict: ", strict_refusal_text(strict->refusal));
     view_drop(view);
-    if (refusal == STRICT_ADMITTED) return;
-    x->answer->status = 503;
-    buffer_clear(&x->answer->body);
-    buffer_printf(&x->answer->body, "not ready for strict: %s\n", strict_refusal_text(refusal));
 }

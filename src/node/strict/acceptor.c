@@ -21,6 +21,7 @@ const struct acceptor_state *acceptor_state(const struct node *n)
 void acceptor_journal(struct node *n, enum format_version format)
 {
     if (format > n->acceptor->format) {
+        if (format == FORMAT_6 && !n->has_new_id) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, format, "");
         n->acceptor->format = format;
         staging_request(n, RECORD_IDENTITY);
     }
@@ -45,16 +46,10 @@ void acceptor_promise(struct node *n, uint64_t number)
     raise_promise(n, number);
 }
 
-void acceptor_accept(struct node *n, uint64_t number, const struct frontier *floor, const struct writes *writes,
-                     const struct configuration *next)
+static void take_value(struct node *n, uint64_t number, const struct writes *writes, const struct configuration *next)
 {
-    struct acceptor *a = n->acceptor;
-    struct acceptor_state *state = &a->state;
-    REQUIRE(number >= state->promised);                                       /* rule (2) */
-    REQUIRE(a->reserved == 0 || !writes->bytes || writes->replica == n->own); /* rule (7) */
+    struct acceptor_state *state = &n->acceptor->state;
     REQUIRE(next->number == 0 || !writes->bytes);
-    acceptor_step(n);
-    frontier_raise(n, &state->floor, floor);
     if (writes->bytes || is_later_ballot(number, state->accepted)) acceptor_journal(n, FORMAT_5);
     if (next->number > 0) acceptor_journal(n, FORMAT_6);
     const uint32_t forced_out = configuration_id(next) == configuration_id(&state->next) ? state->next.forced_out : 0;
@@ -63,6 +58,29 @@ void acceptor_accept(struct node *n, uint64_t number, const struct frontier *flo
     state->next = *next;
     state->next.forced_out |= forced_out;
     raise_promise(n, number);
+}
+
+void acceptor_accept(struct node *n, uint64_t number, const struct frontier *floor, const struct writes *writes,
+                     const struct configuration *next)
+{
+    struct acceptor *a = n->acceptor;
+    REQUIRE(number >= a->state.promised);                                     /* rule (2) */
+    REQUIRE(a->reserved == 0 || !writes->bytes || writes->replica == n->own); /* rule (7) */
+    acceptor_step(n);
+    frontier_raise(n, &a->state.floor, floor);
+    take_value(n, number, writes, next);
+}
+
+bool acceptor_adopt(struct node *n, const struct acceptor_state *other)
+{
+    struct acceptor *a = n->acceptor;
+    const bool is_later = other->accepted > a->state.accepted;
+    if (a->reserved > 0 && (is_later || a->state.accepted < a->reserved)) return false;
+    if (!frontier_is_held(n, &other->floor) || (n->journal_full && other->writes.bytes)) return false;
+    frontier_raise(n, &a->state.floor, &other->floor);
+    raise_promise(n, other->promised);
+    if (is_later) take_value(n, other->accepted, &other->writes, &other->next);
+    return true;
 }
 
 void acceptor_clear_value(struct node *n)

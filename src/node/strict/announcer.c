@@ -46,14 +46,15 @@ static void review(struct node *n)
     struct announcer *a = n->announcer;
     if (a->own_version == 0 || a->electorate_version != electorate_version(n)) note_configuration(n);
     a->has_caught_up = a->has_caught_up || has_caught_up(n);
+    if (a->own.configuration_id == 0 && n->config.gc_enabled) founding_enrol(n, a->has_caught_up);
     const uint32_t flags = (a->has_caught_up && !n->journal_full && !n->stopping ? REPORT_FIT : 0) |
                            (a->retires || n->leave != LEAVE_NONE ? REPORT_RETIRING : 0) |
                            (!electorate_voters(n) && founding_may_take_part(n) ? REPORT_FOUNDING : 0) |
+                           (founding_enrolled_id(n) != 0 ? REPORT_ENROLLED : 0) |
                            (n->journal_full ? REPORT_DISK_FULL : 0) | (electorate_is_durable(n) ? REPORT_DURABLE : 0) |
                            (electorate_is_used(n) ? REPORT_USED : 0);
-    a->own_version += flags != a->own.flags || founding_enrolled_id(n) != a->own.enrolled_id;
+    a->own_version += flags != a->own.flags;
     a->own.flags = flags;
-    a->own.enrolled_id = founding_enrolled_id(n);
 }
 
 static void announce(struct node *n, struct peer_link *l)
@@ -64,7 +65,6 @@ static void announce(struct node *n, struct peer_link *l)
     buffer_u8(&body, VOTE_ANNOUNCE);
     buffer_u32(&body, a->own.flags);
     buffer_u64(&body, a->own.token);
-    buffer_u64(&body, a->own.enrolled_id);
     for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) configuration_write(c, &body);
     node_send_body(n, l, FRAME_VOTE, &body);
     l->votes.announced_version = a->own_version;
@@ -88,7 +88,6 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body)
     struct configuration c = { 0 };
     report.flags = reader_u32(&r);
     report.token = reader_u64(&r);
-    report.enrolled_id = reader_u64(&r);
     bool is_valid = configuration_read(&r, &c) && report.token != 0;
     report.region = c.region;
     report.configuration_id = configuration_id(&c);

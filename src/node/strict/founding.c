@@ -13,7 +13,7 @@
 struct founding {
     uint64_t id, enrolled_id;
     uint32_t size; /* 0: before the first step */
-    bool has_reached_peers;
+    bool has_reached_peers, must_enrol;
     uint64_t view_version; /* for which the above were computed */
 };
 
@@ -68,7 +68,12 @@ uint64_t founding_enrolled_id(const struct node *n)
     return n->founding->enrolled_id;
 }
 
-bool founding_has_old_peer(const struct node *n)
+bool founding_must_enrol(const struct node *n)
+{
+    return n->founding->must_enrol;
+}
+
+static bool has_old_peer(const struct node *n)
 {
     FOR_EACH_PEER (n, l) {
         if (vote_link_is_old(l) && region_includes(&n->members.members[l->member])) return true;
@@ -76,10 +81,30 @@ bool founding_has_old_peer(const struct node *n)
     return false;
 }
 
-void founding_enrol(struct node *n)
+/* An old peer counts a new member from its first query on, so that waits until the member has caught up. */
+void founding_enrol(struct node *n, bool is_fit)
 {
-    REQUIRE(acceptor_state(n)->accepted > 0); /* rule (4) */
-    n->founding->enrolled_id = n->founding->id;
+    struct founding *f = n->founding;
+    f->must_enrol = f->enrolled_id != f->id && f->size > 1 && (f->enrolled_id != 0 || has_old_peer(n));
+    if (!f->must_enrol) return;
+    const struct vote_request query = { .kind = VOTE_QUERY, .id = { f->id, NUMBER_QUERY } };
+    const struct configuration *none = &(struct configuration){ .region = member_name_hash(n->status.region) };
+    uint32_t sources = 0, enrolled_sources = 0;
+    FOR_EACH_PEER (n, l) {
+        if (!(l->options & OPTION_STRICT) || !region_includes(&n->members.members[l->member])) continue;
+        if (is_fit || f->enrolled_id != 0 || l->votes.request.id.electorate == f->id) vote_link_ask(n, l, &query);
+        const enum vote_message reply = vote_link_reply_to(&l->votes, query.id);
+        const struct configuration *next = &l->votes.peer.next;
+        if (next->number > 0 && !configuration_may_follow(next, none)) continue;
+        if (reply < VOTE_REFUSE || !acceptor_adopt(n, &l->votes.peer)) continue;
+        REQUIRE(acceptor_state(n)->accepted >= l->votes.peer.accepted); /* rule (5) */
+        sources++;
+        enrolled_sources += reply == VOTE_REFUSE;
+    }
+    if (2 * enrolled_sources < f->size && (sources < f->size - 1 || !founding_may_take_part(n))) return;
+    f->enrolled_id = f->id;
+    f->must_enrol = false;
+    checkpoint_save(n);
     staging_request(n, RECORD_MEMBERS);
 }
 
@@ -106,6 +131,7 @@ void founding_discard(struct node *n)
 {
     if (n->started && n->founding->enrolled_id != 0) staging_request(n, RECORD_MEMBERS);
     n->founding->enrolled_id = 0;
+    n->founding->must_enrol = false;
 }
 
 const struct node_part founding_part = { .size = sizeof(struct founding) };

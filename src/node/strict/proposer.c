@@ -95,6 +95,12 @@ static void begin_phase(struct node *n, enum phase phase)
     p->vote_append = 0;
 }
 
+static void prepare(struct node *n)
+{
+    take_number(n, (voter_highest(n) / TURNS_PER_BALLOT + 1) * TURNS_PER_BALLOT);
+    begin_phase(n, PHASE_PREPARE);
+}
+
 static void open_round(struct node *n, bool is_probe)
 {
     struct proposer *p = n->proposer;
@@ -127,8 +133,7 @@ void proposer_probe(struct node *n)
         propose_found(n, acceptor_state(n), voter_highest(n) + 1);
         return;
     }
-    take_number(n, (voter_highest(n) / TURNS_PER_BALLOT + 1) * TURNS_PER_BALLOT);
-    begin_phase(n, PHASE_PREPARE);
+    prepare(n);
 }
 
 void proposer_open(struct node *n)
@@ -214,6 +219,32 @@ static const struct acceptor_state *find_latest(const struct node *n)
     return latest;
 }
 
+/* Rules (2) and (7). False: the turn has been overtaken. */
+static bool end_phase_1(struct node *n)
+{
+    struct proposer *p = n->proposer;
+    const struct acceptor_state *latest = find_latest(n);
+    if (p->is_probe) {
+        propose_found(n, latest, p->request.id.number + 1);
+    } else if (latest == acceptor_state(n)) {
+        take_number(n, p->request.id.number + 1);
+        begin_phase(n, PHASE_PROPOSE);
+    }
+    return p->phase == PHASE_PROPOSE;
+}
+
+/* Rule (7). */
+static bool must_prepare_again(const struct node *n)
+{
+    const struct proposer *p = n->proposer;
+    if (p->is_probe || electorate_voters(n)) return false;
+    FOR_EACH_PEER (n, l) {
+        const bool is_tied = has_refused(n, l) && l->votes.peer.promised == p->request.id.number;
+        if (p->phase == PHASE_PREPARE && is_tied) return true;
+    }
+    return p->request.id.electorate != electorate_id(n);
+}
+
 /* Rule (4): a probe merges the writes that it has completed. */
 static enum proposal_outcome learn(struct node *n)
 {
@@ -246,12 +277,14 @@ enum proposal_outcome proposer_step(struct node *n)
     REQUIRE(p->phase > PHASE_OPEN);
     note_transfers(n);
     while (p->phase < PHASE_CHOSEN) {
+        if (founding_must_enrol(n)) return p->is_probe ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
+        if (p->has_own_vote && must_prepare_again(n)) prepare(n);
         if (!p->has_own_vote || p->request.id.electorate != electorate_id(n)) return PROPOSAL_REFUSED;
         if (!collect_votes(n)) return has_failed(n) ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
         if (p->phase == PHASE_PROPOSE)
             p->phase = PHASE_CHOSEN;
-        else
-            propose_found(n, find_latest(n), p->request.id.number + 1);
+        else if (!end_phase_1(n))
+            return PROPOSAL_REFUSED;
     }
     return learn(n);
 }
@@ -260,15 +293,9 @@ enum proposal_outcome proposer_step(struct node *n)
 static void take_chosen(struct node *n)
 {
     const struct vote_request *request = &n->proposer->request;
-    const bool enrols = request->id.electorate == founding_id(n) && founding_enrolled_id(n) != founding_id(n) &&
-                        !electorate_voters(n) && founding_has_old_peer(n);
     n->proposer->chosen = request->id;
-    if (request->next.number > 0)
-        electorate_learn(n, &request->next);
-    else if (enrols)
-        founding_enrol(n);
-    else
-        return;
+    if (request->next.number == 0) return;
+    electorate_learn(n, &request->next);
     commit_hurry(n, true);
     announcer_step(n, false);
 }

@@ -10,7 +10,10 @@
  *  (5) A probe that finds no open value proposes a stop, if one is suggested (reconfiguration.h). Nothing follows a
  *      stop in its configuration. The next one begins once a quorum of its voters has accepted the stop too, so that
  *      each of its quorums holds the floor.
- *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason. */
+ *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason.
+ *  (7) Only the founding electorate can change during a turn. The turn is then proposed again after a new phase 1,
+ *      unless that finds a later value. A peer that enrols meanwhile may adopt the promise for that ballot, and then
+ * has to refuse it, so the turn takes a higher one. */
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
 

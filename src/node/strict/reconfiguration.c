@@ -122,15 +122,12 @@ static bool precedes(const struct node *n, const struct peer_link *l)
     return !is_fit(n, announcer_own_report(n)) || m->name_hash < electorate_own_seat(n).name_hash;
 }
 
-/* Rule (5), and rule (4) of founding.h. UINT64_MAX: this node has no reason for a round. */
+/* Rule (5). UINT64_MAX: this node has no reason for a round. */
 static uint64_t delay_ms(const struct node *n)
 {
     const struct configuration *c = electorate_voters(n);
-    const enum standing own = vote_quorum_own_standing(n, c);
     struct configuration next;
-    if (own == STANDING_NO_VOTER || n->stopping || n->journal_full) return UINT64_MAX;
-    if (!c && own != STANDING_INTACT && founding_has_old_peer(n))
-        return is_fit(n, announcer_own_report(n)) && has_quorum(n, c) ? 0 : UINT64_MAX;
+    if (vote_quorum_own_standing(n, c) == STANDING_NO_VOTER || n->stopping || n->journal_full) return UINT64_MAX;
     if (!reconfiguration_suggest(n, &next)) return UINT64_MAX;
     const struct vote_count earlier = vote_quorum_count(n, c, false, precedes);
     return (uint64_t)(earlier.intact + earlier.no_history) * n->config.barrier_timeout_ms;

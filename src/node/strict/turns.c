@@ -114,9 +114,9 @@ static enum strict_refusal find_obstacle(const struct node *n)
     const struct configuration *c = electorate_voters(n);
     const enum standing own = vote_quorum_own_standing(n, c);
     if (!n->config.gc_enabled && founding_size(n) > 1) return STRICT_UNSUPPORTED;
-    if (!vote_quorum_is_met(vote_quorum_reachable(n, c))) {
+    if (founding_must_enrol(n) || !vote_quorum_is_met(vote_quorum_reachable(n, c))) {
         if (has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
-        return c || own == STANDING_INTACT ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
+        return c || (own == STANDING_INTACT && !founding_must_enrol(n)) ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
     }
     const bool is_surplus = c && c->count == VOTERS_MAX && announcer_own_report(n)->flags & REPORT_FIT;
     return !c || own == STANDING_INTACT || is_surplus ? STRICT_ADMITTED : STRICT_NOT_VOTER;

@@ -89,7 +89,8 @@ void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_reques
     writes_set(&link->peer.writes, NULL);
     struct buffer head =
         begin_message(request->kind, request->id, request->follows, is_proposal ? &request->next : NULL);
-    if (is_proposal) frontier_write(n, &request->floor, &head);
+    if (request->kind == VOTE_QUERY) frontier_write(n, &request->floor, &head); /* it has two empty vectors */
+    if (request->kind != VOTE_PREPARE) frontier_write(n, &request->floor, &head);
     send_message(n, l, &link->transfers[TRANSFER_REQUEST], &head, is_proposal ? &request->writes : NULL);
     if (n->own >= request->floor.count) return;
     link->awaited_seq = request->floor.positions[n->own].known;

@@ -12,7 +12,7 @@
 
 enum vote_message {
     VOTE_NONE,       /* not sent */
-    VOTE_QUERY,      /* from release 0.6.0, which enrols with the answer (founding.h) */
+    VOTE_QUERY,      /* from a node that enrols (founding.h) */
     VOTE_ACCEPT,     /* phase 2b */
     VOTE_REFUSE,     /* with the acceptor's state; also the reply to a query */
     VOTE_UNENROLLED, /* the reply to a query from a node that has never enrolled. VOTE_REFUSE follows once it has */
@@ -26,17 +26,18 @@ enum vote_message {
 
 #define VOTE_HAS_STOP 0x80u /* added to the kind: the next configuration follows the three numbers */
 
-#define REPORT_FIT 1u      /* announcer.h (2) */
-#define REPORT_RETIRING 2u /* announcer.h (3) */
-#define REPORT_FOUNDING 4u /* it takes part in the founding electorate (founding.h) */
-#define REPORT_DURABLE 8u  /* its configuration is on its disk */
-#define REPORT_USED 16u    /* electorate_is_used */
-#define REPORT_DISK_FULL 32u
+#define REPORT_FIT 1u       /* announcer.h (2) */
+#define REPORT_RETIRING 2u  /* announcer.h (3) */
+#define REPORT_FOUNDING 4u  /* it takes part in the founding electorate (founding.h) */
+#define REPORT_DURABLE 8u   /* its configuration is on its disk */
+#define REPORT_USED 16u     /* electorate_is_used */
+#define REPORT_ENROLLED 32u /* it has enrolled in some founding electorate */
+#define REPORT_DISK_FULL 64u
 
 /* What a node announces about itself. */
 struct voter_report {
     uint64_t token; /* 0: nothing was announced */
-    uint64_t region, configuration_id, enrolled_id;
+    uint64_t region, configuration_id;
     uint32_t flags;
 };
 

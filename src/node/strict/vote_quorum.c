@@ -7,11 +7,10 @@
 #include "node/strict/electorate.h"
 #include "node/strict/founding.h"
 
-static enum standing standing_of(const struct node *n, const struct configuration *c, uint64_t name_hash,
-                                 const struct voter_report *report)
+static enum standing standing_of(const struct configuration *c, uint64_t name_hash, const struct voter_report *report)
 {
     if (!c && !(report->flags & REPORT_FOUNDING)) return STANDING_NO_VOTER;
-    if (!c) return report->enrolled_id == electorate_id(n) ? STANDING_INTACT : STANDING_NO_HISTORY;
+    if (!c) return report->flags & REPORT_ENROLLED ? STANDING_INTACT : STANDING_NO_HISTORY;
     const uint32_t seat = configuration_find(c, name_hash);
     if (seat == SEAT_NONE || report->token == 0 || report->region != c->region) return STANDING_NO_VOTER;
     return c->seats[seat].token == report->token ? STANDING_INTACT : STANDING_NO_HISTORY;
@@ -19,16 +18,16 @@ static enum standing standing_of(const struct node *n, const struct configuratio
 
 enum standing vote_quorum_own_standing(const struct node *n, const struct configuration *c)
 {
-    return standing_of(n, c, electorate_own_seat(n).name_hash, announcer_own_report(n));
+    return standing_of(c, electorate_own_seat(n).name_hash, announcer_own_report(n));
 }
 
-/* Release 0.6.0 votes only once it has enrolled, and never after a first configuration. */
+/* A node that has ever enrolled votes only after it has done so again, and so does release 0.6.0. */
 enum standing vote_quorum_standing(const struct node *n, const struct configuration *c, const struct peer_link *l)
 {
     const struct member *m = &n->members.members[l->member];
     if (!c && !region_includes(m)) return STANDING_NO_VOTER;
     if (!c && vote_link_is_old(l)) return electorate_id(n) == founding_id(n) ? STANDING_INTACT : STANDING_NO_VOTER;
-    return standing_of(n, c, m->name_hash, &l->votes.report);
+    return standing_of(c, m->name_hash, &l->votes.report);
 }
 
 static void add(struct vote_count *count, enum standing standing)

@@ -85,7 +85,7 @@ static enum vote_message decide(struct node *n, struct peer_link *l)
         if (founding_enrolled_id(n) != 0) return VOTE_REFUSE;
         return l->votes.was_told_unenrolled ? VOTE_NONE : VOTE_UNENROLLED;
     }
-    if (vote_link_is_old(l) && founding_enrolled_id(n) != electorate_id(n)) return VOTE_NONE; /* rule (3) */
+    if (founding_must_enrol(n)) return VOTE_NONE; /* rule (3) */
     if (is_refused(n, request)) return VOTE_REFUSE;
     if (acceptor_is_reserved(n) || would_displace(n, l)) return VOTE_NONE;
     if (request->writes.bytes && n->journal_full) return VOTE_NONE; /* their receipts would not be journaled */
@@ -105,7 +105,7 @@ static bool answer(struct node *n, struct peer_link *l)
     if (!is_query && n->now_ms - link->received_ms >= REQUEST_TIMEOUTS * n->config.barrier_timeout_ms) return false;
     n->voter->is_timed |= !is_query;
     if (link->request.id.electorate != electorate_id(n)) return true;
-    if (vote_link_is_old(l) && acceptor_state(n)->next.number > 0) return true; /* rule (3) */
+    if (vote_link_is_old(l) && acceptor_state(n)->next.number > 0) return true; /* rule (4) */
     if (link->verdict == VOTE_NONE) {
         link->verdict = decide(n, l);
         if (link->verdict == VOTE_NONE) return true;
