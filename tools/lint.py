@@ -110,7 +110,7 @@ FUNCTION_LINES_MAX = 70
 FILE_LINES_MAX = 1000
 HEADER_LINES_MAX = 250
 COLUMNS_MAX = 120
-MANUAL_WORDS_LIMIT = 25_000  # as `wc -w` counts them
+MANUAL_WORDS_LIMIT = 20_000  # as `wc -w` counts them
 
 # --- Files.
 
@@ -123,7 +123,7 @@ SLEEP = re.compile(r"(?<![\w.])(?:time\.)?(?:sleep|usleep|nanosleep)\s*\(")
 CALL = re.compile(r"(?<![\w.>])([a-z_]\w*)\s*\(")
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
 ERR_PROTOTYPE = re.compile(r"[^;{}]*\benum\s+err\s+\w+\s*\(")
-MANUAL = re.compile(r"README\.md|docs/(?:guides/|reference/)?[^/]+\.md")
+MANUAL = re.compile(r"README\.md|docs/(?:guides/)?[^/]+\.md")
 GUARANTEES = "docs/GUARANTEES.md"
 GUARANTEE_TESTS = "docs/internals/GUARANTEE_TESTS.md"
 ROUTES, DESCRIPTION = "src/http/router.c", "src/http/routes/openapi.json"
@@ -430,7 +430,7 @@ def check_manual_length(every: list[Source]) -> Iterator[Finding]:
     if words >= MANUAL_WORDS_LIMIT:
         yield Finding("README.md", 1, "manual-length",
                       f"the manual has {words} words; keep it under {MANUAL_WORDS_LIMIT}, "
-                      "and move rare cases to docs/internals")
+                      "and move rare topics to docs/reference")
 
 
 def table_rows(every: list[Source], path: str) -> Iterator[tuple[int, tuple[str, str], list[str]]]:

@@ -82,6 +82,9 @@ handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_
     primary_get, metrics_get;
 handler shards_get, openapi_get, dashboard_get, backup_get;
 
+/* Whether strict_get would answer 200. */
+bool cluster_is_ready_for_strict(const struct service *service, const struct view *view);
+
 /* Parses a write's ?ack= and ?timeout_ms=. False: the exchange was answered. */
 bool ack_read(struct exchange *x);
 /* Call after a write's handler. With ?ack=, it delays the response until the peers acknowledge. */

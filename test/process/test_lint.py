@@ -155,8 +155,8 @@ def test_link_to_nowhere_is_found(tmp_path):
 
 def test_manual_stays_under_its_word_limit(tmp_path):
     pages = ["README.md", "docs/A.md", "docs/guides/a.md", "docs/reference/a.md", "docs/internals/A.md"]
-    assert findings(tmp_path, dict.fromkeys(pages, "word\n" * 6250)) == ["README.md:1: manual-length"]
-    assert findings(tmp_path, {"docs/A.md": "word\n" * 6249}) == []
+    assert findings(tmp_path, dict.fromkeys(pages, "word\n" * 6667)) == ["README.md:1: manual-length"]
+    assert findings(tmp_path, {"docs/A.md": "word\n" * 6665}) == []
 
 
 def test_guarantee_without_a_test_that_exists_is_found(tmp_path):

@@ -289,15 +289,24 @@ void primary_get(struct exchange *x)
 }
 
 /* The only voter has every strict write, so it need not have met a peer. */
+static const char *unready_for_strict(const struct service *service, const struct view *view)
+{
+    const bool is_only_voter = view->strict.is_chosen && view->strict.voters == 1 && view->self->is_voter;
+    return unready_reason(service, view, view->ready || is_only_voter);
+}
+
+bool cluster_is_ready_for_strict(const struct service *service, const struct view *view)
+{
+    return !unready_for_strict(service, view) && view->strict.refusal == STRICT_ADMITTED;
+}
+
 void strict_get(struct exchange *x)
 {
     const struct view *view = x->service->ops->view(x->service->server);
-    const struct view_strict *strict = &view->strict;
-    const bool is_only_voter = strict->is_chosen && strict->voters == 1 && view->self->is_voter;
-    const char *reason = unready_reason(x->service, view, view->ready || is_only_voter);
-    if (reason || strict->refusal == STRICT_ADMITTED)
+    const char *reason = unready_for_strict(x->service, view);
+    if (reason || view->strict.refusal == STRICT_ADMITTED)
         answer_health(x, "", reason);
     else
-        answer_health(x, "not ready for strict: ", strict_refusal_text(strict->refusal));
+        answer_health(x, "not ready for strict: ", strict_refusal_text(view->strict.refusal));
     view_drop(view);
 }

@@ -204,8 +204,7 @@ static void write_waits(struct buffer *out, const struct view *view)
 
 static void write_strict(struct buffer *out, const struct view_strict *strict, bool is_ready)
 {
-    metric_gauge(out, "quipu_strict_ready", is_ready && strict->refusal == STRICT_ADMITTED,
-                 "Whether /readyz/strict returns 200.");
+    metric_gauge(out, "quipu_strict_ready", is_ready, "Whether /readyz/strict returns 200.");
     metric_gauge(out, "quipu_strict_used", strict->is_used, "Whether the region has ever had a strict command.");
     metric_gauge(out, "quipu_strict_voters_chosen", strict->is_chosen, "Whether the region has chosen its voters.");
     metric_gauge(out, "quipu_strict_voters", strict->voters, "The region's voters, or its members until it has any.");
@@ -223,7 +222,7 @@ static void write_cluster(struct buffer *out, const struct service *service)
     bool accepts = status_writes_refused(service) == ERR_OK;
     const bool is_ready = view->ready && !view->stopping && accepts;
     metric_gauge(out, "quipu_ready", is_ready, "Whether /readyz returns 200.");
-    write_strict(out, &view->strict, is_ready);
+    write_strict(out, &view->strict, cluster_is_ready_for_strict(service, view));
     metric_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
     metric_gauge(out, "quipu_loading", status_is_loading(service), "Whether reads wait for the initial sync.");
     metric_header(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
