@@ -94,7 +94,7 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
     ("strict_backup_keeps_token", "a restored directory gets a new token", ELECTORATE,
      "        e->own.token = n->incarnation_id;\n", ""),
     ("strict_forgets_token", "a restarted node keeps its token", ELECTORATE,
-     "may_be_outdated || e->has_moved;", "may_be_outdated || !n->failed;"),
+     "may_be_outdated || e->was_renamed ||", "may_be_outdated || !n->failed ||"),
 ))
 
 TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
@@ -175,7 +175,7 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
     ("strict_left_voter_stays", "a voter that has left without a vote is gone", "src/node/peers/roster.c",
      "    electorate_force_out(n, m->name_hash); ", "    "),
     ("strict_forget_always_overrides", "a forget overrides the vote only without a quorum", ADMIN,
-     "if (reconfiguration_needs_override(n, m->name_hash))", "if (!n->failed)"),
+     "may_override && reconfiguration_needs_override(n, m->name_hash)", "may_override"),
     ("strict_forget_never_overrides", "... but then it does", ADMIN,
      "        electorate_force_out(n, m->name_hash);\n", ""),
     ("strict_override_is_displaced", "... and wins over configurations that the node has missed", CHANGE,
@@ -186,7 +186,11 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
     ("strict_moved_voter_stays", "a voter that runs in another region is gone", ELECTORATE,
      "        if (seat != SEAT_NONE) gone |= 1u << seat;\n", "        (void)seat;\n"),
     ("strict_move_keeps_region", "... and has a new token and configuration there", ELECTORATE,
-     "may_be_outdated || e->has_moved;", "may_be_outdated;"),
+     "e->was_renamed || e->has_moved;", "e->was_renamed;"),
+    ("strict_move_keeps_replica", "... and a new replica ID", "src/node/rotation.c",
+     "electorate_has_moved(n) && !n->has_new_id", "electorate_has_moved(n) && n->failed"),
+    ("strict_scaling_overrides", "an automatic forget overrides no vote", ADMIN,
+     "request->kind == ADMIN_FORGET || !electorate_is_used(n);", "!n->failed;"),
     ("strict_ignores_stop", "a probe completes the stop that it finds", PROPOSER,
      "    request->next = latest->next;\n", ""),
     ("strict_keeps_absent_voters", "new voters replace those that do not answer", CHANGE,

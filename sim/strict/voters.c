@@ -114,6 +114,21 @@ static void run_unused(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
+/* A round takes longer than a client would wait, and the nodes compete for it. */
+static void run_slow_region(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = prepare(
+        (struct sim_options){
+            .seed = seed, .nodes = 5, .latency_ms_min = 150, .latency_ms_max = 300, .sync_ms_max = 200 },
+        tally);
+    sim_start_all(c->sim);
+    sim_run_ms(c->sim, 60000);
+    for (uint32_t i = 0; i < 5; i++)
+        scenario_expect(c->sim, status_of(c->sim, i).is_chosen && status_of(c->sim, i).voters == 5, "it gets voters");
+    c->idle_nodes = ~0u;
+    scripted_finish(c);
+}
+
 static void run_merge(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 4, .no_seeds = true }, tally);
@@ -268,6 +283,12 @@ static void run_override(uint64_t seed, struct tally *tally)
     for (uint32_t i = 1; i < 5; i++) sim_kill(s, i);
     sim_start(s, 0);
     strict_clients_serve(c, DOWN_MS);
+    for (uint32_t i = 1; i < 3; i++) {
+        const struct bytes name = bytes_of_text(sim_machine(s, i)->name);
+        sim_event(s, 0,
+                  &(struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_FORGET_AUTOMATICALLY, i, name } });
+    }
+    expect_service(c, 0, false, "an automatic forget overrides no vote");
     forget(c, 0, 1);
     scenario_expect(s, sim_notices(s, 0, NOTICE_VOTE_OVERRIDDEN) == 1, "a forget says that it overrides the vote");
     sim_kill(s, 0);
@@ -333,9 +354,13 @@ static void run_moves(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start(seed, tally, 2);
     struct sim *s = c->sim;
     c->idle_nodes = 1u << 1;
-    sim_kill(s, 1);
+    const struct id128 replica = *replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own);
+    sim_stop(s, 1);
+    strict_clients_serve(c, 2000);
     sim_machine(s, 1)->region = "west";
     sim_start(s, 1);
+    scenario_expect(s, !id128_equal(&replica, replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own)),
+                    "its earlier writes do not become those of another region");
     expect_service(c, 0, true, "a voter that runs in another region is gone");
     sim_kill(s, 1);
     sim_machine(s, 1)->region = NULL;
@@ -435,6 +460,7 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
     static void (*const runs[])(uint64_t, struct tally *) = {
         run_founding,
         run_unused,
+        run_slow_region,
         run_merge,
         run_large_region,
         run_upgrade,

@@ -7,11 +7,12 @@
 #include "base/bytes.h"
 
 enum admin_request_kind {
-    ADMIN_FORGET,        /* remove a member; done once that is durable on this node */
-    ADMIN_LEAVE,         /* done once the peers have all its data and were notified; then it stops */
-    ADMIN_SYNC_SCRIPTS,  /* exchange loaded scripts with the peers (scripts/sharing.h) */
-    ADMIN_FLUSH_SCRIPTS, /* the peers empty their script caches */
-    ADMIN_QUERY,         /* ask the peers a question (peers/query.h) */
+    ADMIN_FORGET,               /* remove a member; done once that is durable on this node */
+    ADMIN_FORGET_AUTOMATICALLY, /* the same, but it overrides no vote in a region that has used `strict` */
+    ADMIN_LEAVE,                /* done once the peers have all its data and were notified; then it stops */
+    ADMIN_SYNC_SCRIPTS,         /* exchange loaded scripts with the peers (scripts/sharing.h) */
+    ADMIN_FLUSH_SCRIPTS,        /* the peers empty their script caches */
+    ADMIN_QUERY,                /* ask the peers a question (peers/query.h) */
     ADMIN_CONFIRM, /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
 };
 

@@ -62,7 +62,8 @@ static void forget_removed(struct scaling *s)
         if (!is_down_from(s, m, s->replicas)) continue;
         log_event(LOG_INFO, "forgetting {peer}: the StatefulSet was scaled to {replicas}", log_kind("scaled_down"),
                   log_text("peer", m->node), log_number("replicas", s->replicas));
-        if (node_thread_admin_request(s->node_thread, ADMIN_FORGET, bytes_of_text(m->node), &s->forget) != ERR_OK)
+        if (node_thread_admin_request(s->node_thread, ADMIN_FORGET_AUTOMATICALLY, bytes_of_text(m->node), &s->forget) !=
+            ERR_OK)
             log_line(LOG_WARN, "cannot forget a removed pod: out of memory");
     }
     view_drop(view);

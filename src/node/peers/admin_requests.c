@@ -2,8 +2,11 @@
 /* admin_requests: executes `forget` and `leave`, and dispatches the other requests.
  *
  *  (1) `forget` removes the member locally at once, replies when that is durable, and is gossiped like any change.
+ *      If the member is a voter and the node reaches no quorum, it also overrides the vote (strict/reconfiguration.h).
  *  (2) `leave` refuses writes until the peers have all of this node's data on disk, then sends LEAVE and stops. If that
- *      takes over ten seconds, the node resumes normal operation. */
+ *      takes over ten seconds, the node resumes normal operation.
+ *  (3) A voter also waits until the others have dropped it, and does not begin to leave if they would have no
+ *      majority. In a region without strict clients, it waits only briefly and leaves anyway. */
 #include "node/peers/admin_requests.h"
 
 #include "keyspace/proposal.h"
@@ -142,7 +145,9 @@ static void forget(struct node *n, struct admin_request *request, struct bytes n
     }
     const uint32_t member = membership_find(&n->members, name);
     const struct member *m = &n->members.members[member];
-    if (reconfiguration_needs_override(n, m->name_hash)) {
+    const bool may_override = request->kind == ADMIN_FORGET || !electorate_is_used(n);
+    request->kind = ADMIN_FORGET;
+    if (may_override && reconfiguration_needs_override(n, m->name_hash)) {
         electorate_force_out(n, m->name_hash);
         if (electorate_is_used(n) || m->coordination.is_foreign) node_notice(n, NOTICE_VOTE_OVERRIDDEN, m->name, 0, "");
     }
@@ -232,16 +237,21 @@ static void leave_begin(struct node *n)
     node_notice(n, NOTICE_LEAVING, n->name, 0, "");
 }
 
+static bool serves_strict(const struct node *n)
+{
+    return electorate_is_used(n) && n->config.gc_enabled;
+}
+
 /* The voters have to replace this node first. A region without strict clients can do so later. */
 static bool awaits_vote(const struct node *n)
 {
     const bool has_waited = n->now_ms + LEAVE_WITHIN_MS >= n->admin_requests->leave_by_ms + vote_within_ms(n);
-    return reconfiguration_is_awaited(n) && (electorate_is_used(n) || !has_waited);
+    return reconfiguration_is_awaited(n) && (serves_strict(n) || !has_waited);
 }
 
 static bool ends_majority(const struct node *n)
 {
-    return electorate_is_used(n) && reconfiguration_needs_node(n);
+    return serves_strict(n) && reconfiguration_needs_node(n);
 }
 
 static void leave_step(struct node *n)
@@ -266,7 +276,7 @@ void admin_requests_take(struct node *n, const struct event *event)
     struct admin_request request = { .kind = event->as.admin.kind, .ticket = event->as.admin.ticket };
     if (n->stopping) {
         node_admin_reply(n, request.ticket, ADMIN_RESULT_STOPPING);
-    } else if (request.kind == ADMIN_FORGET) {
+    } else if (request.kind == ADMIN_FORGET || request.kind == ADMIN_FORGET_AUTOMATICALLY) {
         forget(n, &request, complete_name(n, event->as.admin.name));
     } else if (request.kind == ADMIN_QUERY) {
         query_request(n, event);

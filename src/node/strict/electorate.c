@@ -12,7 +12,7 @@ struct electorate {
     uint64_t current_id, latest_id, installed_append;
     uint64_t version, view_version; /* the second is that for which is_founding was computed */
     bool is_founding, is_used;
-    bool has_moved; /* the recovered record is of another name or region */
+    bool was_renamed, has_moved; /* the recovered record is of another name, or another region */
 };
 
 static void note_change(struct node *n, enum format_version format)
@@ -186,7 +186,8 @@ enum err electorate_recover(struct node *n, struct reader *r)
     e->own.token = reader_u64(r);
     e->is_used = reader_u8(r) != 0;
     if (!configuration_read(r, &e->current) || e->own.token == 0) return ERR_CORRUPT;
-    e->has_moved = name_hash != e->own.name_hash || e->current.region != member_name_hash(n->status.region);
+    e->was_renamed = name_hash != e->own.name_hash;
+    e->has_moved = e->current.region != member_name_hash(n->status.region);
     e->foreign_count = 0;
     for (uint32_t left = reader_u8(r); left > 0; left--) {
         struct configuration c;
@@ -198,16 +199,22 @@ enum err electorate_recover(struct node *n, struct reader *r)
     return ERR_OK;
 }
 
+bool electorate_has_moved(const struct node *n)
+{
+    return n->electorate->has_moved;
+}
+
 bool electorate_finish_recovery(struct node *n, bool may_be_outdated)
 {
     struct electorate *e = n->electorate;
-    const bool discards = may_be_outdated || e->has_moved;
+    const bool discards = may_be_outdated || e->was_renamed || e->has_moved;
     if (discards) {
         e->own.token = n->incarnation_id;
         e->current = (struct configuration){ .region = member_name_hash(n->status.region) };
         e->foreign_count = 0;
     }
-    e->is_used |= acceptor_format(n) == FORMAT_5; /* release 0.6.0 wrote that format only for clients */
+    /* Release 0.6.0 wrote that format only for clients. */
+    e->is_used |= acceptor_format(n) == FORMAT_5 && founding_enrolled_id(n) != 0;
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
     review_voters(n);

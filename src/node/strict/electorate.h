@@ -52,6 +52,8 @@ bool electorate_is_durable(const struct node *n);
 /* The start of RECORD_VOTERS. */
 void electorate_write(const struct node *n, struct buffer *out);
 MUST_USE enum err electorate_recover(struct node *n, struct reader *r);
+/* After recovery: whether the node was in another region before. */
+bool electorate_has_moved(const struct node *n);
 /* Rule (4), after recovery. Returns whether it has discarded what was recovered. */
 bool electorate_finish_recovery(struct node *n, bool may_be_outdated);
 

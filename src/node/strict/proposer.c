@@ -289,7 +289,6 @@ enum proposal_outcome proposer_step(struct node *n)
     return learn(n);
 }
 
-/* The peers hear of new voters before the region lock moves on, so that its next holder does not use the old ones. */
 static void take_chosen(struct node *n)
 {
     const struct vote_request *request = &n->proposer->request;
@@ -297,9 +296,9 @@ static void take_chosen(struct node *n)
     if (request->next.number == 0) return;
     electorate_learn(n, &request->next);
     commit_hurry(n, true);
-    announcer_step(n, false);
 }
 
+/* The peers hear of new voters before the region lock moves on, so that its next holder does not use the old ones. */
 void proposer_close(struct node *n)
 {
     struct proposer *p = n->proposer;
@@ -307,6 +306,8 @@ void proposer_close(struct node *n)
     acceptor_reserve(n, 0);
     acceptor_step(n);
     if (p->phase >= PHASE_CHOSEN) take_chosen(n);
+    electorate_step(n, false); /* a configuration may have waited for the end of the turn */
+    announcer_step(n, false);
     if (p->is_probe) reconfiguration_step(n, true); /* the reason for the probe may have ended */
     p->phase = PHASE_IDLE;
     p->transfer_bytes = 0;

@@ -13,7 +13,7 @@
  *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason.
  *  (7) Only the founding electorate can change during a turn. The turn is then proposed again after a new phase 1,
  *      unless that finds a later value. A peer that enrols meanwhile may adopt the promise for that ballot, and then
- * has to refuse it, so the turn takes a higher one. */
+ *      has to refuse it, so the turn takes a higher one. */
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
 

@@ -7,12 +7,13 @@
  *  (2) Members that are fit (announcer.h) are added, up to VOTERS_MAX, or get a seat with their new token. Voters that
  *      retire, or are no longer members of the region, are dropped.
  *  (3) Voters that do not answer are dropped as far as new ones replace them. One more is dropped to make an even
- * number odd, down to three, since that needs one vote fewer. They are added again when they are back. (4) A suggestion
- * needs a reachable quorum of both the current and the next voters. (5) Without clients, the voters start a round for
- * it one after another, so that they rarely compete. (6) A node that leaves stays until a quorum of the next voters has
- * the configuration on disk, unless all members of the region leave. With --forget-after-ms a stopped node may never
- * return, so a voter whose stop would end the quorum does the same. (7) An operator's forget overrides the vote only
- * where the node reaches no quorum. */
+ *      number odd, down to three, since that needs one vote fewer. They are added again when they are back.
+ *  (4) A suggestion needs a reachable quorum of both the current and the next voters.
+ *  (5) Without clients, the voters start a round for it one after another, so that they rarely compete.
+ *  (6) A node that leaves stays until a quorum of the next voters has the configuration on disk, unless all members
+ *      of the region leave. With --forget-after-ms a stopped node may never return, so a voter whose stop would end
+ *      the quorum does the same.
+ *  (7) An operator's forget overrides the vote only where the node reaches no quorum. */
 #ifndef QUIPU_NODE_STRICT_RECONFIGURATION_H
 #define QUIPU_NODE_STRICT_RECONFIGURATION_H
 

@@ -19,7 +19,9 @@
 
 #define ADMISSION_TIMEOUTS 2u /* to become a voter, and for probes; the lock has taken up to one more */
 #define VOTE_TIMEOUTS 3u
-#define PROBE_AGAIN_TIMEOUTS 2u /* rule (6) */
+#define PROBE_AGAIN_TIMEOUTS 2u     /* rule (6) */
+#define UNLOCKED_PROBE_TIMEOUTS 24u /* no client waits, and the region may be too slow ever to have one */
+#define UNLOCKED_BACKOFF_MAX 9u     /* doublings of barrier_period_ms */
 /* Rule (3): after this many new replica IDs in a row, the node takes one per period. */
 #define NEW_IDS_BURST 16u
 #define NEW_ID_PERIOD_TIMEOUTS 240u
@@ -40,13 +42,16 @@ enum turn_stage {
 struct turns {
     struct strict_gate gate;
     enum turn_stage stage;
-    bool is_reassigning;    /* divergence.h needs the commits */
-    uint64_t lock_turn;     /* in TURN_LOCKING */
-    uint64_t append;        /* in TURN_FLUSHING */
-    uint64_t deadline_ms;   /* of the admission or the vote; 0: it is not running */
-    uint64_t others_ms;     /* in TURN_DRAINING: when the other levels were last let in */
-    uint64_t probe_at_ms;   /* rule (6): not before this */
-    uint64_t ids_repaid_ms; /* rule (3): when the new IDs so far are worked off, at one per period */
+    bool is_reassigning;        /* divergence.h needs the commits */
+    uint64_t lock_turn;         /* in TURN_LOCKING */
+    uint64_t append;            /* in TURN_FLUSHING */
+    uint64_t deadline_ms;       /* of the admission or the vote; 0: it is not running */
+    uint64_t others_ms;         /* in TURN_DRAINING: when the other levels were last let in */
+    uint64_t probe_at_ms;       /* rule (6): not before this */
+    uint64_t unlocked_ms;       /* in TURN_PROBING_UNLOCKED: when it began */
+    uint32_t unlocked_failures; /* in a row */
+    uint64_t electorate;        /* in which those occurred */
+    uint64_t ids_repaid_ms;     /* rule (3): when the new IDs so far are worked off, at one per period */
 };
 
 struct strict_gate *node_strict_gate(struct node *n)
@@ -175,6 +180,8 @@ static bool may_probe(const struct node *n)
 static bool request_lock(struct node *n)
 {
     struct turns *t = n->turns;
+    if (t->electorate != electorate_id(n)) t->probe_at_ms = t->unlocked_failures = 0;
+    t->electorate = electorate_id(n);
     const bool wants_probe = n->now_ms >= t->probe_at_ms && needs_probe(n), must_probe = wants_probe && may_probe(n);
     const bool is_wanted = has_waiters(n) || must_probe;
     voter_set_urgent(n, is_wanted || wants_probe);
@@ -196,6 +203,7 @@ static bool request_lock(struct node *n)
     if (!electorate_is_used(n)) {
         proposer_probe(n);
         t->stage = TURN_PROBING_UNLOCKED;
+        t->unlocked_ms = n->now_ms;
         return true;
     }
     t->lock_turn = turn_request(&node_admission(n).lock->turns);
@@ -272,14 +280,21 @@ static bool admit(struct node *n)
     return drain(n);
 }
 
+/* Without the lock, only the backoff ends a competition between proposers. */
 static bool end_unlocked_probe(struct node *n)
 {
     struct turns *t = n->turns;
     const enum proposal_outcome outcome = proposer_step(n);
-    if (outcome == PROPOSAL_PENDING && !is_overdue(n, ADMISSION_TIMEOUTS)) return false;
+    const bool is_late = has_waiters(n) || electorate_is_used(n)
+                             ? is_overdue(n, ADMISSION_TIMEOUTS)
+                             : n->now_ms - t->unlocked_ms >= timeouts_ms(n, UNLOCKED_PROBE_TIMEOUTS);
+    if (outcome == PROPOSAL_PENDING && !is_late) return false;
     proposer_close(n);
-    if (outcome == PROPOSAL_PENDING) t->probe_at_ms = n->now_ms + timeouts_ms(n, PROBE_AGAIN_TIMEOUTS);
-    if (outcome == PROPOSAL_REFUSED) t->probe_at_ms = n->now_ms + random_below(&n->random, n->config.barrier_period_ms);
+    if (outcome != PROPOSAL_CHOSEN) {
+        const uint64_t backoff_ms = (uint64_t)n->config.barrier_period_ms << t->unlocked_failures;
+        t->probe_at_ms = n->now_ms + backoff_ms / 2 + random_below(&n->random, backoff_ms);
+        t->unlocked_failures += t->unlocked_failures < UNLOCKED_BACKOFF_MAX;
+    }
     t->deadline_ms = 0;
     t->stage = TURN_IDLE;
     return true;

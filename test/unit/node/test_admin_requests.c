@@ -408,12 +408,25 @@ static void test_a_list_longer_than_any_cluster_ends_its_link(void **state)
     peer_fixture_free(s);
 }
 
-/* If a peer falsely reports that a member has left, that member's link closes, and its next hello readmits it. */
+static void test_removal_of_a_connected_member_is_refuted(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    send_member_status(s, connect_bad_peer(s), "good:1", 0, true);
+    assert_false(is_closed(s->good));
+    assert_int_equal(member_of(s, "good:1")->state, MEMBER_ALIVE);
+    assert_int_equal(member_of(s, "good:1")->epoch, 1);
+    check_serves(s);
+    peer_fixture_free(s);
+}
+
+/* If a peer falsely reports that a silent member has left, its link closes, and its next hello readmits it. */
 static void test_falsely_removed_member_is_readmitted(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     struct mock_link *l = connect_bad_peer(s);
+    s->w.now_ms += 1500; /* three heartbeats */
     send_member_status(s, l, "good:1", 0, true);
     assert_true(is_closed(s->good));
     assert_int_equal(member_of(s, "good:1")->state, MEMBER_LEFT);
@@ -575,6 +588,7 @@ int main(void)
         cmocka_unit_test(test_gossip_is_batched_and_not_echoed),
         cmocka_unit_test(test_sender_of_partly_stale_gossip_gets_the_update),
         cmocka_unit_test(test_a_list_longer_than_any_cluster_ends_its_link),
+        cmocka_unit_test(test_removal_of_a_connected_member_is_refuted),
         cmocka_unit_test(test_falsely_removed_member_is_readmitted),
         cmocka_unit_test(test_admin_requests_report_allocation_failure),
     };
