@@ -47,6 +47,12 @@ struct removal_timer {
     uint64_t asked_ms, asked_us; /* when the peers were asked to confirm; 0: not yet */
 };
 
+/* A peer has reported the removal of a member that is connected (node/peers/roster.c). */
+struct doubted_removal {
+    uint64_t since_ms; /* 0: there is none */
+    uint32_t epoch;
+};
+
 /* Each group names the files of src/node that may write it, besides the functions here. */
 struct member {
     /* Written by identity.c, roster.c. */
@@ -67,6 +73,7 @@ struct member {
     uint64_t successor;              /* name hash of the member that replaced it (quorum.h); 0: none */
     bool has_shut_down;              /* it said goodbye, and has not been reachable since */
     bool has_no_listener;            /* its host refused the last connection, and no relay reaches it */
+    struct doubted_removal doubted;
 
     /* Written by commit.c, gossip.c, divergence.c, peering.c. */
     uint64_t confirmed;             /* it has confirmed this node's entries as durable up to this seq */

@@ -59,8 +59,7 @@ void roster_set_replica(struct node *n, const struct peer_link *l, const struct 
         apply_change(n, l->member, MEMBERSHIP_UNCHANGED, 0, l->remote);
 }
 
-/* source: the link whose peer knows the item, or 0. */
-static enum err roster_merge(struct node *n, const struct peer_link *l, const struct member_item *item, link_id source)
+static enum err roster_merge(struct node *n, const struct peer_link *l, const struct member_item *item)
 {
     enum membership_change change;
     uint32_t index;
@@ -73,7 +72,7 @@ static enum err roster_merge(struct node *n, const struct peer_link *l, const st
     if (n->members.gossip_seq == before) return ERR_OK;
     const struct member *m = &n->members.members[index];
     bool agrees = m->epoch == reported.epoch && member_is_active(m) == !reported.left;
-    apply_change(n, index, change, agrees ? source : 0, link_name(n, l));
+    apply_change(n, index, change, agrees ? l->id : 0, link_name(n, l));
     return ERR_OK;
 }
 
@@ -126,17 +125,38 @@ bool roster_send_changes(struct node *n, bool timed)
     return true;
 }
 
-/* The other side of a partition may have forgotten a member that has been connected to this node all along. That member
- * rejoins at once, as it would at its next handshake, so that its link stays. */
-static bool refute_removal(struct node *n, struct member_item *item)
+static uint64_t doubt_ms(const struct node *n)
 {
-    const uint32_t index =
-        item->left && item->epoch < UINT32_MAX ? membership_find(&n->members, item->node) : MEMBER_NONE;
-    const struct peer_link *l = index != MEMBER_NONE ? region_link(n, &n->members.members[index]) : NULL;
-    if (!l || l->options & OPTION_LEAVING || n->now_ms - l->heard_ms > 2 * n->config.heartbeat_ms) return false;
-    item->left = false;
-    item->epoch++;
+    return 2 * (uint64_t)n->config.heartbeat_ms;
+}
+
+/* The other side of a partition may have forgotten a member that has been connected to this node all along. So the
+ * removal of such a member waits, to keep its link. */
+static bool doubts_removal(struct node *n, const struct member_item *item)
+{
+    const uint32_t index = item->left ? membership_find(&n->members, item->node) : MEMBER_NONE;
+    struct member *m = index != MEMBER_NONE ? &n->members.members[index] : NULL;
+    const struct peer_link *l = m ? region_link(n, m) : NULL;
+    if (!l || l->options & OPTION_LEAVING || n->now_ms - l->heard_ms > doubt_ms(n)) return false;
+    if (item->epoch < m->epoch || item->epoch == UINT32_MAX) return false;
+    if (m->doubted.since_ms == 0 || item->epoch > m->doubted.epoch)
+        m->doubted = (struct doubted_removal){ n->now_ms, item->epoch };
     return true;
+}
+
+/* If the member has been heard since, it rejoins as it would at its next handshake. */
+static void resolve_doubt(struct node *n, uint32_t index)
+{
+    struct member *m = &n->members.members[index];
+    const struct peer_link *l = m->doubted.since_ms > 0 ? region_link(n, m) : NULL;
+    const bool stays = l && m->contact_ms > m->doubted.since_ms;
+    if (m->doubted.since_ms == 0 || (l && !stays && n->now_ms - m->doubted.since_ms <= doubt_ms(n))) return;
+    const struct membership_status status = { m->doubted.epoch + stays, !stays };
+    const uint64_t before = n->members.gossip_seq;
+    enum membership_change change = MEMBERSHIP_UNCHANGED;
+    m->doubted.since_ms = 0;
+    node_fail(n, membership_merge(&n->members, bytes_of_text(m->name), status, n->now_ms, &index, &change));
+    if (n->members.gossip_seq > before) apply_change(n, index, change, 0, "a peer");
 }
 
 void roster_members(struct node *n, struct peer_link *l, struct bytes body)
@@ -158,8 +178,8 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
             }
             continue;
         }
-        const bool is_refuted = refute_removal(n, &item);
-        err = roster_merge(n, l, &item, is_refuted ? 0 : l->id);
+        if (doubts_removal(n, &item)) continue;
+        err = roster_merge(n, l, &item);
         if (err == ERR_NOMEM) {
             n->failed = true;
             return;
@@ -220,8 +240,8 @@ void roster_leave(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     if (item.epoch < m->epoch) item.epoch = m->epoch;
-    electorate_force_out(n, m->name_hash);          /* if it could not be replaced by a vote */
-    node_fail(n, roster_merge(n, l, &item, l->id)); /* the member exists, so only ERR_NOMEM is possible */
+    electorate_force_out(n, m->name_hash);   /* if it could not be replaced by a vote */
+    node_fail(n, roster_merge(n, l, &item)); /* the member exists, so only ERR_NOMEM is possible */
 }
 
 /* Asks up to three random members whether they hear this one. */
@@ -297,6 +317,7 @@ void roster_tick(struct node *n)
     report_unreached(n);
     if (!node_takes_bytes(n)) roster_restart_timeouts(n, n->now_ms); /* heartbeats may lie unread in the sockets */
     FOR_EACH_LINK (n, l) maintain_link(n, l);
+    for (uint32_t i = 0; i < n->members.members_count; i++) resolve_doubt(n, i);
     for (uint32_t i = 0; i < n->members.members_count; i++) evaluate_member(n, i);
     struct contact *due;
     while (!n->stopping && !n->failed && (due = membership_due(&n->members, n->now_ms)) != NULL) link_dial(n, due);

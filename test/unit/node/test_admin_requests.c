@@ -413,6 +413,9 @@ static void test_removal_of_a_connected_member_is_refuted(void **state)
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     send_member_status(s, connect_bad_peer(s), "good:1", 0, true);
+    assert_ok(mock_run_ms(&s->w, 100));
+    assert_ok(mock_ping(&s->w, s->good));
+    assert_ok(mock_run_ms(&s->w, 1500));
     assert_false(is_closed(s->good));
     assert_int_equal(member_of(s, "good:1")->state, MEMBER_ALIVE);
     assert_int_equal(member_of(s, "good:1")->epoch, 1);
@@ -426,8 +429,8 @@ static void test_falsely_removed_member_is_readmitted(void **state)
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     struct mock_link *l = connect_bad_peer(s);
-    s->w.now_ms += 1500; /* three heartbeats */
     send_member_status(s, l, "good:1", 0, true);
+    assert_ok(mock_run_ms(&s->w, 2000));
     assert_true(is_closed(s->good));
     assert_int_equal(member_of(s, "good:1")->state, MEMBER_LEFT);
     assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good));

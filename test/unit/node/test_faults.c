@@ -386,6 +386,7 @@ static void return_with_old_disk(struct plan *plan)
     for (uint32_t i = 0; i < 2; i++) expect_values(c, i);
     add(c, 0, 1, 5);
     add(c, 1, 2, 6);
+    for (uint32_t i = 0; i < 8; i++) add(c, 0, 1, 1);
     settle(p, plan);
     plan->memory = mem_requests();
     plan->disk = disk_operations(p->nodes[0].disk) - before;

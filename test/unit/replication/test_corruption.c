@@ -224,6 +224,7 @@ static bool truncate_file(struct disk *disk, const struct disk_blocks *blocks, u
 {
     const struct disk_block *at = &blocks->items[nth];
     uint64_t len = at->from + nth % 3 * 20;
+    if (len >= at->to) return false; /* a footer has nothing but its header */
     disk_truncate(disk, at->file, len);
     *ret_corrupt = (struct corrupt){ at->file, len, UINT64_MAX };
     return true;
