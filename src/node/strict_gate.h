@@ -29,7 +29,7 @@ enum strict_refusal { STRICT_ADMITTED, STRICT_REFUSAL_LIST(X) };
 /* One line, without a full stop. Empty for STRICT_ADMITTED. */
 static inline const char *strict_refusal_text(enum strict_refusal refusal)
 {
-#define X(name, text) [STRICT_##name] = text,
+#define X(name, text) [STRICT_##name] = (text),
     static const char *const texts[] = { [STRICT_ADMITTED] = "", STRICT_REFUSAL_LIST(X) };
 #undef X
     return texts[refusal];

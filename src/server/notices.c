@@ -48,7 +48,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_STRICT_OUTDATED] =
         ("this region still voted as release 0.5.0 did; strict commands need all its members once, "
          "so start or forget any that are down"),
-    [NOTICE_VOTERS_CHANGED] = "the region has chosen new voters for strict commands, %u in all",
+    [NOTICE_VOTERS_CHANGED] = "the region has new voters for strict commands, %u in all",
     [NOTICE_VOTE_OVERRIDDEN] =
         ("forgetting the voter %n overrides the vote: strict writes that only forgotten voters hold "
          "are lost, and if they still run, they can grant the same credit again"),

@@ -197,7 +197,7 @@ def restart_under_load(node: Node, program: Path, nodes: list[Node]) -> None:
 
 
 def has_chosen_voters(nodes: list[Node]) -> bool:
-    return any(node.log_lines("has chosen new voters") for node in nodes)
+    return any(node.log_lines("has new voters") for node in nodes)
 
 
 @pytest.mark.parametrize("data", [None, "none"], ids=["disks", "diskless"])

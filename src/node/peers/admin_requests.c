@@ -40,7 +40,7 @@ struct admin_requests {
 
 const char *admin_result_text(enum admin_result result)
 {
-#define X(name, text) [ADMIN_RESULT_##name] = text,
+#define X(name, text) [ADMIN_RESULT_##name] = (text),
     static const char *const texts[] = { ADMIN_RESULT_LIST(X) };
 #undef X
     REQUIRE((unsigned)result < ADMIN_RESULT_COUNT);

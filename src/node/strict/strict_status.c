@@ -21,7 +21,7 @@ static struct view_strict evaluate(const struct node *n)
                                   .is_chosen = c != NULL,
                                   .is_used = electorate_is_used(n),
                                   .voters = count.voters,
-                                  .reachable = count.intact + count.no_history,
+                                  .reachable = count.intact + (c ? 0 : count.no_history),
                                   .spare = vote_quorum_spare(count) };
     if (next->number > 0 && !vote_quorum_is_met(vote_quorum_reachable(n, next))) status.refusal = STRICT_NO_MAJORITY;
     return status;
@@ -38,12 +38,23 @@ void strict_status_step(struct node *n, bool timed)
     s->version = view_version_of(n) + announcer_version(n);
 }
 
+/* Whether the node that answers under this name has lost the disk of the voter. */
+static bool lacks_history(const struct node *n, const struct configuration *c, uint64_t name_hash)
+{
+    if (name_hash == electorate_own_seat(n).name_hash) return vote_quorum_own_standing(n, c) == STANDING_NO_HISTORY;
+    FOR_EACH_PEER (n, l) {
+        if (n->members.members[l->member].name_hash == name_hash)
+            return vote_quorum_standing(n, c, l) == STANDING_NO_HISTORY;
+    }
+    return false;
+}
+
 static bool has_seat(const struct node *n, uint64_t name_hash)
 {
     const struct configuration *c;
     for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) {
         const uint32_t seat = configuration_find(c, name_hash);
-        if (seat != SEAT_NONE && !(electorate_gone(n, c) >> seat & 1)) return true;
+        if (seat != SEAT_NONE && !(electorate_gone(n, c) >> seat & 1)) return !lacks_history(n, c, name_hash);
     }
     return configuration_find(&acceptor_state(n)->next, name_hash) != SEAT_NONE;
 }

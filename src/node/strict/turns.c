@@ -137,7 +137,7 @@ enum strict_refusal turns_expected_refusal(const struct node *n)
     const enum strict_refusal obstacle = find_obstacle(n);
     if (obstacle != STRICT_ADMITTED) return obstacle;
     if (is_unstable(n)) return STRICT_UNSTABLE;
-    const bool is_behind = catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) || n->journal_full;
+    const bool is_behind = catch_up_state(n) == CATCH_UP_OVERDUE || initial_sync_blocks(n) || n->journal_full;
     return is_behind || lock_is_bypassed(n) ? STRICT_BEHIND : STRICT_ADMITTED;
 }
 
