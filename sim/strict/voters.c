@@ -353,10 +353,10 @@ static void run_moves(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c = start(seed, tally, 2);
     struct sim *s = c->sim;
-    c->idle_nodes = 1u << 1;
     const struct id128 replica = *replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own);
     sim_stop(s, 1);
     strict_clients_serve(c, 2000);
+    c->idle_nodes = 1u << 1;
     sim_machine(s, 1)->region = "west";
     sim_start(s, 1);
     scenario_expect(s, !id128_equal(&replica, replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own)),
