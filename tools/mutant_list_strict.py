@@ -92,7 +92,7 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
     ("strict_lost_voters_add_up", "... and completes only half of the voters", QUORUM,
      "2 * count.intact + (count.no_history > 0)", "2 * count.intact + 2 * count.no_history"),
     ("strict_backup_keeps_token", "a restored directory gets a new token", ELECTORATE,
-     "        e->own.token = n->incarnation_id;\n", ""),
+     "    e->own.token = n->incarnation_id;\n", ""),
     ("strict_forgets_token", "a restarted node keeps its token", ELECTORATE,
      "may_be_outdated || e->was_renamed ||", "may_be_outdated || !n->failed ||"),
 ))
@@ -203,6 +203,8 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
      "2 * enrolled_sources < f->size &&", "2 * enrolled_sources + 2 < f->size &&"),
     ("strict_turn_not_repeated", "... and repeats a turn that meets a change of members", PROPOSER,
      "if (p->is_probe || electorate_voters(n)) return false;", "if (p->is_probe || !n->failed) return false;"),
+    ("strict_unused_voters_not_journaled", "a region without strict clients journals its voters too",
+     "src/node/records.c", "    voters_record_put_items(n, out);\n", ""),
     ("strict_clusters_stay_apart", "of two unrelated configurations, one prevails", "src/node/strict/configuration.c",
      ": configuration_id(c) > configuration_id(other);", ": false;"),
 ))

@@ -81,9 +81,11 @@ static void run_founding(uint64_t seed, struct tally *tally)
     sim_start(s, 1);
     expect_service(c, 0, false, "the first configuration needs all configured peers");
     c->is_resting = true;
+    for (uint32_t i = 0; i < 2; i++) replace_disk(s, i); /* so that the region has had no client */
     sim_start(s, 2);
     strict_clients_serve(c, 3000);
-    sim_kill(s, 2);
+    for (uint32_t i = 0; i < 3; i++) sim_power_cut(s, i);
+    for (uint32_t i = 0; i < 2; i++) sim_start(s, i);
     c->is_resting = false;
     expect_service(c, 0, true, "it is chosen without clients, so the next command may come during a failure");
     scripted_finish(c);

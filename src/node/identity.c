@@ -16,6 +16,7 @@
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
 #include "node/strict/founding.h"
+#include "node/strict/voters_record.h"
 
 struct recovery {
     bool has_identity, has_older_format;    /* of the last identity record */
@@ -72,7 +73,7 @@ static enum err recover_members(struct node *n, struct bytes record)
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
-        if (founding_recover(n, &item) || boot_marker_recover(n, &item)) continue;
+        if (founding_recover(n, &item) || voters_record_is_item(&item) || boot_marker_recover(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;
@@ -84,7 +85,7 @@ static enum err recover_members(struct node *n, struct bytes record)
         region_recover(n, m, &item.replica);
         m->replica = item.replica;
     }
-    return err == ERR_STALE ? ERR_OK : err;
+    return err == ERR_STALE ? voters_record_recover_items(n, record) : err;
 }
 
 static enum err recover_vector(struct node *n, struct bytes record)
@@ -222,15 +223,10 @@ static enum err recover_size_hint(struct node *n, struct bytes record)
     return reader_end(&r);
 }
 
-static enum err recover_acceptor(struct node *n, uint8_t kind, struct bytes record)
+static enum err recover_acceptor(struct node *n, struct bytes record)
 {
     struct reader r = reader_of(record);
-    enum err err = kind == RECORD_VOTERS ? electorate_recover(n, &r) : ERR_OK;
-    if (err == ERR_OK) err = acceptor_recover(n, &r, kind == RECORD_VOTERS ? FORMAT_6 : FORMAT_5);
-    const struct acceptor_state *state = acceptor_state(n);
-    if (err != ERR_OK || state->next.number == 0) return err;
-    return !state->writes.bytes && configuration_may_follow(&state->next, electorate_configuration(n, 0)) ? ERR_OK
-                                                                                                          : ERR_CORRUPT;
+    return acceptor_recover(n, &r, NULL);
 }
 
 enum err node_recover(void *node, uint8_t kind, struct bytes record)
@@ -262,8 +258,9 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
     case RECORD_RECEIPTS:
         return receipt_sync_recover(n, record);
     case RECORD_ACCEPTOR:
+        return recover_acceptor(n, record);
     case RECORD_VOTERS:
-        return recover_acceptor(n, kind, record);
+        return voters_record_recover(n, record);
     case RECORD_DISCARDS:
         return discards_remove(n, record);
     case RECORD_REASSIGNMENT:

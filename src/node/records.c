@@ -5,8 +5,8 @@
 #include "node/context.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
-#include "node/strict/electorate.h"
 #include "node/strict/founding.h"
+#include "node/strict/voters_record.h"
 
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
 {
@@ -43,8 +43,7 @@ struct record records_acceptor(struct node *n)
 {
     struct buffer out = { 0 };
     const bool has_voters = acceptor_format(n) == FORMAT_6;
-    if (has_voters) electorate_write(n, &out);
-    acceptor_write(n, &out);
+    (has_voters ? voters_record_write : acceptor_write)(n, &out);
     return record_from(n, has_voters ? RECORD_VOTERS : RECORD_ACCEPTOR, &out);
 }
 
@@ -83,6 +82,7 @@ static void write_members(const struct node *n, struct buffer *out)
     const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
     if (n->epoch > 0) member_put(out, &self);
     founding_write(n, out);
+    voters_record_put_items(n, out);
     boot_marker_write(n, out);
 }
 

@@ -228,6 +228,25 @@ def test_a_node_can_be_downgraded_until_the_last_is_upgraded(cluster, earlier):
     check_budget(wait_voters(nodes))
 
 
+def test_a_cluster_without_strict_clients_can_be_downgraded_after_it_has_chosen_voters(cluster, earlier):
+    nodes = start_earlier(cluster, earlier, 3, "--consistency", "exact", *TOLERANT)
+    for node in nodes:
+        upgrade(node)
+    wait_voters(nodes)
+    for count, node in enumerate(nodes, 1):
+        node.stop()
+        node.program = earlier
+        node.start().wait_ready()
+        wait_one_primary(nodes)
+        assert node.redis().incr("counter") == count
+    eventually(lambda: nodes[0].http.get("/v1/budgets/acme").status != 503, 15)
+    fund(nodes[0])
+    for node in nodes:
+        upgrade(node)
+    check_budget(wait_voters(nodes))
+    assert not any(node.log_lines("broken|corrupt") for node in nodes)
+
+
 def test_a_single_node_can_be_downgraded_until_its_first_strict_command(cluster, earlier):
     node, = wait_strict(start_earlier(cluster, earlier, 1))
     fund(node)

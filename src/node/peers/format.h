@@ -14,7 +14,7 @@ enum format_version {
     FORMAT_3 = 3, /* receipts and discards */
     FORMAT_4 = 4, /* generations (crdt/generation.h) */
     FORMAT_5 = 5, /* RECORD_ACCEPTOR (strict/acceptor.h) */
-    FORMAT_6 = 6, /* RECORD_VOTERS (strict/electorate.h) */
+    FORMAT_6 = 6, /* RECORD_VOTERS (strict/voters_record.h) */
     FORMAT_BASE = FORMAT_4,
     FORMAT_LATEST = FORMAT_6,
 };

@@ -3,13 +3,15 @@
 
 #include "node/context.h"
 #include "node/staging.h"
+#include "node/strict/electorate.h"
 
 #define NUMBER_MAX (UINT64_MAX / 2 + TURNS_PER_BALLOT)
 
 struct acceptor {
     struct acceptor_state state;
     uint64_t reserved; /* rule (7) */
-    enum format_version format;
+    enum format_version layout;
+    enum format_version format; /* of the latest identity record */
 };
 
 const struct acceptor_state *acceptor_state(const struct node *n)
@@ -18,14 +20,17 @@ const struct acceptor_state *acceptor_state(const struct node *n)
 }
 
 /* The identity record announces the format version that has this kind of record. */
-void acceptor_journal(struct node *n, enum format_version format)
+void acceptor_journal(struct node *n, enum format_version layout)
 {
-    if (format > n->acceptor->format) {
-        if (format == FORMAT_6 && !n->has_new_id) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, format, "");
-        n->acceptor->format = format;
-        staging_request(n, RECORD_IDENTITY);
-    }
-    staging_request(n, RECORD_ACCEPTOR);
+    struct acceptor *a = n->acceptor;
+    if (!electorate_is_used(n)) layout = FORMAT_6; /* FORMAT_5 implies clients, as it did in release 0.6.0 */
+    if (layout > a->layout) a->layout = layout;
+    const enum format_version format = acceptor_format(n);
+    if (format != a->format) staging_request(n, RECORD_IDENTITY);
+    if (format != a->format && format == FORMAT_6 && !n->has_new_id)
+        node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, format, "");
+    a->format = format;
+    staging_request(n, format == FORMAT_BASE ? RECORD_MEMBERS : RECORD_ACCEPTOR);
 }
 
 static bool is_later_ballot(uint64_t number, uint64_t other)
@@ -90,7 +95,7 @@ void acceptor_clear_value(struct node *n)
     a->state.accepted = 0;
     a->state.next = (struct configuration){ 0 };
     writes_set(&a->state.writes, NULL);
-    if (a->format > FORMAT_BASE) acceptor_journal(n, a->format);
+    if (a->layout > FORMAT_BASE) acceptor_journal(n, a->layout);
 }
 
 void acceptor_force_out(struct node *n, uint64_t name_hash)
@@ -145,15 +150,19 @@ void acceptor_reset_floor(struct node *n)
     frontier_capture(n, &n->acceptor->state.floor);
 }
 
+enum format_version acceptor_layout(const struct node *n)
+{
+    return n->acceptor->layout;
+}
+
 enum format_version acceptor_format(const struct node *n)
 {
-    return n->acceptor->format;
+    return n->acceptor->layout == FORMAT_6 && !electorate_is_used(n) ? FORMAT_BASE : n->acceptor->layout;
 }
 
 void acceptor_write(const struct node *n, struct buffer *out)
 {
     const struct acceptor_state *state = &n->acceptor->state;
-    if (n->acceptor->format == FORMAT_6) configuration_write(&state->next, out);
     buffer_u64(out, state->promised);
     buffer_u64(out, state->accepted);
     buffer_bytes(out, writes_view(&state->writes));
@@ -161,14 +170,15 @@ void acceptor_write(const struct node *n, struct buffer *out)
 
 /* The last record applies. A snapshot's may be newer than those of the next segment, but only by what no peer has been
  * told. */
-enum err acceptor_recover(struct node *n, struct reader *r, enum format_version format)
+enum err acceptor_recover(struct node *n, struct reader *r, const struct configuration *next)
 {
-    struct acceptor_state *state = &n->acceptor->state;
-    state->next = (struct configuration){ 0 };
-    if (format == FORMAT_6 && !configuration_read(r, &state->next)) return ERR_CORRUPT;
+    struct acceptor *a = n->acceptor;
+    struct acceptor_state *state = &a->state;
+    state->next = next ? *next : (struct configuration){ 0 };
     state->promised = reader_u64(r);
     state->accepted = reader_u64(r);
-    if (format > n->acceptor->format) n->acceptor->format = format;
+    if (next || a->layout == FORMAT_BASE) a->layout = next ? FORMAT_6 : FORMAT_5;
+    a->format = acceptor_format(n);
     if (r->failed || state->accepted > state->promised || state->promised > NUMBER_MAX) return ERR_CORRUPT;
     if (writes_read(n, reader_bytes(r, reader_left(r)), &state->writes)) return ERR_OK;
     return n->failed ? ERR_NOMEM : ERR_CORRUPT;
@@ -180,10 +190,17 @@ bool acceptor_has_own_writes(const struct node *n)
     return w->bytes && w->replica == n->own && w->header.to > replicas_version(n->replicas, n->own)->known;
 }
 
+void acceptor_discard(struct node *n)
+{
+    REQUIRE(!n->started);
+    acceptor_state_release(&n->acceptor->state);
+    *n->acceptor = (struct acceptor){ .layout = FORMAT_BASE, .format = FORMAT_BASE };
+}
+
 static void init(struct node *n, const struct node_options *options)
 {
     (void)options;
-    n->acceptor->format = FORMAT_BASE;
+    n->acceptor->layout = n->acceptor->format = FORMAT_BASE;
 }
 
 static void release(struct node *n)
@@ -196,9 +213,9 @@ static const char *check(const struct node *n)
     const struct acceptor *a = n->acceptor;
     if (a->state.accepted > a->state.promised) return "acceptor.h (2): what it has accepted, it has promised";
     if (!frontier_is_reached(n, &a->state.floor)) return "acceptor.h (3), (5): the node holds the floor";
-    if (a->state.writes.bytes && a->format < FORMAT_5) return "acceptor.h (4): accepted writes are journaled";
-    if (a->state.promised >= TURNS_PER_BALLOT && a->format < FORMAT_5) return "acceptor.h (4): a ballot is journaled";
-    if (a->state.next.number > 0 && a->format < FORMAT_6) return "acceptor.h (4): a stop is journaled";
+    if (a->state.writes.bytes && a->layout < FORMAT_5) return "acceptor.h (4): accepted writes are journaled";
+    if (a->state.promised >= TURNS_PER_BALLOT && a->layout < FORMAT_5) return "acceptor.h (4): a ballot is journaled";
+    if (a->state.next.number > 0 && a->layout < FORMAT_6) return "acceptor.h (4): a stop is journaled";
     if (n->commits.proposed > 0 && a->reserved == 0) return "acceptor.h (7): it is reserved while writes are proposed";
     return NULL;
 }

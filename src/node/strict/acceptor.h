@@ -64,14 +64,18 @@ bool acceptor_has_orphan(const struct node *n);
 
 /* Rule (5). */
 void acceptor_reset_floor(struct node *n);
-/* The format version that the journal has, or is about to have: FORMAT_5 with RECORD_ACCEPTOR, FORMAT_6 with
- * RECORD_VOTERS in its place, and otherwise FORMAT_BASE. */
+/* What the journal has, or is about to have: nothing (FORMAT_BASE), RECORD_ACCEPTOR (FORMAT_5), or in its place the
+ * record of voters_record.h (FORMAT_6). */
+enum format_version acceptor_layout(const struct node *n);
+/* The format version that this needs. */
 enum format_version acceptor_format(const struct node *n);
-/* Has that record written, in at least this format. */
-void acceptor_journal(struct node *n, enum format_version format);
-/* The end of the record. */
+/* Has the state written, in at least this layout. */
+void acceptor_journal(struct node *n, enum format_version layout);
+/* RECORD_ACCEPTOR, which is also the end of the other record. Only that one has `next`; otherwise it is NULL. */
 void acceptor_write(const struct node *n, struct buffer *out);
-MUST_USE enum err acceptor_recover(struct node *n, struct reader *r, enum format_version format);
+MUST_USE enum err acceptor_recover(struct node *n, struct reader *r, const struct configuration *next);
+/* During recovery: drops all that was recovered. */
+void acceptor_discard(struct node *n);
 /* After recovery: rule (7). */
 bool acceptor_has_own_writes(const struct node *n);
 

@@ -15,11 +15,11 @@ struct electorate {
     bool was_renamed, has_moved; /* the recovered record is of another name, or another region */
 };
 
-static void note_change(struct node *n, enum format_version format)
+static void note_change(struct node *n, enum format_version layout)
 {
     n->electorate->version++;
     n->view_version++;
-    acceptor_journal(n, format);
+    acceptor_journal(n, layout);
 }
 
 static bool is_member(const struct node *n, uint64_t name_hash)
@@ -199,6 +199,14 @@ enum err electorate_recover(struct node *n, struct reader *r)
     return ERR_OK;
 }
 
+void electorate_discard(struct node *n)
+{
+    struct electorate *e = n->electorate;
+    e->own.token = n->incarnation_id;
+    e->current = (struct configuration){ .region = member_name_hash(n->status.region) };
+    e->foreign_count = 0;
+}
+
 bool electorate_has_moved(const struct node *n)
 {
     return n->electorate->has_moved;
@@ -208,13 +216,8 @@ bool electorate_finish_recovery(struct node *n, bool may_be_outdated)
 {
     struct electorate *e = n->electorate;
     const bool discards = may_be_outdated || e->was_renamed || e->has_moved;
-    if (discards) {
-        e->own.token = n->incarnation_id;
-        e->current = (struct configuration){ .region = member_name_hash(n->status.region) };
-        e->foreign_count = 0;
-    }
-    /* Release 0.6.0 wrote that format only for clients. */
-    e->is_used |= acceptor_format(n) == FORMAT_5 && founding_enrolled_id(n) != 0;
+    if (discards) electorate_discard(n);
+    e->is_used |= acceptor_layout(n) == FORMAT_5;
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
     review_voters(n);
@@ -240,7 +243,7 @@ static const char *check(const struct node *n)
     if (e->current_id != configuration_id(&e->current)) return "electorate.h (2): the ID is that of the voters";
     if (next->number != 0 && next->number <= e->current.number)
         return "electorate.h (3): no accepted stop is left from an earlier configuration";
-    if ((e->current.number > 0 || e->foreign_count > 0) && acceptor_format(n) != FORMAT_6)
+    if ((e->current.number > 0 || e->foreign_count > 0) && acceptor_layout(n) != FORMAT_6)
         return "electorate.h (4), (5): configurations are journaled";
     if (e->current.number == 0 && !e->is_founding) return "electorate.h (6): members vote until there are voters";
     return NULL;

@@ -49,9 +49,11 @@ uint64_t electorate_version(const struct node *n);
 /* Whether the region's configuration is on this node's disk. */
 bool electorate_is_durable(const struct node *n);
 
-/* The start of RECORD_VOTERS. */
+/* The start of the record of voters_record.h. */
 void electorate_write(const struct node *n, struct buffer *out);
 MUST_USE enum err electorate_recover(struct node *n, struct reader *r);
+/* During recovery: drops the configurations and the token. */
+void electorate_discard(struct node *n);
 /* After recovery: whether the node was in another region before. */
 bool electorate_has_moved(const struct node *n);
 /* Rule (4), after recovery. Returns whether it has discarded what was recovered. */

@@ -13,5 +13,6 @@ node_sources += files(
   'vote_link.c',
   'vote_quorum.c',
   'voter.c',
+  'voters_record.c',
   'writes.c',
 )

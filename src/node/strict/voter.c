@@ -23,7 +23,7 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
     if (kind == VOTE_NONE || peer->is_foreign) return VOTE_NONE;
     const uint64_t number = ret_id->number;
     const bool asks_for_vote = kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
-    if (asks_for_vote && vote_link_is_old(l)) electorate_note_use(n); /* it sends no announcement */
+    if (number > 0 && vote_link_is_old(l)) electorate_note_use(n); /* it draws numbers only for clients */
     if (number > v->highest) v->highest = number;
     /* The lock does not wait for a silent peer, so this node could still compete with it. */
     if (asks_for_vote && number > v->heard && !peer->is_silent) v->heard = number;
