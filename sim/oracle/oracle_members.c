@@ -249,6 +249,8 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
 {
     if (notice->kind == NOTICE_EXCUSED) note_excused(s, node, node_by_name(s, notice->node));
     if (notice->kind == NOTICE_ROTATED) note_rotated(s, node);
+    const bool is_timed_out = notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0;
+    if (is_timed_out) oracle_removes_member(s);
     if (s->options.unchecked) return;
     uint32_t peer = node_by_name(s, notice->node);
     if (peer == UINT32_MAX) return;
@@ -258,10 +260,7 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     if (is_failure && silent && !s->forces_early_timeout) check_detection(s, node, peer, notice);
     if (notice->kind == NOTICE_RETRY) check_backoff(s, node, peer, notice->number);
     if (notice->kind == NOTICE_PEER_UP) o->up = true;
-    if (notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0) {
-        oracle_removes_member(s);
-        oracle_forgets(s, node, notice->node);
-    }
+    if (is_timed_out) oracle_forgets(s, node, notice->node);
     if (notice->kind == NOTICE_PEER_LEFT) note_left(s, node, peer);
     if (notice->kind == NOTICE_MEMBER_NEW) check_return(s, node, peer);
     if (is_failure) o->up = false;

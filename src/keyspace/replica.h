@@ -78,6 +78,9 @@ void keyspace_prune_before_images(struct keyspace *k, uint32_t replica);
 MUST_USE enum err keyspace_resolve_provenance(struct keyspace *k);
 /* Whether, since that call, a foreign baseline for an own entry was ignored (baseline_list_ignore_divergent). */
 bool keyspace_ignores_baselines(const struct keyspace *k);
+/* The own history is final up to this seq, although the journal has yet to record that. Peers may already have dropped
+ * the provenance of their baselines. */
+void keyspace_expect_finalization(struct keyspace *k, uint64_t finalized);
 /* Reassigns the replica's writes above `divergence` to replica `to`. An entry (q, net) that was (p, old_net) at that
  * point becomes (p, old_net) again, and `to` gets (q, net - old_net), so no value changes. For the own replica, writes
  * must be refused with none pending or in flight, and keyspace_set_own must follow. After ERR_NOMEM, repeat the call to

@@ -44,9 +44,20 @@ static enum err list_write_provenance(struct writing *w, struct baseline_list *l
     return err == ERR_OK ? baseline_list_add(list, w->found, w->count) : err;
 }
 
+void keyspace_expect_finalization(struct keyspace *k, uint64_t finalized)
+{
+    if (finalized > k->finalizing) k->finalizing = finalized;
+}
+
 bool view_ignore_divergent(struct keyspace *k, struct counter_view view, uint32_t own)
 {
     const struct incarnation_history *history = replicas_history(k->replicas, own);
+    struct incarnation_history expected;
+    if (k->finalizing > history->finalized) {
+        expected = *history;
+        incarnations_set_finalized(&expected, k->finalizing);
+        history = &expected;
+    }
     const uint64_t published = replicas_version(k->replicas, own)->known;
     bool has_ignored_baselines = false;
     for (uint32_t i = 0; i < view.count; i++) {

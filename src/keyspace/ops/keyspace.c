@@ -79,6 +79,7 @@ void keyspace_set_own(struct keyspace *k, uint32_t replica)
 {
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
     const struct replica_version *version = replicas_version(k->replicas, replica);
+    k->finalizing = 0;
     atomic_store_explicit(&k->own, replica, memory_order_relaxed);
     atomic_store_explicit(&k->published_seq, version->known, memory_order_relaxed);
     /* The GC horizon may come from peers, from before this node took the ID. Unwritten seqs were not dropped. */

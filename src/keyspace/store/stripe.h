@@ -82,6 +82,7 @@ struct keyspace {
     atomic_uint growth_hint;    /* a stripe's expected final size, in sixteenths of its current one; 0: unknown */
     bool has_provenance;        /* some baseline may have provenance; only for the node thread */
     bool has_ignored_baselines; /* see keyspace_ignores_baselines; only for the node thread */
+    uint64_t finalizing;        /* see keyspace_expect_finalization; likewise */
     bool has_recovered;         /* only for the node thread */
     struct memory_usage *usage; /* memory_usage.h */
     struct feed *feed;          /* feed.h */

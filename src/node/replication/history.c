@@ -92,6 +92,7 @@ void history_vote(struct node *n, uint32_t replica, uint64_t voted, uint64_t fin
     if (voted <= sync->vote.voted && finalized <= sync->vote.finalized) return;
     if (voted > sync->vote.voted) sync->vote.voted = voted;
     if (finalized > sync->vote.finalized) sync->vote.finalized = finalized;
+    if (replica == n->own) keyspace_expect_finalization(n->keyspace, finalized);
     sync->vote.append = 0;
     staging_request(n, RECORD_VOTES);
 }
