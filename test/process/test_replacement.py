@@ -97,10 +97,12 @@ def test_status_fits_a_terminal_and_keeps_its_columns_for_programs(cluster):
     nodes = cluster.start(3, *Cluster.QUICK)
     primary = agreed_primary(nodes)
     dead = next(node for node in nodes if node is not primary)
+    eventually(lambda: primary.members()[dead.id].get("voter"))
     dead.stop()
     eventually(lambda: primary.members()[dead.id]["state"] == "down", 10)
     shown = on_terminal("status", node=primary, environment={"NO_COLOR": "1"})
     assert max(map(len, shown.splitlines())) <= 80
-    assert re.search(rf"{primary.id} +primary ", shown) and re.search(rf"{dead.id} +down +\d+ m?s ago", shown)
+    assert re.search(rf"{primary.id} +primary ", shown)
+    assert re.search(rf"{dead.id} +down +yes +\d+ m?s ago", shown)
     rows = [line.split("\t") for line in quipu("status", node=primary).stdout.decode().splitlines()[1:]]
     assert {len(row) for row in rows} == {9} and [primary.id, "alive", primary.id] in [row[:3] for row in rows]
