@@ -111,8 +111,11 @@ void oracle_sends(struct sim *s, uint32_t node, uint32_t to, struct bytes bytes)
     }
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const char *name = sim_machine(s, i)->name;
-        if (i != to && bytes_equal(frame.body, bytes_of_text(name)))
-            reported_peer_of(s, node, i)->asked_ms = sim_node_ms(s, node);
+        if (i == to || !bytes_equal(frame.body, bytes_of_text(name))) continue;
+        /* A probe starts with its first question. Another question of the same probe may be queued in a tunnel. */
+        struct reported_peer *o = reported_peer_of(s, node, i);
+        const uint64_t now_ms = sim_node_ms(s, node);
+        if (o->asked_ms == 0 || now_ms - o->asked_ms >= SIM_HEARTBEAT_MS) o->asked_ms = now_ms;
     }
 }
 
