@@ -56,7 +56,7 @@ static const struct ttl *covering_ttl(const struct lifetime *l, generation_id g)
     return newest;
 }
 
-/* Rule (2). If it follows a TTL that was set after its birth, *joined becomes a generation that this TTL covers. */
+/* Rule (2). If it follows a TTL that ends, *joined becomes a generation that this TTL covers. */
 static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, generation_id *joined)
 {
     if (generation_is_legacy(g)) return g == GENERATION_LEGACY_PERSISTENT ? EXPIRY_NEVER : g;
@@ -73,7 +73,7 @@ static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, gene
         if (at_ms <= born / 1000) continue;
         oldest = ttl;
         end_ms = at_ms;
-        *joined = extension && at_ms < EXPIRY_NEVER && last_covered > g ? last_covered : g;
+        *joined = extension && at_ms < EXPIRY_NEVER ? last_covered : g;
     }
     return end_ms;
 }
@@ -100,7 +100,7 @@ uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
         s->first_end_ms = EXPIRY_NEVER;
     }
     if (g < s->oldest) s->oldest = g;
-    const bool is_certain = ttl || generation_is_legacy(g) || joined > g;
+    const bool is_certain = ttl || generation_is_legacy(g) || joined != g;
     if (is_certain && joined < s->oldest_certain) s->oldest_certain = joined;
     if (end_ms < s->first_end_ms) s->first_end_ms = end_ms;
     if (end_ms > s->last_end_ms || (end_ms == s->last_end_ms && g > s->longest)) {

@@ -53,7 +53,7 @@ static inline bool lifetime_is_live(const struct lifetime *l, generation_id g)
 /* The generations that hold something of a key, summarized. Zero-initialized is empty. */
 struct survey {
     generation_id longest;        /* the live one that ends last, the youngest among equals; 0: none lives */
-    generation_id joined;         /* for a write without a TTL: `longest`, unless that only follows a later TTL */
+    generation_id joined;         /* for a write without a TTL: `longest`, unless that only follows a TTL */
     generation_id oldest;         /* of the live ones */
     generation_id oldest_certain; /* the same, but one whose own TTL may be in transit counts as the TTL it follows */
     uint64_t first_end_ms;        /* of the live ones */

@@ -115,14 +115,14 @@ class Reader:
         return max(ends)[1] if ends else None
 
     def joined(self) -> int | None:
-        """The generation that a write joins. One that only follows a later TTL may have its own in transit."""
+        """The generation that a write joins. One that only follows a TTL may have its own in transit."""
         g = self.longest()
         return g and rule("join-covered") and self.certain(g) or g
 
     def certain(self, g: int) -> int | None:
-        """A covered generation that ends with g: itself, or the last one of the later TTL that it follows."""
+        """A covered generation that ends with g: itself, or the last one of the TTL that it follows."""
         if g < FIRST or self.covering(g):
             return g
         at, stamp = self.followed(g)
         last_covered = generation(stamp, True)
-        return last_covered if at < NEVER and last_covered > g and self.covering(last_covered) else None
+        return last_covered if at < NEVER and self.covering(last_covered) else None

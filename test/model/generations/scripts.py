@@ -14,6 +14,8 @@ SCRIPTS = {
     "it follows an extension": "c add +; wait 1; a add +; a expire 9; sync a b; wait 1; b expire 90; wait 20",
     "the longest is joined": "a add +; a expire 90; wait 1; b add; b expire 9; sync; b add +; wait 20",
     "a write lasts as reported": "a add; a expire 9; wait 4; b add; b expire 9; b del; b entries a; b add +; wait 6",
+    "a write outlasts an earlier TTL in transit":
+        "a add; a expire 5; wait 1; b add +; b expire 9; wait 1; c add; c expire 5; b entries c; b add +; wait 6",
     "a shortened TTL holds": "a add; a expire 90; sync; b expire 1; sync; wait 2; a add +; a expire 9",
     "SET NX clears nothing": "a add +; a expire 9; sync; wait 8; a expire 9; wait 2; b nx +; wait 1; a expire 9",
     "a ban outlasts SET NX": "a set +; a expire 90; wait 1; b nx; b add; b expire 2; wait 1; sync; wait 5",

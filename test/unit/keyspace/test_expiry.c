@@ -91,6 +91,14 @@ static void test_a_write_lasts_until_the_reported_expiry_of_a_deleted_generation
         "wait 6; sync; all get 8; wait 3; all get -");
 }
 
+/* B holds C's increment without its TTL, and has nothing of A, whose TTL C's generation would follow instead. */
+static void test_a_write_outlasts_an_earlier_ttl_in_transit(void **state)
+{
+    (void)state;
+    run("a add 1; a expire 5; wait 1; b add 2; b expire 9; wait 1; c add 4; c expire 5; b pulls c; b ttl 8; "
+        "b add 8; wait 6; sync; all get 10; wait 2; all get -");
+}
+
 static void test_a_key_created_after_an_expiry_or_a_del_is_persistent(void **state)
 {
     (void)state;
@@ -308,6 +316,7 @@ int main(void)
         cmocka_unit_test(test_a_concurrent_increment_follows_the_ttl),
         cmocka_unit_test(test_a_write_uses_the_generation_that_lasts_longest),
         cmocka_unit_test(test_a_write_lasts_until_the_reported_expiry_of_a_deleted_generation),
+        cmocka_unit_test(test_a_write_outlasts_an_earlier_ttl_in_transit),
         cmocka_unit_test(test_a_key_created_after_an_expiry_or_a_del_is_persistent),
         cmocka_unit_test(test_a_del_leaves_concurrent_increments_their_ttl),
         cmocka_unit_test(test_a_plain_set_leaves_concurrent_increments_their_ttl),
