@@ -66,8 +66,8 @@ struct ttl {
     uint64_t at_ms;     /* Unix time, or EXPIRY_NEVER */
 };
 
-/* What GC leaves of a running TTL until every member has it (gc/rules.h). Readers take it as a TTL that has passed, and
- * writers as one that still runs, because it does on a member that lacks this version. */
+/* What GC leaves of a running TTL until every member has it (gc/rules.h). It ends no generation. Writers take it as a
+ * TTL that still runs, because it does on a member that lacks this version. */
 static inline struct ttl ttl_cancelled(uint64_t timestamp)
 {
     return (struct ttl){ generation_make(timestamp, ORIGIN_AFTER_TTL), timestamp, .at_ms = 0 };

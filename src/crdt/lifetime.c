@@ -46,7 +46,8 @@ static const struct ttl *covering_ttl(const struct lifetime *l, generation_id g)
     const struct ttl *newest = NULL;
     for (uint32_t i = 0; i < l->holders_count; i++) {
         const struct extras *x = l->holders[i].entry.extras;
-        if (x && ttl_covers(&x->ttls.current, g)) newest = newer_of(newest, &x->ttls.current);
+        if (x && ttl_covers(&x->ttls.current, g) && !ttl_is_cancelled(&x->ttls.current))
+            newest = newer_of(newest, &x->ttls.current);
         if (x && ttl_covers(&x->ttls.ended, g)) newest = newer_of(newest, &x->ttls.ended);
     }
     for (uint32_t i = 0; i < l->legacy_count; i++) {

@@ -5,7 +5,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from . import legacy
-from .state import DISCARDED, FIRST, NEVER, TICKS, UNRECORDED, Entries, Part, Record, Ttl, born, generation, rule
+from .state import (CANCELLED, DISCARDED, FIRST, NEVER, TICKS, UNRECORDED, Entries, Part, Record, Ttl, born, generation,
+                    rule)
 
 AHEAD_MAX = 60  # a birth further in the future comes from a wrong clock
 
@@ -24,6 +25,7 @@ class Reader:
                  legacy_head: Entries | None = None) -> None:
         self.fields, self.ends, self.is_of_hash = fields, dict[int, int](), bool(legacy_head)
         self.recorded = sorted(t for r in records.values() for t in (r.current, r.ended) if t)
+        self.cancelled = [r.current for r in records.values() if r.current and r.current.at == CANCELLED]
         self.legacy = legacy.collection_ttls(legacy_head) if legacy_head else legacy.counter_ttls(fields["x"])
         self.ttls = sorted(self.recorded + self.legacy)
         newest = {p.generation for entries in fields.values() for e in entries.values()
@@ -39,7 +41,8 @@ class Reader:
                 and (self.end(g) > birth or not rule("birth-after-end")))
 
     def covering(self, g: int) -> Ttl | None:
-        ttls = [t for t in self.recorded if born(g) <= t.stamp and (t.since <= g or not rule("range"))]
+        ttls = [t for t in self.recorded
+                if born(g) <= t.stamp and (t.since <= g or not rule("range")) and t not in self.cancelled]
         return max(ttls + [t for t in self.legacy if legacy.covers(t, g, self.is_of_hash)], default=None)
 
     def followed(self, g: int) -> tuple[int, int]:

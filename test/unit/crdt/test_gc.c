@@ -147,6 +147,20 @@ static void test_a_cancelled_ttl_stays_for_an_excused_member_that_may_have_the_r
     assert_true(ttl_is_cancelled(&entry_of(c, A)->extras->ttls.current));
 }
 
+/* B was no member when A cancelled the TTL, and has written to the generation that began with it. */
+static void test_a_cancelled_ttl_does_not_end_the_increments_of_a_returning_node(void **state)
+{
+    struct counter *c = *state;
+    const uint64_t now_ms = 50;
+    expire(c, A, born_at(10), 11, 100);
+    (void)collect(c, A, now_ms, delivered_to(now_ms));
+    const struct ttl cancelled = entry_of(c, A)->extras->ttls.current;
+    assert_true(ttl_is_cancelled(&cancelled));
+    add(c, B, cancelled.since, 7);
+    (void)collect(c, B, now_ms, delivered_to(now_ms));
+    assert_value(c, now_ms, 7);
+}
+
 static void test_final_parts_go_and_live_ones_stay(void **state)
 {
     struct counter *c = *state;
@@ -324,6 +338,7 @@ int main(void)
         counter_test(test_a_new_counter_does_not_inherit_the_collected_ttl_of_a_deleted_one),
         counter_test(test_a_new_collection_does_not_inherit_a_collected_ttl_that_was_shortened),
         counter_test(test_a_cancelled_ttl_stays_for_an_excused_member_that_may_have_the_running_one),
+        counter_test(test_a_cancelled_ttl_does_not_end_the_increments_of_a_returning_node),
         counter_test(test_final_parts_go_and_live_ones_stay),
         counter_test(test_an_excused_member_keeps_only_generations_that_it_may_have_seen),
         counter_test(test_an_expired_value_hides_an_older_one_until_that_has_gone),
