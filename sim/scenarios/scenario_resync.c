@@ -75,13 +75,18 @@ static void restart_corrupt(struct sim *s, const char *counter, uint32_t spared)
 }
 
 /* Heals all partitions. The witness must never show the deleted counter. */
-static void heal_and_end(struct sim *s, uint32_t witness)
+static void heal_and_watch(struct sim *s, uint32_t witness)
 {
     sim_heal_all(s);
     for (uint32_t ms = 0; ms < PHASE_MS; ms += 5) {
         sim_run_ms(s, 5);
         scenario_expect(s, sim_value(s, witness, DELETED) == 0, "a complete node refuses what it has collected");
     }
+}
+
+static void heal_and_end(struct sim *s, uint32_t witness)
+{
+    heal_and_watch(s, witness);
     for (uint32_t i = 0; i < 3; i++) {
         if (!sim_is_up(s, i)) continue;
         scenario_expect(s, sim_value(s, i, DELETED) == 0, "the deleted counter stays deleted");
@@ -99,10 +104,10 @@ void scenario_corruption_destroys_a_delete(uint64_t seed, struct tally *tally)
     sim_isolate(s, 2);
     restart_corrupt(s, DELETED, 1);
     scenario_expect(s, sim_value(s, 1, DELETED) == 5, "the new node has received the deleted counter");
-    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, true); /* so that they still offer it */
-    sim_heal_all(s);
-    sim_run_ms(s, 20000);
-    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, false);
+    /* Slow disks delay its removal, so that they still offer it. */
+    for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 500 + (uint32_t)random_below(&s->random, 5000));
+    heal_and_watch(s, 2);
+    for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 0);
     heal_and_end(s, 2);
 }
 
