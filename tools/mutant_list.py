@@ -572,7 +572,7 @@ MUTANTS = (
         "src/crdt/block_read.c",
         "seq == header->from ? header->prev_incarnation_id : header->incarnation_id);\n",
         "seq == header->from ? 0 : header->incarnation_id); \n",
-        always=FORKS, often=("START", *FORKS), nodes=4),
+        always=("FRAME_DROP", *FORKS), often=("START", "FRAME_DROP", *FORKS), nodes=4),
     Mutant(
         "split_without_older_versions",
         "the entries of a loose boot carry the versions that they superseded",
