@@ -123,7 +123,7 @@ RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
 
 JOINS = tuple(Mutant(*fields, scenario="SIM-43r") for fields in (
     ("strict_changes_without_lock", "a change of voters takes the region lock", TURNS,
-     "    if (!electorate_is_used(n)) {\n        proposer_probe", "    if (!has_waiters(n)) {\n        proposer_probe"),
+     "    if (!acceptor_is_used(n)) {\n        proposer_probe", "    if (!has_waiters(n)) {\n        proposer_probe"),
 ))
 
 MEMBERS = tuple(Mutant(*fields, scenario="SIM-43t") for fields in (
@@ -151,7 +151,7 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
     ("strict_founds_on_demand", "... and is chosen without clients", CHANGE,
      "!(n->config.gc_enabled && membership_has_members(&n->members))", "!n->failed"),
     ("strict_unused_region_locks", "a region without strict clients changes its voters without the lock", TURNS,
-     "    if (!electorate_is_used(n)) {\n        proposer_probe", "    if (n->failed) {\n        proposer_probe"),
+     "    if (!acceptor_is_used(n)) {\n        proposer_probe", "    if (n->failed) {\n        proposer_probe"),
     ("strict_surplus_refuses", "a member beyond the limit of voters serves", TURNS,
      "own == STANDING_INTACT || is_surplus ?", "own == STANDING_INTACT || (is_surplus && n->failed) ?"),
     ("strict_old_voters_suffice", "the next voters begin once a quorum of them holds the floor", PROPOSER,
@@ -190,7 +190,7 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
     ("strict_move_keeps_replica", "... and a new replica ID", "src/node/rotation.c",
      "electorate_has_moved(n) && !n->has_new_id", "electorate_has_moved(n) && n->failed"),
     ("strict_scaling_overrides", "an automatic forget overrides no vote", ADMIN,
-     "request->kind == ADMIN_FORGET || !electorate_is_used(n);", "!n->failed;"),
+     "request->kind == ADMIN_FORGET || !acceptor_is_used(n);", "!n->failed;"),
     ("strict_ignores_stop", "a probe completes the stop that it finds", PROPOSER,
      "    request->next = latest->next;\n", ""),
     ("strict_keeps_absent_voters", "new voters replace those that do not answer", CHANGE,

@@ -145,11 +145,11 @@ static void forget(struct node *n, struct admin_request *request, struct bytes n
     }
     const uint32_t member = membership_find(&n->members, name);
     const struct member *m = &n->members.members[member];
-    const bool may_override = request->kind == ADMIN_FORGET || !electorate_is_used(n);
+    const bool may_override = request->kind == ADMIN_FORGET || !acceptor_is_used(n);
     request->kind = ADMIN_FORGET;
     if (may_override && reconfiguration_needs_override(n, m->name_hash)) {
         electorate_force_out(n, m->name_hash);
-        if (electorate_is_used(n) || m->coordination.is_foreign) node_notice(n, NOTICE_VOTE_OVERRIDDEN, m->name, 0, "");
+        if (acceptor_is_used(n) || m->coordination.is_foreign) node_notice(n, NOTICE_VOTE_OVERRIDDEN, m->name, 0, "");
     }
     roster_forget(n, member, "a local command");
     const bool is_staged = staging_is_requested(n, RECORD_MEMBERS) || staging_is_requested(n, RECORD_ACCEPTOR);
@@ -239,7 +239,7 @@ static void leave_begin(struct node *n)
 
 static bool serves_strict(const struct node *n)
 {
-    return electorate_is_used(n) && n->config.gc_enabled;
+    return acceptor_is_used(n) && n->config.gc_enabled;
 }
 
 /* The voters have to replace this node first. A region without strict clients can do so later. */

@@ -3,7 +3,6 @@
 
 #include "node/context.h"
 #include "node/staging.h"
-#include "node/strict/electorate.h"
 
 #define NUMBER_MAX (UINT64_MAX / 2 + TURNS_PER_BALLOT)
 
@@ -12,6 +11,7 @@ struct acceptor {
     uint64_t reserved; /* rule (7) */
     enum format_version layout;
     enum format_version format; /* of the latest identity record */
+    bool is_used;
 };
 
 const struct acceptor_state *acceptor_state(const struct node *n)
@@ -23,7 +23,7 @@ const struct acceptor_state *acceptor_state(const struct node *n)
 void acceptor_journal(struct node *n, enum format_version layout)
 {
     struct acceptor *a = n->acceptor;
-    if (!electorate_is_used(n)) layout = FORMAT_6; /* FORMAT_5 implies clients, as it did in release 0.6.0 */
+    if (!a->is_used) layout = FORMAT_6; /* FORMAT_5 implies clients, as it did in release 0.6.0 */
     if (layout > a->layout) a->layout = layout;
     const enum format_version format = acceptor_format(n);
     if (format != a->format) staging_request(n, RECORD_IDENTITY);
@@ -150,6 +150,16 @@ void acceptor_reset_floor(struct node *n)
     frontier_capture(n, &n->acceptor->state.floor);
 }
 
+bool acceptor_is_used(const struct node *n)
+{
+    return n->acceptor->is_used;
+}
+
+void acceptor_set_used(struct node *n, bool is_used)
+{
+    n->acceptor->is_used = is_used;
+}
+
 enum format_version acceptor_layout(const struct node *n)
 {
     return n->acceptor->layout;
@@ -157,7 +167,7 @@ enum format_version acceptor_layout(const struct node *n)
 
 enum format_version acceptor_format(const struct node *n)
 {
-    return n->acceptor->layout == FORMAT_6 && !electorate_is_used(n) ? FORMAT_BASE : n->acceptor->layout;
+    return n->acceptor->layout == FORMAT_6 && !acceptor_is_used(n) ? FORMAT_BASE : n->acceptor->layout;
 }
 
 void acceptor_write(const struct node *n, struct buffer *out)

@@ -64,6 +64,9 @@ bool acceptor_has_orphan(const struct node *n);
 
 /* Rule (5). */
 void acceptor_reset_floor(struct node *n);
+/* Whether a client has ever sent the region a strict command. The format version depends on it. */
+bool acceptor_is_used(const struct node *n);
+void acceptor_set_used(struct node *n, bool is_used); /* for electorate.h */
 /* What the journal has, or is about to have: nothing (FORMAT_BASE), RECORD_ACCEPTOR (FORMAT_5), or in its place the
  * record of voters_record.h (FORMAT_6). */
 enum format_version acceptor_layout(const struct node *n);

@@ -52,7 +52,7 @@ static void review(struct node *n)
                            (!electorate_voters(n) && founding_may_take_part(n) ? REPORT_FOUNDING : 0) |
                            (founding_enrolled_id(n) != 0 ? REPORT_ENROLLED : 0) |
                            (n->journal_full ? REPORT_DISK_FULL : 0) | (electorate_is_durable(n) ? REPORT_DURABLE : 0) |
-                           (electorate_is_used(n) ? REPORT_USED : 0);
+                           (acceptor_is_used(n) ? REPORT_USED : 0);
     a->own_version += flags != a->own.flags;
     a->own.flags = flags;
 }

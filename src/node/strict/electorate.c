@@ -11,7 +11,7 @@ struct electorate {
     uint32_t foreign_count, foreign_cap;
     uint64_t current_id, latest_id, installed_append;
     uint64_t version, view_version; /* the second is that for which is_founding was computed */
-    bool is_founding, is_used;
+    bool is_founding;
     bool was_renamed, has_moved; /* the recovered record is of another name, or another region */
 };
 
@@ -143,16 +143,10 @@ void electorate_force_out(struct node *n, uint64_t name_hash)
     acceptor_force_out(n, name_hash);
 }
 
-bool electorate_is_used(const struct node *n)
-{
-    return n->electorate->is_used;
-}
-
 void electorate_note_use(struct node *n)
 {
-    struct electorate *e = n->electorate;
-    if (e->is_used) return;
-    e->is_used = true;
+    if (acceptor_is_used(n)) return;
+    acceptor_set_used(n, true);
     note_change(n, FORMAT_5);
 }
 
@@ -173,7 +167,7 @@ void electorate_write(const struct node *n, struct buffer *out)
     const struct electorate *e = n->electorate;
     buffer_u64(out, e->own.name_hash);
     buffer_u64(out, e->own.token);
-    buffer_u8(out, e->is_used);
+    buffer_u8(out, acceptor_is_used(n));
     configuration_write(&e->current, out);
     buffer_u8(out, (uint8_t)e->foreign_count);
     for (uint32_t i = 0; i < e->foreign_count; i++) configuration_write(&e->foreign[i], out);
@@ -184,7 +178,7 @@ enum err electorate_recover(struct node *n, struct reader *r)
     struct electorate *e = n->electorate;
     const uint64_t name_hash = reader_u64(r);
     e->own.token = reader_u64(r);
-    e->is_used = reader_u8(r) != 0;
+    acceptor_set_used(n, reader_u8(r) != 0);
     if (!configuration_read(r, &e->current) || e->own.token == 0) return ERR_CORRUPT;
     e->was_renamed = name_hash != e->own.name_hash;
     e->has_moved = e->current.region != member_name_hash(n->status.region);
@@ -217,7 +211,7 @@ bool electorate_finish_recovery(struct node *n, bool may_be_outdated)
     struct electorate *e = n->electorate;
     const bool discards = may_be_outdated || e->was_renamed || e->has_moved;
     if (discards) electorate_discard(n);
-    e->is_used |= acceptor_layout(n) == FORMAT_5;
+    if (acceptor_layout(n) == FORMAT_5) acceptor_set_used(n, true);
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
     review_voters(n);

@@ -41,8 +41,7 @@ bool electorate_is_superseded(const struct node *n);
 /* Rule (6), in each configuration in which the node has a seat. */
 void electorate_force_out(struct node *n, uint64_t name_hash);
 
-/* Whether a client has ever sent the region a strict command. */
-bool electorate_is_used(const struct node *n);
+/* Sets acceptor_is_used, and has that journaled and announced. */
 void electorate_note_use(struct node *n);
 /* Rises with each change of a configuration, and at the first use. */
 uint64_t electorate_version(const struct node *n);

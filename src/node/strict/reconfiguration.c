@@ -96,7 +96,7 @@ static bool is_fit_peer(const struct node *n, const struct peer_link *l)
 /* Rule (1). */
 static bool may_found(const struct node *n)
 {
-    if (!electorate_is_used(n) && !(n->config.gc_enabled && membership_has_members(&n->members))) return false;
+    if (!acceptor_is_used(n) && !(n->config.gc_enabled && membership_has_members(&n->members))) return false;
     const struct vote_count fit = vote_quorum_count(n, NULL, is_fit(n, announcer_own_report(n)), is_fit_peer);
     return fit.intact + fit.no_history == fit.voters;
 }

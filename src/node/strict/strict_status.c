@@ -19,7 +19,7 @@ static struct view_strict evaluate(const struct node *n)
     const struct vote_count count = vote_quorum_reachable(n, c);
     struct view_strict status = { .refusal = turns_expected_refusal(n),
                                   .is_chosen = c != NULL,
-                                  .is_used = electorate_is_used(n),
+                                  .is_used = acceptor_is_used(n),
                                   .voters = count.voters,
                                   .reachable = count.intact + (c ? 0 : count.no_history),
                                   .spare = vote_quorum_spare(count) };

@@ -187,7 +187,7 @@ static bool request_lock(struct node *n)
     voter_set_urgent(n, is_wanted || wants_probe);
     if (!is_wanted) t->deadline_ms = 0;
     if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
-    if (has_waiters(n) && !electorate_is_used(n)) {
+    if (has_waiters(n) && !acceptor_is_used(n)) {
         electorate_note_use(n);
         announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */
     }
@@ -200,7 +200,7 @@ static bool request_lock(struct node *n)
         if (is_overdue(n, ADMISSION_TIMEOUTS)) refuse_waiters(n);
         return false;
     }
-    if (!electorate_is_used(n)) {
+    if (!acceptor_is_used(n)) {
         proposer_probe(n);
         t->stage = TURN_PROBING_UNLOCKED;
         t->unlocked_ms = n->now_ms;
@@ -285,7 +285,7 @@ static bool end_unlocked_probe(struct node *n)
 {
     struct turns *t = n->turns;
     const enum proposal_outcome outcome = proposer_step(n);
-    const bool is_late = has_waiters(n) || electorate_is_used(n)
+    const bool is_late = has_waiters(n) || acceptor_is_used(n)
                              ? is_overdue(n, ADMISSION_TIMEOUTS)
                              : n->now_ms - t->unlocked_ms >= timeouts_ms(n, UNLOCKED_PROBE_TIMEOUTS);
     if (outcome == PROPOSAL_PENDING && !is_late) return false;

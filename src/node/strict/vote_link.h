@@ -30,7 +30,7 @@ enum vote_message {
 #define REPORT_RETIRING 2u  /* announcer.h (3) */
 #define REPORT_FOUNDING 4u  /* it takes part in the founding electorate (founding.h) */
 #define REPORT_DURABLE 8u   /* its configuration is on its disk */
-#define REPORT_USED 16u     /* electorate_is_used */
+#define REPORT_USED 16u     /* acceptor_is_used */
 #define REPORT_ENROLLED 32u /* it has enrolled in some founding electorate */
 #define REPORT_DISK_FULL 64u
 
