@@ -58,10 +58,12 @@ bool catch_up_has_backlog(struct node *n, struct peer_link *l)
 
 /* --- Entries of unreachable members --- */
 
+/* A silent peer may not receive the request for them. */
 static struct peer_link *find_relay(const struct node *n, uint32_t replica, const struct peer_link *owner)
 {
-    FOR_EACH_LINK (n, l) {
-        if (l != owner && barrier_has_more(n, l, replica)) return l;
+    FOR_EACH_PEER (n, l) {
+        if (l != owner && !n->members.members[l->member].coordination.is_silent && barrier_has_more(n, l, replica))
+            return l;
     }
     return NULL;
 }
