@@ -203,7 +203,8 @@ bool reconfiguration_needs_override(const struct node *n, uint64_t name_hash)
     for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) {
         if (configuration_find(c, name_hash) != SEAT_NONE) return !has_quorum(n, c);
     }
-    return false;
+    const struct member *m = find_member(n, name_hash);
+    return m && region_includes(m) && !electorate_voters(n) && !has_quorum(n, NULL);
 }
 
 static void init(struct node *n, const struct node_options *options)

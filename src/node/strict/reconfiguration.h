@@ -13,7 +13,8 @@
  *  (6) A node that leaves stays until a quorum of the next voters has the configuration on disk, unless all members
  *      of the region leave. With --forget-after-ms a stopped node may never return, so a voter whose stop would end
  *      the quorum does the same.
- *  (7) An operator's forget overrides the vote only where the node reaches no quorum. */
+ *  (7) An operator's forget overrides the vote only where the node reaches no quorum. A node without a
+ *      configuration may have lost it, so there every member of the region counts as a voter. */
 #ifndef QUIPU_NODE_STRICT_RECONFIGURATION_H
 #define QUIPU_NODE_STRICT_RECONFIGURATION_H
 
