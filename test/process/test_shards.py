@@ -443,6 +443,7 @@ def test_existing_cluster_takes_a_one_line_map_node_by_node(cluster):
     assert "it holds slots 0-16383, but this node has slots 0-8191" in refused_start(node)
     write_shards_file(path, [Shard(0, 16383, nodes)])
     wait_mesh([node.start(), other])
+    node.wait_ready()
     assert node.redis().incr("k") == 2
     eventually(lambda: other.count("k") == 2)
 

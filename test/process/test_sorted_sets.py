@@ -250,6 +250,7 @@ def test_increments_keep_the_digits_that_break_a_tie(cluster, ann, bob):
     first.kill()
     second.start().redis().pipeline().zincrby("z", 5, "ann").zincrby("z", 5, "bob").execute()
     first.start()
+    eventually(lambda: all(node.redis().zscore("z", "bob") > bob + 6 for node in nodes))
     wait_digests(nodes)
     expected = [("ann", ann + 10), ("bob", bob + 10)]
     for node in nodes:
