@@ -382,6 +382,18 @@ void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin)
     l->versions[origin] = known;
 }
 
+/* Whether a disk was lost, and no node is left that can tell this deletion from a lost entry (COMPOUND_FAULTS.md). */
+static bool is_deletion_lost(struct sim *s, uint32_t origin, uint64_t tombstone)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (!sim_is_up(s, i)) return false;
+        const struct replicas *replicas = node_replicas(sim_node(s, i));
+        const uint32_t index = replicas_find(replicas, replicas_id(s->registry.replicas, origin));
+        if (index != REPLICA_NONE && replicas_version(replicas, index)->complete >= tombstone) return false;
+    }
+    return s->disks_lost > 0;
+}
+
 /* Apply all appends before checking any, because a later one may have rewritten a counter. */
 static void facts_apply(struct sim *s, uint32_t node, const struct append_facts *a, bool own)
 {
@@ -390,6 +402,8 @@ static void facts_apply(struct sim *s, uint32_t node, const struct append_facts 
         const struct fact *f = &a->facts[i];
         if ((f->origin == l->own) != own) continue;
         struct held_version *held = ledger_held(l, f->origin, f->counter);
+        const bool reappears = f->seq > held->seq && f->seq < held->collected;
+        if (reappears && is_deletion_lost(s, f->origin, held->collected)) held->collected = 0;
         if (f->collected > held->collected) held->collected = f->collected;
         if (f->seq > held->seq) held->seq = f->seq;
         if (f->collected > held->seq && held->missed > held->collected) held->collected = held->missed;
