@@ -312,8 +312,22 @@ static enum err raise_one(struct open_key *o, const struct group *g, struct regi
     return err;
 }
 
+/* Otherwise rule (4) would leave out registers for chunks that a peer is about to delete. */
+static enum err make_up_repair(struct open_key *o)
+{
+    const struct group *g = o->collection > 0 && key_collection(o)->may_be_half_deleted ? group_to_join(o) : NULL;
+    if (!g) return ERR_OK;
+    const bool has_other_groups = g != first_group(o) || g->next;
+    const enum err err = sketch_complete_deletion(o, g->generation);
+    if (err == ERR_OK) key_collection(o)->may_be_half_deleted = has_other_groups;
+    return err;
+}
+
 enum err sketch_raise(struct open_key *o, struct register_list list, bool may_grow, bool *ret_changed)
 {
+    *ret_changed = false;
+    const enum err repair_err = make_up_repair(o);
+    if (repair_err != ERR_OK) return repair_err;
     const struct group *joined = group_to_join(o);
     const bool creates = !joined;
     generation_id generation = joined ? joined->generation : 0;
@@ -321,7 +335,6 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
         generation = stripe_joined_generation(o->s, key_collection(o), generation, o->by);
         if (generation != joined->generation) joined = NULL;
     }
-    *ret_changed = false;
     if (joined && joined == first_group(o) && !joined->next && list.count == 1 && may_grow &&
         !key_collection(o)->is_ungrouped) {
         const enum err err = raise_one(o, joined, list, ret_changed);

@@ -102,7 +102,10 @@ enum err stripe_complete_deletion(struct keyspace *k, struct stripe *s, uint32_t
     const struct key_type_row *row = cell_is_member(c) ? member_row(c) : NULL;
     if (!row || !row->complete_deletion) return ERR_OK;
     if (k->proposal.is_open) return defer(k, s, number, (struct replica_entry){ .replica = REPLICA_NONE });
-    if (!may_repair(k)) return ERR_OK;
+    if (!may_repair(k)) {
+        collection_of(s, c)->may_be_half_deleted = true;
+        return ERR_OK;
+    }
     const struct key_ref key = collection_key(collection_of(s, c));
     struct open_key o = key_open(k, &key, by);
     return row->complete_deletion(&o, row->member_generation(cell_stored_bytes(c)));

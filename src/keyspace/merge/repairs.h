@@ -13,7 +13,7 @@
 MUST_USE enum err stripe_copy_lost_resets(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                                           struct counter_view changes);
 /* key_type_row.complete_deletion, for any cell. Call it under the lock of the merge, so that no client builds on a
- * half-deleted key. If this node cannot write, the other nodes do it. */
+ * half-deleted key. If this node cannot write, the other nodes do it, or its own next write to the key. */
 MUST_USE enum err stripe_complete_deletion(struct keyspace *k, struct stripe *s, uint32_t number,
                                            struct reader_view by);
 

@@ -155,7 +155,7 @@ static void evaluate(struct stripe *s, struct collection *coll, struct reader_vi
     coll->length = 0;
     for (uint8_t type = 0; type < KEY_TYPES && coll->length == 0; type++) {
         coll->length = groups_count_live(&coll->groups, (enum key_type)type);
-        if (coll->length > 0) coll->type = type;
+        if (coll->length > 0) coll->type = type & 0x7fu;
     }
     if (counts_metadata(coll)) coll->length += groups_count_live(&coll->groups, GROUP_METADATA);
     if (coll->length != length) coll->estimate = 0;

@@ -34,7 +34,8 @@ struct collection {
     uint32_t position_max; /* no live field has a higher one (store/position.h) */
     uint32_t number : 24, db : 8;
     uint16_t key_len;
-    uint8_t type;                     /* enum key_type */
+    uint8_t type : 7;                 /* enum key_type */
+    bool may_be_half_deleted : 1;     /* a repair was left out (merge/repairs.h) */
     bool has_live_head : 1;           /* as counted in the index */
     bool is_volatile : 1;             /* the same */
     bool is_shadowed : 1;             /* a counter of the same name exists */

@@ -265,6 +265,24 @@ static void test_a_concurrent_write_is_deleted_whole_and_a_later_one_stays(void 
     assert_everywhere(&later);
 }
 
+/* A merges B's concurrent chunks while it cannot delete them, and then adds the same elements. */
+static void test_an_add_after_a_deletion_does_not_rely_on_concurrent_chunks(void **state)
+{
+    (void)state;
+    struct hll deleted = { 0 }, later = { 0 };
+    (void)pfadd(a, 0, 2, 2, &deleted);
+    cluster_sync(&cluster);
+    (void)pfadd(b, 0, 1000, 100, &deleted);
+    change(a, (struct change){ .kind = CHANGE_DELETE });
+    cluster_commit(&cluster, a);
+    cluster_commit(&cluster, b);
+    keyspace_refuse_writes(a->keyspace, ERR_FULL);
+    cluster_receive(a, b, b->published[b->published_count - 1]->step);
+    keyspace_refuse_writes(a->keyspace, ERR_OK);
+    (void)pfadd(a, 0, 1000, 100, &later);
+    assert_everywhere(&later);
+}
+
 /* B has A's sketch without its TTL, and reports the TTL that it has set itself. */
 static void test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation(void **state)
 {
@@ -363,6 +381,7 @@ int main(void)
         WITH_CLUSTER(test_a_late_extension_revives_an_expired_sketch),
         WITH_CLUSTER(test_an_add_after_an_unseen_deletion_brings_nothing_back),
         WITH_CLUSTER(test_a_concurrent_write_is_deleted_whole_and_a_later_one_stays),
+        WITH_CLUSTER(test_an_add_after_a_deletion_does_not_rely_on_concurrent_chunks),
         WITH_CLUSTER(test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation),
         WITH_CLUSTER(test_garbage_collection_is_idle_until_the_sketch_expires),
         WITH_CLUSTER(test_a_failed_allocation_loses_no_register),
