@@ -50,8 +50,10 @@ bool unsynced_may_send(const struct node *n, const struct peer_link *l)
 void unsynced_announce(struct node *n, struct peer_link *l, uint32_t replica, uint64_t to)
 {
     if (!unsynced_includes(n, replica) || to <= replicas_version(n->replicas, replica)->durable) return;
-    REQUIRE(unsynced_may_send(n, l));
-    if (!(l->options & OPTION_UNSYNCED)) return; /* the replica's unsynced entries have not been merged yet */
+    if (!(l->options & OPTION_UNSYNCED)) {
+        REQUIRE(!keyspace_unsynced_commit(n->keyspace)); /* the replica's unsynced entries have not been merged yet */
+        return;
+    }
     struct unsynced_link *link = &l->unsynced;
     struct buffer body = { 0 };
     unsynced_header_put(&body, &(struct unsynced_header){ .synced = n->commits.synced, .append = n->commits.written });
