@@ -86,7 +86,8 @@ void roster_forget(struct node *n, uint32_t member, const char *source)
     if (change == MEMBERSHIP_LEFT) apply_change(n, member, change, 0, source);
 }
 
-/* Sends the members that changed after change `since`. The peer's own item is included only if it has ever rejoined. */
+/* Sends the members that changed after change `since`. The peer's own item is included only if it has ever rejoined.
+ * So is this node's, since the peers may have lost its epoch in a crash, and founding.h needs all to agree on it. */
 static void send_members(struct node *n, struct peer_link *l, uint64_t since)
 {
     struct buffer body = { 0 };
@@ -97,6 +98,8 @@ static void send_members(struct node *n, struct peer_link *l, uint64_t since)
         struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, !member_is_active(m) };
         member_put(&body, &item);
     }
+    const struct member_item own = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
+    if (n->epoch > 0 && n->members.members_count < MEMBERS_MAX) member_put(&body, &own);
     l->gossip_seq_sent = n->members.gossip_seq;
     if (body.len == 0 && !body.failed) return;
     l->members_ms = n->now_ms;
