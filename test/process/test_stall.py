@@ -247,14 +247,16 @@ def test_a_close_is_seen_behind_a_full_socket_and_over_tls(cluster, authority): 
 @every_level
 def test_a_client_may_give_up_while_the_node_catches_up(cluster, level):
     a, b = start(cluster, 2, *PATIENT, "--consistency", level)
-    assert a.redis().set("k", 5)
+    for _ in range(2):  # b may reserve the lock after the first, and with this timeout would keep it through the stall
+        assert a.redis().set("k", 5)
+    waits = [f"quipu_{kind}_waits_total" for kind in ("catch_up", "barrier", "lock")]
+    earlier_waits = sum(map(b.metric, waits))
     pipeline, deleting = b.connect(), b.connect()
     with stalled(b):
         a.freeze()
         pipeline.sendall(resp(("INCR", "window"), ("EXPIRE", "window", 600)))
         deleting.sendall(http("DELETE", "/v1/counters/k"))
-    waits = [f"quipu_{kind}_waits_total" for kind in ("catch_up", "barrier", "lock")]
-    eventually(lambda: sum(map(b.metric, waits)) >= 2)
+    eventually(lambda: sum(map(b.metric, waits)) >= earlier_waits + 2)
     pipeline.close()
     deleting.close()
     a.thaw()
