@@ -66,6 +66,9 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
 )) + (
     Mutant("meter_hands_over_early", "a handover waits for its poll", ROUND,
            "HANDOVER_POLLING && poll == POLL_COMPLETE", "HANDOVER_POLLING && poll != POLL_VOID", scenario="SIM-25i"),
+    Mutant("ids_relayed_without_receipts", "receipts precede the entries that a node relays",
+           "src/node/ids/receipt_sync.c", "== needed || send_scheduler_is_serving(l, log->replica);", "== needed;",
+           scenario="SIM-25j"),
     Mutant("meter_exists_by_metadata", "only buckets make a meter exist", "src/keyspace/store/collection.c",
            ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-43c"),
 )

@@ -290,3 +290,25 @@ void scenario_ids_of_lost_nodes(uint64_t seed, struct tally *tally)
     heal_to(s, 13, "the next corrector handles the duplicate of a forgotten node, once");
     scenario_end(s);
 }
+
+/* Node 0 loses its link to the writer, and fetches the increments from node 1, which still takes that link to be up. */
+void scenario_ids_through_a_relay(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, tally);
+    uint64_t id = 0;
+    for (uint32_t round = 0; round < 16; round++) {
+        sim_partition(s, 0, 2);
+        for (uint32_t ms = 0; ms < 5000; ms += 10) {
+            scenario_expect(s, !apply_uncommitted(s, 2, add_one, ++id), "a new id counts");
+            ids_commit(s, 2);
+            sim_run_ms(s, 10);
+            const int64_t newest = sim_value(s, 0, "k");
+            scenario_expect(s, newest == 0 || apply_uncommitted(s, 0, add_one, (uint64_t)newest),
+                            "a node that has an increment recognizes its retry");
+        }
+        sim_heal_all(s);
+        sim_run_ms(s, 2000 + sim_random(s, 1000));
+    }
+    heal_to(s, (int64_t)id, "every increment counts once");
+    scenario_end(s);
+}

@@ -12,6 +12,7 @@ void scenario_ids_in_an_outage(uint64_t seed, struct tally *tally);
 void scenario_ids_in_divergent_histories(uint64_t seed, struct tally *tally);
 void scenario_ids_with_resets(uint64_t seed, struct tally *tally);
 void scenario_ids_of_lost_nodes(uint64_t seed, struct tally *tally);
+void scenario_ids_through_a_relay(uint64_t seed, struct tally *tally);
 
 /* A running cluster with GC on. The general oracle is off, since it knows nothing of corrections. */
 struct sim *ids_begin(struct sim_options options, struct tally *tally);

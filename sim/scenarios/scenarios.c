@@ -94,6 +94,7 @@ static const struct scenario scenarios[] = {
     { "SIM-25g", "... and an event counts once after its meter was renamed or copied", scenario_renaming },
     { "SIM-25h", "... and after its meter was deleted or rebuilt, and it was sent again", scenario_rebuilding },
     { "SIM-25i", "... and when a handover of ids begins before the deletion is merged", scenario_deletion_in_transit },
+    { "SIM-25j", "increments that a third node relays come with their receipts", scenario_ids_through_a_relay },
     { "SIM-28", "a hash with a sliding TTL loses nothing while a node is away, and then expires whole",
       scenario_hash_with_sliding_ttl },
     { "SIM-28b", "a field created concurrently with EXPIRE expires with its hash",

@@ -166,7 +166,7 @@ static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, ui
 {
     bool is_linked = false;
     FOR_EACH_PEER (n, other) is_linked |= other->incarnation_id == incarnation_id;
-    if (!is_linked || !l->receipts.has_report || incarnation_id == l->incarnation_id) return is_linked;
+    if (!is_linked || !l->receipts.has_report) return is_linked;
     for (size_t at = 0; at < l->receipts.linked.len; at += sizeof incarnation_id) {
         if (little_endian_load(l->receipts.linked.ptr + at, sizeof incarnation_id) == incarnation_id) return true;
     }
@@ -182,8 +182,9 @@ static bool send_logs(struct node *n, struct peer_link *l, uint64_t needed)
     for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
         const struct receipt_log *log = r->logs[i];
         uint64_t *cursor = &l->receipts.cursors[i];
-        const bool is_needed = log->incarnation_id == needed && needed != l->incarnation_id;
-        if (*cursor >= log->end || (!is_needed && is_fed_by_writer(n, l, log->incarnation_id))) continue;
+        if (*cursor >= log->end || log->incarnation_id == l->incarnation_id) continue;
+        const bool is_needed = log->incarnation_id == needed || send_scheduler_is_serving(l, log->replica);
+        if (!is_needed && is_fed_by_writer(n, l, log->incarnation_id)) continue;
         while (*cursor < log->end && !n->failed) {
             if (l->outstanding >= LINK_WINDOW_BYTES) return false;
             struct buffer body = { 0 };

@@ -2,7 +2,8 @@
 /* receipt_sync: journaling and replicating receipts (docs/internals/IDS.md). Private to src/node.
  *
  *  (1) Receipts precede entries, in each append and on each link. So a node that has an increment has its receipt.
- *  (2) A node pushes its own log to every peer. It relays another log to the peers that have no link to its writer.
+ *  (2) A node pushes its own log to every peer. It relays another log to the peers that report no link to its writer,
+ *      and to those that request its entries, since a request can precede that report.
  *  (3) A report says how much of each log its sender has. It is sent before a link's first digest, and then
  *      periodically while either side holds receipts.
  *  (4) No append grows with a backlog of receipts. One without peer blocks takes a slice of them, and the node reads no

@@ -29,13 +29,23 @@ static uint64_t own_top(const struct node *n)
     return n->syncs[n->own].backlog.top;
 }
 
-static bool is_scanning_own(const struct node *n, const struct peer_link *l)
+static bool has_range(const struct range_list *list, uint32_t replica)
 {
-    if (l->scheduler.scan && full_scan_is_pending(l->scheduler.scan, n->own)) return true;
-    for (uint32_t i = 0; i < l->scheduler.to_scan.count; i++) {
-        if (l->scheduler.to_scan.items[i].replica == n->own) return true;
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (list->items[i].replica == replica) return true;
     }
     return false;
+}
+
+static bool is_scanning(const struct peer_link *l, uint32_t replica)
+{
+    return (l->scheduler.scan && full_scan_is_pending(l->scheduler.scan, replica)) ||
+           has_range(&l->scheduler.to_scan, replica);
+}
+
+bool send_scheduler_is_serving(const struct peer_link *l, uint32_t replica)
+{
+    return has_range(&l->scheduler.serving, replica) || is_scanning(l, replica);
 }
 
 static void set_range(struct node *n, struct range_list *list, uint32_t replica, uint64_t from)
@@ -188,7 +198,7 @@ static void pump_own(struct node *n, struct peer_link *l)
 {
     uint64_t top = own_top(n);
     if (l->cursor >= top) return;
-    if (is_scanning_own(n, l)) return;
+    if (is_scanning(l, n->own)) return;
     if (l->cursor < n->syncs[n->own].backlog.floor) {
         set_range(n, &l->scheduler.to_scan, n->own, l->cursor);
         return;
@@ -302,7 +312,7 @@ uint64_t send_scheduler_wake_at_ms(const struct node *n, const struct peer_link 
     if (l->stage != LINK_ESTABLISHED || !link_has_room(l)) return UINT64_MAX;
     uint64_t wake = sync_confirm_at_ms(l);
     if (!l->digest.received_full || !unsynced_may_send(n, l)) return wake;
-    const bool has_unsent = l->cursor < own_top(n) && !is_scanning_own(n, l);
+    const bool has_unsent = l->cursor < own_top(n) && !is_scanning(l, n->own);
     const uint64_t burst_at_ms = (l->scheduler.burst_ms / BURST_INTERVAL_MS + 1) * BURST_INTERVAL_MS;
     if (has_unsent && burst_at_ms < wake) wake = burst_at_ms;
     if (l->scheduler.scan_continues || (!l->scheduler.scan && l->scheduler.to_scan.count > 0)) wake = n->now_ms;

@@ -34,6 +34,8 @@ static inline void send_scheduler_release(struct send_scheduler *link)
 
 void send_scheduler_pump(struct node *n, struct peer_link *l);
 void send_scheduler_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from);
+/* Whether entries that the peer has requested are still to be sent. */
+bool send_scheduler_is_serving(const struct peer_link *l, uint32_t replica);
 void send_scheduler_cancel(struct node *n, struct peer_link *l, uint32_t replica);
 uint64_t send_scheduler_wake_at_ms(const struct node *n, const struct peer_link *l);
 /* The peer gets none of this node's entries any more. */
