@@ -11,9 +11,6 @@
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #define ROUNDS 3u
 #define ACTIONS 40u
 #define SETTLE_MS 6000u
@@ -143,22 +140,6 @@ static void resend_and_check(struct billing *b)
     check_all(b);
 }
 
-static bool confirms(struct billing *b, uint32_t node)
-{
-    const struct machine *m = sim_machine(b->sim, node);
-    const uint32_t replies = m->admin_replies;
-    char end[24];
-    snprintf(end, sizeof end, "%" PRIu64, b->from_ms + BILLED_DAYS * DAY_MS);
-    sim_event(b->sim, node,
-              &(struct event){ .kind = EVENT_ADMIN_REQUEST,
-                               .as.admin = { ADMIN_CONFIRM, ADMIN_CONFIRM, bytes_of_text(end) } });
-    for (uint32_t waited_ms = 0; m->admin_replies == replies; waited_ms++) {
-        scenario_expect(b->sim, waited_ms < 3000, "a confirmation is answered in time");
-        sim_run_ms(b->sim, 1);
-    }
-    return m->admin_result == ADMIN_RESULT_DONE;
-}
-
 /* The deletions and the events go to either side. Nothing is sent after the partition, and its end is the hardest time
  * for a complete answer. */
 static void rebuild_in_partition(struct billing *b)
@@ -179,7 +160,7 @@ static void rebuild_in_partition(struct billing *b)
     sim_heal_all(s);
     for (uint32_t waited_ms = 0; waited_ms < MINUTE_MS && !s->is_unresolvable; waited_ms += 100) {
         sim_run_ms(s, 100);
-        if (!confirms(b, reader)) continue;
+        if (!recording_confirms(b, reader)) continue;
         for (uint32_t meter = 0; meter < METERS; meter++) (void)has_duplicates_or_counts_once(b, reader, meter);
         break;
     }

@@ -5,6 +5,9 @@
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/world/world.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #define RETRY_MS (IDS_WINDOW_MS - 1000) /* less the clock skew */
 
 static uint32_t draw(const struct billing *b, uint32_t below)
@@ -138,4 +141,21 @@ void recording_collect_replies(struct billing *b)
             m->up && m->incarnation == e->incarnation && (b->sim->options.async ? m->written : m->synced) >= e->commit;
         if (e->last_ms > 0 && e->acknowledged_ms == 0 && is_acknowledged) e->acknowledged_ms = sim_now_ms(b->sim);
     }
+}
+
+bool recording_confirms(struct billing *b, uint32_t node)
+{
+    const struct machine *m = sim_machine(b->sim, node);
+    const uint32_t replies = m->admin_replies, incarnation = m->incarnation;
+    char end[24];
+    snprintf(end, sizeof end, "%" PRIu64, b->from_ms + BILLED_DAYS * DAY_MS);
+    sim_event(b->sim, node,
+              &(struct event){ .kind = EVENT_ADMIN_REQUEST,
+                               .as.admin = { ADMIN_CONFIRM, ADMIN_CONFIRM, bytes_of_text(end) } });
+    for (uint32_t waited_ms = 0; m->admin_replies == replies; waited_ms++) {
+        if (!m->up || m->incarnation != incarnation) return false;
+        scenario_expect(b->sim, waited_ms < 3000, "a confirmation is answered in time");
+        sim_run_ms(b->sim, 1);
+    }
+    return m->admin_result == ADMIN_RESULT_DONE;
 }

@@ -26,5 +26,7 @@ void recording_replay_all(struct billing *b);
 void recording_act(struct billing *b);
 /* Notes which events have been acknowledged by now. */
 void recording_collect_replies(struct billing *b);
+/* Asks a running node to confirm that it holds what all members have written, and runs until it answers or crashes. */
+bool recording_confirms(struct billing *b, uint32_t node);
 
 #endif

@@ -11,7 +11,8 @@
 
 struct renaming {
     struct billing billing;
-    uint32_t node; /* concurrent renames on two nodes would both move an event */
+    uint32_t node;        /* concurrent renames on two nodes would both move an event */
+    uint32_t incarnation; /* of that node, when it last had all its earlier renames */
     uint32_t count;
     struct target {
         uint8_t name, meter;
@@ -28,10 +29,20 @@ static struct key_ref target_key(struct keyspace *k, const struct target *target
     return key_in_db(name, keyspace_hash_key(k, name), 1);
 }
 
+/* A crash can leave a rename only on the peers. The server holds the next one until the node has caught up. If further
+ * faults hide those peers, the two are concurrent, so this client also waits for them. */
+static bool has_earlier_renames(struct renaming *r)
+{
+    const uint32_t incarnation = sim_machine(r->billing.sim, r->node)->incarnation;
+    if (incarnation != r->incarnation && recording_confirms(&r->billing, r->node)) r->incarnation = incarnation;
+    return incarnation == r->incarnation && sim_is_up(r->billing.sim, r->node);
+}
+
 static void rename_or_copy(struct renaming *r)
 {
     struct sim *s = r->billing.sim;
     if (r->count == TARGETS_MAX || !sim_is_up(s, r->node) || sim_machine(s, r->node)->paused) return;
+    if (!has_earlier_renames(r)) return;
     struct target *target = &r->targets[r->count];
     *target = (struct target){ (uint8_t)r->count, (uint8_t)sim_random(s, METERS - 1), sim_random(s, 3) == 0 };
     struct keyspace *k = ids_keyspace(s, r->node);
@@ -88,6 +99,7 @@ void scenario_renaming(uint64_t seed, struct tally *tally)
     struct billing *b = &r.billing;
     struct sim *s = b->sim;
     r.node = sim_random(s, s->options.nodes - 1);
+    r.incarnation = sim_machine(s, r.node)->incarnation;
     while (b->count < EVENTS) {
         recording_act(b);
         sim_run_ms(s, sim_random(s, (1u << sim_random(s, 8)) - 1));
