@@ -782,18 +782,11 @@ MUTANTS = (
         "scan->end = 0;",
         scenario="SIM-25"),
     Mutant(
-        "receipts_not_relayed",
-        "a node relays a log to peers without a link to its writer",
-        "src/node/ids/receipt_sync.c",
-        "!is_linked || !l->receipts.has_report ||",
-        "!is_linked || l->receipts.has_report ||",
-        scenario="SIM-25e"),
-    Mutant(
         "receipt_without_entry",
         "a receipt is in force only with its entry",
         "src/keyspace/receipts/effect.c",
-        "(entry_seq > 0 ? entry_seq : log->collected)",
-        "(entry_seq | UINT64_MAX)",
+        "return seq <= entry_seq ||",
+        "return seq <= (entry_seq | UINT64_MAX) ||",
         scenario="SIM-25"),
     Mutant(
         "receipt_of_lost_write",
@@ -806,8 +799,8 @@ MUTANTS = (
         "receipt_ends_with_gc",
         "an id outlives the garbage collection of its counter",
         "src/keyspace/receipts/effect.c",
-        "entry_seq : log->collected",
-        "entry_seq : 0",
+        "(entry_seq == 0 || entry_is_tombstone(entry))",
+        "(entry_seq > 0 && entry_is_tombstone(entry))",
         scenario="SIM-25b"),
     Mutant(
         "receipt_not_reassigned",

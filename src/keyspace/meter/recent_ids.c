@@ -77,7 +77,7 @@ static enum verdict classify(struct examiner *e, uint32_t ref)
     if (counts)
         return log->replica < settled.count && data.seq <= settled.seqs[log->replica] ? VERDICT_TAKE : VERDICT_DEFER;
     const struct replica_entry *re = view_find(e->view, log->replica);
-    const bool may_arrive = data.time_ms > selection->polled_ms && !receipt_is_in_force(r, ref, re ? re->entry.seq : 0);
+    const bool may_arrive = data.time_ms > selection->polled_ms && !receipt_is_in_force(r, ref, re ? &re->entry : NULL);
     return may_arrive ? VERDICT_DEFER : VERDICT_SKIP;
 }
 

@@ -64,7 +64,7 @@ static bool is_in_force(const struct examination *e, uint32_t ref)
     struct counter_room room;
     const struct counter_view view = view_of(e, receipt_cell(e->key->k, e->key->s, ref), &room);
     const struct replica_entry *re = view_find(view, receipt_chunk_of(e->r, ref)->log->replica);
-    return receipt_is_in_force(e->r, ref, re ? re->entry.seq : 0);
+    return receipt_is_in_force(e->r, ref, re ? &re->entry : NULL);
 }
 
 static bool is_replicated(const struct examination *e, uint32_t ref)

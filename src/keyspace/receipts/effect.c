@@ -31,12 +31,15 @@ static uint32_t baseline_tag(struct baseline baseline)
     return tag_of((uint64_t)baseline.net * UINT64_C(0x9e3779b97f4a7c15));
 }
 
-bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_seq)
+bool receipt_is_in_force(const struct receipts *r, uint32_t ref, const struct entry *entry)
 {
     const struct receipt_log *log = receipt_chunk_of(r, ref)->log;
     if (!log || log == r->own) return true;
     const uint64_t seq = receipt_read(r, ref).seq;
-    return seq <= log->seq_max && seq <= (entry_seq > 0 ? entry_seq : log->collected);
+    const uint64_t entry_seq = entry ? entry->seq : 0;
+    if (seq > log->seq_max) return false;
+    /* A node that has missed a collection keeps an older tombstone until its own GC drops that. */
+    return seq <= entry_seq || (seq <= log->collected && (entry_seq == 0 || entry_is_tombstone(entry)));
 }
 
 /* The part that holds the increment. If its commit added to several, a correction is in the first (duplicates.c), and
@@ -56,7 +59,7 @@ static generation_id recorded_generation(const struct entry *entry, const struct
 generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view)
 {
     const struct replica_entry *re = view_find(view, receipt_chunk_of(r, ref)->log->replica);
-    if (!re || !receipt_is_in_force(r, ref, re->entry.seq)) return 0;
+    if (!re || entry_is_tombstone(&re->entry) || !receipt_is_in_force(r, ref, &re->entry)) return 0;
     const uint32_t which = (uint32_t)(re - view.entries);
     bool is_foreign;
     const struct baseline baseline = entries_baseline(view.entries, view.count, which, &is_foreign);
@@ -99,9 +102,10 @@ static bool is_relied_on(const struct keyspace *k, const struct stripe *s, uint3
     struct receipt_log *log = receipt_chunk_of(r, ref)->log;
     const uint32_t number = log && log != r->own && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
     struct counter_room room;
-    const uint64_t entry_seq = number > 0 ? cell_entry(s, stripe_cell(s, number), log->replica, &room).seq : 0;
-    if (number > 0 && entry_seq > log->replayed_seq) log->replayed_seq = entry_seq;
-    return receipt_is_in_force(r, ref, entry_seq);
+    if (number == 0) return receipt_is_in_force(r, ref, NULL);
+    const struct entry entry = cell_entry(s, stripe_cell(s, number), log->replica, &room);
+    if (entry.seq > log->replayed_seq) log->replayed_seq = entry.seq;
+    return receipt_is_in_force(r, ref, &entry);
 }
 
 enum err receipt_look_up(const struct keyspace *k, const struct stripe *s, struct counter_name name,

@@ -31,9 +31,9 @@ struct event_copies {
 
 /* --- These need the store's lock. --- */
 
-/* Whether this node holds the increment, or held it until it was garbage-collected. entry_seq is that of the counter's
- * entry for the log's replica, or 0. */
-bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_seq);
+/* Whether this node holds the increment, or held it until it was garbage-collected. `entry` is the counter's entry for
+ * the log's replica, or NULL. */
+bool receipt_is_in_force(const struct receipts *r, uint32_t ref, const struct entry *entry);
 /* The generation of a sealed receipt's increment; 0 if a reset has cleared it or its owner has discarded it. One that
  * has only ended may yet be extended. */
 generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view);

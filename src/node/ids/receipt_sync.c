@@ -130,6 +130,7 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     buffer_u8(&body, RECEIPTS_REPORT);
     buffer_u8(&body, receipt_sync_corrector(n) == n->members.members[l->member].name);
     buffer_u64(&body, keyspace_clock_ms(n->keyspace));
+    /* Only release 0.6.0 and older read this list. They relay the logs of the incarnations that it lacks. */
     FOR_EACH_PEER (n, other) linked++;
     buffer_u32(&body, linked);
     FOR_EACH_PEER (n, other) buffer_u64(&body, other->incarnation_id);
@@ -161,19 +162,15 @@ static enum err grow_cursors(struct receipt_link *link, uint32_t count)
     return ERR_OK;
 }
 
-/* Rule (2). Unless the peer has reported otherwise, it has the same links as this node. */
-static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, uint64_t incarnation_id)
+static bool is_linked(const struct node *n, uint64_t incarnation_id)
 {
-    bool is_linked = false;
-    FOR_EACH_PEER (n, other) is_linked |= other->incarnation_id == incarnation_id;
-    if (!is_linked || !l->receipts.has_report) return is_linked;
-    for (size_t at = 0; at < l->receipts.linked.len; at += sizeof incarnation_id) {
-        if (little_endian_load(l->receipts.linked.ptr + at, sizeof incarnation_id) == incarnation_id) return true;
+    FOR_EACH_PEER (n, l) {
+        if (l->incarnation_id == incarnation_id) return true;
     }
     return false;
 }
 
-/* `needed`: an incarnation whose log is sent even if the peer has a link to it; 0: none. */
+/* Rule (2). `needed`: an incarnation whose log is sent in any case; 0: none. */
 static bool send_logs(struct node *n, struct peer_link *l, uint64_t needed)
 {
     struct receipts *r = n->receipts;
@@ -184,7 +181,7 @@ static bool send_logs(struct node *n, struct peer_link *l, uint64_t needed)
         uint64_t *cursor = &l->receipts.cursors[i];
         if (*cursor >= log->end || log->incarnation_id == l->incarnation_id) continue;
         const bool is_needed = log->incarnation_id == needed || send_scheduler_is_serving(l, log->replica);
-        if (!is_needed && is_fed_by_writer(n, l, log->incarnation_id)) continue;
+        if (!is_needed && is_linked(n, log->incarnation_id)) continue;
         while (*cursor < log->end && !n->failed) {
             if (l->outstanding >= LINK_WINDOW_BYTES) return false;
             struct buffer body = { 0 };
@@ -219,15 +216,12 @@ static enum err receive_report(struct receipts *r, struct receipt_link *link, st
 {
     const uint8_t elects = reader_u8(in);
     link->clock_ms = reader_u64(in);
-    const struct bytes linked = reader_bytes(in, reader_u32(in) * sizeof(uint64_t));
+    (void)reader_bytes(in, reader_u32(in) * sizeof(uint64_t));
     const uint64_t horizon_ms = reader_u64(in);
     if (in->failed || elects > 1) return ERR_CORRUPT;
-    link->has_report = true;
     link->wants_report = reader_left(in) > 0;
     link->elects_this_node = elects;
-    buffer_clear(&link->linked);
-    buffer_bytes(&link->linked, linked);
-    enum err err = buffer_end(&link->linked);
+    enum err err = ERR_OK;
     spinlock_take(&r->lock);
     receipts_raise_horizon(r, horizon_ms);
     while (err == ERR_OK && reader_left(in) > 0) {

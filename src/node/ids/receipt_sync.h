@@ -2,8 +2,8 @@
 /* receipt_sync: journaling and replicating receipts (docs/internals/IDS.md). Private to src/node.
  *
  *  (1) Receipts precede entries, in each append and on each link. So a node that has an increment has its receipt.
- *  (2) A node pushes its own log to every peer. It relays another log to the peers that report no link to its writer,
- *      and to those that request its entries, since a request can precede that report.
+ *  (2) A node pushes its own log to every peer, and those of the writers to which it has no link. It relays any other
+ *      log to a peer that requests entries of that replica.
  *  (3) A report says how much of each log its sender has. It is sent before a link's first digest, and then
  *      periodically while either side holds receipts.
  *  (4) No append grows with a backlog of receipts. One without peer blocks takes a slice of them, and the node reads no
@@ -21,16 +21,14 @@ struct receipt_link {
     uint64_t *cursors; /* by log: the peer has, or was sent, the receipts before this position */
     uint32_t cursors_count;
     /* From the peer's latest report. */
-    bool has_report, wants_report;
+    bool wants_report;
     bool elects_this_node; /* as the corrector */
     uint64_t clock_ms;
-    struct buffer linked; /* the incarnation IDs of its peers, as sent */
 };
 
 static inline void receipt_link_release(struct receipt_link *link)
 {
     mem_free(link->cursors);
-    buffer_release(&link->linked);
 }
 
 /* The name of the member that corrects duplicates: the lowest, which may be n->name itself. */

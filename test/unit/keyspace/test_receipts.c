@@ -179,12 +179,47 @@ static void decimal_amounts_survive_a_batch(void **state)
     fixture_release(&f);
 }
 
+/* A node that has missed a collection may hold any older version of the entry, or none. */
+static void older_tombstone_counts_as_a_collected_entry(void **state)
+{
+    (void)state;
+    struct fixture f, peer;
+    struct buffer batch = { 0 };
+    struct batch_extent extent;
+    assert_ok(begin(&f, 5, ID_MEMORY_DEFAULT));
+    assert_ok(begin(&peer, 6, ID_MEMORY_DEFAULT));
+    for (uint64_t id = 0; id < 2; id++) {
+        assert_ok(add_once(&f, id));
+        commit_all(&f);
+    }
+    assert_true(receipt_batch_scan(keyspace_receipts(f.keyspace), &(struct receipt_scan){ 0 }, &batch));
+    assert_ok(receipt_batch_merge(peer.keyspace, buffer_view(&batch), 1000, &extent));
+    const struct receipts *r = keyspace_receipts(peer.keyspace);
+    const uint32_t ref = log_find(r, extent.log, 1);
+    const uint64_t seq = receipt_read(r, ref).seq;
+    struct extras reset = { .self_baseline = { .seq = seq - 1 } };
+    const struct entry live = { .seq = seq - 1, .net = 1 }, tombstone = { .seq = seq - 1, .extras = &reset };
+    assert_true(live.seq > 0 && entry_is_tombstone(&tombstone));
+    extent.log->seq_max = UINT64_MAX;
+    for (extent.log->collected = seq - 1; extent.log->collected <= seq; extent.log->collected++) {
+        assert_int_equal(receipt_is_in_force(r, ref, NULL), extent.log->collected == seq);
+        assert_int_equal(receipt_is_in_force(r, ref, &tombstone), extent.log->collected == seq);
+        assert_false(receipt_is_in_force(r, ref, &live));
+    }
+    buffer_release(&batch);
+    fixture_release(&peer);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(batch_has_the_documented_bytes),   cmocka_unit_test(decimal_amounts_survive_a_batch),
-        cmocka_unit_test(steady_stream_fits_a_fixed_limit), cmocka_unit_test(failed_allocation_leaves_the_id_unused),
+        cmocka_unit_test(batch_has_the_documented_bytes),
+        cmocka_unit_test(decimal_amounts_survive_a_batch),
+        cmocka_unit_test(steady_stream_fits_a_fixed_limit),
+        cmocka_unit_test(failed_allocation_leaves_the_id_unused),
         cmocka_unit_test(concurrent_attempts_count_once),
+        cmocka_unit_test(older_tombstone_counts_as_a_collected_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
