@@ -86,11 +86,21 @@ static bool was_guessed(const struct sim *s)
     return s->guessed > 0 && s->disks_old + s->disks_copied > 0;
 }
 
-/* Even after data loss, nothing may count twice. */
-static bool value_allowed(const struct sim *s, const struct counter_record *f, int64_t shown, bool all)
+/* Even after data loss, nothing may count twice. A node that was not healed may have replicated a write without
+ * replying, and that write may count or not. */
+static bool value_allowed(const struct sim *s, uint32_t counter, int64_t shown, bool all)
 {
-    if ((all || s->options.grow_only) && shown > value_clamped(f->acknowledged + f->maybe_max)) return false;
-    return !all || shown >= value_clamped(f->acknowledged + f->maybe_min);
+    const struct counter_record *f = &s->registry.counters[counter];
+    int128 lowest = f->acknowledged + f->maybe_min, highest = f->acknowledged + f->maybe_max;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const struct machine *m = sim_machine(s, i);
+        for (uint32_t j = 0; m->is_excluded && j < m->waiting_count; j++) {
+            const struct operation *o = &m->waiting[j];
+            if (o->writes && o->counter == counter) *(o->delta > 0 ? &highest : &lowest) += o->delta;
+        }
+    }
+    if ((all || s->options.grow_only) && shown > value_clamped(highest)) return false;
+    return !all || shown >= value_clamped(lowest);
 }
 
 static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYTES])
@@ -104,7 +114,7 @@ static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYT
         const struct counter_record *f = &s->registry.counters[c];
         if (!counter_record_holds_value(f)) continue;
         const struct read_result here = sim_read(s, first, f->name);
-        if (sums_up && !f->may_lack_drain && !value_allowed(s, f, here.value, all)) {
+        if (sums_up && !f->may_lack_drain && !value_allowed(s, c, here.value, all)) {
             snprintf(problem, PROBLEM_BYTES, "n%u shows %.99s as %lld; acknowledged %lld, unacknowledged %lld to %lld",
                      first, f->name, (long long)here.value, (long long)f->acknowledged, (long long)f->maybe_min,
                      (long long)f->maybe_max);
