@@ -27,7 +27,7 @@ struct digest_entry {
     bool is_divergence_logged;    /* an unresolvable divergence was logged on this link */
     struct checkpoint checkpoint; /* the last one received */
     uint64_t sent_checkpoint;     /* a checksum of the last one sent */
-    uint64_t collected;           /* its version_collected, from a checkpoint in the local history */
+    uint64_t collected;           /* what it may have collected, from a checkpoint in the local history */
 };
 
 /* Whether the peer's history of the replica matches the local one, as far as is known. */

@@ -65,12 +65,11 @@ static bool is_collected(const struct keyspace *k, const struct stripe *s, uint3
                          struct entry_version queried)
 {
     const struct replica_version *version = replicas_version(k->replicas, queried.replica);
-    if (queried.seq > version_collected(version)) return false;
-    if (number == 0) return true;
     struct counter_room room;
-    const struct entry held = cell_entry(s, stripe_cell(s, number), queried.replica, &room);
-    if (held.seq == 0) return true;
-    /* A full scan omits such a tombstone, so the peer may never receive it. */
+    const struct entry held =
+        number > 0 ? cell_entry(s, stripe_cell(s, number), queried.replica, &room) : (struct entry){ 0 };
+    if (held.seq == 0) return queried.seq <= version_collected(version);
+    /* A full scan omits such a tombstone, so the peer may never receive it. It is proof even in an incomplete copy. */
     struct entry images[BEFORE_IMAGES_MAX];
     return entry_is_tombstone(&held) && held.seq > queried.seq && held.seq <= version->gc_horizon &&
            before_images_find(keyspace_before_images(k, s), number, queried.replica, UINT64_MAX, images) == 0;

@@ -81,7 +81,7 @@ static unsigned choose_repair(const struct replica_version *here, const struct c
     /* A peer that is catching up explains the difference by itself, unless neither node has a source left. */
     const bool is_final =
         theirs->complete >= theirs->gc_horizon || (source == SOURCE_WITHOUT_OWNER && version_is_partial(here));
-    unsigned repair = has_missed_gc || (collected > 0 && is_final) ? REPAIR_RECONCILE : 0;
+    unsigned repair = has_missed_gc || (theirs->gc_horizon > 0 && is_final) ? REPAIR_RECONCILE : 0;
     if (collected > 0 && !was_futile) return repair;
     /* This node has nothing to remove. So it lacks entries, or the peer holds some that were retired here. */
     if (source == SOURCE_OWNER) repair |= REPAIR_REFETCH;
@@ -104,7 +104,9 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
 {
     if (!is_comparable(n, l, replica, theirs)) return;
     REQUIRE(theirs->complete <= theirs->known);
-    l->digest.entries[replica].collected = checkpoint_collected(theirs);
+    /* Without an owner, an incomplete peer may be the only node that has a tombstone below its horizon. */
+    l->digest.entries[replica].collected =
+        link_of_owner(n, replica) ? checkpoint_collected(theirs) : theirs->gc_horizon;
     if (replica == n->own) return;
     horizon_inherit(n, replica, checkpoint_collected(theirs));
     const struct replica_version *version = replicas_version(n->replicas, replica);

@@ -2,8 +2,9 @@
 /* reconcile: removes the entries whose tombstones were collected while this node was away. Private to src/node.
  *
  * The node walks its keyspace and sends a peer the versions of each counter that has one below the peer's GC horizons.
- * The peer answers with those that it lacks although its `complete` covers them. Deltas flow meanwhile, and horizon.c
- * refuses what the local `complete` covers. Together this is the merge of an observed-remove set, so any peer will do.
+ * The peer answers with those that it lacks although its `complete` covers them, or has a later tombstone for. Deltas
+ * flow meanwhile, and horizon.c refuses what the local `complete` covers. Together this is the merge of an
+ * observed-remove set, so any peer will do.
  *
  * Each answer stands alone. An interrupted run needs no cleanup: the differing fingerprints start another. */
 #ifndef QUIPU_NODE_GC_RECONCILE_H
