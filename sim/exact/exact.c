@@ -74,19 +74,30 @@ static void serve(struct exact *e, uint32_t ms)
     }
 }
 
+static bool has_relayed_link(struct sim *s, uint32_t node)
+{
+    if (!sim_is_up(s, node)) return false;
+    FOR_EACH_MEMBER (sim_node(s, node), m) {
+        if (m->health.is_relayed) return true;
+    }
+    return false;
+}
+
 /* Partitions some of the node's links. That excuses nothing while one is left, since all nodes then have a common
- * peer. */
+ * peer. A peer whose own links are still relayed after an earlier fault cannot relay, so then only one link is cut. */
 static void partition(struct exact *e, uint32_t node, uint32_t length_ms)
 {
     struct sim *s = e->sim;
     const bool is_total = sim_random(s, 1) == 0;
     const uint32_t spared = is_total ? node : (node + 1 + sim_random(s, s->options.nodes - 2)) % s->options.nodes;
     const bool is_excused = is_total || linearizability_is_partitioned(&e->history);
+    const bool cuts_one = !is_excused && has_relayed_link(s, spared);
     for (uint32_t other = 0; other < s->options.nodes; other++) {
         if (other == node || other == spared || (!is_total && sim_random(s, 2) == 0)) continue;
         sim_partition_one_way(s, node, other);
         if (sim_random(s, 3) > 0) sim_partition_one_way(s, other, node);
         if (is_excused) linearizability_partition(&e->history, node, other, s->now_ms + length_ms);
+        if (cuts_one) break;
     }
     serve(e, length_ms);
     sim_heal_all(s);
