@@ -119,8 +119,8 @@ GC_MUTANTS = (
         "live_entries_reported",
         "a peer reports only entries that it lacks",
         "src/keyspace/gc/discard.c",
-        "if (held.seq == 0) return true;",
-        "if (held.seq <= queried.seq) return true;",
+        "if (held.seq == 0) return",
+        "if (held.seq <= queried.seq) return",
         scenario="SIM-60c"),
     Mutant(
         "stable_beyond_complete",
