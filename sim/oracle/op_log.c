@@ -2,6 +2,7 @@
 #include "sim/oracle/op_log_view.h"
 
 #include "crdt/block.h"
+#include "node/context.h"
 #include "node/strict/writes.h"
 #include "sim/world/world.h"
 
@@ -479,6 +480,16 @@ void op_log_lose_data(struct sim *s, uint32_t node, const struct held_ops *holds
 
 #define LINK_LINGER_MS 10000u /* for this long after an exit, peers may rely on the node's last digest */
 
+/* The keyspace does not show a synced entry of the writer once an unsynced one has replaced it. */
+static bool writer_has_synced(struct sim *s, uint32_t incarnation, uint64_t seq)
+{
+    const struct incarnation_ops *b = &s->op_log.incarnations[incarnation];
+    if (!sim_is_up(s, b->machine) || sim_machine(s, b->machine)->has_left) return false;
+    const struct node *writer = sim_node(s, b->machine);
+    const struct replica_version *own = replicas_version(writer->replicas, writer->own);
+    return own->incarnation_id == b->incarnation_id && own->durable >= seq;
+}
+
 void op_log_left(struct sim *s, uint32_t node)
 {
     struct held_ops mine = { 0 }, others = { 0 };
@@ -499,6 +510,7 @@ void op_log_left(struct sim *s, uint32_t node)
         for (uint32_t c = 0; c < mine.caps[incarnation]; c++) {
             s->tally->checks[CHECK_LEFT]++;
             if (is_cleared(s, &others, incarnation, c, mine.rows[incarnation][c].to)) continue;
+            if (writer_has_synced(s, incarnation, mine.rows[incarnation][c].to)) continue;
             oracle_fail(s, node, "LEFT", "%s up to seq %llu of incarnation %llx is on no remaining node's disk",
                         s->registry.counters[c].name, (unsigned long long)mine.rows[incarnation][c].to,
                         (unsigned long long)s->op_log.incarnations[incarnation].incarnation_id);
