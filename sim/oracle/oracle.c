@@ -256,13 +256,13 @@ static bool has_boot_marker(struct bytes members)
     return false;
 }
 
-static void note_boot_marker(struct sim *s, uint32_t node, const struct action *action)
+void oracle_note_marker(struct sim *s, uint32_t node, const struct action *action)
 {
     for (uint32_t i = 0; i < action->as.append.count; i++) {
         const struct record *r = &action->as.append.records[i];
         if (r->kind != RECORD_MEMBERS || !has_boot_marker(bytes_of(r->bytes->ptr, r->bytes->len))) continue;
         sim_machine(s, node)->marked_boot_id = sim_boot_id(s, node);
-        sim_machine(s, node)->marked_append = action->as.append.number;
+        sim_machine(s, node)->has_marked = true;
         s->has_boot_markers = true;
     }
 }
@@ -289,7 +289,7 @@ static void log_append(struct sim *s, uint32_t node, const struct action *action
 void oracle_append(struct sim *s, uint32_t node, const struct action *action)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    note_boot_marker(s, node, action);
+    oracle_note_marker(s, node, action);
     log_append(s, node, action);
     if (s->corruptions) oracle_note_incomplete(s, node, action);
     if (s->options.unchecked) l->append_last = action->as.append.number;
@@ -327,7 +327,7 @@ void oracle_in_file(struct sim *s, uint32_t node, uint64_t append)
 void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    if (sim_machine(s, node)->marked_append == 0) sim_machine(s, node)->marked_boot_id = 0;
+    if (!sim_machine(s, node)->has_marked) sim_machine(s, node)->marked_boot_id = 0;
     if (append == 0 || s->options.unchecked) return;
     s->registry.origins[l->own].synced = l->own_to[append];
     votes_on_disk(s, node, append);
@@ -507,7 +507,7 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     l->proposal_append = 0;
     l->appends_count = 0;
     m->boots += how != END_KILL;
-    m->marked_append = 0;
+    m->has_marked = false;
     if (how > l->ended) l->ended = how;
     if (how == END_LOST || how == END_OLD || (how == END_POWER && s->options.async)) s->lossy = true;
     if (how != END_KILL || m->is_diverged) oracle_lost_data(s, node); /* a diverged disk may have been corrupted */

@@ -115,6 +115,7 @@ void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct ac
 void oracle_started(struct sim *s, uint32_t node); /* after recovery, before its first actions */
 void oracle_ended(struct sim *s, uint32_t node, enum end how);
 void oracle_append(struct sim *s, uint32_t node, const struct action *action);
+void oracle_note_marker(struct sim *s, uint32_t node, const struct action *action); /* of an append or a snapshot */
 void oracle_in_file(struct sim *s, uint32_t node, uint64_t append);
 void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append);
 void oracle_stepped(struct sim *s, uint32_t node, const struct event *event);

@@ -120,6 +120,7 @@ static void execute_action(struct sim *s, uint32_t node, struct action *a)
     case ACTION_APPEND:
     case ACTION_ROTATE:
     case ACTION_SNAPSHOT:
+        if (a->kind == ACTION_SNAPSHOT) oracle_note_marker(s, node, a);
         machine_job(s, node, a);
         break;
     case ACTION_CONNECT:

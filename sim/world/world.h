@@ -51,7 +51,7 @@ struct machine {
     struct restored restored, image_restored;
     uint32_t boots;                 /* power cuts, disk errors and replacements of the disk's contents */
     uint64_t marked_boot_id;        /* of the last boot marker that may be in its journal; 0: none */
-    uint64_t marked_append;         /* of the running process; 0: the marker is an earlier one's */
+    bool has_marked;                /* the running process wrote it, and not an earlier one */
     uint32_t extra_sync_ms;         /* of a slow disk */
     uint32_t pause_ms;              /* how long a task that syncs blocks the journal (node/journal_pause.h) */
     uint64_t pause_ends_ms;         /* of the task that is running; 0: none is */
