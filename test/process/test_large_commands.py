@@ -389,7 +389,8 @@ def test_a_capped_process_without_room_serves_only_a_few_new_connections(cluster
     context.check_hostname = False
     node = capped(cluster, "--tls-cert", pair.cert, "--tls-key", pair.key)
     silent = [connect(node) for _ in range(40)]
-    assert connect(node).ask("PING") == b"+PONG\r\n"
+    # A worker takes its connections in order, so each must have answered a later one.
+    assert all(client.ask("PING") == b"+PONG\r\n" for client in [connect(node) for _ in range(8)])
     leave_room(node, -16 * MIB)
     with pytest.raises((ConnectionError, EOFError)):
         connect(node).ask("PING")

@@ -400,7 +400,7 @@ def test_days_are_freed_one_at_a_time(cluster):
         node.stop()
     for node in nodes:
         node.start("--meter-hour-retention", "5d", "--meter-day-retention", "10d")
-    eventually(lambda: stored_counters(nodes[1]) <= 9, 15, "two days, one hour and six floors are left")
+    eventually(lambda: max(map(stored_counters, nodes)) <= 9, 15, "two days, one hour and six floors are left")
     for node in nodes:
         node.stop()
     nodes[0].start()
