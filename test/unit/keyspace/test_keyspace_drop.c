@@ -138,6 +138,34 @@ static void test_any_allocation_may_fail(void **state)
     assert_true(each_allocation_fails(merge_and_drop, NULL) > 15);
 }
 
+static bool is_reported_collected(struct fixture *f, const char *name, uint64_t seq)
+{
+    struct counter_versions counter = { bytes_of_text(name), 1, { { OTHER, seq } } };
+    keyspace_select_collected(f->keyspace, &counter);
+    return counter.count == 1;
+}
+
+static void test_an_incomplete_copy_reports_only_what_a_tombstone_proves(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct extras *tombstone = calloc(1, sizeof *tombstone);
+    assert_non_null(tombstone);
+    tombstone->self_baseline.seq = 7;
+    assert_ok(fixture_new(1, &f));
+    assert_ok(try_merge(&f, OTHER, "deleted", 7, 0, tombstone));
+    merge(&f, OTHER, "live", 8, 1);
+    replicas_raise_known(f.replicas, OTHER, 9, 5);
+    replicas_raise_gc_horizon(f.replicas, OTHER, 9);
+    assert_true(is_reported_collected(&f, "deleted", 3));
+    assert_false(is_reported_collected(&f, "deleted", 8));
+    assert_false(is_reported_collected(&f, "live", 3));
+    assert_false(is_reported_collected(&f, "absent", 3));
+    replicas_raise_complete(f.replicas, OTHER, 9);
+    assert_true(is_reported_collected(&f, "absent", 3));
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -145,6 +173,7 @@ int main(void)
         cmocka_unit_test(test_remaining_entry_still_expires),
         cmocka_unit_test(test_discarding_the_last_entry_does_not_grow_a_counter),
         cmocka_unit_test(test_a_discarded_reset_still_clears_the_entry_that_stays),
+        cmocka_unit_test(test_an_incomplete_copy_reports_only_what_a_tombstone_proves),
         cmocka_unit_test(test_any_allocation_may_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
