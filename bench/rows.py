@@ -6,6 +6,7 @@ import math
 
 from bad_link import BadLink
 from budgets import Reservations
+from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
 from meters import METER_ROWS
 from request_log import RequestLog
@@ -33,6 +34,7 @@ HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
 
 ROWS: list[Workload] = [
     *CLOUD_ROWS,
+    *EVENT_ROWS,
     Steady("steady-5k", "5,000 a second, sync", SYNC, rate=5000),
     Steady("steady-15k", "15,000 a second, sync", SYNC, rate=15000),
     Steady("steady-5k-3", "5,000 a second, sync, 3 nodes", SYNC_CLUSTER, rate=5000),
