@@ -80,7 +80,7 @@ def probe(port: int, stop: multiprocessing.synchronize.Event, results: Connectio
                 values.append(int(reply[1:]))
             else:
                 errors.append(reply.decode())
-            time.sleep(max(0, PROBE_PERIOD_S - waited))
+            stop.wait(max(0, PROBE_PERIOD_S - waited))
     results.send((longest, values, errors))
 
 

@@ -702,9 +702,9 @@ MUTANTS = (
     Mutant(
         "paused_node_judges",
         "a node that stood still judges nobody before it has listened for a whole timeout",
-        "src/node/node.c",
-        "    roster_restart_timeouts(n, now_ms);\n",
-        "    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;\n"),
+        "src/node/stall_detector.c",
+        "roster_restart_timeouts(n, n->now_ms);",
+        "FOR_EACH_LINK (n, l) l->heard_ms = n->now_ms;"),
     Mutant(
         "accused_is_asked",
         "before a silent member counts as down, others are asked whether they hear it",

@@ -108,7 +108,7 @@ TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
      "!atomic_load(&lock->is_partial) && proposer_is_current(n))", "lock && proposer_is_current(n))"),
     ("strict_bypasses_lock", "a node without the lock runs no turn", TURNS,
-     "if (lock_is_bypassed(n)) return", "if (lock_is_bypassed(n) && n->failed) return"),
+     "if (lock_role(n) == ROLE_BYPASSES) return", "if (lock_role(n) == ROLE_BYPASSES && n->failed) return"),
 ))
 
 RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (

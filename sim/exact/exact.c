@@ -426,7 +426,7 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
 static bool has_waited_a_timeout(struct node *n)
 {
     FOR_EACH_MEMBER (n, m) {
-        const uint64_t awaited_ms = m->coordination.awaited_ms;
+        const uint64_t awaited_ms = m->coordination.awaited_ms[BARRIER_LOCK];
         if (awaited_ms > 0 && n->now_ms - awaited_ms >= BARRIER_TIMEOUT_MS_DEFAULT) return true;
     }
     return false;

@@ -6,18 +6,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define COORDINATION_WAITS 3
+
 struct coordination {
     /* node/peers/region.h */
     bool is_foreign;     /* it has reported another region */
     bool was_warned_of;  /* its round-trip time is too long */
     uint64_t stopped_ms; /* when it last said goodbye, or its port was found closed; 0: never */
     uint64_t redial_ms;  /* no immediate redial before this */
+    /* node/peers/peer_wait.h */
+    uint64_t awaited_ms[COORDINATION_WAITS]; /* by barrier kind: when its timeout last started; 0: it is not running */
     /* node/replication/lock.h */
-    uint64_t awaited_ms; /* when its timeout last started; 0: it is not running */
     uint64_t needed_ms;  /* since when its permission has been due, across restarts of the timeout; 0: it is not */
-    bool is_silent;
-    bool is_skipped;     /* the lock does not need its permission now */
-    bool is_skip_logged; /* that was logged, and it has given no permission since */
+    bool is_silent;      /* the lock does not wait for it */
+    bool is_skip_logged; /* commands have run without it, and it has given no permission since */
 };
 
 #endif

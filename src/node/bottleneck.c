@@ -52,7 +52,7 @@ static struct bottleneck of_lock(struct node *n, const struct region_lock *lock)
     const char *holder = NULL;
     uint64_t first = UINT64_MAX;
     FOR_EACH_MEMBER (n, m) {
-        if (m->coordination.awaited_ms == 0 || m->coordination.is_skipped || !region_includes(m)) continue;
+        if (m->coordination.awaited_ms[BARRIER_LOCK] == 0 || m->coordination.is_silent || !region_includes(m)) continue;
         const struct peer_link *l = region_link(n, m);
         if (l && l->barrier.lock.permission_until_ms > n->now_ms) continue;
         if (l && l->barrier.out[BARRIER_LOCK].reply != BARRIER_REPLY_NONE) continue;

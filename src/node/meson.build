@@ -15,6 +15,7 @@ node_sources = files(
   'snapshots.c',
   'staging.c',
   'stall.c',
+  'stall_detector.c',
   'view.c',
 )
 subdir('gc')

@@ -28,6 +28,7 @@
 #include "node/replication/merge_queue.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
+#include "node/stall_detector.h"
 #include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
 #include "node/strict/founding.h"
@@ -37,7 +38,6 @@
 #include "node/strict/voter.h"
 
 #define TICK_MS 100u
-#define PAUSE_MS 1000u          /* a step this much later than a heartbeat shows that the process was paused */
 #define EXPIRIES_PER_STEP 4096u /* a few milliseconds; a million keys may expire in the same second */
 #define GC_TICK_MS 10u          /* for GC_PACE_URGENT */
 
@@ -179,17 +179,6 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     skew_evaluate(n);
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
-}
-
-/* A process that was suspended has heard no peer meanwhile, which does not mean that they have failed. */
-static void notice_pause(struct node *n, uint64_t now_ms)
-{
-    uint64_t gap_ms = now_ms - n->now_ms;
-    if (gap_ms <= n->config.heartbeat_ms + PAUSE_MS) return;
-    n->started_ms += gap_ms; /* nor could unknown members connect (finalize.h) */
-    skew_paused(n, now_ms);
-    roster_restart_timeouts(n, now_ms);
-    node_notice(n, NOTICE_PAUSED, n->name, gap_ms, "");
 }
 
 static void take_written(struct node *n, uint64_t append)
@@ -366,7 +355,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     do lock_step(n);
     while (turns_step(n));
     if (commit_is_hurried(n)) begin_append(n, demand);
-    if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (10) */
+    if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (8) */
     if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
     strict_status_step(n, timed);
     pump_links(n, event);
@@ -380,12 +369,11 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     REQUIRE(n->started);
     REQUIRE(event->now_ms >= n->now_ms);
     n->actions = actions;
-    notice_pause(n, event->now_ms);
+    const uint64_t gap_ms = event->now_ms - n->now_ms;
     skew_update_clock(n, event->now_ms, event->wall_ms);
     n->now_ms = event->now_ms;
     n->now_us = event->now_us;
-    readiness_detect_stall(n);
-    catch_up_detect_stall(n);
+    stall_detect(n, gap_ms);
     if (n->commits.merged < n->commits.written) resume_merging(n);
     take_event(n, event);
     const bool has_lost_tunnel = n->now_ms >= n->wake.relay_ms && peering_step(n);

@@ -7,6 +7,7 @@ node_sources += files(
   'merge_guard.c',
   'admin_requests.c',
   'peer_link.c',
+  'peer_wait.c',
   'peering.c',
   'query.c',
   'readiness.c',

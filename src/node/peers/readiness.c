@@ -8,11 +8,8 @@
 #include "node/routing.h"
 #include "node/staging.h"
 
-#define STALL_SLACK_MS 200u /* an idle node steps once per heartbeat, and up to this much later */
-
 struct readiness {
     uint64_t timeout_at_ms; /* a probation restarts the wait after which a node is ready without catching up */
-    uint64_t step_ms;       /* of the last step */
     uint64_t resumed_us;    /* the end of the last stall */
     uint64_t view_version;  /* for which status.primary was computed */
     bool has_majority;
@@ -167,14 +164,9 @@ static void send_status(struct node *n)
 }
 
 /* The peers may have replaced a stalled node, which need not notice: new links can arrive before the old ones end. */
-void readiness_detect_stall(struct node *n)
+void readiness_drop_rank(struct node *n)
 {
     struct readiness *r = n->readiness;
-    const uint64_t gap_ms = r->step_ms > 0 ? n->now_ms - r->step_ms : 0;
-    r->step_ms = n->now_ms;
-    if (gap_ms + n->config.heartbeat_ms <= n->members.peer_timeout_ms ||
-        gap_ms <= n->config.heartbeat_ms + STALL_SLACK_MS)
-        return;
     r->resumed_us = n->now_us;
     n->status.rank = 0;
     r->has_changed = true;

@@ -32,8 +32,8 @@ struct member_status readiness_of(const struct member *m);
 /* Call before the link becomes its member's. The last report stands if the link only replaces another. */
 void readiness_link_up(struct node *n, const struct peer_link *l);
 void readiness_receive(struct node *n, struct peer_link *l, struct bytes body);
-/* Call at the start of a step, before anything expires by the new time. */
-void readiness_detect_stall(struct node *n);
+/* Rule (3), after a stall. */
+void readiness_drop_rank(struct node *n);
 void readiness_step(struct node *n, bool timed);
 
 #endif

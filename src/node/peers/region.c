@@ -26,7 +26,7 @@ void region_discard(struct node *n)
     FOR_EACH_MEMBER (n, m) m->coordination.is_foreign = false;
 }
 
-struct peer_link *region_link(struct node *n, const struct member *m)
+struct peer_link *region_link(const struct node *n, const struct member *m)
 {
     struct peer_link *l = m->link != 0 ? link_find(n, m->link) : NULL;
     return l && l->stage == LINK_ESTABLISHED ? l : NULL;

@@ -22,13 +22,6 @@ static inline bool region_includes(const struct member *m)
     return member_is_active(m) && !m->coordination.is_foreign;
 }
 
-/* Whether an unlinked member is known not to run, by evidence from since_ms or later. */
-static inline bool region_has_stopped(const struct member *m, uint64_t since_ms)
-{
-    const uint64_t stopped_ms = m->coordination.stopped_ms;
-    return stopped_ms > 0 && stopped_ms >= since_ms && stopped_ms >= m->contact_ms;
-}
-
 /* The members record lists a member of another region first with this replica ID, so that a restart does not depend on
  * that region. The marker is void once this node's own region has changed. */
 struct id128 region_foreign_marker(const struct node *n);
@@ -36,7 +29,7 @@ void region_recover(const struct node *n, struct member *m, const struct id128 *
 void region_discard(struct node *n);                                                 /* only the last record applies */
 
 /* The member's link if it has completed the handshake and is not closing, or NULL. */
-struct peer_link *region_link(struct node *n, const struct member *m);
+struct peer_link *region_link(const struct node *n, const struct member *m);
 /* Dials a member that has no direct link, outside its backoff, at most twice per barrier timeout. */
 void region_redial(struct node *n, struct member *m);
 /* Call when the peer has answered a heartbeat. */

@@ -2,7 +2,7 @@
 #include "node/replication/barrier.h"
 
 #include "node/context.h"
-#include "node/peers/region.h"
+#include "node/peers/peer_wait.h"
 #include "node/staging.h"
 
 #define TIMESTAMP_MAX (UINT64_MAX / 2) /* so that the Lamport clock cannot overflow */
@@ -11,7 +11,6 @@ struct barrier {
     struct barrier_rounds rounds;
     uint64_t deadline_ms; /* of the running round; 0: none is running */
     uint64_t polls;
-    bool is_suspended;     /* rule (6), during barrier_step */
     bool has_lock_request; /* a peer has sent one since the start */
 };
 
@@ -52,7 +51,7 @@ void barrier_grant_lock(struct node *n, struct peer_link *l)
     struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
     take_request(n, l, BARRIER_LOCK, l->barrier.lock.deferred);
     if (keyspace_is_dirty(n->keyspace)) in->append = n->commits.appended + 1;
-    l->barrier.lock.deferred = 0;
+    l->barrier.lock.deferred = l->barrier.lock.permission_until_ms = 0;
     l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };
     n->wake.pump_ms = 0;
 }
@@ -224,43 +223,39 @@ bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum 
            (n->commits.merged < n->commits.written || n->commits.awaits_writers);
 }
 
-/* Returns whether the running round has to wait for this peer. */
-static bool step_link(struct node *n, struct peer_link *l)
+static void step_link(struct node *n, struct peer_link *l)
 {
-    struct barrier *b = n->barrier;
     struct barrier_link *link = &l->barrier;
-    struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
     (void)barrier_count_reply(n, l, BARRIER_POLL);
-    if (poll->answered < b->polls) ask(n, l, BARRIER_POLL, b->polls);
-    if (!region_includes(&n->members.members[l->member])) return false;
-    if (barrier_count_reply(n, l, BARRIER_READ) && n->now_ms - read->requested_ms < n->config.barrier_timeout_ms)
-        link->is_lagging = false;
-    const uint64_t round = atomic_load(&b->rounds.started);
-    const bool is_needed = b->deadline_ms > 0 && read->answered < round;
-    if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging && barrier_awaits_merge(n, l, BARRIER_READ))
-        b->deadline_ms = n->now_ms + n->config.barrier_period_ms;
-    if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging) {
-        if (b->is_suspended) return false; /* the delay was this node's */
-        link->is_lagging = true;
-        stats_add(n->stats, STAT_barrier_timeouts, 1);
-    }
-    if (is_needed || link->is_lagging) ask(n, l, BARRIER_READ, round);
-    if (is_needed) region_check_distance(n, l);
-    if (!is_needed || link->is_lagging) return false;
-    struct member *m = &n->members.members[l->member];
-    if (n->now_ms - read->requested_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
-    return m->state == MEMBER_ALIVE;
+    if (link->out[BARRIER_POLL].answered < n->barrier->polls) ask(n, l, BARRIER_POLL, n->barrier->polls);
+    if (!region_includes(&n->members.members[l->member])) return;
+    if (barrier_count_reply(n, l, BARRIER_READ))
+        link->is_lagging &= n->now_ms - link->out[BARRIER_READ].requested_ms >= n->config.barrier_timeout_ms;
+    if (link->is_lagging) ask(n, l, BARRIER_READ, atomic_load(&n->barrier->rounds.started));
 }
 
-static bool step_links(struct node *n)
+/* Rule (4), during a round. After a stall of this node, the round ends without a member being lagging. */
+static bool awaits_member(struct node *n, struct member *m)
+{
+    struct barrier *b = n->barrier;
+    const uint64_t round = atomic_load(&b->rounds.started);
+    struct peer_link *l = region_link(n, m);
+    if (!region_includes(m)) return false;
+    if (!l) return m->health.reconnect_by_ms > 0 && member_is_connected(m) && n->now_ms < b->deadline_ms;
+    if (l->barrier.out[BARRIER_READ].answered >= round || l->barrier.is_lagging) return false;
+    ask(n, l, BARRIER_READ, round);
+    region_check_distance(n, l);
+    l->barrier.is_lagging = peer_wait_judge(n, m, BARRIER_READ) != PEER_IN_TIME;
+    stats_add(n->stats, STAT_barrier_timeouts, l->barrier.is_lagging);
+    if (n->now_ms >= b->deadline_ms && barrier_awaits_merge(n, l, BARRIER_READ))
+        b->deadline_ms = n->now_ms + n->config.barrier_period_ms;
+    return !l->barrier.is_lagging && m->state == MEMBER_ALIVE && n->now_ms < b->deadline_ms;
+}
+
+static bool round_waits(struct node *n)
 {
     bool waits = false;
-    n->wake.barrier = false;
-    FOR_EACH_PEER (n, l) waits |= step_link(n, l);
-    for (uint32_t i = 0; !waits && n->now_ms < n->barrier->deadline_ms && i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        waits = m->health.reconnect_by_ms > 0 && member_is_connected(m) && region_includes(m);
-    }
+    FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
     return waits;
 }
 
@@ -318,9 +313,9 @@ static bool start_round(struct node *n)
 {
     struct barrier *b = n->barrier;
     if (b->deadline_ms > 0 || atomic_load(&b->rounds.wanted) <= atomic_load(&b->rounds.started)) return false;
-    if (b->is_suspended) return false;
     atomic_fetch_add(&b->rounds.started, 1);
     b->deadline_ms = n->now_ms + n->config.barrier_timeout_ms;
+    FOR_EACH_MEMBER (n, m) peer_wait_start(n, m, BARRIER_READ);
     stats_add(n->stats, STAT_barrier_rounds, 1);
     return true;
 }
@@ -328,23 +323,22 @@ static bool start_round(struct node *n)
 void barrier_step(struct node *n, bool timed, bool is_suspended)
 {
     struct barrier *b = n->barrier;
-    b->is_suspended = is_suspended;
     if (timed || n->links_count > 0) {
         const bool is_alone = n->links_count == 0 && membership_is_alone(&n->members);
         if (is_alone != atomic_load(&b->rounds.is_alone)) atomic_store(&b->rounds.is_alone, is_alone);
     }
     if (b->deadline_ms > 0 || n->wake.barrier || timed) {
-        if (!step_links(n) && b->deadline_ms > 0) end_round(n);
+        n->wake.barrier = false;
+        FOR_EACH_PEER (n, l) step_link(n, l);
     }
-    if (start_round(n) && !step_links(n)) end_round(n);
+    if (b->deadline_ms > 0 && !round_waits(n)) end_round(n);
+    if (!is_suspended && start_round(n) && !round_waits(n)) end_round(n);
 }
 
 uint64_t barrier_wake_at_ms(const struct node *n)
 {
     const uint64_t deadline_ms = n->barrier->deadline_ms;
-    if (deadline_ms == 0) return UINT64_MAX;
-    const uint64_t suspect_ms = deadline_ms - n->config.barrier_timeout_ms + n->config.barrier_period_ms;
-    return n->now_ms < suspect_ms ? suspect_ms : deadline_ms;
+    return deadline_ms == 0 ? UINT64_MAX : lesser(deadline_ms, n->now_ms + n->config.barrier_period_ms);
 }
 
 bool barrier_has_lock_request(const struct node *n)

@@ -85,7 +85,7 @@ bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum 
 bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t replica);
 
 void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp);
-/* Lets the deferred request be answered, and voids this node's own. */
+/* Lets the deferred request be answered, and voids this node's own request and permission. */
 void barrier_grant_lock(struct node *n, struct peer_link *l);
 /* The unpublished append that a granted request waits for; 0: none. */
 uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l);

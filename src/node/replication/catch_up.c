@@ -2,7 +2,7 @@
 #include "node/replication/catch_up.h"
 
 #include "node/context.h"
-#include "node/peers/region.h"
+#include "node/peers/peer_wait.h"
 
 struct catch_up {
     struct catch_up_status status;
@@ -27,6 +27,7 @@ void catch_up_begin(struct node *n)
     c->began_ms = n->now_ms;
     c->round_ends_ms = 0;
     c->poll = barrier_poll_start(n).round;
+    FOR_EACH_MEMBER (n, m) peer_wait_restart(m, BARRIER_POLL);
 }
 
 void catch_up_start(struct node *n)
@@ -37,23 +38,14 @@ void catch_up_start(struct node *n)
     catch_up_begin(n);
 }
 
-void catch_up_detect_stall(struct node *n)
+void catch_up_after_stall(struct node *n)
 {
     struct catch_up *c = n->catch_up;
-    if (!stall_is_unnoticed(&c->status.stall, n->now_ms)) return;
     atomic_store(&c->status.stall.began_ms, atomic_load(&c->status.stall.stepped_ms));
     atomic_store(&c->status.stall.resumed_ms, n->now_ms);
     atomic_store(&c->status.stall.discards_until_ms, UINT64_MAX);
     stats_add(n->stats, STAT_stalls, 1);
     if (!c->is_alone) catch_up_begin(n);
-}
-
-bool catch_up_has_backlog(struct node *n, struct peer_link *l)
-{
-    const uint32_t replica = link_replica(n, l);
-    if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
-    return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && barrier_has_more(n, l, replica) &&
-           digest_lookup(&l->digest, replica).known > n->syncs[replica].accepted;
 }
 
 /* --- Entries of unreachable members --- */
@@ -105,23 +97,9 @@ bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms)
 /* Rule (2). */
 static bool awaits_member(struct node *n, struct member *m)
 {
-    const struct catch_up *c = n->catch_up;
-    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
-    if (!member_is_active(m)) return false;
-    struct peer_link *l = region_link(n, m);
-    const bool is_early =
-        n->now_ms < c->began_ms + timeout_ms || (c->state == CATCH_UP_BLOCKING && link_monitor_is_switching(n, m));
-    if (!l) {
-        if (!is_early || region_has_stopped(m, c->began_ms)) return false;
-        link_monitor_suspect(n, m);
-        return true;
-    }
-    const struct barrier_outgoing *poll = &l->barrier.out[BARRIER_POLL];
-    if (poll->answered >= c->poll) return false;
-    if (is_early && n->now_ms - poll->requested_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
-    const bool is_merging = poll->reply == BARRIER_REPLY_IN_ORDER && !n->journal_full;
-    if (c->state == CATCH_UP_BLOCKING && (is_merging || n->now_ms < l->established_ms + timeout_ms)) return true;
-    return is_early || n->now_ms < l->entries_ms + timeout_ms || catch_up_has_backlog(n, l);
+    const struct peer_link *l = region_link(n, m);
+    if (!member_is_active(m) || (l && l->barrier.out[BARRIER_POLL].answered >= n->catch_up->poll)) return false;
+    return peer_wait_judge(n, m, BARRIER_POLL) <= PEER_HAS_BACKLOG;
 }
 
 static void advance(struct node *n)

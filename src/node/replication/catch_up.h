@@ -2,10 +2,9 @@
 /* catch_up: a node that may have missed writes holds back the commands that depend on existing values, until it has
  * merged what its reachable peers hold. It uses a poll (barrier.h). Private to src/node; clients see node/admission.h.
  *
- *  (1) It starts after a restart, after a probation (node/gc/outage.h), and after a stall: a step that comes STALL_MS
- *      later than the node had planned. It tells the workers of a stall (node/stall.h) even if it has no peers.
- *  (2) It waits one barrier timeout for a member, and longer only while that member's entries keep arriving. It does
- *      not wait for a member that has stopped.
+ *  (1) It starts after a restart, a probation (node/gc/outage.h) or a stall (node/stall_detector.h). It tells the
+ *      workers of a stall (node/stall.h) even if the node has no peers.
+ *  (2) It waits for each member until that has replied, is silent or has stopped (node/peers/peer_wait.h).
  *  (3) It also fetches what peers hold from members that this node cannot reach, and waits until the node has removed
  *      what they have collected (node/gc/resync.h).
  *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
@@ -33,13 +32,10 @@ struct relay_wait {
 void catch_up_begin(struct node *n);
 /* Call from node_start. */
 void catch_up_start(struct node *n);
-/* Call at the start of a step. */
-void catch_up_detect_stall(struct node *n);
+void catch_up_after_stall(struct node *n);
 /* Call after barrier_step. */
 void catch_up_step(struct node *n);
 
-/* Whether this peer is alive, and has announced entries of its own that have not arrived yet. */
-bool catch_up_has_backlog(struct node *n, struct peer_link *l);
 /* Rule (3): requests those entries. True while some are missing, for at most limit_ms. */
 bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms);
 

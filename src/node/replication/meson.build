@@ -14,6 +14,7 @@ node_sources += files(
   'send_scheduler.c',
   'unsynced.c',
   'lock.c',
+  'lock_role.c',
   'merge_queue.c',
   'reassembly.c',
   'replica_sync.c',

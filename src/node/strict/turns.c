@@ -138,7 +138,7 @@ enum strict_refusal turns_expected_refusal(const struct node *n)
     if (obstacle != STRICT_ADMITTED) return obstacle;
     if (is_unstable(n)) return STRICT_UNSTABLE;
     const bool is_behind = catch_up_state(n) == CATCH_UP_OVERDUE || initial_sync_blocks(n) || n->journal_full;
-    return is_behind || lock_is_bypassed(n) ? STRICT_BEHIND : STRICT_ADMITTED;
+    return is_behind || lock_role(n) == ROLE_BYPASSES ? STRICT_BEHIND : STRICT_ADMITTED;
 }
 
 /* It also dials the missing members, since after a long partition the backoff would delay the recovery. */
@@ -325,7 +325,8 @@ static bool take_lock(struct node *n)
     const bool must_probe = n->now_ms >= t->probe_at_ms && needs_probe(n) && may_probe(n);
     const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
     if (!has_waiters(n) && !must_probe) return leave_lock(n);
-    if (lock_is_bypassed(n)) return give_up(n, STRICT_BEHIND); /* it would displace the node that has the lock */
+    if (lock_role(n) == ROLE_BYPASSES)
+        return give_up(n, STRICT_BEHIND); /* it would displace the node that has the lock */
     if (obstacle != STRICT_ADMITTED) return obstacle == STRICT_NO_MAJORITY ? give_up(n, obstacle) : leave_lock(n);
     if (!must_probe && !atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);
     proposer_probe(n);

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/peer_wait.h"
+
+#include "node/context.h"
+#include "node/stall_detector.h"
+
+#define DELAYED_TIMEOUTS 3u
+
+_Static_assert(COORDINATION_WAITS == BARRIER_KINDS, "a member has a timeout for each kind of request");
+
+void peer_wait_start(const struct node *n, struct member *m, enum barrier_kind kind)
+{
+    m->coordination.awaited_ms[kind] = n->now_ms;
+}
+
+void peer_wait_restart(struct member *m, enum barrier_kind kind)
+{
+    m->coordination.awaited_ms[kind] = 0;
+    m->coordination.is_silent &= kind != BARRIER_LOCK;
+}
+
+void peer_wait_restart_all(struct node *n)
+{
+    FOR_EACH_MEMBER (n, m) {
+        for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) peer_wait_restart(m, kind);
+    }
+}
+
+void peer_wait_extend_all(struct node *n, enum barrier_kind kind, uint64_t by_ms)
+{
+    FOR_EACH_MEMBER (n, m) {
+        if (m->coordination.awaited_ms[kind] > 0) m->coordination.awaited_ms[kind] += by_ms;
+    }
+}
+
+bool peer_has_stopped(const struct node *n, const struct member *m)
+{
+    const uint64_t stopped_ms = m->coordination.stopped_ms;
+    return !region_link(n, m) && stopped_ms > 0 && stopped_ms >= stall_resumed_ms(n) && stopped_ms >= m->contact_ms;
+}
+
+/* Rule (3). */
+static bool has_backlog(const struct node *n, struct peer_link *l, enum barrier_kind kind)
+{
+    const uint32_t replica = link_replica(n, l);
+    if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
+    if (l->barrier.out[kind].reply == BARRIER_REPLY_IN_ORDER) return true;
+    return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && barrier_has_more(n, l, replica) &&
+           digest_lookup(&l->digest, replica).known > n->syncs[replica].accepted;
+}
+
+enum peer_verdict peer_wait_judge(struct node *n, struct member *m, enum barrier_kind kind)
+{
+    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
+    struct peer_link *l = region_link(n, m);
+    uint64_t *since_ms = &m->coordination.awaited_ms[kind];
+    REQUIRE(member_is_active(m));
+    if (peer_has_stopped(n, m)) return PEER_STOPPED;
+    if (*since_ms == 0 || (l && barrier_awaits_merge(n, l, kind))) *since_ms = n->now_ms;
+    const uint64_t waited_ms = n->now_ms - *since_ms;
+    if (!l || waited_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
+    if (waited_ms < timeout_ms) return PEER_IN_TIME;
+    const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
+    if (is_heard && waited_ms < DELAYED_TIMEOUTS * timeout_ms) return PEER_DELAYED;
+    if (!l || !has_backlog(n, l, kind)) return PEER_SILENT;
+    *since_ms = n->now_ms;
+    return PEER_HAS_BACKLOG;
+}

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/lock_role.h"
+
+#include "node/context.h"
+#include "node/peers/peer_wait.h"
+#include "node/replication/early_release.h"
+#include "node/stall_detector.h"
+
+struct disk_wait {
+    uint64_t done, since_ms; /* the last append seen done, and since when a later one waits; 0: none does */
+};
+
+struct lock_role {
+    struct lock_condition now;
+    struct disk_wait write, sync;
+    uint64_t stepped_ms;
+    uint64_t paused_ms;    /* when the pause began */
+    uint64_t owed_turn;    /* the first turn after the latest pause */
+    uint64_t withdrawn_ms; /* since when clients have waited under rule (1); 0: they have not */
+    bool is_bypass_logged; /* in this episode */
+};
+
+static uint64_t limit_ms(const struct node *n)
+{
+    return (uint64_t)CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
+}
+
+static void observe_pause(struct node *n, const struct region_lock *lock)
+{
+    struct lock_role *r = n->lock_role;
+    if (r->now.role == ROLE_UNUSED) atomic_store(&node_journal_pause(n)->stage, PAUSE_NONE);
+    if (r->now.role == ROLE_PAUSED) peer_wait_extend_all(n, BARRIER_LOCK, n->now_ms - r->stepped_ms);
+    r->stepped_ms = n->now_ms;
+    const bool had_begun = r->now.pause == PAUSE_BEGUN;
+    r->now.pause = atomic_load(&node_journal_pause(n)->stage);
+    if (!had_begun) r->paused_ms = n->now_ms;
+    if (had_begun || r->now.pause == PAUSE_BEGUN) r->write.since_ms = r->sync.since_ms = 0;
+    if (r->now.pause == PAUSE_BEGUN) r->owed_turn = atomic_load(&lock->turns.begun) + 1;
+}
+
+static uint64_t waited_ms(const struct node *n, struct disk_wait *w, uint64_t done)
+{
+    if (w->since_ms == 0 || w->done != done) w->since_ms = done < n->commits.appended ? n->now_ms : 0;
+    w->done = done;
+    return w->since_ms > 0 ? n->now_ms - w->since_ms : 0;
+}
+
+/* A slow sync delays only this node's replies, unless its grants wait for it. */
+static bool is_disk_stuck(struct node *n)
+{
+    struct lock_role *r = n->lock_role;
+    const uint64_t write_ms = waited_ms(n, &r->write, n->commits.written);
+    const uint64_t sync_ms = waited_ms(n, &r->sync, n->commits.synced);
+    if (r->now.pause == PAUSE_BEGUN) return n->now_ms - r->paused_ms >= limit_ms(n);
+    const uint64_t awaited_ms = early_release_is_possible(n) ? write_ms : sync_ms;
+    return awaited_ms >= n->config.barrier_timeout_ms / 2 || sync_ms >= limit_ms(n);
+}
+
+/* Rule (1). */
+static enum role find_role(struct node *n, bool has_clients)
+{
+    if (n->journal_full || n->stopping) return ROLE_BYPASSES;
+    const bool awaits_marker = has_clients && early_release_awaits_marker(n);
+    if (n->lock_role->now.is_disk_stuck) return ROLE_AWAITS_DISK;
+    if (catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n)) return ROLE_BEHIND;
+    return awaits_marker ? ROLE_AWAITS_DISK : ROLE_COMPETES;
+}
+
+/* Rule (2). The time counts on while the node competes without success, since its disk may be stuck only at times. */
+static bool gives_up(struct node *n, const struct region_lock *lock, enum role role)
+{
+    struct lock_role *r = n->lock_role;
+    const bool has_waiters = atomic_load(&lock->turns.waiters) > 0;
+    if (r->withdrawn_ms < stall_resumed_ms(n) || (role == ROLE_COMPETES && !has_waiters)) r->withdrawn_ms = 0;
+    if (role == ROLE_COMPETES) {
+        if (atomic_load(&lock->valid_until_ms) > 0) r->withdrawn_ms = 0;
+        return false;
+    }
+    if (r->withdrawn_ms == 0 && has_waiters) r->withdrawn_ms = n->now_ms;
+    return role == ROLE_BYPASSES || (r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= limit_ms(n));
+}
+
+static void log_bypass(struct node *n, enum role cause)
+{
+    if (n->lock_role->is_bypass_logged || n->stopping) return;
+    n->lock_role->is_bypass_logged = true;
+    const char *disk = n->journal_full ? "this node's disk is full" : "this node's disk is stuck";
+    node_notice(n, NOTICE_LOCK_BYPASSED, n->name, 0, cause == ROLE_BEHIND ? "this node is still catching up" : disk);
+}
+
+struct lock_condition lock_role_step(struct node *n, const struct region_lock *lock, bool has_clients)
+{
+    struct lock_role *r = n->lock_role;
+    struct lock_condition *c = &r->now;
+    observe_pause(n, lock);
+    c->is_disk_stuck = is_disk_stuck(n);
+    const enum role role = find_role(n, has_clients);
+    c->role = gives_up(n, lock, role) ? ROLE_BYPASSES : role;
+    if (c->role == ROLE_BYPASSES && has_clients) log_bypass(n, role);
+    c->is_turn_owed =
+        role == ROLE_COMPETES && atomic_load(&lock->turns.waiters) > 0 && !turn_has_begun(&lock->turns, r->owed_turn);
+    if (role != ROLE_COMPETES) return *c;
+    r->is_bypass_logged = false;
+    const bool is_busy = c->is_turn_owed || atomic_load(&lock->turns.holders) > 0;
+    if (c->pause == PAUSE_BEGUN || (c->pause == PAUSE_WANTED && !is_busy)) c->role = ROLE_PAUSED;
+    return *c;
+}
+
+enum role lock_role(const struct node *n)
+{
+    return n->lock_role->now.role;
+}
+
+bool lock_role_allow_pause(struct node *n, const struct region_lock *lock, bool has_unwritten_locked_writes)
+{
+    struct lock_condition *c = &n->lock_role->now;
+    const bool is_idle = c->role != ROLE_COMPETES && atomic_load(&lock->turns.holders) == 0;
+    enum pause_stage wanted = PAUSE_WANTED;
+    if (c->pause == PAUSE_WANTED && ((is_idle && !has_unwritten_locked_writes) || c->role == ROLE_BYPASSES) &&
+        atomic_compare_exchange_strong(&node_journal_pause(n)->stage, &wanted, PAUSE_BEGUN))
+        c->pause = PAUSE_BEGUN;
+    return c->pause == PAUSE_BEGUN;
+}
+
+const struct node_part lock_role_part = { .size = sizeof(struct lock_role) };
