@@ -79,6 +79,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
         return tally->trace;
     }
     if (adds_exact_run(a, seed)) scenario_exact(seed, tally);
+    if (adds_exact_run(a, seed) && seed % 32 == 2) scenario_exact_with_bursts(seed, tally);
     if (metering_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_metering(seed, tally);
     if (renaming_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_renaming(seed, tally);
     if (rebuilding_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_rebuilding(seed, tally);

@@ -15,6 +15,7 @@ sim_sources = files(
   'run.c',
 )
 subdir('application')
+subdir('bulk')
 subdir('exact')
 subdir('strict')
 subdir('meters')

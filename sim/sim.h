@@ -40,6 +40,7 @@ struct sim_options {
     uint32_t forget_after_ms;                /* [never] */
     uint32_t retention_ms;                   /* of deleted entries without an owner [nothing is retired] */
     uint32_t held_bytes_max, held_ms_max;    /* beyond these a node merges a delta in parts [its defaults] */
+    uint32_t slice_cells;                    /* of bulk work [its default, or SIM_SLICE_CELLS with has_costs] */
     uint32_t segment_bytes;                  /* of the journal [64 Ki] */
     bool grow_only;        /* increments are positive, so reads must be monotonic unless data is lost */
     bool no_seeds;         /* otherwise the first nodes are every node's seeds */
@@ -50,6 +51,8 @@ struct sim_options {
     bool relays;           /* otherwise a partitioned link is not relayed, as scripted topologies need */
     bool barriers;         /* one client in eight requests a read barrier */
     bool catches_up;       /* a removed member may return with collected data: reads are unchecked until convergence */
+    bool reads_soon;       /* a node that has paused its links is polled every millisecond */
+    bool has_costs;        /* a node's work takes time (world/costs.h) */
     bool has_gc;           /* tombstone GC is enabled */
     bool commands;         /* clients also use sim_change; oracle_reset.h checks the values */
     bool drains_only;      /* ... but only for drains, which return all that they clear */

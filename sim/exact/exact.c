@@ -3,15 +3,12 @@
 
 #include "node/context.h"
 #include "node/replication/divergence.h"
-#include "sim/exact/worker.h"
-#include "sim/scenarios/scenario_common.h"
-#include "sim/strict/strict_clients.h"
-#include "sim/world/bad_link.h"
+#include "sim/exact/exact_run.h"
 #include "sim/world/world.h"
 
-#define WORKERS_PER_NODE 2u
 #define FOUNDED_MS 5000u
 #define WAIT_MS_MAX 600u
+#define BACKLOG_MS_MAX 5000u
 #define SCRIPT_MS_MAX 500u
 #define BACKLOG_KEYS 13000u
 #define NOTICED_STALL_MS 750u /* an idle node plans its next step up to a heartbeat ahead */
@@ -30,16 +27,6 @@ enum exact_fault {
     INJECT_SLOW_DISK,
     INJECT_BLACKOUT,
     INJECT_COUNT
-};
-
-struct exact {
-    struct sim *sim;
-    struct linearizability history;
-    struct bad_link bad_link;
-    struct workload loads[EXACT_NODES_MAX];
-    struct sim_worker workers[EXACT_NODES_MAX * WORKERS_PER_NODE];
-    struct sim_session readers[EXACT_NODES_MAX]; /* of the level `local` */
-    struct strict_clients *strict;               /* may be NULL */
 };
 
 static uint32_t pick(struct sim *s, const uint32_t *choices, uint32_t count)
@@ -61,13 +48,14 @@ static void read_local(struct exact *e, uint32_t node)
 }
 
 /* Workers run first, so after a stall they act before their node has noticed it. */
-static void serve(struct exact *e, uint32_t ms)
+void exact_serve(struct exact *e, uint32_t ms)
 {
     for (uint32_t i = 0; i < ms; i++) {
         for (uint32_t node = 0; node < e->sim->options.nodes; node++) read_local(e, node);
         for (uint32_t k = 0; k < e->sim->options.nodes * WORKERS_PER_NODE; k++)
             sim_worker_step(&e->workers[k], &e->history, &e->loads[e->workers[k].node]);
         if (e->strict) strict_clients_step(e->strict);
+        if (e->bursts) bursts_step(e->bursts);
         bad_link_step(e->sim, &e->bad_link);
         sim_run_ms(e->sim, 1);
         linearizability_poll(&e->history);
@@ -99,13 +87,13 @@ static void partition(struct exact *e, uint32_t node, uint32_t length_ms)
         if (is_excused) linearizability_partition(&e->history, node, other, s->now_ms + length_ms);
         if (cuts_one) break;
     }
-    serve(e, length_ms);
+    exact_serve(e, length_ms);
     sim_heal_all(s);
 }
 
 static bool is_down(struct exact *e, uint32_t node)
 {
-    serve(e, 1);
+    exact_serve(e, 1);
     return !sim_is_up(e->sim, node);
 }
 
@@ -114,7 +102,7 @@ static void crash(struct exact *e, uint32_t node, enum exact_fault fault, uint32
     struct sim *s = e->sim;
     (fault == INJECT_KILL ? sim_kill : fault == INJECT_POWER ? sim_power_cut : sim_stop)(s, node);
     while (!is_down(e, node)) continue;
-    serve(e, length_ms);
+    exact_serve(e, length_ms);
     sim_start(s, node);
     linearizability_restarted(&e->history, node, fault != INJECT_POWER || !s->options.async);
 }
@@ -125,11 +113,11 @@ static void fail_node(struct exact *e, uint32_t node, enum exact_fault fault, ui
     linearizability_fault_begins(&e->history, node);
     if (fault == INJECT_DISK) {
         sim_hold_disk(s, node, true);
-        serve(e, length_ms < 1000 ? length_ms : 1000); /* later its clients would run without the lock */
+        exact_serve(e, length_ms < 1000 ? length_ms : 1000); /* later its clients would run without the lock */
         sim_hold_disk(s, node, false);
     } else if (fault == INJECT_PAUSE) {
         sim_pause(s, node);
-        serve(e, length_ms);
+        exact_serve(e, length_ms);
         sim_resume(s, node);
     } else {
         crash(e, node, fault, length_ms);
@@ -143,10 +131,10 @@ static void fail_node(struct exact *e, uint32_t node, enum exact_fault fault, ui
 static void stall_while_asking(struct exact *e, uint32_t node)
 {
     struct sim *s = e->sim;
-    for (uint32_t ms = 0; ms < 500 && e->workers[node].state != WORKER_WAITING; ms++) serve(e, 1);
+    for (uint32_t ms = 0; ms < 500 && e->workers[node].state != WORKER_WAITING; ms++) exact_serve(e, 1);
     fail_node(e, node, INJECT_PAUSE, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 250));
     sim_hold_disk(s, node, true);
-    serve(e, sim_random(s, 10));
+    exact_serve(e, sim_random(s, 10));
     sim_hold_disk(s, node, false);
 }
 
@@ -157,14 +145,14 @@ static void fail_link(struct exact *e, uint32_t length_ms)
     struct bad_link *link = &e->bad_link;
     *link = bad_link_draw(s);
     bad_link_begin(s, link);
-    serve(e, length_ms);
+    exact_serve(e, length_ms);
     if (sim_random(s, 3) == 0) {
-        serve(e, WAIT_MS_MAX);
+        exact_serve(e, WAIT_MS_MAX);
         fail_node(e, link->b, sim_random(s, 1) ? INJECT_KILL : INJECT_PAUSE, 20 + sim_random(s, 1000));
-        serve(e, 2 * WAIT_MS_MAX);
+        exact_serve(e, 2 * WAIT_MS_MAX);
     }
     bad_link_end(s, link);
-    serve(e, link->kind == BAD_LINK_SLOW ? 2 * link->ms : 0); /* until the delayed packets have arrived */
+    exact_serve(e, link->kind == BAD_LINK_SLOW ? 2 * link->ms : 0); /* until the delayed packets have arrived */
 }
 
 static void set_resting(struct exact *e, bool is_resting)
@@ -176,7 +164,7 @@ static void set_resting(struct exact *e, bool is_resting)
 static void slow_disk(struct exact *e, uint32_t node, uint32_t length_ms)
 {
     sim_slow_disk(e->sim, node, 100 + sim_random(e->sim, 100));
-    serve(e, length_ms);
+    exact_serve(e, length_ms);
     sim_slow_disk(e->sim, node, 0);
 }
 
@@ -194,7 +182,7 @@ static void cut_all_power(struct exact *e)
         sim_power_cut(s, node);
         sim_slow_disk(s, node, 0);
     }
-    serve(e, 1);
+    exact_serve(e, 1);
     sim_start_all(s);
     check_survivors(e, true);
     for (uint32_t node = 0; node < s->options.nodes; node++) {
@@ -202,7 +190,7 @@ static void cut_all_power(struct exact *e)
         linearizability_fault_ends(&e->history, node, false);
     }
     sim_run_ms(s, RECONNECT_MS);
-    serve(e, 1);
+    exact_serve(e, 1);
 }
 
 /* All nodes lose power at once. Their disks are unevenly slow, so that each can be the only one with a write. */
@@ -210,7 +198,7 @@ static void blackout(struct exact *e)
 {
     for (uint32_t node = 0; node < e->sim->options.nodes; node++)
         sim_slow_disk(e->sim, node, sim_random(e->sim, 2) * 30);
-    serve(e, 50 + sim_random(e->sim, 100));
+    exact_serve(e, 50 + sim_random(e->sim, 100));
     cut_all_power(e);
 }
 
@@ -235,7 +223,7 @@ static void inject_one(struct exact *e)
     else if (fault == INJECT_BLACKOUT && !linearizability_is_partitioned(&e->history))
         blackout(e);
     else if (fault == INJECT_BAD_LINK || fault == INJECT_BLACKOUT)
-        serve(e, length_ms);
+        exact_serve(e, length_ms);
     else if (fault == INJECT_SHORT_PAUSE)
         stall_while_asking(e, node);
     else
@@ -258,15 +246,20 @@ static void draw_clients(struct exact *e)
     for (uint32_t k = 0; k < nodes * WORKERS_PER_NODE; k++) e->workers[k].node = k % nodes;
 }
 
+void exact_begin(struct exact *e, struct sim *s)
+{
+    *e = (struct exact){ .sim = s, .history.sim = s };
+    s->options.relays = true;
+    draw_clients(e);
+    sim_start_all(s);
+    sim_run_ms(s, FOUNDED_MS);
+}
+
 static void begin(struct exact *e, const struct sim_options *options, struct tally *tally)
 {
-    *e = (struct exact){ .sim = sim_new(options) };
-    e->sim->options.relays = true;
-    e->sim->tally = tally;
-    e->history.sim = e->sim;
-    draw_clients(e);
-    sim_start_all(e->sim);
-    sim_run_ms(e->sim, FOUNDED_MS);
+    struct sim *s = sim_new(options);
+    s->tally = tally;
+    exact_begin(e, s);
 }
 
 static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
@@ -284,20 +277,38 @@ static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
     return options;
 }
 
+static void run_with_faults(const struct sim_options *options, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, options, tally);
+    struct bursts bursts = { .sim = e.sim, .mean_ms = 500 };
+    if (options->has_costs) e.bursts = &bursts;
+    for (uint32_t node = 0; node < options->nodes && e.bursts; node++) e.loads[node].backlog_ms_max = BACKLOG_MS_MAX;
+    exact_serve(&e, 500);
+    for (uint32_t faults = 1 + sim_random(e.sim, 3); faults > 0; faults--) {
+        inject_one(&e);
+        exact_serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
+    }
+    set_resting(&e, true);
+    bursts.mean_ms = 0;
+    exact_serve(&e, 4 * SCRIPT_MS_MAX);
+    while (bursts_are_running(&bursts)) exact_serve(&e, 1);
+    check_survivors(&e, false);
+    sim_free(e.sim);
+}
+
 void scenario_exact(uint64_t seed, struct tally *tally)
 {
     const struct sim_options options = draw_options(seed, 2);
-    struct exact e;
-    begin(&e, &options, tally);
-    serve(&e, 500);
-    for (uint32_t faults = 1 + sim_random(e.sim, 3); faults > 0; faults--) {
-        inject_one(&e);
-        serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
-    }
-    set_resting(&e, true);
-    serve(&e, 4 * SCRIPT_MS_MAX);
-    check_survivors(&e, false);
-    sim_free(e.sim);
+    run_with_faults(&options, tally);
+}
+
+void scenario_exact_with_bursts(uint64_t seed, struct tally *tally)
+{
+    struct sim_options options = draw_options(seed, 2);
+    options.has_costs = true;
+    options.segment_bytes = 1u << 20;
+    run_with_faults(&options, tally);
 }
 
 void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally)
@@ -305,9 +316,9 @@ void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally)
     const struct sim_options options = draw_options(seed, 3);
     struct exact e;
     begin(&e, &options, tally);
-    serve(&e, 500);
+    exact_serve(&e, 500);
     fail_link(&e, 500 + sim_random(e.sim, 5000));
-    serve(&e, RECONNECT_MS);
+    exact_serve(&e, RECONNECT_MS);
     sim_free(e.sim);
 }
 
@@ -327,10 +338,10 @@ void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
     e.loads[0].wait_ms_max +=
         CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT; /* its own clients wait for its catch-up */
     write_on_each_node(&e);
-    serve(&e, 500);
+    exact_serve(&e, 500);
     for (uint32_t run = 0; run < 4; run++) {
         fail_node(&e, 0, INJECT_KILL, 100 + sim_random(e.sim, 1500));
-        serve(&e, 100 + sim_random(e.sim, run < 3 ? 1000 : RECONNECT_MS));
+        exact_serve(&e, 100 + sim_random(e.sim, run < 3 ? 1000 : RECONNECT_MS));
     }
     sim_free(e.sim);
 }
@@ -347,7 +358,7 @@ void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
             e.bad_link.ms++;
             bad_link_begin(e.sim, &e.bad_link);
         }
-        serve(&e, 1);
+        exact_serve(&e, 1);
     }
     sim_free(e.sim);
 }
@@ -366,12 +377,12 @@ static bool lose_request_after_rotation(struct exact *e)
     const struct id128 id = replica_of(s, 1);
     const uint32_t former = replicas_find(n->replicas, &id);
     sim_partition_one_way(s, 1, 0);
-    serve(e, 3);
+    exact_serve(e, 3);
     divergence_rotate(sim_node(s, 1));
-    while (sim_node(s, 1)->reassignments_due) serve(e, 1);
+    while (sim_node(s, 1)->reassignments_due) exact_serve(e, 1);
     sim_break_links(s, 0, 1);
     sim_heal_all(s);
-    for (uint32_t ms = 0; ms < WAIT_MS_MAX && n->syncs[former].request.at_ms == 0; ms++) serve(e, 1);
+    for (uint32_t ms = 0; ms < WAIT_MS_MAX && n->syncs[former].request.at_ms == 0; ms++) exact_serve(e, 1);
     if (n->syncs[former].accepted >= n->syncs[former].relay.to) return false;
     sim_break_links(s, 0, 1);
     return true;
@@ -387,15 +398,15 @@ void scenario_exact_with_rotations(uint64_t seed, struct tally *tally)
     e.loads[1].write_percent = 100;
     e.loads[0].think_ms_max = e.loads[1].think_ms_max = 2;
     for (uint32_t round = 0; round < 10; round++) {
-        serve(&e, WAIT_MS_MAX);
+        exact_serve(&e, WAIT_MS_MAX);
         divergence_rotate(sim_node(e.sim, 1));
     }
-    serve(&e, WAIT_MS_MAX);
+    exact_serve(&e, WAIT_MS_MAX);
     for (uint32_t round = 0; !lose_request_after_rotation(&e); round++) {
         scenario_expect(e.sim, round < 30, "a request is lost with its link");
-        serve(&e, WAIT_MS_MAX);
+        exact_serve(&e, WAIT_MS_MAX);
     }
-    serve(&e, WAIT_MS_MAX);
+    exact_serve(&e, WAIT_MS_MAX);
     sim_free(e.sim);
 }
 
@@ -404,12 +415,12 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     struct exact e;
     begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
     write_on_each_node(&e);
-    serve(&e, 500);
+    exact_serve(&e, 500);
     linearizability_fault_begins(&e.history, 2);
     sim_kill(e.sim, 2);
-    serve(&e, SCRIPT_MS_MAX);
+    exact_serve(&e, SCRIPT_MS_MAX);
     set_resting(&e, true);
-    serve(&e, 4 * SCRIPT_MS_MAX);
+    exact_serve(&e, 4 * SCRIPT_MS_MAX);
     scenario_add_many(e.sim, 0, "backlog", BACKLOG_KEYS);
     sim_run_ms(e.sim, FOUNDED_MS);
     set_resting(&e, false);
@@ -417,9 +428,9 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     sim_start(e.sim, 2);
     linearizability_restarted(&e.history, 2, true);
     linearizability_fault_ends(&e.history, 2, true);
-    serve(&e, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
+    exact_serve(&e, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
     scenario_expect(e.sim, catch_up_state(sim_node(e.sim, 2)) == CATCH_UP_BLOCKING, "the transfer is still under way");
-    serve(&e, 3000);
+    exact_serve(&e, 3000);
     sim_free(e.sim);
 }
 
@@ -439,15 +450,15 @@ void scenario_exact_with_reset_of_busy_link(uint64_t seed, struct tally *tally)
     begin(&e, &(struct sim_options){ .seed = seed, .nodes = 2, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
     e.loads[0] = (struct workload){ .think_ms_max = 10, .write_percent = 100, .wait_ms_max = 2 * WAIT_MS_MAX };
     for (uint32_t k = 1; k < 2 * WORKERS_PER_NODE; k += 2) e.workers[k].is_resting = true;
-    serve(&e, 500);
+    exact_serve(&e, 500);
     struct node *n = sim_node(e.sim, 0);
     for (uint32_t ms = 0; ms < 1000 && !has_waited_a_timeout(n); ms++) {
         if (ms < 300 && ms % 10 == 0) scenario_add_long_names(e.sim, 1, 1, 1000);
-        serve(&e, 1);
+        exact_serve(&e, 1);
     }
     scenario_expect(e.sim, has_waited_a_timeout(n), "the permission is queued behind the entries");
     sim_break_links(e.sim, 0, 1);
-    serve(&e, 2000);
+    exact_serve(&e, 2000);
     sim_free(e.sim);
 }
 
@@ -472,11 +483,11 @@ static struct costs measure(struct exact *e, uint32_t think_ms_max, uint32_t len
     for (uint32_t node = 0; node < e->sim->options.nodes; node++)
         e->loads[node] =
             (struct workload){ .think_ms_max = think_ms_max, .write_percent = 100, .wait_ms_max = WAIT_MS_MAX };
-    serve(e, 500);
+    exact_serve(e, 500);
     const struct costs before = costs_so_far(e->sim);
     uint64_t reservations = 0, round = 0;
     for (uint32_t ms = 0; ms < length_ms; ms++) {
-        serve(e, 1);
+        exact_serve(e, 1);
         const uint64_t requested = n->links[0]->barrier.out[BARRIER_LOCK].requested;
         const struct region_lock *lock = node_admission(n).lock;
         if (requested <= round) continue;
@@ -511,7 +522,7 @@ static uint64_t writes_of_healthy_nodes(struct exact *e, uint32_t length_ms)
 {
     const struct node_history *nodes = e->history.nodes;
     const uint64_t before = nodes[0].acknowledged + nodes[1].acknowledged;
-    serve(e, length_ms);
+    exact_serve(e, length_ms);
     return nodes[0].acknowledged + nodes[1].acknowledged - before;
 }
 
@@ -542,12 +553,12 @@ void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
     const uint32_t sync_ms = 100 + sim_random(e.sim, 100);
     keep_busy(&e, WAIT_MS_MAX);
     sim_slow_disk(e.sim, 2, seed % 2 * sync_ms);
-    serve(&e, WAIT_MS_MAX);
+    exact_serve(&e, WAIT_MS_MAX);
     sim_slow_disk(e.sim, 2, sync_ms);
     keep_busy(&e, 30);
     const uint64_t slow = writes_of_healthy_nodes(&e, 1000);
     sim_slow_disk(e.sim, 2, 0);
-    serve(&e, sync_ms);
+    exact_serve(&e, sync_ms);
     scenario_expect(e.sim, 10 * slow > 9 * writes_of_healthy_nodes(&e, 1000), "the other nodes keep their rate");
     sim_free(e.sim);
 }
@@ -570,18 +581,18 @@ void scenario_exact_beside_strict(uint64_t seed, struct tally *tally)
         e.workers[2].is_resting = e.workers[5].is_resting = true;
         strict.idle_nodes = 1u << 2;
     }
-    serve(&e, sim_random(e.sim, 1) * 300);
+    exact_serve(&e, sim_random(e.sim, 1) * 300);
     sim_slow_disk(e.sim, 2, (seed % 2 ? 400 : 100) + sim_random(e.sim, 100));
     slow->pause_ms = 3 * slow->extra_sync_ms;
     for (uint32_t ms = 0; ms < 2000; ms++) {
         const bool may_write = !atomic_load(&node_strict_gate(sim_node(e.sim, 0))->is_closed);
         if (seed % 2 && may_write) scenario_add_long_names(e.sim, 0, 4, 1000);
-        serve(&e, 1);
+        exact_serve(&e, 1);
     }
     sim_slow_disk(e.sim, 2, 0);
     slow->pause_ms = 0;
     set_resting(&e, true);
-    serve(&e, WAIT_MS_MAX);
+    exact_serve(&e, WAIT_MS_MAX);
     for (uint32_t node = 0; node < options.nodes; node++) sim_session_close(&e.readers[node]);
     strict_clients_conclude(&strict);
     strict_clients_release(&strict);
@@ -599,7 +610,7 @@ void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally)
     struct machine *slow = sim_machine(e.sim, 2);
     keep_busy(&e, WAIT_MS_MAX);
     for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = seed % 5 == 0 && k % 3 != 2;
-    serve(&e, WAIT_MS_MAX);
+    exact_serve(&e, WAIT_MS_MAX);
     sim_slow_disk(e.sim, 2, 100 + sim_random(e.sim, 100));
     slow->pause_ms = 3 * slow->extra_sync_ms;
     e.loads[2].wait_ms_max = 2 * slow->pause_ms + WAIT_MS_MAX;
@@ -610,7 +621,7 @@ void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally)
         if (slow->flush.state.needs_segment) excused_until_ms = e.sim->now_ms + 50;
         e.loads[0].wait_ms_max = e.loads[1].wait_ms_max = e.sim->now_ms < excused_until_ms ? slow->pause_ms + 50 : 30;
         if (seed % 2 == 1) REQUIRE(sim_add(e.sim, 2, "local", 1) == ERR_OK);
-        serve(&e, 20);
+        exact_serve(&e, 20);
     }
     scenario_expect(e.sim, e.sim->now_ms < end_ms, "the node completes its snapshots");
     sim_free(e.sim);
@@ -627,7 +638,7 @@ void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally)
         e.workers[2].is_resting = e.workers[5].is_resting = seed % 2;
         e.bad_link = (struct bad_link){ .a = 0, .b = 2, .kind = BAD_LINK_SLOW, .ms = 20 };
         if (seed % 2) bad_link_begin(e.sim, &e.bad_link);
-        serve(&e, 100);
+        exact_serve(&e, 100);
         blackout(&e);
         bad_link_end(e.sim, &e.bad_link);
     }
@@ -655,7 +666,7 @@ void scenario_exact_replica_ids(uint64_t seed, struct tally *tally)
     keep_busy(&e, WAIT_MS_MAX);
     for (uint32_t round = 0; round < 4; round++) {
         const bool is_clean = round % 2, loses_power = round / 2;
-        serve(&e, WAIT_MS_MAX);
+        exact_serve(&e, WAIT_MS_MAX);
         const struct id128 before = replica_of(e.sim, 0);
         linearizability_fault_begins(&e.history, 0);
         (is_clean ? sim_stop : sim_kill)(e.sim, 0);
@@ -668,7 +679,7 @@ void scenario_exact_replica_ids(uint64_t seed, struct tally *tally)
         scenario_expect(e.sim, id128_equal(&before, &after) == (is_clean || !loses_power),
                         "only a power loss without a clean stop costs a replica ID");
     }
-    serve(&e, WAIT_MS_MAX);
+    exact_serve(&e, WAIT_MS_MAX);
     check_clone(e.sim);
     sim_free(e.sim);
 }
@@ -683,7 +694,7 @@ void scenario_exact_before_the_marker(uint64_t seed, struct tally *tally)
     e.workers[0].is_resting = e.workers[2].is_resting = true;
     sim_slow_disk(s, 0, 100);
     REQUIRE(sim_add(s, 0, "local", 1) == ERR_OK);
-    serve(&e, 50);
+    exact_serve(&e, 50);
     sim_power_cut(s, 0);
     sim_slow_disk(s, 0, 0);
     sim_start(s, 0);
@@ -702,17 +713,17 @@ void scenario_exact_with_forwarded_entries(uint64_t seed, struct tally *tally)
     keep_busy(&e, WAIT_MS_MAX);
     e.loads[1].write_percent = 0; /* node 2 would hold back its writes, and the forwarded entries behind them */
     e.workers[2].is_resting = e.workers[5].is_resting = true;
-    serve(&e, 100);
+    exact_serve(&e, 100);
     for (uint32_t node = 0; node < 2; node++) sim_slow_disk(s, node, 60000);
     sim_partition(s, 0, 2);
-    serve(&e, 30);
+    exact_serve(&e, 30);
     set_resting(&e, true);
-    serve(&e, 10);
+    exact_serve(&e, 10);
     linearizability_fault_begins(&e.history, 0);
     sim_power_cut(s, 0);
     sim_break_links(s, 0, 2);
     sim_slow_disk(s, 2, 60000);
-    serve(&e, 3000);
+    exact_serve(&e, 3000);
     sim_heal_all(s);
     cut_all_power(&e);
     sim_free(s);
@@ -737,7 +748,7 @@ void scenario_exact_with_leaving_peer(uint64_t seed, struct tally *tally)
           &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 1, .sync_ms_max = 10 },
           tally);
     keep_busy(&e, WAIT_MS_MAX);
-    serve(&e, 200);
+    exact_serve(&e, 200);
     for (uint32_t node = 0; node < 2; node++) {
         struct node *n = sim_node(e.sim, node);
         FOR_EACH_PEER (n, l) {
@@ -746,9 +757,9 @@ void scenario_exact_with_leaving_peer(uint64_t seed, struct tally *tally)
             send_scheduler_serve(n, l, n->own, 0);
         }
     }
-    serve(&e, 30);
+    exact_serve(&e, 30);
     for (uint32_t ms = 0; ms < 500; ms++) {
-        serve(&e, 1);
+        exact_serve(&e, 1);
         expect_only_synced_entries(e.sim, 2);
     }
     sim_free(e.sim);
@@ -765,7 +776,7 @@ void scenario_exact_at_a_distance(uint64_t seed, struct tally *tally)
           tally);
     scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == 0,
                     "distance does not matter while no client waits");
-    serve(&e, 2000);
+    exact_serve(&e, 2000);
     scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == is_far, "a node warns once of a far peer");
     sim_free(e.sim);
 }

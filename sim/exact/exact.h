@@ -9,6 +9,8 @@
 
 /* Ends the process with an explanation when a check fails. */
 void scenario_exact(uint64_t seed, struct tally *tally);
+/* The same, but work takes time, and clients import, flush and expire many keys (sim/bulk/bursts.h). */
+void scenario_exact_with_bursts(uint64_t seed, struct tally *tally);
 /* A node restarts with a backlog that takes several timeouts to transfer. */
 void scenario_exact_with_backlog(uint64_t seed, struct tally *tally);
 void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally);

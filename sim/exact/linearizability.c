@@ -218,6 +218,11 @@ bool linearizability_is_partitioned(const struct linearizability *h)
     return has_partition;
 }
 
+bool linearizability_may_be_behind(const struct linearizability *h, uint32_t node)
+{
+    return is_recent(h, h->nodes[node].fault_ends_ms) || linearizability_is_partitioned(h);
+}
+
 bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node)
 {
     bool has_fault = linearizability_is_partitioned(h);

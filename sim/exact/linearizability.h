@@ -67,6 +67,8 @@ void linearizability_restarted(struct linearizability *h, uint32_t node, bool ke
 void linearizability_partition(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms);
 /* Whether a partition excuses anything now. */
 bool linearizability_is_partitioned(const struct linearizability *h);
+/* Whether the node has recently failed, or been cut off. */
+bool linearizability_may_be_behind(const struct linearizability *h, uint32_t node);
 /* Whether no fault excuses this node now. */
 bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node);
 

@@ -62,8 +62,9 @@ void sim_worker_step(struct sim_worker *w, struct linearizability *h, const stru
     if (w->state != WORKER_WAITING) return;
     s->tally->checks[CHECK_LOCK_WAIT]++;
     /* Behind a one-way partition, a peer's requests and entries still arrive, and extend its timeout. */
-    const uint32_t wait_ms_max =
-        load->wait_ms_max + (linearizability_is_partitioned(h) ? 4 * BARRIER_TIMEOUT_MS_DEFAULT : 0);
+    const uint32_t wait_ms_max = load->wait_ms_max +
+                                 (linearizability_may_be_behind(h, w->node) ? load->backlog_ms_max : 0) +
+                                 (linearizability_is_partitioned(h) ? 4 * BARRIER_TIMEOUT_MS_DEFAULT : 0);
     if (s->now_ms - w->waits_from_ms > wait_ms_max)
         oracle_fail(s, w->node, "LOCK_WAIT", "a client has waited for more than %u ms", wait_ms_max);
 }

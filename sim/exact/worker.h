@@ -11,7 +11,8 @@ enum worker_state { WORKER_IDLE, WORKER_WAITING, WORKER_RUNNING };
 struct workload {
     uint32_t think_ms_max, script_ms_max;
     uint32_t write_percent;
-    uint32_t wait_ms_max; /* of a client whose own node does not fail */
+    uint32_t wait_ms_max;    /* of a client whose own node does not fail */
+    uint32_t backlog_ms_max; /* in addition, if a fault may have left its node with a backlog */
 };
 
 struct sim_worker {

@@ -6,6 +6,7 @@
 #include "sim/application/crash_loop.h"
 #include "sim/application/stalled_disk.h"
 #include "sim/application/transfers.h"
+#include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
@@ -158,6 +159,16 @@ static const struct scenario scenarios[] = {
     { "SIM-43s", "... nor do leaves, replacements and other regions", scenario_strict_with_changing_machines },
     { "SIM-43t", "... in the smallest cluster for each", scenario_strict_membership_cases },
     { "SIM-43u", "only a vote or an operator changes the voters", scenario_strict_voters },
+    { "SIM-44", "a random run under the region lock, in which bulk work takes time", scenario_exact_with_bursts },
+    { "SIM-44b", "exact and strict clients do not wait for a mass expiry", scenario_mass_expiry },
+    { "SIM-44c", "... nor for a flush", scenario_large_flush },
+    { "SIM-44d", "... nor for an import", scenario_large_import },
+    { "SIM-44e", "... nor for a peer that returns with a backlog", scenario_return_with_backlog },
+    { "SIM-44f", "... nor for a peer's initial sync", scenario_join_with_many_keys },
+    { "SIM-44g", "... nor for a flush in another region", scenario_flush_in_another_region },
+    { "SIM-44h", "... nor for a change of replica ID", scenario_new_id_with_many_keys },
+    { "SIM-44i", "an import does not wait for a sick peer", scenario_import_with_sick_peer },
+    { "SIM-44j", "expiry and GC keep up with clients that write at full speed", scenario_sustained_expiry },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

@@ -30,11 +30,12 @@ enum single_fault {
 
 static void observe(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
 {
-    const struct node_fault *fault = &((struct availability *)c)->nodes[node];
+    const struct availability *a = (struct availability *)c;
+    const struct node_fault *fault = &a->nodes[node];
     const bool is_excused = sent_ms <= fault->excused_until_ms;
     c->sim->tally->checks[CHECK_STRICT_AVAILABLE]++;
-    if (c->sim->now_ms - sent_ms > WAIT_MS_MAX && !(is_excused && fault->may_be_slow))
-        oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a client has waited for more than %u ms", WAIT_MS_MAX);
+    if (c->sim->now_ms - sent_ms > a->wait_ms_max && !(is_excused && fault->may_be_slow))
+        oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a client has waited for more than %u ms", a->wait_ms_max);
     if (!reply) return;
     if (*reply != REPLY_ACKNOWLEDGED && !is_excused)
         oracle_fail(c->sim, node, "STRICT_AVAILABLE", "a client of a healthy node gets %s",
@@ -57,6 +58,7 @@ void availability_serve(struct availability *a, uint32_t ms)
             const enum err err = sim_add(s, node, name, 1);
             REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_CLOSED);
         }
+        if (a->bursts) bursts_step(a->bursts);
         bad_link_step(s, &a->bad_link);
         sim_run_ms(s, 1);
     }
@@ -65,6 +67,7 @@ void availability_serve(struct availability *a, uint32_t ms)
 void availability_finish(struct availability *a)
 {
     a->clients.idle_nodes = a->foreign_nodes;
+    a->wait_ms_max = WAIT_MS_MAX;
     strict_clients_conclude(&a->clients);
     strict_clients_release(&a->clients);
     sim_free(a->sim);
@@ -177,7 +180,9 @@ static void inject_one(struct availability *a)
 
 void availability_begin(struct availability *a, struct sim *s, struct random *random)
 {
-    *a = (struct availability){ .sim = s, .local_one_in = 3 * (uint32_t)random_below(random, 2) };
+    *a = (struct availability){ .sim = s,
+                                .wait_ms_max = WAIT_MS_MAX,
+                                .local_one_in = 3 * (uint32_t)random_below(random, 2) };
     a->clients = (struct strict_clients){
         .sim = s, .think_ms_max = 8u << 2 * random_below(random, 4), .script_ms_max = 30, .observe = observe
     };

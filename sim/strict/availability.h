@@ -4,6 +4,7 @@
 #define QUIPU_SIM_STRICT_AVAILABILITY_H
 
 #include "base/random.h"
+#include "sim/bulk/bursts.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/bad_link.h"
 
@@ -22,6 +23,8 @@ struct availability {
     struct sim *sim;
     struct node_fault nodes[STRICT_NODES_MAX];
     struct bad_link bad_link;
+    struct bursts *bursts; /* may be NULL */
+    uint32_t wait_ms_max;
     uint32_t local_one_in;  /* odds per millisecond of a write of the level `local`; 0: none */
     uint32_t foreign_nodes; /* a bit for each node of another region, which has no strict clients */
 };

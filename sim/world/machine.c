@@ -52,6 +52,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .gc_enabled = s->options.has_gc,
                                     .stripes = SIM_STRIPES,
                                     .held_bytes_max = s->options.held_bytes_max,
+                                    .slice_cells = s->options.slice_cells,
                                     .held_ms_max = s->options.held_ms_max,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),
@@ -148,6 +149,8 @@ enum err machine_start(struct sim *s, uint32_t node)
     m->pause_ends_ms = 0;
     m->flush_due_ms = UINT64_MAX;
     m->wake_ms = UINT64_MAX;
+    m->is_wake_queued = false;
+    m->busy_until_us = 0;
     return ERR_OK;
 }
 
@@ -332,6 +335,7 @@ void machine_run_task(struct sim *s, const struct sim_task *h)
         run_snapshot(s, h->node);
         return;
     case SIM_TASK_WAKE:
+    case SIM_TASK_DIRTY:
     case SIM_TASK_CONNECT:
     case SIM_TASK_REFUSE:
     case SIM_TASK_UP:

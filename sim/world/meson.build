@@ -4,6 +4,7 @@ sim_sources += files(
   'by_name.c',
   'clients.c',
   'commands.c',
+  'costs.c',
   'disk.c',
   'disk_file.c',
   'faults.c',

@@ -310,7 +310,7 @@ static void run_deliver(struct sim *s, const struct sim_task *task)
     const enum intake intake = node_intake(sim_machine(s, e->node)->node);
     if (intake == INTAKE_NONE || (intake == INTAKE_ONE_READ && e->has_had_one_read)) {
         e->scheduled = true;
-        end_schedule(s, SIM_TASK_DELIVER, task->wire, task->end, s->now_ms + POLL_MS);
+        end_schedule(s, SIM_TASK_DELIVER, task->wire, task->end, s->now_ms + (s->options.reads_soon ? 1 : POLL_MS));
         return;
     }
     e->has_had_one_read = intake == INTAKE_ONE_READ;
@@ -386,6 +386,7 @@ void network_run_task(struct sim *s, const struct sim_task *task)
         end_down(s, task, NULL);
         return;
     case SIM_TASK_WAKE:
+    case SIM_TASK_DIRTY:
     case SIM_TASK_WRITE:
     case SIM_TASK_SYNC:
     case SIM_TASK_RETRY:

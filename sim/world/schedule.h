@@ -9,6 +9,7 @@
 
 enum sim_task_kind {
     SIM_TASK_WAKE,  /* node */
+    SIM_TASK_DIRTY, /* a worker has found the node busy */
     SIM_TASK_WRITE, /* node's journal */
     SIM_TASK_SYNC,
     SIM_TASK_RETRY, /* a task that flush_policy put off is due */

@@ -141,6 +141,12 @@ enum request_verdict sim_session_send(struct sim_session *x, struct request_prof
     return x->verdict;
 }
 
+void sim_session_send_bulk(struct sim_session *x, bool is_slice)
+{
+    (void)is_slice;
+    (void)sim_session_send(x, (struct request_profile){ .use = USES_NO_VALUES, .writes = true });
+}
+
 enum request_verdict sim_session_poll(struct sim_session *x)
 {
     step_if_needed(x, false);

@@ -41,6 +41,8 @@ void sim_session_close(struct sim_session *x);
 
 /* Dispatches a request, without stepping the node. */
 enum request_verdict sim_session_send(struct sim_session *x, struct request_profile request);
+/* The same for a `local` write: the next slice of a command, or a request of a long pipeline. */
+void sim_session_send_bulk(struct sim_session *x, bool is_slice);
 /* One iteration of the worker's event loop. Returns the request's verdict, or ADMIT_WAIT after a crash. */
 enum request_verdict sim_session_poll(struct sim_session *x);
 /* After a command or a refusal: leaves the turn, and commits the writes. */

@@ -6,6 +6,7 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "sim/oracle/oracle_revival.h"
+#include "sim/world/costs.h"
 #include "sim/world/lifecycle.h"
 
 #include <stdarg.h>
@@ -205,7 +206,7 @@ void sim_execute_actions(struct sim *s, uint32_t node)
 void sim_arm(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    if (!m->up) return;
+    if (!m->up || m->is_wake_queued) return;
     uint64_t wake = clock_sim_ms(&m->clock, node_wake_at_ms(m->node));
     if (wake <= s->now_ms) wake = s->now_ms + 1;
     if (m->wake_ms > s->now_ms && m->wake_ms <= wake) return;
@@ -255,6 +256,9 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     struct machine *m = sim_machine(s, node);
     if (!m->up) return;
     uint32_t incarnation = m->incarnation;
+    if (event->kind == EVENT_DIRTY &&
+        costs_postpone(s, &(struct sim_task){ .kind = SIM_TASK_DIRTY, .node = node, .incarnation = incarnation }))
+        return;
     REQUIRE(s->actions.count == 0);
     event->now_ms = sim_node_ms(s, node);
     event->now_us = event->now_ms * 1000;
@@ -262,7 +266,9 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     trace_event(s, node, event);
     oracle_steps(s, node, event->now_ms);
     oracle_revival_begin(s, node);
+    costs_begin_step();
     REQUIRE(node_step(m->node, event, &s->actions) == ERR_OK);
+    costs_end_step(s, node);
     oracle_revival_end();
     oracle_stepped(s, node, event);
     sim_execute_actions(s, node);
@@ -300,9 +306,16 @@ static void run_task(struct sim *s, struct sim_task *task)
         m->deferred[m->deferred_count++] = *task;
         return;
     }
+    const bool is_wake = task->kind == SIM_TASK_WAKE;
+    if (is_wake && s->now_ms < m->wake_ms) return; /* a different wake-up was scheduled since */
+    const bool is_postponed = costs_postpone(s, task);
+    if (is_wake) m->is_wake_queued = is_postponed;
+    if (is_postponed) return;
     switch (task->kind) {
+    case SIM_TASK_DIRTY:
+        sim_event(s, task->node, &(struct event){ .kind = EVENT_DIRTY });
+        return;
     case SIM_TASK_WAKE:
-        if (s->now_ms < m->wake_ms) return; /* a different wake-up was scheduled since */
         m->wake_ms = UINT64_MAX;
         sim_event(s, task->node, &(struct event){ .kind = EVENT_TICK });
         return;
@@ -393,6 +406,7 @@ struct sim *sim_new(const struct sim_options *options)
     struct sim_options *o = &s->options;
     if (o->latency_ms_max == 0) o->latency_ms_max = 2;
     if (o->sync_ms_max == 0) o->sync_ms_max = 3;
+    if (o->has_costs) costs_scale_options(o);
     if (o->piece_bytes_max == 0) o->piece_bytes_max = 64u << 10;
     if (o->backoff_ms_max == 0) o->backoff_ms_max = SIM_BACKOFF_MS_MAX;
     if (o->heartbeat_ms == 0) o->heartbeat_ms = SIM_HEARTBEAT_MS;

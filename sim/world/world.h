@@ -26,7 +26,8 @@
 #include "sim/world/schedule.h"
 
 #define SIM_STRIPES 4u
-#define AUDIT_MS 2000u /* interval between full audits, one node at a time */
+#define SIM_SLICE_CELLS 32u /* that a node merges in a millisecond (costs.h) */
+#define AUDIT_MS 2000u      /* interval between full audits, one node at a time */
 
 /* A machine's clocks. The monotonic clock runs at `rate` thousandths of simulated time. */
 struct clock {
@@ -69,6 +70,9 @@ struct machine {
     bool write_scheduled;
     bool is_sync_early, stalls; /* stalls: the next sync is slow */
     uint64_t wake_ms;           /* simulated time */
+    bool is_wake_queued;        /* it was due while the node was busy */
+    uint64_t busy_until_us;     /* simulated time */
+    uint32_t slowness;          /* its work takes this many times longer again */
     struct clock clock;
     struct sim_task *deferred; /* deferred while it is paused */
     uint32_t deferred_count, deferred_cap;

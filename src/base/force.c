@@ -3,6 +3,7 @@
 #include "base/force.h"
 
 force_observer *force_observes;
+uint64_t force_work[WORK_KINDS];
 static force_decider *installed_decider;
 
 bool force_triggers(enum force force)

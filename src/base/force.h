@@ -35,18 +35,24 @@
 enum force { FORCE_LIST(X) FORCE_COUNT };
 #undef X
 
+/* WORK tells the simulator of work on this many counters, which then takes simulated time. */
+enum work { WORK_MERGE, WORK_COMMIT, WORK_EXPIRE, WORK_COLLECT, WORK_VISIT, WORK_REASSIGN, WORK_KINDS };
+
 /* OBSERVE shows the simulator a counter before and after replication or garbage collection changes it. */
 struct stripe;
 #ifdef QUIPU_FORCE
 typedef void force_observer(struct stripe *s, uint32_t number, bool is_done);
 extern force_observer *force_observes; /* NULL: none */
 #define OBSERVE(s, number, is_done) (force_observes ? force_observes(s, number, is_done) : (void)0)
+extern uint64_t force_work[WORK_KINDS];
+#define WORK(kind, cells) ((void)(force_work[WORK_##kind] += (cells)))
 bool force_triggers(enum force force);
 typedef bool force_decider(enum force force);
 void force_decide_by(force_decider *decider); /* NULL: never */
 #define FORCE(name) force_triggers(FORCE_##name)
 #else
 #define OBSERVE(s, number, is_done) ((void)0)
+#define WORK(kind, cells) ((void)0)
 #define FORCE(name) false
 #endif
 

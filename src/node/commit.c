@@ -200,6 +200,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     a->as.append.records = records;
     a->as.append.count = count;
     a->as.append.may_defer_sync = c->may_defer_sync;
+    WORK(COMMIT, c->batch.count);
     stats_add(n->stats, STAT_commits, 1);
     stats_add(n->stats, STAT_commit_entries, c->batch.count);
 }

@@ -45,6 +45,7 @@ struct node_config {
     uint32_t grace_ms;                    /* until an absent member is excused; 0: never */
     uint32_t barrier_period_ms;           /* between the steps of a node that waits for a peer, or makes one wait */
     uint32_t held_bytes_max, held_ms_max; /* reassembly.h */
+    uint32_t slice_cells;                 /* the unit of bulk work: about a millisecond */
     bool durability_sync, is_diskless, gc_enabled, relays;
 };
 

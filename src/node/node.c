@@ -38,8 +38,8 @@
 #include "node/strict/voter.h"
 
 #define TICK_MS 100u
-#define EXPIRIES_PER_STEP 4096u /* a few milliseconds; a million keys may expire in the same second */
-#define GC_TICK_MS 10u          /* for GC_PACE_URGENT */
+#define SLICE_CELLS_DEFAULT 1024u
+#define GC_TICK_MS 10u /* for GC_PACE_URGENT */
 
 static enum err options_check(const struct node_options *o)
 {
@@ -69,6 +69,7 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .gc_enabled = o->gc_enabled,
                                       .grace_ms = o->grace_ms,
                                       .held_bytes_max = o->held_bytes_max ? o->held_bytes_max : HELD_BYTES_MAX_DEFAULT,
+                                      .slice_cells = o->slice_cells ? o->slice_cells : SLICE_CELLS_DEFAULT,
                                       .relays = !o->no_relay };
     n->incarnation_id = o->incarnation_id;
     n->stats = o->stats;
@@ -382,7 +383,8 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
                  event->kind == EVENT_ADMIN_REQUEST || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
                  has_lost_tunnel;
-    if (timed || n->wake.has_expired_keys) n->wake.has_expired_keys = keyspace_expire(n->keyspace, EXPIRIES_PER_STEP);
+    if (timed || n->wake.has_expired_keys)
+        n->wake.has_expired_keys = keyspace_expire(n->keyspace, 4 * n->config.slice_cells);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;

@@ -207,6 +207,7 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
     for (; err == ERR_OK && queue->now > 0 && cells_max > 0 && !*ret_retired; cells_max--, pass->cells_max--) {
         const uint32_t number = gc_queue_pop(s, &queue->now);
         enum outcome outcome;
+        WORK(COLLECT, 1);
         OBSERVE(s, number, false);
         err = visit(k, s, number, pass, &outcome, ret_retired);
         OBSERVE(s, number, true);

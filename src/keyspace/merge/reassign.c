@@ -3,6 +3,7 @@
  * later writes need separate replica IDs. With before-images, any node can do that at any time, without coordination:
  * an entry (q, net) that was (p, old_net) at the divergence becomes (p, old_net) of the old replica and (q, net -
  * old_net) of the new one. Their sum is unchanged. */
+#include "base/force.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
@@ -224,6 +225,7 @@ enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t diverg
                 const struct reader_view by = keyspace_view(k, s);
                 struct read_result reading;
                 stripe_read(k, s, number, by, &reading);
+                WORK(REASSIGN, 1);
                 err = stripe_reassign_cell(&reassignment, s, number);
                 stripe_notify_merged(k, s, number, by, &reading, 0); /* baselines may now resolve differently */
             }

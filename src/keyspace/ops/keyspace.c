@@ -4,6 +4,7 @@
 #include "keyspace/replica.h"
 
 #include "base/alloc.h"
+#include "base/force.h"
 #include "base/invariant.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
@@ -201,6 +202,7 @@ bool keyspace_expire(struct keyspace *k, uint32_t cells_max)
             ended = stripe_expire(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
             memory_usage_update(k, s);
             spinlock_give(&s->lock);
+            WORK(EXPIRE, ended);
             cells_max -= ended;
         } while (ended == SLICE_ITEMS);
     }
@@ -305,6 +307,7 @@ bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cells_max, ke
     while (cells_max > 0 && walk->stripe < k->count) {
         uint32_t wanted = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
         uint32_t visited = stripe_walk(k, &k->stripes[walk->stripe], walk->cell, wanted, visitor, context);
+        WORK(VISIT, visited);
         cells_max -= visited;
         walk->cell += visited;
         if (visited == wanted) continue;

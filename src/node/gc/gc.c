@@ -6,7 +6,7 @@
 #include "node/gc/retire.h"
 #include "node/snapshots.h"
 
-#define PASS_CELLS 4096u /* a few milliseconds */
+#define PASS_CELLS (4 * n->config.slice_cells) /* a few milliseconds */
 #define BUSY_CELLS (PASS_CELLS / 16)
 #define DIGEST_ENTRIES_PER_MS 5000u /* computing the watermarks of a large cluster takes time as well */
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/apply.h"
 
+#include "base/force.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
 
@@ -130,6 +131,7 @@ enum err apply_block(struct node *n, struct incoming *item)
     if (backlog && advances) backlog_raise(backlog, header->to);
     if (backlog && !advances) replicas_note_filling(n->replicas, item->replica, false);
     if (backlog && !advances) forget_backlog_if_changed(n, item->replica, fingerprint_before);
+    WORK(MERGE, header->count);
     if (n->started) stats_add(n->stats, STAT_peer_entries_in, header->count);
     if (header->kind == BLOCK_DELTA && header->to <= version->known) checkpoint_block_merged(n, item);
     return ERR_OK;

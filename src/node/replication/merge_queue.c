@@ -8,8 +8,7 @@
 #include "node/journal_pause.h"
 #include "node/replication/apply.h"
 
-#define INCOMING_BYTES_GOAL (128u << 10) /* for one commit or step: about 10 ms of merging */
-#define INCOMING_BYTES_MAX (16u << 20)   /* more than this unwritten from peers: links are not read */
+#define INCOMING_BYTES_MAX (16u << 20) /* more than this unwritten from peers: links are not read */
 #define UNMERGED_BYTES_MAX (INCOMING_BYTES_MAX / 4)
 
 /* The peer blocks of one append. */
@@ -26,6 +25,12 @@ struct merge_queue {
     uint64_t merging_to; /* rule (4): the last append to merge before the gate opens; 0: no merge is under way */
     bool has_dropped;    /* rule (3) */
 };
+
+/* For one commit or step: about 10 ms of merging. */
+static uint64_t bytes_goal(const struct node *n)
+{
+    return 128 * (uint64_t)n->config.slice_cells;
+}
 
 void merge_queue_add(struct node *n, struct incoming_list *blocks)
 {
@@ -99,7 +104,7 @@ static void merge_slice(struct node *n)
     const uint64_t before = q->unmerged_bytes;
     while (q->unmerged && gate_close(gate)) {
         if (q->merging_to == 0) q->merging_to = n->commits.written;
-        if (before - q->unmerged_bytes >= INCOMING_BYTES_GOAL) return;
+        if (before - q->unmerged_bytes >= bytes_goal(n)) return;
         merge_next(n);
         if (q->unmerged && q->unmerged->append <= q->merging_to) continue;
         q->merging_to = 0;
@@ -149,7 +154,7 @@ enum intake node_intake(const struct node *n)
     if (!node_takes_bytes(n)) return INTAKE_NONE;
     const bool is_stalled = n->commits.awaits_writers || node_journal_is_paused(n) ||
                             n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
-    const bool has_enough = staging_blocks(n)->bytes >= INCOMING_BYTES_GOAL || receipt_sync_needs_append(n);
+    const bool has_enough = staging_blocks(n)->bytes >= bytes_goal(n) || receipt_sync_needs_append(n);
     return has_enough && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
 }
 

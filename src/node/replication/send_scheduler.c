@@ -10,7 +10,6 @@
 #include "node/peers/region.h"
 #include "node/replication/frame_cache.h"
 
-#define SCAN_CELLS 2048u
 #define FRAME_BODY_BYTES_TINY 64u /* when forced: the header and a few entries */
 #define SCAN_STEPS 8u             /* per step, so that other work is not delayed */
 
@@ -276,7 +275,7 @@ static void pump_scan(struct node *n, struct peer_link *l)
     if (!l->scheduler.scan || n->failed) return;
     bool walked = false;
     for (uint32_t i = 0; i < SCAN_STEPS && !walked && !n->failed; i++)
-        node_fail(n, full_scan_walk(l->scheduler.scan, FORCE(SCAN_SLOW) ? 1 : SCAN_CELLS, &walked));
+        node_fail(n, full_scan_walk(l->scheduler.scan, FORCE(SCAN_SLOW) ? 1 : 2 * n->config.slice_cells, &walked));
     l->scheduler.scan_continues = !walked;
     if (walked && !n->failed) scan_send(n, l);
 }

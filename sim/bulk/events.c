@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/bulk/events.h"
+
+#include "keyspace/ops/tombstones.h"
+#include "node/context.h"
+#include "node/replication/divergence.h"
+#include "sim/exact/exact_run.h"
+#include "sim/strict/availability.h"
+#include "sim/world/world.h"
+
+#include <stdlib.h>
+
+#define KEYS 50000u /* a node takes 1.6 s to merge them */
+#define FILL_KEYS 500u
+#define NODES 3u
+#define BULK_WAIT_MS_MAX 250u
+#define EVENT_MS_MAX 60000u
+
+struct event_run {
+    struct sim *sim;
+    struct bursts bursts;
+    bool is_strict;
+    struct exact exact;
+    struct availability strict;
+};
+
+static void serve(struct event_run *r, uint32_t ms)
+{
+    r->is_strict ? availability_serve(&r->strict, ms) : exact_serve(&r->exact, ms);
+}
+
+static void limit_waits(struct event_run *r, uint32_t ms)
+{
+    r->strict.wait_ms_max = ms;
+    for (uint32_t node = 0; node < EXACT_NODES_MAX; node++)
+        r->exact.loads[node] = (struct workload){ .think_ms_max = 20, .write_percent = 100, .wait_ms_max = ms };
+}
+
+static struct event_run *begin(uint64_t seed, uint32_t foreign_nodes, struct tally *tally)
+{
+    struct event_run *r = calloc(1, sizeof *r);
+    REQUIRE(r);
+    r->sim = r->bursts.sim = sim_new(&(struct sim_options){ .seed = seed,
+                                                            .nodes = NODES + foreign_nodes,
+                                                            .unchecked = true,
+                                                            .has_gc = true,
+                                                            .has_costs = true,
+                                                            .relays = true,
+                                                            .async = seed % 8 >= 6,
+                                                            .grace_ms = 10000,
+                                                            .latency_ms_max = 1,
+                                                            .segment_bytes = 1u << 20 });
+    r->sim->tally = tally;
+    r->is_strict = seed % 2;
+    for (uint32_t node = NODES; node < r->sim->options.nodes; node++) sim_machine(r->sim, node)->region = "west";
+    if (r->is_strict) {
+        availability_begin(&r->strict, r->sim, &r->sim->random);
+        r->strict.clients.think_ms_max = 40;
+        r->strict.clients.script_ms_max = 0;
+        r->strict.clients.idle_nodes = r->strict.foreign_nodes = ((1u << foreign_nodes) - 1) << NODES;
+    } else {
+        exact_begin(&r->exact, r->sim);
+        for (uint32_t k = 0; k < r->sim->options.nodes * WORKERS_PER_NODE; k++)
+            r->exact.workers[k].is_resting = r->exact.workers[k].node >= NODES;
+    }
+    r->strict.bursts = r->exact.bursts = &r->bursts;
+    limit_waits(r, WAIT_MS_MAX);
+    serve(r, 500);
+    limit_waits(r, BULK_WAIT_MS_MAX);
+    return r;
+}
+
+static void finish(struct event_run *r)
+{
+    if (r->is_strict)
+        availability_finish(&r->strict);
+    else
+        sim_free(r->sim);
+    free(r);
+}
+
+static uint64_t keys_of(struct sim *s, uint32_t node)
+{
+    uint64_t with_ttl;
+    return keyspace_count_keys(node_keyspace(sim_node(s, node)), BURST_DB, &with_ttl);
+}
+
+static uint64_t garbage_of(struct sim *s, uint32_t node)
+{
+    return keyspace_tombstones(node_keyspace(sim_node(s, node))).count;
+}
+
+/* The clients leave a little garbage of their own. */
+static void await_keys(struct event_run *r, uint64_t keys)
+{
+    const uint64_t end_ms = r->sim->now_ms + EVENT_MS_MAX;
+    for (uint32_t node = 0; node < r->sim->options.nodes; node++) {
+        while (sim_is_up(r->sim, node) && (keys_of(r->sim, node) != keys || garbage_of(r->sim, node) > 100)) {
+            scenario_expect(r->sim, r->sim->now_ms < end_ms, "each node has the keys, and frees the rest in a minute");
+            serve(r, 100);
+        }
+    }
+}
+
+/* Returns how long they took. */
+static uint64_t await_bursts(struct event_run *r)
+{
+    const uint64_t began_ms = r->sim->now_ms;
+    while (bursts_are_running(&r->bursts)) {
+        scenario_expect(r->sim, r->sim->now_ms < began_ms + EVENT_MS_MAX, "a burst ends");
+        serve(r, 1);
+    }
+    return r->sim->now_ms - began_ms;
+}
+
+/* In small parts and without costs, so that only the event itself can fail. */
+static void fill(struct event_run *r, uint32_t node, uint32_t keys, uint64_t expires_at_ms)
+{
+    r->sim->options.has_costs = false;
+    for (uint32_t first = 0; first < keys; first += FILL_KEYS) {
+        bursts_import(&r->bursts, node, first, FILL_KEYS, expires_at_ms);
+        (void)await_bursts(r);
+        serve(r, 10);
+    }
+    await_keys(r, keys);
+    r->sim->options.has_costs = true;
+}
+
+void scenario_mass_expiry(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed, 0, tally);
+    const uint64_t at_ms = sim_wall_ms(r->sim, 0) + 8000;
+    for (uint32_t node = 0; node < NODES; node++) fill(r, node, KEYS / 2, at_ms);
+    serve(r, (uint32_t)(at_ms - sim_wall_ms(r->sim, 0)));
+    await_keys(r, 0);
+    finish(r);
+}
+
+static void flush_on(struct event_run *r, uint32_t node)
+{
+    fill(r, node, KEYS, 0);
+    bursts_flush(&r->bursts, node);
+    await_keys(r, 0);
+    finish(r);
+}
+
+void scenario_large_flush(uint64_t seed, struct tally *tally)
+{
+    flush_on(begin(seed, 0, tally), 0);
+}
+
+void scenario_flush_in_another_region(uint64_t seed, struct tally *tally)
+{
+    flush_on(begin(seed, 1, tally), NODES);
+}
+
+void scenario_large_import(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed, 0, tally);
+    bursts_import(&r->bursts, 0, 0, KEYS, 0);
+    await_keys(r, KEYS);
+    finish(r);
+}
+
+/* Its clients connect at once, and must not get a wrong result. Its peers' clients do not wait for it. */
+static void catch_up(struct event_run *r, uint32_t node, uint64_t keys)
+{
+    struct sim *s = r->sim;
+    const uint64_t end_ms = s->now_ms + EVENT_MS_MAX;
+    r->exact.loads[node].wait_ms_max = EVENT_MS_MAX;
+    while (!sim_node(s, node)->status.is_ready) {
+        scenario_expect(s, s->now_ms < end_ms, "the node becomes ready");
+        if (r->is_strict) availability_excuse(&r->strict, node, WAIT_MS_MAX, true);
+        serve(r, 1);
+    }
+    scenario_expect(s, keys_of(s, node) == keys, "a node that is ready has caught up");
+    serve(r, 2 * WAIT_MS_MAX);
+}
+
+/* In some runs, the backlog takes longer than a node waits for unreachable peers before it is ready. */
+void scenario_return_with_backlog(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed, 0, tally);
+    struct sim *s = r->sim;
+    limit_waits(r, 2 * BULK_WAIT_MS_MAX);
+    if (!r->is_strict) linearizability_fault_begins(&r->exact.history, 2);
+    sim_kill(s, 2);
+    fill(r, 0, 2 * KEYS, 0);
+    limit_waits(r, BULK_WAIT_MS_MAX);
+    sim_machine(s, 2)->slowness = seed % 4 < 2 ? 3 : 0;
+    sim_start(s, 2);
+    if (!r->is_strict) {
+        linearizability_restarted(&r->exact.history, 2, true);
+        linearizability_fault_ends(&r->exact.history, 2, false);
+    }
+    catch_up(r, 2, 2 * KEYS);
+    finish(r);
+}
+
+void scenario_join_with_many_keys(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed, 0, tally);
+    fill(r, 0, 2 * KEYS, 0);
+    const uint32_t added = sim_add_node(r->sim);
+    for (uint32_t k = 0; k < WORKERS_PER_NODE; k++) r->exact.workers[NODES * WORKERS_PER_NODE + k].node = added;
+    limit_waits(r, r->is_strict ? WAIT_MS_MAX : BULK_WAIT_MS_MAX); /* the voters change */
+    sim_start(r->sim, added);
+    catch_up(r, added, 2 * KEYS);
+    finish(r);
+}
+
+void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed, 0, tally);
+    fill(r, 0, KEYS, sim_wall_ms(r->sim, 0) + 10 * EVENT_MS_MAX);
+    const uint32_t former = sim_node(r->sim, 0)->own;
+    divergence_rotate(sim_node(r->sim, 0));
+    serve(r, 2 * WAIT_MS_MAX);
+    scenario_expect(r->sim, sim_node(r->sim, 0)->own != former, "the node has a new replica ID");
+    finish(r);
+}
+
+/* Node 2 is frozen, has a stuck disk, or merges twenty times as slowly. */
+void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed - seed % 2, 0, tally);
+    struct sim *s = r->sim;
+    bursts_import(&r->bursts, 0, 0, KEYS / 2, 0);
+    const uint64_t healthy_ms = await_bursts(r);
+    await_keys(r, KEYS / 2);
+    limit_waits(r, WAIT_MS_MAX);
+    linearizability_fault_begins(&r->exact.history, 2);
+    r->exact.workers[2].is_resting = r->exact.workers[2 + NODES].is_resting = true;
+    serve(r, 100);
+    if (seed % 3 == 0) sim_pause(s, 2);
+    if (seed % 3 == 1) sim_hold_disk(s, 2, true);
+    if (seed % 3 == 2) sim_machine(s, 2)->slowness = 19;
+    bursts_import(&r->bursts, 0, KEYS, KEYS / 2, 0);
+    scenario_expect(s, await_bursts(r) < healthy_ms + WAIT_MS_MAX, "a sick peer delays an import once, and briefly");
+    finish(r);
+}
+
+/* The keys of each node's client expire soon after it has written them. */
+void scenario_sustained_expiry(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed, 0, tally);
+    struct sim *s = r->sim;
+    const uint32_t batch = KEYS / 50;
+    limit_waits(r, WAIT_MS_MAX);
+    for (uint32_t first = 0; first < 3 * KEYS; serve(r, 1)) {
+        for (uint32_t node = 0; node < NODES; node++) {
+            if (r->bursts.of[node].kind != BURST_NONE) continue;
+            scenario_expect(s, keys_of(s, node) + garbage_of(s, node) < KEYS, "memory is freed as fast as it is used");
+            bursts_import(&r->bursts, node, first, batch, sim_wall_ms(s, node) + 500);
+            first += batch;
+        }
+    }
+    (void)await_bursts(r);
+    finish(r);
+}

@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+sim_sources += files(
+  'bursts.c',
+  'events.c',
+)
