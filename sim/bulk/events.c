@@ -120,7 +120,7 @@ static void fill(struct event_run *r, uint32_t node, uint32_t keys, uint64_t exp
     for (uint32_t first = 0; first < keys; first += FILL_KEYS) {
         bursts_import(&r->bursts, node, first, FILL_KEYS, expires_at_ms);
         (void)await_bursts(r);
-        serve(r, 10);
+        serve(r, 30);
     }
     await_keys(r, keys);
     r->sim->options.has_costs = true;
@@ -129,7 +129,7 @@ static void fill(struct event_run *r, uint32_t node, uint32_t keys, uint64_t exp
 void scenario_mass_expiry(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed, 0, tally);
-    const uint64_t at_ms = sim_wall_ms(r->sim, 0) + 8000;
+    const uint64_t at_ms = sim_wall_ms(r->sim, 0) + 10000;
     for (uint32_t node = 0; node < NODES; node++) fill(r, node, KEYS / 2, at_ms);
     serve(r, (uint32_t)(at_ms - sim_wall_ms(r->sim, 0)));
     await_keys(r, 0);
