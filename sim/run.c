@@ -76,6 +76,7 @@ static void draw_world(struct run *r)
                                    .seeds = 1 + run_draw(r, 3) };
     if (options.seed % 3 == 2) options.grace_ms = 500u << options.seed % 5;
     if (options.seed % 7 < 3) options.retention_ms = 1 + (uint32_t)(options.seed % 7) * 20000;
+    if (options.seed % 7 == 3) options.slice_cells = 4;                          /* bulk work takes many steps */
     if (options.seed % 13 < 9) options.held_bytes_max = 1u << options.seed % 13; /* peers catch up in parts */
     if (options.seeds > options.nodes) options.seeds = options.nodes;
     r->nodes_max = options.nodes + 1 + run_draw(r, 3);

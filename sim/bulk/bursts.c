@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#define KEYS_PER_MS (3 * SIM_SLICE_CELLS)
+#define SLICES_PER_MS 3u
 #define RANDOM_KEYS_MAX 12000u
 
 void bursts_import(struct bursts *b, uint32_t node, uint32_t first, uint32_t count, uint64_t expires_at_ms)
@@ -47,7 +47,7 @@ static bool import_some(struct burst *x, struct keyspace *k)
                                    .upper = INT64_MAX,
                                    .ttl = x->expires_at_ms > 0 ? TTL_CHANGE_AT : TTL_CHANGE_KEEP,
                                    .at_ms = x->expires_at_ms };
-    for (uint32_t i = 0; i < KEYS_PER_MS && x->next < x->end; i++, x->next++) {
+    for (uint32_t i = 0; i < SIM_SLICE_CELLS && x->next < x->end; i++, x->next++) {
         char key[24];
         struct name_buffer room;
         struct changed changed;
@@ -63,7 +63,7 @@ static bool import_some(struct burst *x, struct keyspace *k)
 
 static bool flush_some(struct burst *x, struct keyspace *k)
 {
-    const enum err err = keyspace_flush(k, &x->flush, KEYS_PER_MS);
+    const enum err err = keyspace_flush(k, &x->flush, SIM_SLICE_CELLS);
     REQUIRE(err == ERR_OK || err == keyspace_writes_refused(k));
     return err != ERR_OK || x->flush.has_ended;
 }
@@ -103,5 +103,7 @@ static void begin_at_random(struct bursts *b)
 void bursts_step(struct bursts *b)
 {
     if (b->mean_ms > 0 && sim_random(b->sim, b->mean_ms) == 0) begin_at_random(b);
-    for (uint32_t node = 0; node < b->sim->options.nodes; node++) step_burst(b->sim, node, &b->of[node]);
+    for (uint32_t node = 0; node < b->sim->options.nodes; node++) {
+        for (uint32_t i = 0; i < SLICES_PER_MS; i++) step_burst(b->sim, node, &b->of[node]);
+    }
 }

@@ -33,7 +33,8 @@ static void limit_waits(struct event_run *r, uint32_t ms)
 {
     r->strict.wait_ms_max = ms;
     for (uint32_t node = 0; node < EXACT_NODES_MAX; node++)
-        r->exact.loads[node] = (struct workload){ .think_ms_max = 20, .write_percent = 100, .wait_ms_max = ms };
+        r->exact.loads[node] =
+            (struct workload){ .think_ms_max = 20, .write_percent = 100, .only_increments = true, .wait_ms_max = ms };
 }
 
 static struct event_run *begin(uint64_t seed, uint32_t foreign_nodes, struct tally *tally)
@@ -95,7 +96,7 @@ static void await_keys(struct event_run *r, uint64_t keys)
 {
     const uint64_t end_ms = r->sim->now_ms + EVENT_MS_MAX;
     for (uint32_t node = 0; node < r->sim->options.nodes; node++) {
-        while (sim_is_up(r->sim, node) && (keys_of(r->sim, node) != keys || garbage_of(r->sim, node) > 100)) {
+        while (sim_is_up(r->sim, node) && (keys_of(r->sim, node) != keys || garbage_of(r->sim, node) > KEYS / 20)) {
             scenario_expect(r->sim, r->sim->now_ms < end_ms, "each node has the keys, and frees the rest in a minute");
             serve(r, 100);
         }

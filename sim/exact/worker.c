@@ -12,10 +12,12 @@ static bool defers_a_peer(const struct node *n)
     return false;
 }
 
-static void send_request(struct sim_worker *w, struct sim *s)
+static void send_request(struct sim_worker *w, struct sim *s, const struct workload *load)
 {
     if (!sim_session_is_open(&w->session)) sim_session_open(&w->session, s, w->node);
-    const struct request_profile request = { .level = CONSISTENCY_EXACT, .use = USES_ALL_VALUES, .writes = true };
+    const struct request_profile request = { .level = CONSISTENCY_EXACT,
+                                             .use = load->only_increments ? USES_NO_VALUES : USES_ALL_VALUES,
+                                             .writes = true };
     w->state = WORKER_WAITING;
     if (sim_session_send(&w->session, request) == ADMIT_RUN && defers_a_peer(sim_node(s, w->node)))
         oracle_fail(s, w->node, "LOCK_WAIT", "a new client overtakes a waiting peer");
@@ -56,7 +58,7 @@ void sim_worker_step(struct sim_worker *w, struct linearizability *h, const stru
     if (w->state == WORKER_IDLE || m->paused || m->disk_held) w->waits_from_ms = s->now_ms;
     w->was_interrupted |= m->paused || (m->disk_held && w->due_ms > s->now_ms);
     if (m->paused) return;
-    if (w->state == WORKER_IDLE && !w->is_resting && s->now_ms >= w->due_ms) send_request(w, s);
+    if (w->state == WORKER_IDLE && !w->is_resting && s->now_ms >= w->due_ms) send_request(w, s, load);
     if (w->state == WORKER_WAITING) await_admission(w, h, load);
     if (w->state == WORKER_RUNNING && s->now_ms >= w->due_ms) finish(w, h, load);
     if (w->state != WORKER_WAITING) return;

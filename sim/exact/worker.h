@@ -11,6 +11,7 @@ enum worker_state { WORKER_IDLE, WORKER_WAITING, WORKER_RUNNING };
 struct workload {
     uint32_t think_ms_max, script_ms_max;
     uint32_t write_percent;
+    bool only_increments;    /* so a node admits the requests during its initial sync */
     uint32_t wait_ms_max;    /* of a client whose own node does not fail */
     uint32_t backlog_ms_max; /* in addition, if a fault may have left its node with a backlog */
 };

@@ -60,7 +60,8 @@ static void dispatch(struct sim_session *x)
     sim_tick_clock(x->sim, x->node);
     x->service.may_be_behind =
         x->service.input != INPUT_TIMELY || catch_up_is_needed(x->waits.options.admission.catch_up, node_ms(x));
-    x->verdict = command_admit(&x->context, &x->request);
+    x->verdict = x->is_slice ? command_admit_slice(&x->context, x->request.level, x->request.writes)
+                             : command_admit(&x->context, &x->request);
 }
 
 /* As on the server, the request is dispatched while its worker has the turn. */
@@ -130,21 +131,26 @@ static void step_if_needed(struct sim_session *x, bool has_written)
     sim_event(x->sim, x->node, &(struct event){ .kind = EVENT_DIRTY });
 }
 
-enum request_verdict sim_session_send(struct sim_session *x, struct request_profile request)
+static void send_input(struct sim_session *x, struct request_profile request, size_t bytes)
 {
     REQUIRE(sim_session_is_open(x) && x->verdict != ADMIT_WAIT);
     x->request = request;
+    x->is_slice = bytes == 0;
     x->context.wait_commit = 0;
     command_note_input(&x->context, 0);
-    command_note_input(&x->context, 1);
+    command_note_input(&x->context, bytes);
     dispatch(x);
+}
+
+enum request_verdict sim_session_send(struct sim_session *x, struct request_profile request)
+{
+    send_input(x, request, 1);
     return x->verdict;
 }
 
 void sim_session_send_bulk(struct sim_session *x, bool is_slice)
 {
-    (void)is_slice;
-    (void)sim_session_send(x, (struct request_profile){ .use = USES_NO_VALUES, .writes = true });
+    send_input(x, (struct request_profile){ .use = USES_NO_VALUES, .writes = true }, is_slice ? 0 : BULK_SLICE_BYTES);
 }
 
 enum request_verdict sim_session_poll(struct sim_session *x)

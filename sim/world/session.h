@@ -27,6 +27,7 @@ struct sim_session {
     struct service service; /* a client may set `claims` and `input` */
     struct wait_queue waits;
     struct request_profile request;
+    bool is_slice;                /* of a request that has been admitted */
     enum request_verdict verdict; /* of that request */
     struct sim_callback waker, loading_wait;
     uint64_t section_clock; /* the worker thread's own (keyspace/section.h) */

@@ -23,6 +23,11 @@ static inline uint64_t lesser(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static inline uint64_t greater(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 /* Borrowed: the holder never frees it. */
 struct bytes {
     const uint8_t *ptr;

@@ -45,6 +45,7 @@
     X(barrier_fallbacks, "Read barriers after which a client used the local view, because a member did not answer.")   \
     X(barrier_rounds, "Read barrier rounds started; each serves all waiting clients.")                                 \
     X(barrier_timeouts, "Times a peer missed --barrier-timeout-ms.")                                                   \
+    X(bulk_waits, "Times a client that writes in bulk waited for the peers to merge its writes.")                      \
     X(lock_waits, "Times a client waited for the region lock.")                                                        \
     X(lock_fallbacks, "Requests or pipelines of the level exact that ran without some member of the region.")          \
     X(strict_turns, "Turns of the level strict that a majority confirmed; each serves all waiting clients.")           \

@@ -76,6 +76,24 @@ bool command_await_unfenced(struct command_context *c)
     return true;
 }
 
+/* --- Bulk writers (node/bulk.h) --- */
+
+/* The client pays before it waits for a turn, which it could otherwise never use. A client that holds a turn goes on,
+ * since the peers wait for it anyway. */
+static bool await_allowance(struct command_context *c, size_t bytes)
+{
+    if (!c->service->waits || c->waits.has_paid) return false;
+    struct bulk_gate *gate = c->service->waits->options.admission.bulk;
+    c->waits.has_paid = c->waits.hold != HOLD_NONE || bulk_gate_is_open(gate);
+    if (c->waits.has_paid) {
+        bulk_gate_pay(gate, lesser(bytes, 2 * BULK_SLICE_BYTES)); /* a feed runs no more than that */
+        return false;
+    }
+    stats_add(c->service->stats, STAT_bulk_waits, 1);
+    waits_await_round(c, WAIT_BULK);
+    return true;
+}
+
 /* --- Consistency levels --- */
 
 bool command_needs_barrier(const struct command_context *c)
@@ -142,6 +160,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
         return await_data(c, c->service->is_loading, ADMIT_LOADING);
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
+    if (r->writes && command_is_paced(c) && await_allowance(c, c->waits.input_bytes)) return ADMIT_WAIT;
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
     if (verdict == ADMIT_RUN) verdict = await_gate(c);
     if (verdict == ADMIT_RUN) verdict = await_keys(c, r);
@@ -175,10 +194,10 @@ static enum request_verdict await_strict_slice(struct command_context *c)
     return w->was_stopped ? ADMIT_NO_REPLICAS : ADMIT_RUN;
 }
 
-enum request_verdict command_admit_slice(struct command_context *c, enum consistency level)
+enum request_verdict command_admit_slice(struct command_context *c, enum consistency level, bool writes)
 {
     const struct client_waits *w = &c->waits;
-    if (w->request.number > 0) return ADMIT_WAIT;
+    if (w->request.number > 0 || (writes && await_allowance(c, BULK_SLICE_BYTES))) return ADMIT_WAIT;
     if (level == CONSISTENCY_STRICT && w->first_turn > 0) return await_strict_slice(c);
     if (level == CONSISTENCY_EXACT && w->hold == HOLD_NONE && await_level(c, level) == ADMIT_WAIT) return ADMIT_WAIT;
     return await_gate(c);

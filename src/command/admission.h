@@ -9,13 +9,16 @@
  *  (3) An atomic section never waits; its request is admitted before it begins.
  *  (4) A request waits for its keys last, so that it holds no key lock while it waits for the node.
  *  (5) Only the clients of a strict turn use the keyspace while that turn's writes are undecided. Others pass the
- *      strict gate (node/strict_gate.h) in each feed. */
+ *      strict gate (node/strict_gate.h) in each feed.
+ *  (6) A client writes in bulk if its command takes several slices, or it has sent BULK_INPUT_BYTES at once. It passes
+ *      the bulk gate (node/bulk_gate.h) before each slice or feed. */
 #ifndef QUIPU_COMMAND_ADMISSION_H
 #define QUIPU_COMMAND_ADMISSION_H
 
 #include "command/context.h"
 
 #define LOADING_WAIT_MS 1000u
+#define BULK_INPUT_BYTES (16u << 10) /* several hundred commands */
 #define UNCONFIRMED_TEXT                                                                                               \
     "UNCONFIRMED no majority of the region answered in time, so the command may or may not have taken effect; resend " \
     "it with its id, or read the key, to find out"
@@ -56,13 +59,20 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
 /* Before each further slice of a request. Under `exact` and `strict`, other nodes take their turns between the slices,
  * unless the client has kept the turn. ADMIT_NO_REPLICAS: one of its strict turns has failed. Its jobs are dropped, the
  * session ends it, and its reply is UNCONFIRMED. */
-MUST_USE enum request_verdict command_admit_slice(struct command_context *c, enum consistency level);
+MUST_USE enum request_verdict command_admit_slice(struct command_context *c, enum consistency level, bool writes);
 /* Rule (5), for a request that goes on after it was blocked. False: the client is blocked again. */
 bool command_may_resume(struct command_context *c);
 /* Rule (5), without waiting. After true, the feed's `local` requests need no admission on account of that rule. */
 static inline bool command_try_gate(struct command_context *c)
 {
     return !c->service->waits || waits_try_gate(c);
+}
+
+/* Rule (6): whether this feed's writes need admission, at any level. */
+static inline bool command_is_paced(const struct command_context *c)
+{
+    return c->waits.input_bytes >= BULK_INPUT_BYTES && c->service->waits &&
+           atomic_load(&c->service->waits->options.admission.bulk->is_paced);
 }
 
 enum reply_verdict {
@@ -101,6 +111,7 @@ static inline void command_note_input(struct command_context *c, size_t bytes)
 /* Call at the end of each feed: the client leaves its turn, unless its command has slices left. */
 static inline void command_end_feed(struct command_context *c, bool has_slices_left)
 {
+    c->waits.has_paid &= c->waits.request.number > 0;
     if (c->waits.is_in_gate) waits_leave_gate(c);
     if (c->waits.hold != HOLD_NONE && has_slices_left)
         c->waits.hold = HOLD_SLICES;

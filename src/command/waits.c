@@ -5,6 +5,7 @@
 
 #define FENCE_PAUSE_MS 1000u /* so that a pipeline times out once, and not once per write */
 
+/* WAIT_BULK has none: a bulk writer is meant to wait, so its time shows no bottleneck. */
 static const enum wait_target targets[WAIT_KINDS] = {
     [WAIT_LOCK] = TARGET_LOCK,     [WAIT_GATE] = TARGET_STRICT,     [WAIT_OUTCOME] = TARGET_STRICT,
     [WAIT_STRICT] = TARGET_STRICT, [WAIT_BARRIER] = TARGET_BARRIER, [WAIT_CATCH_UP] = TARGET_CATCH_UP,
@@ -24,7 +25,8 @@ static struct turn_queue *turns_of(const struct wait_queue *q, enum wait_kind ki
 
 static struct barrier_rounds *rounds_of(const struct wait_queue *q, enum wait_kind kind)
 {
-    REQUIRE(kind == WAIT_BARRIER || kind == WAIT_CATCH_UP);
+    REQUIRE(kind >= WAIT_BARRIER);
+    if (kind == WAIT_BULK) return &q->options.admission.bulk->rounds;
     return kind == WAIT_BARRIER ? q->options.admission.reads : &q->options.admission.catch_up->rounds;
 }
 
@@ -74,7 +76,7 @@ static void enqueue(struct command_context *c, struct client_wait *w, enum wait_
     REQUIRE(w->number == 0);
     *w = (struct client_wait){ .context = c, .kind = kind, .number = number };
     TAILQ_INSERT_TAIL(&c->service->waits->lists[kind].waits, w, entry);
-    wait_changes_add(&c->service->waits->times.begun, targets[kind]);
+    if (kind != WAIT_BULK) wait_changes_add(&c->service->waits->times.begun, targets[kind]);
 }
 
 static void dequeue(void *wait)
@@ -83,7 +85,7 @@ static void dequeue(void *wait)
     if (w->number == 0) return;
     struct wait_queue *q = w->context->service->waits;
     TAILQ_REMOVE(&q->lists[w->kind].waits, w, entry);
-    wait_changes_add(&q->times.ended, targets[w->kind]);
+    if (w->kind != WAIT_BULK) wait_changes_add(&q->times.ended, targets[w->kind]);
     w->number = 0;
 }
 
@@ -270,7 +272,7 @@ static void resume_waits(struct wait_queue *q, enum wait_kind kind)
 {
     struct wait_list *list = &q->lists[kind];
     for (struct client_wait *w; (w = TAILQ_FIRST(&list->waits)) != NULL && is_reached_or_arm(list, w->number);) {
-        if (kind != WAIT_OUTCOME) note_round(q, w);
+        if (kind == WAIT_BARRIER || kind == WAIT_CATCH_UP) note_round(q, w);
         dequeue(w);
         (kind == WAIT_OUTCOME ? blocked_wake : blocked_complete)(&w->context->blocked);
     }

@@ -27,6 +27,7 @@ enum wait_kind {
     WAIT_STRICT,  /* for a strict turn to begin */
     WAIT_BARRIER,
     WAIT_CATCH_UP,
+    WAIT_BULK, /* for the peers to merge a bulk writer's entries */
     WAIT_KINDS
 };
 
@@ -59,6 +60,7 @@ struct client_waits {
     bool confirms_input;            /* likewise for the latest ADMIN_CONFIRM (meters.h) */
     bool fell_back;                 /* the latest barrier or lock was incomplete */
     bool is_in_gate;                /* no strict turn begins before the end of this feed */
+    bool has_paid;                  /* at the bulk gate, for this feed or the one that it waits for */
     bool was_stopped;               /* a strict command has ended early, because one of its turns has failed */
     bool awaits_peers;              /* the replies wait until the peers have a replaced meter */
 };

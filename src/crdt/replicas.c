@@ -25,6 +25,7 @@ struct chunk {
 struct replicas {
     _Atomic uint32_t count; /* one past the highest index; at most REPLICAS_MAX + 1 */
     bool has_divergences;   /* false if no replica has a recorded divergence */
+    uint64_t entries_added;
     struct chunk *chunks[CHUNKS_MAX];
     uint16_t *table; /* open addressing, linear probing, at most half full; REPLICA_NONE is free */
     uint32_t table_slots;
@@ -181,6 +182,12 @@ void replicas_note_filling(struct replicas *r, uint32_t index, bool is_on_disk)
 void replicas_note_entry(struct replicas *r, uint32_t index, uint64_t before, uint64_t after)
 {
     version_of(r, index)->fingerprint ^= replicas_fingerprint_of(before) ^ replicas_fingerprint_of(after);
+    r->entries_added += before == 0;
+}
+
+uint64_t replicas_entries_added(const struct replicas *r)
+{
+    return r->entries_added;
 }
 
 void replicas_note_tombstone(struct replicas *r, uint32_t index, uint64_t seq)

@@ -78,6 +78,8 @@ void replicas_set_unclaimed(struct replicas *r, uint32_t index, uint64_t seq);
 void replicas_note_filling(struct replicas *r, uint32_t index, bool is_on_disk);
 /* Updates the fingerprint for an entry whose seq changes from `before` to `after`; 0 means no entry. */
 void replicas_note_entry(struct replicas *r, uint32_t index, uint64_t before, uint64_t after);
+/* How many of those calls were for a new entry. */
+uint64_t replicas_entries_added(const struct replicas *r);
 uint64_t replicas_fingerprint_of(uint64_t seq); /* of one entry; those of several are combined by XOR */
 /* Moves that seq between the two fingerprints, when a tombstone is added or removed. */
 void replicas_note_tombstone(struct replicas *r, uint32_t index, uint64_t seq);

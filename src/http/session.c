@@ -508,7 +508,7 @@ static bool step_jobs(struct http_session *s, struct feed_state *f)
 {
     f->result.wait = f->result.is_working = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
-    const enum request_verdict verdict = command_admit_slice(&s->context, s->level);
+    const enum request_verdict verdict = command_admit_slice(&s->context, s->level, true);
     if (verdict == ADMIT_RUN) session_run_jobs(s, f);
     if (verdict == ADMIT_NO_REPLICAS) s->phase = PHASE_HELD;
     return true;

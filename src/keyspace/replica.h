@@ -86,6 +86,9 @@ void keyspace_expect_finalization(struct keyspace *k, uint64_t finalized);
  * must be refused with none pending or in flight, and keyspace_set_own must follow. After ERR_NOMEM, repeat the call to
  * continue. */
 MUST_USE enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t divergence, uint32_t to);
+/* The same for the own replica, which has no entry above last_seq. Call keyspace_set_own next. It decodes few counters.
+ */
+MUST_USE enum err keyspace_disown(struct keyspace *k, uint64_t last_seq);
 
 /* Prefetches for keyspace_put_entry, for at most PREFETCH_COUNT_MAX cells. */
 void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, uint32_t count);

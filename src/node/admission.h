@@ -7,6 +7,7 @@
 #define QUIPU_NODE_ADMISSION_H
 
 #include "node/barrier_rounds.h"
+#include "node/bulk_gate.h"
 #include "node/stall.h"
 #include "node/turn_queue.h"
 
@@ -50,6 +51,7 @@ struct admission {
     struct barrier_rounds *reads;
     struct catch_up_status *catch_up;
     struct region_lock *lock;
+    struct bulk_gate *bulk;
 };
 
 /* Valid as long as the node. */

@@ -20,6 +20,7 @@
 #define GOSSIP_MS 1000u              /* between the rounds of anti-entropy */
 #define GOSSIP_JITTER_PERCENT 20u
 #define READY_AFTER_MS 10000u
+#define NO_PROGRESS_MS 60000u /* in a transfer: a peer scans its whole keyspace before it sends the first block */
 
 /* For each name, one source file defines `struct NAME` and `NAME_part`. */
 /* clang-format off */
@@ -29,7 +30,7 @@
     X(skew) X(drift) X(stall_detector) /* the clock */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
-    X(acks) X(barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) /* waiting clients */ \
+    X(acks) X(barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) X(bulk) /* waiting clients */ \
     X(acceptor) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
     X(electorate) X(founding) X(announcer) X(reconfiguration) /* ... and its voters */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
@@ -45,7 +46,7 @@ struct node_config {
     uint32_t grace_ms;                    /* until an absent member is excused; 0: never */
     uint32_t barrier_period_ms;           /* between the steps of a node that waits for a peer, or makes one wait */
     uint32_t held_bytes_max, held_ms_max; /* reassembly.h */
-    uint32_t slice_cells;                 /* the unit of bulk work: about a millisecond */
+    uint32_t slice_cells;                 /* the unit of bulk work (bulk.h): about a millisecond */
     bool durability_sync, is_diskless, gc_enabled, relays;
 };
 
@@ -66,7 +67,7 @@ struct wake_times {
     uint64_t members_ms;           /* a member is to be dialled or timed out */
     uint64_t relay_ms;             /* a tunnel, a standby link or a link check needs a step */
     uint64_t gossip_ms;            /* the next round of anti-entropy */
-    bool has_expired_keys;         /* now, to expire more keys */
+    uint64_t bulk_ms;              /* the next slice of bulk work */
     bool held_frames;              /* a link has some (unsynced.h) */
     bool gc;                       /* a tick of GC is due, and waits for a strict turn */
     bool acks, barrier, readiness; /* this part has a change to process */

@@ -3,6 +3,7 @@ node_sources = files(
   'actions.c',
   'boot_marker.c',
   'bottleneck.c',
+  'bulk.c',
   'check.c',
   'commit.c',
   'flush.c',

@@ -38,8 +38,6 @@
 #include "node/strict/voter.h"
 
 #define TICK_MS 100u
-#define SLICE_CELLS_DEFAULT 1024u
-#define GC_TICK_MS 10u /* for GC_PACE_URGENT */
 
 static enum err options_check(const struct node_options *o)
 {
@@ -69,11 +67,11 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .gc_enabled = o->gc_enabled,
                                       .grace_ms = o->grace_ms,
                                       .held_bytes_max = o->held_bytes_max ? o->held_bytes_max : HELD_BYTES_MAX_DEFAULT,
-                                      .slice_cells = o->slice_cells ? o->slice_cells : SLICE_CELLS_DEFAULT,
+                                      .slice_cells = o->slice_cells ? o->slice_cells : BULK_SLICE_CELLS_DEFAULT,
                                       .relays = !o->no_relay };
     n->incarnation_id = o->incarnation_id;
     n->stats = o->stats;
-    n->wake.relay_ms = UINT64_MAX;
+    n->wake.relay_ms = n->wake.bulk_ms = UINT64_MAX;
     random_init(&n->random, o->random_seed);
     uint32_t ask_wait_ms = o->heartbeat_ms < 500 ? o->heartbeat_ms : 500;
     n->members = (struct membership){ .peer_timeout_ms = o->peer_timeout_ms,
@@ -300,8 +298,7 @@ static void pump_links(struct node *n, const struct event *event)
 static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->config.heartbeat_ms;
-    if (gc_pace(n) == GC_PACE_URGENT) return n->now_ms + GC_TICK_MS;
-    if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || gc_pace(n) == GC_PACE_STEADY) return soon;
+    if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || outage_is_hurried(n)) return soon;
     if (!n->ready || initial_sync_blocks(n) || n->stopping || admin_requests_are_pending(n)) return soon;
     FOR_EACH_LINK (n, l) {
         if (!link_is_present(n, l) || l->gossip_seq_sent != n->members.gossip_seq) return soon;
@@ -358,6 +355,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (commit_is_hurried(n)) begin_append(n, demand);
     if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (8) */
     if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
+    bulk_pace_writers(n);
     strict_status_step(n, timed);
     pump_links(n, event);
     tunnels_flush(n);
@@ -383,8 +381,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
                  event->kind == EVENT_ADMIN_REQUEST || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
                  has_lost_tunnel;
-    if (timed || n->wake.has_expired_keys)
-        n->wake.has_expired_keys = keyspace_expire(n->keyspace, 4 * n->config.slice_cells);
+    bulk_begin_step(n, timed);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;
@@ -393,10 +390,10 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
 
 uint64_t node_wake_at_ms(const struct node *n)
 {
-    if (n->wake.has_expired_keys || reconcile_can_continue(n) || merge_queue_is_merging(n)) return n->now_ms;
+    if (merge_queue_is_merging(n)) return n->now_ms;
     uint64_t wake = lesser(n->wake.tick_ms, lesser(n->wake.pump_ms, n->wake.relay_ms));
     if (!n->stopping) wake = lesser(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
-    wake = lesser(wake, n->wake.gossip_ms);
+    wake = lesser(wake, lesser(n->wake.gossip_ms, n->wake.bulk_ms));
     if (!keyspace_is_proposing(n->keyspace))
         wake = lesser(wake, lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
     wake = lesser(wake, confirmation_wake_at_ms(n));

@@ -170,8 +170,7 @@ enum err rotation_switch(struct node *n, bool is_open)
     const uint32_t former = n->own;
     little_endian_store(n->rotation->offered.bytes, random_u64(&n->random), sizeof(uint64_t));
     enum err err = rotate(n, is_open ? OPEN_END : last_seq(n, former));
-    /* No entry lies above that sequence number, so this only makes the keyspace treat them as another replica's. */
-    if (err == ERR_OK) err = keyspace_reassign(n->keyspace, former, n->own_seq, n->own);
+    if (err == ERR_OK) err = keyspace_disown(n->keyspace, n->own_seq);
     if (err != ERR_OK) return err;
     keyspace_set_own(n->keyspace, n->own);
     mark_predecessor(n, n->own);

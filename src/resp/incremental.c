@@ -102,10 +102,16 @@ bool incremental_step(struct resp_session *s)
     return is_done;
 }
 
+void incremental_suspend(struct resp_session *s)
+{
+    if (s->incremental.task) s->service->ops->unschedule(s->incremental.task);
+    s->incremental.task = NULL;
+}
+
 void incremental_release(struct resp_session *s)
 {
     struct incremental *c = &s->incremental;
-    if (c->task) s->service->ops->unschedule(c->task);
+    incremental_suspend(s);
     command_flush_end(&s->context, &c->flush);
     command_release_jobs(&s->context);
     if (s->context.claim.state == CLAIM_HELD) command_release_keys(&s->context);

@@ -53,6 +53,8 @@ void incremental_run(struct resp_session *s, incremental_slice *slice, void *sta
 void incremental_begin_jobs(struct resp_session *s);
 /* Runs one slice. True when the command has ended. */
 bool incremental_step(struct resp_session *s);
+/* For a client that is blocked between two slices: the worker stops polling it until the next one has run. */
+void incremental_suspend(struct resp_session *s);
 void incremental_release(struct resp_session *s);
 
 #endif

@@ -449,8 +449,12 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
 /* True if the command has ended. One that is to be dispatched again has no reply yet. */
 static bool run_slice(struct resp_session *s)
 {
-    const enum request_verdict verdict = command_admit_slice(&s->context, s->consistency);
-    if (verdict == ADMIT_WAIT) return false;
+    const bool writes = s->context.jobs || s->incremental.flush.is_under_way;
+    const enum request_verdict verdict = command_admit_slice(&s->context, s->consistency, writes);
+    if (verdict == ADMIT_WAIT) {
+        incremental_suspend(s);
+        return false;
+    }
     if (verdict != ADMIT_RUN) {
         if (!s->pause.repeats) reply_error(&s->reply, UNCONFIRMED_TEXT);
         s->pause.repeats = false;
@@ -527,7 +531,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
     s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
-    s->may_defer = s->may_defer || !command_try_gate(&s->context);
+    s->may_defer = s->may_defer || command_is_paced(&s->context) || !command_try_gate(&s->context);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name ||
         s->service->own_slots != OWN_SLOTS_SERVED)

@@ -359,7 +359,8 @@ static void on_wake(uv_timer_t *timer);
 static void arm_wake(struct node_thread *nt)
 {
     uint64_t wake_ms = node_wake_at_ms(nt->node), now_ms = clock_ms();
-    if (wake_ms == nt->wake_armed_ms && uv_is_active((uv_handle_t *)&nt->wake)) return;
+    const bool is_due = wake_ms <= now_ms && nt->wake_armed_ms <= now_ms; /* a busy loop must not keep postponing it */
+    if ((is_due || wake_ms == nt->wake_armed_ms) && uv_is_active((uv_handle_t *)&nt->wake)) return;
     nt->wake_armed_ms = wake_ms;
     uv_update_time(&nt->loop);
     REQUIRE(uv_timer_start(&nt->wake, on_wake, wake_ms > now_ms ? wake_ms - now_ms : 1, 0) == 0);

@@ -46,11 +46,6 @@ struct wait_ledger {
     uint64_t second;  /* the window's latest */
 };
 
-static uint64_t greater(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 enum err wait_ledger_new(const char *self, uint64_t now_us, struct wait_ledger **ret_ledger)
 {
     struct wait_ledger *l = mem_alloc_zero(1, sizeof *l);

@@ -14,6 +14,7 @@ struct reassignment {
     uint32_t from, to;
     uint64_t divergence;
     bool is_own;
+    bool has_later_entries; /* false: it only changes the own replica */
 };
 
 /* An entry divided at the divergence: its version at that point (seq 0: none), and the later versions, newest first,
@@ -211,29 +212,62 @@ static enum err stripe_reassign_cell(const struct reassignment *reassignment, st
     return err;
 }
 
-enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t divergence, uint32_t to)
+/* False if the cell alone shows that its entries stay as they are. Decoding them takes many times as long. */
+static bool may_change(const struct reassignment *reassignment, const struct cell *c)
 {
-    struct reassignment reassignment = { .k = k, .from = replica, .to = to, .divergence = divergence };
-    reassignment.is_own = atomic_load_explicit(&k->own, memory_order_relaxed) == replica;
+    if (cell_is_free(c)) return false;
+    if (reassignment->has_later_entries || cell_is_expanded(c)) return true;
+    return reassignment->k->has_provenance && cell_is_serialized(c) && !c->is_steady && !cell_is_sum(c);
+}
+
+static enum err stripe_reassign_slice(const struct reassignment *reassignment, struct stripe *s, uint32_t *number)
+{
+    struct keyspace *k = reassignment->k;
+    enum err err = ERR_OK;
+    for (uint32_t n = 0; n < SLICE_ITEMS && *number <= s->cells.used && err == ERR_OK; n++, ++*number) {
+        struct cell *c = stripe_cell(s, *number);
+        if (!may_change(reassignment, c)) {
+            if (reassignment->is_own) stripe_disown(s, c);
+            continue;
+        }
+        const struct reader_view by = keyspace_view(k, s);
+        struct read_result reading;
+        stripe_read(k, s, *number, by, &reading);
+        WORK(REASSIGN, 1);
+        err = stripe_reassign_cell(reassignment, s, *number);
+        stripe_notify_merged(k, s, *number, by, &reading, 0); /* baselines may now resolve differently */
+    }
+    return err;
+}
+
+static enum err reassign_all(struct reassignment reassignment)
+{
+    struct keyspace *k = reassignment.k;
+    reassignment.is_own = atomic_load_explicit(&k->own, memory_order_relaxed) == reassignment.from;
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
         struct stripe *s = &k->stripes[i];
         uint32_t number = 1;
         for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
-            for (uint32_t n = 0; n < SLICE_ITEMS && number <= s->cells.used && err == ERR_OK; n++, number++) {
-                const struct reader_view by = keyspace_view(k, s);
-                struct read_result reading;
-                stripe_read(k, s, number, by, &reading);
-                WORK(REASSIGN, 1);
-                err = stripe_reassign_cell(&reassignment, s, number);
-                stripe_notify_merged(k, s, number, by, &reading, 0); /* baselines may now resolve differently */
-            }
+            err = stripe_reassign_slice(&reassignment, s, &number);
             has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
         }
     }
     return err;
+}
+
+enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64_t divergence, uint32_t to)
+{
+    return reassign_all((struct reassignment){
+        .k = k, .from = replica, .to = to, .divergence = divergence, .has_later_entries = true });
+}
+
+enum err keyspace_disown(struct keyspace *k, uint64_t last_seq)
+{
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    return reassign_all((struct reassignment){ .k = k, .from = own, .divergence = last_seq });
 }
 
 static uint64_t entry_seq(const void *stripe, uint32_t cell, uint32_t replica)

@@ -6,15 +6,18 @@
 #include "node/gc/retire.h"
 #include "node/snapshots.h"
 
-#define PASS_CELLS (4 * n->config.slice_cells) /* a few milliseconds */
-#define BUSY_CELLS (PASS_CELLS / 16)
+#define UNSYNCED_SLICES_MAX 4u
+#define PAUSED_MS 5u                /* between attempts while the disk or a peer is behind */
+#define FUTILE_MS 25u               /* after a pass that has achieved little: its counters may wait for a long time */
 #define DIGEST_ENTRIES_PER_MS 5000u /* computing the watermarks of a large cluster takes time as well */
 
 struct gc {
-    enum gc_pace pace;
+    struct bulk_debt debt;
+    bool has_more;
+    uint32_t unsynced; /* entries rewritten since bulk_append */
     uint64_t pass_at_ms;
     uint64_t rewrite_append; /* commits the last entry that was rewritten */
-    uint64_t bulk_append;    /* commits the last pass that rewrote many */
+    uint64_t bulk_append;    /* commits the last few slices of rewrites */
     uint64_t refetch_append; /* journals the last block with older versions */
     uint64_t round;          /* as in struct gc_pass */
     struct buffer inputs;    /* of the last round */
@@ -24,14 +27,13 @@ enum gc_mode { GC_PAUSED, GC_REWRITES_ONLY, GC_COLLECTS };
 
 struct gc_conditions {
     bool has_garbage, can_write;
-    bool awaits_sync;     /* each rewritten entry holds a working copy until its commit is synced */
     bool awaits_refetch;  /* an older version must find the tombstone that supersedes it */
     bool is_snapshotting; /* a snapshot records the horizons at its start, so it must find everything above them */
 };
 
 static enum gc_mode gc_decide(struct gc_conditions c)
 {
-    if (!c.has_garbage || !c.can_write || c.awaits_sync) return GC_PAUSED;
+    if (!c.has_garbage || !c.can_write) return GC_PAUSED;
     return c.awaits_refetch || c.is_snapshotting ? GC_REWRITES_ONLY : GC_COLLECTS;
 }
 
@@ -53,30 +55,50 @@ static uint64_t next_round(struct node *n, const struct gc_pass *pass)
     return n->gc->round;
 }
 
+/* A rewritten entry holds a working copy until its commit is synced. */
+static uint32_t slice_cells(struct node *n)
+{
+    const bool may_write = n->commits.synced >= n->gc->bulk_append && bulk_gate_is_open(bulk_gate(n));
+    return (may_write ? n->config.slice_cells : 0) + bulk_repay(n, &n->gc->debt);
+}
+
+static void note_rewrites(struct node *n, uint32_t count)
+{
+    struct gc *gc = n->gc;
+    if (count == 0) return;
+    bulk_gate_pay(bulk_gate(n), (uint64_t)count * BULK_SLICE_BYTES / n->config.slice_cells);
+    gc->rewrite_append = n->commits.appended + 1;
+    gc->unsynced += count;
+    if (gc->unsynced < UNSYNCED_SLICES_MAX * n->config.slice_cells) return;
+    gc->bulk_append = gc->rewrite_append;
+    gc->unsynced = 0;
+}
+
 static void collect(struct node *n)
 {
     struct gc *gc = n->gc;
     const enum gc_mode mode = gc_decide((struct gc_conditions){
         .has_garbage = keyspace_has_garbage(n->keyspace),
         .can_write = !n->reassignments_due && keyspace_writes_refused(n->keyspace) == ERR_OK,
-        .awaits_sync = n->commits.synced < gc->bulk_append,
         .awaits_refetch = n->commits.merged < gc->refetch_append,
         .is_snapshotting = snapshots_has_boundary(n),
     });
-    if (mode == GC_PAUSED) return;
-    struct gc_pass pass = { .cells_max = PASS_CELLS };
+    const uint32_t cells = slice_cells(n);
+    gc->has_more = mode != GC_PAUSED;
+    gc->pass_at_ms = n->now_ms + (gc->has_more ? PAUSED_MS : 0);
+    if (!gc->has_more || cells == 0) return;
+    struct gc_pass pass = { .cells_max = cells };
     pass.may_drop = watermarks_find(n, &pass.marks) && mode == GC_COLLECTS;
     pass.round = next_round(n, &pass);
     if (n->failed) return;
     node_fail(n, keyspace_collect(n->keyspace, &pass));
     REQUIRE(pass.may_drop || pass.dropped == 0);
     watermarks_await(n, pass.until_ms);
-    if (pass.written > 0) gc->rewrite_append = n->commits.appended + 1;
-    if (pass.written >= BUSY_CELLS) gc->bulk_append = gc->rewrite_append;
-    /* A pass that achieves little may be visiting counters that will wait for a long time. */
-    gc->pace = !pass.more ? GC_PACE_IDLE : pass.dropped + pass.written >= BUSY_CELLS ? GC_PACE_URGENT : GC_PACE_STEADY;
+    note_rewrites(n, (uint32_t)pass.written);
+    const bool is_futile = 16 * (pass.dropped + pass.written) < cells;
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / DIGEST_ENTRIES_PER_MS;
-    gc->pass_at_ms = n->now_ms + pause_ms + (pass.more ? 0 : GC_PASS_MS);
+    gc->has_more = pass.more;
+    gc->pass_at_ms = n->now_ms + pause_ms + (!pass.more ? GC_PASS_MS : is_futile ? FUTILE_MS : 0);
 }
 
 void gc_tick(struct node *n)
@@ -85,13 +107,11 @@ void gc_tick(struct node *n)
     if (!n->config.gc_enabled) return;
     watermarks_step(n);
     if (n->now_ms >= n->gc->pass_at_ms && !n->failed) collect(n);
+    if (n->gc->has_more)
+        bulk_continue_at(n, n->gc->pass_at_ms);
+    else
+        n->gc->debt.cells = 0;
     retire_step(n);
-}
-
-enum gc_pace gc_pace(const struct node *n)
-{
-    if (retire_is_scanning(n)) return GC_PACE_URGENT;
-    return n->gc->pace == GC_PACE_IDLE && outage_is_hurried(n) ? GC_PACE_STEADY : n->gc->pace;
 }
 
 void gc_note_refetch(struct node *n)

@@ -10,15 +10,8 @@
 
 #include "node/part.h"
 
-enum gc_pace {
-    GC_PACE_IDLE,   /* a tick per heartbeat is enough */
-    GC_PACE_STEADY, /* work is left, or a new link has to see a few rounds soon */
-    GC_PACE_URGENT, /* there is so much garbage that clients might otherwise create it faster */
-};
-
 /* Call on every tick, before anything that reads the absence of a member. */
 void gc_tick(struct node *n);
-enum gc_pace gc_pace(const struct node *n);
 /* A block with older versions was accepted. No tombstone is dropped until it is merged. */
 void gc_note_refetch(struct node *n);
 /* GC has run without this member so far, so rule (3) of outage.h applies. */

@@ -6,7 +6,7 @@
 #include "node/gc/discards.h"
 #include "node/replication/divergence.h"
 
-#define STEP_CELLS 4096u
+#define STEP_SLICES 4u /* a visit is cheap */
 #define SLICE_CELLS 16u
 #define UNANSWERED_MAX 16u
 #define PAUSE_MS 1000u /* doubles with each futile run */
@@ -19,7 +19,7 @@ struct reconcile {
     struct walk walk;
     uint32_t unanswered;
     uint64_t append; /* journals the last removal; 0: there was none */
-    bool is_walked, can_continue;
+    bool is_walked;
 };
 
 /* --- Starting and ending --- */
@@ -127,13 +127,14 @@ static struct bytes list_of(struct bytes body)
     return bytes_of(body.ptr + 1, body.len - 1);
 }
 
-static void query_next(struct node *n, struct peer_link *l)
+/* Takes what it has visited from *cells. */
+static void query_next(struct node *n, struct peer_link *l, int64_t *cells)
 {
     struct reconcile *run = n->reconcile;
     struct query q = { .node = n, .link = l };
     const size_t goal = FORCE(FRAME_SMALL) ? 2 : FRAME_BODY_BYTES_GOAL;
     buffer_u8(&q.body, RESYNC_QUERY);
-    for (uint32_t cells = 0; cells < STEP_CELLS && q.body.len < goal && !run->is_walked; cells += SLICE_CELLS)
+    for (; *cells > 0 && q.body.len < goal && !run->is_walked; *cells -= SLICE_CELLS)
         run->is_walked = !keyspace_walk(n->keyspace, &run->walk, SLICE_CELLS, query_visit, &q);
     node_fail(n, buffer_end(&q.body));
     if (q.body.len > 1 && !n->failed) {
@@ -162,14 +163,10 @@ void reconcile_step(struct node *n)
         return;
     }
     if (!reconcile_may_remove(n)) run->is_walked = true;
-    if (may_query(run, l)) query_next(n, l);
-    run->can_continue = may_query(run, l);
+    int64_t cells = bulk_may_run(n) ? (int64_t)STEP_SLICES * n->config.slice_cells : 0;
+    while (cells > 0 && may_query(run, l) && !n->failed) query_next(n, l, &cells);
+    if (may_query(run, l)) bulk_continue_at(n, n->now_ms);
     if (run->is_walked && run->unanswered == 0 && n->commits.merged >= run->append) run_end(n, l);
-}
-
-bool reconcile_can_continue(const struct node *n)
-{
-    return n->reconcile->can_continue;
 }
 
 /* --- Retired entries --- */

@@ -16,8 +16,6 @@ bool reconcile_may_remove(const struct node *n);
 /* Removes a list of versions (discards.h) here and on all connected peers. */
 void reconcile_retire(struct node *n, struct bytes list);
 void reconcile_step(struct node *n);
-/* Whether reconcile_step has more to do at once. */
-bool reconcile_can_continue(const struct node *n);
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body);
 
 #endif

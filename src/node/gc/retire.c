@@ -10,6 +10,7 @@
 
 #define SCAN_EVERY_MS 15000u
 #define STEP_SLICES 512u
+#define STEP_PAUSE_MS 10u
 #define LIST_BYTES_GOAL (64u << 10)
 
 struct retire {
@@ -93,6 +94,7 @@ void retire_step(struct node *n)
     struct retire *r = n->retire;
     if (r->retention_ms == 0 || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
     r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
+    if (r->is_scanning) bulk_continue_at(n, n->now_ms + STEP_PAUSE_MS);
     if (!r->is_scanning || is_backlogged(n)) return;
     struct retired_batch batch = { .node = n };
     r->scan.found = batch_add;
@@ -104,11 +106,6 @@ void retire_step(struct node *n)
     node_fail(n, buffer_end(&batch.list));
     if (batch.list.len > 0 && !n->failed) reconcile_retire(n, buffer_view(&batch.list));
     buffer_release(&batch.list);
-}
-
-bool retire_is_scanning(const struct node *n)
-{
-    return n->retire->is_scanning;
 }
 
 static void init(struct node *n, const struct node_options *options)

@@ -10,6 +10,5 @@
 #include "node/part.h"
 
 void retire_step(struct node *n);
-bool retire_is_scanning(const struct node *n);
 
 #endif

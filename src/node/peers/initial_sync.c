@@ -4,8 +4,7 @@
 #include "node/context.h"
 #include "node/pod.h"
 
-#define CONNECT_WAIT_MS 750u  /* less than a client waits, so an unreachable peer causes no error */
-#define NO_PROGRESS_MS 60000u /* a peer scans its whole keyspace before it sends the first block */
+#define CONNECT_WAIT_MS 750u /* less than a client waits, so an unreachable peer causes no error */
 #define LOG_EVERY_MS 5000u
 
 struct initial_sync {

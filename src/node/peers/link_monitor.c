@@ -95,7 +95,9 @@ static void begin_round(struct node *n, struct member *m)
     if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->config.heartbeat_ms;
     send_probes(n, m);
     struct peer_link *l = region_link(n, m);
-    if (l && c->state != LINK_CHECK_IDLE && node_may_answer(l)) heartbeat_send(n, l);
+    /* Without a relay too, waiting clients need to know whether the member answers (peer_wait.h). */
+    if (l && (c->state != LINK_CHECK_IDLE || c->urgency == LINK_CHECK_URGENT) && node_may_answer(l))
+        heartbeat_send(n, l);
 }
 
 /* Ends the check if the link has won the race or is gone. */

@@ -4,6 +4,7 @@
 #define QUIPU_NODE_PEERS_PEER_LINK_H
 
 #include "cluster/digest.h"
+#include "node/bulk.h"
 #include "node/gc/outage.h"
 #include "node/gc/progress.h"
 #include "node/gc/resync.h"
@@ -63,6 +64,7 @@ struct peer_link {
     uint64_t options;    /* OPTION_* that it understands */
     bool is_greeted;     /* digests may be sent: see gossip.c */
     uint64_t entries_ms; /* when a block of the peer's own entries was last accepted; 0: never */
+    uint64_t backlog_ms; /* when a block last came with many behind it, or faster than this node merges; 0: never */
 
     /* Written by heartbeat.c. */
     uint64_t answered_us; /* when the last answered heartbeat was sent */
@@ -111,6 +113,7 @@ struct peer_link {
     struct watermarks_link watermarks;
     struct script_link scripts;
     struct unsynced_link unsynced;
+    struct bulk_link bulk;
 };
 
 static inline bool link_is_tunnel(const struct peer_link *l)

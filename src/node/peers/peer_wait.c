@@ -39,30 +39,39 @@ bool peer_has_stopped(const struct node *n, const struct member *m)
     return !region_link(n, m) && stopped_ms > 0 && stopped_ms >= stall_resumed_ms(n) && stopped_ms >= m->contact_ms;
 }
 
-/* Rule (3). */
+/* Rule (3). The peer may have to scan its keyspace before it sends the entries that it has announced. */
 static bool has_backlog(const struct node *n, struct peer_link *l, enum barrier_kind kind)
 {
     const uint32_t replica = link_replica(n, l);
     if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
     if (l->barrier.out[kind].reply == BARRIER_REPLY_IN_ORDER) return true;
-    return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && barrier_has_more(n, l, replica) &&
-           digest_lookup(&l->digest, replica).known > n->syncs[replica].accepted;
+    const uint64_t progress_ms = greater(l->established_ms, greater(l->entries_ms, l->backlog_ms));
+    return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && n->now_ms - progress_ms < NO_PROGRESS_MS &&
+           barrier_has_more(n, l, replica) && digest_lookup(&l->digest, replica).known > n->syncs[replica].accepted;
+}
+
+static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_kind kind, uint64_t waited_ms)
+{
+    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
+    struct peer_link *l = region_link(n, m);
+    const bool is_flooded = l && n->now_ms < l->backlog_ms + timeout_ms / 2;
+    if (is_flooded && waited_ms >= (kind == BARRIER_LOCK ? timeout_ms / 2 : timeout_ms)) return PEER_HAS_BACKLOG;
+    if (waited_ms < timeout_ms) return PEER_IN_TIME;
+    const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
+    if (is_heard && waited_ms < DELAYED_TIMEOUTS * timeout_ms) return PEER_DELAYED;
+    return l && has_backlog(n, l, kind) ? PEER_HAS_BACKLOG : PEER_SILENT;
 }
 
 enum peer_verdict peer_wait_judge(struct node *n, struct member *m, enum barrier_kind kind)
 {
-    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
-    struct peer_link *l = region_link(n, m);
+    const struct peer_link *l = region_link(n, m);
     uint64_t *since_ms = &m->coordination.awaited_ms[kind];
     REQUIRE(member_is_active(m));
     if (peer_has_stopped(n, m)) return PEER_STOPPED;
     if (*since_ms == 0 || (l && barrier_awaits_merge(n, l, kind))) *since_ms = n->now_ms;
     const uint64_t waited_ms = n->now_ms - *since_ms;
     if (!l || waited_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
-    if (waited_ms < timeout_ms) return PEER_IN_TIME;
-    const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
-    if (is_heard && waited_ms < DELAYED_TIMEOUTS * timeout_ms) return PEER_DELAYED;
-    if (!l || !has_backlog(n, l, kind)) return PEER_SILENT;
-    *since_ms = n->now_ms;
-    return PEER_HAS_BACKLOG;
+    const enum peer_verdict verdict = judge(n, m, kind, waited_ms);
+    if (verdict == PEER_HAS_BACKLOG) *since_ms = n->now_ms;
+    return verdict;
 }

@@ -9,7 +9,8 @@
 #include "node/staging.h"
 
 struct readiness {
-    uint64_t timeout_at_ms; /* a probation restarts the wait after which a node is ready without catching up */
+    uint64_t timeout_at_ms; /* when the node is ready without having caught up */
+    uint64_t progress;      /* pull_progress at the last step */
     uint64_t resumed_us;    /* the end of the last stall */
     uint64_t view_version;  /* for which status.primary was computed */
     bool has_majority;
@@ -173,7 +174,8 @@ void readiness_drop_rank(struct node *n)
     n->view_version++;
 }
 
-/* The node is ready once it has caught up with the peers that it has met, or after ten seconds. */
+/* The node is ready once it has caught up with the peers that it has met, or after ten seconds without
+ * progress. */
 static void update_ready(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);
@@ -183,9 +185,13 @@ static void update_ready(struct node *n)
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
-    if (outage_is_on_probation(n)) n->readiness->timeout_at_ms = n->now_ms + READY_AFTER_MS;
+    if (n->ready) return;
+    const uint64_t progress = pull_progress(n);
+    if (outage_is_on_probation(n) || progress != n->readiness->progress || catch_up_state(n) == CATCH_UP_BEHIND)
+        n->readiness->timeout_at_ms = n->now_ms + READY_AFTER_MS;
+    n->readiness->progress = progress;
     bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS && n->now_ms >= n->readiness->timeout_at_ms;
-    if (n->ready || n->commits.synced < 1 || !(alone || n->readiness->caught_up || waited)) return;
+    if (n->commits.synced < 1 || !(alone || n->readiness->caught_up || waited)) return;
     n->ready = true;
     n->view_version++;
 }

@@ -26,6 +26,14 @@ void region_discard(struct node *n)
     FOR_EACH_MEMBER (n, m) m->coordination.is_foreign = false;
 }
 
+bool region_is_foreign_replica(const struct node *n, uint32_t replica)
+{
+    FOR_EACH_MEMBER (n, m) {
+        if (m->coordination.is_foreign && id128_equal(&m->replica, replicas_id(n->replicas, replica))) return true;
+    }
+    return false;
+}
+
 struct peer_link *region_link(const struct node *n, const struct member *m)
 {
     struct peer_link *l = m->link != 0 ? link_find(n, m->link) : NULL;

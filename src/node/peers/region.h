@@ -22,6 +22,9 @@ static inline bool region_includes(const struct member *m)
     return member_is_active(m) && !m->coordination.is_foreign;
 }
 
+/* Whether a member of another region writes under that replica ID. */
+bool region_is_foreign_replica(const struct node *n, uint32_t replica);
+
 /* The members record lists a member of another region first with this replica ID, so that a restart does not depend on
  * that region. The marker is void once this node's own region has changed. */
 struct id128 region_foreign_marker(const struct node *n);

@@ -51,9 +51,19 @@ void barrier_grant_lock(struct node *n, struct peer_link *l)
     struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
     take_request(n, l, BARRIER_LOCK, l->barrier.lock.deferred);
     if (keyspace_is_dirty(n->keyspace)) in->append = n->commits.appended + 1;
+    if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS) l->barrier.lock.withdrawal = WITHDRAWAL_REVOKED;
     l->barrier.lock.deferred = l->barrier.lock.permission_until_ms = 0;
     l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };
     n->wake.pump_ms = 0;
+}
+
+void barrier_withdraw(struct node *n, struct peer_link *l)
+{
+    struct barrier_lock_link *lock = &l->barrier.lock;
+    if (lock->withdrawal == WITHDRAWAL_STANDS || lock->deferred > 0 || l->barrier.in[BARRIER_LOCK].round > 0) return;
+    lock->deferred = ROUND_WITHDRAWN;
+    barrier_grant_lock(n, l);
+    lock->withdrawal = WITHDRAWAL_STANDS;
 }
 
 uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l)
@@ -72,6 +82,7 @@ struct peer_link *barrier_next_holder(const struct node *n)
 {
     struct peer_link *next = NULL;
     FOR_EACH_PEER (n, l) {
+        if (l->barrier.in[BARRIER_LOCK].round == ROUND_WITHDRAWN) continue;
         if (l->barrier.in[BARRIER_LOCK].round == 0 || n->members.members[l->member].coordination.is_silent) continue;
         if (!next || asked_earlier(n, l, next)) next = l;
     }
@@ -147,6 +158,7 @@ static void take_lock_message(struct node *n, struct peer_link *l, enum barrier_
                               uint64_t value)
 {
     struct barrier_lock_link *lock = &l->barrier.lock;
+    struct barrier_outgoing *out = &l->barrier.out[BARRIER_LOCK];
     if (message == BARRIER_REQUEST) {
         if (lock->deferred == 0) lock->busy_ms = n->now_ms;
         lock->deferred = round;
@@ -154,8 +166,14 @@ static void take_lock_message(struct node *n, struct peer_link *l, enum barrier_
         lock->has_new_request = n->barrier->has_lock_request = true;
     } else if (message == BARRIER_BUSY) {
         lock->is_busy = true;
-    } else if (round == l->barrier.out[BARRIER_LOCK].requested) { /* a grant has voided any other */
-        take_reply(n, l, &l->barrier.out[BARRIER_LOCK], value);
+    } else if (round == ROUND_WITHDRAWN) { /* it replaces the open requests in both directions */
+        if (lock->withdrawal != WITHDRAWAL_NONE) return;
+        *out = (struct barrier_outgoing){ .requested = round, .requested_ms = n->now_ms };
+        lock->deferred = 0;
+        take_reply(n, l, out, value);
+    } else if (round == out->requested) { /* a grant has voided any other */
+        lock->withdrawal = WITHDRAWAL_NONE;
+        take_reply(n, l, out, value);
     }
 }
 
@@ -166,7 +184,7 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
     const bool is_lock = kind == BARRIER_LOCK, has_timestamp = is_lock && message == BARRIER_REQUEST;
     const uint64_t round = reader_u64(&r), value = message == BARRIER_REPLY || has_timestamp ? reader_u64(&r) : 0;
     if (reader_end(&r) != ERR_OK || message > (is_lock ? BARRIER_BUSY : BARRIER_REPLY) || kind >= BARRIER_KINDS ||
-        round == 0 || (has_timestamp && value > TIMESTAMP_MAX)) {
+        round == 0 || (has_timestamp && (value > TIMESTAMP_MAX || round == ROUND_WITHDRAWN))) {
         link_broken(n, l, "malformed barrier message");
     } else if (is_lock) {
         take_lock_message(n, l, message, round, value);
@@ -192,6 +210,10 @@ static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uin
 
 void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp)
 {
+    if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS) {
+        l->barrier.in[BARRIER_LOCK].round = 0; /* if it is unsent, it must not follow the request */
+        l->barrier.lock.withdrawal = WITHDRAWAL_REVOKED;
+    }
     l->barrier.lock.timestamp = timestamp;
     ask(n, l, BARRIER_LOCK, ++l->barrier.lock.rounds);
 }
@@ -209,7 +231,10 @@ bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind 
     const bool had_gap = out->reply == BARRIER_REPLY_AFTER_GAP;
     out->reply = BARRIER_REPLY_NONE;
     if (had_gap) {
-        send_message(n, l, BARRIER_REQUEST, kind, out->requested);
+        if (out->requested == ROUND_WITHDRAWN)
+            out->requested = 0;
+        else
+            send_message(n, l, BARRIER_REQUEST, kind, out->requested);
         return false;
     }
     out->answered = out->requested;

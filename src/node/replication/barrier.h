@@ -25,6 +25,9 @@
 enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_LOCK, BARRIER_KINDS };
 enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY, BARRIER_BUSY };
 
+/* The round of a permission that was not requested: lock.h, rule (9). Release 0.6.0 ignores it. */
+#define ROUND_WITHDRAWN UINT64_MAX
+
 enum barrier_reply_state {
     BARRIER_REPLY_NONE,
     BARRIER_REPLY_IN_ORDER,  /* all entries before it were accepted */
@@ -45,13 +48,22 @@ struct barrier_incoming {
     uint64_t seq, append; /* to be published before the reply; for a poll, synced */
 };
 
+/* Of this node, on one link. Until the last state has ended, it ignores the peer's withdrawals, which may have crossed
+ * its own. */
+enum withdrawal {
+    WITHDRAWAL_NONE,
+    WITHDRAWAL_STANDS,  /* its latest grant has no time limit */
+    WITHDRAWAL_REVOKED, /* a request or another grant has followed, but no reply to a request yet */
+};
+
 /* What only lock requests need. */
 struct barrier_lock_link {
     uint64_t permission_until_ms;      /* from the peer; 0: there is none */
     uint64_t rounds, timestamp;        /* of this node's latest request */
     uint64_t deferred, peer_timestamp; /* the round of the peer's request until it is granted, or 0 */
     uint64_t busy_ms;                  /* when that request arrived, or was last answered with BARRIER_BUSY */
-    bool has_new_request, is_busy;     /* received, and not yet seen by lock_step */
+    enum withdrawal withdrawal;
+    bool has_new_request, is_busy; /* received, and not yet seen by lock_step */
 };
 
 struct barrier_link {
@@ -87,6 +99,8 @@ bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t 
 void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp);
 /* Lets the deferred request be answered, and voids this node's own request and permission. */
 void barrier_grant_lock(struct node *n, struct peer_link *l);
+/* Grants ROUND_WITHDRAWN, unless that stands already or another request is open. */
+void barrier_withdraw(struct node *n, struct peer_link *l);
 /* The unpublished append that a granted request waits for; 0: none. */
 uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l);
 /* Whether a request is granted and waits for no append, so that the reply follows in this step. */

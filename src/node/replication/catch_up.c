@@ -18,16 +18,32 @@ static uint32_t limit_ms_of(const struct node *n)
     return CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
 }
 
+static void poll_members(struct node *n, enum catch_up_state state)
+{
+    struct catch_up *c = n->catch_up;
+    c->state = state;
+    c->began_ms = n->now_ms;
+    c->poll = barrier_poll_start(n).round;
+    FOR_EACH_MEMBER (n, m) peer_wait_restart(m, BARRIER_POLL);
+}
+
 void catch_up_begin(struct node *n)
 {
     struct catch_up *c = n->catch_up;
     atomic_store(&c->status.current_until_ms, 0);
     atomic_store(&c->status.stall.held_until_ms, UINT64_MAX);
-    c->state = CATCH_UP_BLOCKING;
-    c->began_ms = n->now_ms;
     c->round_ends_ms = 0;
-    c->poll = barrier_poll_start(n).round;
-    FOR_EACH_MEMBER (n, m) peer_wait_restart(m, BARRIER_POLL);
+    poll_members(n, CATCH_UP_BLOCKING);
+}
+
+void catch_up_fall_behind(struct node *n)
+{
+    if (n->catch_up->state == CATCH_UP_DONE) poll_members(n, CATCH_UP_BEHIND);
+}
+
+bool catch_up_is_overdue(const struct node *n)
+{
+    return n->catch_up->state != CATCH_UP_DONE && n->now_ms >= n->catch_up->began_ms + limit_ms_of(n);
 }
 
 void catch_up_start(struct node *n)
@@ -76,12 +92,18 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     if (!relay) return false;
     /* While the owner is linked, its entries are not accepted from others (gossip.c). */
     if (owner) link_close(n, owner, "it does not answer, and another peer has more of its writes");
-    if (known >= sync->relay.to) {
-        sync->relay.to = digest_lookup(&relay->digest, replica).known;
-        sync->relay.since_ms = n->now_ms;
-    }
-    if (n->now_ms - sync->relay.since_ms >= limit_ms) return false;
-    if (sync->accepted < sync->relay.to) sync_request_missing(n, relay, replica);
+    struct relay_wait *w = &sync->relay;
+    const bool is_new = known >= w->to, is_foreign = region_is_foreign_replica(n, replica);
+    if (is_new) w->to = digest_lookup(&relay->digest, replica).known;
+    if (is_new || (w->accepted != sync_progress(sync) && !is_foreign)) w->since_ms = n->now_ms;
+    w->accepted = sync_progress(sync);
+    const bool is_backlog = w->to > known + bulk_window(n) && !is_foreign;
+    const uint64_t waited_ms = n->now_ms - w->since_ms;
+    if (waited_ms >= (is_backlog ? NO_PROGRESS_MS : limit_ms)) return false;
+    if (is_backlog) catch_up_fall_behind(n);
+    /* A request repeats the blocks that are on their way. */
+    const bool is_arriving = is_backlog && !is_new && waited_ms < n->config.barrier_timeout_ms;
+    if (sync->accepted < w->to && !is_arriving) sync_request_missing(n, relay, replica);
     return true;
 }
 
@@ -98,24 +120,28 @@ bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms)
 static bool awaits_member(struct node *n, struct member *m)
 {
     const struct peer_link *l = region_link(n, m);
-    if (!member_is_active(m) || (l && l->barrier.out[BARRIER_POLL].answered >= n->catch_up->poll)) return false;
+    const bool matters = n->catch_up->state == CATCH_UP_BLOCKING ? member_is_active(m) : region_includes(m);
+    if (!matters || (l && l->barrier.out[BARRIER_POLL].answered >= n->catch_up->poll)) return false;
     return peer_wait_judge(n, m, BARRIER_POLL) <= PEER_HAS_BACKLOG;
 }
 
 static void advance(struct node *n)
 {
     struct catch_up *c = n->catch_up;
-    bool waits = false;
-    FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
-    if (!waits && c->state == CATCH_UP_BLOCKING)
-        waits = catch_up_awaits_relay(n, limit_ms_of(n)) || resync_is_pending(n);
-    n->wake.barrier |= waits; /* so that a new link is polled at once */
-    if (!waits) {
-        c->state = CATCH_UP_DONE;
-    } else if (c->state == CATCH_UP_BLOCKING && n->now_ms >= c->began_ms + limit_ms_of(n)) {
-        c->state = CATCH_UP_OVERDUE;
+    if (c->state == CATCH_UP_BLOCKING && catch_up_is_overdue(n)) {
+        c->state = CATCH_UP_BEHIND;
         stats_add(n->stats, STAT_catch_up_timeouts, 1);
     }
+    const bool is_blocking = c->state == CATCH_UP_BLOCKING;
+    bool waits = false;
+    FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
+    waits = waits || catch_up_awaits_relay(n, is_blocking ? limit_ms_of(n) : n->config.barrier_timeout_ms) ||
+            (is_blocking ? resync_is_pending(n) : resync_is_due(n));
+    n->wake.barrier |= waits; /* so that a new link is polled at once */
+    if (!waits) c->state = CATCH_UP_DONE;
+    /* A read barrier ends a probation (node/gc/outage.h). */
+    if (waits && !is_blocking && outage_is_on_probation(n) && atomic_load(&node_admission(n).lock->turns.waiters) > 0)
+        (void)barrier_request(node_barrier_rounds(n));
 }
 
 static void publish(struct node *n)

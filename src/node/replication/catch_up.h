@@ -7,7 +7,8 @@
  *  (2) It waits for each member until that has replied, is silent or has stopped (node/peers/peer_wait.h).
  *  (3) It also fetches what peers hold from members that this node cannot reach, and waits until the node has removed
  *      what they have collected (node/gc/resync.h).
- *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
+ *  (4) Clients of the levels `local` and `fresh` wait at most CATCH_UP_TIMEOUTS barrier timeouts. The lock waits for as
+ *      long as the node is behind its own region, which it can also become by meeting a backlog.
  *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds. */
 #ifndef QUIPU_NODE_REPLICATION_CATCH_UP_H
 #define QUIPU_NODE_REPLICATION_CATCH_UP_H
@@ -20,28 +21,34 @@
 enum catch_up_state {
     CATCH_UP_DONE,
     CATCH_UP_BLOCKING,
-    CATCH_UP_OVERDUE, /* entries still arrive, but clients no longer wait */
+    CATCH_UP_BEHIND, /* rule (4): only the lock waits */
 };
 
-/* Per replica, for rule (3): what clients wait for a peer other than the owner to send, and since when. */
+/* Per replica, for rule (3): what clients wait for a peer other than the owner to send. */
 struct relay_wait {
-    uint64_t to, since_ms;
+    uint64_t to, accepted;
+    uint64_t since_ms; /* the request, or the last progress */
 };
 
 /* Starts it, or starts it again. */
 void catch_up_begin(struct node *n);
+/* Rule (4). */
+void catch_up_fall_behind(struct node *n);
 /* Call from node_start. */
 void catch_up_start(struct node *n);
 void catch_up_after_stall(struct node *n);
 /* Call after barrier_step. */
 void catch_up_step(struct node *n);
 
-/* Rule (3): requests those entries. True while some are missing, for at most limit_ms. */
+/* Rule (3): requests those entries. True while some are missing, unless none has arrived for limit_ms. If they are
+ * a backlog, the node falls behind. */
 bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms);
 
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool catch_up_is_timed(const struct node *n);
 enum catch_up_state catch_up_state(const struct node *n);
+/* Whether it has lasted CATCH_UP_TIMEOUTS barrier timeouts. */
+bool catch_up_is_overdue(const struct node *n);
 struct catch_up_status *catch_up_status(struct node *n);
 
 #endif

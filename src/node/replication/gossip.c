@@ -151,7 +151,9 @@ static void receive_block(struct node *n, struct peer_link *l, struct bytes body
         link_broken(n, l, "invalid replica ID");
         return;
     }
-    if (takes_blocks_of(n, block.replica)) reassemble(n, l, &block);
+    if (!takes_blocks_of(n, block.replica)) return;
+    if (boundary > block.header.to + bulk_window(n) || node_intake(n) != INTAKE_ALL) l->backlog_ms = n->now_ms;
+    reassemble(n, l, &block);
 }
 
 static void receive_compressed(struct node *n, struct peer_link *l, struct bytes body, uint64_t boundary)

@@ -4,6 +4,7 @@
 #include "node/context.h"
 #include "node/peers/peer_wait.h"
 #include "node/replication/early_release.h"
+#include "node/stall_detector.h"
 
 /* This node's place in the region's queue. The last two have a timestamp. */
 enum queue_state {
@@ -25,7 +26,7 @@ struct lock {
 
 struct admission node_admission(struct node *n)
 {
-    return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared };
+    return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared, bulk_gate(n) };
 }
 
 bool lock_has_holders(const struct node *n)
@@ -69,11 +70,12 @@ static bool is_skipped(const struct node *n, const struct member *m)
     return m->coordination.is_silent || peer_has_stopped(n, m);
 }
 
-/* Rule (4). */
+/* Rules (4) and (9). */
 static bool take_permission(struct node *n, struct member *m, struct peer_link *l)
 {
+    const struct barrier_outgoing *out = &l->barrier.out[BARRIER_LOCK];
     if (!barrier_count_reply(n, l, BARRIER_LOCK)) return false;
-    const uint64_t until_ms = l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);
+    const uint64_t until_ms = out->answered == ROUND_WITHDRAWN ? UINT64_MAX : out->requested_ms + lease_ms(n);
     if (until_ms <= n->now_ms) return false;
     l->barrier.lock.permission_until_ms = until_ms;
     if (m->coordination.is_skip_logged) node_notice(n, NOTICE_LOCK_INCLUDES_PEER, m->name, 0, "");
@@ -91,6 +93,10 @@ static void take_messages(struct node *n, struct peer_link *l)
     if (take_permission(n, m, l) || link->is_busy || (link->has_new_request && m->coordination.is_silent))
         peer_wait_restart(m, BARRIER_LOCK);
     link->is_busy = link->has_new_request = false;
+    /* A withdrawal that is read just after a stall may be old. */
+    const bool has_stalled =
+        l->barrier.out[BARRIER_LOCK].requested_ms < stall_resumed_ms(n) + n->config.barrier_period_ms;
+    if (link->permission_until_ms == UINT64_MAX && has_stalled) link->permission_until_ms = 0;
 }
 
 static void ask(struct node *n, struct peer_link *l)
@@ -108,15 +114,15 @@ static void pursue(struct node *n, struct member *m, bool is_wanted)
     struct peer_link *l = region_link(n, m);
     if (!region_includes(m) || lock_role(n) == ROLE_PAUSED) return;
     c->is_silent &= !peer_has_stopped(n, m); /* so that the node waits for it when it is back */
-    const bool is_due = is_wanted && permission_until_ms(l) + n->config.barrier_period_ms <= n->now_ms + lease_ms(n);
-    if (l && competes(n) && (is_due || c->is_silent)) ask(n, l);
+    const bool is_due = is_wanted && permission_until_ms(l) <= n->now_ms + lease_ms(n) - n->config.barrier_period_ms;
+    if (l && competes(n) && (is_due || c->is_silent || l->barrier.lock.withdrawal != WITHDRAWAL_NONE)) ask(n, l);
     if (!is_due || !competes(n) || is_skipped(n, m)) {
         c->awaited_ms[BARRIER_LOCK] = c->needed_ms = 0;
         return;
     }
     if (c->needed_ms == 0) c->needed_ms = n->now_ms;
     const enum peer_verdict verdict = peer_wait_judge(n, m, BARRIER_LOCK);
-    if (verdict == PEER_HAS_BACKLOG) catch_up_begin(n);
+    if (verdict == PEER_HAS_BACKLOG) catch_up_fall_behind(n);
     c->is_silent = verdict == PEER_SILENT;
     stats_add(n->stats, STAT_barrier_timeouts, c->is_silent);
 }
@@ -151,6 +157,7 @@ static uint64_t collect(struct node *n, bool is_wanted)
     FOR_EACH_MEMBER (n, m) {
         if (!region_includes(m)) continue;
         pursue(n, m, is_wanted);
+        k->is_timed |= permission_until_ms(region_link(n, m)) == UINT64_MAX; /* or idleness would look like a stall */
         if (is_skipped(n, m))
             skips = true;
         else
@@ -263,6 +270,8 @@ void lock_step(struct node *n)
     admit(n, &c, collect(n, is_wanted));
     FOR_EACH_PEER (n, l) {
         if (l->barrier.lock.deferred > 0) answer(n, l, &c);
+        if (c.role == ROLE_BEHIND && !lock_has_holders(n) && region_includes(&n->members.members[l->member]))
+            barrier_withdraw(n, l);
     }
     release_grants(n, &c);
     reserve_with_grant(n);
@@ -289,6 +298,9 @@ static const char *check(const struct node *n)
         const struct member *m = &n->members.members[l->member];
         if (l->barrier.lock.deferred > 0 && atomic_load(&k->shared.is_open))
             return "lock.h (2): new clients queue while a peer waits";
+        if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS &&
+            (permission_until_ms(l) > 0 || l->barrier.out[BARRIER_LOCK].requested > 0))
+            return "lock.h (9): a node that has withdrawn has no permission and no request";
         if (competes(n) && region_includes(m) && !is_skipped(n, m) && until_ms > permission_until_ms(l))
             return "lock.h (1): the lock ends with the first permission";
     }

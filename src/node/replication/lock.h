@@ -17,7 +17,10 @@
  *  (7) If a node's clients came back soon after its previous turn, it reserves its next one: it sends the request
  *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients.
  *  (8) If a script without the lock or a pause of the journal holds up a commit, a grant does not wait for that commit,
- *      unless it may have writes that were made under the lock. The node then sends BARRIER_BUSY. */
+ *      unless it may have writes that were made under the lock. The node then sends BARRIER_BUSY.
+ *  (9) A node that is behind withdraws: it gives each peer a permission without a time limit, since their requests
+ *      would queue behind its backlog. That ends with the node's next request, which it sends once it has caught up.
+ *      It also ends with a stall of the peer, during which the node may have gone on without that peer. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 

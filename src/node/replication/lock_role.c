@@ -77,7 +77,11 @@ static bool gives_up(struct node *n, const struct region_lock *lock, enum role r
         return false;
     }
     if (r->withdrawn_ms == 0 && has_waiters) r->withdrawn_ms = n->now_ms;
-    return role == ROLE_BYPASSES || (r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= limit_ms(n));
+    uint64_t since_ms = r->withdrawn_ms;
+    FOR_EACH_PEER (n, l) {
+        if (role == ROLE_BEHIND && since_ms > 0) since_ms = greater(since_ms, l->heard_ms);
+    }
+    return role == ROLE_BYPASSES || (since_ms > 0 && n->now_ms - since_ms >= limit_ms(n));
 }
 
 static void log_bypass(struct node *n, enum role cause)
@@ -85,7 +89,8 @@ static void log_bypass(struct node *n, enum role cause)
     if (n->lock_role->is_bypass_logged || n->stopping) return;
     n->lock_role->is_bypass_logged = true;
     const char *disk = n->journal_full ? "this node's disk is full" : "this node's disk is stuck";
-    node_notice(n, NOTICE_LOCK_BYPASSED, n->name, 0, cause == ROLE_BEHIND ? "this node is still catching up" : disk);
+    node_notice(n, NOTICE_LOCK_BYPASSED, n->name, 0,
+                cause == ROLE_BEHIND ? "this node is still catching up, and no peer answers" : disk);
 }
 
 struct lock_condition lock_role_step(struct node *n, const struct region_lock *lock, bool has_clients)
@@ -104,6 +109,12 @@ struct lock_condition lock_role_step(struct node *n, const struct region_lock *l
     const bool is_busy = c->is_turn_owed || atomic_load(&lock->turns.holders) > 0;
     if (c->pause == PAUSE_BEGUN || (c->pause == PAUSE_WANTED && !is_busy)) c->role = ROLE_PAUSED;
     return *c;
+}
+
+bool lock_role_is_overdue(const struct node *n)
+{
+    const struct lock_role *r = n->lock_role;
+    return r->now.role == ROLE_BEHIND && r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= limit_ms(n);
 }
 
 enum role lock_role(const struct node *n)

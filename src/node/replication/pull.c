@@ -177,13 +177,25 @@ void pull_step(struct node *n)
     }
 }
 
+static bool lacks_entries(struct node *n, uint32_t replica)
+{
+    const bool is_wanted = replica != n->own && !(replica < n->syncs_count && n->syncs[replica].is_unmergeable);
+    return is_wanted && sync_best_source(n, replica, replicas_version(n->replicas, replica)->known);
+}
+
 bool pull_is_behind(struct node *n)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const bool is_wanted = i != n->own && !(i < n->syncs_count && n->syncs[i].is_unmergeable);
-        if (is_wanted && sync_best_source(n, i, replicas_version(n->replicas, i)->known)) return true;
+        if (lacks_entries(n, i)) return true;
     }
     return false;
+}
+
+uint64_t pull_progress(struct node *n)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 1; i < n->syncs_count; i++) sum += lacks_entries(n, i) ? sync_progress(&n->syncs[i]) : 0;
+    return sum;
 }
 
 const struct node_part pull_part = { .size = sizeof(struct pull) };

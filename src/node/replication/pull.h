@@ -21,6 +21,8 @@ void pull_plan_round(struct node *n);
 void pull_step(struct node *n);
 /* Whether a connected peer reports entries that this node lacks. */
 bool pull_is_behind(struct node *n);
+/* A number that changes while those arrive. */
+uint64_t pull_progress(struct node *n);
 /* A peer has reported a new version of the replica. */
 void pull_note_version(struct node *n, uint32_t replica, uint64_t reported);
 /* Cancels a request to this peer now that the replica's owner is connected, unless it is a repair. */

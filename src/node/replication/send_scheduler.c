@@ -11,7 +11,7 @@
 #include "node/replication/frame_cache.h"
 
 #define FRAME_BODY_BYTES_TINY 64u /* when forced: the header and a few entries */
-#define SCAN_STEPS 8u             /* per step, so that other work is not delayed */
+#define SCAN_SLICES 16u           /* a visit is cheap */
 
 static bool link_has_room(const struct peer_link *l)
 {
@@ -274,8 +274,8 @@ static void pump_scan(struct node *n, struct peer_link *l)
     l->scheduler.scan_continues = false;
     if (!l->scheduler.scan || n->failed) return;
     bool walked = false;
-    for (uint32_t i = 0; i < SCAN_STEPS && !walked && !n->failed; i++)
-        node_fail(n, full_scan_walk(l->scheduler.scan, FORCE(SCAN_SLOW) ? 1 : 2 * n->config.slice_cells, &walked));
+    const uint32_t cells = FORCE(SCAN_SLOW) ? 1 : SCAN_SLICES * n->config.slice_cells;
+    node_fail(n, full_scan_walk(l->scheduler.scan, bulk_may_run(n) ? cells : 0, &walked));
     l->scheduler.scan_continues = !walked;
     if (walked && !n->failed) scan_send(n, l);
 }

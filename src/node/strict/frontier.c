@@ -2,6 +2,7 @@
 #include "node/strict/frontier.h"
 
 #include "node/context.h"
+#include "node/peers/region.h"
 
 static bool extend(struct node *n, struct frontier *f, uint32_t count)
 {
@@ -62,19 +63,11 @@ bool frontier_is_reached(const struct node *n, const struct frontier *f)
     return true;
 }
 
-static bool is_foreign(const struct node *n, uint32_t replica)
-{
-    FOR_EACH_MEMBER (n, m) {
-        if (m->coordination.is_foreign && id128_equal(&m->replica, replicas_id(n->replicas, replica))) return true;
-    }
-    return false;
-}
-
 static bool is_held(const struct node *n, uint32_t replica, struct position p)
 {
     const uint64_t writer = incarnations_writer_at(replicas_history(n->replicas, replica), p.known);
     return (reaches(position_here(n, replica), p) && !incarnations_differ(writer, p.incarnation_id)) ||
-           is_foreign(n, replica);
+           region_is_foreign_replica(n, replica);
 }
 
 bool frontier_is_held(const struct node *n, const struct frontier *f)

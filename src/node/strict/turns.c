@@ -137,7 +137,7 @@ enum strict_refusal turns_expected_refusal(const struct node *n)
     const enum strict_refusal obstacle = find_obstacle(n);
     if (obstacle != STRICT_ADMITTED) return obstacle;
     if (is_unstable(n)) return STRICT_UNSTABLE;
-    const bool is_behind = catch_up_state(n) == CATCH_UP_OVERDUE || initial_sync_blocks(n) || n->journal_full;
+    const bool is_behind = catch_up_is_overdue(n) || initial_sync_blocks(n) || n->journal_full;
     return is_behind || lock_role(n) == ROLE_BYPASSES ? STRICT_BEHIND : STRICT_ADMITTED;
 }
 
@@ -214,7 +214,7 @@ static bool request_lock(struct node *n)
 /* Like the functions below, it returns whether the node has left the lock. */
 static bool leave_lock(struct node *n)
 {
-    (void)region_lock_leave(node_admission(n).lock); /* lock_step follows anyway */
+    turn_cancel(&node_admission(n).lock->turns, n->turns->lock_turn); /* lock_step follows */
     n->turns->stage = TURN_IDLE;
     return true;
 }
@@ -321,7 +321,8 @@ static bool take_lock(struct node *n)
 {
     struct turns *t = n->turns;
     const struct region_lock *lock = node_admission(n).lock;
-    if (!turn_has_begun(&lock->turns, t->lock_turn)) return false;
+    if (!turn_has_begun(&lock->turns, t->lock_turn))
+        return has_waiters(n) && lock_role_is_overdue(n) && give_up(n, STRICT_BEHIND);
     const bool must_probe = n->now_ms >= t->probe_at_ms && needs_probe(n) && may_probe(n);
     const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
     if (!has_waiters(n) && !must_probe) return leave_lock(n);

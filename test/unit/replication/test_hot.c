@@ -358,7 +358,7 @@ static void test_removed_member_leaves_no_endless_gc_work(void **state)
     for (uint32_t i = 0; i < 300; i++) {
         assert_ok(sim_add(s, 0, "hot", 1));
         sim_run_ms(s, 10);
-        hurried += gc_pace(sim_node(s, 0)) == GC_PACE_URGENT;
+        hurried += sim_node(s, 0)->wake.bulk_ms <= sim_node(s, 0)->now_ms;
     }
     assert_true(hurried < 10);
     sim_free(s);
